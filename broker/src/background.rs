@@ -111,8 +111,8 @@ async fn apply_role(broker: &Arc<Broker>, state: &RoleState, stop: &Cancellation
     tracing::info!(role = ?state.role, epoch, broker_id = state.broker_id, "serving in this role");
     if state.role == Role::Master && broker.metadata.is_lost() {
         let why = "elected without topics, groups or offsets: they were damaged here, and no other replica could be \
-                   master. Start another replica of the set; or copy the files of `config` from a backup, remove \
-                   `config/settingsLost`, and start this one";
+                   master. Copy the files of `config` from another replica of the set or from a backup, remove \
+                   `config/settingsLost`, and start this one again";
         broker.failed.send_replace(Some(why));
         return;
     }

@@ -12,6 +12,7 @@ use crate::metadata::{Applied, Metadata, MetadataError};
 use crate::metrics::Metrics;
 use crate::new_groups::NewGroups;
 use crate::pop::Pops;
+use crate::repair::Members;
 use crate::routes::Routes;
 use crate::statistics::Statistics;
 use crate::tables::clients::{self, ConnectionId, Consumers};
@@ -24,7 +25,7 @@ use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
 use node::remoting::{Client, Connection};
 use parking_lot::Mutex;
-use proto::code::request;
+use proto::code::{request, response};
 use proto::header::NotifyConsumerIdsChangedRequest;
 use proto::message::MIN_SIZE;
 use proto::{BrokerId, Command, Epoch, MASTER_ID, Millis, Offset};
@@ -44,7 +45,7 @@ const TAKEOVER: Duration = Duration::from_secs(1);
 /// deletion.
 const DELETION: Duration = Duration::from_secs(5);
 /// How long a replica that has left the SyncStateSet may take to start again and to catch up, in ms.
-const LONGEST_ABSENCE_MS: Millis = 600_000;
+pub const LONGEST_ABSENCE_MS: Millis = 600_000;
 /// How often a slave checks whether it has to act for its master.
 const ACTING_PERIOD: Duration = Duration::from_secs(1);
 /// Long answers of each kind that are computed at a time. Sends have the rest of the machine.
@@ -122,6 +123,7 @@ pub struct Broker {
     /// Until when a replica that was in sync may come back, on the monotonic clock in ms. The largest number while
     /// others are in sync.
     copies_until: AtomicU64,
+    members: Mutex<Members>,
     /// Where the log ended when this process began.
     opened_at: Offset,
     /// Why this process cannot go on; `None` while it can.
@@ -224,6 +226,7 @@ impl Broker {
             promoted_ms: AtomicI64::new(0),
             promoted_sequence: AtomicU64::new(0),
             copies_until,
+            members: Mutex::default(),
             opened_at,
             failed: watch::Sender::new(None),
             leaving: AtomicBool::new(false),
@@ -290,8 +293,20 @@ impl Broker {
         self.config.is_fixed_slave() || self.role.borrow().sync_state_set.len() > 1 || is_left()
     }
 
+    /// Whether a replica has left the SyncStateSet lately, and is not back. It may be starting again.
+    pub fn misses_member(&self) -> bool {
+        self.members.lock().is_one_missed(monotonic_ms())
+    }
+
+    /// Fails while this replica has lost its tables, and no master has replaced them. The error is for the client.
+    pub fn check_tables(&self) -> Result<(), Command> {
+        let why = "this slave has lost its topics, groups or offsets, and waits for its master";
+        if self.metadata.is_lost() { Err(Command::error(response::SERVICE_NOT_AVAILABLE, why)) } else { Ok(()) }
+    }
+
     /// Call this after each change of the SyncStateSet.
     pub fn members_changed(&self, state: &RoleState) {
+        self.members.lock().replace(monotonic_ms(), &state.sync_state_set);
         let until = match self.copies_until.load(Ordering::Acquire) {
             _ if state.sync_state_set.len() > 1 => Millis::MAX,
             Millis::MAX => monotonic_ms() + LONGEST_ABSENCE_MS,

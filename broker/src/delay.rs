@@ -149,9 +149,10 @@ async fn scan_levels(broker: &Broker, mastership: &mut Mastership) -> Duration {
 /// Appends the due messages of one level, in the order of its queue.
 fn append_due(broker: &Broker, level: i32, delay: i64, mastership: &Mastership, batch: &mut Batch) {
     let queue_id = level - 1;
+    // Before the bounds: they are complete only if the queues were before.
+    let queues = if broker.has_caught_up() { QueueState::Complete } else { QueueState::Growing };
     let bounds = broker.store.queue_bounds(SCHEDULE_TOPIC, queue_id);
     let at = broker.metadata.offsets().delays().get(level);
-    let queues = if broker.has_caught_up() { QueueState::Complete } else { QueueState::Growing };
     let unread = match mastership.delivered.contains(&level) {
         true => None,
         false => broker.first_appended(SCHEDULE_TOPIC, queue_id, at),

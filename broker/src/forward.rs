@@ -114,6 +114,8 @@ pub fn route(broker: &Broker, connection: &Connection, command: &Command) -> Res
     let Some(idempotency) = idempotency(command.code) else { return Ok(Route::Local) };
     let is_answered_here = is_reader_request(command.code) && broker.is_slave_without_master();
     if is_answered_here || (is_acting_master_request(command.code) && broker.is_acting_master()) {
+        // Without its offset a group would begin at the end of its queues.
+        broker.check_tables()?;
         return Ok(Route::Local);
     }
     let forward_header = forward_header(command)?;

@@ -4,7 +4,7 @@
 //! behind it. If a replica does not answer, they wait. The controllers then hear that this disk fails, and let another
 //! replica lead.
 
-use crate::broker::Broker;
+use crate::broker::{Broker, LONGEST_ABSENCE_MS};
 use anyhow::bail;
 use ha::OtherReplicas;
 use node::clock::monotonic_ms;
@@ -12,8 +12,8 @@ use node::remoting::Client;
 use node::task;
 use proto::code::{request, response};
 use proto::header::ReadLogRequest;
-use proto::{Command, Millis, Offset};
-use std::collections::BTreeSet;
+use proto::{BrokerId, Command, Millis, Offset};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use store::{Damage, DamageKind, RepairResult};
@@ -41,6 +41,22 @@ enum Copies {
     None,
     /// A replica that may have one has not answered.
     Unknown,
+}
+
+/// The members of the SyncStateSet. Those that have left it are there with the time of that.
+#[derive(Default)]
+pub struct Members(BTreeMap<BrokerId, Option<Millis>>);
+
+impl Members {
+    pub fn replace(&mut self, now: Millis, set: &BTreeSet<BrokerId>) {
+        self.0.values_mut().for_each(|left| *left = left.or(Some(now)));
+        self.0.extend(set.iter().map(|id| (*id, None)));
+    }
+
+    /// Whether one has left less than [`LONGEST_ABSENCE_MS`] ago, and is not back.
+    pub fn is_one_missed(&self, now: Millis) -> bool {
+        self.0.values().flatten().any(|left| now < left + LONGEST_ABSENCE_MS)
+    }
 }
 
 pub async fn run(broker: Arc<Broker>, client: Client, stop: CancellationToken) {
@@ -102,7 +118,8 @@ async fn repair_all(broker: &Arc<Broker>, client: &Client, logged: &mut BTreeSet
 
 async fn ask_all(broker: &Arc<Broker>, client: &Client, others: &OtherReplicas, damage: &Damage) -> Copies {
     // A replica that has left the set lately may be starting again.
-    let mut copies = if others.members.is_empty() && broker.has_copies() { Copies::Unknown } else { Copies::None };
+    let may_return = broker.misses_member() || (others.members.is_empty() && broker.has_copies());
+    let mut copies = if may_return { Copies::Unknown } else { Copies::None };
     for address in others.members.iter().chain(&others.behind) {
         match ask(broker, client, address, damage).await {
             Ok(RepairResult::Done) => return Copies::Taken,
@@ -177,5 +194,22 @@ async fn skip_damage(broker: &Arc<Broker>, damage: &Damage) {
     };
     if let Err(error) = skipped {
         tracing::warn!(%damage, %error, "readers cannot skip a damaged part of the log yet; trying again");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_is_missed_for_ten_minutes_or_until_it_is_back() {
+        let mut members = Members::default();
+        members.replace(0, &[1, 2, 3].into());
+        assert!(!members.is_one_missed(0));
+        members.replace(1_000, &[1, 2].into());
+        members.replace(2_000, &[1, 2].into());
+        assert_eq!([600_999, 601_000].map(|now| members.is_one_missed(now)), [true, false]);
+        members.replace(3_000, &[1, 2, 3].into());
+        assert!(!members.is_one_missed(3_000));
     }
 }

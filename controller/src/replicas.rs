@@ -123,7 +123,7 @@ impl Replicas {
             set.master_epoch = set.master_epoch.saturating_add(LOST_EPOCHS);
             set.sync_state_set_epoch = set.sync_state_set_epoch.saturating_add(LOST_EPOCHS);
             (set.master, set.revision) = (None, index);
-            set.restored_epoch = Some(set.master_epoch);
+            (set.restored_epoch, set.knows_all_replicas) = (Some(set.master_epoch), false);
             set.in_sync_unknown |= from != RestoredFrom::Controller;
         }
     }

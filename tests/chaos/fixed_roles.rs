@@ -4,10 +4,13 @@ use crate::damaged_log::{change, wait_places};
 use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, one_at_a_time, queries, wait_until, wire};
 use proto::Command;
+use std::time::Duration;
 
 const SLAVE_NOT_AVAILABLE: i32 = 11;
 /// GET_ALL_CONSUMER_OFFSET, which every replica answers from its own table.
 const ALL_OFFSETS: i32 = 43;
+const QUERY_OFFSET: i32 = 14;
+const RESET_OFFSET: i32 = 222;
 
 /// Returns a broker of the set with these keys.
 fn broker(cluster: &Cluster, name: &str, keys: &[&str]) -> Node {
@@ -171,5 +174,60 @@ fn a_broker_without_controllers_does_not_join_a_set_that_has_them() {
         old.launch();
         old.process().wait_for_output(&why, TIMEOUT);
         cluster.brokers.push(old);
+    }
+}
+
+/// Starts a master with 10 messages, of which a group has read 8, and a slave that knows this.
+fn pair_with_a_reader() -> Cluster {
+    let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
+    cluster.nameservers[0].start();
+    cluster.brokers.push(broker(&cluster, "master", &["brokerRole=ASYNC_MASTER", "brokerId=0"]));
+    cluster.brokers.push(broker(&cluster, "slave", &["brokerRole=SLAVE", "brokerId=1", "slaveReadEnable=true"]));
+    let [master, slave] = [0, 1].map(|it: usize| cluster.brokers[it].address.clone());
+    cluster.brokers[0].start();
+    assert_eq!(queries::create_topic(&master, "orders", 1).expect("an answer").code, queries::OK);
+    assert_eq!(queries::create_group(&master, "readers").expect("an answer").code, queries::OK);
+    (0..10).for_each(|_| assert_eq!(send(&master, "order"), Some(queries::OK)));
+    assert_eq!(queries::commit_offset(&master, "readers", "orders", 0, 8).expect("an answer").code, queries::OK);
+    cluster.brokers[1].start();
+    wait_until("the slave has the offset", TIMEOUT, || {
+        let table = wire::call(&slave, Command::request(ALL_OFFSETS), TIMEOUT).expect("an answer");
+        String::from_utf8_lossy(&table.body).contains("orders@readers")
+    });
+    cluster
+}
+
+#[test]
+fn a_reset_reaches_a_consumer_that_reads_from_the_slave() {
+    let _turn = one_at_a_time();
+    let cluster = pair_with_a_reader();
+    let fields = [("topic", "orders"), ("group", "readers"), ("timestamp", "0"), ("isForce", "true")];
+    let reset = fields.into_iter().fold(Command::request(RESET_OFFSET), |it, (key, value)| it.with_ext(key, value));
+    assert_eq!(wire::call(&cluster.brokers[0].address, reset, TIMEOUT).expect("an answer").code, queries::OK);
+    wait_until("the slave moves the consumer", TIMEOUT, || {
+        let pull = queries::pull_request("readers", "orders", 0, 8, Duration::ZERO);
+        let answer = wire::call(&cluster.brokers[1].address, pull, TIMEOUT).expect("an answer");
+        answer.remark.as_deref() == Some("OFFSET_RESET")
+    });
+}
+
+/// The client would take the group for a new one, and begin at the queue's end.
+#[test]
+fn a_slave_that_has_lost_its_offsets_tells_no_group_where_to_begin() {
+    let _turn = one_at_a_time();
+    let mut cluster = pair_with_a_reader();
+    assert!(cluster.brokers[1].stop().success());
+    cluster.brokers[0].kill();
+    for file in ["consumerOffset.json", "consumerOffset.json.bak"] {
+        std::fs::write(cluster.brokers[1].store().join("config").join(file), "{ damaged").expect("room for a file");
+    }
+    cluster.brokers[1].start();
+    let fields = [("topic", "orders"), ("consumerGroup", "readers"), ("queueId", "0")];
+    for code in [QUERY_OFFSET, ALL_OFFSETS] {
+        wait_until("the slave says why it does not answer", TIMEOUT, || {
+            let question = fields.into_iter().fold(Command::request(code), |it, (key, value)| it.with_ext(key, value));
+            let answer = wire::call(&cluster.brokers[1].address, question, TIMEOUT);
+            answer.is_ok_and(|it| it.remark.unwrap_or_default().contains("has lost its topics, groups or offsets"))
+        });
     }
 }

@@ -87,3 +87,35 @@ fn the_brokers_of_a_cleaned_set_return_with_every_message() {
     load.stop().check(cluster.nameserver());
     cluster.assert_one_log();
 }
+
+/// Both histories are at epoch 1, and the master of both has the id 1. The way back is that of docs/CONTROLLER.md.
+#[test]
+fn an_empty_broker_that_new_controllers_have_elected_takes_no_old_replica() {
+    let _turn = one_at_a_time();
+    let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::default() });
+    cluster.create_topic("orders", 2);
+    cluster.wait_whole();
+    let load = Load::start(cluster.nameserver(), "orders", 2);
+    load.wait_progress(20);
+    let history = load.stop();
+    let addresses = cluster.wait_whole().addresses;
+    let [empty, old] = [1, 2].map(|id| cluster.broker_at(&addresses[&id]).expect("a broker"));
+    cluster.controllers.iter_mut().for_each(|it| it.kill());
+    cluster.brokers.iter_mut().for_each(|it| it.kill());
+    std::fs::remove_dir_all(cluster.brokers[empty].store()).expect("a killed broker's store");
+    replace_controllers(&mut cluster);
+    cluster.brokers[empty].start();
+    assert_eq!(cluster.wait_master(), empty);
+    cluster.brokers[old].launch();
+    cluster.brokers[old].process().wait_for_output("Its messages would be lost in the other history", TIMEOUT);
+
+    cluster.brokers[empty].kill();
+    std::fs::remove_dir_all(cluster.brokers[empty].store()).expect("a killed broker's store");
+    wait_until("the controllers forget the set", TIMEOUT, || {
+        cluster.mqadmin(&["cleanBrokerMetadata", "-c", CLUSTER_NAME, "-bn", BROKER_SET]).status.success()
+    });
+    assert_eq!(cluster.wait_master(), old);
+    cluster.brokers[empty].start();
+    cluster.wait_whole();
+    history.check(cluster.nameserver());
+}

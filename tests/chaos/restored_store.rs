@@ -1,6 +1,7 @@
 //! A replica starts on a backup of its store.
 
-use baton_tests::{Cluster, ClusterSpec, Load, one_at_a_time};
+use baton_tests::cluster::BROKER_SET;
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, one_at_a_time, queries, wait_until};
 use std::process::Command;
 
 /// The master stops last, so it is the only member of the SyncStateSet.
@@ -32,8 +33,12 @@ fn the_last_member_does_not_lead_with_a_backup_while_another_replica_has_more() 
 
     std::fs::remove_dir_all(&store).expect("the store");
     std::fs::rename(&backup, &store).expect("the backup");
+    cluster.brokers[master].launch();
+    wait_until("the controllers wait for the other replica", TIMEOUT, || {
+        let leader = &cluster.controllers[cluster.wait_leader()].address;
+        queries::explain(leader, BROKER_SET).contains("has started on an older copy of its store")
+    });
     cluster.brokers[1 - master].start();
-    cluster.brokers[master].start();
     assert_ne!(cluster.wait_whole().master_address, cluster.brokers[master].address);
     history.check(cluster.nameserver());
 }

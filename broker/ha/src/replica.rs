@@ -54,7 +54,7 @@ pub trait ReplicaEnvironment {
     /// Cuts the log's tail to whole records and adds the epoch to the history (S2). Returns where the epoch starts.
     /// Both changes are durable when this returns.
     fn begin_epoch(&mut self, epoch: Epoch) -> Result<Offset, Failure>;
-    /// Checks whether the epoch history can be written.
+    /// Checks whether a [`Failure::Disk`] is over.
     fn check_disk(&mut self) -> Result<(), Failure>;
 
     /// Ends all replication connections, to slaves and to a master. Afterwards the replica accepts none of their bytes
@@ -83,7 +83,7 @@ pub trait ReplicaEnvironment {
 /// Why an effect was not carried out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// The disk refused a write. That may be temporary.
+    /// The disk refused a write, or the log is being copied again. That may be temporary.
     Disk(String),
     /// The log is damaged, and stays so while the process runs.
     Log(String),

@@ -194,6 +194,7 @@ impl ReplicaEnvironment for Server {
             // repeat it.
             return Ok(self.shared.store.max_offset());
         }
+        check_complete(&self.shared.store)?;
         let end = self.shared.store.seal_tail().map_err(|e| match e {
             StoreError::Io { .. } => Failure::Disk(e.to_string()),
             StoreError::Unusable(_) | StoreError::NotContiguous { .. } => Failure::Log(e.to_string()),
@@ -205,6 +206,7 @@ impl ReplicaEnvironment for Server {
     }
 
     fn check_disk(&mut self) -> Result<(), Failure> {
+        check_complete(&self.shared.store)?;
         self.shared.epochs.check_disk().map_err(|e| Failure::Disk(e.to_string()))
     }
 
@@ -289,6 +291,13 @@ impl ReplicaEnvironment for Server {
     fn alarm(&mut self, text: &str) {
         error!("{text}");
     }
+}
+
+/// Fails while the log lacks what this replica has acknowledged before it set its log aside (S7).
+fn check_complete(store: &Store) -> Result<(), Failure> {
+    let why = "it has set its log aside, and has not copied all of it again. Start another replica. If none is left, \
+               restart this one: the controllers then take the newest log that there is";
+    if store.lacks_lost_bytes() { Err(Failure::Disk(why.to_owned())) } else { Ok(()) }
 }
 
 async fn ask_controllers(

@@ -2,6 +2,7 @@
 //! DELETE_SUBSCRIPTIONGROUP (207), GET_SUBSCRIPTIONGROUP_CONFIG (352), GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201),
 //! GET_CONSUME_STATS (208), QUERY_TOPICS_BY_CONSUMER (343).
 
+use super::topics::MOST_QUEUES;
 use super::topics::{changed, only_on_master, page, queue, queues_from, settings_of};
 use super::{Answer, body, group_missing, header, json, refuse, success};
 use crate::broker::Broker;
@@ -31,6 +32,10 @@ pub(super) fn put(broker: &Arc<Broker>, command: &Command) -> Reply {
 
 fn change(broker: &Broker, group: SubscriptionGroupConfig) -> Result<Change, Command> {
     validate_group(&group.group_name).map_err(|error| refuse(response::INVALID_PARAMETER, error.to_string()))?;
+    if group.retry_queue_nums > MOST_QUEUES {
+        let remark = format!("retryQueueNums is {}: want at most {MOST_QUEUES}", group.retry_queue_nums);
+        return Err(refuse(response::INVALID_PARAMETER, remark));
+    }
     let settings = broker.metadata.settings();
     let current = settings.groups.get(&group.group_name).map(|it| &it.attributes);
     let attributes = changed(current, &group.attributes)?;

@@ -21,6 +21,7 @@ use proto::header::{
     CloneGroupOffsetRequest, GetConsumerStatusRequest, QueryCorrectionOffsetRequest, ResetOffsetRequest,
 };
 use proto::json::{from_slice, to_vec};
+use proto::topic::{REVIVE_GROUP, TRANSACTION_GROUP};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -100,6 +101,9 @@ fn wanted_offsets(broker: &Broker, request: &ResetOffsetRequest) -> Result<Offse
 
 /// Moves a group on this broker, and waits until all required replicas know it (S13).
 async fn move_group(broker: &Broker, group: &str, topic: &str, offsets: &Offsets) -> Result<(), Command> {
+    if [TRANSACTION_GROUP, REVIVE_GROUP].contains(&group) {
+        return Err(refuse(response::NO_PERMISSION, format!("group {group} is the broker's own, and is not moved")));
+    }
     let (topic, group): (Arc<str>, Arc<str>) = (topic.into(), group.into());
     let name = |queue_id| GroupQueue { topic: topic.clone(), group: group.clone(), queue_id };
     for (queue_id, offset) in offsets {
@@ -115,6 +119,8 @@ async fn move_group(broker: &Broker, group: &str, topic: &str, offsets: &Offsets
         broker.pops.wake(&name(queue_id));
     }
     let version = *broker.metadata.versions().borrow();
+    // A broker without slaves would lose the reset if it died.
+    crate::background::save_offsets_now(broker).await;
     let replicated = broker.metadata_replication.wait_replicated(&broker.replication, version).await;
     replicated.map_err(|error| ChangeError::from(error).into())
 }

@@ -135,6 +135,7 @@ fn queue_ends(broker: &Broker) -> BTreeMap<String, BTreeMap<i32, i64>> {
 }
 
 pub(super) fn consumer_offsets(broker: &Broker, command: &Command) -> Answer {
+    broker.check_tables()?;
     match command.ext.get(WITH_POPS) {
         Some(_) => Ok(json(&broker.metadata.offsets().to_file())),
         None => Ok(json(&broker.metadata.offsets().to_java())),

@@ -28,7 +28,7 @@ use std::sync::Arc;
 pub(super) const PAGE: usize = 2000;
 
 /// Most queues that a topic may have.
-const MOST_QUEUES: i32 = 65_536;
+pub(super) const MOST_QUEUES: i32 = 65_536;
 /// Attributes of topics that this broker does not serve. It would store their messages as ordinary ones.
 const UNSERVED: [(&str, &str, &str); 3] = [
     ("queue.type", "BatchCQ", "a batch takes one place in a queue"),

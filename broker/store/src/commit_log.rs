@@ -34,7 +34,7 @@ pub(crate) struct CommitLog {
     max: AtomicI64,
     /// Where the log begins, if that is inside its first file or if it has no file. Otherwise the value has no meaning.
     log_start: AtomicI64,
-    /// Where the log ended when this process began.
+    /// Where the log ended when this process began, or some time ago.
     appended_from: AtomicI64,
     pub max_watch: watch::Sender<Offset>,
     pub flushed_watch: watch::Sender<Offset>,
@@ -108,7 +108,7 @@ impl CommitLog {
         self.log_start.store(offset, Ordering::Release);
     }
 
-    /// The log's end at the start of this process. This process has written everything behind it.
+    /// This process has written everything behind this offset, and has done so lately.
     pub fn appended_from(&self) -> Offset {
         self.appended_from.load(Ordering::Acquire)
     }

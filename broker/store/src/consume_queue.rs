@@ -272,6 +272,11 @@ impl ConsumeQueue {
         index + self.per_file - index % self.per_file
     }
 
+    /// Whether `index` is the first one of a file.
+    pub fn begins_file(&self, index: i64) -> bool {
+        index % self.per_file == 0
+    }
+
     fn find(&self, index: i64) -> Option<Arc<QueueFile>> {
         let files = self.files.read();
         let first = files.first()?.start;

@@ -203,6 +203,12 @@ impl Shared {
         if bytes.len() < known || (damage.kind == DamageKind::Changed && known < size) {
             return Ok(RepairResult::NoCopy);
         }
+        if damage.kind == DamageKind::Changed && self.log.holds(damage.offset, &bytes[..known]) {
+            // Both replicas have the same whole message. Each reader would otherwise report it again.
+            self.damages.remove(part);
+            self.damages.note_wrong_entry(damage);
+            return Ok(RepairResult::Done);
+        }
         let mut content = bytes[..known].to_vec();
         content.resize(size, 0);
         file.replace(damage.position, &content).at(&file.path, "repair")?;

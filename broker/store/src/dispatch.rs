@@ -28,6 +28,8 @@ const IDLE: Duration = Duration::from_secs(1);
 /// Pause after a round on a slave. Without it the thread would wake for each message, and delay the acknowledgement for
 /// which a producer waits. Consumers of a slave get messages this much later.
 const SLAVE_PAUSE: Duration = Duration::from_millis(2);
+/// How far to look for the next record of a queue, in bytes, if a queue offset is in doubt.
+const LOOK_AHEAD: Offset = 16 << 20;
 
 /// What the dispatch lock guards.
 pub(crate) struct Dispatcher {
@@ -59,6 +61,15 @@ pub(crate) enum Round {
 pub(crate) enum OnGap {
     Fill,
     Report,
+}
+
+/// What is wrong in a record's header, which no checksum covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum FalseClaim {
+    /// It belongs to an unknown other queue.
+    Queue,
+    /// It is its queue's next record.
+    QueueOffset,
 }
 
 impl Dispatcher {
@@ -167,6 +178,14 @@ impl Shared {
         let queue = self.queues.get_or_create(record.topic, record.queue_id)?;
         let tags_code = tags_code(record, &self.config.delay_levels);
         let entry = QueueEntry { offset: record.physical_offset, size: record.size as i32, tags_code };
+        if let Some(claim) = self.false_claim(&queue, record) {
+            let (topic, offset, queue_offset) = (record.topic, record.physical_offset, record.queue_offset);
+            warn!(topic, queue = queue.id, offset, queue_offset, ?claim, "the disk has changed a record's header");
+            return match claim {
+                FalseClaim::Queue => Ok(Indexed::Done),
+                FalseClaim::QueueOffset => self.index(d, &Record { queue_offset: queue.next(), ..*record }, on_gap),
+            };
+        }
         let lacks_entries = record.queue_offset > queue.next() && !self.begins_anew(&queue, record);
         if on_gap == OnGap::Report && lacks_entries && entry.end() > queue.max_physical() {
             return Ok(Indexed::Gap);
@@ -189,6 +208,39 @@ impl Shared {
             Staged::Added | Staged::Repeat | Staged::Gap => {}
         }
         Ok(Indexed::Done)
+    }
+
+    /// Judges an old record that does not continue its queue, by the queue's next record. One wrong number would
+    /// otherwise hide all records before it or behind it.
+    fn false_claim(&self, queue: &ConsumeQueue, record: &Record<'_>) -> Option<FalseClaim> {
+        let (at, next) = (record.physical_offset, queue.next());
+        let is_new = || (0..=at).contains(&queue.max_physical());
+        if record.queue_offset == next || !self.may_be_on_disk_only(at) || !is_new() {
+            return None;
+        }
+        match self.next_queue_offset(queue, at + record.size as Offset)? - next {
+            // After 0 the topic may be a new one with the same name.
+            0 if record.queue_offset > 0 => Some(FalseClaim::Queue),
+            1 => Some(FalseClaim::QueueOffset),
+            _ => None,
+        }
+    }
+
+    /// The queue offset of the queue's first record from `from` on, if that is near.
+    fn next_queue_offset(&self, queue: &ConsumeQueue, from: Offset) -> Option<i64> {
+        let (mut reader, mut at, end) = (DiskReader::default(), from, self.log.max());
+        while at < end.min(from + LOOK_AHEAD) {
+            let file = self.log.find(at)?;
+            at = match reader.step(&file, at, (end - at) as usize, Verify::Layout) {
+                Step::Record(it) if has_queue_offset(&it) && (it.topic, it.queue_id) == (&*queue.topic, queue.id) => {
+                    return Some(it.queue_offset);
+                }
+                Step::Record(it) => at + it.size as Offset,
+                Step::NextFile(next) => next,
+                Step::Partial | Step::Unwritten | Step::Invalid(_) => return None,
+            };
+        }
+        None
     }
 
     /// Writes the staged entries, then publishes the position. So the position never runs ahead of the queues.

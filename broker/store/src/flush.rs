@@ -133,8 +133,9 @@ impl Shared {
 
     pub fn run_checkpoint(&self) {
         self.checkpoint_wake.register_thread();
-        let mut pause = CHECKPOINT_INTERVAL;
+        let (mut pause, mut aging) = (CHECKPOINT_INTERVAL, self.begin_aging(monotonic_ms()));
         while !self.is_stopped() {
+            self.age_messages(&mut aging, monotonic_ms());
             std::thread::park_timeout(pause);
             if self.is_stopped() {
                 return;

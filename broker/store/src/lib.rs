@@ -711,6 +711,17 @@ impl Store {
         self.shared.losses_reported()
     }
 
+    /// Call this before acknowledged bytes below `end` are cut (S7). The next start then reports a loss. Fails if the
+    /// disk takes no note of it.
+    pub fn note_loss(&self, end: Offset) -> Result<(), StoreError> {
+        self.shared.note_loss(end)
+    }
+
+    /// Whether the log ends before what [`Store::note_loss`] was told.
+    pub fn lacks_lost_bytes(&self) -> bool {
+        self.shared.lacks_lost_bytes()
+    }
+
     /// Stops the store: flushes everything, writes the checkpoint, and removes the abort file. After an error the next
     /// start recovers as after a crash.
     pub fn shutdown(&self) -> Result<(), StoreError> {

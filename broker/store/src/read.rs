@@ -52,7 +52,10 @@ impl Shared {
             if entries.is_empty() {
                 if result.messages.is_empty() {
                     result.status = GetStatus::OffsetFoundNull;
-                    result.next_begin_offset = queue.roll(result.next_begin_offset);
+                    // A queue that was deleted meanwhile has nothing to skip.
+                    if result.next_begin_offset < queue.max() {
+                        result.next_begin_offset = queue.roll(result.next_begin_offset);
+                    }
                 }
                 break;
             }

@@ -13,17 +13,38 @@ use crate::commit_log::has_size;
 use crate::damage::DamageKind;
 use crate::disk_reader::{DiskReader, is_whole};
 use crate::mapped_file::{MappedFile, PAGE, pieces};
+use crate::queue_table::has_queue_offset;
 use crate::scan::{Step, Verify};
 use crate::{LogSlice, Shared, StoreError, filler};
-use proto::Offset;
 use proto::message::{BLANK_MAGIC, MIN_SIZE, Record, store_timestamp};
 use proto::queue_entry::QueueEntry;
+use proto::{Millis, Offset};
 use std::ops::Range;
 
 /// How many of the log's newest bytes count as in memory. Any machine that runs a broker keeps that many there.
 const IN_MEMORY: i64 = 64 << 20;
+/// How long they do at least. On a quiet broker the kernel may want their memory for something else.
+const IN_MEMORY_MS: Millis = 30_000;
+
+/// The log's end at some time.
+pub(crate) struct Aging {
+    end: Offset,
+    since: Millis,
+}
 
 impl Shared {
+    pub fn begin_aging(&self, now: Millis) -> Aging {
+        Aging { end: self.log.max(), since: now }
+    }
+
+    /// Lets messages no longer count as in memory after [`IN_MEMORY_MS`] to twice that. Call this every few seconds.
+    pub fn age_messages(&self, aging: &mut Aging, now: Millis) {
+        if now >= aging.since + IN_MEMORY_MS {
+            self.log.set_appended_from(aging.end.min(self.log.max()));
+            *aging = self.begin_aging(now);
+        }
+    }
+
     /// Up to `max_len` bytes from `offset`, within one file. `None` at the log's end or outside the log. Fails if the
     /// disk cannot read them, and then the broker hears of the damage.
     pub fn read_log(&self, offset: Offset, max_len: usize) -> Result<Option<LogSlice>, StoreError> {
@@ -74,8 +95,9 @@ impl Shared {
         places.find_map(|at| reader.first_intact(file, at, end).filter(|it| *it <= from)).unwrap_or(first)
     }
 
-    /// Whether the record's queue has it at another place than it says. No checksum covers its queue offset, and a
-    /// slave would build its queue by that. `numbers` spares the look at the queue for records that follow each other.
+    /// Whether the queue that the record names has it at another place, or has passed it. No checksum covers its queue
+    /// and its queue offset, and a slave would build its queues by them. `numbers` spares the look at the queue for
+    /// records that follow each other.
     fn is_misnumbered(&self, record: &Record<'_>, numbers: &mut QueueOffsets) -> bool {
         let (topic, id, at) = (record.topic, record.queue_id, record.physical_offset);
         let follows = record.queue_offset > 0 && record.queue_offset == numbers.get(topic, id);
@@ -83,11 +105,14 @@ impl Shared {
         if follows || self.damages.is_wrong_entry(at, 0) {
             return false;
         }
+        let is_dispatched = at < self.dispatched_offset() && has_queue_offset(record);
         self.queues.get(topic, id).is_some_and(|queue| {
             let has = |index| queue.entries(index, 1).is_ok_and(|it| it.first().is_some_and(|it| it.offset == at));
             // The queue may get the record between the two looks.
             let has_elsewhere = |index| index != record.queue_offset && has(index);
-            !has(record.queue_offset) && queue.next_at(at).is_ok_and(has_elsewhere)
+            // A record before the queue's first one may be of a deleted topic.
+            let has_passed = |index| is_dispatched && index > queue.min() && !has(index);
+            !has(record.queue_offset) && queue.next_at(at).is_ok_and(|it| has_elsewhere(it) || has_passed(it))
         })
     }
 

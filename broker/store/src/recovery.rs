@@ -9,6 +9,7 @@
 //!   inside the log. Then RocketMQ has written the checkpoint, or a part of the log is gone.
 
 use crate::checkpoint::{Checkpoint, Verified};
+use crate::consume_queue::ConsumeQueue;
 use crate::disk_reader::DiskReader;
 use crate::dispatch::{Dispatcher, OnGap, Round};
 use crate::durable::At;
@@ -227,6 +228,10 @@ impl Shared {
         let mut entries = 0;
         for queue in self.queues.all() {
             queue.recover_below(verified.dispatched)?;
+            if self.lacks_beginning(&queue)? {
+                warn!(queue = %queue.dir().display(), "the first file of a consume queue is missing");
+                queue.clear()?;
+            }
             entries += queue.counted();
         }
         if entries != verified.entries {
@@ -237,6 +242,18 @@ impl Shared {
             );
         }
         Ok(entries == verified.entries)
+    }
+
+    /// Whether a queue may have lost its first file. Otherwise its first slot is blank or has expired, or the store has
+    /// noted that the queue begins there.
+    fn lacks_beginning(&self, queue: &ConsumeQueue) -> Result<bool, StoreError> {
+        let (limits, start) = (self.topics.get(), queue.state().start);
+        let noted = [0, limits.queue_end(&queue.topic, queue.id), limits.queue_begin(&queue.topic, queue.id)];
+        if noted.contains(&start) {
+            return Ok(false);
+        }
+        let first = queue.entry(start).at(queue.dir(), "read")?;
+        Ok(first.is_some_and(|it| it.is_written() && !it.is_pre_blank() && it.offset > self.log.min()))
     }
 
     /// Whether the newest entry of all queues points at its record. If not, log and queues do not belong together, or a

@@ -124,12 +124,17 @@ impl Shared {
 
     /// Notes the ends of queues that have no record behind `begin`, the log's new beginning. Otherwise only the queues'
     /// files would have them, and these may be lost and built again from the log.
+    ///
+    /// Also notes the end of what expires if a queue's file ends there. The next start would take that file for lost.
     fn keep_ends(&self, begin: Offset) -> Result<(), StoreError> {
-        let queues = self.queues.all();
-        let of_gone = queues.iter().filter(|queue| queue.max_physical() <= begin);
-        let ends: Vec<QueueEnd> = of_gone
-            .map(|queue| QueueEnd { topic: queue.topic.to_string(), queue_id: queue.id, end: queue.next() })
-            .collect();
+        let mut ends = Vec::new();
+        for queue in self.queues.all() {
+            // A queue that cannot be read must not keep the disk full.
+            let Ok(end) = queue.next_at(begin) else { continue };
+            if queue.max_physical() <= begin || queue.begins_file(end) {
+                ends.push(QueueEnd { topic: queue.topic.to_string(), queue_id: queue.id, end });
+            }
+        }
         self.topics.change(|limits| limits.raise(&ends))
     }
 }

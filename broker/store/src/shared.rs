@@ -52,6 +52,8 @@ pub(crate) struct Shared {
     /// The log's end after the last bytes that this replica has copied from a master. Below it a queue may still get
     /// entries with lower queue offsets than its next message.
     pub copied_to: AtomicI64,
+    /// Up to where the log had acknowledged bytes that this process has cut. 0 if it has cut none.
+    lost_until: AtomicI64,
     /// Copy of the dispatcher's position that is read without its lock.
     pub dispatched: AtomicI64,
     pub grown: Mutex<BTreeMap<(Arc<str>, i32), i64>>,
@@ -130,6 +132,7 @@ impl Shared {
             confirm: AtomicI64::new(0),
             topics: TopicLimitsFile::open(&root, disk.clone())?,
             copied_to: AtomicI64::new(0),
+            lost_until: AtomicI64::new(0),
             dispatched: AtomicI64::new(0),
             grown: Mutex::default(),
             grown_notify: Notify::new(),
@@ -213,7 +216,20 @@ impl Shared {
         Ok(())
     }
 
+    pub fn note_loss(&self, end: Offset) -> Result<(), StoreError> {
+        self.lost_until.fetch_max(end, Ordering::AcqRel);
+        host_boot::note_lost_flushed(&self.config.root, &self.disk)
+    }
+
+    pub fn lacks_lost_bytes(&self) -> bool {
+        self.log.max() < self.lost_until.load(Ordering::Acquire)
+    }
+
     pub fn losses_reported(&self) -> Result<(), StoreError> {
+        // A process reports only what its start has found.
+        if self.lacks_lost_bytes() {
+            return Ok(());
+        }
         let root = &self.config.root;
         host_boot::note_boot_id(root, &self.disk)?;
         if self.config.flush == FlushDiskType::SyncFlush && host_boot::flush_type(root) == FlushDiskType::AsyncFlush {

@@ -134,7 +134,9 @@ impl Liveness {
         }
         let is_lost = set.view.in_sync_unknown || set.unknown_epoch().is_some();
         is_lost.then(|| {
-            format!("these controllers have no memory of {broker_set}: they compare the logs of its replicas first")
+            format!(
+                "the controllers do not know which replicas of {broker_set} are in sync: they compare the logs first"
+            )
         })
     }
 }
@@ -169,7 +171,7 @@ impl MonitoredSet {
         let [quiet, late] = self.logs_due(leading_since);
         // After an unclean election a replica outside the old SyncStateSet may have the newest log.
         let is_whole = !self.has_unregistered && alive.iter().all(fit) && self.has_last_members(&alive);
-        (is_whole || (all && now >= quiet) || now >= late) && !self.awaits_disk(now)
+        (is_whole || (all && !self.has_unregistered && now >= quiet) || now >= late) && !self.awaits_disk(now)
     }
 
     /// Whether the last master is here with its whole SyncStateSet, and no member has had a role at a later epoch. Its

@@ -25,6 +25,13 @@ pub struct BrokerSet {
     /// kept more. The next master is chosen by its log, and this replica has to take part.
     #[serde(default)]
     pub unclean_last: Option<BrokerId>,
+    /// Whether that member has started on an older copy of its store. All other replicas then have to take part, too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_all: bool,
+    /// Whether these controllers have elected the set's first master, and have forgotten no replica since. An unknown
+    /// replica that has promised an epoch then has it from other controllers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub knows_all_replicas: bool,
     /// The epoch with which a restored or forced group of controllers began. Its SyncStateSet may have been out of
     /// date. Only explanations use this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -84,6 +91,12 @@ impl Replica {
     /// election. A Java replica expects to be the only member.
     pub fn is_baton(&self) -> bool {
         self.boot_id.is_some()
+    }
+
+    /// Whether a store that knows these processes is an older copy of this replica's, such as a backup or a snapshot.
+    /// It may lack acknowledged messages (S7).
+    pub fn is_newer_than(&self, boot_ids: &[String]) -> bool {
+        self.boot_id.as_ref().is_some_and(|last| !boot_ids.contains(last))
     }
 
     /// The addresses on which the replica's process listens.

@@ -62,6 +62,7 @@ impl BrokerSet {
             self.end_mastership(index, at_ms, Cause::Cleaned, Vec::new());
         }
         self.replicas.retain(|id, _| !ids.contains(id));
+        self.knows_all_replicas = false;
         self.eligible.retain(|id| !ids.contains(id));
         self.complete_before.retain(|id| !ids.contains(id));
         self.drained.retain(|id| !ids.contains(id));

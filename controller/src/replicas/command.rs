@@ -56,6 +56,9 @@ pub struct Register {
     pub boot_id: Option<String>,
     /// The replica's previous process may have lost bytes that it had acknowledged (S7).
     pub unclean: bool,
+    /// The replica has started on an older copy of its store ([`super::Replica::is_newer_than`]).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_older_copy: bool,
     /// The address of another live process with this id. Two brokers then share one identity file.
     pub taken_by: Option<String>,
     /// The newest epoch that the replica has promised. 0 if there is none, or if the replica did not report it.

@@ -70,7 +70,12 @@ impl BrokerSet {
             let newest = self.best(fit, Order::Log).map(|it| it.id);
             let is_newest = elect.designated().is_none_or(|id| newest == Some(id));
             let is_here = |id| is_newest && elect.alive.iter().any(|it| it.id == id && self.is_fit(it));
-            let is_known = elect.unclean != UncleanElection::Forbidden || awaited.is_none_or(is_here);
+            // A learner is never fit, but it promises.
+            let has_come = |it: &&Candidate| self.is_fit(it) || it.promised >= Some(self.master_epoch);
+            let have_all_come =
+                self.replicas.keys().all(|id| elect.alive.iter().filter(has_come).any(|it| it.id == *id));
+            let is_complete = awaited.is_none_or(is_here) && (have_all_come || !self.awaits_all);
+            let is_known = elect.unclean != UncleanElection::Forbidden || is_complete;
             return is_known.then_some((Eligibility::NewestLog, all)).into_iter().collect();
         }
         let is_alive = |ids: &BTreeSet<BrokerId>| elect.alive.iter().any(|it| ids.contains(&it.id));
@@ -228,7 +233,8 @@ impl BrokerSet {
         // them.
         let reported = command.alive.iter().map(Candidate::newest_epoch).max().unwrap_or(0).max(command.promised);
         self.master_epoch = self.master_epoch.max(reported).saturating_add(1);
-        (self.in_sync_unknown, self.unclean_last) = (false, None);
+        (self.in_sync_unknown, self.unclean_last, self.awaits_all) = (false, None, false);
+        self.knows_all_replicas |= eligibility == Eligibility::First && reported == 0;
         let winner = command.alive.iter().find(|it| it.id == id);
         self.erased_epoch.take_if(|erased| winner.is_some_and(|it| (1..=*erased).contains(&it.epoch)));
         // A RocketMQ master reports no minimum, and may acknowledge alone whatever its predecessor wanted.

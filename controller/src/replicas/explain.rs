@@ -398,6 +398,13 @@ fn health_text(state: HealthState) -> String {
 
 fn advice(set: &BrokerSet, now: &[ReplicaHealth]) -> String {
     let may = set.complete_replicas();
+    if let Some(id) = set.unclean_last.filter(|_| set.awaits_all) {
+        return format!(
+            " Broker {id} was the last one in sync, and has started on an older copy of its store. Start all other \
+             replicas: the newest log will lead. Remove those that are gone (`mqadmin removeBroker`). \
+             {ALLOW_UNCLEAN} does without them."
+        );
+    }
     if set.in_sync_unknown {
         let awaited = set.unclean_last.map_or(String::new(), |id| {
             format!(

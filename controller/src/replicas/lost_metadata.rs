@@ -78,21 +78,33 @@ impl BrokerSet {
     /// master since. The set then has two histories, and one of them would be lost. The same holds for an epoch of an
     /// erased set, if an empty replica has become master since.
     pub(super) fn check_epoch(&mut self, index: u64, epoch: Epoch, at_ms: i64) -> Result<EpochReport, Refusal> {
-        let is_erased = !self.in_sync_unknown && self.erased_epoch.is_some_and(|it| (1..=it).contains(&epoch));
-        if epoch <= self.master_epoch && !is_erased {
-            return Ok(EpochReport::Known);
+        if self.is_of_other_history(epoch) {
+            return Err(self.other_history(epoch));
         }
-        if self.master_epoch > 0 && !self.in_sync_unknown {
-            return Err(Refusal::OtherHistory {
-                broker_set: self.name.clone(),
-                promised: epoch,
-                current: self.master_epoch,
-            });
+        if epoch <= self.master_epoch {
+            return Ok(EpochReport::Known);
         }
         // Other replicas, which have not spoken yet, may know of later elections.
         self.await_newest_log(index, epoch.saturating_add(LOST_EPOCHS), at_ms);
         self.revision = index;
         Ok(EpochReport::Unknown)
+    }
+
+    /// Whether the set has had a master under these controllers, and that master's history lacks this epoch.
+    fn is_of_other_history(&self, epoch: Epoch) -> bool {
+        // The restart of the last member makes the SyncStateSet unknown, but not the history.
+        let has_history = self.master_epoch > 0 && (!self.in_sync_unknown || self.unclean_last.is_some());
+        has_history && (epoch > self.master_epoch || self.erased_epoch.is_some_and(|it| (1..=it).contains(&epoch)))
+    }
+
+    /// Whether a replica without an id here has its promise from another history. The numbers alone may not tell,
+    /// because each history begins with epoch 1.
+    pub(super) fn is_foreign(&self, promised: Epoch) -> bool {
+        (self.knows_all_replicas && promised > 0) || self.is_of_other_history(promised)
+    }
+
+    pub(super) fn other_history(&self, promised: Epoch) -> Refusal {
+        Refusal::OtherHistory { broker_set: self.name.clone(), promised, current: self.master_epoch }
     }
 
     /// Begins an epoch without a master. The next master is chosen by its log.

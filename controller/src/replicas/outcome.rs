@@ -80,8 +80,8 @@ pub enum ElectFailure {
     )]
     NoneAble { broker_set: String },
     #[error(
-        "the controllers have no memory of {broker_set}, and compare the logs of its replicas; start those that are \
-         not running"
+        "the controllers do not know which replicas of {broker_set} are in sync, and compare their logs; start those \
+         that are not running"
     )]
     InSyncUnknown { broker_set: String },
 }
@@ -96,8 +96,9 @@ pub enum Refusal {
     #[error("Fail to apply brokerId: {id} in broker-set: {broker_set}")]
     IdTaken { broker_set: String, id: BrokerId },
     #[error(
-        "BrokerId: {id} of broker-set: {broker_set} is in use by the live broker at {address}; give this broker a \
-         store directory of its own (its identity file is a copy, or new controllers have given the id away)"
+        "BrokerId: {id} of broker-set: {broker_set} is in use by the live broker at {address}. If this store is a \
+         copy, give this broker a store directory of its own. If new controllers have given the id away, keep this \
+         store: stop that broker, run `mqadmin cleanBrokerMetadata` for the set, and start that one last and empty"
     )]
     IdInUse { broker_set: String, id: BrokerId, address: String },
     #[error(
@@ -119,7 +120,7 @@ pub enum Refusal {
         "this replica has promised epoch {promised} of {broker_set}, of which these controllers know nothing: they \
          have elected a master of their own since and are at epoch {current}. Its messages would be lost in the other \
          history. If they count, stop the set's other brokers, run `mqadmin cleanBrokerMetadata` for the set, and \
-         start this broker first; if they do not, empty its store"
+         start this broker first, then the others with empty stores; if they do not, empty its store"
     )]
     OtherHistory { broker_set: String, promised: Epoch, current: Epoch },
     #[error("Broker-set: {0} hasn't been registered in controller")]
@@ -194,7 +195,7 @@ pub enum Refusal {
     #[error(
         "nothing was erased: nobody but {ids:?} may become master of {broker_set}, and the others would be without one \
          for ever. Choose one of them first and accept the loss with `mqadmin electMaster … --unclean`, or erase the \
-         whole set (without `-b`)"
+         whole set (`mqadmin cleanBrokerMetadata` without `-b`)"
     )]
     CleanLastInSync { broker_set: String, ids: BTreeSet<BrokerId> },
     #[error("Broker {0} is not existed,clean broker data failure.")]

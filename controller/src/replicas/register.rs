@@ -63,6 +63,10 @@ impl Replicas {
             return Outcome::Refused(Refusal::SetNotRegistered(command.broker_set));
         };
         let Some(replica) = set.replicas.get(&command.id) else {
+            // It must not get its id back. Otherwise it would be let in as soon as the epochs here have passed its own.
+            if set.is_foreign(command.promised) {
+                return Outcome::Refused(set.other_history(command.promised));
+            }
             return Outcome::Refused(Refusal::IdNotRegistered { broker_set: command.broker_set, id: command.id });
         };
         let restarted = replica.boot_id != command.boot_id;
@@ -106,7 +110,7 @@ impl BrokerSet {
         if self.master == Some(command.id) {
             self.end_mastership(index, command.at_ms, Cause::Restarted, Vec::new());
         }
-        if command.unclean {
+        if command.unclean || command.is_older_copy {
             self.remove_from_sync_state_set(index, command);
         }
     }
@@ -121,6 +125,7 @@ impl BrokerSet {
                 self.await_newest_log(index, self.master_epoch.saturating_add(1), command.at_ms);
                 self.unclean_last = Some(command.id);
             }
+            self.awaits_all |= command.is_older_copy && self.unclean_last == Some(command.id);
             return;
         }
         self.eligible.remove(&command.id);

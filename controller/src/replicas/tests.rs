@@ -34,6 +34,8 @@ enum Step {
         #[arg(key)]
         unclean: Option<bool>,
         #[arg(key)]
+        copy: Option<bool>,
+        #[arg(key)]
         taken: Option<String>,
         #[arg(key)]
         promised: Option<i32>,
@@ -191,7 +193,7 @@ impl Machine {
                 max_sets: None,
                 at_ms: self.at(),
             }),
-            Step::Register { id, address, boot, unclean, taken, promised, withdrawn } => {
+            Step::Register { id, address, boot, unclean, copy, taken, promised, withdrawn } => {
                 RaftCommand::Register(Register {
                     broker_set,
                     id: *id,
@@ -199,6 +201,7 @@ impl Machine {
                     ha_address: boot.as_ref().map(|_| format!("{address}-ha")),
                     boot_id: boot.clone(),
                     unclean: unclean.unwrap_or(false),
+                    is_older_copy: copy.unwrap_or(false),
                     taken_by: taken.clone(),
                     promised: promised.unwrap_or(0),
                     withdrawn: *withdrawn,

@@ -107,14 +107,13 @@ impl Service {
         Ok(self.raft.read(move |it| it.get(&broker_set).is_some_and(|set| set.retired.contains(&id))).await?)
     }
 
-    /// Whether the replica's store does not know the process that has registered last. It was then restored from a
-    /// backup or a snapshot, and may lack acknowledged messages (S7).
+    /// Whether the replica's store does not know the process that has registered last.
     async fn has_older_copy(&self, request: &RegisterBrokerToControllerRequest) -> Result<bool, Failure> {
         let Some(earlier) = &request.earlier_boot_ids else { return Ok(false) };
         let (broker_set, id) = (request.broker_name.clone(), request.broker_id);
-        let last = self.raft.read(move |it| it.get(&broker_set)?.replicas.get(&id)?.boot_id.clone()).await?;
-        let is_known = |last: &str| earlier.split(';').chain(request.boot_id.as_deref()).any(|it| it == last);
-        Ok(last.is_some_and(|it| !is_known(&it)))
+        let known: Vec<_> = earlier.split(';').map(str::to_owned).chain(request.boot_id.clone()).collect();
+        let is_newer = move |it: &Replicas| Some(it.get(&broker_set)?.replicas.get(&id)?.is_newer_than(&known));
+        Ok(self.raft.read(is_newer).await?.unwrap_or(false))
     }
 
     pub(super) async fn register(&self, request: &Command) -> Result<Command, Failure> {
@@ -138,7 +137,8 @@ impl Service {
             address: request.broker_address,
             ha_address: request.ha_address,
             boot_id: request.boot_id,
-            unclean: request.unclean_shutdown.unwrap_or(false) || is_older_copy,
+            unclean: request.unclean_shutdown.unwrap_or(false),
+            is_older_copy,
             taken_by: None,
             promised: newest_epoch(request.promised_epoch, 0),
             withdrawn: request.withdrawn_epoch,

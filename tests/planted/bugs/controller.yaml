@@ -144,8 +144,8 @@
   what: the last member leads with a backup of its store, and the others cut acknowledged messages (S7)
   test: restored_store::the_last_member_does_not_lead_with_a_backup_while_another_replica_has_more
   edits:
-    - file: controller/src/rpc/broker.rs
-      sound: '!is_known(&it)'
+    - file: controller/src/replicas/broker_set.rs
+      sound: '!boot_ids.contains(last)'
       faulty: 'false'
 
 - name: EmptyMasterOfAnErasedSetCutsTheOthers
@@ -155,3 +155,19 @@
     - file: controller/src/replicas/lost_metadata.rs
       sound: self.erased_epoch.is_some_and(|it| (1..=it).contains(&epoch))
       faulty: 'false'
+
+- name: EmptyFirstMasterCutsOldReplicas
+  what: new controllers elect an empty broker at epoch 1, and a replica of the old epoch 1 follows it
+  test: replicas::tests::scripts::a_first_master_that_began_empty_takes_no_replica_with_a_past
+  edits:
+    - file: controller/src/replicas/lost_metadata.rs
+      sound: 'self.knows_all_replicas && promised > 0'
+      faulty: 'false'
+
+- name: BackupLeadsBeforeTheOthersCome
+  what: the last member starts on a backup, and is elected before the replicas that have more (S7)
+  test: replicas::tests::scripts::a_last_member_with_an_older_copy_waits_for_all_other_replicas
+  edits:
+    - file: controller/src/replicas/elect.rs
+      sound: 'have_all_come || !self.awaits_all'
+      faulty: 'true'

@@ -202,3 +202,20 @@
       after: let is_here =
       sound: self.is_fit(it)
       faulty: self.has_promised(it)
+
+- name: ResetMissesFixedSlave
+  what: a reset never reaches a consumer that reads from a slave with a fixed role
+  test: fixed_roles::a_reset_reaches_a_consumer_that_reads_from_the_slave
+  edits:
+    - file: broker/src/metadata/sync/java.rs
+      after: 'reset_queues: Some('
+      sound: '!it.is_empty()'
+      faulty: 'false'
+
+- name: SlaveWithoutOffsetsAnswers
+  what: a slave that has lost its offsets lets groups begin at the end of their queues
+  test: fixed_roles::a_slave_that_has_lost_its_offsets_tells_no_group_where_to_begin
+  edits:
+    - file: broker/src/broker.rs
+      sound: 'self.metadata.is_lost()'
+      faulty: 'false'

@@ -266,3 +266,27 @@
     - file: broker/ha/src/replication.rs
       sound: config.promise_file.exists()
       faulty: 'false'
+
+- name: UnheardSlaveKeepsOthersOut
+  what: each proposal names a slave that the controllers do not hear, so no other one joins
+  test: replica::master::tests::scripts::a_slave_that_the_controllers_refuse_keeps_no_other_one_out
+  edits:
+    - file: broker/ha/src/replica/master.rs
+      sound: 'self.joining == Joining::Together'
+      faulty: 'false'
+
+- name: RefusalsPutOffTheFence
+  what: sends wait for a dead slave, because refused proposals take the place of the fence (S3)
+  test: replica::master::tests::scripts::refused_proposals_do_not_put_off_the_fence
+  edits:
+    - file: broker/ha/src/replica/master.rs
+      sound: '!self.in_sync.is_certain()'
+      faulty: 'false'
+
+- name: EmptiedLogLeads
+  what: a former member that has set its log aside is elected with a part of it (S7)
+  test: a_replica_that_has_set_its_log_aside_does_not_lead_before_it_has_copied_it_again
+  edits:
+    - file: broker/ha/src/server.rs
+      sound: 'store.lacks_lost_bytes()'
+      faulty: 'false'

@@ -134,3 +134,43 @@
     - file: broker/store/src/retention.rs
       sound: self.expire_queues(self.log.min())
       faulty: self.keep_ends(self.log.min()).and_then(|()| self.expire_queues(self.log.min()))
+
+- name: MissingFirstQueueFileHidesMessages
+  what: a start takes the messages of a queue's missing first file for expired
+  test: tests::damaged::a_queue_that_has_lost_its_first_file_is_built_again
+  edits:
+    - file: broker/store/src/recovery.rs
+      sound: 'self.lacks_beginning(&queue)?'
+      faulty: 'false'
+
+- name: ChangedQueueOffsetHidesTheQueue
+  what: one changed queue offset hides all other messages of a queue that is built again
+  test: tests::damaged::a_changed_queue_offset_hides_no_message_when_its_queue_is_built_again
+  edits:
+    - file: broker/store/src/dispatch.rs
+      sound: '!is_new()'
+      faulty: 'true'
+
+- name: SlaveCopiesChangedQueueId
+  what: a new replica copies a record whose queue id the disk has changed
+  test: tests::damaged::no_slave_copies_a_changed_queue_id_unless_another_replica_has_the_same
+  edits:
+    - file: broker/store/src/readable.rs
+      sound: 'has_passed(it)'
+      faulty: 'false'
+
+- name: NewestMessagesAreNeverChecked
+  what: a quiet broker delivers changed messages, however old they are
+  test: tests::damaged::a_message_of_this_process_is_checked_after_a_minute
+  edits:
+    - file: broker/store/src/readable.rs
+      sound: 'now >= aging.since + IN_MEMORY_MS'
+      faulty: 'false'
+
+- name: FillerBeforeTheMemberIsBack
+  what: a message is given up while the only replica with a copy restarts
+  test: repair::tests::a_member_is_missed_for_ten_minutes_or_until_it_is_back
+  edits:
+    - file: broker/src/repair.rs
+      sound: 'now < left + LONGEST_ABSENCE_MS'
+      faulty: 'false'

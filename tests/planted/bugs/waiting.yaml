@@ -235,3 +235,11 @@
     - file: broker/src/routes.rs
       sound: if is_last { TIMEOUT } else { NEXT_AFTER }
       faulty: TIMEOUT
+
+- name: LaggingSlaveSkipsWaitingMessages
+  what: a returning master skips the delayed messages that its slave had not copied
+  test: metadata::sync::returning_master::tests::a_slave_has_read_no_message_before_its_log_or_behind_it
+  edits:
+    - file: broker/src/metadata/sync/returning_master.rs
+      sound: 'log.contains(&position)'
+      faulty: 'log.start <= position'

@@ -358,8 +358,9 @@ impl SlaveEnvironment for Connection<'_> {
             Trouble::Diverged { at } => error!(
                 master,
                 at,
-                "this log and the master's have the same epochs and different bytes: two masters have used one epoch. \
-                 This log is kept in truncated/, and the master's is copied"
+                "this log and the master's have the same epochs and different bytes: two masters have used one epoch, \
+                 or a disk has changed bytes that no checksum covers. This log is kept in truncated/, and the \
+                 master's is copied"
             ),
             Trouble::Ahead { end, masters_end } => {
                 error!(master, end, masters_end, "{AHEAD}");

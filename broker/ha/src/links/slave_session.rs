@@ -190,7 +190,11 @@ fn perform(env: &mut impl SlaveEnvironment, protocol: HaProtocol, output: Output
         Output::AskOldest => env.ask_oldest(),
         Output::LeftBehind { end, oldest } => env.alarm(Trouble::LeftBehind { end, oldest }),
         Output::OutOfRange { end, oldest } => env.alarm(Trouble::OutOfRange { end, oldest }),
-        Output::Diverged { at } => env.alarm(Trouble::Diverged { at }),
+        Output::Diverged { at, end } => {
+            // The controllers may still count on this log (S7).
+            env.store().note_loss(end)?;
+            env.alarm(Trouble::Diverged { at });
+        }
         Output::Ahead { end, masters_end } => env.alarm(Trouble::Ahead { end, masters_end }),
         Output::OtherLog { at } => env.alarm(Trouble::OtherLog { at }),
         Output::Disconnect(why) => bail!(why),

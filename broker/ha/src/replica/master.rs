@@ -164,6 +164,18 @@ pub struct Master {
     /// When the last change was proposed.
     proposed_at: Millis,
     fence: Fence,
+    joining: Joining,
+}
+
+/// Which of the slaves that may join the master proposes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Joining {
+    Together,
+    /// The controllers have refused a change. They may not hear one of the slaves, which must not keep the others out.
+    /// `last` was proposed last.
+    InTurn {
+        last: BrokerId,
+    },
 }
 
 /// The state of the fence that ends the doubt about earlier proposals.
@@ -201,6 +213,7 @@ impl Master {
             propose_after: now,
             proposed_at: now,
             fence: Fence::Untried,
+            joining: Joining::Together,
         }
     }
 
@@ -346,7 +359,7 @@ impl Master {
     fn on_committed(&mut self, now: Millis, set: BTreeSet<BrokerId>, set_epoch: i32, out: &mut Vec<Output>) {
         if self.in_sync.adopt(set, set_epoch) {
             self.members_version += 1;
-            self.fence = Fence::Untried;
+            (self.fence, self.joining) = (Fence::Untried, Joining::Together);
             self.close_outsiders(now, out);
             out.push(Output::SetChanged);
         } else if self.fence == Fence::Refused
@@ -384,11 +397,14 @@ impl Master {
         if self.fence == Fence::Asked {
             self.fence = if outcome == ProposalOutcome::Refused { Fence::Refused } else { Fence::Untried };
         }
+        if outcome == ProposalOutcome::Refused && self.joining == Joining::Together {
+            self.joining = Joining::InTurn { last: 0 };
+        }
         let before = self.in_sync.set_epoch();
         self.in_sync.on_outcome(outcome);
         self.members_version += 1;
         if before != self.in_sync.set_epoch() {
-            self.fence = Fence::Untried;
+            (self.fence, self.joining) = (Fence::Untried, Joining::Together);
             out.push(Output::SetChanged);
         }
         if !accepted {
@@ -461,9 +477,9 @@ impl Master {
         // The controllers refuse a change as a whole. If one change removed a dead member and added a slave that they
         // do not hear, the dead member would stay.
         if set.len() == committed.len() {
-            set.extend(self.slaves.keys().filter(|id| self.may_join(now, **id)));
+            set.extend(self.next_to_join(now));
         }
-        match is_unchanged {
+        match set == *self.in_sync.committed() {
             // A proposal is in doubt, and the controllers take no fence. Only a read of the set can help.
             true if self.fence == Fence::Refused => {
                 self.propose_after = now + PROPOSE_AGAIN_MS;
@@ -478,8 +494,24 @@ impl Master {
         out.push(Output::Propose { set, set_epoch: self.in_sync.set_epoch() });
     }
 
+    /// The slaves that the next proposal adds.
+    fn next_to_join(&mut self, now: Millis) -> Vec<BrokerId> {
+        let ready: Vec<BrokerId> = self.slaves.keys().copied().filter(|id| self.may_join(now, *id)).collect();
+        let Joining::InTurn { last } = &mut self.joining else { return ready };
+        // A refusal ends no doubt, so the fence goes first. Until then sends wait for each slave that was proposed,
+        // even for a dead one.
+        if !self.in_sync.is_certain() {
+            return Vec::new();
+        }
+        let next = ready.iter().find(|id| **id > *last).or(ready.first()).copied();
+        *last = next.unwrap_or(*last);
+        next.into_iter().collect()
+    }
+
     fn must_leave(&self, now: Millis, id: BrokerId) -> bool {
-        self.is_lost(now, id) || self.lacks_metadata(now, id) && self.enough_stay(now)
+        // A member may come back as a learner. It cannot be elected then, so it must not count as a copy.
+        let is_learner = self.slaves.get(&id).is_some_and(|it| it.kind == SlaveKind::Learner);
+        is_learner || self.is_lost(now, id) || self.lacks_metadata(now, id) && self.enough_stay(now)
     }
 
     /// Whether a Baton slave makes no progress with the metadata. Its disk may refuse files, or it may not reach the

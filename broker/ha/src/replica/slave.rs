@@ -140,9 +140,11 @@ pub enum Output {
         end: Offset,
         oldest: Offset,
     },
-    /// The histories agree, but the bytes differ: two masters have used one epoch. The slave sets its log aside.
+    /// The histories agree, but the bytes differ: two masters have used one epoch, or a disk has changed them. The
+    /// slave sets its log aside. It may have acknowledged the master's log up to `end`.
     Diverged {
         at: Offset,
+        end: Offset,
     },
     /// The master has a fixed role, and its log ends before this one. Emitted once.
     Ahead {
@@ -514,7 +516,7 @@ impl Slave {
             let why = "this log is no copy of the master's".to_owned();
             return self.wait_for_operator(Output::OtherLog { at: self.next_offset }, why, out);
         }
-        out.push(Output::Diverged { at: self.next_offset });
+        out.push(Output::Diverged { at: self.next_offset, end: self.facts.max });
         self.set_log_aside("this log is not the master's", out);
     }
 

@@ -144,6 +144,33 @@ async fn two_logs_with_the_same_history_are_told_apart() {
     for it in [a, b] {
         it.stop().await;
     }
+    assert!(root.join("hostBootId").exists(), "the next start reports the loss");
+}
+
+/// The controllers may count it as in sync for as long as nothing is acknowledged without it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_that_has_set_its_log_aside_does_not_lead_before_it_has_copied_it_again() {
+    let controller = FakeController::start().await;
+    let a = Broker::start(&controller, "a").await;
+    wait("a leads", || a.is_master()).await;
+    let b = Broker::start(&controller, "b").await;
+    let (a_id, b_id) = (a.id().await, b.id().await);
+    wait("both are in the set", || controller.set() == BTreeSet::from([a_id, b_id])).await;
+
+    b.store.note_loss(b.store.max_offset() + 1).unwrap();
+    controller.elect(b_id, [a_id, b_id]);
+    controller.notify(&[&a, &b]);
+    wait("b says that it cannot lead", || !a.is_master() && controller.hears_of_a_bad_disk(b_id)).await;
+    assert!(!b.is_master());
+
+    controller.elect(a_id, [a_id]);
+    controller.notify(&[&a, &b]);
+    wait("b hears of the next master", || a.is_master() && b.is_slave()).await;
+    assert_eq!(a.send("what b lacks").1.await, Ack::Acknowledged);
+    wait("b could lead", || !controller.hears_of_a_bad_disk(b_id)).await;
+    for it in [a, b] {
+        it.stop().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

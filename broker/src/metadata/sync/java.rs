@@ -109,6 +109,7 @@ pub(super) async fn poll_java(
         whole_offsets,
         offsets: offsets.offset_table,
         popped: of_own_messages(&broker.store, offsets.pop_table),
+        reset_queues: Some(offsets.reset_queues).filter(|it| !it.is_empty()),
         delays,
         ..SyncBody::default()
     };

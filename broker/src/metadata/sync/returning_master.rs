@@ -29,15 +29,15 @@ pub async fn take_over_progress(config: &HaConfig, store: &Store, metadata: &Met
     let slaves = ha::registered_replicas(config, client).await.into_iter().filter(|it| it.0 != MASTER_ID);
     for (slave, address) in slaves {
         match ask(config, store, client, &address).await {
-            Ok((begin, progress)) => {
+            Ok((log, progress)) => {
+                let begin = log.start;
                 if begin > store.min_offset() {
                     let effect = "where this master has older messages to deliver, those of the slave come twice";
                     tracing::info!(slave, begin, effect, "the slave's log begins later than this one");
                 }
                 let has_from = |topic: &str, queue_id, offset: i64| {
                     let (min, _) = store.queue_bounds(topic, queue_id).unwrap_or_default();
-                    begin <= store.min_offset()
-                        || begin <= log_position(store.entries(topic, queue_id, offset.max(min), 1))
+                    has_message(&log, log_position(store.entries(topic, queue_id, offset.max(min), 1)))
                 };
                 let offsets = take(&mut metadata.offsets(), progress, has_from);
                 tracing::info!(slave, offsets, "took over what the slave has kept for this master");
@@ -50,20 +50,26 @@ pub async fn take_over_progress(config: &HaConfig, store: &Store, metadata: &Met
     }
 }
 
-/// Returns where the slave's log begins, and its progress.
+/// Whether a slave's log has the message at `position`, which is [`Offset::MAX`] if there is no such message. A slave
+/// that has not copied a queue's messages yet takes them for expired.
+fn has_message(log: &Range<Offset>, position: Offset) -> bool {
+    position == Offset::MAX || log.contains(&position)
+}
+
+/// Returns where the slave's log begins and ends, and its progress.
 async fn ask(
     config: &HaConfig,
     store: &Store,
     client: &Client,
     slave: &str,
-) -> Result<(Offset, DeliveryProgress), String> {
+) -> Result<(Range<Offset>, DeliveryProgress), String> {
     let progress = async {
         let log = ask_log(client, slave).await?;
         // The offsets of other queues would take groups past messages that they have not read.
         if !is_copy(config, store, client, slave, log.clone()).await? {
             return Err("its log is no copy of this one".to_owned());
         }
-        Ok((log.start, ask_progress(client, slave).await.map_err(|it| it.to_string())?))
+        Ok((log, ask_progress(client, slave).await.map_err(|it| it.to_string())?))
     };
     tokio::time::timeout(LONGEST, progress).await.unwrap_or_else(|_| Err(format!("no answer within {LONGEST:?}")))
 }
@@ -150,6 +156,12 @@ mod tests {
     use crate::pop::progress::{InFlightRun, PopProgress};
     use proto::body::DelayOffsetTable;
     use proto::timer::TimerRank;
+
+    #[test]
+    fn a_slave_has_read_no_message_before_its_log_or_behind_it() {
+        let has = |position| has_message(&(100..200), position);
+        assert_eq!([99, 100, 199, 200, Offset::MAX].map(has), [false, true, true, false, true]);
+    }
 
     #[test]
     fn a_master_takes_only_what_is_further_than_its_own() {

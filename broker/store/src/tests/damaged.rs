@@ -367,3 +367,97 @@ fn a_slave_that_cannot_read_its_last_bytes_reports_damage() {
     assert!(store.holds(at, b"the bytes of the master").is_err());
     assert_eq!(store.damages()[0].kind, DamageKind::Unreadable);
 }
+
+#[test]
+fn a_queue_that_has_lost_its_first_file_is_built_again() {
+    let dir = tempfile::tempdir().unwrap();
+    stopped(dir.path(), COUNT);
+    std::fs::remove_file(dir.path().join("consumequeue/T/0").join(mapped_file::file_name(0))).unwrap();
+    let store = Store::open(config(dir.path())).unwrap().0;
+    assert_eq!(store.queue_bounds("T", 0), Some((0, COUNT as i64)));
+    assert_eq!(bodies(&store, "T", 0), (0..COUNT).map(body).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_changed_queue_offset_hides_no_message_when_its_queue_is_built_again() {
+    // The queue offset is in the bytes 20 to 27: a larger one, a smaller one, and 0.
+    for (at, byte) in [(24, 1), (27, 2), (27, 0)] {
+        let dir = tempfile::tempdir().unwrap();
+        let offsets = stopped(dir.path(), COUNT);
+        std::fs::remove_dir_all(dir.path().join("consumequeue")).unwrap();
+        overwrite(dir.path(), offsets[32] + at, &[byte]);
+        let store = Store::open(config(dir.path())).unwrap().0;
+        assert_eq!(store.queue_bounds("T", 0), Some((0, COUNT as i64)), "byte {at} is {byte}");
+        assert_eq!(store.entries("T", 0, 32, 1).unwrap()[0].offset, offsets[32], "byte {at} is {byte}");
+    }
+}
+
+/// Stops a store with two queues. Then the disk moves message 30 of queue 0 to queue 1, which has two messages of its
+/// own before it and two behind it. Returns where that message is, and its true bytes.
+fn stopped_with_a_changed_queue_id(root: &Path) -> (Offset, Vec<u8>) {
+    let store = master(config(root));
+    let append = |queue_id, i| store.append(&[message("T", queue_id, body(i))]).unwrap().offsets[0];
+    let queue_ids = [1; 2].into_iter().chain([0; 35]).chain([1; 2]);
+    let offsets: Vec<_> = queue_ids.enumerate().map(|(i, queue_id)| append(queue_id, i)).collect();
+    wait_dispatched(&store);
+    let good = store.slice(offsets[32], (offsets[33] - offsets[32]) as usize).unwrap().to_vec();
+    store.shutdown().unwrap();
+    overwrite(root, offsets[32] + 15, &[1]);
+    (offsets[32], good)
+}
+
+#[test]
+fn a_changed_queue_id_hides_no_message_of_the_other_queue() {
+    let dir = tempfile::tempdir().unwrap();
+    stopped_with_a_changed_queue_id(dir.path());
+    std::fs::remove_dir_all(dir.path().join("consumequeue")).unwrap();
+    let store = Store::open(config(dir.path())).unwrap().0;
+    assert_eq!(bodies(&store, "T", 1), [0, 1, 37, 38].map(body));
+}
+
+#[test]
+fn no_slave_copies_a_changed_queue_id_unless_another_replica_has_the_same() {
+    for is_same in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let (at, good) = stopped_with_a_changed_queue_id(dir.path());
+        let store = Store::open(config(dir.path())).unwrap().0;
+        assert!(store.check_for_slave(at, at, good.len()).is_err());
+        let others = if is_same { store.slice(at, good.len()).unwrap().to_vec() } else { good };
+        assert_eq!(store.repair(&store.damages()[0], &others).unwrap(), RepairResult::Done);
+        assert!(store.check_for_slave(at, at, others.len()).is_ok(), "the same bytes: {is_same}");
+    }
+}
+
+/// On a quiet broker the newest messages may be days old.
+#[test]
+fn a_message_of_this_process_is_checked_after_a_minute() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = master_by_hand(config(dir.path()), Arc::new(NoObserver));
+    let mut aging = store.shared.begin_aging(0);
+    let at = store.append(&[message("T", 0, body(0))]).unwrap().offsets[0];
+    store.run_task(BackgroundTask::Dispatch);
+    store.shared.age_messages(&mut aging, 30_000);
+    assert!(!store.may_be_on_disk_only(at));
+    store.shared.age_messages(&mut aging, 60_000);
+    overwrite(dir.path(), at + 120, b"?");
+    assert_eq!(store.get("T", 0, 0, 1, 1 << 20, &|_| true).status, GetStatus::OffsetFoundNull);
+}
+
+#[test]
+fn a_log_that_was_set_aside_counts_as_lost_until_it_is_copied_again() {
+    let dir = tempfile::tempdir().unwrap();
+    stopped(dir.path(), 10);
+    let store = Store::open(replicated(dir.path())).unwrap().0;
+    let (end, log) = (store.max_offset(), store.slice(0, FILE_SIZE as usize).unwrap().to_vec());
+    store.note_loss(end).unwrap();
+    store.truncate(0, 1).unwrap();
+    store.append_replicated(0, &log[..1000]).unwrap();
+    assert!(store.lacks_lost_bytes());
+    // The registration of a running process reports no loss.
+    store.losses_reported().unwrap();
+    store.append_replicated(1000, &log[1000..]).unwrap();
+    assert!(!store.lacks_lost_bytes());
+    store.shutdown().unwrap();
+    drop(store);
+    assert!(Store::open(replicated(dir.path())).unwrap().1.lost_acknowledged());
+}
