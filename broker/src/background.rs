@@ -207,8 +207,9 @@ pub async fn save_offsets(broker: Arc<Broker>, stop: CancellationToken) {
     }
 }
 
-pub async fn save_offsets_now(broker: &Broker) {
-    broker.metadata.save_offsets(keeps_copies(&broker.store)).await;
+/// Returns whether the file has the offsets.
+pub async fn save_offsets_now(broker: &Broker) -> bool {
+    broker.metadata.save_offsets(keeps_copies(&broker.store)).await
 }
 
 pub async fn save_delays(broker: Arc<Broker>, stop: CancellationToken) {

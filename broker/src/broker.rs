@@ -300,13 +300,14 @@ impl Broker {
 
     /// Fails while this replica has lost its tables, and no master has replaced them. The error is for the client.
     pub fn check_tables(&self) -> Result<(), Command> {
-        let why = "this slave has lost its topics, groups or offsets, and waits for its master";
+        let why = "this replica has lost its topics, groups or offsets, and waits for those of a master";
         if self.metadata.is_lost() { Err(Command::error(response::SERVICE_NOT_AVAILABLE, why)) } else { Ok(()) }
     }
 
     /// Call this after each change of the SyncStateSet.
     pub fn members_changed(&self, state: &RoleState) {
-        self.members.lock().replace(monotonic_ms(), &state.sync_state_set);
+        let others = state.sync_state_set.iter().copied().filter(|id| *id != state.broker_id).collect();
+        self.members.lock().replace(monotonic_ms(), &others);
         let until = match self.copies_until.load(Ordering::Acquire) {
             _ if state.sync_state_set.len() > 1 => Millis::MAX,
             Millis::MAX => monotonic_ms() + LONGEST_ABSENCE_MS,

@@ -718,7 +718,7 @@ impl Config {
     }
 
     /// `port` is the one that was really bound, which differs from `listenPort` when that is 0.
-    /// `unclean_shutdown` is false, because only the recovered store knows it.
+    /// `loss` is none, because only the recovered store knows it.
     pub fn ha(&self, port: u16) -> Result<HaConfig, ConfigProblem> {
         let ha_port = if self.listen_port == 0 { self.ha_listen_port } else { self.ha_port() };
         let epoch_file = self.path_or(&self.store_path_epoch_file, "epochFileCheckpoint");
@@ -737,7 +737,7 @@ impl Config {
             epoch_file,
             identity_file: self.path_or(&self.store_path_broker_identity, "brokerIdentity"),
             sync_flush: self.flush_disk_type == FlushDiskType::SyncFlush,
-            unclean_shutdown: false,
+            loss: ha::Loss::None,
             acknowledgement: self.acknowledgement(),
             min_in_sync_replicas: self.effective_min_in_sync_replicas(),
             slave_timeout_ms: self.slave_timeout,

@@ -41,7 +41,7 @@ mod transactions;
 pub use background::FreeSpace;
 pub use config::{BrokerRole, Config, ConfigProblem, DLedgerGroup, DLedgerPeer, FlushDiskType};
 pub use embedded::{Embedded, Parts as EmbeddedParts};
-pub use ha::{Role, RoleState};
+pub use ha::{Loss, Role, RoleState};
 pub use metadata::sync_protocol::SyncBody;
 
 use crate::access_control::AccessControl;
@@ -132,8 +132,13 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
     // Replication ends later than the listener and the registration, so it has a token of its own.
     let inner = CancellationToken::new();
     let lacks_changes = metadata.is_lost() || metadata.is_from_backup();
-    let unclean_shutdown = recovery.lost_acknowledged() || lacks_changes;
-    let ha_config = HaConfig { unclean_shutdown, ..config.ha(port)? };
+    let loss = match recovery {
+        Recovery { lost_flushed: true, .. } => Loss::Certain,
+        Recovery { is_new: true, .. } => Loss::IfKnown,
+        _ if recovery.lost_unflushed || lacks_changes => Loss::Possible,
+        _ => Loss::None,
+    };
+    let ha_config = HaConfig { loss, ..config.ha(port)? };
     if config.has_controllers() {
         let (epochs, identity) = (absolute(&ha_config.epoch_file), absolute(&ha_config.identity_file));
         tracing::info!(epochs, identity, "files of this replica");

@@ -78,7 +78,7 @@ enum Command {
     Follow { epoch: Epoch },
     Replace { version: SyncVersion, body: Box<SyncBody>, done: oneshot::Sender<Result<Replaced, MetadataError>> },
     TakeOffsets { done: oneshot::Sender<Option<UnsavedOffsets>> },
-    SaveOffsets { offsets: UnsavedOffsets, done: oneshot::Sender<()> },
+    SaveOffsets { offsets: UnsavedOffsets, done: oneshot::Sender<bool> },
     SaveDelays { delays: Box<DelayTable>, done: oneshot::Sender<()> },
 }
 
@@ -201,16 +201,17 @@ impl Metadata {
     /// Writes the consumer offsets to disk. A failure is logged, and the next call tries again. `flushed` returns
     /// whether the disk has the log as it was when `flushed` began. A group may have moved on because the log has a
     /// copy of a message. If a power failure took the copy, and not the offset, the message would be lost.
-    pub async fn save_offsets(&self, flushed: impl Future<Output = bool>) {
+    ///
+    /// Returns whether the file has the offsets.
+    pub async fn save_offsets(&self, flushed: impl Future<Output = bool>) -> bool {
         let (done, taken) = oneshot::channel();
         if self.ask(Command::TakeOffsets { done }).await.is_err() {
-            return;
+            return false;
         }
-        let Ok(Some(offsets)) = taken.await else { return };
+        let Ok(unsaved) = taken.await else { return false };
+        let Some(offsets) = unsaved else { return true };
         let (done, saved) = oneshot::channel();
-        if flushed.await && self.ask(Command::SaveOffsets { offsets, done }).await.is_ok() {
-            let _ = saved.await;
-        }
+        flushed.await && self.ask(Command::SaveOffsets { offsets, done }).await.is_ok() && saved.await == Ok(true)
     }
 
     /// Writes how far delay levels and timers are delivered, like [`Metadata::save_offsets`].

@@ -16,7 +16,7 @@ use proto::{BrokerId, Command, Millis, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use store::{Damage, DamageKind, RepairResult};
+use store::{Damage, DamageKind, RepairResult, StoreError};
 use tokio_util::sync::CancellationToken;
 
 /// Pause before the second try. It grows with each try up to the longest one.
@@ -28,6 +28,8 @@ const ANSWER: Duration = Duration::from_secs(3);
 const FIRST: usize = 64 << 10;
 /// How long a page stays unreadable before a filler takes its place. A disk or its cable may fail for a moment.
 const UNREADABLE_MS: Millis = 60_000;
+/// How long to wait for the answer of a replica that is outside the SyncStateSet.
+const BEHIND_MS: Millis = 60_000;
 /// How long consumers of a broker with a fixed role wait for a replica that does not answer. RocketMQ's slaves never
 /// do, and no other replica takes over.
 const UNANSWERED_MS: Millis = 600_000;
@@ -43,7 +45,7 @@ enum Copies {
     Unknown,
 }
 
-/// The members of the SyncStateSet. Those that have left it are there with the time of that.
+/// The other members of the SyncStateSet. Those that have left it are there with the time of that.
 #[derive(Default)]
 pub struct Members(BTreeMap<BrokerId, Option<Millis>>);
 
@@ -126,8 +128,10 @@ async fn ask_all(broker: &Arc<Broker>, client: &Client, others: &OtherReplicas, 
             Ok(RepairResult::NeedsBytes(_) | RepairResult::NoCopy) => {}
             Err(error) => {
                 tracing::debug!(address, %damage, %error, "a damaged part of the log is not repaired yet");
-                // A replica that is behind may never get these bytes, so nobody waits for its answer.
-                if others.members.contains(address) {
+                // A replica that is behind may never get these bytes, so nobody waits long for its answer. An error of
+                // this store says nothing about the other one.
+                let is_fresh = monotonic_ms().saturating_sub(damage.found_ms) < BEHIND_MS;
+                if others.members.contains(address) || is_fresh || error.is::<StoreError>() {
                     copies = Copies::Unknown;
                 }
             }

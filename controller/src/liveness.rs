@@ -329,6 +329,11 @@ impl Liveness {
         self.sets.get(broker_set).map(|it| it.candidates(now, self.leading_since)).unwrap_or_default()
     }
 
+    /// The replicas whose last heartbeat has said that they are learners.
+    pub fn learners(&self, broker_set: &str) -> Vec<BrokerId> {
+        self.sets.get(broker_set).map(MonitoredSet::learners).unwrap_or_default()
+    }
+
     /// The replicas that this controller has heard within their timeouts. RocketMQ's liveness table has the same.
     pub fn heard(&self, now: Millis, broker_set: &str) -> BTreeSet<BrokerId> {
         let statuses = self.sets.get(broker_set).into_iter().flat_map(|it| &it.statuses);

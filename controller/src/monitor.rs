@@ -173,6 +173,7 @@ impl Monitor {
             }
             Output::Elect { broker_set, expect, cause, alive, detected } => {
                 let change = Elect {
+                    learners: self.liveness.learners(&broker_set),
                     broker_set,
                     broker_id: None,
                     mode: ElectMode::Best,
@@ -203,6 +204,7 @@ impl Monitor {
         let at_ms = wall_ms();
         Ok(RaftCommand::Elect(Elect {
             alive: self.liveness.candidates(now, &request.broker_set),
+            learners: self.liveness.learners(&request.broker_set),
             broker_set: request.broker_set,
             broker_id: request.id,
             mode: request.mode,
@@ -246,6 +248,7 @@ impl Monitor {
             mode: ElectMode::Designated,
             promised: 0,
             alive: self.liveness.candidates(now, &set.name),
+            learners: self.liveness.learners(&set.name),
             // The target is a member of the set or is not elected.
             unclean: UncleanElection::Forbidden,
             expect: Some((Some(plan.from), set.master_epoch)),

@@ -2,7 +2,7 @@
 
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
 use baton_tests::queries::Replicas;
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, one_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, one_at_a_time, queries, wait_until};
 
 /// Starts a set of three whose master was replaced once.
 fn cluster_with_a_past() -> (Cluster, Load, Replicas) {
@@ -118,4 +118,43 @@ fn an_empty_broker_that_new_controllers_have_elected_takes_no_old_replica() {
     cluster.brokers[empty].start();
     cluster.wait_whole();
     history.check(cluster.nameserver());
+}
+
+/// To the other controllers it would look like a set whose metadata they have lost.
+#[test]
+fn a_slave_with_the_address_of_other_controllers_does_not_become_a_second_master() {
+    let _turn = one_at_a_time();
+    let spec = || ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() };
+    let (mut cluster, mut other) = (Cluster::start(spec()), Cluster::prepare(&spec()));
+    other.controllers[0].start();
+    cluster.create_topic("orders", 1);
+    cluster.wait_whole();
+    let (slave, right) = (1 - cluster.wait_master(), cluster.controller_list());
+    let slave = &mut cluster.brokers[slave];
+    assert!(slave.stop().success());
+    let config = std::fs::read_to_string(slave.config()).expect("its file");
+    std::fs::write(slave.config(), config.replace(&right, &other.controller_list())).expect("room for a file");
+    slave.launch();
+    slave.process().wait_for_output("Otherwise the set would have two masters", TIMEOUT);
+    assert!(other.replicas().is_none(), "the other controllers know nothing of the set");
+}
+
+/// A successor without the file would let every group begin at the end of its queues.
+#[test]
+fn a_new_member_has_the_offsets_on_its_disk() {
+    let _turn = one_at_a_time();
+    let spec = ClusterSpec { brokers: 2, ..ClusterSpec::default() }.broker_key("flushConsumerOffsetInterval=600000");
+    let mut cluster = Cluster::start(spec);
+    cluster.create_topic("orders", 1);
+    cluster.create_group("readers");
+    cluster.wait_whole();
+    let master = cluster.wait_master();
+    cluster.brokers[1 - master].kill();
+    cluster.wait_whole();
+    let committed = queries::commit_offset(&cluster.brokers[master].address, "readers", "orders", 0, 0);
+    assert_eq!(committed.expect("an answer").code, queries::OK);
+    cluster.brokers[1 - master].start();
+    cluster.wait_whole();
+    let file = cluster.brokers[1 - master].store().join("config/consumerOffset.json");
+    assert!(std::fs::read_to_string(file).unwrap_or_default().contains("orders@readers"));
 }

@@ -1,4 +1,4 @@
-//! A replica starts on a backup of its store.
+//! A replica starts on a backup of its store, or has lost its store.
 
 use baton_tests::cluster::BROKER_SET;
 use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, one_at_a_time, queries, wait_until};
@@ -33,12 +33,44 @@ fn the_last_member_does_not_lead_with_a_backup_while_another_replica_has_more() 
 
     std::fs::remove_dir_all(&store).expect("the store");
     std::fs::rename(&backup, &store).expect("the backup");
-    cluster.brokers[master].launch();
+    start_last_member_first(&mut cluster, master);
+    cluster.wait_whole();
+    history.check(cluster.nameserver());
+}
+
+/// The other replica comes only when the controllers say that they wait for it. It has to become the master.
+fn start_last_member_first(cluster: &mut Cluster, last: usize) {
+    cluster.brokers[last].launch();
     wait_until("the controllers wait for the other replica", TIMEOUT, || {
         let leader = &cluster.controllers[cluster.wait_leader()].address;
-        queries::explain(leader, BROKER_SET).contains("has started on an older copy of its store")
+        queries::explain(leader, BROKER_SET).contains("has lost messages or started on a backup")
     });
-    cluster.brokers[1 - master].start();
-    assert_ne!(cluster.wait_whole().master_address, cluster.brokers[master].address);
+    cluster.brokers[1 - last].start();
+    assert_eq!(cluster.wait_master(), 1 - last);
+}
+
+/// The controllers never hear a learner as a candidate, so they must not wait for it either.
+#[test]
+fn the_last_member_does_not_lead_with_an_empty_store_and_its_old_id() {
+    let _turn = one_at_a_time();
+    let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::default() });
+    cluster.create_topic("orders", 1);
+    cluster.wait_whole();
+    let load = Load::start(cluster.nameserver(), "orders", 1);
+    load.wait_progress(20);
+    let history = load.stop();
+    let master = stop_all(&mut cluster);
+    let mut learner = cluster.prepare_broker("learner", BROKER_SET, &["asyncLearner=true"]);
+    learner.launch();
+    wait_until("the learner has an id", TIMEOUT, || cluster.replicas().is_some_and(|it| it.addresses.len() == 3));
+
+    let store = cluster.brokers[master].store();
+    let identity = std::fs::read(store.join("brokerIdentity")).expect("its id");
+    std::fs::remove_dir_all(&store).and_then(|()| std::fs::create_dir(&store)).expect("the store");
+    std::fs::write(store.join("brokerIdentity"), identity).expect("room for a file");
+    start_last_member_first(&mut cluster, master);
+    wait_until("the nameserver names the master", TIMEOUT, || {
+        queries::master_address(cluster.nameserver(), "orders", BROKER_SET).is_some()
+    });
     history.check(cluster.nameserver());
 }

@@ -13,7 +13,7 @@ use answers::{altered, elected, never_sent, ok, registered, replica_info};
 use crate::failure_warning::FailureWarning;
 use crate::files::boot_ids;
 use crate::files::identity::{Identity, IdentityFile};
-use crate::registered_replicas::check_log;
+use crate::registered_replicas::{check_log, other_controllers};
 use crate::replica::ProposalPurpose;
 use crate::replica::published::LastRole;
 use crate::replica::role::{BrokerSetView, ControllerAnswer};
@@ -21,7 +21,7 @@ use crate::replica::sync_state_set::ProposalOutcome;
 use crate::role_source::{FIGURES, OtherReplicas};
 use crate::shared::Shared;
 use crate::slave_access::{Kind, Known};
-use crate::{Acknowledgement, HaConfig, HaError, MasterAddress};
+use crate::{Acknowledgement, HaConfig, HaError, Loss, MasterAddress};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
@@ -89,6 +89,11 @@ enum RequestError {
     Code { code: i32, remark: String },
     #[error("controller's answer: {0}")]
     Answer(String),
+    #[error(
+        "the controllers of `controllerAddr` do not know this broker set, and the controller at {0} has elected its \
+         live master. Correct `controllerAddr`, or stop the other controllers. Otherwise the set would have two masters"
+    )]
+    OtherControllers(String),
 }
 
 /// The warning about a request, or the search for a leader, that fails.
@@ -189,6 +194,11 @@ impl Controllers {
     }
 
     async fn apply(&self, id: BrokerId, check_code: &str) -> Result<(), RequestError> {
+        if self.poll().await == ControllerAnswer::Unregistered
+            && let Some(other) = other_controllers(&self.config, &self.client).await
+        {
+            return Err(RequestError::OtherControllers(other));
+        }
         let header = ApplyBrokerIdRequest {
             cluster_name: self.config.cluster_name.clone(),
             broker_name: self.config.broker_name.clone(),
@@ -208,7 +218,7 @@ impl Controllers {
                 // The replica asks again several times a second, because an operator may let it join. Log the refusal
                 // once.
                 if !self.id_refused.swap(true, Ordering::Relaxed) {
-                    warn!(id, %e, "the controllers do not know this replica, and refuse its id");
+                    warn!(id, %e, "the controllers do not know this replica, and it does not get its id again");
                 }
                 return ControllerAnswer::Unregistered;
             }
@@ -250,7 +260,8 @@ impl Controllers {
             ha_address: Some(self.config.ha_address.clone()),
             boot_id: Some(self.boot_id.clone()),
             earlier_boot_ids: Some(self.earlier_boot_ids.join(";")).filter(|it| !it.is_empty()),
-            unclean_shutdown: Some(self.config.unclean_shutdown),
+            unclean_shutdown: Some(matches!(self.config.loss, Loss::Possible | Loss::Certain)),
+            lost_flushed: (self.config.loss == Loss::Certain).then_some(true),
             promised_epoch: Some(promised),
             withdrawn_epoch: withdrawn,
             last_role_epoch: last_role.as_ref().map(|it| it.epoch),

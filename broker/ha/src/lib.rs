@@ -32,6 +32,18 @@ use proto::{BrokerId, Epoch, MASTER_ID, Offset};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+/// Whether a replica has lost messages that it had acknowledged (S7).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Loss {
+    None,
+    /// Its host has restarted with unflushed messages, or its tables may be old.
+    Possible,
+    /// Its disk has lost messages.
+    Certain,
+    /// The store is new. If the replica has an id all the same, it has had another store.
+    IfKnown,
+}
+
 #[derive(Clone, Debug)]
 pub struct HaConfig {
     pub cluster_name: String,
@@ -57,8 +69,8 @@ pub struct HaConfig {
     /// Holds the newest promised epoch and its master (S2). RocketMQ has no such file.
     pub promise_file: PathBuf,
     pub sync_flush: bool,
-    /// Messages that this replica has acknowledged may be lost (`Recovery::lost_acknowledged`, S7).
-    pub unclean_shutdown: bool,
+    /// What the start has found out about this replica's acknowledged messages (S7).
+    pub loss: Loss,
     pub acknowledgement: Acknowledgement,
     pub min_in_sync_replicas: usize,
     pub slave_timeout_ms: u64,

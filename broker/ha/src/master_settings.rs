@@ -57,6 +57,11 @@ impl MasterSettings {
         (!self.text.is_empty()).then(|| keys.iter().any(|it| self.get(it) == Some("true")))
     }
 
+    /// The addresses in the master's `controllerAddr`.
+    pub(crate) fn controllers(&self) -> impl Iterator<Item = &str> {
+        self.get("controllerAddr").unwrap_or_default().split(';').map(str::trim).filter(|it| !it.is_empty())
+    }
+
     /// Compares with a replica's names and the size of its log files. What the master has not told counts as equal.
     pub(crate) fn check(&self, cluster: &str, name: &str, file_size: u64) -> Result<(), MasterMismatch> {
         let master = self.address.clone();

@@ -1,6 +1,6 @@
 //! The replicas of a broker set, as the nameservers know them.
 
-use crate::master_settings::{ANSWER as SETTINGS, MasterSettings};
+use crate::master_settings::{ANSWER as SETTINGS, MasterSettings, QUICK_ANSWER};
 use crate::replica::epochs::EpochHistory;
 use crate::shared::Shared;
 use crate::{HaConfig, HaError};
@@ -9,7 +9,7 @@ use node::remoting::Client;
 use proto::body::{EpochEntryCache, GetBrokerMemberGroupResponseBody};
 use proto::code::{request, response};
 use proto::ha::EpochEntry;
-use proto::header::GetBrokerMemberGroupRequest;
+use proto::header::{GetBrokerMemberGroupRequest, GetReplicaInfoRequest, GetReplicaInfoResponse};
 use proto::{BrokerId, Command, MASTER_ID, Offset};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -73,6 +73,26 @@ async fn master_has_controllers(config: &HaConfig, client: &Client) -> Result<bo
          `enableControllerMode=true` and this `controllerAddr`. Then start this broker again. Otherwise both would be \
          masters, and messages would be lost"
     )))
+}
+
+/// A controller that is none of this broker's, and whose group has elected the set's live master. `None` if nobody
+/// tells of one within [`QUICK_ANSWER`]: a set whose controllers are new must not wait for long.
+pub(crate) async fn other_controllers(config: &HaConfig, client: &Client) -> Option<String> {
+    let has_elected = async |address: &str| {
+        let header = GetReplicaInfoRequest { broker_name: config.broker_name.clone() };
+        let question = Command::request(request::CONTROLLER_GET_REPLICA_INFO).with_header(&header);
+        let answer = client.call(address, question, ANSWER).await.ok()?;
+        answer.header::<GetReplicaInfoResponse>().ok()?.master_address.map(|_| address.to_owned())
+    };
+    let search = async {
+        let named = registered_replicas(config, client).await.remove(&MASTER_ID);
+        let master = named.filter(|it| *it != config.broker_address)?;
+        let settings = MasterSettings::ask(client, &master, ANSWER).await.ok()?;
+        let others: Vec<&str> =
+            settings.controllers().filter(|it| !config.controllers.iter().any(|own| own == it)).collect();
+        join_all(others.into_iter().map(has_elected)).await.into_iter().flatten().next()
+    };
+    tokio::time::timeout(QUICK_ANSWER, search).await.ok().flatten()
 }
 
 /// Whether the broker at this address has controllers. `None` without an answer: a dead broker may still be registered.

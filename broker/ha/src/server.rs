@@ -184,7 +184,7 @@ impl ReplicaEnvironment for Server {
     }
 
     fn save_promise(&mut self, promise: Promise) -> Result<(), Failure> {
-        let saved = self.promise_file.as_mut().map_or(Ok(()), |it| it.save(promise));
+        let saved = self.promise_file.as_mut().map_or(Ok(()), |it| self.shared.write_epochs(|| it.save(promise)));
         saved.map_err(|e| Failure::Disk(e.to_string()))
     }
 
@@ -201,13 +201,13 @@ impl ReplicaEnvironment for Server {
         })?;
         let history = self.shared.epochs.current().begin(epoch, end).map_err(|e| Failure::Log(e.to_string()))?;
         let start = history.last().map_or(0, |it| it.start);
-        self.shared.epochs.save(history).map_err(|e| Failure::Disk(e.to_string()))?;
+        self.shared.write_epochs(|| self.shared.epochs.save(history)).map_err(|e| Failure::Disk(e.to_string()))?;
         Ok(start)
     }
 
     fn check_disk(&mut self) -> Result<(), Failure> {
         check_complete(&self.shared.store)?;
-        self.shared.epochs.check_disk().map_err(|e| Failure::Disk(e.to_string()))
+        self.shared.write_epochs(|| self.shared.epochs.check_disk()).map_err(|e| Failure::Disk(e.to_string()))
     }
 
     async fn close_links(&mut self) {
@@ -296,7 +296,7 @@ impl ReplicaEnvironment for Server {
 /// Fails while the log lacks what this replica has acknowledged before it set its log aside (S7).
 fn check_complete(store: &Store) -> Result<(), Failure> {
     let why = "it has set its log aside, and has not copied all of it again. Start another replica. If none is left, \
-               restart this one: the controllers then take the newest log that there is";
+               restart this one, and do what `mqadmin explain` says";
     if store.lacks_lost_bytes() { Err(Failure::Disk(why.to_owned())) } else { Ok(()) }
 }
 
@@ -375,7 +375,8 @@ fn log_progress(slave: BrokerId, bytes: Offset, progress: CatchUpProgress, due: 
 
 fn current_heartbeat(shared: &Shared) -> Heartbeat {
     let heartbeats = &shared.published.heartbeats;
-    let is_stuck = monotonic_ms().saturating_sub(shared.served_at.load(Ordering::Relaxed)) > STUCK_MS;
+    let since = shared.served_at.load(Ordering::Relaxed).min(shared.writes_since.load(Ordering::Relaxed));
+    let is_stuck = monotonic_ms().saturating_sub(since) > STUCK_MS;
     let cannot_lead = heartbeats.cannot_lead() || is_stuck;
     // Consumers wait for a message that this disk has lost, and another master may have it. But if this replica is the
     // only one left, it is a better master than none.

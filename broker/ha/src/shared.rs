@@ -8,7 +8,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use node::clock::monotonic_ms;
 use proto::Offset;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use store::Store;
 
 pub(crate) struct Shared {
@@ -29,6 +29,9 @@ pub(crate) struct Shared {
     pub copy_limit: AtomicU64,
     /// When the runtime that serves clients last ran a task, on the monotonic clock.
     pub served_at: AtomicU64,
+    /// Since when the replica waits for the disk of its epoch files, on the monotonic clock. The largest number if it
+    /// does not. That disk may be another one than the store's, which is probed.
+    pub writes_since: AtomicU64,
 }
 
 impl Shared {
@@ -54,7 +57,16 @@ impl Shared {
             fits_set,
             copy_limit,
             served_at,
+            writes_since: AtomicU64::new(u64::MAX),
         }
+    }
+
+    /// Writes the promise or the epoch history. If that hangs, the heartbeats say that this replica cannot lead.
+    pub(crate) fn write_epochs<T>(&self, write: impl FnOnce() -> T) -> T {
+        self.writes_since.store(monotonic_ms(), Ordering::Relaxed);
+        let written = write();
+        self.writes_since.store(u64::MAX, Ordering::Relaxed);
+        written
     }
 
     /// The end of the log, or with SYNC_FLUSH the end of what is on disk (S11).

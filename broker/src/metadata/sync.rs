@@ -8,6 +8,7 @@ mod returning_master;
 
 pub(crate) use returning_master::take_over_progress;
 
+use crate::background;
 use crate::broker::Broker;
 use crate::metadata::sync_protocol::{
     Long, MAX_UNPACKED, Packing, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted,
@@ -53,6 +54,8 @@ struct FollowedMaster {
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SyncError {
+    #[error("the consumer offsets cannot be written")]
+    OffsetsNotWritten,
     #[error(transparent)]
     Call(#[from] node::remoting::CallError),
     #[error("code {code}: {remark}")]
@@ -208,8 +211,16 @@ async fn poll(
     // The table that this slave has marks these topics, and the new one does not. If this slave became the master in
     // between, it would not know that it has to finish the deletion.
     let _keeps_up = finish_deletions(&broker.store, &synced.deleted, LOG_KEEPS_UP).await;
+    let has_reset = body.reset_queues.as_ref().is_some_and(|it| !it.is_empty());
     apply(broker, version, body).await?;
-    if has.master_epoch != version.master_epoch {
+    // Other offsets are written every few seconds. A successor whose file lacks a group would let it begin at the end
+    // of its queues.
+    let is_first = has.master_epoch != version.master_epoch;
+    if (is_first || has_reset) && !background::save_offsets_now(broker).await {
+        return Err(SyncError::OffsetsNotWritten);
+    }
+    if is_first {
+        background::save_delays_now(broker).await;
         let ends = match log_end {
             Some(_) => from_table(ends),
             None => ask_queue_ends(broker, client, following).await?,
@@ -218,6 +229,8 @@ async fn poll(
         // A log that begins after the master's end is yet to be cut. The maximum keeps this slave from asking for the
         // queue ends again and again.
         synced.covered_to = log_end.unwrap_or(own_end).max(own_begin);
+    } else if !ends.is_empty() {
+        in_store(&broker.store, move |store| store.keep_queue_ends(&from_table(ends))).await?;
     }
     finish_deletions(&broker.store, &synced.deleted, LOG_ARRIVES).await?;
     // Nothing of these is left in the log.

@@ -114,8 +114,8 @@ pub struct SyncBody {
     /// How far each delay level is delivered. This is always the whole table.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delays: Option<DelayOffsetTable>,
-    /// Topic → queue → offset of its next message. Only the first answer of a mastership has this. A new replica needs
-    /// it, because its log may lack the beginning.
+    /// Topic → queue → offset of its next message. A new replica needs it, because its log may lack the beginning.
+    /// The first answer of a mastership has all queues, later ones those of topics that were deleted and created again.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub queue_ends: BTreeMap<String, BTreeMap<i32, i64>>,
     /// Deleted topics, each with the end of the master's log at its deletion. Later records belong to a topic that was

@@ -135,8 +135,7 @@ impl MetadataWriter {
                 let _ = done.send(self.take_offsets(offsets));
             }
             Command::SaveOffsets { offsets, done } => {
-                self.save_offsets(&offsets);
-                let _ = done.send(());
+                let _ = done.send(self.save_offsets(&offsets));
             }
             Command::SaveDelays { delays, done } => {
                 self.save_delays(*delays, offsets);

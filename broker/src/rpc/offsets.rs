@@ -29,6 +29,7 @@ pub(super) fn query(broker: &Arc<Broker>, command: &Command) -> Reply {
 /// or if the queue was added while the group was away. Otherwise the client decides. A new group that wants the last
 /// offset may start later ([`new_groups`]).
 async fn begin(broker: &Arc<Broker>, request: QueryConsumerOffsetRequest) -> Answer {
+    broker.check_tables()?;
     let QueryConsumerOffsetRequest { consumer_group: group, topic, queue_id, set_zero_if_not_found, .. } = &request;
     let (reader, asked) = (broker.clone(), request.clone());
     // This may read old messages from the disk.

@@ -28,6 +28,8 @@ use std::time::Duration;
 
 /// How long a consumer may take to answer where it is, as in RocketMQ.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a reset waits for the disk.
+const LONGEST_SAVE: Duration = Duration::from_secs(3);
 /// The language of clients that read a list instead of a table.
 const CPP: &str = "CPP";
 
@@ -120,7 +122,10 @@ async fn move_group(broker: &Broker, group: &str, topic: &str, offsets: &Offsets
     }
     let version = *broker.metadata.versions().borrow();
     // A broker without slaves would lose the reset if it died.
-    crate::background::save_offsets_now(broker).await;
+    if tokio::time::timeout(LONGEST_SAVE, crate::background::save_offsets_now(broker)).await != Ok(true) {
+        let remark = "the group is moved, but the disk has not taken that: a restart undoes it. Look into the disk";
+        return Err(refuse(response::SYSTEM_ERROR, remark));
+    }
     let replicated = broker.metadata_replication.wait_replicated(&broker.replication, version).await;
     replicated.map_err(|error| ChangeError::from(error).into())
 }

@@ -79,7 +79,12 @@ async fn answer(broker: &Arc<Broker>, request: SyncRequest) -> Command {
                 body.deleted_topics = broker.store.deleted_topics().into_iter().collect();
             }
             if request.has.master_epoch != version.master_epoch {
-                body.queue_ends = queue_ends(broker);
+                body.queue_ends = by_topic(broker.store.queue_ends());
+            } else if let Some(topics) = &body.topics {
+                // The slave may have forgotten the numbers of a deleted topic that is created again.
+                let mut ends = broker.store.ends_at_deletion();
+                ends.retain(|it| topics.topic_config_table.contains_key(&it.topic));
+                body.queue_ends = by_topic(ends);
             }
             // Encode on a blocking thread, because some 14,000 topics take a while.
             let broker = broker.clone();
@@ -126,9 +131,9 @@ fn packed(broker: &Broker, body: &SyncBody, version: SyncVersion, request: &Sync
     success().with_body(body).with_header(&SyncResponse { version, packing, begins: None })
 }
 
-fn queue_ends(broker: &Broker) -> BTreeMap<String, BTreeMap<i32, i64>> {
+fn by_topic(all: Vec<QueueEnd>) -> BTreeMap<String, BTreeMap<i32, i64>> {
     let mut ends: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
-    for QueueEnd { topic, queue_id, end } in broker.store.queue_ends() {
+    for QueueEnd { topic, queue_id, end } in all {
         ends.entry(topic).or_default().insert(queue_id, end);
     }
     ends

@@ -29,6 +29,8 @@ pub(super) const PAGE: usize = 2000;
 
 /// Most queues that a topic may have.
 pub(super) const MOST_QUEUES: i32 = 65_536;
+/// Most bytes of the name of a topic's folder.
+const LONGEST_NAME: usize = 255;
 /// Attributes of topics that this broker does not serve. It would store their messages as ordinary ones.
 const UNSERVED: [(&str, &str, &str); 3] = [
     ("queue.type", "BatchCQ", "a batch takes one place in a queue"),
@@ -198,6 +200,10 @@ pub(super) fn delete(broker: &Arc<Broker>, command: &Command) -> Reply {
     let topic = request.topic;
     if topic.trim().is_empty() {
         return Reply::Now(refuse(response::INVALID_PARAMETER, "The specified topic is blank."));
+    }
+    if topic.len() > LONGEST_NAME {
+        let remark = format!("the topic's name has {} bytes: want at most {LONGEST_NAME}", topic.len());
+        return Reply::Now(refuse(response::INVALID_PARAMETER, remark));
     }
     if is_system_topic(&topic) {
         let remark = format!("The topic[{topic}] is conflict with system topic.");

@@ -83,7 +83,12 @@ async fn end_transaction(broker: &Broker, command: &Command) -> Result<(), NotSe
     // A damaged body would get a new, valid checksum. The producer is asked once the message is repaired.
     let intact = broker.store.intact_record_at(request.commit_log_offset);
     let put = with_half(broker, intact, &request, |half| append(broker, half, end, &half_offsets, checks))
-        .inspect_err(|_| broker.transactions.release(half_offset))?;
+        .inspect_err(|why| match why {
+            NotServed::Refused(it) if it.code == response::SERVICE_NOT_AVAILABLE => {
+                broker.transactions.release_to_ask_again(half_offset);
+            }
+            _ => broker.transactions.release(half_offset),
+        })?;
     match broker.confirmed(put).await {
         // After a timeout the end is in the log, and takes effect when the slaves have it.
         Ack::Acknowledged | Ack::SlaveNotAvailable | Ack::Timeout => Ok(()),

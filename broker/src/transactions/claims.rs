@@ -103,6 +103,13 @@ impl Transactions {
         self.open.lock().release(half_offset);
     }
 
+    /// The producer has decided, and the broker cannot store that at present. So the checks so far do not count.
+    pub fn release_to_ask_again(&self, half_offset: i64) {
+        let mut open = self.open.lock();
+        open.release(half_offset);
+        open.forget_checks(half_offset);
+    }
+
     /// A mastership begins to read the half queue and the op queue at these offsets.
     pub(super) fn begin(&self, half_offset: i64, op_offset: i64) {
         let mut open = self.open.lock();

@@ -430,6 +430,10 @@ impl OpenTransactions {
         });
     }
 
+    pub fn forget_checks(&mut self, half_offset: i64) {
+        self.reschedule(half_offset, |it| it.checks = 0);
+    }
+
     fn reschedule(&mut self, half_offset: i64, change: impl FnOnce(&mut OpenTransaction)) {
         let Some(transaction) = self.open.get_mut(&half_offset).filter(|it| it.claim.is_none()) else { return };
         self.schedule.remove(&(transaction.next_try, half_offset));

@@ -471,6 +471,12 @@ impl ConsumeQueue {
             self.clear()?;
             writer = self.writer.lock();
         } else if index < writer.next && self.is_blank_from(&writer, index) {
+            if index < self.bounds_on_disk().0 {
+                // The files have only blank slots, and no earlier one can be put before them.
+                drop(writer);
+                self.clear()?;
+                return self.stage(index, entry);
+            }
             writer.next = index;
             self.max.fetch_min(index, Ordering::AcqRel);
             self.min.fetch_min(index, Ordering::AcqRel);

@@ -133,7 +133,11 @@ impl Damages {
     /// Notes that the log is intact where a reader has reported damage. The reader has followed a wrong queue entry.
     fn note_wrong_entry(&self, damage: &Damage) {
         let mut wrong_entries = self.wrong_entries.lock();
-        if wrong_entries.len() < MOST_OPEN && wrong_entries.insert((damage.offset, damage.size)) {
+        if wrong_entries.len() >= MOST_OPEN {
+            // Readers move towards the log's end.
+            wrong_entries.pop_first();
+        }
+        if wrong_entries.insert((damage.offset, damage.size)) {
             let advice = "to have all queues built again, stop the broker and delete the folder `consumequeue`";
             warn!(%damage, advice, "an entry of a queue is wrong, and consumers search the log for its message");
         }

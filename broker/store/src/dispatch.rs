@@ -215,7 +215,9 @@ impl Shared {
     fn false_claim(&self, queue: &ConsumeQueue, record: &Record<'_>) -> Option<FalseClaim> {
         let (at, next) = (record.physical_offset, queue.next());
         let is_new = || (0..=at).contains(&queue.max_physical());
-        if record.queue_offset == next || !self.may_be_on_disk_only(at) || !is_new() {
+        // After a cut the next master may take blank slots.
+        let takes_blank = || !queue.has_staged() && (queue.max()..next).contains(&record.queue_offset);
+        if record.queue_offset == next || !self.may_be_on_disk_only(at) || !is_new() || takes_blank() {
             return None;
         }
         match self.next_queue_offset(queue, at + record.size as Offset)? - next {

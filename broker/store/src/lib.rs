@@ -114,6 +114,8 @@ pub struct Recovery {
     /// Data that was on disk or confirmed is missing from the log: the disk has lost or changed it, or an operator has
     /// accepted another log.
     pub lost_flushed: bool,
+    /// The store has neither a log nor a checkpoint, so no process has used it.
+    pub is_new: bool,
     /// What recovery cut from the log's end, because it was no intact record. One text for each cut.
     pub cut: Vec<String>,
     /// The log's end after recovery.
@@ -643,6 +645,16 @@ impl Store {
     /// The queue offset that each queue's next message would get on this replica.
     pub fn queue_ends(&self) -> Vec<QueueEnd> {
         self.shared.queue_ends()
+    }
+
+    /// The queue offsets with which the queues of deleted topics go on.
+    pub fn ends_at_deletion(&self) -> Vec<QueueEnd> {
+        self.shared.ends_at_deletion()
+    }
+
+    /// Like [`Store::raise_queue_ends`], for some of the queues.
+    pub fn keep_queue_ends(&self, ends: &[QueueEnd]) -> Result<(), StoreError> {
+        self.shared.keep_queue_ends(ends)
     }
 
     /// Sets the lowest queue offsets that this replica gives to new messages when it is master. Consumers have read up

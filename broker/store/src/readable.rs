@@ -110,8 +110,10 @@ impl Shared {
             let has = |index| queue.entries(index, 1).is_ok_and(|it| it.first().is_some_and(|it| it.offset == at));
             // The queue may get the record between the two looks.
             let has_elsewhere = |index| index != record.queue_offset && has(index);
+            // The disk may have lost the entry instead.
+            let is_readable = || queue.entries(record.queue_offset, 1).is_ok();
             // A record before the queue's first one may be of a deleted topic.
-            let has_passed = |index| is_dispatched && index > queue.min() && !has(index);
+            let has_passed = |index| is_dispatched && index > queue.min() && !has(index) && is_readable();
             !has(record.queue_offset) && queue.next_at(at).is_ok_and(|it| has_elsewhere(it) || has_passed(it))
         })
     }

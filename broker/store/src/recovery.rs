@@ -88,7 +88,12 @@ impl Shared {
                 checkpoint.confirm_offset = log_start;
             })?;
             self.set_positions(log_start, log_start, log_start);
-            return Ok(Recovery { lost_flushed, max_offset: log_start, ..known });
+            return Ok(Recovery {
+                lost_flushed,
+                is_new: saved == Checkpoint::default(),
+                max_offset: log_start,
+                ..known
+            });
         };
         let min = self.log.min();
         let flushed = saved.flushed();

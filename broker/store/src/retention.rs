@@ -128,7 +128,8 @@ impl Shared {
     /// Also notes the end of what expires if a queue's file ends there. The next start would take that file for lost.
     fn keep_ends(&self, begin: Offset) -> Result<(), StoreError> {
         let mut ends = Vec::new();
-        for queue in self.queues.all() {
+        // Only these need a search on the disk: a queue's last file never expires.
+        for queue in self.queues.all().into_iter().filter(|it| it.max_physical() <= begin || it.state().files > 1) {
             // A queue that cannot be read must not keep the disk full.
             let Ok(end) = queue.next_at(begin) else { continue };
             if queue.max_physical() <= begin || queue.begins_file(end) {

@@ -201,7 +201,20 @@ impl Shared {
         let unknown: Vec<QueueEnd>;
         (*in_log, unknown) = ends.iter().cloned().partition(follows_from_log);
         drop(in_log);
-        self.topics.change(|limits| limits.raise(&unknown))?;
+        self.keep_queue_ends(&unknown)
+    }
+
+    pub fn ends_at_deletion(&self) -> Vec<QueueEnd> {
+        let limits = self.topics.get();
+        let is_begin = |(topic, id, end): &(&str, i32, i64)| {
+            limits.queue_begin(topic, *id) == *end && limits.queue_resumed(topic, *id).is_none()
+        };
+        let to_end = |(topic, queue_id, end): (&str, i32, i64)| QueueEnd { topic: topic.to_owned(), queue_id, end };
+        limits.queue_ends().filter(is_begin).map(to_end).collect()
+    }
+
+    pub fn keep_queue_ends(&self, ends: &[QueueEnd]) -> Result<(), StoreError> {
+        self.topics.change(|limits| limits.raise(ends))?;
         self.writer.lock().next.raise_to(&self.topics.get(), i64::MAX);
         Ok(())
     }

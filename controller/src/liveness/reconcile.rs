@@ -160,6 +160,10 @@ impl MonitoredSet {
         alive.map(candidate).collect()
     }
 
+    pub(super) fn learners(&self) -> Vec<BrokerId> {
+        self.statuses.iter().filter(|it| it.1.is_learner).map(|it| *it.0).collect()
+    }
+
     /// Whether the replica is in the zone that the master last reported.
     fn zone_of(&self, status: &ReplicaStatus) -> Zone {
         let master = self.view.master.and_then(|it| self.statuses.get(&it)).and_then(|it| it.zone.as_ref());
@@ -288,6 +292,7 @@ impl MonitoredSet {
             mode: ElectMode::Best,
             promised: 0,
             alive,
+            learners: self.learners(),
             unclean: settings.unclean,
             expect: None,
             cause,

@@ -84,10 +84,11 @@ impl MonitorHandle {
     /// Hands a heartbeat to the task and returns the answer. If the queue is full or the process is ending, the answer
     /// has no lease. Waiting for room would keep the requests of all connections in memory, and the next heartbeat
     /// comes soon.
-    pub(crate) async fn heartbeat(&self, heartbeat: Heartbeat) -> BrokerHeartbeatResponse {
+    pub(crate) fn heartbeat(&self, heartbeat: Heartbeat) -> impl Future<Output = BrokerHeartbeatResponse> + use<> {
         let (done, answer) = oneshot::channel();
+        // At once, so that the task has it before the end of its connection.
         let _ = self.queue.try_send(Message::Heartbeat(heartbeat, Some(done)));
-        answer.await.unwrap_or_default()
+        async { answer.await.unwrap_or_default() }
     }
 
     /// Hands over a one-way heartbeat. It is dropped if the queue is full, because the next one comes soon.

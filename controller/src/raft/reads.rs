@@ -65,6 +65,8 @@ impl Reads {
 
     /// Takes all questions, to be answered at once. Call this only while the lease is valid.
     pub(super) fn take_all(&mut self) -> Vec<AppliedQuery> {
+        // Later questions wait for later rounds. Each renewal of the lease would otherwise stay here.
+        self.confirmed.clear();
         self.waiting.drain(..).map(|it| it.1).collect()
     }
 
@@ -81,5 +83,21 @@ impl Reads {
         self.confirmed.clear();
         self.lease_until = 0;
         self.waiting.drain(..).map(|it| it.1).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lease_that_is_renewed_for_ever_takes_no_memory() {
+        let mut reads = Reads::default();
+        for now in 0..100 {
+            let round = reads.begin(now);
+            reads.confirm(&round, 1, 10);
+            assert!(reads.take_all().is_empty());
+        }
+        assert_eq!((reads.lease_until, reads.sent.len(), reads.confirmed.len()), (109, 0, 0));
     }
 }

@@ -25,7 +25,7 @@ pub struct BrokerSet {
     /// kept more. The next master is chosen by its log, and this replica has to take part.
     #[serde(default)]
     pub unclean_last: Option<BrokerId>,
-    /// Whether that member has started on an older copy of its store. All other replicas then have to take part, too.
+    /// Whether that member certainly lacks messages. All other replicas then have to take part, too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_all: bool,
     /// Whether these controllers have elected the set's first master, and have forgotten no replica since. An unknown

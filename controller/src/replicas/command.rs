@@ -56,9 +56,10 @@ pub struct Register {
     pub boot_id: Option<String>,
     /// The replica's previous process may have lost bytes that it had acknowledged (S7).
     pub unclean: bool,
-    /// The replica has started on an older copy of its store ([`super::Replica::is_newer_than`]).
+    /// The replica certainly lacks bytes that it had. Its disk has lost them, or it has started on an older copy of its
+    /// store ([`super::Replica::is_newer_than`]).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_older_copy: bool,
+    pub has_lost: bool,
     /// The address of another live process with this id. Two brokers then share one identity file.
     pub taken_by: Option<String>,
     /// The newest epoch that the replica has promised. 0 if there is none, or if the replica did not report it.
@@ -84,6 +85,9 @@ pub struct Elect {
     /// The replicas that the leader counts as alive, in id order. A master that is listed stays master, unless another
     /// replica is designated.
     pub alive: Vec<Candidate>,
+    /// The replicas that the leader knows as learners. They are not in `alive`, and no election waits for them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub learners: Vec<BrokerId>,
     pub unclean: UncleanElection,
     /// The election happens only if this is still the master and its epoch. So the controller can safely repeat its own
     /// proposals.

@@ -62,21 +62,8 @@ impl BrokerSet {
     fn groups(&self, elect: &Elect) -> Vec<(Eligibility, BTreeSet<BrokerId>)> {
         let all = self.replicas.keys().copied().collect();
         if self.in_sync_unknown {
-            // The last member of the SyncStateSet may be the only replica with hours of messages. So it has to take
-            // part, unless unclean elections are allowed. While it has to, an operator can choose only the replica with
-            // the newest log.
-            let awaited = self.unclean_last.filter(|id| self.replicas.contains_key(id));
-            let fit = elect.alive.iter().filter(|it| self.replicas.contains_key(&it.id) && self.is_fit(it));
-            let newest = self.best(fit, Order::Log).map(|it| it.id);
-            let is_newest = elect.designated().is_none_or(|id| newest == Some(id));
-            let is_here = |id| is_newest && elect.alive.iter().any(|it| it.id == id && self.is_fit(it));
-            // A learner is never fit, but it promises.
-            let has_come = |it: &&Candidate| self.is_fit(it) || it.promised >= Some(self.master_epoch);
-            let have_all_come =
-                self.replicas.keys().all(|id| elect.alive.iter().filter(has_come).any(|it| it.id == *id));
-            let is_complete = awaited.is_none_or(is_here) && (have_all_come || !self.awaits_all);
-            let is_known = elect.unclean != UncleanElection::Forbidden || is_complete;
-            return is_known.then_some((Eligibility::NewestLog, all)).into_iter().collect();
+            let may_elect = elect.unclean != UncleanElection::Forbidden || self.has_awaited_logs(elect);
+            return may_elect.then_some((Eligibility::NewestLog, all)).into_iter().collect();
         }
         let is_alive = |ids: &BTreeSet<BrokerId>| elect.alive.iter().any(|it| ids.contains(&it.id));
         let mut groups = vec![(Eligibility::InSync, self.sync_state_set.clone())];
@@ -96,6 +83,20 @@ impl BrokerSet {
             groups.push((Eligibility::Unclean, all));
         }
         groups
+    }
+
+    /// Whether the replicas take part that an election by the newest log has to wait for.
+    ///
+    /// The last member of the SyncStateSet may be the only replica with hours of messages. If it has certainly lost
+    /// some, any other replica may have these. An operator can then choose only the replica with the newest log.
+    fn has_awaited_logs(&self, elect: &Elect) -> bool {
+        let fit = || elect.alive.iter().filter(|it| self.replicas.contains_key(&it.id) && self.is_fit(it));
+        let is_here = |id: BrokerId| fit().any(|it| it.id == id);
+        let newest = self.best(fit(), Order::Log).map(|it| it.id);
+        let is_newest = elect.designated().is_none_or(|id| newest == Some(id));
+        let last = self.unclean_last.filter(|id| self.replicas.contains_key(id));
+        let have_all_come = self.replicas.keys().all(|id| is_here(*id) || elect.learners.contains(id));
+        last.is_none_or(|id| is_newest && is_here(id)) && (have_all_come || !self.awaits_all)
     }
 
     /// Whether a replica can begin a new epoch. In a set with lost metadata, the log of one that has not promised the
@@ -218,6 +219,7 @@ impl BrokerSet {
         command: Elect,
         candidates: Vec<CandidateReport>,
     ) {
+        let has_waited = eligibility != Eligibility::NewestLog || self.has_awaited_logs(&command);
         // These replicas count again if the winner cannot begin its epoch (`withdraw_master`).
         self.complete_before = match eligibility {
             Eligibility::NewestLog => self.with_equal_log(id, &command),
@@ -254,7 +256,7 @@ impl BrokerSet {
             epoch: self.master_epoch,
             sync_state_set: self.sync_state_set.clone(),
             cause,
-            eligibility: Some(eligibility),
+            eligibility: Some(if has_waited { eligibility } else { Eligibility::Unclean }),
             detected_ms: command.detected_ms,
             proposed_ms: command.at_ms,
             committed_ms: None,

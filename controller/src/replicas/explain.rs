@@ -400,7 +400,7 @@ fn advice(set: &BrokerSet, now: &[ReplicaHealth]) -> String {
     let may = set.complete_replicas();
     if let Some(id) = set.unclean_last.filter(|_| set.awaits_all) {
         return format!(
-            " Broker {id} was the last one in sync, and has started on an older copy of its store. Start all other \
+            " Broker {id} was the last one in sync, and has lost messages or started on a backup. Start all other \
              replicas: the newest log will lead. Remove those that are gone (`mqadmin removeBroker`). \
              {ALLOW_UNCLEAN} does without them."
         );

@@ -194,7 +194,7 @@ pub enum Refusal {
     CleanLivingSet { broker_set: String, alive: BTreeSet<BrokerId> },
     #[error(
         "nothing was erased: nobody but {ids:?} may become master of {broker_set}, and the others would be without one \
-         for ever. Choose one of them first and accept the loss with `mqadmin electMaster … --unclean`, or erase the \
+         for ever. First accept the loss and let one of them lead, as `mqadmin explain` says, or erase the \
          whole set (`mqadmin cleanBrokerMetadata` without `-b`)"
     )]
     CleanLastInSync { broker_set: String, ids: BTreeSet<BrokerId> },

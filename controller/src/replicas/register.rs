@@ -110,7 +110,7 @@ impl BrokerSet {
         if self.master == Some(command.id) {
             self.end_mastership(index, command.at_ms, Cause::Restarted, Vec::new());
         }
-        if command.unclean || command.is_older_copy {
+        if command.unclean || command.has_lost {
             self.remove_from_sync_state_set(index, command);
         }
     }
@@ -125,7 +125,7 @@ impl BrokerSet {
                 self.await_newest_log(index, self.master_epoch.saturating_add(1), command.at_ms);
                 self.unclean_last = Some(command.id);
             }
-            self.awaits_all |= command.is_older_copy && self.unclean_last == Some(command.id);
+            self.awaits_all |= command.has_lost && self.unclean_last == Some(command.id);
             return;
         }
         self.eligible.remove(&command.id);

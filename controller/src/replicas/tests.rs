@@ -34,7 +34,7 @@ enum Step {
         #[arg(key)]
         unclean: Option<bool>,
         #[arg(key)]
-        copy: Option<bool>,
+        lost: Option<bool>,
         #[arg(key)]
         taken: Option<String>,
         #[arg(key)]
@@ -193,7 +193,7 @@ impl Machine {
                 max_sets: None,
                 at_ms: self.at(),
             }),
-            Step::Register { id, address, boot, unclean, copy, taken, promised, withdrawn } => {
+            Step::Register { id, address, boot, unclean, lost, taken, promised, withdrawn } => {
                 RaftCommand::Register(Register {
                     broker_set,
                     id: *id,
@@ -201,7 +201,7 @@ impl Machine {
                     ha_address: boot.as_ref().map(|_| format!("{address}-ha")),
                     boot_id: boot.clone(),
                     unclean: unclean.unwrap_or(false),
-                    is_older_copy: copy.unwrap_or(false),
+                    has_lost: lost.unwrap_or(false),
                     taken_by: taken.clone(),
                     promised: promised.unwrap_or(0),
                     withdrawn: *withdrawn,
@@ -217,6 +217,7 @@ impl Machine {
                 mode: if designate.unwrap_or(false) { ElectMode::Designated } else { ElectMode::Best },
                 promised: 0,
                 alive: alive.iter().map(|it| candidate(it, *min)).collect::<Result<_, _>>()?,
+                learners: Vec::new(),
                 unclean: match (unclean, ordered) {
                     (_, Some(true)) => UncleanElection::Ordered,
                     (Some(true), _) => UncleanElection::Allowed,

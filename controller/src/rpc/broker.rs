@@ -138,7 +138,7 @@ impl Service {
             ha_address: request.ha_address,
             boot_id: request.boot_id,
             unclean: request.unclean_shutdown.unwrap_or(false),
-            is_older_copy,
+            has_lost: request.lost_flushed.unwrap_or(false) || is_older_copy,
             taken_by: None,
             promised: newest_epoch(request.promised_epoch, 0),
             withdrawn: request.withdrawn_epoch,
@@ -221,8 +221,9 @@ pub(super) fn heartbeat(service: Arc<Service>, connection: u64, request: &Comman
         service.monitor.send_heartbeat(heartbeat);
         return Reply::None;
     }
+    let answer = service.monitor.heartbeat(heartbeat);
     Reply::Later(Box::pin(async move {
-        let header = service.monitor.heartbeat(heartbeat).await;
+        let header = answer.await;
         Command::error(response::SUCCESS, "Heart beat success").with_header(&header)
     }))
 }

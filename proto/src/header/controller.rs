@@ -54,6 +54,8 @@ header! {
         earlier_boot_ids: Option<String> = "earlierBootIds",
         /// Baton: messages that this replica has acknowledged may be lost (S7).
         unclean_shutdown: Option<bool> = "uncleanShutdown",
+        /// Baton: messages that were on this replica's disk are certainly gone (S7).
+        lost_flushed: Option<bool> = "lostFlushed",
         /// Baton: the newest epoch that the sender has promised (S2). An election's epoch is above it, also where the
         /// controllers do not remember the set.
         promised_epoch: Option<i32> = "promisedEpoch",

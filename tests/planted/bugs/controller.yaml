@@ -171,3 +171,20 @@
     - file: controller/src/replicas/elect.rs
       sound: 'have_all_come || !self.awaits_all'
       faulty: 'true'
+
+- name: ElectionWaitsForALearner
+  what: a set with a learner gets no master after its last member has lost messages
+  test: restored_store::the_last_member_does_not_lead_with_an_empty_store_and_its_old_id
+  edits:
+    - file: controller/src/replicas/elect.rs
+      sound: 'elect.learners.contains(id)'
+      faulty: 'false'
+
+- name: LeaseRenewalsPileUp
+  what: a leader keeps each renewal of its lease in memory
+  test: raft::reads::tests::a_lease_that_is_renewed_for_ever_takes_no_memory
+  edits:
+    - file: controller/src/raft/reads.rs
+      after: 'fn take_all('
+      sound: 'self.confirmed.clear()'
+      faulty: '()'

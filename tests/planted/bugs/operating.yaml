@@ -219,3 +219,11 @@
     - file: broker/src/broker.rs
       sound: 'self.metadata.is_lost()'
       faulty: 'false'
+
+- name: WrongControllersMakeASecondMaster
+  what: a slave with the address of other controllers becomes a second master (S1)
+  test: lost_metadata::a_slave_with_the_address_of_other_controllers_does_not_become_a_second_master
+  edits:
+    - file: broker/ha/src/controllers.rs
+      sound: 'self.poll().await == ControllerAnswer::Unregistered'
+      faulty: 'false'

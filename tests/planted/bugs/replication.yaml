@@ -5,7 +5,7 @@
   test: tests::numbering::a_replica_that_joins_after_a_queue_has_expired_goes_on_with_its_numbers
   edits:
     - file: broker/store/src/topics.rs
-      sound: self.topics.change(|limits| limits.raise(&unknown))
+      sound: self.keep_queue_ends(&unknown)
       faulty: Ok::<(), StoreError>(())
 
 - name: SlaveIgnoresQueueEnds
@@ -289,4 +289,20 @@
   edits:
     - file: broker/ha/src/server.rs
       sound: 'store.lacks_lost_bytes()'
+      faulty: 'false'
+
+- name: EmptyStoreWithOldIdIsInSync
+  what: a replica that has kept only its id is elected, and the others cut their logs (S7)
+  test: restored_store::the_last_member_does_not_lead_with_an_empty_store_and_its_old_id
+  edits:
+    - file: broker/ha/src/replication.rs
+      sound: 'config.loss == Loss::IfKnown'
+      faulty: 'false'
+
+- name: MemberHasOffsetsOnlyInMemory
+  what: a new member that restarts has no consumer offsets, and groups skip their backlog (S13)
+  test: lost_metadata::a_new_member_has_the_offsets_on_its_disk
+  edits:
+    - file: broker/src/metadata/sync.rs
+      sound: 'is_first || has_reset'
       faulty: 'false'

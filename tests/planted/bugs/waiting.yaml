@@ -243,3 +243,11 @@
     - file: broker/src/metadata/sync/returning_master.rs
       sound: 'log.contains(&position)'
       faulty: 'log.start <= position'
+
+- name: RefusedCommitsUseUpChecks
+  what: a transaction is given up although its producer has committed it at each check
+  test: rpc::tests::transactions::a_commit_that_the_broker_cannot_store_uses_up_no_check
+  edits:
+    - file: broker/src/transactions/claims.rs
+      sound: 'open.forget_checks(half_offset)'
+      faulty: '()'

@@ -173,7 +173,7 @@ impl Controller {
                     ha_address,
                     boot_id,
                     unclean,
-                    is_older_copy: false,
+                    has_lost: false,
                     taken_by: None,
                     promised,
                     withdrawn,

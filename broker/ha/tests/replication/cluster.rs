@@ -163,7 +163,7 @@ fn ha_config(controllers: Vec<String>, root: &Path) -> HaConfig {
         preferred_id: None,
         promise_file: root.join("promise"),
         sync_flush: false,
-        unclean_shutdown: false,
+        loss: ha::Loss::None,
         acknowledgement: Acknowledgement::AllInSyncStateSet,
         min_in_sync_replicas: 1,
         slave_timeout_ms: 15_000,

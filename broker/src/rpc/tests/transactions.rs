@@ -378,3 +378,18 @@ async fn the_end_of_a_transaction_that_an_old_master_has_lost_ends_no_other() {
     assert_eq!(consumed(&broker, "T", 1, 1).await, ["kept"]);
     broker.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_commit_that_the_broker_cannot_store_uses_up_no_check() {
+    let broker = start().await;
+    let (_client, mut checks) = producer(&broker).await;
+    // The committed message needs the log's second file. A folder in its place refuses it, even to root.
+    std::fs::create_dir_all(broker.root.path().join(format!("commitlog/{:020}", 1 << 20))).expect("a folder");
+    assert_eq!(broker.call(prepared("x", "").with_body(vec![b'x'; 600_000])).await.code, response::SUCCESS);
+    // Twice as many as `transactionCheckMax`.
+    for _ in 0..6 {
+        let (_, _, answer) = next_check(&mut checks).await;
+        assert_eq!(end(&broker, &answer, TRANSACTION_COMMIT).await.code, response::SERVICE_NOT_AVAILABLE);
+    }
+    broker.stop().await;
+}

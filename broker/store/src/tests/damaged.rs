@@ -461,3 +461,12 @@ fn a_log_that_was_set_aside_counts_as_lost_until_it_is_copied_again() {
     drop(store);
     assert!(Store::open(replicated(dir.path())).unwrap().1.lost_acknowledged());
 }
+
+#[test]
+fn a_slave_copies_messages_whose_queue_entries_the_masters_disk_has_lost() {
+    let dir = tempfile::tempdir().unwrap();
+    let at = stopped(dir.path(), COUNT)[29];
+    overwrite_entry(dir.path(), 28, &[0; 80]);
+    let store = Store::open(config(dir.path())).unwrap().0;
+    assert!(store.check_for_slave(at, at, 1000).is_ok());
+}

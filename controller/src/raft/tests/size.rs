@@ -100,6 +100,7 @@ async fn toggle(raft: Raft, seed: u64) -> i32 {
         mode: ElectMode::Best,
         promised: 0,
         alive: Vec::new(),
+        learners: Vec::new(),
         unclean: UncleanElection::Forbidden,
         expect: None,
         cause: Cause::NoMaster,
