@@ -709,7 +709,12 @@ impl Config {
             light_queues: self.serves_light_queues(),
             replicated: self.has_controllers(),
             has_master: self.may_be_slave(),
+            has_id: self.has_controllers() && self.identity_file().exists(),
         }
+    }
+
+    fn identity_file(&self) -> PathBuf {
+        self.path_or(&self.store_path_broker_identity, "brokerIdentity")
     }
 
     /// How many bytes per second a replica that is far behind may copy.
@@ -735,7 +740,7 @@ impl Config {
             nameservers: self.nameservers(),
             promise_file: epoch_file.with_file_name("epochPromise"),
             epoch_file,
-            identity_file: self.path_or(&self.store_path_broker_identity, "brokerIdentity"),
+            identity_file: self.identity_file(),
             sync_flush: self.flush_disk_type == FlushDiskType::SyncFlush,
             loss: ha::Loss::None,
             acknowledgement: self.acknowledgement(),

@@ -134,7 +134,6 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
     let lacks_changes = metadata.is_lost() || metadata.is_from_backup();
     let loss = match recovery {
         Recovery { lost_flushed: true, .. } => Loss::Certain,
-        Recovery { is_new: true, .. } => Loss::IfKnown,
         _ if recovery.lost_unflushed || lacks_changes => Loss::Possible,
         _ => Loss::None,
     };

@@ -8,7 +8,7 @@ use crate::broker::{Broker, LONGEST_ABSENCE_MS};
 use anyhow::bail;
 use ha::OtherReplicas;
 use node::clock::monotonic_ms;
-use node::remoting::Client;
+use node::remoting::{CallError, Client};
 use node::task;
 use proto::code::{request, response};
 use proto::header::ReadLogRequest;
@@ -128,10 +128,10 @@ async fn ask_all(broker: &Arc<Broker>, client: &Client, others: &OtherReplicas, 
             Ok(RepairResult::NeedsBytes(_) | RepairResult::NoCopy) => {}
             Err(error) => {
                 tracing::debug!(address, %damage, %error, "a damaged part of the log is not repaired yet");
-                // A replica that is behind may never get these bytes, so nobody waits long for its answer. An error of
+                // A replica that is behind may never get these bytes, so only its silence is waited out. An error of
                 // this store says nothing about the other one.
-                let is_fresh = monotonic_ms().saturating_sub(damage.found_ms) < BEHIND_MS;
-                if others.members.contains(address) || is_fresh || error.is::<StoreError>() {
+                let is_silent = error.is::<CallError>() && monotonic_ms().saturating_sub(damage.found_ms) < BEHIND_MS;
+                if others.members.contains(address) || is_silent || error.is::<StoreError>() {
                     copies = Copies::Unknown;
                 }
             }

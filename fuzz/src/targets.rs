@@ -294,6 +294,7 @@ pub fn log(data: &[u8]) {
         light_queues: false,
         replicated: how & 2 != 0,
         has_master: how & 2 != 0,
+        has_id: false,
     };
     let Ok((first, _)) = store::Store::open(config.clone()) else { return };
     let kept = contents(&first);

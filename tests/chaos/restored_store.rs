@@ -59,10 +59,12 @@ fn the_last_member_does_not_lead_with_an_empty_store_and_its_old_id() {
     let load = Load::start(cluster.nameserver(), "orders", 1);
     load.wait_progress(20);
     let history = load.stop();
-    let master = stop_all(&mut cluster);
-    let mut learner = cluster.prepare_broker("learner", BROKER_SET, &["asyncLearner=true"]);
+    let controllers = format!("controllerAddr={}", cluster.controller_list());
+    let keys = ["asyncLearner=true", "enableControllerMode=true", &controllers];
+    let mut learner = cluster.prepare_broker("learner", BROKER_SET, &keys);
     learner.launch();
-    wait_until("the learner has an id", TIMEOUT, || cluster.replicas().is_some_and(|it| it.addresses.len() == 3));
+    wait_until("the learner has an id", TIMEOUT, || cluster.wait_replicas().addresses.len() == 3);
+    let master = stop_all(&mut cluster);
 
     let store = cluster.brokers[master].store();
     let identity = std::fs::read(store.join("brokerIdentity")).expect("its id");

@@ -194,7 +194,7 @@ impl Controllers {
     }
 
     async fn apply(&self, id: BrokerId, check_code: &str) -> Result<(), RequestError> {
-        if self.poll().await == ControllerAnswer::Unregistered
+        if !matches!(self.poll().await, ControllerAnswer::View(_))
             && let Some(other) = other_controllers(&self.config, &self.client).await
         {
             return Err(RequestError::OtherControllers(other));

@@ -40,8 +40,6 @@ pub enum Loss {
     Possible,
     /// Its disk has lost messages.
     Certain,
-    /// The store is new. If the replica has an id all the same, it has had another store.
-    IfKnown,
 }
 
 #[derive(Clone, Debug)]

@@ -4,7 +4,9 @@ use crate::master_settings::{ANSWER as SETTINGS, MasterSettings, QUICK_ANSWER};
 use crate::replica::epochs::EpochHistory;
 use crate::shared::Shared;
 use crate::{HaConfig, HaError};
+use futures_util::StreamExt;
 use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
 use node::remoting::Client;
 use proto::body::{EpochEntryCache, GetBrokerMemberGroupResponseBody};
 use proto::code::{request, response};
@@ -90,7 +92,9 @@ pub(crate) async fn other_controllers(config: &HaConfig, client: &Client) -> Opt
         let settings = MasterSettings::ask(client, &master, ANSWER).await.ok()?;
         let others: Vec<&str> =
             settings.controllers().filter(|it| !config.controllers.iter().any(|own| own == it)).collect();
-        join_all(others.into_iter().map(has_elected)).await.into_iter().flatten().next()
+        // A silent controller must not use up the time.
+        let answers: FuturesUnordered<_> = others.into_iter().map(has_elected).collect();
+        answers.filter_map(std::future::ready).next().await
     };
     tokio::time::timeout(QUICK_ANSWER, search).await.ok().flatten()
 }

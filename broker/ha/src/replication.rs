@@ -21,8 +21,8 @@ use crate::server::{EVENT_QUEUE, Server};
 use crate::shared::Shared;
 use crate::slave_access::KnownReplicas;
 use crate::{
-    Ack, Acknowledgement, EpochSpan, FixedRole, HaConfig, HaError, HaStatus, Loss, Refusal, Role, RoleState,
-    TooFewInSync, WritePermit,
+    Ack, Acknowledgement, EpochSpan, FixedRole, HaConfig, HaError, HaStatus, Refusal, Role, RoleState, TooFewInSync,
+    WritePermit,
 };
 use node::clock::monotonic_ms;
 use node::listener::BindError;
@@ -89,10 +89,6 @@ impl Replication {
                         .load()?;
                 if identity == Identity::Unknown {
                     check_master(&config, &client, store.max_offset()).await?;
-                }
-                if config.loss == Loss::IfKnown && matches!(identity, Identity::Known(_)) {
-                    note_lost_store(&config, &store)?;
-                    config.loss = Loss::Certain;
                 }
                 let (file, promise) = load_promise(&config, &store, &epochs)?;
                 (Some(file), promise)
@@ -443,15 +439,6 @@ impl Drop for Replication {
     fn drop(&mut self) {
         self.end.cancel();
     }
-}
-
-/// The identity file may be outside the store, or be all that an operator has left of it. The controllers must not take
-/// the empty log for the one that was in sync (S7).
-fn note_lost_store(config: &HaConfig, store: &Store) -> Result<(), HaError> {
-    let identity = config.identity_file.display();
-    let effect = "it does not count as in sync; if the store's disk is only not mounted, stop the broker and mount it";
-    warn!(%identity, effect, "this replica has an id, and its store is new");
-    store.note_loss(0).map_err(|e| HaError::File { path: identity.to_string(), why: e.to_string() })
 }
 
 const EPOCHS_ARE_MISSING: &str = "is missing or empty, although this store has run with controllers. Its log would \

@@ -33,6 +33,13 @@ pub enum MissingTables {
          there"
     )]
     Topics { path: String, topic: String },
+    #[error(
+        "{path} is missing, and the store has messages of topic `{topic}`: a start would forget its consumer groups or \
+         their offsets, here and on every replica that follows this one. Copy the file from a backup or from another \
+         replica; or move the whole store away, then this replica copies everything from its master; or write {{}} \
+         into the file, then groups may skip or repeat messages"
+    )]
+    Groups { path: String, topic: String },
 }
 
 /// Checks the store below `root` (`storePathRootDir`). The error says how to restore the tables.
@@ -59,23 +66,25 @@ pub fn check(root: &Path) -> Result<(), MissingTables> {
     if lmq.exists() && lacks("consumerOffset.json") {
         return Err(MissingTables::Lmq { found: lmq.display().to_string() });
     }
-    check_topics(root)
-}
-
-/// A store with messages has `topics.json`: a broker writes it before it takes the first message of a topic.
-fn check_topics(root: &Path) -> Result<(), MissingTables> {
-    let path = root.join("config/topics.json");
-    if path.exists() || path.with_extension("json.bak").exists() {
-        return Ok(());
+    let Some(topic) = topic_with_messages(root) else { return Ok(()) };
+    let missing = |name: &str| (lacks(name) && lacks(&format!("{name}.bak"))).then(|| config.join(name));
+    // A broker writes this file before it takes the first message of a topic.
+    if let Some(path) = missing("topics.json") {
+        return Err(MissingTables::Topics { path: path.display().to_string(), topic });
     }
-    // If the folder cannot be read, the store reports the error.
-    let queues = std::fs::read_dir(root.join("consumequeue")).into_iter().flatten().flatten();
-    let mut topics: Vec<_> = queues.filter_map(|it| it.file_name().into_string().ok()).collect();
-    topics.retain(|it| !is_system_topic(it) && it != store::LOST_AND_FOUND);
-    match topics.into_iter().min() {
-        Some(topic) => Err(MissingTables::Topics { path: path.display().to_string(), topic }),
+    // Baton writes these at its first start. RocketMQ does so some seconds later.
+    let is_batons = root.join("commitLogIdentity").exists();
+    match ["subscriptionGroup.json", "consumerOffset.json"].into_iter().find_map(missing).filter(|_| is_batons) {
+        Some(path) => Err(MissingTables::Groups { path: path.display().to_string(), topic }),
         None => Ok(()),
     }
+}
+
+fn topic_with_messages(root: &Path) -> Option<String> {
+    // If the folder cannot be read, the store reports the error.
+    let queues = std::fs::read_dir(root.join("consumequeue")).into_iter().flatten().flatten();
+    let topics = queues.filter_map(|it| it.file_name().into_string().ok());
+    topics.filter(|it| !is_system_topic(it) && it != store::LOST_AND_FOUND).min()
 }
 
 #[cfg(test)]
@@ -100,6 +109,14 @@ mod tests {
         );
         std::fs::create_dir_all(root.path().join("config")).expect("created");
         std::fs::write(root.path().join("config/topics.json"), "{}").expect("written");
+        assert_eq!(check(root.path()), Ok(()));
+
+        std::fs::write(root.path().join("commitLogIdentity"), "").expect("written");
+        for file in ["subscriptionGroup.json", "consumerOffset.json"] {
+            let why = check(root.path()).expect_err("Baton has used this store").to_string();
+            assert!(why.contains(&format!("config/{file} is missing")), "{why}");
+            std::fs::write(root.path().join("config").join(file), "{}").expect("written");
+        }
         assert_eq!(check(root.path()), Ok(()));
     }
 

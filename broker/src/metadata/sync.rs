@@ -213,14 +213,8 @@ async fn poll(
     let _keeps_up = finish_deletions(&broker.store, &synced.deleted, LOG_KEEPS_UP).await;
     let has_reset = body.reset_queues.as_ref().is_some_and(|it| !it.is_empty());
     apply(broker, version, body).await?;
-    // Other offsets are written every few seconds. A successor whose file lacks a group would let it begin at the end
-    // of its queues.
     let is_first = has.master_epoch != version.master_epoch;
-    if (is_first || has_reset) && !background::save_offsets_now(broker).await {
-        return Err(SyncError::OffsetsNotWritten);
-    }
     if is_first {
-        background::save_delays_now(broker).await;
         let ends = match log_end {
             Some(_) => from_table(ends),
             None => ask_queue_ends(broker, client, following).await?,
@@ -231,6 +225,12 @@ async fn poll(
         synced.covered_to = log_end.unwrap_or(own_end).max(own_begin);
     } else if !ends.is_empty() {
         in_store(&broker.store, move |store| store.keep_queue_ends(&from_table(ends))).await?;
+    }
+    // Other offsets are written every few seconds. A successor whose file lacks a group would let it begin at the end
+    // of its queues.
+    if is_first || has_reset {
+        background::save_offsets_now(broker).await.then_some(()).ok_or(SyncError::OffsetsNotWritten)?;
+        background::save_delays_now(broker).await;
     }
     finish_deletions(&broker.store, &synced.deleted, LOG_ARRIVES).await?;
     // Nothing of these is left in the log.

@@ -105,6 +105,10 @@ impl MetadataWriter {
         };
         let (settings, touched) = writer.with_system_settings(0);
         writer.save(&settings, touched)?;
+        // From now on a start can tell a missing file from one that was never written.
+        if !folder.join("consumerOffset.json").exists() {
+            writer.offsets_file.save(&offsets.to_file())?;
+        }
         writer.owned = OwnedSettings::new(settings.clone());
         Ok((writer, settings, offsets))
     }

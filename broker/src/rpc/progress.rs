@@ -123,7 +123,7 @@ async fn move_group(broker: &Broker, group: &str, topic: &str, offsets: &Offsets
     let version = *broker.metadata.versions().borrow();
     // A broker without slaves would lose the reset if it died.
     if tokio::time::timeout(LONGEST_SAVE, crate::background::save_offsets_now(broker)).await != Ok(true) {
-        let remark = "the group is moved, but the disk has not taken that: a restart undoes it. Look into the disk";
+        let remark = "the group is moved, but the disk has not taken that: a restart may undo it. Look into the disk";
         return Err(refuse(response::SYSTEM_ERROR, remark));
     }
     let replicated = broker.metadata_replication.wait_replicated(&broker.replication, version).await;

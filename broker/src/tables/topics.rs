@@ -86,7 +86,10 @@ impl TopicTable {
         if self.config(&config.topic_name) == Some(&config) {
             return false;
         }
-        let created = self.get(&config.topic_name).map_or(at.settings, |it| it.created);
+        // A successor without the new queues would hide their messages, so sends wait as for a new topic (S13).
+        let queues = |it: &TopicConfig| it.read_queue_nums.max(it.write_queue_nums);
+        let known = self.get(&config.topic_name).filter(|it| queues(&it.config) >= queues(&config));
+        let created = known.map_or(at.settings, |it| it.created);
         let name = Arc::from(config.topic_name.as_str());
         self.topics.insert(name, Topic { config: Arc::new(config), created });
         self.version = at.after(&self.version);

@@ -431,7 +431,7 @@ impl OpenTransactions {
     }
 
     pub fn forget_checks(&mut self, half_offset: i64) {
-        self.reschedule(half_offset, |it| it.checks = 0);
+        self.reschedule(self.present(half_offset), |it| it.checks = 0);
     }
 
     fn reschedule(&mut self, half_offset: i64, change: impl FnOnce(&mut OpenTransaction)) {

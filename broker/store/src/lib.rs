@@ -99,6 +99,8 @@ pub struct StoreConfig {
     pub replicated: bool,
     /// Whether another broker has what this log lacks: in controller mode, and on a slave with a fixed role.
     pub has_master: bool,
+    /// Whether the replica has an id from the controllers. If its store is new, it has then lost an earlier one (S7).
+    pub has_id: bool,
 }
 
 /// What recovery found, for the broker's log and for the controllers (S7, S12).
@@ -114,8 +116,6 @@ pub struct Recovery {
     /// Data that was on disk or confirmed is missing from the log: the disk has lost or changed it, or an operator has
     /// accepted another log.
     pub lost_flushed: bool,
-    /// The store has neither a log nor a checkpoint, so no process has used it.
-    pub is_new: bool,
     /// What recovery cut from the log's end, because it was no intact record. One text for each cut.
     pub cut: Vec<String>,
     /// The log's end after recovery.
@@ -727,6 +727,11 @@ impl Store {
     /// disk takes no note of it.
     pub fn note_loss(&self, end: Offset) -> Result<(), StoreError> {
         self.shared.note_loss(end)
+    }
+
+    /// Takes the note of [`Store::note_loss`] back if the log is that long again. Call this after copying bytes.
+    pub fn forget_copied_loss(&self) -> Result<(), StoreError> {
+        self.shared.forget_copied_loss()
     }
 
     /// Whether the log ends before what [`Store::note_loss`] was told.

@@ -78,7 +78,7 @@ impl Shared {
         let log_start = self.load_log_start()?;
         self.log.set_log_start(log_start);
         let Some(last) = self.log.files().last().cloned() else {
-            let lost_flushed = self.detect_losses(&saved, log_start, &known)?;
+            let lost_flushed = self.detect_losses(&saved, log_start, &known)? || self.detect_lost_store(&saved)?;
             let entries = self.recover_queues_without_log(log_start)?;
             // The log of this checkpoint is gone. Reset the checkpoint to the beginning of the new log, of which
             // nothing is on disk yet.
@@ -88,12 +88,7 @@ impl Shared {
                 checkpoint.confirm_offset = log_start;
             })?;
             self.set_positions(log_start, log_start, log_start);
-            return Ok(Recovery {
-                lost_flushed,
-                is_new: saved == Checkpoint::default(),
-                max_offset: log_start,
-                ..known
-            });
+            return Ok(Recovery { lost_flushed, max_offset: log_start, ..known });
         };
         let min = self.log.min();
         let flushed = saved.flushed();
@@ -200,6 +195,18 @@ impl Shared {
                 false => "no replica has it: look into the disk, and restore a backup if these messages matter",
             };
             warn!(end, advice, "the log ends before something that was on disk or confirmed");
+            host_boot::note_lost_flushed(&self.config.root, &self.disk)?;
+        }
+        Ok(lost)
+    }
+
+    /// Like [`Shared::detect_losses`], for a store without a log. The identity file may be outside the store, or be all
+    /// that an operator has left of it.
+    fn detect_lost_store(&self, saved: &Checkpoint) -> Result<bool, StoreError> {
+        let lost = self.config.has_id && *saved == Checkpoint::default();
+        if lost {
+            let advice = "it does not count as in sync; if its disk is only not mounted, stop the broker and mount it";
+            warn!(store = %self.config.root.display(), advice, "this replica has an id, and its store is new");
             host_boot::note_lost_flushed(&self.config.root, &self.disk)?;
         }
         Ok(lost)

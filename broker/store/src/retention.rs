@@ -136,7 +136,7 @@ impl Shared {
                 ends.push(QueueEnd { topic: queue.topic.to_string(), queue_id: queue.id, end });
             }
         }
-        self.topics.change(|limits| limits.raise(&ends))
+        self.topics.change(|limits| limits.note_emptied(&ends))
     }
 }
 

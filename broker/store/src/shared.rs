@@ -225,6 +225,14 @@ impl Shared {
         self.log.max() < self.lost_until.load(Ordering::Acquire)
     }
 
+    pub fn forget_copied_loss(&self) -> Result<(), StoreError> {
+        if self.lost_until.load(Ordering::Acquire) == 0 || self.lacks_lost_bytes() {
+            return Ok(());
+        }
+        self.lost_until.store(0, Ordering::Release);
+        self.losses_reported()
+    }
+
     pub fn losses_reported(&self) -> Result<(), StoreError> {
         // A process reports only what its start has found.
         if self.lacks_lost_bytes() {

@@ -36,6 +36,7 @@ pub(crate) fn config(root: &Path) -> StoreConfig {
         light_queues: false,
         replicated: false,
         has_master: false,
+        has_id: false,
     }
 }
 

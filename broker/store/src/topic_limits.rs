@@ -68,6 +68,17 @@ impl TopicLimits {
         }
     }
 
+    /// Notes the ends of queues that become empty. A queue that has begun again with lower numbers goes on with these.
+    /// Its old end would otherwise move consumers beyond its next messages.
+    pub fn note_emptied(&mut self, ends: &[QueueEnd]) {
+        for it in ends.iter().filter(|it| it.end > 0) {
+            if it.end < self.queue_begin(&it.topic, it.queue_id) {
+                self.queue_ends.entry(it.topic.clone()).or_default().insert(it.queue_id, it.end);
+            }
+        }
+        self.raise(ends);
+    }
+
     /// Notes the deletion of a topic. No new message gets an old queue offset, because consumers that continue with a
     /// new topic of that name know only the old ones.
     pub fn delete_topic(&mut self, topic: &str, below: Offset, ends: &[QueueEnd]) {
@@ -78,7 +89,7 @@ impl TopicLimits {
 
     /// Notes that the queues of a topic are removed, and go on with these ends.
     pub fn begin_topic_anew(&mut self, topic: &str, ends: &[QueueEnd]) {
-        self.raise(ends);
+        self.note_emptied(ends);
         if let Some(ends) = self.queue_ends.get(topic) {
             self.queue_begins.insert(topic.to_owned(), ends.clone());
         }

@@ -30,6 +30,8 @@ const QUEUE: usize = 65_536;
 const REACHING: usize = 256;
 /// The task looks at the clock at least this often.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// A longer standstill of the controller could look like the silence of Baton's brokers, whose timeout is 2 s.
+const LONGEST_UNNOTICED_MS: Millis = 1_500;
 
 enum Message {
     Heartbeat(Heartbeat, Option<oneshot::Sender<BrokerHeartbeatResponse>>),
@@ -320,7 +322,7 @@ impl Task {
     fn notice_pause(&mut self) {
         let now = monotonic_ms();
         let stood_still = now.saturating_sub(std::mem::replace(&mut self.looked, now));
-        if stood_still > self.table.monitor.liveness.settings.default_timeout / 2 {
+        if stood_still > (self.table.monitor.liveness.settings.default_timeout / 2).min(LONGEST_UNNOTICED_MS) {
             warn!(ms = stood_still, "this controller stood still: silent masters get their full timeout from now on");
             self.table.monitor.step(now, Input::StoodStill, &mut self.env);
         }

@@ -119,8 +119,8 @@ pub enum Refusal {
     #[error(
         "this replica has promised epoch {promised} of {broker_set}, of which these controllers know nothing: they \
          have elected a master of their own since and are at epoch {current}. Its messages would be lost in the other \
-         history. If they count, stop the set's other brokers, run `mqadmin cleanBrokerMetadata` for the set, and \
-         start this broker first, then the others with empty stores; if they do not, empty its store"
+         history. If they count, stop the brokers that were not refused, and move their stores away. Start all \
+         refused ones, and run `mqadmin cleanBrokerMetadata` for the set. If they do not, empty this store"
     )]
     OtherHistory { broker_set: String, promised: Epoch, current: Epoch },
     #[error("Broker-set: {0} hasn't been registered in controller")]

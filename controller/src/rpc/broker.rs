@@ -34,7 +34,7 @@ impl Service {
     pub(super) async fn next_broker_id(&self, request: &Command) -> Result<Command, Failure> {
         self.lead()?;
         let GetNextBrokerIdRequest { cluster_name, broker_name } = request.header()?;
-        let first_free = self.first_free_id(&broker_name).await;
+        let first_free = self.first_free_id(&broker_name).await?;
         let broker_set = broker_name.clone();
         let next = self.raft.read(move |it| it.next_broker_id(&broker_set)).await?;
         Ok(Command::response(response::SUCCESS).with_header(&GetNextBrokerIdResponse {
@@ -46,16 +46,16 @@ impl Service {
 
     /// The first id that no replica of a set with lost metadata uses, as far as this controller hears them. Waits until
     /// it has had time to hear all.
-    async fn first_free_id(&self, broker_set: &str) -> BrokerId {
+    async fn first_free_id(&self, broker_set: &str) -> Result<BrokerId, Failure> {
         loop {
+            self.lead()?;
             let name = broker_set.to_owned();
             let seen = self.monitor.query(move |now, it| it.monitor.liveness.first_free_id(now, &name)).await;
             match seen {
                 // The set may get a master earlier.
                 Some(Err(wait)) => tokio::time::sleep(Duration::from_millis(wait).min(MASTER_CHECK_INTERVAL)).await,
-                Some(Ok(id)) => return id,
-                // The process is ending.
-                None => return 1,
+                Some(Ok(id)) => return Ok(id),
+                None => return Err(RaftError::Stopped.into()),
             }
         }
     }

@@ -199,7 +199,7 @@
   test: replicas::tests::scripts::an_unclean_last_member_that_is_only_presumed_alive_is_awaited
   edits:
     - file: controller/src/replicas/elect.rs
-      after: let is_here =
+      after: fn has_awaited_logs(
       sound: self.is_fit(it)
       faulty: self.has_promised(it)
 
@@ -225,5 +225,13 @@
   test: lost_metadata::a_slave_with_the_address_of_other_controllers_does_not_become_a_second_master
   edits:
     - file: broker/ha/src/controllers.rs
-      sound: 'self.poll().await == ControllerAnswer::Unregistered'
+      sound: '!matches!(self.poll().await, ControllerAnswer::View(_))'
+      faulty: 'false'
+
+- name: MissingOffsetsAreTakenForNone
+  what: a master without consumerOffset.json erases the offsets of all replicas
+  test: metadata::missing_tables::tests::topics_that_the_store_has_messages_of_are_not_forgotten
+  edits:
+    - file: broker/src/metadata/missing_tables.rs
+      sound: 'root.join("commitLogIdentity").exists()'
       faulty: 'false'

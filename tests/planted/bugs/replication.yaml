@@ -295,8 +295,8 @@
   what: a replica that has kept only its id is elected, and the others cut their logs (S7)
   test: restored_store::the_last_member_does_not_lead_with_an_empty_store_and_its_old_id
   edits:
-    - file: broker/ha/src/replication.rs
-      sound: 'config.loss == Loss::IfKnown'
+    - file: broker/store/src/recovery.rs
+      sound: 'self.config.has_id'
       faulty: 'false'
 
 - name: MemberHasOffsetsOnlyInMemory
@@ -306,3 +306,11 @@
     - file: broker/src/metadata/sync.rs
       sound: 'is_first || has_reset'
       faulty: 'false'
+
+- name: SendsDoNotWaitForNewQueues
+  what: messages are acknowledged in queues that no slave knows (S13)
+  test: tables::topics::tests::an_unchanged_topic_does_not_move_the_version
+  edits:
+    - file: broker/src/tables/topics.rs
+      sound: 'queues(&it.config) >= queues(&config)'
+      faulty: 'true'

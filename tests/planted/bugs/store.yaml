@@ -174,3 +174,11 @@
     - file: broker/src/repair.rs
       sound: 'now < left + LONGEST_ABSENCE_MS'
       faulty: 'false'
+
+- name: EmptyQueueKeepsItsOldEnd
+  what: an empty queue that had begun again with 0 moves consumers beyond its next messages
+  test: tests::numbering::a_topic_that_a_java_master_has_made_anew_keeps_its_messages_and_consumers_under_its_successor
+  edits:
+    - file: broker/store/src/topic_limits.rs
+      sound: 'it.end < self.queue_begin(&it.topic, it.queue_id)'
+      faulty: 'false'

@@ -251,3 +251,11 @@
     - file: broker/src/transactions/claims.rs
       sound: 'open.forget_checks(half_offset)'
       faulty: '()'
+
+- name: LaggingSlaveTakesProgress
+  what: a slave passes messages whose copies it lacks, and loses them when it is made the master
+  test: metadata::sync::java::tests::a_slave_that_is_behind_takes_only_the_offsets_of_groups_that_it_does_not_know
+  edits:
+    - file: broker/src/metadata/sync/java.rs
+      sound: '!is_internal && own.get(group, topic, *queue_id).is_none()'
+      faulty: 'true'

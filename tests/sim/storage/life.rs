@@ -135,6 +135,7 @@ impl StoreRun {
             light_queues: false,
             replicated: true,
             has_master: true,
+            has_id: false,
         }
     }
 

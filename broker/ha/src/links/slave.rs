@@ -161,7 +161,8 @@ impl MasterLink {
 
     async fn connect(&mut self) -> anyhow::Result<TcpStream> {
         self.wait_for_equal_settings().await?;
-        self.is_known_to_fit = true;
+        // If the master is away, another broker may come up at its address.
+        self.is_known_to_fit = false;
         let address = match &self.master.ha_address {
             Some(known) => known.clone(),
             None => self
@@ -180,6 +181,7 @@ impl MasterLink {
         let stream =
             connected.context("timeout").and_then(|it| Ok(it?)).with_context(|| format!("connecting to {address}"))?;
         stream.set_nodelay(true)?;
+        self.is_known_to_fit = true;
         self.shared.matches_master.store(false, Ordering::Release);
         self.shared.copying_from.store(Some(Arc::new(address)));
         Ok(stream)
@@ -310,7 +312,8 @@ impl SlaveEnvironment for Connection<'_> {
     }
 
     fn save_history(&mut self, history: EpochHistory) -> anyhow::Result<()> {
-        Ok(self.link.shared.epochs.save(history)?)
+        let shared = &self.link.shared;
+        Ok(shared.write_epochs(|| shared.epochs.save(history))?)
     }
 
     fn own_end(&self) -> Offset {

@@ -142,6 +142,7 @@ impl SlaveSession {
                 self.step(env, if same { Input::Same(compared) } else { Input::Different })?;
             } else if body > 0 {
                 env.append(self.core.next_offset(), &buf[..body])?;
+                env.store().forget_copied_loss()?;
                 buf.advance(body);
                 self.step(env, Input::Appended(body))?;
             } else {

@@ -91,6 +91,7 @@ impl Broker {
             light_queues: false,
             replicated,
             has_master,
+            has_id: false,
         };
         let store = Store::open(files).unwrap().0;
         let client = Client::new(ClientOptions::default());

@@ -144,7 +144,7 @@ async fn two_logs_with_the_same_history_are_told_apart() {
     for it in [a, b] {
         it.stop().await;
     }
-    assert!(root.join("hostBootId").exists(), "the next start reports the loss");
+    assert!(!root.join("hostBootId").exists(), "the next start reports no loss");
 }
 
 /// The controllers may count it as in sync for as long as nothing is acknowledged without it.

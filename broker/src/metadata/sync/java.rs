@@ -5,6 +5,7 @@ use crate::broker::Broker;
 use crate::metadata::sync_protocol::{DELETED_TOPICS, SyncBody, SyncVersion};
 use crate::metadata::timer_checkpoint;
 use crate::pop::progress::PopProgress;
+use crate::tables::OffsetTable;
 use crate::tables::offsets::{ByQueue, OffsetFile, WITH_POPS};
 use crate::tables::topics::TopicFile;
 use auth::Directory;
@@ -16,6 +17,7 @@ use proto::body::{
 use proto::code::{request, response};
 use proto::header::GetTopicStatsInfoRequest;
 use proto::timer::TimerCheckpoint;
+use proto::topic::{REVIVE_GROUP, TRANSACTION_GROUP};
 use proto::{Command, Offset};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
@@ -25,6 +27,8 @@ use store::{QueueEnd, Store};
 
 const JAVA_PERIOD: Duration = Duration::from_secs(3);
 const JAVA_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a slave with a fixed role may need for what its master had when it told its progress.
+const LOG_FOLLOWS: Duration = Duration::from_secs(1);
 
 /// What earlier polls of a master have told.
 #[derive(Default)]
@@ -74,6 +78,7 @@ pub(super) async fn poll_java(
         true => ask_directory(client, following).await?,
         false => None,
     };
+    let mut is_behind = false;
     if broker.config.is_fixed_slave() {
         // Not earlier: the tables may come from a new process of the master.
         let mut figures = check_copy(broker, client, master, log_end).await?;
@@ -81,6 +86,7 @@ pub(super) async fn poll_java(
         if let Some(deleted) = figures.table.get(DELETED_TOPICS) {
             delete_topics(&broker.store, &parse(deleted.as_bytes())?).await?;
         }
+        is_behind = !reaches(&broker.store, log_end_of(&figures).unwrap_or(0)).await;
         let master_since = figures.table.remove("bootTimestamp");
         if polled.master_since != master_since {
             *polled = Polled { master_since, counted: None };
@@ -101,7 +107,7 @@ pub(super) async fn poll_java(
     let (data_version, topic_config_table) = (topics.data_version, topics.topic_config_table);
     let topics = TopicFile { data_version, topic_config_table, being_deleted };
     let (whole_offsets, offsets) = (offsets.is_some(), offsets.unwrap_or_default());
-    let body = SyncBody {
+    let mut body = SyncBody {
         topics: (!same_topics || is_lost).then_some(topics),
         groups: (!same_groups || is_lost).then_some(groups),
         request_modes: modes,
@@ -113,6 +119,9 @@ pub(super) async fn poll_java(
         delays,
         ..SyncBody::default()
     };
+    if is_behind {
+        withhold_progress(&mut body, &broker.metadata.offsets());
+    }
     let version = SyncVersion { master_epoch: following.epoch, settings: 0, offsets: 0 };
     let removed = apply(broker, version, body).await?;
     // The first answer of a process proves no deletion: it may have lost its tables.
@@ -142,9 +151,32 @@ fn of_own_messages(store: &Store, mut popped: ByQueue<PopProgress>) -> ByQueue<P
 async fn check_copy(broker: &Broker, client: &Client, master: &str, log_end: Offset) -> Result<KvTable, SyncError> {
     let question = Command::request(request::GET_BROKER_RUNTIME_INFO).with_ext(DELETED_TOPICS, "true");
     let figures: KvTable = parse(&succeeded(client.call(master, question, JAVA_TIMEOUT).await?)?.body)?;
-    let masters_end = figures.table.get("commitLogMaxOffset").and_then(|it| it.parse::<Offset>().ok());
-    let is_copy = broker.replication.copies_master() && masters_end >= Some(log_end);
+    let is_copy = broker.replication.copies_master() && log_end_of(&figures) >= Some(log_end);
     if is_copy { Ok(figures) } else { Err(SyncError::NoCopy) }
+}
+
+fn log_end_of(figures: &KvTable) -> Option<Offset> {
+    figures.table.get("commitLogMaxOffset")?.parse().ok()
+}
+
+/// Whether this log reaches `end` within [`LOG_FOLLOWS`].
+async fn reaches(store: &Store, end: Offset) -> bool {
+    let mut own = store.watch_max();
+    tokio::time::timeout(LOG_FOLLOWS, own.wait_for(|it| *it >= end)).await.is_ok_and(|it| it.is_ok())
+}
+
+/// Keeps the progress of a master from a slave that lacks a part of its log. The master may have passed a message
+/// because that part has its copy. Only groups that the slave does not know yet get their offsets, because they would
+/// otherwise begin at the end of their queues.
+fn withhold_progress(body: &mut SyncBody, own: &OffsetTable) {
+    for (key, queues) in &mut body.offsets {
+        let (topic, group) = key.split_once('@').unwrap_or_default();
+        let is_internal = [TRANSACTION_GROUP, REVIVE_GROUP].contains(&group);
+        queues.retain(|queue_id, _| !is_internal && own.get(group, topic, *queue_id).is_none());
+    }
+    body.offsets.retain(|_, queues| !queues.is_empty());
+    (body.whole_offsets, body.delays, body.reset_queues) = (false, None, None);
+    body.popped.clear();
 }
 
 /// Asks for the users and policies of the master, which RocketMQ's own slaves do not copy. `None` if it has none.
@@ -253,6 +285,19 @@ async fn ask<T: DeserializeOwned>(client: &Client, address: &str, code: i32) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_slave_that_is_behind_takes_only_the_offsets_of_groups_that_it_does_not_know() {
+        let mut own = OffsetTable::default();
+        own.commit("known", "T", 0, 3);
+        let keys = ["T@known".to_owned(), "T@new".to_owned(), format!("H@{TRANSACTION_GROUP}")];
+        let offsets = keys.map(|key| (key, [(0, 9)].into())).into();
+        let delays = Some(DelayOffsetTable::default());
+        let mut body = SyncBody { offsets, whole_offsets: true, delays, ..SyncBody::default() };
+        withhold_progress(&mut body, &own);
+        assert_eq!(body.offsets.keys().collect::<Vec<_>>(), ["T@new"]);
+        assert!(!body.whole_offsets && body.delays.is_none());
+    }
 
     #[test]
     fn a_master_without_timers_leaves_their_progress_as_it_is() {

@@ -35,7 +35,10 @@ fn an_unchanged_topic_does_not_move_the_version() {
     assert_eq!(table.version, version);
     assert!(table.put(derived("T".into(), 8), at(3)));
     assert_eq!(table.version.counter, 2);
-    assert_eq!(table.get("T").map(|it| it.created), Some(1), "a changed topic is not a new one");
+    assert_eq!(table.get("T").map(|it| it.created), Some(3), "sends wait for new queues");
+    let mut smaller = table.clone();
+    assert!(smaller.put(derived("T".into(), 2), at(4)));
+    assert_eq!(smaller.get("T").map(|it| it.created), Some(3), "they wait for no other change");
     assert!(table.remove("T", at(4)) && !table.remove("T", at(5)));
     assert_eq!(table.version.counter, 3);
     assert!(!table.end_deletion("T", 2, at(6)), "the deletion of an earlier epoch leaves this mark");

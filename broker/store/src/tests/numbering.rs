@@ -165,6 +165,8 @@ fn a_topic_that_a_java_master_has_made_anew_keeps_its_messages_and_consumers_und
         slave.set_confirm_offset(i64::MAX);
         slave.run_task(BackgroundTask::Dispatch);
         assert_eq!((slave.queue_bounds("T", 0), bodies(&slave, "T", 0).len()), (Some((0, 4)), 4), "heard: {heard}");
+        slave.delete_topic("T").unwrap();
+        assert_eq!((slave.queue_bounds("T", 0), append(&slave, "T")), (Some((4, 4)), 4), "heard: {heard}");
     }
 }
 

@@ -543,3 +543,16 @@ fn a_start_that_was_refused_is_not_taken_for_a_crash_of_the_host() {
     let recovery = Store::open(config(dir.path())).unwrap().1;
     assert!(!recovery.host_restarted);
 }
+
+/// The first start may end before the controllers hear of it.
+#[test]
+fn a_new_store_of_a_replica_with_an_id_is_a_loss_until_it_is_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    let open = || Store::open(StoreConfig { has_id: true, ..replicated(dir.path()) }).unwrap();
+    assert!(open().1.lost_flushed);
+    let (store, recovery) = open();
+    assert!(recovery.lost_flushed);
+    store.losses_reported().unwrap();
+    drop(store);
+    assert!(!open().1.lost_flushed);
+}
