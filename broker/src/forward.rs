@@ -33,6 +33,7 @@ use proto::header::UpdateConsumerOffsetRequest;
 use proto::{Command, Epoch, Offset, properties};
 use queue::{ConnectionId, ForwardRefusal, MasterLocation, RequestId};
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::oneshot;
@@ -201,14 +202,14 @@ pub async fn answer_or_forward(
     }
 }
 
-/// Answers a send that this replica appended in a mastership that is over. Its bytes end at `end` in `epoch`. If they
-/// survive, the result is `answer`. Otherwise the send goes to the new master.
+/// Answers a send that this replica appended in a mastership that is over. Its bytes are `begin..end` of `epoch`. If
+/// they survive, the result is `answer`. Otherwise the send goes to the new master.
 pub async fn deposed(
     broker: &Arc<Broker>,
     request: ClientRequest,
     unacked: UnackedGuard,
     answer: Command,
-    (epoch, end): (Epoch, Offset),
+    (epoch, Range { start: begin, end }): (Epoch, Range<Offset>),
 ) -> Command {
     if request.forward_header.is_some() {
         let remark =
@@ -216,7 +217,7 @@ pub async fn deposed(
         let answer = Command { code: response::SERVICE_NOT_AVAILABLE, remark: Some(remark.to_owned()), ..answer };
         return ForwardOutcome::Unknown { epoch, end }.write(answer);
     }
-    let reply = enqueue(broker, request, Idempotency::Send, Some(DeposedAppend { answer, epoch, end }));
+    let reply = enqueue(broker, request, Idempotency::Send, Some(DeposedAppend { answer, epoch, begin, end }));
     drop(unacked);
     match reply {
         Reply::Now(answer) => answer,

@@ -8,7 +8,7 @@ use crate::broker::{Broker, LONGEST_ABSENCE_MS};
 use anyhow::bail;
 use ha::OtherReplicas;
 use node::clock::monotonic_ms;
-use node::remoting::{CallError, Client};
+use node::remoting::Client;
 use node::task;
 use proto::code::{request, response};
 use proto::header::ReadLogRequest;
@@ -33,6 +33,14 @@ const BEHIND_MS: Millis = 60_000;
 /// How long consumers of a broker with a fixed role wait for a replica that does not answer. RocketMQ's slaves never
 /// do, and no other replica takes over.
 const UNANSWERED_MS: Millis = 600_000;
+
+/// In a refusal of BATON_READ_LOG: the log of the answering replica ends before these bytes do.
+pub const LOG_ENDS_BEFORE: &str = "batonLogEndsBefore";
+
+/// Why a replica's answer will not change while the damage is there.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct CannotHelp(&'static str);
 
 /// What the other replicas have of a damaged message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,10 +136,11 @@ async fn ask_all(broker: &Arc<Broker>, client: &Client, others: &OtherReplicas, 
             Ok(RepairResult::NeedsBytes(_) | RepairResult::NoCopy) => {}
             Err(error) => {
                 tracing::debug!(address, %damage, %error, "a damaged part of the log is not repaired yet");
-                // A replica that is behind may never get these bytes, so only its silence is waited out. An error of
-                // this store says nothing about the other one.
-                let is_silent = error.is::<CallError>() && monotonic_ms().saturating_sub(damage.found_ms) < BEHIND_MS;
-                if others.members.contains(address) || is_silent || error.is::<StoreError>() {
+                // A replica whose log ends before the damage cannot copy past it. An error of this store says nothing
+                // about the other one.
+                let is_fresh = monotonic_ms().saturating_sub(damage.found_ms) < BEHIND_MS;
+                let may_answer = is_fresh && !error.is::<CannotHelp>();
+                if others.members.contains(address) || may_answer || error.is::<StoreError>() {
                     copies = Copies::Unknown;
                 }
             }
@@ -157,12 +166,19 @@ pub fn may_recover(broker: &Broker) -> bool {
 async fn ask(broker: &Arc<Broker>, client: &Client, address: &str, damage: &Damage) -> anyhow::Result<RepairResult> {
     let mut size = if damage.size > 0 { damage.size } else { FIRST };
     loop {
+        let asked = size.min(usize::try_from(broker.store.confirm_offset() - damage.offset).unwrap_or(0));
         let answer = client.call(address, request_for(broker, damage.offset, size)?, ANSWER).await?;
         let bytes = match answer.code {
+            // It has confirmed only a part of the page so far.
+            response::SUCCESS if damage.kind == DamageKind::Unreadable && answer.body.len() < asked => {
+                bail!("only a part")
+            }
             response::SUCCESS => answer.body,
             response::QUERY_NOT_FOUND => return Ok(RepairResult::NoCopy),
             // RocketMQ's slave does not know the request, and will never be the master here.
             response::REQUEST_CODE_NOT_SUPPORTED if is_fixed_master(broker) => return Ok(RepairResult::NoCopy),
+            response::REQUEST_CODE_NOT_SUPPORTED => bail!(CannotHelp("it is RocketMQ's")),
+            _ if answer.ext.contains_key(LOG_ENDS_BEFORE) => bail!(CannotHelp("its log ends before these bytes")),
             code => bail!("code {code}: {}", answer.remark.unwrap_or_default()),
         };
         let (store, damage) = (broker.store.clone(), damage.clone());

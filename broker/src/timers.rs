@@ -72,6 +72,8 @@ struct Reading {
     log_end: Offset,
     /// Whether the schedule knows what the last master has delivered.
     has_begun: bool,
+    /// Whether the published progress is this mastership's own.
+    has_published: bool,
     /// Whether the queue was read to its end. Before that, a recall may be unread.
     has_read_all: bool,
     /// Timers from this queue offset on are not in the published number of waiting timers yet.
@@ -163,6 +165,7 @@ impl Reading {
             epoch,
             log_end,
             has_begun: false,
+            has_published: false,
             has_read_all: false,
             uncounted: 0,
             advance_at: Instant::now(),
@@ -173,12 +176,18 @@ impl Reading {
     /// Goes on where the last master has stopped. `delayOffset.json`, which slaves copy, says where that is.
     fn begin(&mut self, broker: &Broker) {
         let known = broker.metadata.offsets().delays().timers().clone();
-        let read_to = broker.resume_at(TIMER_TOPIC, 0, Some(known.read_to));
-        let first_open = broker.resume_at(TIMER_TOPIC, 0, known.first_open).min(read_to);
+        // Only the progress of an earlier mastership can be beyond timers that this one has appended.
+        let resume_at = |known: Option<i64>| match known.filter(|_| self.has_published) {
+            Some(own) => own.max(broker.resume_at(TIMER_TOPIC, 0, None)),
+            None => broker.resume_at(TIMER_TOPIC, 0, known),
+        };
+        let read_to = resume_at(Some(known.read_to));
+        let first_open = resume_at(known.first_open).min(read_to);
         let ahead = known.ahead.map(|(delivered, to)| (delivered, to.min(read_to)));
         let progress = Progress { delivered: known.delivered, read_to, first_open, ahead };
         broker.timers.schedule.lock().begin(progress);
-        (self.uncounted, self.has_read_all, self.has_begun) = (read_to, false, true);
+        publish(broker, &Counts::default(), &Counts::default());
+        (self.uncounted, self.has_read_all, self.has_begun, self.has_published) = (read_to, false, true, true);
     }
 }
 

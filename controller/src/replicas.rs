@@ -124,6 +124,11 @@ impl Replicas {
             set.sync_state_set_epoch = set.sync_state_set_epoch.saturating_add(LOST_EPOCHS);
             (set.master, set.revision) = (None, index);
             (set.restored_epoch, set.knows_all_replicas) = (Some(set.master_epoch), false);
+            if from == RestoredFrom::Backup {
+                // What the backup waited for is over. If an empty replica wins, the old ones must not follow it.
+                (set.unclean_last, set.awaits_all) = (None, false);
+                set.erased_epoch = Some(set.master_epoch - 1);
+            }
             set.in_sync_unknown |= from != RestoredFrom::Controller;
         }
     }

@@ -50,8 +50,11 @@ fn a_log_whose_epoch_file_was_deleted_is_refused() {
     let broker = &mut cluster.brokers[0];
     assert!(broker.stop().success());
     std::fs::remove_file(broker.store().join("epochFileCheckpoint")).expect("the file");
-    assert_names(&refusal_of(broker, "mqbroker"), &["epochFileCheckpoint", "is missing", "epochPromise"]);
+    assert_names(&refusal_of(broker, "mqbroker"), &["epochFileCheckpoint", "is missing"]);
+    // A wrong `storePathEpochFile` hides this file too.
     std::fs::remove_file(broker.store().join("epochPromise")).expect("the file");
+    assert_names(&refusal_of(broker, "mqbroker"), &["storePathEpochFile", "two lines with 0"]);
+    std::fs::write(broker.store().join("epochFileCheckpoint"), "0\n0\n").expect("room for a file");
     broker.start();
     cluster.wait_whole();
 }

@@ -80,6 +80,10 @@ impl Replication {
         let fixed_role = config.fixed_role;
         let (promise_file, promise) = match fixed_role {
             Some(role) => {
+                if role.is_master() && config.identity_file.exists() {
+                    let effect = "if controllers elect another replica of this set, what it takes now will be cut";
+                    warn!(effect, "this master has a fixed role, but its store has run with controllers");
+                }
                 seal_log(&config, role, &store)?;
                 (None, BEFORE_FIXED_ROLES)
             }
@@ -90,7 +94,7 @@ impl Replication {
                 if identity == Identity::Unknown {
                     check_master(&config, &client, store.max_offset()).await?;
                 }
-                let (file, promise) = load_promise(&config, &store, &epochs)?;
+                let (file, promise) = load_promise(&config, &identity, &store, &epochs)?;
                 (Some(file), promise)
             }
         };
@@ -442,15 +446,22 @@ impl Drop for Replication {
 }
 
 const EPOCHS_ARE_MISSING: &str = "is missing or empty, although this store has run with controllers. Its log would \
-    count as the oldest one, and be cut. Restore the file, or move the store directory away if another replica has \
-    every message. To start all the same, delete `epochPromise` too, and start the replica with the newest log \
-    first";
+    count as the oldest one, and be cut. Correct `storePathEpochFile`, or move the store directory away if another \
+    replica has every message. To start all the same, write two lines with 0 into the file, and start the replica \
+    with the newest log first";
 
 /// Loads the promise, and removes epochs that begin beyond the log's end from the history. The promise file is written
 /// first, because a removed epoch may be the promised one.
-fn load_promise(config: &HaConfig, store: &Store, epochs: &EpochFile) -> Result<(PromiseFile, Promise), HaError> {
+fn load_promise(
+    config: &HaConfig,
+    identity: &Identity,
+    store: &Store,
+    epochs: &EpochFile,
+) -> Result<(PromiseFile, Promise), HaError> {
     if durable_file::read_text(&config.epoch_file) == Loaded::Empty {
-        if config.promise_file.exists() && store.max_offset() > 0 {
+        // The promise is beside the epoch file, so a wrong path hides both.
+        let has_had_epochs = config.promise_file.exists() || matches!(identity, Identity::Known(_));
+        if has_had_epochs && store.max_offset() > 0 {
             return Err(durable_file::failed(&config.epoch_file, &EPOCHS_ARE_MISSING));
         }
         // Before the promise file, which from then on shows that this one has existed.

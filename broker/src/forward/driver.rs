@@ -48,6 +48,8 @@ struct OpenRequest {
     /// Appends that were not acknowledged, of this replica or another master: epoch, end, and the answer if they
     /// survive.
     appended: Vec<(Epoch, Offset, Command)>,
+    /// Where this replica's own append began, if it was the master.
+    own_begin: Option<(Epoch, Offset)>,
     /// The part of the log that may have the request; `None` before the first attempt.
     scan: Option<Scan>,
     sent: Instant,
@@ -55,9 +57,10 @@ struct OpenRequest {
 
 impl OpenRequest {
     fn new(mut entry: Entry) -> OpenRequest {
+        let own_begin = entry.deposed_append.as_ref().map(|it| (it.epoch, it.begin));
         let appended = entry.deposed_append.take().map(|it| (it.epoch, it.end, it.answer));
         let (appended, sent) = (appended.into_iter().collect(), Instant::now());
-        OpenRequest { entry, answer: None, appended, scan: None, sent }
+        OpenRequest { entry, answer: None, appended, own_begin, scan: None, sent }
     }
 
     fn is_gone(&self) -> bool {
@@ -384,7 +387,7 @@ impl Driver {
         let job = |request_id| {
             let slot = self.slots.get(&request_id)?;
             let what = slot.scan.and_then(|_| recover::identity(&slot.entry.command));
-            Some(Job { request_id, appended: slot.appended.clone(), scan: slot.scan, what })
+            Some(Job { request_id, appended: slot.appended.clone(), own_begin: slot.own_begin, scan: slot.scan, what })
         };
         let jobs: Vec<_> = request_ids.into_iter().filter_map(job).collect();
         if !jobs.is_empty() {

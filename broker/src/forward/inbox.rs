@@ -67,10 +67,11 @@ pub(super) struct Entry {
     pub(super) has_predecessors: bool,
 }
 
-/// The bytes of the send end at `end`. `answer` is for the client if they survive the change of the master.
+/// The bytes of the send are `begin..end`. `answer` is for the client if they survive the change of the master.
 pub(super) struct DeposedAppend {
     pub(super) answer: Command,
     pub(super) epoch: Epoch,
+    pub(super) begin: Offset,
     pub(super) end: Offset,
 }
 

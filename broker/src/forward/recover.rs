@@ -102,7 +102,7 @@ pub fn search_history(spans: &[EpochSpan], appended: &[(Epoch, Offset)], scan: O
 
 /// Whether the log has what a master appended at `epoch`, up to `end`. The history must name the epoch. Otherwise the
 /// next master did not have those bytes, and the log may have others at the same offsets.
-fn survives(spans: &[EpochSpan], epoch: Epoch, end: Offset) -> bool {
+pub fn survives(spans: &[EpochSpan], epoch: Epoch, end: Offset) -> bool {
     spans.windows(2).any(|pair| pair[0].epoch == epoch && end <= pair[1].start)
 }
 

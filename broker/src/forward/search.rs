@@ -2,7 +2,9 @@
 
 use super::driver::log_matches;
 use super::queue::{RequestId, SearchOutcome};
-use super::recover::{HistoryResult, LogSearch, Scan, SearchResult, SendIdentity, acknowledged, search_history};
+use super::recover::{
+    HistoryResult, LogSearch, Scan, SearchResult, SendIdentity, acknowledged, search_history, survives,
+};
 use crate::broker::Broker;
 use crate::rpc::with_send_fields;
 use proto::{Command, Epoch, Offset};
@@ -21,6 +23,8 @@ pub(super) struct Job {
     pub request_id: RequestId,
     /// Appends of the send that were not acknowledged: epoch, end, and the answer if they survive.
     pub appended: Vec<(Epoch, Offset, Command)>,
+    /// Where this replica's own append began, if it was the master.
+    pub own_begin: Option<(Epoch, Offset)>,
     pub scan: Option<Scan>,
     pub what: Option<SendIdentity>,
 }
@@ -74,12 +78,16 @@ async fn evaluate(broker: &Arc<Broker>, jobs: Vec<Job>) -> (Vec<(RequestId, Sear
     let spans = broker.replication.epochs();
     let (mut judged, mut stored) = (Vec::new(), Vec::new());
     let mut search = LogSearch::new(&broker.config.broker_name);
-    for Job { request_id, mut appended, scan, what } in jobs {
+    for Job { request_id, mut appended, own_begin, scan, what } in jobs {
         let ends: Vec<_> = appended.iter().map(|(epoch, end, _)| (*epoch, *end)).collect();
         match (search_history(&spans, &ends, scan), what) {
             (HistoryResult::Survives(at), _) => {
                 let (_, end, answer) = appended.swap_remove(at);
                 stored.push(Stored { request_id, end, answer: acknowledged(answer) });
+            }
+            // The log has the first messages of a batch. To send it again would repeat them.
+            _ if own_begin.is_some_and(|(epoch, begin)| survives(&spans, epoch, begin + 1)) => {
+                judged.push((request_id, SearchOutcome::Unclear));
             }
             (HistoryResult::Absent, _) => judged.push((request_id, SearchOutcome::Absent)),
             (HistoryResult::Between(from, to), Some(what)) if to - from <= LONGEST => {

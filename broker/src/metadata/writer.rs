@@ -106,7 +106,7 @@ impl MetadataWriter {
         let (settings, touched) = writer.with_system_settings(0);
         writer.save(&settings, touched)?;
         // From now on a start can tell a missing file from one that was never written.
-        if !folder.join("consumerOffset.json").exists() {
+        if !["consumerOffset.json", "consumerOffset.json.bak"].iter().any(|it| folder.join(it).exists()) {
             writer.offsets_file.save(&offsets.to_file())?;
         }
         writer.owned = OwnedSettings::new(settings.clone());

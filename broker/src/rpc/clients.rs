@@ -61,7 +61,7 @@ pub(super) fn heartbeat(broker: &Arc<Broker>, connection: &Arc<Connection>, comm
         address: connection.peer.to_string().into(),
         language: command.language.name(),
         version: command.version,
-        user: command.ext.get(ACCESS_KEY).map_or("", String::as_str).into(),
+        user: command.ext.get(ACCESS_KEY).filter(|it| it.len() <= LONGEST_ID).map_or("", String::as_str).into(),
         seen: monotonic_ms(),
     };
     broker.track_connection(connection);

@@ -130,14 +130,21 @@ pub(super) fn read_log(broker: &Broker, command: &Command) -> Answer {
     /// Room for the rest of the frame.
     const HEADER: usize = 4096;
     let request: ReadLogRequest = header(command)?;
-    let size = usize::try_from(request.size).unwrap_or(0).min(MAX_FRAME - HEADER);
+    let mut size = usize::try_from(request.size).unwrap_or(0).min(MAX_FRAME - HEADER);
+    // The asking replica may not know how long its message is. This one may have that, and little behind it.
+    if request.epoch >= 0 && request.offset.saturating_add(size as i64) > broker.store.confirm_offset() {
+        let record = broker.store.record_at(request.offset).ok().flatten();
+        size = record.map_or(size, |it| it.len().min(size));
+    }
     let end = request.offset.saturating_add(size as i64);
     // Without epochs only a comparison with the master shows whose bytes these are. Who names no epoch compares them.
     let is_compared = request.epoch < 0 || broker.replication.log_matched_master();
     let may_differ = broker.config.is_fixed_slave() && !is_compared;
     if may_differ || request.broker_name != broker.config.broker_name || end > broker.store.confirm_offset() {
         let remark = format!("no confirmed bytes of {} up to {end}", request.broker_name);
-        return Err(refuse(response::SERVICE_NOT_AVAILABLE, remark));
+        let refusal = refuse(response::SERVICE_NOT_AVAILABLE, remark);
+        let ends_before = broker.store.max_offset() < end;
+        return Err(if ends_before { refusal.with_ext(repair::LOG_ENDS_BEFORE, "true") } else { refusal });
     }
     let wrote_it = |it: &::ha::EpochSpan| (it.epoch, it.start) == (request.epoch, request.epoch_start) && end <= it.end;
     let missing = |why: String| refuse(response::QUERY_NOT_FOUND, why);

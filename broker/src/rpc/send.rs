@@ -228,7 +228,7 @@ impl Send {
             match outcome(flushed(&broker, appended.end), acknowledged).await {
                 Some((flushed, copied)) => send_answer(&broker, answer, flushed, copied),
                 None => {
-                    let log_position = (appended.epoch, appended.end);
+                    let log_position = (appended.epoch, appended.offsets[0]..appended.end);
                     forward::deposed(&broker, self.request, unacked, answer, log_position).await
                 }
             }

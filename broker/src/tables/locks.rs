@@ -5,6 +5,10 @@ use std::collections::BTreeMap;
 
 /// A lock that was not refreshed for this long can be taken by another client (`REBALANCE_LOCK_MAX_LIVE_TIME`).
 const EXPIRY: Millis = 60_000;
+/// Most bytes of all locks. That is a million locks with usual names.
+const MOST_BYTES: usize = if cfg!(test) { 1 << 20 } else { 256 << 20 };
+/// What a lock takes beside its names.
+const OVERHEAD: usize = 192;
 
 /// Topic and queue id. All locks are for queues of this broker.
 pub type Queue = (String, i32);
@@ -13,6 +17,8 @@ pub type Queue = (String, i32);
 pub struct QueueLocks {
     /// group → queue → holder.
     table: BTreeMap<String, BTreeMap<Queue, Holder>>,
+    /// What the locks take. Released ones count until the next [`QueueLocks::expire`].
+    bytes: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -23,13 +29,19 @@ struct Holder {
 
 impl QueueLocks {
     /// Takes or refreshes a lock that is free, expired or already the client's. Returns whether the client now holds
-    /// it.
+    /// it. A client gets no further lock while the table is full.
     pub fn lock(&mut self, now: Millis, group: &str, client_id: &str, queue: Queue) -> bool {
+        let holder = self.table.get(group).and_then(|it| it.get(&queue));
+        let growth = size(&queue, client_id).saturating_sub(holder.map_or(0, |it| size(&queue, &it.client_id)));
+        if growth > 0 && self.bytes >= MOST_BYTES {
+            return false;
+        }
         let queues = self.table.entry(group.to_owned()).or_default();
         match queues.get(&queue) {
             Some(holder) if holder.client_id != client_id && now < holder.refreshed + EXPIRY => false,
             _ => {
                 queues.insert(queue, Holder { client_id: client_id.to_owned(), refreshed: now });
+                self.bytes += growth;
                 true
             }
         }
@@ -52,6 +64,7 @@ impl QueueLocks {
             queues.retain(|_, holder| now < holder.refreshed + EXPIRY);
         }
         self.table.retain(|_, queues| !queues.is_empty());
+        self.bytes = self.table.values().flatten().map(|(queue, holder)| size(queue, &holder.client_id)).sum();
     }
 
     /// Whether the group consumes any queue in order right now.
@@ -59,6 +72,10 @@ impl QueueLocks {
         let live = |it: &Holder| now < it.refreshed + EXPIRY;
         self.table.get(group).is_some_and(|it| it.values().any(live))
     }
+}
+
+fn size(queue: &Queue, client_id: &str) -> usize {
+    OVERHEAD + queue.0.len() + client_id.len()
 }
 
 #[cfg(test)]
@@ -87,6 +104,16 @@ mod tests {
         assert!(locks.lock(EXPIRY - 1, "G", "a", queue()));
         assert!(!locks.lock(EXPIRY, "G", "b", queue()));
         assert!(locks.lock(0, "H", "b", queue()));
+    }
+
+    #[test]
+    fn a_full_table_refreshes_locks_and_gives_no_new_one() {
+        let mut locks = QueueLocks::default();
+        let taken = (0..10_000).take_while(|id| locks.lock(0, "G", "a", ("T".into(), *id))).count();
+        assert_eq!(taken, MOST_BYTES.div_ceil(OVERHEAD + 2));
+        assert!(locks.lock(1, "G", "a", queue()));
+        locks.expire(EXPIRY);
+        assert!(locks.lock(EXPIRY, "H", "b", queue()));
     }
 
     #[test]

@@ -19,6 +19,8 @@ const SEPARATOR: char = '@';
 pub const WITH_POPS: &str = "batonWithPops";
 /// Offsets that clients may create. So many take half a gigabyte, here and on each slave.
 const MOST: usize = if cfg!(test) { 10_000 } else { 4_000_000 };
+/// Bytes of all `topic@group`. With its offsets and pops the table has to stay below what a slave takes (256 MiB).
+const MOST_KEY_BYTES: usize = if cfg!(test) { 1 << 20 } else { 64 << 20 };
 /// Changes to remember. Slaves ask for the newest ones 20 times a second.
 const MOST_RECENT: usize = if cfg!(test) { 4 } else { 65_536 };
 
@@ -29,6 +31,8 @@ pub struct OffsetTable {
     table: BTreeMap<String, BTreeMap<i32, Committed>>,
     /// Number of offsets in `table`.
     count: usize,
+    /// Bytes of the keys of `table`.
+    key_bytes: usize,
     /// The last changes of `table`, oldest first: sequence, `topic@group` and queue.
     recent: VecDeque<(u64, String, i32)>,
     /// Sequence of the newest change that `recent` has no more.
@@ -202,6 +206,7 @@ impl OffsetTable {
         }
         self.recent.push_back((self.sequence, key.clone(), queue_id));
         let committed = Committed { offset, popped: popped.map(Box::new), changed: self.sequence };
+        self.key_bytes += if self.table.contains_key(&key) { 0 } else { key.len() };
         self.count += usize::from(self.table.entry(key).or_default().insert(queue_id, committed).is_none());
         true
     }
@@ -216,11 +221,11 @@ impl OffsetTable {
 
     /// Whether a client may commit this offset: the table has it already, or has room for one more.
     pub fn has_room(&self, group: &str, topic: &str, queue_id: i32) -> bool {
-        self.count < MOST || self.get(group, topic, queue_id).is_some()
+        (self.count < MOST && self.key_bytes < MOST_KEY_BYTES) || self.get(group, topic, queue_id).is_some()
     }
 
     pub fn is_half_full(&self) -> bool {
-        self.count >= MOST / 2
+        self.count >= MOST / 2 || self.key_bytes >= MOST_KEY_BYTES / 2
     }
 
     /// Whether enough was committed since `at_sequence` for a new DataVersion.
@@ -294,7 +299,7 @@ impl OffsetTable {
 
     pub fn replace(&mut self, offsets: ByQueue<i64>, popped: ByQueue<PopProgress>) {
         self.table.clear();
-        self.count = 0;
+        (self.count, self.key_bytes) = (0, 0);
         self.sequence += 1;
         self.removed_at = self.sequence;
         self.resets.replace(ResetQueues::new(), self.sequence);
@@ -326,6 +331,7 @@ impl OffsetTable {
         self.resets.retain(stays);
         if self.table.len() != before {
             self.count = self.table.values().map(BTreeMap::len).sum();
+            self.key_bytes = self.table.keys().map(String::len).sum();
             self.sequence += 1;
             self.removed_at = self.sequence;
         }

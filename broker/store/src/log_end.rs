@@ -41,8 +41,12 @@ impl Shared {
         };
         // A changed body in an old message must not cost all later ones. Its reader has it repaired (`damage`).
         // Without controllers a slave gets no repair before its log has matched its master's, so it copies again.
-        let is_repaired = self.config.has_master && self.config.replicated;
-        let repairable = if is_repaired { flushed.min(self.checkpoint.saved().confirm_offset) } else { 0 };
+        let repairable = match (self.config.has_master, self.config.replicated) {
+            (true, true) => flushed.min(self.checkpoint.saved().confirm_offset),
+            (true, false) => 0,
+            // A master with a fixed role may have a slave.
+            (false, _) => flushed,
+        };
         let (mut reader, mut stored) = (DiskReader::default(), 0);
         loop {
             let Some(file) = self.log.find(at) else { return Ok(LogEnd { at, why: None }) };

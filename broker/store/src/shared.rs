@@ -229,8 +229,9 @@ impl Shared {
         if self.lost_until.load(Ordering::Acquire) == 0 || self.lacks_lost_bytes() {
             return Ok(());
         }
+        self.flush();
         self.lost_until.store(0, Ordering::Release);
-        self.losses_reported()
+        if self.failed.get().is_some() { Ok(()) } else { self.losses_reported() }
     }
 
     pub fn losses_reported(&self) -> Result<(), StoreError> {

@@ -36,7 +36,7 @@ pub struct BrokerSet {
     /// date. Only explanations use this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_epoch: Option<Epoch>,
-    /// The last epoch before an operator erased this set, while no master since has had a log from that time.
+    /// The last epoch before an operator erased or restored this set, while no master since has had an older log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub erased_epoch: Option<Epoch>,
     /// Replicas that count for acknowledgement and election.
@@ -84,6 +84,10 @@ pub struct Replica {
     pub check_code: String,
     /// The process that registered last. Only Baton's replicas report this.
     pub boot_id: Option<String>,
+    /// The first process that has used this replica's store. Copies of the store know the same one. `None` once the
+    /// replica has had a second store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_boot_id: Option<String>,
 }
 
 impl Replica {

@@ -54,6 +54,9 @@ pub struct Register {
     pub ha_address: Option<String>,
     /// Absent from a Java broker.
     pub boot_id: Option<String>,
+    /// The first process that has used the replica's store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_boot_id: Option<String>,
     /// The replica's previous process may have lost bytes that it had acknowledged (S7).
     pub unclean: bool,
     /// The replica certainly lacks bytes that it had. Its disk has lost them, or it has started on an older copy of its

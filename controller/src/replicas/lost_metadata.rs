@@ -86,6 +86,7 @@ impl BrokerSet {
         }
         // Other replicas, which have not spoken yet, may know of later elections.
         self.await_newest_log(index, epoch.saturating_add(LOST_EPOCHS), at_ms);
+        self.erased_epoch = self.erased_epoch.map(|_| self.master_epoch - 1);
         self.revision = index;
         Ok(EpochReport::Unknown)
     }
@@ -97,8 +98,8 @@ impl BrokerSet {
         has_history && (epoch > self.master_epoch || self.erased_epoch.is_some_and(|it| (1..=it).contains(&epoch)))
     }
 
-    /// Whether a replica without an id here has its promise from another history. The numbers alone may not tell,
-    /// because each history begins with epoch 1.
+    /// Whether a store that these controllers do not know has its promise from another history. The numbers alone
+    /// may not tell, because each history begins with epoch 1.
     pub(super) fn is_foreign(&self, promised: Epoch) -> bool {
         (self.knows_all_replicas && promised > 0) || self.is_of_other_history(promised)
     }

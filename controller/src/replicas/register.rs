@@ -69,9 +69,18 @@ impl Replicas {
             }
             return Outcome::Refused(Refusal::IdNotRegistered { broker_set: command.broker_set, id: command.id });
         };
+        // New controllers may have given the id of an old replica to an empty one. With no other replica to wait for,
+        // the old store would lead at once. A store that has lost its list of processes tells nothing.
+        let is_other_store =
+            replica.first_boot_id.as_ref().is_some_and(|it| Some(it) != command.first_boot_id.as_ref())
+                && command.first_boot_id != command.boot_id
+                && set.replicas.len() == 1;
         let restarted = replica.boot_id != command.boot_id;
         if let Some(address) = command.taken_by.clone().filter(|_| restarted) {
             return Outcome::Refused(Refusal::IdInUse { broker_set: command.broker_set, id: command.id, address });
+        }
+        if is_other_store && command.has_lost && set.is_foreign(command.promised) {
+            return Outcome::Refused(set.other_history(command.promised));
         }
         if let Err(why) = set.check_epoch(index, command.promised, command.at_ms) {
             return Outcome::Refused(why);
@@ -82,6 +91,8 @@ impl Replicas {
         if (&replica.address, &replica.ha_address) != (&command.address, &command.ha_address) || restarted {
             replica.address = command.address.clone();
             replica.ha_address = command.ha_address.clone();
+            let is_first_store = replica.boot_id.is_none() || replica.first_boot_id == command.first_boot_id;
+            replica.first_boot_id = command.first_boot_id.clone().filter(|_| is_first_store);
             replica.boot_id = command.boot_id.clone();
             set.revision = index;
         }

@@ -35,6 +35,9 @@ enum Step {
         unclean: Option<bool>,
         #[arg(key)]
         lost: Option<bool>,
+        /// The first process of its store.
+        #[arg(key)]
+        first: Option<String>,
         #[arg(key)]
         taken: Option<String>,
         #[arg(key)]
@@ -193,7 +196,7 @@ impl Machine {
                 max_sets: None,
                 at_ms: self.at(),
             }),
-            Step::Register { id, address, boot, unclean, lost, taken, promised, withdrawn } => {
+            Step::Register { id, address, boot, unclean, lost, first, taken, promised, withdrawn } => {
                 RaftCommand::Register(Register {
                     broker_set,
                     id: *id,
@@ -201,6 +204,7 @@ impl Machine {
                     ha_address: boot.as_ref().map(|_| format!("{address}-ha")),
                     boot_id: boot.clone(),
                     unclean: unclean.unwrap_or(false),
+                    first_boot_id: first.clone(),
                     has_lost: lost.unwrap_or(false),
                     taken_by: taken.clone(),
                     promised: promised.unwrap_or(0),

@@ -131,7 +131,9 @@ impl Service {
         }
         let (id, last_role) = (request.broker_id, last_role(&request));
         let is_older_copy = self.has_older_copy(&request).await?;
+        let first_boot_id = request.earlier_boot_ids.as_ref().and_then(|it| it.rsplit(';').next()).map(str::to_owned);
         let change = Register {
+            first_boot_id: first_boot_id.or_else(|| request.boot_id.clone()),
             broker_set: request.broker_name,
             id: request.broker_id,
             address: request.broker_address,

@@ -204,7 +204,12 @@ fn message_model<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error
 
 /// Reads the name of an enum's value. C++ clients send its ordinal instead.
 fn named<'de, D: Deserializer<'de>>(names: &[&str], input: D) -> Result<String, D::Error> {
+    /// Brokers keep these names for each group, also unknown ones.
+    const LONGEST: usize = 64;
     let text = String::deserialize(input)?;
+    if text.len() > LONGEST {
+        return Err(serde::de::Error::custom(format!("a name of {} bytes: want one of {names:?}", text.len())));
+    }
     let name = text.parse().ok().and_then(|it: usize| names.get(it));
     Ok(name.map_or(text, |it| (*it).to_owned()))
 }

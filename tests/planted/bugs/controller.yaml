@@ -188,3 +188,19 @@
       after: 'fn take_all('
       sound: 'self.confirmed.clear()'
       faulty: '()'
+
+- name: OldStoreTakesItsIdBack
+  what: a stale store of an older history is elected under the id that an empty master had
+  test: replicas::tests::scripts::an_old_store_does_not_take_its_id_back_from_an_empty_first_master
+  edits:
+    - file: controller/src/replicas/register.rs
+      sound: 'is_other_store && command.has_lost'
+      faulty: 'false'
+
+- name: EmptyMasterOfARestoredSetCutsTheOthers
+  what: after a restore of the controllers the old replicas follow an empty master
+  test: replicas::tests::scripts::an_empty_master_of_a_restored_set_takes_no_replica_with_its_messages
+  edits:
+    - file: controller/src/replicas.rs
+      sound: 'Some(set.master_epoch - 1)'
+      faulty: 'None'

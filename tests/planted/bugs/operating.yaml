@@ -235,3 +235,11 @@
     - file: broker/src/metadata/missing_tables.rs
       sound: 'root.join("commitLogIdentity").exists()'
       faulty: 'false'
+
+- name: WrongEpochPathStartsWithoutEpochs
+  what: with a wrong storePathEpochFile a complete log counts as the oldest one, and is cut
+  test: identity::a_log_whose_epoch_file_was_deleted_is_refused
+  edits:
+    - file: broker/ha/src/replication.rs
+      sound: matches!(identity, Identity::Known(_))
+      faulty: 'false'

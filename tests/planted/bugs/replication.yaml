@@ -264,7 +264,7 @@
   test: identity::a_log_whose_epoch_file_was_deleted_is_refused
   edits:
     - file: broker/ha/src/replication.rs
-      sound: config.promise_file.exists()
+      sound: has_had_epochs && store.max_offset() > 0
       faulty: 'false'
 
 - name: UnheardSlaveKeepsOthersOut

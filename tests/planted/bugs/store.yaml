@@ -182,3 +182,12 @@
     - file: broker/store/src/topic_limits.rs
       sound: 'it.end < self.queue_begin(&it.topic, it.queue_id)'
       faulty: 'false'
+
+- name: FixedMasterOverwritesAChangedBody
+  what: a start gives up a message that the slave has
+  test: tests::damaged::a_master_with_a_fixed_role_leaves_an_old_changed_body_to_its_reader_too
+  edits:
+    - file: broker/store/src/log_end.rs
+      after: '(false, _) =>'
+      sound: 'flushed'
+      faulty: '0'

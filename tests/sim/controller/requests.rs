@@ -173,6 +173,7 @@ impl Controller {
                     ha_address,
                     boot_id,
                     unclean,
+                    first_boot_id: None,
                     has_lost: false,
                     taken_by: None,
                     promised,

@@ -15,13 +15,29 @@ const KEPT: usize = 32;
 ///
 /// Nothing fails here, because a replica with a full disk has to start. A store without the file is trusted.
 pub(crate) fn add(path: &Path, boot_id: &str) -> Vec<String> {
-    let earlier: Vec<_> = match durable_file::read_text(path) {
-        Loaded::Present(text) => text.lines().take(KEPT).map(str::to_owned).collect(),
+    let mut earlier: Vec<_> = match durable_file::read_text(path) {
+        Loaded::Present(text) => text.lines().map(str::to_owned).collect(),
         Loaded::Empty | Loaded::Unreadable { .. } => Vec::new(),
     };
+    // The very first one stays at the end. It tells a copy of this store from another store.
+    if earlier.len() > KEPT {
+        earlier.drain(KEPT - 1..earlier.len() - 1);
+    }
     let text = format!("{boot_id}\n{}", earlier.join("\n"));
     if let Err(error) = durable_file::replace(path, text.as_bytes()).or_else(|_| durable_file::remove(path)) {
         warn!(%error, "after the next start the controllers will take this store for an older copy");
     }
     earlier
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_newest_processes_and_the_first_one_are_kept() {
+        let folder = tempfile::tempdir().unwrap();
+        let earlier = (0..=50).fold(Vec::new(), |_, it| add(&folder.path().join("bootIds"), &it.to_string()));
+        assert_eq!((earlier.len(), &*earlier[0], &*earlier[KEPT - 2], &*earlier[KEPT - 1]), (KEPT, "49", "19", "0"));
+    }
 }

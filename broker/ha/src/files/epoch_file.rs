@@ -26,8 +26,8 @@ pub(crate) struct EpochFile {
 
 impl EpochFile {
     pub(crate) fn open(path: PathBuf) -> Result<EpochFile, HaError> {
-        let advice = "if storePathEpochFile names the wrong file, correct it; else restore it from a backup (`.bak`) \
-            or, to copy everything anew from the master, move the whole store directory away";
+        let advice = "if storePathEpochFile names the wrong file, correct it; else move the whole store \
+            directory away, to copy everything anew from the master. An older copy of this file does not fit the log";
         if path.is_dir() {
             return Err(durable_file::failed(&path, &"is a folder: storePathEpochFile names a file"));
         }
@@ -158,7 +158,7 @@ mod tests {
         let path = folder.path().join("epochFileCheckpoint");
         std::fs::write(&path, "1\n5\n7-7000\n").unwrap();
         let err = EpochFile::open(path).err().unwrap().to_string();
-        assert!(err.contains("checksum 5") && err.contains("restore it"), "{err}");
+        assert!(err.contains("checksum 5") && err.contains("move the whole store"), "{err}");
     }
 
     #[test]

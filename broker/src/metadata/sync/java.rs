@@ -37,6 +37,27 @@ pub(super) struct Polled {
     master_since: Option<String>,
     /// Where this log ended when the master was asked for its queue ends. `None` before the first whole answer.
     counted: Option<Offset>,
+    /// Progress that was ahead of this log, and where the master's log ended then.
+    withheld: Option<(Offset, DeliveryProgress)>,
+}
+
+impl Polled {
+    /// Leaves in `progress` the newest one that this log has reached. False if there is none. A slave that stays behind
+    /// thereby follows the progress as late as the log.
+    fn choose_progress(&mut self, progress: &mut DeliveryProgress, masters_end: Offset, own_end: Offset) -> bool {
+        match &mut self.withheld {
+            _ if own_end >= masters_end => self.withheld = None,
+            Some((end, older)) if own_end >= *end => {
+                *end = masters_end;
+                std::mem::swap(older, progress);
+            }
+            withheld => {
+                withheld.get_or_insert_with(|| (masters_end, progress.clone()));
+                return false;
+            }
+        }
+        true
+    }
 }
 
 /// Polls the master until the caller drops this future.
@@ -67,7 +88,7 @@ pub(super) async fn poll_java(
     let master = &following.master.address;
     let topics: TopicConfigSerializeWrapper = ask(client, master, request::GET_ALL_TOPIC_CONFIG).await?;
     let groups: SubscriptionGroupWrapper = ask(client, master, request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG).await?;
-    let DeliveryProgress { offsets, delays, timers } = ask_progress(client, master).await?;
+    let mut progress = ask_progress(client, master).await?;
     let modes: Option<MessageRequestModeTable> = match ask(client, master, request::GET_ALL_MESSAGE_REQUEST_MODE).await
     {
         Ok(modes) => Some(modes),
@@ -86,12 +107,15 @@ pub(super) async fn poll_java(
         if let Some(deleted) = figures.table.get(DELETED_TOPICS) {
             delete_topics(&broker.store, &parse(deleted.as_bytes())?).await?;
         }
-        is_behind = !reaches(&broker.store, log_end_of(&figures).unwrap_or(0)).await;
         let master_since = figures.table.remove("bootTimestamp");
         if polled.master_since != master_since {
-            *polled = Polled { master_since, counted: None };
+            *polled = Polled { master_since, ..Polled::default() };
         }
+        let masters_end = log_end_of(&figures).unwrap_or(0);
+        wait_for_log(&broker.store, masters_end).await;
+        is_behind = !polled.choose_progress(&mut progress, masters_end, broker.store.max_offset());
     }
+    let DeliveryProgress { offsets, delays, timers } = progress;
     broker.timers.has_rocketmq.store(true, Ordering::Relaxed);
     let own = broker.metadata.offsets().delays().to_file();
     let delays = with_timers(own, delays, timers);
@@ -159,10 +183,10 @@ fn log_end_of(figures: &KvTable) -> Option<Offset> {
     figures.table.get("commitLogMaxOffset")?.parse().ok()
 }
 
-/// Whether this log reaches `end` within [`LOG_FOLLOWS`].
-async fn reaches(store: &Store, end: Offset) -> bool {
+/// Waits until this log reaches `end`, for [`LOG_FOLLOWS`] at most.
+async fn wait_for_log(store: &Store, end: Offset) {
     let mut own = store.watch_max();
-    tokio::time::timeout(LOG_FOLLOWS, own.wait_for(|it| *it >= end)).await.is_ok_and(|it| it.is_ok())
+    let _is_behind = tokio::time::timeout(LOG_FOLLOWS, own.wait_for(|it| *it >= end)).await.is_err();
 }
 
 /// Keeps the progress of a master from a slave that lacks a part of its log. The master may have passed a message
@@ -202,6 +226,7 @@ async fn ask_list<T: DeserializeOwned>(
 }
 
 /// How far a broker's consumers and its own deliveries are. `None` if it has nothing of the kind.
+#[derive(Clone)]
 pub(super) struct DeliveryProgress {
     pub offsets: Option<OffsetFile>,
     pub delays: Option<DelayOffsetTable>,
@@ -297,6 +322,18 @@ mod tests {
         withhold_progress(&mut body, &own);
         assert_eq!(body.offsets.keys().collect::<Vec<_>>(), ["T@new"]);
         assert!(!body.whole_offsets && body.delays.is_none());
+    }
+
+    #[test]
+    fn a_slave_that_stays_behind_takes_the_progress_that_its_log_has_reached() {
+        let mut polled = Polled::default();
+        let mut taken = |masters_end, own_end| {
+            let timers = Some(TimerProgress { read_to: masters_end, ..TimerProgress::default() });
+            let mut progress = DeliveryProgress { offsets: None, delays: None, timers };
+            polled.choose_progress(&mut progress, masters_end, own_end).then_some(progress.timers?.read_to)
+        };
+        let polls = [(100, 50), (200, 90), (300, 150), (400, 310), (500, 500)];
+        assert_eq!(polls.map(|(masters, own)| taken(masters, own)), [None, None, Some(100), Some(300), Some(500)]);
     }
 
     #[test]

@@ -168,3 +168,12 @@ fn a_full_table_takes_what_it_has_and_nothing_new_until_there_is_room() {
     table.replace(BTreeMap::new(), BTreeMap::new());
     assert_eq!(table.count, 0);
 }
+
+#[test]
+fn long_names_fill_the_table_before_its_number_of_offsets_does() {
+    let (mut table, topic) = (OffsetTable::default(), "T".repeat(250));
+    let mut commit = |group: String| table.has_room(&group, &topic, 0) && table.commit(&group, &topic, 0, 1);
+    assert_eq!((0..MOST).take_while(|it| commit(format!("{it:05}"))).count(), MOST_KEY_BYTES / 256);
+    table.remove_group("00000");
+    assert!(table.has_room("another", &topic, 0));
+}

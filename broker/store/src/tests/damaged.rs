@@ -122,8 +122,8 @@ fn a_clock_that_was_set_back_costs_no_message_behind_the_damage() {
     drop(store);
     // The next start verifies the whole log, to build the queue again.
     std::fs::remove_dir_all(dir.path().join("consumequeue")).unwrap();
-    overwrite(dir.path(), offsets[20] + 120, b"?");
-    overwrite(dir.path(), offsets[40] + 120, b"?");
+    overwrite(dir.path(), offsets[20] + 5, b"?");
+    overwrite(dir.path(), offsets[40] + 5, b"?");
     let store = Store::open(config(dir.path())).unwrap().0;
     assert_eq!(bodies(&store, "T", 0).len(), COUNT - 2);
 }
@@ -469,4 +469,16 @@ fn a_slave_copies_messages_whose_queue_entries_the_masters_disk_has_lost() {
     overwrite_entry(dir.path(), 28, &[0; 80]);
     let store = Store::open(config(dir.path())).unwrap().0;
     assert!(store.check_for_slave(at, at, 1000).is_ok());
+}
+
+/// Its slave may have the message.
+#[test]
+fn a_master_with_a_fixed_role_leaves_an_old_changed_body_to_its_reader_too() {
+    let dir = tempfile::tempdir().unwrap();
+    let offsets = stopped(dir.path(), COUNT);
+    std::fs::remove_dir_all(dir.path().join("consumequeue")).unwrap();
+    overwrite(dir.path(), offsets[30] + 120, b"?");
+    let store = Store::open(config(dir.path())).unwrap().0;
+    assert_eq!(store.get("T", 0, 30, 1, 1 << 20, &|_| true).status, GetStatus::OffsetFoundNull);
+    assert_eq!((store.damage_counts().lost, store.damages()[0].offset), (0, offsets[30]));
 }
