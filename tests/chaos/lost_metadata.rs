@@ -150,6 +150,7 @@ fn a_new_member_has_the_offsets_on_its_disk() {
     cluster.wait_whole();
     let master = cluster.wait_master();
     cluster.brokers[1 - master].kill();
+    std::fs::remove_dir_all(cluster.brokers[1 - master].store()).expect("a killed broker's store");
     cluster.wait_whole();
     let committed = queries::commit_offset(&cluster.brokers[master].address, "readers", "orders", 0, 0);
     assert_eq!(committed.expect("an answer").code, queries::OK);

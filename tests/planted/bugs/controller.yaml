@@ -204,3 +204,11 @@
     - file: controller/src/replicas.rs
       sound: 'Some(set.master_epoch - 1)'
       faulty: 'None'
+
+- name: OperatorElectsAnOlderLogCleanly
+  what: a plain electMaster chooses a replica that is behind, while the controllers compare the logs (S7)
+  test: replicas::tests::scripts::an_operator_chooses_no_older_log_without_an_unclean_election
+  edits:
+    - file: controller/src/replicas/elect.rs
+      sound: newest == Some(id)
+      faulty: 'true'
