@@ -41,7 +41,7 @@ mod transactions;
 pub use background::FreeSpace;
 pub use config::{BrokerRole, Config, ConfigProblem, DLedgerGroup, DLedgerPeer, FlushDiskType};
 pub use embedded::{Embedded, Parts as EmbeddedParts};
-pub use ha::{Loss, Role, RoleState};
+pub use ha::{Role, RoleState};
 pub use metadata::sync_protocol::SyncBody;
 
 use crate::access_control::AccessControl;
@@ -133,9 +133,9 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
     let inner = CancellationToken::new();
     let lacks_changes = metadata.is_lost() || metadata.is_from_backup();
     let loss = match recovery {
-        Recovery { lost_flushed: true, .. } => Loss::Certain,
-        _ if recovery.lost_unflushed || lacks_changes => Loss::Possible,
-        _ => Loss::None,
+        Recovery { lost_flushed: true, .. } => ha::Loss::Certain,
+        _ if recovery.lost_unflushed || lacks_changes => ha::Loss::Possible,
+        _ => ha::Loss::None,
     };
     let ha_config = HaConfig { loss, ..config.ha(port)? };
     if config.has_controllers() {

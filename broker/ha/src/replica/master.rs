@@ -167,7 +167,7 @@ pub struct Master {
     joining: Joining,
 }
 
-/// Which of the slaves that may join the master proposes.
+/// How the master proposes slaves that may join the SyncStateSet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Joining {
     Together,

@@ -189,7 +189,7 @@ async fn wait_for_log(store: &Store, end: Offset) {
     let _is_behind = tokio::time::timeout(LOG_FOLLOWS, own.wait_for(|it| *it >= end)).await.is_err();
 }
 
-/// Keeps the progress of a master from a slave that lacks a part of its log. The master may have passed a message
+/// Leaves out the master's progress while this slave lacks a part of the log. The master may have passed a message
 /// because that part has its copy. Only groups that the slave does not know yet get their offsets, because they would
 /// otherwise begin at the end of their queues.
 fn withhold_progress(body: &mut SyncBody, own: &OffsetTable) {
