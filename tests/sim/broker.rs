@@ -393,7 +393,7 @@ impl Broker {
         if let Some(it) = &self.process {
             it.service.embedded.replication().set_epochs(self.disk.epochs.clone());
         }
-        ctx.truth(self.set).says(self.index, self.disk.epochs.entries(), &self.disk.records);
+        ctx.truth(self.set).says(self.index, self.disk.epochs.entries(), &self.disk.records, &self.disk.authors);
     }
 
     fn close_links(&mut self, ctx: &mut SimContext) {

@@ -70,7 +70,7 @@ pub struct StoreDisk {
     pub epochs: EpochHistory,
     pub promise: Option<Promise>,
     pub identity: Identity,
-    authors: Authors,
+    pub authors: Authors,
     /// The epoch in which the store takes appends.
     writes: Option<Epoch>,
     /// Until this microsecond of true time the disk has no room for a new file.

@@ -95,17 +95,24 @@ fn half_offset(ended: &[u8]) -> Option<i64> {
 }
 
 /// Which master has appended each record of a set's logs. Nothing in a record tells that.
+///
+/// Two masters can append the same bytes: a delayed message, if their clocks show the same time at its delivery.
 #[derive(Clone, Default)]
-pub struct Authors(Rc<RefCell<BTreeMap<(Offset, u32), Epoch>>>);
+pub struct Authors(Rc<RefCell<BTreeMap<(Offset, u32), Vec<Epoch>>>>);
 
 impl Authors {
-    /// Returns the epoch in which the record was appended. With `writes` that is this epoch.
+    /// Returns the first epoch in which the record was appended. `writes` is the epoch in which it is appended now.
     fn epoch(&self, from: Offset, checksum: u32, writes: Option<Epoch>) -> Epoch {
         let mut known = self.0.borrow_mut();
-        match writes {
-            Some(epoch) => *known.entry((from, checksum)).or_insert(epoch),
-            None => known.get(&(from, checksum)).copied().unwrap_or_default(),
+        if let Some(epoch) = writes {
+            known.entry((from, checksum)).or_default().push(epoch);
         }
+        known.get(&(from, checksum)).map_or(0, |it| it[0])
+    }
+
+    /// Whether the master of this epoch has appended the record, as the first one or not.
+    pub fn include(&self, epoch: Epoch, entry: &Entry) -> bool {
+        self.0.borrow().get(&(entry.from, entry.checksum)).is_some_and(|it| it.contains(&epoch))
     }
 }
 
