@@ -78,8 +78,9 @@ test: on-linux lint-tools
 		[ $$status = 0 ] || sh tests/failures.sh "$(TARGET)/waiting-tests.log" "$(TARGET)/computing-tests.log"; exit $$status
 
 # Without MAKEFLAGS, cargo does not take the two jobs of make for its own limit.
+# The tests' clusters mostly wait, so three of them fit on two cores (`three_at_a_time`).
 waiting-tests:
-	MAKEFLAGS= BATON_FUZZ_MINUTES=0.1 bash -o pipefail -c \
+	MAKEFLAGS= RUST_TEST_THREADS=$$(( $$(nproc) > 3 ? $$(nproc) : 3 )) BATON_FUZZ_MINUTES=0.1 bash -o pipefail -c \
 		'cargo test --workspace --exclude baton-sim --no-fail-fast 2>&1 | tee "$(TARGET)/waiting-tests.log"'
 
 # These must not delay the processes under test. With a still lower priority they would hardly advance on a busy machine.

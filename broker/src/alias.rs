@@ -147,7 +147,7 @@ mod tests {
             sync_state_set: BTreeSet::new(),
             sync_state_set_epoch: 1,
         };
-        let master = ::ha::MasterAddress { id: 1, address: "10.0.0.1:10911".into(), ha_address: None };
+        let master = ::ha::MasterAddress { id: 1, address: "10.0.0.1:10911".into(), ha_address: None, boot_id: None };
         assert_eq!(wanted("a", &state(Role::Slave { master })), WantedAlias::Name("a@2".into()));
         assert_eq!(wanted("a", &state(Role::Master)), WantedAlias::Nothing);
         assert_eq!(wanted("a", &state(Role::Unassigned)), WantedAlias::Unchanged);

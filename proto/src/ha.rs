@@ -79,6 +79,11 @@ pub fn set_digest(cluster: &str, broker_set: &str) -> u16 {
     (crc32fast::hash(format!("{cluster}/{broker_set}").as_bytes()) % 0x3FFF) as u16 + 1
 }
 
+/// Like [`set_digest`], for a slave that knows which process is its master. No other one at that address accepts it.
+pub fn master_digest(cluster: &str, broker_set: &str, boot_id: &str) -> u16 {
+    set_digest(cluster, &format!("{broker_set}/{boot_id}"))
+}
+
 /// When a slave joins the SyncStateSet. RocketMQ compares this field with 1, and so takes 2 for a normal slave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SlaveKind {

@@ -59,6 +59,30 @@ fn a_log_whose_epoch_file_was_deleted_is_refused() {
     cluster.wait_whole();
 }
 
+/// The start would cut the history to the empty log. The real log would then count as the oldest.
+#[test]
+fn an_epoch_file_without_its_store_is_refused() {
+    let _turn = one_at_a_time();
+    let mut cluster = single_controller();
+    cluster.create_topic("orders", 1);
+    let load = Load::start(cluster.nameserver(), "orders", 1);
+    load.wait_progress(1);
+    load.stop();
+    let epoch = cluster.wait_whole().master_epoch;
+    cluster.brokers[0].kill();
+    cluster.brokers[0].start();
+    cluster.wait_master_after(epoch);
+    let broker = &mut cluster.brokers[0];
+    broker.process().wait_for_output("this replica is master", TIMEOUT);
+    broker.kill();
+    let file = broker.store().join("epochFileCheckpoint");
+    let epochs = std::fs::read(&file).expect("the file");
+    std::fs::remove_dir_all(broker.store()).and_then(|()| std::fs::create_dir(broker.store())).expect("the store");
+    std::fs::write(&file, &epochs).expect("room for a file");
+    assert_names(&refusal_of(broker, "mqbroker"), &["epochFileCheckpoint", "the store is new"]);
+    assert_eq!(std::fs::read(&file).expect("the file"), epochs);
+}
+
 #[test]
 fn a_store_directory_in_use_is_refused() {
     let _turn = one_at_a_time();

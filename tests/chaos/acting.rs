@@ -1,7 +1,7 @@
 //! A slave with a fixed role acts for its master while that is away (`enableSlaveActingMaster`).
 
 use baton_tests::cluster::{BROKER_SET, Node};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, record, two_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, record, three_at_a_time, wait_for, wait_until, wire};
 use proto::Command;
 use proto::code::request;
 use proto::header::PopMessageRequest;
@@ -59,7 +59,7 @@ fn popped(broker: &str) -> Option<i64> {
 
 #[test]
 fn a_slave_delivers_to_another_master_and_gives_the_progress_back() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let nameserver_keys = vec!["supportActingMaster=true".to_owned()];
     let spec = ClusterSpec { controllers: 0, brokers: 0, nameserver_keys, ..ClusterSpec::default() };
     let mut cluster = Cluster::prepare(&spec);

@@ -2,7 +2,7 @@
 //! alias go.
 
 use baton_tests::queries::{OK, Replicas, send_request};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, two_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, three_at_a_time, wait_for, wait_until, wire};
 use proto::Command;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -50,7 +50,7 @@ fn wait_aliases(cluster: &Cluster, topic: &str) -> BTreeMap<String, String> {
 
 #[test]
 fn each_slave_has_an_alias_for_as_long_as_it_is_one() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = cluster();
     assert_eq!(wait_aliases(&cluster, TOPIC).len(), 2);
 
@@ -76,7 +76,7 @@ fn each_slave_has_an_alias_for_as_long_as_it_is_one() {
 
 #[test]
 fn the_alias_of_a_hung_slave_runs_out_and_comes_back_with_it() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = cluster();
     let all = wait_aliases(&cluster, TOPIC);
     let (name, address) = all.iter().next().expect("an alias");
@@ -92,7 +92,7 @@ fn the_alias_of_a_hung_slave_runs_out_and_comes_back_with_it() {
 
 #[test]
 fn aliases_are_writeable_brokers_in_routes_and_nothing_elsewhere() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = cluster();
     let names = wait_aliases(&cluster, TOPIC);
     let route = route(&cluster, TOPIC).expect("a route");
@@ -139,7 +139,7 @@ fn metric(address: &str, name: &str) -> f64 {
 
 #[test]
 fn all_sends_of_an_alias_go_to_one_queue_of_the_set_whoever_gets_them() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = cluster();
     let names = wait_aliases(&cluster, TOPIC);
     let master = cluster.brokers[cluster.wait_master()].address.clone();

@@ -1,12 +1,12 @@
 //! Kills the controller leader, alone or together with the master.
 
 use baton_tests::commands::{Commands, wait_same};
-use baton_tests::{Cluster, ClusterSpec, Load, two_at_a_time};
+use baton_tests::{Cluster, ClusterSpec, Load, three_at_a_time};
 
 /// Brokers acknowledge messages without any controller (S8).
 #[test]
 fn a_killed_controller_leader_changes_no_master() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let before = cluster.wait_whole();
@@ -26,7 +26,7 @@ fn a_killed_controller_leader_changes_no_master() {
 
 #[test]
 fn without_any_controller_the_set_goes_on_acknowledging() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let before = cluster.wait_whole();
@@ -44,7 +44,7 @@ fn without_any_controller_the_set_goes_on_acknowledging() {
 
 #[test]
 fn controller_leader_and_master_killed_together_lose_nothing_acknowledged() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let load = Load::start(cluster.nameserver(), "orders", 2);
@@ -67,7 +67,7 @@ fn controller_leader_and_master_killed_together_lose_nothing_acknowledged() {
 /// One of three controllers is killed again and again under load. Snapshots are taken and installed all the time.
 #[test]
 fn a_controller_killed_again_and_again_loses_no_acknowledged_command() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let keys = vec!["snapshotEntries=40".to_owned()];
     let spec = ClusterSpec { brokers: 0, nameservers: 0, controller_keys: keys, ..ClusterSpec::default() };
     let mut cluster = Cluster::prepare(&spec);

@@ -1,7 +1,7 @@
 //! A disk changes messages of a broker's log while the broker is stopped.
 
 use baton_tests::cluster::{BROKER_SET, Node};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, logs, queries, two_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, logs, queries, three_at_a_time, wait_until, wire};
 use proto::message::{Record, records};
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
@@ -32,7 +32,7 @@ pub(super) fn wait_places(node: &Node, state: &str, places: f64) {
 /// The master finds the damage when a consumer reads the messages, and takes the bytes of a slave.
 #[test]
 fn a_changed_message_is_read_as_it_was_sent_and_the_log_is_repaired() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let load = Load::start(cluster.nameserver(), "orders", 2);
@@ -54,7 +54,7 @@ fn a_changed_message_is_read_as_it_was_sent_and_the_log_is_repaired() {
 /// The slave cannot copy past the damage, so it never learns the master's new epoch.
 #[test]
 fn a_slave_that_was_away_for_an_epoch_repairs_a_message_near_its_end() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
     cluster.wait_whole();
@@ -83,7 +83,7 @@ fn a_slave_that_was_away_for_an_epoch_repairs_a_message_near_its_end() {
 /// There is nobody to ask. Consumers get all other messages.
 #[test]
 fn a_broker_alone_goes_on_behind_a_changed_message() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     cluster.brokers[0].start();

@@ -2,7 +2,7 @@
 
 use crate::left_behind::expiring_at_once;
 use baton_tests::wire::{Connection, call};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, two_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_for, wait_until};
 use proto::Command;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -48,7 +48,7 @@ fn delivered(broker: &str) -> Option<i64> {
 
 #[test]
 fn what_waits_when_the_master_dies_is_delivered_by_its_successor() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = cluster("1s 5s 5s");
     let before = cluster.wait_whole();
     let master = cluster.wait_master();
@@ -76,7 +76,7 @@ fn what_waits_when_the_master_dies_is_delivered_by_its_successor() {
 /// A message that the slaves know to be delivered is not delivered again. One that was not delivered is not lost.
 #[test]
 fn a_failover_among_deliveries_goes_on_where_the_old_master_was() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = cluster("1s");
     let before = cluster.wait_whole();
     let master = cluster.wait_master();
@@ -110,7 +110,7 @@ fn a_failover_among_deliveries_goes_on_where_the_old_master_was() {
 /// not say where the queue continues. Consumers and delay levels are far beyond 0 by then.
 #[test]
 fn a_replica_that_joins_after_a_queue_has_expired_goes_on_with_its_numbers() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(expiring_at_once().broker_key("messageDelayLevel=1s"));
     ["orders", "others"].iter().for_each(|it| cluster.create_topic(it, 1));
     let old: BTreeSet<String> = (0..20).map(|i| format!("message {i}")).collect();

@@ -3,7 +3,7 @@
 use baton_tests::cluster::{BROKER_SET, Node, free_broker_port, free_port};
 use baton_tests::process::binary;
 use baton_tests::queries::{self, OK, Replicas};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, two_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, three_at_a_time, wait_for, wait_until, wire};
 use proto::Command;
 
 const FILES: [&str; 3] = [
@@ -92,7 +92,7 @@ fn with_values(file: &str, values: &[(&str, String)]) -> String {
 
 #[test]
 fn a_dledger_group_replaces_its_killed_master_and_keeps_every_acknowledged_message() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut group = Group::start();
     let nameserver = group.cluster.nameserver().to_owned();
     let before = group.wait_whole();
@@ -143,7 +143,7 @@ fn every_slave_serves_what_the_master_has(group: &Group, master: &str) {
 
 #[test]
 fn a_master_that_has_lost_its_disk_comes_back_with_all_messages_and_without_an_operator() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut group = Group::start();
     let before = group.wait_whole();
     let load = group.load(&before.master_address);
@@ -176,7 +176,7 @@ fn a_master_that_has_lost_its_disk_comes_back_with_all_messages_and_without_an_o
 /// The steps of docs/DEPLOYMENT.md for a group that has lost two of its three disks.
 #[test]
 fn the_broker_that_is_left_begins_a_new_group_and_the_others_join_it() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut group = Group::start();
     let before = group.wait_whole();
     let acknowledged = group.load(&before.master_address).stop();

@@ -1,10 +1,10 @@
 //! What `mqadmin explain` and `mqadmin history` say after a failover, and of a replica that copies nothing.
 
-use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, two_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, three_at_a_time, wait_for, wait_until};
 
 #[test]
 fn mqadmin_explains_why_the_master_changed() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     let before = cluster.wait_whole();
     let old = cluster.wait_master();
@@ -32,7 +32,7 @@ fn mqadmin_explains_why_the_master_changed() {
 
 #[test]
 fn mqadmin_explains_why_a_replica_copies_nothing_until_it_does() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
     let config = std::fs::read_to_string(cluster.brokers[0].config()).expect("its file");
     // The master names an address for replication at which it does not listen.

@@ -2,7 +2,7 @@
 
 use crate::damaged_log::{change, wait_places};
 use baton_tests::cluster::{BROKER_SET, Node};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, two_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until, wire};
 use proto::Command;
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ fn send(master: &str, body: &str) -> Option<i32> {
 
 #[test]
 fn a_slave_has_each_acknowledged_message_and_serves_readers_while_its_master_is_down() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     cluster.brokers.push(broker(&cluster, "master", &["brokerRole=SYNC_MASTER", "brokerId=0", "inSyncReplicas=2"]));
@@ -70,7 +70,7 @@ fn a_slave_has_each_acknowledged_message_and_serves_readers_while_its_master_is_
 fn a_retry_that_no_slave_confirms_fails() {
     const SYSTEM_ERROR: i32 = 1;
     const FLUSH_SLAVE_TIMEOUT: i32 = 12;
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     let keys = ["brokerRole=SYNC_MASTER", "brokerId=0", "inSyncReplicas=2", "slaveTimeout=200"];
@@ -93,7 +93,7 @@ fn a_retry_that_no_slave_confirms_fails() {
 
 #[test]
 fn a_slave_that_was_away_while_a_topic_was_deleted_and_created_again_has_only_its_new_messages() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     cluster.brokers.push(broker(&cluster, "master", &["brokerRole=ASYNC_MASTER", "brokerId=0"]));
@@ -124,7 +124,7 @@ fn a_slave_that_was_away_while_a_topic_was_deleted_and_created_again_has_only_it
 
 #[test]
 fn a_message_that_the_masters_disk_has_changed_comes_from_its_slave() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     cluster.brokers.push(broker(&cluster, "master", &["brokerRole=SYNC_MASTER", "brokerId=0", "inSyncReplicas=2"]));
@@ -152,7 +152,7 @@ fn a_message_that_the_masters_disk_has_changed_comes_from_its_slave() {
 
 #[test]
 fn a_second_master_of_one_name_is_refused() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     for name in ["first", "second"] {
@@ -171,7 +171,7 @@ fn a_second_master_of_one_name_is_refused() {
 /// The new controllers know no master, so they would make the slave a second one.
 #[test]
 fn a_slave_gets_controllers_only_after_its_master() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     cluster.brokers.push(broker(&cluster, "master", &["brokerRole=ASYNC_MASTER"]));
@@ -189,7 +189,7 @@ fn a_slave_gets_controllers_only_after_its_master() {
 /// Such a broker would copy nothing, and let consumers read old messages.
 #[test]
 fn a_broker_without_controllers_does_not_join_a_set_that_has_them() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() });
     let master = cluster.brokers[0].address.clone();
     let why = format!("the master of `brokerName={BROKER_SET}` at {master} has controllers");
@@ -227,7 +227,7 @@ fn pair_with_a_reader() -> Cluster {
 
 #[test]
 fn a_reset_reaches_a_consumer_that_reads_from_the_slave() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = pair_with_a_reader();
     let fields = [("topic", "orders"), ("group", "readers"), ("timestamp", "0"), ("isForce", "true")];
     let reset = fields.into_iter().fold(Command::request(RESET_OFFSET), |it, (key, value)| it.with_ext(key, value));
@@ -242,7 +242,7 @@ fn a_reset_reaches_a_consumer_that_reads_from_the_slave() {
 /// The client would take the group for a new one, and begin at the queue's end.
 #[test]
 fn a_slave_that_has_lost_its_offsets_tells_no_group_where_to_begin() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = pair_with_a_reader();
     assert!(cluster.brokers[1].stop().success());
     cluster.brokers[0].kill();

@@ -1,7 +1,7 @@
 //! A replica is away until its master has deleted the bytes that follow its log. It begins anew by itself (S9).
 
 use baton_tests::wire::{Connection, call};
-use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, logs, queries, two_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, logs, queries, three_at_a_time, wait_for, wait_until};
 
 /// Brokers with log files of 64 KiB, which expire as soon as they are full.
 pub fn expiring_at_once() -> ClusterSpec {
@@ -21,7 +21,7 @@ fn send(address: &str, topic: &str, body: Vec<u8>) -> i64 {
 
 #[test]
 fn a_replica_that_was_away_for_too_long_begins_anew_and_keeps_its_old_log() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(expiring_at_once());
     ["orders", "idle"].iter().for_each(|it| cluster.create_topic(it, 1));
     let master = cluster.wait_master();

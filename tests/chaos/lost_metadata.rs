@@ -2,7 +2,7 @@
 
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Node};
 use baton_tests::queries::Replicas;
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, holds_within, queries, two_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, holds_within, queries, three_at_a_time, wait_until};
 use std::time::Duration;
 
 /// Starts a set of three whose master was replaced once.
@@ -58,7 +58,7 @@ fn knows_a_replica(cluster: &Cluster) -> bool {
 /// The procedure in docs/DEPLOYMENT.md that replaces RocketMQ's controllers.
 #[test]
 fn new_controllers_find_a_stopped_set_again() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let (mut cluster, load, before) = cluster_with_a_past();
     cluster.brokers.iter_mut().for_each(|it| it.kill());
     replace_controllers(&mut cluster);
@@ -74,7 +74,7 @@ fn new_controllers_find_a_stopped_set_again() {
 /// A replica with a new disk is the first to register. It must not lead with its empty log.
 #[test]
 fn new_controllers_keep_a_living_set_and_elect_no_new_replica() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let (mut cluster, load, before) = cluster_with_a_past();
     let slave = (cluster.wait_master() + 1) % 3;
     cluster.brokers[slave].kill();
@@ -92,7 +92,7 @@ fn new_controllers_keep_a_living_set_and_elect_no_new_replica() {
 /// All controllers start once without their disks. Then their state names a slave that has fallen behind as in sync.
 #[test]
 fn controllers_that_get_their_old_disks_back_learn_that_the_set_has_gone_on() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let (mut cluster, load, before) = cluster_with_a_past();
     cluster.controllers.iter_mut().for_each(unmount);
     cluster.controllers.iter_mut().for_each(|it| it.launch());
@@ -119,7 +119,7 @@ fn controllers_that_get_their_old_disks_back_learn_that_the_set_has_gone_on() {
 fn empty_brokers_with_ids_from_other_controllers_do_not_take_the_places_of_the_replicas() {
     // The id belongs to another store, or is in use by a live one.
     const REFUSAL: &str = "`mqadmin cleanBrokerMetadata` for the set";
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let (mut cluster, load, _) = cluster_with_a_past();
     let history = load.stop();
     cluster.controllers.iter_mut().chain(&mut cluster.brokers).for_each(unmount);
@@ -144,10 +144,42 @@ fn empty_brokers_with_ids_from_other_controllers_do_not_take_the_places_of_the_r
     history.check(cluster.nameserver());
 }
 
+/// Both sets have the master 1 at one address, and the same epoch. Only the controllers know which process is meant.
+#[test]
+fn a_slave_does_not_follow_an_empty_master_from_other_controllers() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::default() });
+    cluster.create_topic("orders", 2);
+    cluster.wait_whole();
+    let load = Load::start(cluster.nameserver(), "orders", 2);
+    load.wait_progress(20);
+    let (history, master) = (load.stop(), cluster.wait_master());
+    cluster.controllers.iter_mut().for_each(unmount);
+    cluster.brokers[1 - master].kill();
+    unmount(&mut cluster.brokers[master]);
+    cluster.controllers.iter_mut().for_each(|it| it.launch());
+    cluster.brokers[master].start();
+    cluster.wait_master();
+
+    // The empty master stands still until the slave has connected, so it hears of no refusal before.
+    cluster.brokers[master].pause();
+    cluster.controllers.iter_mut().for_each(mount);
+    cluster.controllers.iter_mut().for_each(|it| it.launch());
+    cluster.brokers[1 - master].launch();
+    cluster.brokers[1 - master].process().wait_for_output("this replica is a slave", TIMEOUT);
+    cluster.brokers[master].resume();
+    cluster.brokers[master].process().wait_for_output("the controllers refuse this replica", TIMEOUT);
+    mount(&mut cluster.brokers[master]);
+    cluster.brokers[master].start();
+    cluster.wait_whole();
+    assert!(!cluster.brokers[1 - master].process().output().contains("cut the log"));
+    history.check(cluster.nameserver());
+}
+
 /// The replica that is started first lacks acknowledged messages, and the controllers no longer know that.
 #[test]
 fn the_brokers_of_a_cleaned_set_return_with_every_message() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let (mut cluster, load, before) = cluster_with_a_past();
     let behind = (cluster.wait_master() + 1) % 3;
     cluster.brokers[behind].kill();
@@ -171,7 +203,7 @@ fn the_brokers_of_a_cleaned_set_return_with_every_message() {
 /// Both histories are at epoch 1, and the master of both has the id 1. The way back is that of docs/CONTROLLER.md.
 #[test]
 fn an_empty_broker_that_new_controllers_have_elected_takes_no_old_replica() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::default() });
     cluster.create_topic("orders", 2);
     cluster.wait_whole();
@@ -203,7 +235,7 @@ fn an_empty_broker_that_new_controllers_have_elected_takes_no_old_replica() {
 /// To the other controllers it would look like a set whose metadata they have lost.
 #[test]
 fn a_slave_with_the_address_of_other_controllers_does_not_become_a_second_master() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let spec = || ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() };
     let (mut cluster, mut other) = (Cluster::start(spec()), Cluster::prepare(&spec()));
     other.controllers[0].start();
@@ -221,7 +253,7 @@ fn a_slave_with_the_address_of_other_controllers_does_not_become_a_second_master
 /// The master goes on without its lost controllers. The new ones would elect the first replica that reaches them.
 #[test]
 fn a_stale_slave_waits_until_its_live_master_has_the_addresses_of_new_controllers() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let spec = || ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() };
     let (mut cluster, mut new) = (Cluster::start(spec()), Cluster::prepare(&spec()));
     cluster.create_topic("orders", 1);
@@ -250,7 +282,7 @@ fn a_stale_slave_waits_until_its_live_master_has_the_addresses_of_new_controller
 /// An operator has added that controller, and has not changed the brokers' files yet.
 #[test]
 fn a_leader_that_no_file_names_hears_the_brokers_and_replaces_their_master() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 2, ..ClusterSpec::default() });
     let unnamed = format!(";{}", cluster.controllers[2].address);
     cluster.brokers.iter().for_each(|it| replace_in_file(it, &unnamed, ""));
@@ -273,7 +305,7 @@ fn a_leader_that_no_file_names_hears_the_brokers_and_replaces_their_master() {
 /// A successor without the file would let every group begin at the end of its queues.
 #[test]
 fn a_new_member_has_the_offsets_on_its_disk() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let spec = ClusterSpec { brokers: 2, ..ClusterSpec::default() }.broker_key("flushConsumerOffsetInterval=600000");
     let mut cluster = Cluster::start(spec);
     cluster.create_topic("orders", 1);

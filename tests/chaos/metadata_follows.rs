@@ -2,12 +2,12 @@
 
 use baton_tests::cluster::Node;
 use baton_tests::wire::call;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, two_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_for, wait_until};
 use std::time::Duration;
 
 #[test]
 fn a_topic_created_just_before_the_kill_is_on_the_successor() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     for round in 0..3 {
         let before = cluster.wait_whole();
@@ -37,7 +37,7 @@ fn a_topic_created_just_before_the_kill_is_on_the_successor() {
 #[test]
 fn a_set_below_its_minimum_creates_no_topic_and_says_truly_what_it_did() {
     const SYSTEM_ERROR: i32 = 1;
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default().broker_key("minInSyncReplicas=2"));
     cluster.create_topic("orders", 1);
     let master = cluster.wait_master();
@@ -69,7 +69,7 @@ fn a_set_below_its_minimum_creates_no_topic_and_says_truly_what_it_did() {
 /// The successor finishes the deletion, or no replica has deleted a message.
 #[test]
 fn a_master_that_dies_while_a_topic_is_deleted_leaves_the_same_messages_everywhere() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     for round in 0..6 {
         let topic = format!("deleted-in-round-{round}");
@@ -107,7 +107,7 @@ fn a_master_that_dies_while_a_topic_is_deleted_leaves_the_same_messages_everywhe
 /// Consumer offsets reach the slaves by themselves, without a request that waits for them.
 #[test]
 fn offsets_committed_shortly_before_the_kill_are_kept() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let master = cluster.wait_master();
@@ -139,7 +139,7 @@ fn offsets_committed_shortly_before_the_kill_are_kept() {
 /// that slave is elected, it finishes the deletion. The test writes such a mark.
 #[test]
 fn a_deletion_that_is_finished_late_keeps_the_messages_of_later_masters() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { brokers: 1, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
     let address = cluster.brokers[0].address.clone();

@@ -1,7 +1,7 @@
 //! A replica starts on a backup of its store, or has lost its store.
 
 use baton_tests::cluster::BROKER_SET;
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries, two_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries, three_at_a_time, wait_until};
 use std::process::Command;
 
 /// The master stops last, so it is the only member of the SyncStateSet.
@@ -16,7 +16,7 @@ fn stop_all(cluster: &mut Cluster) -> usize {
 
 #[test]
 fn the_last_member_does_not_lead_with_a_backup_while_another_replica_has_more() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
     let master = stop_all(&mut cluster);
@@ -52,7 +52,7 @@ fn start_last_member_first(cluster: &mut Cluster, last: usize) {
 /// The controllers never hear a learner as a candidate, so they must not wait for it either.
 #[test]
 fn the_last_member_does_not_lead_with_an_empty_store_and_its_old_id() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
     cluster.wait_whole();

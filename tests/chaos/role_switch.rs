@@ -2,7 +2,7 @@
 //! has disabled these tests.
 
 use baton_tests::cluster::{Cluster, ClusterSpec, ControllerForm, Node};
-use baton_tests::{Load, SECOND, TIMEOUT, logs, queries, two_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Load, SECOND, TIMEOUT, logs, queries, three_at_a_time, wait_for, wait_until, wire};
 use std::path::Path;
 use std::process::Command;
 
@@ -28,7 +28,7 @@ fn holding_back(spec: &ClusterSpec, late: usize) -> (Cluster, Vec<Node>) {
 
 #[test]
 fn c1_two_brokers_are_in_the_set_and_a_stopped_slave_leaves_it() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(spec(2));
     assert_eq!(cluster.wait_whole().in_sync.len(), 2);
     let slave = 1 - cluster.wait_master();
@@ -38,7 +38,7 @@ fn c1_two_brokers_are_in_the_set_and_a_stopped_slave_leaves_it() {
 
 #[test]
 fn c2_a_slave_follows_a_killed_master_which_returns_as_its_slave() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(spec(2));
     cluster.create_topic("before", 1);
     send(&cluster, "before", 10);
@@ -62,7 +62,7 @@ fn c2_a_slave_follows_a_killed_master_which_returns_as_its_slave() {
 
 #[test]
 fn c3_a_broker_that_comes_back_at_another_address_has_the_same_id() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(spec(1));
     cluster.create_topic("orders", 1);
     send(&cluster, "orders", 10);
@@ -85,7 +85,7 @@ fn c3_a_broker_that_comes_back_at_another_address_has_the_same_id() {
 /// An operator takes the master's host for lost, and starts a copy of its disk on another one.
 #[test]
 fn a_master_whose_id_another_process_has_taken_steps_down() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let (mut cluster, held) = holding_back(&spec(2), 1);
     cluster.create_topic("orders", 1);
     let before = cluster.wait_whole();
@@ -106,7 +106,7 @@ fn a_master_whose_id_another_process_has_taken_steps_down() {
 /// Both sets have a replica 2 on this host, and both are at epoch 1.
 #[test]
 fn a_master_refuses_the_slave_of_another_set() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let (cluster, _slave) = holding_back(&spec(2), 1);
     let config = std::fs::read_to_string(cluster.brokers[0].config()).expect("its configuration");
     let port = config.lines().find_map(|it| it.strip_prefix("haListenPort=")).expect("its HA port");
@@ -138,7 +138,7 @@ fn send_more(cluster: &Cluster) {
 
 #[test]
 fn c4_sends_and_replication_go_on_without_controllers() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     // Here the nameservers are separate processes. Otherwise they would end with their controllers.
     let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
@@ -154,7 +154,7 @@ fn c4_sends_and_replication_go_on_without_controllers() {
 
 #[test]
 fn c5_a_third_broker_joins_and_gets_what_was_and_what_comes() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let (mut cluster, held) = holding_back(&spec(3), 1);
     cluster.create_topic("orders", 1);
     let load = Load::start(cluster.nameserver(), "orders", 1);
@@ -171,7 +171,7 @@ fn c5_a_third_broker_joins_and_gets_what_was_and_what_comes() {
 /// member.
 #[test]
 fn c6_a_new_replica_copies_a_log_whose_beginning_is_gone() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     const FILE: i64 = 128 * 1024;
     let spec = spec(3).broker_key(&format!("mappedFileSizeCommitLog={FILE}")).broker_key("maxMessageSize=65536");
     let (mut cluster, held) = holding_back(&spec, 1);

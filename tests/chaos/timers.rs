@@ -3,7 +3,7 @@
 mod figures;
 
 use baton_tests::wire::call;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, two_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_for, wait_until};
 use proto::Command;
 use proto::properties::{self, TIMER_DELIVER_MS, UNIQ_KEY};
 use std::collections::BTreeMap;
@@ -54,7 +54,7 @@ fn wait_delivered(cluster: &Cluster, wanted: &BTreeMap<String, i64>) -> BTreeMap
 /// Both replicas that stay take the sends and recalls of a client that does not know the master.
 #[test]
 fn timers_and_recalls_outlive_their_master() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = cluster();
     let before = cluster.wait_whole();
     let master = cluster.wait_master();
@@ -76,7 +76,7 @@ fn timers_and_recalls_outlive_their_master() {
 /// What the slaves know to be delivered is not delivered again. What was not delivered is not lost.
 #[test]
 fn a_failover_among_timers_goes_on_where_the_old_master_was() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = cluster();
     let before = cluster.wait_whole();
     let master = cluster.wait_master();

@@ -5,7 +5,7 @@ use crate::admin_tool::Tools;
 use crate::nobody_notices::{Fault, nobody_notices};
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
 use baton_tests::java::Java;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, two_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until};
 use expect_test::{Expect, expect};
 use std::collections::BTreeMap;
 
@@ -103,7 +103,7 @@ fn check_clusters(tools: &Tools, javas: &Expect) {
 
 #[test]
 fn javas_mqadmin_sees_our_nameservers_aliases_in_routes_only() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let tools = Tools::start_all_of(prepared(), java);
     with_a_topic(&tools);
@@ -119,7 +119,7 @@ fn javas_mqadmin_sees_our_nameservers_aliases_in_routes_only() {
 
 #[test]
 fn javas_nameserver_shows_aliases_as_brokers_of_a_cluster_of_their_own() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut tools = Tools::start_all_of(prepared_under_javas_nameserver(&java), java);
     with_a_topic(&tools);
@@ -150,7 +150,7 @@ fn javas_nameserver_shows_aliases_as_brokers_of_a_cluster_of_their_own() {
 #[test]
 #[ignore = "half a minute more of what nobody_notices shows with our nameserver"]
 fn nobody_notices_a_killed_master_under_javas_nameserver() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let start = || {
         let mut cluster = prepared_under_javas_nameserver(&java);

@@ -2,14 +2,14 @@
 
 use crate::java_brokers::spec;
 use baton_tests::java::{JAVA_TIMEOUT, Java};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, logs, two_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, logs, three_at_a_time, wait_until};
 
 /// The index of RocketMQ's broker.
 const JAVA: usize = 1;
 
 #[test]
 fn masters_of_both_kinds_replicate_to_slaves_of_both_kinds() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     switched_both_ways(&java, 1 << 20);
 }
@@ -18,7 +18,7 @@ fn masters_of_both_kinds_replicate_to_slaves_of_both_kinds() {
 #[test]
 #[ignore = "takes minutes: make interop-long"]
 fn masters_of_both_kinds_replicate_much_to_slaves_of_both_kinds() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     switched_both_ways(&java, 28 << 20);
 }
@@ -26,7 +26,7 @@ fn masters_of_both_kinds_replicate_much_to_slaves_of_both_kinds() {
 /// RocketMQ's broker deletes no file in its first minute. So it copies a log whose beginning is deleted already.
 #[test]
 fn a_slave_that_a_java_master_has_left_behind_names_the_cure() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let spec = ClusterSpec { controllers: 1, ..spec(3) };
     let mut cluster = Cluster::prepare(&spec.broker_key("mappedFileSizeCommitLog=65536"));

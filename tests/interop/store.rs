@@ -4,7 +4,7 @@ use baton_tests::cluster::{BROKER_SET, Node, free_port};
 use baton_tests::java::JAVA_KEYS;
 use baton_tests::java::Java;
 use baton_tests::process::binary;
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries, two_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries, three_at_a_time, wait_until};
 use std::process::Command;
 
 /// How one broker ends before the other one takes over its store.
@@ -15,7 +15,7 @@ enum Leave {
 
 #[test]
 fn each_broker_reads_everything_that_the_other_has_stored() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let spec = ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() };
     let mut cluster = Cluster::prepare(&JAVA_KEYS.iter().fold(spec, |spec, key| spec.broker_key(key)));
@@ -49,7 +49,7 @@ fn each_broker_reads_everything_that_the_other_has_stored() {
 /// A group of one broker, whose acknowledged messages are all in this store.
 #[test]
 fn a_dledger_group_of_ours_has_what_rocketmqs_has_stored() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let spec = ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() };
     let spec = spec

@@ -4,7 +4,7 @@ use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
 use baton_tests::every_command::cut_messages;
 use baton_tests::java::text;
 use baton_tests::process::binary;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, two_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until, wire};
 use std::net::SocketAddrV4;
 use std::process::Command;
 
@@ -52,7 +52,7 @@ fn has_no_note(cluster: &Cluster, line: &str) {
 
 #[test]
 fn a_change_of_configuration_reaches_the_slaves() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = start();
     let replicas_with = |hours: &str| {
         let config = ends(&cluster, &format!("getBrokerConfig -c {CLUSTER_NAME}"), 0);
@@ -71,7 +71,7 @@ fn a_change_of_configuration_reaches_the_slaves() {
 
 #[test]
 fn a_change_of_configuration_needs_no_slave_and_names_the_one_that_is_down() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = start_with(ClusterSpec::default().broker_key("minInSyncReplicas=2"));
     cluster.brokers[1].kill();
     wait_until("the nameserver has only the master", TIMEOUT, || {
@@ -89,7 +89,7 @@ fn a_change_of_configuration_needs_no_slave_and_names_the_one_that_is_down() {
 /// RocketMQ's `MQAdminExt#deleteTopic` asks all replicas in any order, and stops at the first refusal.
 #[test]
 fn a_slave_has_its_master_delete_a_topic() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = start();
     for broker in cluster.brokers.iter().rev() {
         let answer = queries::delete_topic(&broker.address, "orders").expect("an answer");
@@ -100,7 +100,7 @@ fn a_slave_has_its_master_delete_a_topic() {
 
 #[test]
 fn a_master_that_hangs_does_not_hide_what_the_others_have() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = start();
     let mut other = cluster.prepare_broker("other", "a-first", &[]);
     other.start();
@@ -123,7 +123,7 @@ fn a_master_that_hangs_does_not_hide_what_the_others_have() {
 
 #[test]
 fn what_a_master_that_hangs_does_not_tell_is_not_shown_as_zero() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = start();
     let mut other = cluster.prepare_broker("other", "a-first", &[]);
     other.start();
@@ -152,7 +152,7 @@ fn what_a_master_that_hangs_does_not_tell_is_not_shown_as_zero() {
 
 #[test]
 fn replaced_entries_and_masters_with_other_users_are_named() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = start();
     let (all, anna) = (format!("-c {CLUSTER_NAME}"), format!("-c {CLUSTER_NAME} -s User:anna -d Allow"));
     ends(&cluster, &format!("createUser {all} -u anna -p secret"), 0);
@@ -177,7 +177,7 @@ fn replaced_entries_and_masters_with_other_users_are_named() {
 
 #[test]
 fn a_resource_is_deleted_from_the_policies_of_both_types() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = start();
     let anna = format!("-c {CLUSTER_NAME} -s User:anna");
     ends(&cluster, &format!("createUser -c {CLUSTER_NAME} -u anna -p secret"), 0);
@@ -193,7 +193,7 @@ fn a_resource_is_deleted_from_the_policies_of_both_types() {
 
 #[test]
 fn options_that_are_left_out_keep_their_values() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = start();
     let (topic, group) = (format!("updateTopic -c {CLUSTER_NAME} -t"), format!("updateSubGroup -c {CLUSTER_NAME} -g"));
     says(&cluster, &format!("{topic} orders -p 4 -u true"), 0, "readQueueNums=16, writeQueueNums=16, perm=R--");
@@ -213,7 +213,7 @@ fn options_that_are_left_out_keep_their_values() {
 
 #[test]
 fn an_offset_id_is_found_whichever_replica_it_names() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = start();
     // Each set's first message has offset 0.
     let query = |address: &str| {
@@ -242,7 +242,7 @@ fn an_offset_id_is_found_whichever_replica_it_names() {
 
 #[test]
 fn a_deletion_says_what_stays_and_what_was_not_there() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = start();
     cluster.create_group("readers");
     ends(&cluster, "resetOffsetByTime -g readers -t orders -s 0", 0);
@@ -256,7 +256,7 @@ fn a_deletion_says_what_stays_and_what_was_not_there() {
 
 #[test]
 fn the_retry_topic_of_a_pop_is_not_taken_for_a_group() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = start();
     let (master, retry) = (&cluster.brokers[0].address, "%RETRY%shop_orders");
     cluster.create_group("shop");
@@ -281,7 +281,7 @@ fn the_retry_topic_of_a_pop_is_not_taken_for_a_group() {
 
 #[test]
 fn a_group_that_nobody_knows_and_a_search_that_is_cut_short_get_a_note() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = start();
     cluster.create_group("readers");
     for _ in 0..2 {
@@ -295,7 +295,7 @@ fn a_group_that_nobody_knows_and_a_search_that_is_cut_short_get_a_note() {
 
 #[test]
 fn wrong_values_are_named() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = start();
     let broker = &cluster.brokers[0].address;
     for line in ["brokerStatus -b broker-a", "clusterList -n localhost", "sendMessage -t orders -p x -n localhost"] {
@@ -319,7 +319,7 @@ fn wrong_values_are_named() {
 
 #[test]
 fn a_cut_message_that_cannot_be_sent_does_not_keep_the_others_back() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = start();
     let part = cut_messages(&cluster.brokers[0].store(), &["deleted", "orders"]);
     let line = format!("truncatedMessages -b {} -p {part} -s true", cluster.brokers[0].address);

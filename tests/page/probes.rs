@@ -1,7 +1,7 @@
 //! What the health checks of supervisors and load balancers get from each process in each of its states.
 
 use baton_tests::http::status;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, two_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, three_at_a_time, wait_until};
 
 const LIVE: &str = "/health/live";
 const READY: &str = "/health/ready";
@@ -16,7 +16,7 @@ fn expect(state: &str, address: &str, wanted: &[(&str, u16)]) {
 
 #[test]
 fn every_process_says_in_every_state_what_it_is_good_for() {
-    let _turn = two_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec::default());
     cluster.nameservers.iter_mut().chain(&mut cluster.brokers[..1]).for_each(|it| it.start());
     let nameserver = cluster.nameserver().to_owned();

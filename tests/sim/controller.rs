@@ -401,6 +401,8 @@ fn view_of(summary: &SetSummary) -> BrokerSetView {
             id,
             address,
             ha_address: summary.master_ha_address.clone(),
+            // The simulated brokers never have the id of a store from other controllers.
+            boot_id: None,
         }),
         sync_state_set: summary.sync_state_set.clone(),
         sync_state_set_epoch: summary.sync_state_set_epoch,

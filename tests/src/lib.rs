@@ -36,16 +36,16 @@ pub use history::History;
 pub use load::Load;
 
 /// Tests may run a cluster while they hold a slot.
-static SLOTS: [Mutex<()>; 2] = [const { Mutex::new(()) }; 2];
+static SLOTS: [Mutex<()>; 3] = [const { Mutex::new(()) }; 3];
 
 /// Waits until no other test of this program has a cluster. Tests that measure times need this on two cores.
-pub fn one_at_a_time() -> [MutexGuard<'static, ()>; 2] {
+pub fn one_at_a_time() -> [MutexGuard<'static, ()>; 3] {
     // A test that fails poisons the lock, which does not affect the next one.
-    [0, 1].map(|slot| SLOTS[slot].lock().unwrap_or_else(PoisonError::into_inner))
+    SLOTS.each_ref().map(|slot| slot.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
-/// Waits until at most one other test of this program has a cluster. This suits tests that measure no time.
-pub fn two_at_a_time() -> MutexGuard<'static, ()> {
+/// Waits until at most two other tests of this program have a cluster. This suits tests that measure no time.
+pub fn three_at_a_time() -> MutexGuard<'static, ()> {
     loop {
         for slot in &SLOTS {
             match slot.try_lock() {

@@ -145,6 +145,17 @@ impl Controllers {
         }
     }
 
+    pub(crate) fn boot_id(&self) -> &str {
+        &self.boot_id
+    }
+
+    /// Whether the master is another process at this one's address. This one has then registered with other
+    /// controllers, or not at all, and must not lead in its place (S2).
+    pub(crate) fn names_other_process(&self, view: &BrokerSetView) -> bool {
+        let here = view.master.as_ref().filter(|it| it.address == self.config.broker_address);
+        here.and_then(|it| it.boot_id.as_ref()).is_some_and(|it| *it != self.boot_id)
+    }
+
     /// Sets what the next registrations report.
     pub(crate) fn set_last_role(&self, role: LastRole) {
         *self.last_role.lock() = Some(role);
@@ -559,6 +570,7 @@ impl Controllers {
             self.succeeded(what);
         }
         match view {
+            Ok(Some(view)) if self.names_other_process(&view) => ControllerAnswer::Unregistered,
             Ok(Some(view)) => ControllerAnswer::View(view),
             Ok(None) => ControllerAnswer::Unregistered,
             Err(e) => {

@@ -151,6 +151,8 @@ pub struct MasterAddress {
     pub id: BrokerId,
     pub address: String,
     pub ha_address: Option<String>,
+    /// The master's process, if Baton's controllers name a Baton master.
+    pub boot_id: Option<String>,
 }
 
 /// The role of this replica. Published when a change of role is complete.

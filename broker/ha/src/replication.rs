@@ -326,9 +326,11 @@ impl Replication {
     /// event queue is full, the notification is dropped, and the next poll brings the same news.
     pub fn on_role_notification(&self, header: NotifyBrokerRoleChangedRequest, body: SyncStateSet) {
         let ours = header.broker_name.as_ref().is_none_or(|it| *it == self.shared.config.broker_name);
+        let view = controllers::notified(header, body);
         if ours
             && self.shared.config.fixed_role.is_none()
-            && let Err(e) = self.events.try_send(ReplicaEvent::Notified(controllers::notified(header, body)))
+            && !self.controllers.as_ref().is_some_and(|it| it.names_other_process(&view))
+            && let Err(e) = self.events.try_send(ReplicaEvent::Notified(view))
         {
             warn!(%e, "a role change notification was dropped");
         }
@@ -379,6 +381,11 @@ impl Replication {
     /// Says why this replica copies nothing from its master, and what an operator can do.
     pub fn trouble(&self) -> Option<String> {
         self.shared.trouble.load().as_deref().cloned()
+    }
+
+    /// The id by which the controllers know this process. `None` without controllers.
+    pub fn boot_id(&self) -> Option<&str> {
+        self.controllers.as_ref().map(|it| it.boot_id())
     }
 
     /// Whether this slave copies its master's log at present, and both logs have the same messages so far.
@@ -451,6 +458,8 @@ const EPOCHS_ARE_MISSING: &str = "is missing or empty, although this store has r
     count as the oldest one, and be cut. Correct `storePathEpochFile`, or move the store directory away if another \
     replica has every message. To start all the same, write two lines with 0 into the file, and start the replica \
     with the newest log first";
+const STORE_IS_NEW: &str = "it has the epochs of a commit log, but the store is new. Is storePathRootDir right, and \
+    is its disk mounted? If the store is lost, delete this file and `epochPromise` beside it";
 
 /// Loads the promise, and removes epochs that begin beyond the log's end from the history. The promise file is written
 /// first, because a removed epoch may be the promised one.
@@ -476,6 +485,9 @@ fn load_promise(
     let mut history: EpochHistory = (*epochs.current()).clone();
     let promise = Promise::found(kept, history.last_epoch());
     if history.trim_to(store.max_offset()) {
+        if *identity == Identity::Unknown && store.max_offset() == 0 {
+            return Err(durable_file::failed(&config.epoch_file, &STORE_IS_NEW));
+        }
         warn!(log_end = store.max_offset(), "the log has lost its tail: forgetting the epochs that began in it");
         file.save(promise)?;
         epochs.save(history)?;

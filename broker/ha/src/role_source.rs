@@ -162,7 +162,7 @@ impl FixedRoles {
                 (self.config.broker_address.clone(), Some(self.config.ha_address.clone()), [MASTER_ID].into(), 0)
             }
         };
-        let master = Some(MasterAddress { id: MASTER_ID, address, ha_address });
+        let master = Some(MasterAddress { id: MASTER_ID, address, ha_address, boot_id: None });
         BrokerSetView { epoch: FIXED_EPOCH, master, sync_state_set, sync_state_set_epoch }
     }
 

@@ -95,6 +95,11 @@ impl KnownReplicas {
         KnownReplicas { shared, roles, runtime, known: Mutex::default(), asked: tokio::sync::Mutex::default() }
     }
 
+    /// How the controllers know this process. `None` without controllers.
+    pub(crate) fn own_boot_id(&self) -> Option<&str> {
+        self.roles.controllers().map(|it| it.boot_id())
+    }
+
     /// Asks the controllers at regular intervals, so that no slave waits for them after a failover.
     pub(crate) async fn keep_fresh(self: Arc<Self>) {
         let pause = Duration::from_millis(self.shared.config.sync_broker_metadata_period_ms.max(1));

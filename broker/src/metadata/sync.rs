@@ -12,7 +12,7 @@ pub(crate) use returning_master::take_over_progress;
 use crate::background;
 use crate::broker::Broker;
 use crate::metadata::sync_protocol::{
-    Long, MAX_UNPACKED, Packing, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted,
+    Long, MASTER_BOOT_ID, MAX_UNPACKED, Packing, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted,
 };
 use bytes::{Bytes, BytesMut};
 use ha::{MasterAddress, Role};
@@ -203,7 +203,7 @@ async fn poll(
     let request = SyncRequest { broker_id: following.own, has, wait, takes: Packing::Zlib, wants: Wanted::Beginning };
     let (own_begin, own_end) = (broker.store.min_offset(), broker.store.max_offset());
     let (SyncResponse { version, packing, .. }, packed) =
-        ask_master(client, &following.master.address, &broker.config.broker_name, request).await?;
+        ask_master(client, &following.master, &broker.config.broker_name, request).await?;
     if version == has && synced.withheld.is_empty() {
         return delete_topics(&broker.store, &synced.deleted).await;
     }
@@ -264,13 +264,18 @@ async fn poll(
 /// Sends a request to the master. Returns the whole answer, also if it came in parts.
 pub(crate) async fn ask_master(
     client: &Client,
-    address: &str,
+    master: &MasterAddress,
     broker_set: &str,
     request: SyncRequest,
 ) -> Result<(SyncResponse, Bytes), SyncError> {
     let ask = async |wants| {
-        let command = Command::request(request::BATON_METADATA_SYNC).with_header(&SyncRequest { wants, ..request });
-        succeeded(client.call(address, command.with_ext(crate::rpc::BROKER_SET, broker_set), WAIT + GRACE).await?)
+        let mut command = Command::request(request::BATON_METADATA_SYNC)
+            .with_header(&SyncRequest { wants, ..request })
+            .with_ext(crate::rpc::BROKER_SET, broker_set);
+        if let Some(boot_id) = &master.boot_id {
+            command = command.with_ext(MASTER_BOOT_ID, boot_id);
+        }
+        succeeded(client.call(&master.address, command, WAIT + GRACE).await?)
     };
     let first = ask(request.wants).await?;
     let header: SyncResponse = first.header().map_err(|error| SyncError::Unreadable(error.to_string()))?;

@@ -26,6 +26,9 @@ use std::sync::Arc;
 /// [`SyncBody::deleted_topics`] under the same key, as JSON.
 pub const DELETED_TOPICS: &str = "batonDeletedTopics";
 
+/// The field in which a slave names the process that the controllers have elected. Another one may have its address.
+pub const MASTER_BOOT_ID: &str = "masterBootId";
+
 /// A version of a master's metadata. Settings and offsets have separate numbers within one master epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SyncVersion {

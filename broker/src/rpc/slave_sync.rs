@@ -5,7 +5,7 @@
 use super::{Answer, LongWork, header, json, not_master, refuse, success};
 use crate::broker::Broker;
 use crate::long_answers::PART;
-use crate::metadata::sync_protocol::{Long, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted};
+use crate::metadata::sync_protocol::{Long, MASTER_BOOT_ID, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted};
 use crate::metadata::timer_checkpoint;
 use crate::tables::offsets::WITH_POPS;
 use ha::Role;
@@ -37,6 +37,11 @@ pub(super) fn baton(broker: &Arc<Broker>, connection: &Arc<Connection>, command:
     };
     if !broker.is_master() {
         return Reply::Now(not_master(broker));
+    }
+    // A process with a store from other controllers may lead at the same epoch. Its tables must replace nobody's (S13).
+    if command.ext.get(MASTER_BOOT_ID).is_some_and(|it| Some(it.as_str()) != broker.replication.boot_id()) {
+        let remark = "the slave's controllers have elected another process at this address";
+        return Reply::Now(refuse(response::SERVICE_NOT_AVAILABLE, remark));
     }
     if let Wanted::Rest { answer, from } = request.wants {
         let part = broker.long_answers.lock().part(answer, from);

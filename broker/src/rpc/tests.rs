@@ -58,6 +58,11 @@ fn config(root: &std::path::Path) -> Config {
 }
 
 impl Fixture {
+    /// This broker as a slave would know it.
+    fn as_master(&self) -> ha::MasterAddress {
+        ha::MasterAddress { id: 1, address: self.address.clone(), ha_address: None, boot_id: None }
+    }
+
     async fn start() -> Fixture {
         Self::start_with(|_| {}).await
     }

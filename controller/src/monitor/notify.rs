@@ -50,6 +50,7 @@ fn command(set: &BrokerSet) -> Command {
         sync_state_set_epoch: Some(it.sync_state_set_epoch),
         master_broker_id: it.master,
         master_ha_address: it.master_ha_address,
+        master_boot_id: it.master_boot_id,
         broker_name: Some(it.broker_set),
     };
     let body = SyncStateSet { sync_state_set: it.sync_state_set, sync_state_set_epoch: it.sync_state_set_epoch };

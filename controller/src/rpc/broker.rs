@@ -79,6 +79,7 @@ impl Service {
             header.master_broker_id = summary.master;
             header.master_address = summary.master_address;
             header.master_ha_address = summary.master_ha_address;
+            header.master_boot_id = summary.master_boot_id;
             header.master_epoch = Some(summary.master_epoch);
             header.sync_state_set_epoch = Some(summary.sync_state_set_epoch);
         }

@@ -108,6 +108,7 @@ fn elected(answer: Command, summary: &SetSummary, broker_member_group: Option<Br
         master_epoch: Some(summary.master_epoch),
         sync_state_set_epoch: Some(summary.sync_state_set_epoch),
         master_ha_address: summary.master_ha_address.clone(),
+        master_boot_id: summary.master_boot_id.clone(),
     };
     let body = ElectMasterResponseBody { broker_member_group, sync_state_set: summary.sync_state_set.clone() };
     answer.with_header(&header).with_body(json(&body))

@@ -47,6 +47,7 @@ impl Service {
             master_address: set.master_address.clone(),
             master_epoch: Some(set.master_epoch),
             master_ha_address: set.master_ha_address.clone(),
+            master_boot_id: set.master_boot_id.clone(),
         };
         Ok(Command::response(response::SUCCESS).with_header(&header).with_body(json(&sync_state_set(&set))))
     }

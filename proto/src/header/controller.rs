@@ -37,6 +37,8 @@ header! {
         sync_state_set_epoch: Option<i32> = "syncStateSetEpoch",
         /// Baton: where the master's HA listener is, so that a slave need not ask the nameserver.
         master_ha_address: Option<String> = "masterHaAddress",
+        /// Baton: the process that has registered as the master. Another one may listen at its address.
+        master_boot_id: Option<String> = "masterBootId",
     }
     /// CONTROLLER_REGISTER_BROKER (1003).
     pub struct RegisterBrokerToControllerRequest {
@@ -70,7 +72,7 @@ header! {
         /// Baton: if it was the master then, the replicas that could have succeeded it, and itself, as in `1;2;3`.
         last_sync_state_set: Option<String> = "lastSyncStateSet",
     }
-    /// Answer to CONTROLLER_REGISTER_BROKER (1003). The last five fields are present only if the set has a live master.
+    /// Answer to CONTROLLER_REGISTER_BROKER (1003). The last six fields are present only if the set has a live master.
     pub struct RegisterBrokerToControllerResponse {
         cluster_name: Option<String> = "clusterName",
         broker_name: Option<String> = "brokerName",
@@ -79,6 +81,7 @@ header! {
         master_epoch: Option<i32> = "masterEpoch",
         sync_state_set_epoch: Option<i32> = "syncStateSetEpoch",
         master_ha_address: Option<String> = "masterHaAddress",
+        master_boot_id: Option<String> = "masterBootId",
     }
     /// CONTROLLER_GET_REPLICA_INFO (1004).
     pub struct GetReplicaInfoRequest {
@@ -89,6 +92,7 @@ header! {
         master_address: Option<String> = "masterAddress",
         master_epoch: Option<i32> = "masterEpoch",
         master_ha_address: Option<String> = "masterHaAddress",
+        master_boot_id: Option<String> = "masterBootId",
     }
     /// Answer to CONTROLLER_GET_METADATA_INFO (1005), whose request has no header.
     pub struct GetMetadataInfoResponse {
@@ -181,6 +185,7 @@ header! {
         sync_state_set_epoch: Option<i32> = "syncStateSetEpoch",
         master_broker_id: Option<i64> = "masterBrokerId",
         master_ha_address: Option<String> = "masterHaAddress",
+        master_boot_id: Option<String> = "masterBootId",
         /// Baton: the broker set that this is about.
         broker_name: Option<String> = "brokerName",
     }

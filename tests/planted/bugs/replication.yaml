@@ -344,7 +344,7 @@
   test: role_switch::a_master_refuses_the_slave_of_another_set
   edits:
     - file: broker/ha/src/links/master/admit.rs
-      after: '&config.broker_name)].contains('
+      after: 'of_process].contains('
       sound: '&slave.set_digest'
       faulty: '&0'
 
@@ -380,3 +380,27 @@
     - file: broker/ha/src/replica/epochs.rs
       sound: '!is_unknown'
       faulty: 'true'
+
+- name: SlaveFollowsAnyProcessAtTheAddress
+  what: a slave cuts its log to that of an empty master from other controllers (S9)
+  test: lost_metadata::a_slave_does_not_follow_an_empty_master_from_other_controllers
+  edits:
+    - file: broker/ha/src/links/slave.rs
+      sound: '&self.master.boot_id'
+      faulty: '&None::<String>'
+
+- name: EmptyRootCutsTheEpochFile
+  what: a start without the store's disk cuts an epoch file that is kept elsewhere (S9)
+  test: identity::an_epoch_file_without_its_store_is_refused
+  edits:
+    - file: broker/ha/src/replication.rs
+      sound: '*identity == Identity::Unknown && store.max_offset() == 0'
+      faulty: 'false'
+
+- name: SlaveCopiesTablesOfAnyProcess
+  what: a slave takes the tables of an empty master from other controllers (S13)
+  test: lost_metadata::a_slave_does_not_follow_an_empty_master_from_other_controllers
+  edits:
+    - file: broker/src/metadata/sync.rs
+      sound: '= &master.boot_id'
+      faulty: '= &None::<String>'

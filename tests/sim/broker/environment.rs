@@ -83,7 +83,7 @@ pub(super) fn claimed(
     sync_state_set: BTreeSet<BrokerId>,
     version: i32,
 ) -> ReplicaEvent {
-    let master = Some(MasterAddress { id: me, address, ha_address: None });
+    let master = Some(MasterAddress { id: me, address, ha_address: None, boot_id: None });
     ReplicaEvent::Notified(BrokerSetView { epoch, master, sync_state_set, sync_state_set_epoch: version })
 }
 

@@ -22,7 +22,8 @@ pub(super) fn registered(answer: &Command) -> Result<Option<BrokerSetView>, Requ
     }
     let header: RegisterBrokerToControllerResponse = ok(answer)?.header()?;
     let set: SyncStateSet = body(answer)?;
-    let master = master(header.master_broker_id, header.master_address, header.master_ha_address);
+    let master =
+        master(header.master_broker_id, header.master_address, header.master_ha_address, header.master_boot_id);
     Ok(Some(view(header.master_epoch, master, set)))
 }
 
@@ -35,7 +36,8 @@ pub(super) fn elected(answer: &Command) -> Result<Option<BrokerSetView>, Request
     }
     let header: ElectMasterResponse = answer.header()?;
     let members: ElectMasterResponseBody = body(answer)?;
-    let master = master(header.master_broker_id, header.master_address, header.master_ha_address);
+    let master =
+        master(header.master_broker_id, header.master_address, header.master_ha_address, header.master_boot_id);
     if master.is_none() {
         return Err(RequestError::Answer("an election without a master".to_owned()));
     }
@@ -52,7 +54,8 @@ pub(super) fn replica_info(answer: &Command) -> Result<Option<BrokerSetView>, Re
         return Ok(None);
     }
     let header: GetReplicaInfoResponse = ok(answer)?.header()?;
-    let master = master(header.master_broker_id, header.master_address, header.master_ha_address);
+    let master =
+        master(header.master_broker_id, header.master_address, header.master_ha_address, header.master_boot_id);
     Ok(Some(view(header.master_epoch, master, body(answer)?)))
 }
 
@@ -60,7 +63,8 @@ pub(super) fn replica_info(answer: &Command) -> Result<Option<BrokerSetView>, Re
 pub(crate) fn notified(header: NotifyBrokerRoleChangedRequest, set: SyncStateSet) -> BrokerSetView {
     let SyncStateSet { sync_state_set, sync_state_set_epoch } = set;
     let sync_state_set_epoch = header.sync_state_set_epoch.unwrap_or(sync_state_set_epoch);
-    let master = master(header.master_broker_id, header.master_address, header.master_ha_address);
+    let master =
+        master(header.master_broker_id, header.master_address, header.master_ha_address, header.master_boot_id);
     view(header.master_epoch, master, SyncStateSet { sync_state_set, sync_state_set_epoch })
 }
 
@@ -103,9 +107,19 @@ fn body<T: serde::de::DeserializeOwned>(answer: &Command) -> Result<T, RequestEr
     proto::json::from_slice(&answer.body).map_err(|e| RequestError::Answer(e.to_string()))
 }
 
-fn master(id: Option<BrokerId>, address: Option<String>, ha_address: Option<String>) -> Option<MasterAddress> {
+fn master(
+    id: Option<BrokerId>,
+    address: Option<String>,
+    ha_address: Option<String>,
+    boot_id: Option<String>,
+) -> Option<MasterAddress> {
     let address = address.filter(|it| !it.is_empty())?;
-    Some(MasterAddress { id: id.filter(|it| *it >= 1)?, address, ha_address: ha_address.filter(|it| !it.is_empty()) })
+    Some(MasterAddress {
+        id: id.filter(|it| *it >= 1)?,
+        address,
+        ha_address: ha_address.filter(|it| !it.is_empty()),
+        boot_id,
+    })
 }
 
 fn view(epoch: Option<Epoch>, master: Option<MasterAddress>, set: SyncStateSet) -> BrokerSetView {

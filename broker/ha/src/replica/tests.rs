@@ -56,7 +56,7 @@ async fn no_lease_from_before_the_machine_stood_still_counts() {
     let published = Arc::new(Published::new(1));
     let mut replica = Replica::new(config, published.clone(), Promise::default());
     let mut env = Idle { now: 1_000 };
-    let master = Some(MasterAddress { id: 1, address: "b1".into(), ha_address: None });
+    let master = Some(MasterAddress { id: 1, address: "b1".into(), ha_address: None, boot_id: None });
     let view = BrokerSetView { epoch: 1, master, sync_state_set: BTreeSet::from([1]), sync_state_set_epoch: 1 };
     let elected = ReplicaEvent::Answered(ControllerRequest::Elect, ControllerAnswer::View(view));
     let lease = |sent: Millis| {

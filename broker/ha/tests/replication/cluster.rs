@@ -285,6 +285,7 @@ impl FakeController {
             sync_state_set_epoch: Some(state.version),
             master_broker_id: state.master,
             master_ha_address: ha_address,
+            master_boot_id: None,
             broker_name: Some("broker-a".into()),
         };
         for it in brokers {
@@ -318,6 +319,7 @@ impl State {
             master_address: master.map(|it| it.0.clone()),
             master_epoch: Some(self.epoch),
             master_ha_address: master.map(|it| it.1.clone()),
+            master_boot_id: None,
         }
     }
 
@@ -357,6 +359,7 @@ impl State {
             master_epoch: info.master_epoch,
             sync_state_set_epoch: Some(self.version),
             master_ha_address: info.master_ha_address,
+            master_boot_id: info.master_boot_id,
         };
         let body = ElectMasterResponseBody { broker_member_group: None, sync_state_set: self.set.clone() };
         Command::response(code).with_header(&header).with_body(proto::json::to_vec(&body))

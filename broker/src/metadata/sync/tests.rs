@@ -153,7 +153,12 @@ async fn what_a_topic_gets_while_a_java_master_says_that_it_is_gone_stays() {
         tokio::time::sleep(LOOK).await;
     }
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let master = MasterAddress { id: 1, address: listener.local_addr().expect("bound").to_string(), ha_address: None };
+    let master = MasterAddress {
+        id: 1,
+        address: listener.local_addr().expect("bound").to_string(),
+        ha_address: None,
+        boot_id: None,
+    };
     let made_anew = store.clone();
     let master_ends = tokio::spawn(java_master(listener, vec![vec!["T"], vec![]], move |asked| {
         if asked == 1 {
@@ -195,7 +200,12 @@ async fn a_slave_takes_no_progress_that_is_ahead_of_its_log() {
     let (root, stop) = (tempfile::tempdir().expect("temp dir"), CancellationToken::new());
     let (broker, client) = (slave(root.path(), &stop).await, Client::new(ClientOptions::default()));
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let master = MasterAddress { id: 1, address: listener.local_addr().expect("bound").to_string(), ha_address: None };
+    let master = MasterAddress {
+        id: 1,
+        address: listener.local_addr().expect("bound").to_string(),
+        ha_address: None,
+        boot_id: None,
+    };
     let delays = Some(DelayOffsetTable { offset_table: [(3, 7)].into(), ..DelayOffsetTable::default() });
     let body = SyncBody { delays, log_end: Some(1), confirm_offset: Some(1), ..SyncBody::default() };
     let master_ends =

@@ -55,7 +55,8 @@ async fn a_slave_puts_together_what_does_not_fit_one_frame() {
         [(Packing::Plain, Wanted::Whole), (Packing::Plain, Wanted::Beginning), (Packing::Zlib, Wanted::Beginning)]
     {
         let request = SyncRequest { broker_id: 2, has, wait: 0, takes, wants };
-        let (header, body) = ask_master(&broker.client, &broker.address, "broker-a", request).await.expect("an answer");
+        let (header, body) =
+            ask_master(&broker.client, &broker.as_master(), "broker-a", request).await.expect("an answer");
         assert_eq!(header.begins.is_some(), wants == Wanted::Beginning, "{takes:?}");
         let body = header.packing.unpack(body).expect("unpacked");
         answers.push(proto::json::from_slice::<SyncBody>(&body).expect("readable").groups.expect("all groups"));
@@ -64,7 +65,7 @@ async fn a_slave_puts_together_what_does_not_fit_one_frame() {
     assert!(answers.iter().all(|it| *it == answers[0]));
     let gone =
         SyncRequest { broker_id: 2, has, wait: 0, takes: Packing::Zlib, wants: Wanted::Rest { answer: 99, from: 0 } };
-    assert!(ask_master(&broker.client, &broker.address, "broker-a", gone).await.is_err());
+    assert!(ask_master(&broker.client, &broker.as_master(), "broker-a", gone).await.is_err());
     broker.stop().await;
 }
 

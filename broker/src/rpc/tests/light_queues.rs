@@ -82,7 +82,7 @@ async fn what_a_light_queue_leaves_behind_can_be_deleted_and_is_no_metric() {
     assert_eq!(broker.ask(request::UPDATE_CONSUMER_OFFSET, &read).await.code, response::SUCCESS);
     let sync = async |has| {
         let ask = SyncRequest { broker_id: 2, has, wait: 0, takes: Packing::Plain, wants: Wanted::Whole };
-        let (header, body) = ask_master(&broker.client, &broker.address, "broker-a", ask).await.expect("an answer");
+        let (header, body) = ask_master(&broker.client, &broker.as_master(), "broker-a", ask).await.expect("an answer");
         (header.version, proto::json::from_slice::<SyncBody>(&body).expect("readable"))
     };
     let (before, _) = sync(SyncVersion { master_epoch: -1, settings: 0, offsets: 0 }).await;

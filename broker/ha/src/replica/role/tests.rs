@@ -65,6 +65,7 @@ impl std::str::FromStr for Seen {
                 id: master,
                 address: format!("b{master}"),
                 ha_address: Some(format!("h{master}")),
+                boot_id: None,
             }),
             sync_state_set: set.iter().map(|it| number(it)).collect::<Result<_, _>>()?,
             sync_state_set_epoch: number(version)? as i32,
