@@ -11,7 +11,7 @@ pub(crate) use answers::notified;
 use answers::{altered, elected, never_sent, ok, registered, replica_info};
 
 use crate::failure_warning::FailureWarning;
-use crate::files::boot_ids;
+use crate::files::boot_ids::BootIds;
 use crate::files::identity::{Identity, IdentityFile};
 use crate::registered_replicas::{check_log, master_elsewhere};
 use crate::replica::ProposalPurpose;
@@ -33,6 +33,7 @@ use proto::header::*;
 use proto::{BrokerId, Command, Epoch, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tracing::{debug, error, info, warn};
@@ -53,8 +54,7 @@ const REPEAT_WARNING: Duration = Duration::from_secs(60);
 pub(crate) struct Controllers {
     config: HaConfig,
     pub client: Client,
-    boot_id: String,
-    earlier_boot_ids: Vec<String>,
+    boot_ids: Arc<BootIds>,
     /// Whether this is the store's first process, which gets its id.
     has_new_id: bool,
     leader: Mutex<Option<String>>,
@@ -125,15 +125,15 @@ impl From<HeaderError> for RequestError {
 impl Controllers {
     pub(crate) fn new(config: HaConfig, client: Client) -> Controllers {
         let boot_id = format!("{:016x}", rand::random::<u64>());
-        let earlier_boot_ids = boot_ids::add(&config.promise_file.with_file_name("bootIds"), &boot_id);
-        let has_new_id = earlier_boot_ids.is_empty() && !config.identity_file.exists();
+        let has_id = config.identity_file.exists();
+        let boot_ids = Arc::new(BootIds::open(config.promise_file.with_file_name("bootIds"), boot_id, has_id));
+        let has_new_id = boot_ids.earlier.is_empty() && !has_id;
         let (leader, search, failing) = (Mutex::default(), Mutex::new(no_failure()), Mutex::default());
         let (id_refused, has_registered, master_elsewhere, last_role) = Default::default();
         Controllers {
             config,
             client,
-            boot_id,
-            earlier_boot_ids,
+            boot_ids,
             has_new_id,
             leader,
             search,
@@ -146,14 +146,14 @@ impl Controllers {
     }
 
     pub(crate) fn boot_id(&self) -> &str {
-        &self.boot_id
+        &self.boot_ids.own
     }
 
     /// Whether the master is another process at this one's address. This one has then registered with other
     /// controllers, or not at all, and must not lead in its place (S2).
     pub(crate) fn names_other_process(&self, view: &BrokerSetView) -> bool {
         let here = view.master.as_ref().filter(|it| it.address == self.config.broker_address);
-        here.and_then(|it| it.boot_id.as_ref()).is_some_and(|it| *it != self.boot_id)
+        here.and_then(|it| it.boot_id.as_ref()).is_some_and(|it| *it != self.boot_ids.own)
     }
 
     /// Sets what the next registrations report.
@@ -243,7 +243,7 @@ impl Controllers {
     /// Fails if these controllers could elect this replica, although the set has a master that they do not hear.
     async fn check_no_master_elsewhere(&self) -> Result<(), RequestError> {
         if self.config.nameservers.is_empty()
-            || matches!(self.poll().await, ControllerAnswer::View(BrokerSetView { master: Some(_), .. }))
+            || matches!(self.view().await, Ok(Some(BrokerSetView { master: Some(_), .. })))
         {
             *self.master_elsewhere.lock() = None;
             return Ok(());
@@ -297,7 +297,7 @@ impl Controllers {
                 }
                 // RocketMQ's controllers refuse all ids but the first one while they do not know the set.
                 let is_refused = matches!(e, RequestError::Code { code: response::CONTROLLER_BROKER_ID_INVALID, .. })
-                    && matches!(self.poll().await, ControllerAnswer::View(_));
+                    && matches!(self.view().await, Ok(Some(_)));
                 return if is_refused { ControllerAnswer::Refused } else { ControllerAnswer::Unregistered };
             }
             info!(id, "the controllers did not know this replica; it has its id again");
@@ -309,7 +309,11 @@ impl Controllers {
             return ControllerAnswer::Refused;
         }
         self.id_refused.store(false, Ordering::Relaxed);
-        self.has_registered.fetch_or(answer.as_ref().is_ok_and(|it| it.code == response::SUCCESS), Ordering::Relaxed);
+        let is_accepted = answer.as_ref().is_ok_and(|it| it.code == response::SUCCESS);
+        if is_accepted && !self.has_registered.swap(true, Ordering::Relaxed) {
+            let boot_ids = self.boot_ids.clone();
+            let _stops = node::task::blocking(move || boot_ids.on_registered()).await;
+        }
         self.to_answer("register", answer.and_then(|it| registered(&it)))
     }
 
@@ -337,8 +341,8 @@ impl Controllers {
             broker_address: self.config.broker_address.clone(),
             invoke_time: Some(node::clock::wall_ms()),
             ha_address: Some(self.config.ha_address.clone()),
-            boot_id: Some(self.boot_id.clone()),
-            earlier_boot_ids: Some(self.earlier_boot_ids.join(";")).filter(|it| !it.is_empty()),
+            boot_id: Some(self.boot_ids.own.clone()),
+            earlier_boot_ids: Some(self.boot_ids.earlier.join(";")).filter(|it| !it.is_empty()),
             has_new_id: self.has_new_id.then_some(true),
             unclean_shutdown: Some(self.config.loss != Loss::None),
             lost_flushed: (self.config.loss == Loss::Certain).then_some(true),
@@ -370,9 +374,13 @@ impl Controllers {
 
     /// Sends CONTROLLER_GET_REPLICA_INFO (1004), which asks for the current master and SyncStateSet.
     pub(crate) async fn poll(&self) -> ControllerAnswer {
+        self.to_answer("replica info", self.view().await)
+    }
+
+    /// The set as the controllers have it, whichever process they take for this replica.
+    async fn view(&self) -> Result<Option<BrokerSetView>, RequestError> {
         let header = GetReplicaInfoRequest { broker_name: self.config.broker_name.clone() };
-        let answer = self.ask(Command::request(request::CONTROLLER_GET_REPLICA_INFO).with_header(&header)).await;
-        self.to_answer("replica info", answer.and_then(|it| replica_info(&it)))
+        replica_info(&self.ask(Command::request(request::CONTROLLER_GET_REPLICA_INFO).with_header(&header)).await?)
     }
 
     /// Sends CONTROLLER_GET_SYNC_STATE_DATA (1006). Returns this set's replicas, or `None` without a usable answer.
@@ -478,7 +486,7 @@ impl Controllers {
             confirm_offset: Some(heartbeat.confirm_offset),
             heartbeat_timeout_mills: Some(self.config.heartbeat_timeout_ms as i64),
             election_priority: Some(self.config.election_priority),
-            boot_id: Some(self.boot_id.clone()),
+            boot_id: Some(self.boot_ids.own.clone()),
             min_in_sync_replicas: Some(self.config.min_in_sync_replicas as i32),
             disk_probe_age_mills: Some(on_the_wire(heartbeat.disk_probe_age_ms)),
             has_damage: heartbeat.has_damage.then_some(true),

@@ -3,7 +3,7 @@
 //! The notification is one-way, as RocketMQ's is. If a broker cannot be reached, it is tried a few more times. After
 //! that its heartbeats show that it lags (S14).
 
-use crate::replicas::{BrokerSet, SetSummary};
+use crate::replicas::{BrokerSet, Replica, SetSummary};
 use node::remoting::{Client, ClientOptions};
 use proto::body::SyncStateSet;
 use proto::code::request;
@@ -26,8 +26,8 @@ impl Notifier {
     }
 
     pub(crate) fn notify(&self, set: &BrokerSet, id: BrokerId) {
-        let Some(address) = set.replicas.get(&id).map(|it| it.address.clone()) else { return };
-        let (command, client) = (command(set), self.client.clone());
+        let Some(replica) = set.replicas.get(&id) else { return };
+        let (address, command, client) = (replica.address.clone(), command(set, replica), self.client.clone());
         let (broker_set, epoch) = (set.name.clone(), set.master_epoch);
         tokio::spawn(async move {
             for wait in [Duration::ZERO].into_iter().chain(RETRIES) {
@@ -42,7 +42,7 @@ impl Notifier {
     }
 }
 
-fn command(set: &BrokerSet) -> Command {
+fn command(set: &BrokerSet, receiver: &Replica) -> Command {
     let it = SetSummary::from(set);
     let header = NotifyBrokerRoleChangedRequest {
         master_address: it.master_address,
@@ -52,6 +52,7 @@ fn command(set: &BrokerSet) -> Command {
         master_ha_address: it.master_ha_address,
         master_boot_id: it.master_boot_id,
         broker_name: Some(it.broker_set),
+        boot_id: receiver.boot_id.clone(),
     };
     let body = SyncStateSet { sync_state_set: it.sync_state_set, sync_state_set_epoch: it.sync_state_set_epoch };
     let body = serde_json::to_vec(&body).unwrap_or_default();

@@ -188,6 +188,8 @@ header! {
         master_boot_id: Option<String> = "masterBootId",
         /// Baton: the broker set that this is about.
         broker_name: Option<String> = "brokerName",
+        /// Baton: the process that this is meant for. Another one may have its address by now.
+        boot_id: Option<String> = "bootId",
     }
     /// BATON_HOLD_WRITES (31002), controller leader to master (S10).
     pub struct HoldWritesRequest {

@@ -404,3 +404,27 @@
     - file: broker/src/metadata/sync.rs
       sound: '= &master.boot_id'
       faulty: '= &None::<String>'
+
+- name: RefusedStoreObeysNotification
+  what: a store that the controllers refuse follows their notification, and cuts its log (S9)
+  test: replica::role::tests::scripts::a_refused_store_follows_no_notification
+  edits:
+    - file: broker/ha/src/replica/role.rs
+      sound: '!self.registered && self.stage == Stage::Unassigned'
+      faulty: 'false'
+
+- name: LostListMakesAnotherStore
+  what: a store that has lost `bootIds` and starts twice is refused as another store
+  test: a_lost_list_begins_anew_with_a_process_that_the_controllers_know
+  edits:
+    - file: broker/ha/src/files/boot_ids.rs
+      sound: 'has_id && earlier.is_empty()'
+      faulty: 'has_id && false'
+
+- name: AnyProcessObeysNotification
+  what: a replica obeys other controllers that mean an earlier process at its address (S9)
+  test: a_notification_for_another_process_is_dropped
+  edits:
+    - file: broker/ha/src/replication.rs
+      sound: 'Some(it) == self.boot_id()'
+      faulty: '!it.is_empty()'

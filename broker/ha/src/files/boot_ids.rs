@@ -5,29 +5,58 @@
 //! acknowledged messages (S7). Kafka recognizes such a store in the same way (KIP-966).
 
 use crate::files::durable_file::{self, Loaded};
-use std::path::Path;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tracing::warn;
 
 /// A process may end before it has registered. After so many such starts in a row an intact store counts as a copy.
 const KEPT: usize = 32;
 
-/// Adds this process to the file, and returns the earlier ones. Call it before the process registers.
-///
-/// Nothing fails here, because a replica with a full disk has to start. A store without the file is trusted.
-pub(crate) fn add(path: &Path, boot_id: &str) -> Vec<String> {
-    let mut earlier: Vec<_> = match durable_file::read_text(path) {
-        Loaded::Present(text) => text.lines().map(str::to_owned).collect(),
-        Loaded::Empty | Loaded::Unreadable { .. } => Vec::new(),
-    };
-    // The very first one stays at the end. It tells a copy of this store from another store.
-    if earlier.len() > KEPT {
-        earlier.drain(KEPT - 1..earlier.len() - 1);
+/// The processes of one store.
+pub(crate) struct BootIds {
+    path: PathBuf,
+    pub own: String,
+    /// Empty for a new store, and for one that has lost the file. The controllers trust such a store.
+    pub earlier: Vec<String>,
+    /// Whether the file is written only once this process has registered.
+    awaits_registration: AtomicBool,
+}
+
+impl BootIds {
+    /// Reads the file and adds this process. Call it before the process registers. `has_id`: the store is not new.
+    ///
+    /// Nothing fails here, because a replica with a full disk has to start.
+    pub(crate) fn open(path: PathBuf, own: String, has_id: bool) -> BootIds {
+        let mut earlier: Vec<_> = match durable_file::read_text(&path) {
+            Loaded::Present(text) => text.lines().map(str::to_owned).collect(),
+            Loaded::Empty | Loaded::Unreadable { .. } => Vec::new(),
+        };
+        // The very first one stays at the end. It tells a copy of this store from another store.
+        if earlier.len() > KEPT {
+            earlier.drain(KEPT - 1..earlier.len() - 1);
+        }
+        // If this process ended before it has registered, a new list would make the store look like another one.
+        let awaits_registration = has_id && earlier.is_empty();
+        let ids = BootIds { path, own, earlier, awaits_registration: AtomicBool::new(awaits_registration) };
+        if !awaits_registration {
+            ids.save();
+        }
+        ids
     }
-    let text = format!("{boot_id}\n{}", earlier.join("\n"));
-    if let Err(error) = durable_file::replace(path, text.as_bytes()).or_else(|_| durable_file::remove(path)) {
-        warn!(%error, "after the next start the controllers will take this store for an older copy");
+
+    /// Begins a new list if the store had none. Call it when the controllers have accepted this process. It may block.
+    pub(crate) fn on_registered(&self) {
+        if self.awaits_registration.swap(false, Ordering::Relaxed) {
+            self.save();
+        }
     }
-    earlier
+
+    fn save(&self) {
+        let (path, text) = (&self.path, format!("{}\n{}", self.own, self.earlier.join("\n")));
+        if let Err(error) = durable_file::replace(path, text.as_bytes()).or_else(|_| durable_file::remove(path)) {
+            warn!(%error, "after the next start the controllers will take this store for an older copy");
+        }
+    }
 }
 
 #[cfg(test)]
@@ -37,7 +66,17 @@ mod tests {
     #[test]
     fn the_newest_processes_and_the_first_one_are_kept() {
         let folder = tempfile::tempdir().unwrap();
-        let earlier = (0..=50).fold(Vec::new(), |_, it| add(&folder.path().join("bootIds"), &it.to_string()));
+        let start = |it: u32| BootIds::open(folder.path().join("bootIds"), it.to_string(), it > 0).earlier;
+        let earlier = (0..=50).fold(Vec::new(), |_, it| start(it));
         assert_eq!((earlier.len(), &*earlier[0], &*earlier[KEPT - 2], &*earlier[KEPT - 1]), (KEPT, "49", "19", "0"));
+    }
+
+    #[test]
+    fn a_lost_list_begins_anew_with_a_process_that_the_controllers_know() {
+        let folder = tempfile::tempdir().unwrap();
+        let start = |own: &str| BootIds::open(folder.path().join("bootIds"), own.to_owned(), true);
+        start("unregistered");
+        start("registered").on_registered();
+        assert_eq!(start("next").earlier, ["registered"]);
     }
 }

@@ -246,6 +246,8 @@ impl RoleMachine {
             Input::Identified(id) => self.me = Some(id),
             Input::Answered(ask, answer) => self.on_answer(now, ask, answer, out),
             Input::Notified(view) if self.may_mean_another_process(&view) => self.ask_at = now,
+            // The controllers may refuse this store. It must then neither promise nor cut its log (S9).
+            Input::Notified(_) if !self.registered && self.stage == Stage::Unassigned => self.ask_at = now,
             Input::Notified(view) => {
                 self.on_view(view, out);
                 if self.may_ask_for_election() {

@@ -287,6 +287,7 @@ impl FakeController {
             master_ha_address: ha_address,
             master_boot_id: None,
             broker_name: Some("broker-a".into()),
+            boot_id: None,
         };
         for it in brokers {
             it.replication.on_role_notification(header.clone(), state.body());

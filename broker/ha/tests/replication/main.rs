@@ -7,8 +7,10 @@ mod identity;
 
 use cluster::*;
 use ha::{Ack, MaximalSet};
+use proto::body::SyncStateSet;
 use proto::code::request;
 use proto::ha::{MasterPacket, SlaveHandshake, SlaveKind, encode_ack};
+use proto::header::NotifyBrokerRoleChangedRequest;
 use proto::{Decoded, Offset};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -84,6 +86,31 @@ async fn a_diverged_tail_is_cut_at_the_right_byte_and_roles_switch_both_ways() {
     for it in [a, b] {
         it.stop().await;
     }
+}
+
+/// Other controllers know an earlier process at this address. With a promise to them the replica could not lead again.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_notification_for_another_process_is_dropped() {
+    let controller = FakeController::start().await;
+    let a = Broker::start(&controller, "a").await;
+    wait("a leads", || a.is_master()).await;
+    let id = a.id().await;
+    let header = NotifyBrokerRoleChangedRequest {
+        master_address: Some("127.0.0.1:1".into()),
+        master_epoch: Some(99),
+        sync_state_set_epoch: Some(99),
+        master_broker_id: Some(id + 1),
+        master_ha_address: None,
+        master_boot_id: None,
+        broker_name: None,
+        boot_id: Some("earlier".into()),
+    };
+    let set = SyncStateSet { sync_state_set: [id + 1].into(), sync_state_set_epoch: 99 };
+    a.replication.on_role_notification(header, set);
+    controller.elect(id, [id]);
+    controller.notify(&[&a]);
+    wait("a leads the next epoch", || a.is_master() && controller.promised(id) == Some(2)).await;
+    a.stop().await;
 }
 
 /// The replica tells the controllers that it cannot lead, and still follows the masters that they choose.
