@@ -2,7 +2,9 @@
 
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Node};
 use baton_tests::queries::Replicas;
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, holds_within, queries, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, holds_within, queries, three_at_a_time, wait_until, wire};
+use proto::Command;
+use proto::code::{request, response};
 use std::time::Duration;
 
 /// Starts a set of three whose master was replaced once.
@@ -227,6 +229,44 @@ fn an_empty_broker_that_new_controllers_have_elected_takes_no_old_replica() {
         cluster.mqadmin(&["cleanBrokerMetadata", "-c", CLUSTER_NAME, "-bn", BROKER_SET]).status.success()
     });
     assert_eq!(cluster.wait_master(), old);
+    cluster.brokers[empty].start();
+    cluster.wait_whole();
+    history.check(cluster.nameserver());
+}
+
+/// The same while the old replica runs on. It believes itself registered, and asks who is master.
+#[test]
+fn a_running_slave_does_not_follow_an_empty_broker_that_new_controllers_have_elected() {
+    let _turn = three_at_a_time();
+    let broker_keys = vec!["haTrustedAddresses=127.0.0.1".to_owned()];
+    let mut cluster = Cluster::start(ClusterSpec { brokers: 2, broker_keys, ..ClusterSpec::default() });
+    cluster.create_topic("orders", 2);
+    cluster.wait_whole();
+    let load = Load::start(cluster.nameserver(), "orders", 2);
+    load.wait_progress(20);
+    let (history, empty) = (load.stop(), cluster.wait_master());
+    cluster.brokers[1 - empty].pause();
+    cluster.controllers.iter_mut().for_each(|it| it.kill());
+    unmount(&mut cluster.brokers[empty]);
+    replace_controllers(&mut cluster);
+    cluster.brokers[empty].start();
+    assert_eq!(cluster.wait_master(), empty);
+    // Whether the slave's question or its heartbeat comes first is chance. So this test asks as well.
+    let leader = &cluster.controllers[cluster.leader().expect("a leader")].address;
+    for code in [request::CONTROLLER_GET_REPLICA_INFO, request::CONTROLLER_ELECT_MASTER] {
+        let asked = Command::request(code).with_ext("brokerName", BROKER_SET).with_ext("bootId", "old");
+        let answer = wire::call(leader, asked, TIMEOUT).expect("an answer");
+        assert_eq!(answer.code, response::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED, "request {code}");
+    }
+    cluster.brokers[1 - empty].resume();
+    cluster.brokers[1 - empty].process().wait_for_output("Its messages would be lost in the other history", TIMEOUT);
+
+    cluster.brokers[empty].kill();
+    std::fs::remove_dir_all(cluster.brokers[empty].store()).expect("a killed broker's store");
+    wait_until("the controllers forget the set", TIMEOUT, || {
+        cluster.mqadmin(&["cleanBrokerMetadata", "-c", CLUSTER_NAME, "-bn", BROKER_SET]).status.success()
+    });
+    assert_eq!(cluster.wait_master(), 1 - empty);
     cluster.brokers[empty].start();
     cluster.wait_whole();
     history.check(cluster.nameserver());

@@ -232,7 +232,7 @@ impl Process {
             }
             if now >= self.poll_at {
                 self.poll_at = now + POLL_MS;
-                self.link.ask_leader(host, Purpose::Poll, Request::Poll);
+                self.link.ask_leader(host, Purpose::Poll, Request::Poll { boot_id: None });
             }
             return;
         }
@@ -255,7 +255,7 @@ impl Process {
     fn run_or_elect(&mut self, host: &mut Host<'_>) {
         self.beat(host);
         if matches!(self.role, Role::None) {
-            self.link.ask_leader(host, Purpose::Elect, Request::Elect { id: self.me, promised: 0 });
+            self.link.ask_leader(host, Purpose::Elect, Request::Elect { id: self.me, promised: 0, boot_id: None });
         } else {
             self.run(host);
         }
@@ -354,7 +354,7 @@ impl Process {
     fn on_polled(&mut self, host: &mut Host<'_>, view: BrokerSetView) {
         match &mut self.role {
             _ if view.epoch > self.epoch && view.master.is_none() => {
-                self.link.ask_leader(host, Purpose::Elect, Request::Elect { id: self.me, promised: 0 });
+                self.link.ask_leader(host, Purpose::Elect, Request::Elect { id: self.me, promised: 0, boot_id: None });
             }
             Role::Master(it) if view.epoch == self.epoch => {
                 it.adopt(host, view.sync_state_set, view.sync_state_set_epoch);

@@ -210,8 +210,11 @@ pub enum Request {
     Elect {
         id: BrokerId,
         promised: Epoch,
+        boot_id: Option<String>,
     },
-    Poll,
+    Poll {
+        boot_id: Option<String>,
+    },
     Alter {
         master: BrokerId,
         epoch: Epoch,

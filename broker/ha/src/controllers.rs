@@ -198,7 +198,7 @@ impl Controllers {
                     Err(e) => Err(e),
                 },
                 Identity::Applying { id, check_code } => {
-                    if let ControllerAnswer::View(BrokerSetView { master: Some(master), .. }) = self.poll().await {
+                    if let Ok(Some(BrokerSetView { master: Some(master), .. })) = self.view(None).await {
                         check_log(shared, &self.client, &master.address).await?;
                     }
                     match self.apply(*id, check_code).await {
@@ -243,7 +243,7 @@ impl Controllers {
     /// Fails if these controllers could elect this replica, although the set has a master that they do not hear.
     async fn check_no_master_elsewhere(&self) -> Result<(), RequestError> {
         if self.config.nameservers.is_empty()
-            || matches!(self.view().await, Ok(Some(BrokerSetView { master: Some(_), .. })))
+            || matches!(self.view(None).await, Ok(Some(BrokerSetView { master: Some(_), .. })))
         {
             *self.master_elsewhere.lock() = None;
             return Ok(());
@@ -297,7 +297,7 @@ impl Controllers {
                 }
                 // RocketMQ's controllers refuse all ids but the first one while they do not know the set.
                 let is_refused = matches!(e, RequestError::Code { code: response::CONTROLLER_BROKER_ID_INVALID, .. })
-                    && matches!(self.view().await, Ok(Some(_)));
+                    && matches!(self.view(None).await, Ok(Some(_)));
                 return if is_refused { ControllerAnswer::Refused } else { ControllerAnswer::Unregistered };
             }
             info!(id, "the controllers did not know this replica; it has its id again");
@@ -367,6 +367,7 @@ impl Controllers {
             designate_elect: Some(false),
             invoke_time: Some(node::clock::wall_ms()),
             promised_epoch: Some(heartbeat.promised),
+            boot_id: Some(self.boot_ids.own.clone()),
         };
         let answer = self.ask(Command::request(request::CONTROLLER_ELECT_MASTER).with_header(&header)).await;
         self.to_answer("elect", answer.and_then(|it| elected(&it)))
@@ -374,12 +375,12 @@ impl Controllers {
 
     /// Sends CONTROLLER_GET_REPLICA_INFO (1004), which asks for the current master and SyncStateSet.
     pub(crate) async fn poll(&self) -> ControllerAnswer {
-        self.to_answer("replica info", self.view().await)
+        self.to_answer("replica info", self.view(Some(self.boot_ids.own.clone())).await)
     }
 
-    /// The set as the controllers have it, whichever process they take for this replica.
-    async fn view(&self) -> Result<Option<BrokerSetView>, RequestError> {
-        let header = GetReplicaInfoRequest { broker_name: self.config.broker_name.clone() };
+    /// The set as the controllers have it. With `boot_id` they answer only if that process has registered.
+    async fn view(&self, boot_id: Option<String>) -> Result<Option<BrokerSetView>, RequestError> {
+        let header = GetReplicaInfoRequest { broker_name: self.config.broker_name.clone(), boot_id };
         replica_info(&self.ask(Command::request(request::CONTROLLER_GET_REPLICA_INFO).with_header(&header)).await?)
     }
 

@@ -84,7 +84,7 @@ async fn master_has_controllers(config: &HaConfig, client: &Client) -> Result<bo
 /// not wait for long. But a master that was seen may just be starting again, with messages that only it has.
 pub(crate) async fn master_elsewhere(config: &HaConfig, client: &Client, seen: Option<String>) -> Option<String> {
     let has_elected = async |address: &str| {
-        let header = GetReplicaInfoRequest { broker_name: config.broker_name.clone() };
+        let header = GetReplicaInfoRequest { broker_name: config.broker_name.clone(), boot_id: None };
         let question = Command::request(request::CONTROLLER_GET_REPLICA_INFO).with_header(&header);
         let answer = client.call(address, question, ANSWER).await.ok()?;
         answer.header::<GetReplicaInfoResponse>().ok()?.master_address

@@ -3,7 +3,9 @@
 use super::{Leader, LeaderEnvironment};
 use crate::liveness::{Input, LastRole};
 use crate::raft::RaftError;
-use crate::replicas::{ApplyBrokerId, LARGEST_GAP, Outcome, RaftCommand, Refusal, Register, Replicas, newest_epoch};
+use crate::replicas::{
+    ApplyBrokerId, BrokerSet, LARGEST_GAP, Outcome, RaftCommand, Refusal, Register, Replicas, newest_epoch,
+};
 use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
 use proto::header::RegisterBrokerToControllerRequest;
@@ -85,6 +87,18 @@ impl<E: LeaderEnvironment> Leader<E> {
             }
         };
         Ok(Registration { outcome, names_master })
+    }
+
+    /// Whether a request names a process that has not registered with the set. Such a process must not learn a role,
+    /// because its store may belong to another history (S9). Tools and RocketMQ's brokers name none.
+    pub async fn is_unregistered(&self, broker_set: &str, boot_id: Option<String>) -> Result<bool, RaftError> {
+        if boot_id.is_none() {
+            return Ok(false);
+        }
+        self.term()?;
+        let broker_set = broker_set.to_owned();
+        let lacks_it = move |set: &BrokerSet| set.replicas.values().all(|it| it.boot_id != boot_id);
+        self.env.read(move |it| it.get(&broker_set).is_none_or(lacks_it)).await
     }
 
     /// Whether an operator has removed this replica. It asks several times a second for as long as it runs. If each

@@ -23,6 +23,15 @@ const LONGEST_TIMEOUT: i64 = 86_400_000;
 const LONGEST_NAME: usize = 255;
 
 impl Service {
+    /// Refuses the request of a process that has not registered with the set.
+    pub(super) async fn check_registered(&self, broker_set: &str, boot_id: Option<String>) -> Result<(), Failure> {
+        if self.leader.is_unregistered(broker_set, boot_id).await? {
+            let text = "this process has not registered with these controllers".to_owned();
+            return Err(Failure::Text(response::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED, text));
+        }
+        Ok(())
+    }
+
     pub(super) async fn next_broker_id(&self, request: &Command) -> Result<Command, Failure> {
         self.leader.term()?;
         let GetNextBrokerIdRequest { cluster_name, broker_name } = request.header()?;

@@ -38,6 +38,7 @@ impl Service {
             (configured, _) => configured,
         };
         let request: ElectMasterRequest = request.header()?;
+        self.check_registered(&request.broker_name, request.boot_id).await?;
         let id = request.broker_id.filter(|id| *id >= 0);
         let is_chosen = id.is_some() && request.designate_elect.unwrap_or(false);
         let asked = ElectionRequest {

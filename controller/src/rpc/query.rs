@@ -37,7 +37,8 @@ impl Service {
 
     pub(super) async fn replica_info(&self, request: &Command) -> Result<Command, Failure> {
         self.leader.term()?;
-        let GetReplicaInfoRequest { broker_name } = request.header()?;
+        let GetReplicaInfoRequest { broker_name, boot_id } = request.header()?;
+        self.check_registered(&broker_name, boot_id).await?;
         let Some(set) = self.leader.summary(broker_name).await? else {
             let (code, text) = (response::CONTROLLER_BROKER_METADATA_NOT_EXIST, "Broker metadata is not existed");
             return Ok(Command::error(code, text));

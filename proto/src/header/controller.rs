@@ -29,6 +29,8 @@ header! {
         /// Baton: the newest epoch that the sender has promised (S2). An election's epoch is above it, also where the
         /// controllers do not remember the set.
         promised_epoch: Option<i32> = "promisedEpoch",
+        /// Baton: the process that asks, and would obey the answer. It is refused unless it has registered.
+        boot_id: Option<String> = "bootId",
     }
     pub struct ElectMasterResponse {
         master_broker_id: Option<i64> = "masterBrokerId",
@@ -86,6 +88,8 @@ header! {
     /// CONTROLLER_GET_REPLICA_INFO (1004).
     pub struct GetReplicaInfoRequest {
         broker_name: String = "brokerName",
+        /// Baton: the process that asks, and would obey the answer. It is refused unless it has registered.
+        boot_id: Option<String> = "bootId",
     }
     pub struct GetReplicaInfoResponse {
         master_broker_id: Option<i64> = "masterBrokerId",

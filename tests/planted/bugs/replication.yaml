@@ -428,3 +428,11 @@
     - file: broker/ha/src/replication.rs
       sound: 'Some(it) == self.boot_id()'
       faulty: '!it.is_empty()'
+
+- name: UnregisteredProcessLearnsARole
+  what: a running slave follows an empty master of new controllers, and cuts its log (S9)
+  test: lost_metadata::a_running_slave_does_not_follow_an_empty_broker_that_new_controllers_have_elected
+  edits:
+    - file: controller/src/leader/registration.rs
+      sound: 'if boot_id.is_none()'
+      faulty: 'if true'

@@ -123,7 +123,9 @@ impl Broker {
                 let heartbeat = self.heartbeat(ctx);
                 self.leader_request(ctx, Purpose::BeforeElect, Request::Heartbeat(Box::new(heartbeat)), CALL_US);
             }
-            ControllerRequest::Poll => self.leader_request(ctx, Purpose::Poll, Request::Poll, CALL_US),
+            ControllerRequest::Poll => {
+                self.leader_request(ctx, Purpose::Poll, Request::Poll { boot_id: Some(boot_id) }, CALL_US)
+            }
         }
     }
 
@@ -423,7 +425,11 @@ impl Broker {
                     ctx,
                     LeaderRequest {
                         purpose: Purpose::Elect,
-                        request: Request::Elect { id, promised: self.told_promise(ctx) },
+                        request: Request::Elect {
+                            id,
+                            promised: self.told_promise(ctx),
+                            boot_id: self.boot_id().map(str::to_owned),
+                        },
                         timeout_us: CALL_US,
                         again: false,
                     },

@@ -157,7 +157,12 @@ async fn serve(
     };
     match request {
         Request::NextId => leader.next_broker_id(broker_set).await.map(Reply::Id),
-        Request::Poll => {
+        Request::Poll { boot_id } | Request::Elect { boot_id, .. }
+            if leader.is_unregistered(&broker_set, boot_id.clone()).await? =>
+        {
+            Ok(Reply::Unregistered)
+        }
+        Request::Poll { .. } => {
             let summary = leader.summary(broker_set).await?;
             Ok(summary.map_or(Reply::Unregistered, |it| Reply::View(Box::new(view_of(&it)))))
         }
@@ -197,7 +202,7 @@ async fn serve(
             let asked = AlterRequest { broker_set, master, master_epoch, sync_state_set, sync_state_set_epoch };
             leader.alter(asked).await.map(reply_to)
         }
-        Request::Elect { id, promised } => elect(Some(id), ElectMode::Best, promised).await,
+        Request::Elect { id, promised, .. } => elect(Some(id), ElectMode::Best, promised).await,
         Request::ElectBest => elect(None, ElectMode::Best, 0).await,
         Request::Designate { id } => elect(Some(id), ElectMode::Designated, 0).await,
         Request::Switchover => {

@@ -129,6 +129,7 @@ async fn elect_master(context: &Context, given: &Given) -> anyhow::Result<()> {
         designate_elect: Some(true),
         invoke_time: Some(node::clock::wall_ms()),
         promised_epoch: None,
+        boot_id: None,
     };
     let leader = context.admin.controller_leader(given.required("a")).await?;
     let loss = if given.has("u") { Loss::Accepted } else { Loss::Refused };

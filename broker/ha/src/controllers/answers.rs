@@ -50,7 +50,9 @@ pub(super) fn elected(answer: &Command) -> Result<Option<BrokerSetView>, Request
 }
 
 pub(super) fn replica_info(answer: &Command) -> Result<Option<BrokerSetView>, RequestError> {
-    if answer.code == response::CONTROLLER_BROKER_METADATA_NOT_EXIST {
+    if let response::CONTROLLER_BROKER_METADATA_NOT_EXIST | response::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED =
+        answer.code
+    {
         return Ok(None);
     }
     let header: GetReplicaInfoResponse = ok(answer)?.header()?;
