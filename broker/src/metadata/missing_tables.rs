@@ -83,7 +83,7 @@ pub fn check(root: &Path) -> Result<(), MissingTables> {
 fn topic_with_messages(root: &Path) -> Option<String> {
     // If the folder cannot be read, the store reports the error.
     let queues = std::fs::read_dir(root.join("consumequeue")).into_iter().flatten().flatten();
-    let topics = queues.filter_map(|it| it.file_name().into_string().ok());
+    let topics = queues.filter(|it| it.path().is_dir()).filter_map(|it| it.file_name().into_string().ok());
     topics.filter(|it| !is_system_topic(it) && it != store::LOST_AND_FOUND).min()
 }
 
@@ -100,6 +100,7 @@ mod tests {
         };
         assert_eq!(check(root.path()), Ok(()), "a new store");
         ["SCHEDULE_TOPIC_XXXX", "lost+found"].into_iter().for_each(has_queue);
+        std::fs::write(root.path().join("consumequeue/.probe"), "").expect("written");
         assert_eq!(check(root.path()), Ok(()));
         has_queue("orders");
         let why = check(root.path()).expect_err("topics.json is missing").to_string();

@@ -16,6 +16,8 @@ use tracing::{error, warn};
 
 /// The name of the disk probe's files.
 const PROBE: &str = "probe";
+/// The same among the topics' folders. No topic has this name.
+const QUEUES_PROBE: &str = ".probe";
 /// With [`SETTLING`] this is `flushIntervalCommitLog`'s default, 500 ms.
 const ASYNC_FLUSH_INTERVAL: Duration = Duration::from_millis(450);
 /// Time between a look at the log's end and the flush up to there. Appends have then moved on to other pages. The
@@ -285,11 +287,14 @@ impl Shared {
         }
     }
 
-    /// Probes the disk of the root folder, and that of the commit log if it may be another one.
+    /// Probes the disk of the root folder, and those of the commit log and the queues if they may be other ones.
     fn probe(&self) -> Result<(), StoreError> {
         let turn = self.probes.fetch_add(1, Ordering::AcqRel);
-        let [of_root, of_log] = &mut *self.probe_files.lock();
+        let [of_root, of_log, of_queues] = &mut *self.probe_files.lock();
         self.probe_file(&self.config.root.join(PROBE), of_root, turn)?;
+        if let Some(folder) = self.queues.on_own_disk() {
+            self.probe_file(&folder.join(QUEUES_PROBE), of_queues, turn)?;
+        }
         log_folder::on_own_disk(&self.config)
             .map_or(Ok(()), |folder| self.probe_file(&folder.join(PROBE), of_log, turn))
     }

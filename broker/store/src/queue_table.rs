@@ -12,6 +12,7 @@ use proto::Offset;
 use proto::message::{Record, sys_flag};
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -109,6 +110,13 @@ impl QueueTable {
         names.retain(|it| it != LOST_AND_FOUND);
         names.sort();
         Ok(names)
+    }
+
+    /// The folder of all queues, if it may be on another disk than the root folder.
+    pub fn on_own_disk(&self) -> Option<&Path> {
+        let device = |folder: &Path| folder.metadata().map(|it| it.dev()).ok();
+        let devices = device(&self.dir).zip(self.dir.parent().and_then(device));
+        (self.dir.is_symlink() || devices.is_some_and(|(own, root)| own != root)).then_some(&self.dir)
     }
 
     pub fn get(&self, topic: &str, id: i32) -> Option<Arc<ConsumeQueue>> {

@@ -76,7 +76,7 @@ pub(crate) struct Shared {
     pub refused_append: AtomicUsize,
     /// The files of the disk probe, in the root folder and beside the log. They stay open, so that the probe also works
     /// when the process has no free file descriptor.
-    pub probe_files: Mutex<[Option<File>; 2]>,
+    pub probe_files: Mutex<[Option<File>; 3]>,
     /// How often the disk was probed.
     pub probes: AtomicU64,
     pub dispatch_wake: Wake,

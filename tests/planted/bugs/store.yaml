@@ -305,3 +305,11 @@
     - file: broker/store/src/log_folder.rs
       sound: 'config.has_id'
       faulty: 'false'
+
+- name: QueueDiskIsNotProbed
+  what: a master whose queues hang on a disk of their own stays master (S14)
+  test: tests::failing::the_probe_fails_with_the_disk_of_the_queues
+  edits:
+    - file: broker/store/src/flush.rs
+      sound: 'self.queues.on_own_disk()'
+      faulty: 'self.queues.on_own_disk().filter(|_| false)'

@@ -337,6 +337,22 @@ fn the_probe_fails_with_the_disk_of_a_log_outside_the_root_folder() {
     }
 }
 
+/// A disk that hangs makes no dispatch fail. So the probe itself has to write there.
+#[test]
+fn the_probe_fails_with_the_disk_of_the_queues() {
+    let (root, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    std::os::unix::fs::symlink(other.path(), root.path().join("consumequeue")).unwrap();
+    let disk = Arc::new(QueuesAreFull::default());
+    let store = master_by_hand(config(root.path()), disk.clone());
+    for fails in [true, false] {
+        disk.0.store(fails, Ordering::SeqCst);
+        store.run_task(BackgroundTask::Probe);
+        assert_eq!(store.shared.probe_fails.load(Ordering::SeqCst), fails);
+    }
+    drop(store);
+    master_by_hand(config(root.path()), disk).append(&[message("T", 0, "after a restart")]).unwrap();
+}
+
 /// A slave with half a record, all of which is flushed and confirmed.
 fn with_half_a_record(root: &Path, disk: Arc<dyn DiskObserver>) -> (Store, usize) {
     let store = Store::open_without_threads(replicated(root), disk).unwrap().0;
