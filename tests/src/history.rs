@@ -17,6 +17,11 @@ pub use contents::Contents;
 
 /// Gaps of this length and more count as standing still: a producer normally pauses only for milliseconds.
 const NOTICED: Duration = Duration::from_secs(1);
+/// How long producers send without a pause after a test has waited for them, and after an interruption. Tests inject
+/// their faults then.
+const FULL_SPEED: Duration = Duration::from_millis(500);
+/// The pause after an acknowledgement at other times. Without it one waiting test would use both cores.
+const IDLE_PAUSE: Duration = Duration::from_millis(20);
 
 /// The history of one producer.
 #[derive(Clone, Debug, Default)]
@@ -47,6 +52,7 @@ pub struct History {
     tracks: Vec<Mutex<Track>>,
     /// How many microseconds a producer pauses after each acknowledgement.
     rest_us: AtomicU64,
+    full_speed_until: Mutex<Instant>,
 }
 
 /// How many messages a consumer received, lost, or received wrongly.
@@ -66,7 +72,8 @@ pub struct Account {
 impl History {
     pub fn new(topic: &str, producers: usize) -> History {
         let tracks = (0..producers).map(|_| Mutex::default()).collect();
-        History { topic: topic.to_owned(), tracks, rest_us: AtomicU64::new(0) }
+        let full_speed_until = Mutex::new(Instant::now() + FULL_SPEED);
+        History { topic: topic.to_owned(), tracks, rest_us: AtomicU64::new(0), full_speed_until }
     }
 
     pub fn producers(&self) -> usize {
@@ -78,6 +85,7 @@ impl History {
         let mut track = self.track(producer);
         if track.sent == sequence {
             *track.repeated.entry(sequence).or_default() += 1;
+            self.speed_up();
         }
         track.sent = sequence;
     }
@@ -86,6 +94,7 @@ impl History {
     pub fn repeated(&self, producer: usize, sequence: u64, times: u32) {
         if times > 0 {
             *self.track(producer).repeated.entry(sequence).or_default() += u64::from(times);
+            self.speed_up();
         }
     }
 
@@ -102,7 +111,15 @@ impl History {
         let last = track.last_acknowledgement.replace(now);
         track.gap(last, now);
         drop(track);
-        std::thread::sleep(Duration::from_micros(self.rest_us.load(Relaxed)));
+        let is_idle = now > *self.full_speed_until.lock().unwrap_or_else(PoisonError::into_inner);
+        std::thread::sleep(match self.rest_us.load(Relaxed) {
+            0 if is_idle => IDLE_PAUSE,
+            rest => Duration::from_micros(rest),
+        });
+    }
+
+    fn speed_up(&self) {
+        *self.full_speed_until.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now() + FULL_SPEED;
     }
 
     /// Called when the producers are told to stop. The time since the last acknowledgement counts as a gap, too.
@@ -144,6 +161,7 @@ impl History {
     pub fn progresses_within(&self, count: u64, timeout: Duration) -> bool {
         let before = self.acknowledged_each();
         holds_within(timeout, || {
+            self.speed_up();
             self.acknowledged_each().iter().zip(&before).all(|(now, before)| *now >= before + count)
         })
     }

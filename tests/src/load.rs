@@ -1,5 +1,5 @@
-//! Producers that send without pause while the test breaks the cluster. They follow the master that the nameserver
-//! names.
+//! Producers that send while the test breaks the cluster. They follow the master that the nameserver names.
+//! [`History::acknowledged`] sets their pace.
 //!
 //! Plain producers use frames and sockets alone. [`Load::with_our_client`] uses the project's client, which has to
 //! follow the master by itself. Each send that it reports as failed is counted.
