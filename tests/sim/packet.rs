@@ -194,6 +194,7 @@ pub enum Request {
     ApplyId {
         id: BrokerId,
         check_code: String,
+        promised: Epoch,
     },
     Register {
         id: BrokerId,

@@ -201,7 +201,7 @@ impl Controllers {
                     if let Ok(Some(BrokerSetView { master: Some(master), .. })) = self.view(None).await {
                         check_log(shared, &self.client, &master.address).await?;
                     }
-                    match self.apply(*id, check_code).await {
+                    match self.apply(*id, check_code, None).await {
                         Ok(()) => Ok(file.granted(*id)?),
                         Err(RequestError::Code { code: response::CONTROLLER_BROKER_ID_INVALID, remark }) => {
                             info!(id, %remark, "replica id is taken, asking for another");
@@ -266,13 +266,14 @@ impl Controllers {
         set.in_sync_replicas.iter().chain(&set.not_in_sync_replicas).any(|it| it.alive && it.broker_address == address)
     }
 
-    async fn apply(&self, id: BrokerId, check_code: &str) -> Result<(), RequestError> {
+    async fn apply(&self, id: BrokerId, check_code: &str, promised_epoch: Option<Epoch>) -> Result<(), RequestError> {
         self.check_no_master_elsewhere().await?;
         let header = ApplyBrokerIdRequest {
             cluster_name: self.config.cluster_name.clone(),
             broker_name: self.config.broker_name.clone(),
             applied_broker_id: id,
             register_check_code: check_code.to_owned(),
+            promised_epoch,
         };
         let answer = self.ask(Command::request(request::CONTROLLER_APPLY_BROKER_ID).with_header(&header)).await?;
         ok(&answer).map(drop)
@@ -289,7 +290,7 @@ impl Controllers {
         }
         let mut answer = self.ask(self.register_request(id, promised, withdrawn)).await;
         if answer.as_ref().is_ok_and(|it| it.code == response::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED) {
-            if let Err(e) = self.apply(id, &self.check_code()).await {
+            if let Err(e) = self.apply(id, &self.check_code(), Some(promised)).await {
                 // The replica asks again several times a second, because an operator may let it join. Log the refusal
                 // once.
                 if !self.id_refused.swap(true, Ordering::Relaxed) {

@@ -112,11 +112,11 @@ impl QueueTable {
         Ok(names)
     }
 
-    /// The folder of all queues, if it may be on another disk than the root folder.
+    /// The folder of all queues, if it may be on another disk than the root folder. A dead disk tells no device.
     pub fn on_own_disk(&self) -> Option<&Path> {
         let device = |folder: &Path| folder.metadata().map(|it| it.dev()).ok();
         let devices = device(&self.dir).zip(self.dir.parent().and_then(device));
-        (self.dir.is_symlink() || devices.is_some_and(|(own, root)| own != root)).then_some(&self.dir)
+        (self.dir.is_symlink() || devices.is_none_or(|(own, root)| own != root)).then_some(&self.dir)
     }
 
     pub fn get(&self, topic: &str, id: i32) -> Option<Arc<ConsumeQueue>> {

@@ -52,8 +52,8 @@ fn command(set: &BrokerSet, receiver: &Replica) -> Command {
         master_ha_address: it.master_ha_address,
         master_boot_id: it.master_boot_id,
         broker_name: Some(it.broker_set),
-        // Empty for a replica that has only got its id, so that no process of Baton's obeys.
-        boot_id: Some(receiver.boot_id.clone().unwrap_or_default()),
+        // If the replica has only got its id, no process of Baton's may obey.
+        boot_id: Some(receiver.boot_id.clone().unwrap_or_else(|| "none".to_owned())),
     };
     let body = SyncStateSet { sync_state_set: it.sync_state_set, sync_state_set_epoch: it.sync_state_set_epoch };
     let body = serde_json::to_vec(&body).unwrap_or_default();

@@ -120,6 +120,7 @@ fn take_id(id: i64) -> RaftCommand {
         id,
         check_code,
         max_sets: None,
+        promised: 0,
         at_ms: 0,
     })
 }

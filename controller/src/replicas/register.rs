@@ -50,7 +50,13 @@ impl Replicas {
         }
         match set.replicas.get(&id) {
             Some(known) if known.check_code == command.check_code => Outcome::BrokerIdApplied,
+            // The registration has checked this, too. But an empty replica may have been elected since.
+            None if set.is_foreign(command.promised) => Outcome::Refused(set.other_history(command.promised)),
             None => {
+                // Nor may one be elected as the first master before this store registers.
+                if let Err(why) = set.check_epoch(index, command.promised, command.at_ms) {
+                    return Outcome::Refused(why);
+                }
                 set.add(index, command);
                 Outcome::BrokerIdApplied
             }

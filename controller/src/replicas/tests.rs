@@ -25,6 +25,8 @@ enum Step {
     Apply {
         id: BrokerId,
         check_code: String,
+        #[arg(key)]
+        promised: Option<i32>,
     },
     Register {
         id: BrokerId,
@@ -195,12 +197,13 @@ impl Machine {
     fn command(&self, step: &Step) -> Result<RaftCommand, Box<dyn Error>> {
         let broker_set = "a".to_owned();
         Ok(match step {
-            Step::Apply { id, check_code } => RaftCommand::ApplyBrokerId(ApplyBrokerId {
+            Step::Apply { id, check_code, promised } => RaftCommand::ApplyBrokerId(ApplyBrokerId {
                 cluster: "c".into(),
                 broker_set,
                 id: *id,
                 check_code: check_code.clone(),
                 max_sets: None,
+                promised: promised.unwrap_or(0),
                 at_ms: self.at(),
             }),
             Step::Register {

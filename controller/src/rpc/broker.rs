@@ -3,7 +3,7 @@
 use super::{Failure, Service, json, refused, sync_state_set, unexpected};
 use crate::leader::Registration;
 use crate::liveness::{Heartbeat, Profile, RaftLease};
-use crate::replicas::{ApplyBrokerId, Outcome};
+use crate::replicas::{ApplyBrokerId, Outcome, newest_epoch};
 use node::clock::wall_ms;
 use node::remoting::Reply;
 use proto::Command;
@@ -60,6 +60,7 @@ impl Service {
             id: request.applied_broker_id,
             check_code: request.register_check_code,
             max_sets: Some(self.config.load().max_broker_sets),
+            promised: newest_epoch(request.promised_epoch, 0),
             at_ms: wall_ms(),
         };
         match self.leader.apply_broker_id(change).await? {

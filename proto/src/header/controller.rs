@@ -131,6 +131,8 @@ header! {
         applied_broker_id: i64 = "appliedBrokerId",
         /// `<brokerAddr>;<millis>`: the text before the first `;` becomes the stored address.
         register_check_code: String = "registerCheckCode",
+        /// Baton: the newest epoch that the store has promised, if it applies for the id that it has had (S9).
+        promised_epoch: Option<i32> = "promisedEpoch",
     }
     pub struct ApplyBrokerIdResponse {
         cluster_name: Option<String> = "clusterName",

@@ -436,3 +436,11 @@
     - file: controller/src/leader/registration.rs
       sound: 'if boot_id.is_none()'
       faulty: 'if true'
+
+- name: OldStoreGetsAnIdInAnotherHistory
+  what: a store that applies for its id while an empty one is elected follows it, and cuts its log (S9)
+  test: replicas::tests::scripts::an_old_store_that_applies_during_the_first_election_is_not_lost
+  edits:
+    - file: controller/src/replicas/register.rs
+      sound: 'None if set.is_foreign(command.promised)'
+      faulty: 'None if set.is_foreign(0)'

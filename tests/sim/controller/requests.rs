@@ -166,8 +166,9 @@ async fn serve(
             let summary = leader.summary(broker_set).await?;
             Ok(summary.map_or(Reply::Unregistered, |it| Reply::View(Box::new(view_of(&it)))))
         }
-        Request::ApplyId { id, check_code } => {
-            let change = ApplyBrokerId { cluster: "c".to_owned(), broker_set, id, check_code, max_sets: None, at_ms };
+        Request::ApplyId { id, check_code, promised } => {
+            let change =
+                ApplyBrokerId { cluster: "c".to_owned(), broker_set, id, check_code, max_sets: None, promised, at_ms };
             leader.apply_broker_id(change).await.map(reply_to)
         }
         Request::Register { id, address, boot_id, unclean, promised, withdrawn, last_role } => {

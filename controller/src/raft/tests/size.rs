@@ -79,7 +79,15 @@ impl Disk for Telling {
 
 async fn apply_id(raft: &Raft, broker_set: &str, id: i64) {
     let (cluster, check_code) = ("c".to_owned(), format!("h{id};1"));
-    let it = ApplyBrokerId { cluster, broker_set: broker_set.to_owned(), id, check_code, max_sets: None, at_ms: 0 };
+    let it = ApplyBrokerId {
+        cluster,
+        broker_set: broker_set.to_owned(),
+        id,
+        check_code,
+        max_sets: None,
+        promised: 0,
+        at_ms: 0,
+    };
     raft.propose(RaftCommand::ApplyBrokerId(it)).await.expect("committed");
 }
 

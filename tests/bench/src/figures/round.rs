@@ -131,6 +131,7 @@ impl Round<'_> {
             broker_name: format!("figures-{round}"),
             applied_broker_id: 1,
             register_check_code: "127.0.0.1:1;1".to_owned(),
+            promised_epoch: None,
         };
         let request = Command::request(request::CONTROLLER_APPLY_BROKER_ID).with_header(&header);
         let addresses = self.cluster.ports.controller_addresses();
