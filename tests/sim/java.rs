@@ -243,7 +243,7 @@ impl Process {
         match (self.stage, host.disk.identity.clone()) {
             (Stage::Identify, Identity::Unknown) => drop(self.link.ask_leader(host, Purpose::NextId, Request::NextId)),
             (Stage::Identify, Identity::Applying(id, check_code)) => {
-                self.link.ask_leader(host, Purpose::ApplyId, Request::ApplyId { id, check_code, promised: 0 });
+                self.link.ask_leader(host, Purpose::ApplyId, Request::ApplyId { id, check_code, promised: None });
             }
             (Stage::Identify, Identity::Known(id)) => (self.me, self.stage) = (id, Stage::Register),
             (Stage::Register, _) => self.register(host),

@@ -194,7 +194,7 @@ pub enum Request {
     ApplyId {
         id: BrokerId,
         check_code: String,
-        promised: Epoch,
+        promised: Option<Epoch>,
     },
     Register {
         id: BrokerId,

@@ -188,6 +188,7 @@ impl Controllers {
                 (self.config.identity_file.display(), "remove its old id with `mqadmin removeBroker`");
             warn!(%identity_file, advice, "this replica has a past and no identity file: it joins with a new id");
         }
+        let is_new = self.has_new_id && shared.epochs.current().last().is_none();
         let (mut preferred, mut pause) = (self.config.preferred_id, Duration::from_millis(50));
         loop {
             let next = match &identity {
@@ -201,7 +202,7 @@ impl Controllers {
                     if let Ok(Some(BrokerSetView { master: Some(master), .. })) = self.view(None).await {
                         check_log(shared, &self.client, &master.address).await?;
                     }
-                    match self.apply(*id, check_code, None).await {
+                    match self.apply(*id, check_code, is_new.then_some(0)).await {
                         Ok(()) => Ok(file.granted(*id)?),
                         Err(RequestError::Code { code: response::CONTROLLER_BROKER_ID_INVALID, remark }) => {
                             info!(id, %remark, "replica id is taken, asking for another");

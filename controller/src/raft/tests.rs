@@ -120,7 +120,7 @@ fn take_id(id: i64) -> RaftCommand {
         id,
         check_code,
         max_sets: None,
-        promised: 0,
+        promised: None,
         at_ms: 0,
     })
 }

@@ -39,7 +39,7 @@ pub struct BrokerSet {
     /// date. Only explanations use this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_epoch: Option<Epoch>,
-    /// The last epoch before an operator erased or restored this set, while no master since has had an older log.
+    /// The last epoch before this set was erased, restored or lost, while no master since has had an older log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub erased_epoch: Option<Epoch>,
     /// Replicas that count for acknowledgement and election.
@@ -91,6 +91,9 @@ pub struct Replica {
     /// replica has had a second store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_boot_id: Option<String>,
+    /// Whether a new store has got this id, and has yet to register. Until then no boot id tells it from an old one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_new_store: bool,
 }
 
 impl Replica {

@@ -40,9 +40,9 @@ pub struct ApplyBrokerId {
     /// `maxBrokerSets` of the leader. `None` in entries of older versions, which knew no limit.
     #[serde(default)]
     pub max_sets: Option<usize>,
-    /// The newest epoch that the store has promised, if it has had this id under other controllers. Otherwise 0.
+    /// The newest epoch that the store has promised, if it has had this id under other controllers. 0 for a new store.
     #[serde(default)]
-    pub promised: Epoch,
+    pub promised: Option<Epoch>,
     #[serde(default)]
     pub at_ms: i64,
 }

@@ -108,7 +108,8 @@ impl BrokerSet {
     fn go_beyond(&mut self, index: u64, epoch: Epoch, at_ms: i64) {
         // Other replicas, which have not spoken yet, may know of later elections.
         self.await_newest_log(index, epoch.saturating_add(LOST_EPOCHS), at_ms);
-        self.erased_epoch = self.erased_epoch.map(|_| self.master_epoch - 1);
+        // If an empty replica wins nevertheless, no old one follows it.
+        self.erased_epoch = Some(self.master_epoch - 1);
         self.revision = index;
     }
 

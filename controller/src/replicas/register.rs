@@ -48,13 +48,14 @@ impl Replicas {
         if set.retired.contains(&id) {
             return Outcome::Refused(Refusal::IsRetired { broker_set, id });
         }
+        let promised = command.promised.unwrap_or(0);
         match set.replicas.get(&id) {
             Some(known) if known.check_code == command.check_code => Outcome::BrokerIdApplied,
             // The registration has checked this, too. But an empty replica may have been elected since.
-            None if set.is_foreign(command.promised) => Outcome::Refused(set.other_history(command.promised)),
+            None if set.is_foreign(promised) => Outcome::Refused(set.other_history(promised)),
             None => {
                 // Nor may one be elected as the first master before this store registers.
-                if let Err(why) = set.check_epoch(index, command.promised, command.at_ms) {
+                if let Err(why) = set.check_epoch(index, promised, command.at_ms) {
                     return Outcome::Refused(why);
                 }
                 set.add(index, command);
@@ -94,6 +95,7 @@ impl Replicas {
             return Outcome::Refused(Refusal::IdNotRegistered { broker_set: command.broker_set, id: command.id });
         };
         if (&replica.address, &replica.ha_address) != (&command.address, &command.ha_address) || restarted {
+            replica.awaits_new_store = false;
             replica.address = command.address.clone();
             replica.ha_address = command.ha_address.clone();
             let is_first_store = replica.boot_id.is_none() || replica.first_boot_id == command.first_boot_id;
@@ -121,6 +123,9 @@ impl Register {
 impl BrokerSet {
     /// Whether a new process has the replica's id from other controllers, and must not take its place.
     fn is_other_store(&self, replica: &Replica, command: &Register) -> bool {
+        if replica.awaits_new_store && self.is_foreign(command.promised) {
+            return true;
+        }
         // It cannot tell that it lacks anything, so it would stay in the SyncStateSet.
         if command.has_new_id {
             return replica.boot_id.is_some();
@@ -133,7 +138,8 @@ impl BrokerSet {
 
     fn add(&mut self, index: u64, command: ApplyBrokerId) {
         let address = command.check_code.split(';').next().unwrap_or_default().to_owned();
-        self.replicas.insert(command.id, Replica { address, check_code: command.check_code, ..Default::default() });
+        let (check_code, awaits_new_store) = (command.check_code, command.promised == Some(0));
+        self.replicas.insert(command.id, Replica { address, check_code, awaits_new_store, ..Default::default() });
         self.next_id = self.next_id.max(command.id.saturating_add(1));
         self.admit_all_if_unused();
         self.revision = index;

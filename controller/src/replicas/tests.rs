@@ -203,7 +203,7 @@ impl Machine {
                 id: *id,
                 check_code: check_code.clone(),
                 max_sets: None,
-                promised: promised.unwrap_or(0),
+                promised: *promised,
                 at_ms: self.at(),
             }),
             Step::Register {

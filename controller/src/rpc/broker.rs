@@ -60,7 +60,7 @@ impl Service {
             id: request.applied_broker_id,
             check_code: request.register_check_code,
             max_sets: Some(self.config.load().max_broker_sets),
-            promised: newest_epoch(request.promised_epoch, 0),
+            promised: request.promised_epoch.map(|it| newest_epoch(Some(it), 0)),
             at_ms: wall_ms(),
         };
         match self.leader.apply_broker_id(change).await? {

@@ -131,7 +131,8 @@ header! {
         applied_broker_id: i64 = "appliedBrokerId",
         /// `<brokerAddr>;<millis>`: the text before the first `;` becomes the stored address.
         register_check_code: String = "registerCheckCode",
-        /// Baton: the newest epoch that the store has promised, if it applies for the id that it has had (S9).
+        /// Baton: the newest epoch that the store has promised, if it applies for the id that it has had (S9). 0 for a
+        /// new store.
         promised_epoch: Option<i32> = "promisedEpoch",
     }
     pub struct ApplyBrokerIdResponse {

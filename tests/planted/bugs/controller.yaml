@@ -325,3 +325,19 @@
     - file: controller/src/replicas/register.rs
       sound: 'command.has_new_id'
       faulty: 'false'
+
+- name: OldStoreTakesAnUnregisteredId
+  what: an old store registers under the id that a new one has just got, and follows an empty master (S9)
+  test: replicas::tests::scripts::an_old_store_does_not_take_the_id_of_a_new_one_that_has_yet_to_register
+  edits:
+    - file: controller/src/replicas/register.rs
+      sound: 'command.promised == Some(0)'
+      faulty: 'false'
+
+- name: OldStoresFollowAnEmptyWinner
+  what: after a reported promise an empty replica wins, and the old ones set their logs aside (S9)
+  test: replicas::tests::scripts::no_old_store_follows_an_empty_replica_that_has_won_by_the_absence_of_all_others
+  edits:
+    - file: controller/src/replicas/lost_metadata.rs
+      sound: 'Some(self.master_epoch - 1)'
+      faulty: 'self.erased_epoch.map(|_| self.master_epoch - 1)'

@@ -442,5 +442,5 @@
   test: replicas::tests::scripts::an_old_store_that_applies_during_the_first_election_is_not_lost
   edits:
     - file: controller/src/replicas/register.rs
-      sound: 'None if set.is_foreign(command.promised)'
+      sound: 'None if set.is_foreign(promised)'
       faulty: 'None if set.is_foreign(0)'

@@ -98,7 +98,8 @@ impl Broker {
             }
             Identity::Unknown => self.leader_request(ctx, Purpose::NextId, Request::NextId, CALL_US),
             Identity::Applying(id, check_code) => {
-                self.leader_request(ctx, Purpose::ApplyId, Request::ApplyId { id, check_code, promised: 0 }, CALL_US)
+                let promised = Some(self.told_promise(ctx)).filter(|it| *it == 0 && self.disk.epochs.last().is_none());
+                self.leader_request(ctx, Purpose::ApplyId, Request::ApplyId { id, check_code, promised }, CALL_US)
             }
         }
     }
@@ -415,7 +416,7 @@ impl Broker {
                 if let (Reply::Unregistered, Identity::Known(id)) = (&reply, &self.disk.identity) {
                     // The controllers have forgotten this replica.
                     let check_code = format!("{};{}", ctx.names[self.node.0], ctx.wall(self.node));
-                    let request = Request::ApplyId { id: *id, check_code, promised: self.told_promise(ctx) };
+                    let request = Request::ApplyId { id: *id, check_code, promised: Some(self.told_promise(ctx)) };
                     self.leader_request(ctx, Purpose::ApplyId, request, CALL_US);
                 }
                 self.on_registered(ctx, ask, reply);

@@ -85,7 +85,7 @@ async fn apply_id(raft: &Raft, broker_set: &str, id: i64) {
         id,
         check_code,
         max_sets: None,
-        promised: 0,
+        promised: None,
         at_ms: 0,
     };
     raft.propose(RaftCommand::ApplyBrokerId(it)).await.expect("committed");
