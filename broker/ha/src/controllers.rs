@@ -176,7 +176,7 @@ impl Controllers {
 
     /// Returns the id of this replica. A new replica gets its id from the controllers, and asks until they grant one.
     /// Fails only if the identity files cannot be used, or if this replica would lose its whole log in the set.
-    pub(crate) async fn identify(&self, shared: &Shared) -> Result<BrokerId, HaError> {
+    pub(crate) async fn identify(&self, shared: &Shared, promised: Epoch) -> Result<BrokerId, HaError> {
         let file =
             IdentityFile::new(self.config.identity_file.clone(), &self.config.cluster_name, &self.config.broker_name);
         let mut identity = file.load()?;
@@ -188,7 +188,6 @@ impl Controllers {
                 (self.config.identity_file.display(), "remove its old id with `mqadmin removeBroker`");
             warn!(%identity_file, advice, "this replica has a past and no identity file: it joins with a new id");
         }
-        let is_new = self.has_new_id && shared.epochs.current().last().is_none();
         let (mut preferred, mut pause) = (self.config.preferred_id, Duration::from_millis(50));
         loop {
             let next = match &identity {
@@ -202,6 +201,7 @@ impl Controllers {
                     if let Ok(Some(BrokerSetView { master: Some(master), .. })) = self.view(None).await {
                         check_log(shared, &self.client, &master.address).await?;
                     }
+                    let is_new = promised == 0 && shared.epochs.current().last().is_none();
                     match self.apply(*id, check_code, is_new.then_some(0)).await {
                         Ok(()) => Ok(file.granted(*id)?),
                         Err(RequestError::Code { code: response::CONTROLLER_BROKER_ID_INVALID, remark }) => {

@@ -131,7 +131,7 @@ impl Replication {
         let known_replicas = Arc::new(KnownReplicas::new(shared.clone(), roles.clone(), runtime.clone()));
         match &roles {
             RoleSource::Controllers(controllers) => {
-                runtime.spawn(identify(controllers.clone(), shared.clone(), events.clone()));
+                runtime.spawn(identify(controllers.clone(), shared.clone(), promise.epoch, events.clone()));
                 runtime.spawn(known_replicas.clone().keep_fresh());
             }
             RoleSource::Fixed(fixed) => {
@@ -563,10 +563,15 @@ fn note_service(end: CancellationToken, shared: Arc<Shared>) {
 }
 
 /// Gets the id of this replica in the background. After a disk error it tries again, because the disk may recover.
-async fn identify(controllers: Arc<Controllers>, shared: Arc<Shared>, events: mpsc::Sender<ReplicaEvent>) {
+async fn identify(
+    controllers: Arc<Controllers>,
+    shared: Arc<Shared>,
+    promised: Epoch,
+    events: mpsc::Sender<ReplicaEvent>,
+) {
     let mut said = String::new();
     loop {
-        match controllers.identify(&shared).await {
+        match controllers.identify(&shared, promised).await {
             Ok(id) => {
                 info!(id, "this replica's id");
                 let _stopping = events.send(ReplicaEvent::Identified(id)).await;

@@ -99,6 +99,8 @@ impl BrokerSet {
         let is_behind = promised > self.master_epoch;
         if is_behind {
             self.knows_all_replicas = false;
+            // What these controllers waited for is over.
+            (self.unclean_last, self.awaits_all, self.last_lacks_tables) = (None, false, false);
             self.go_beyond(index, promised, at_ms);
         }
         is_behind
@@ -108,7 +110,7 @@ impl BrokerSet {
     fn go_beyond(&mut self, index: u64, epoch: Epoch, at_ms: i64) {
         // Other replicas, which have not spoken yet, may know of later elections.
         self.await_newest_log(index, epoch.saturating_add(LOST_EPOCHS), at_ms);
-        // If an empty replica wins nevertheless, no old one follows it.
+        // If an empty replica wins nevertheless, no old one that was away follows it.
         self.erased_epoch = Some(self.master_epoch - 1);
         self.revision = index;
     }

@@ -341,3 +341,11 @@
     - file: controller/src/replicas/lost_metadata.rs
       sound: 'Some(self.master_epoch - 1)'
       faulty: 'self.erased_epoch.map(|_| self.master_epoch - 1)'
+
+- name: OldWaitRefusesEveryReplica
+  what: controllers that catch up still wait for an unclean member, and refuse all replicas
+  test: replicas::tests::scripts::controllers_that_waited_after_an_unclean_restart_catch_up
+  edits:
+    - file: controller/src/replicas/lost_metadata.rs
+      sound: 'self.last_lacks_tables) = (None, false, false)'
+      faulty: 'self.last_lacks_tables) = (self.unclean_last, false, false)'
