@@ -73,7 +73,8 @@ impl MonitoredSet {
         if change != ViewChange::None {
             self.proposed = None;
         }
-        let compares_logs = view.in_sync_unknown && !old.in_sync_unknown;
+        // Each replica has to promise a new epoch before its log counts, so the wait begins anew.
+        let compares_logs = view.in_sync_unknown && (!old.in_sync_unknown || view.master_epoch != old.master_epoch);
         if compares_logs || view.replicas.keys().any(|id| !old.replicas.contains_key(id)) {
             self.logs_awaited_since = now;
         }

@@ -349,3 +349,11 @@
     - file: controller/src/replicas/lost_metadata.rs
       sound: 'self.last_lacks_tables) = (None, false, false)'
       faulty: 'self.last_lacks_tables) = (self.unclean_last, false, false)'
+
+- name: FirstPromiseWinsAfterACatchUp
+  what: after a further unknown epoch the first replica that promises is elected, whatever its log (S7)
+  test: liveness::tests::scripts::a_further_unknown_epoch_begins_the_wait_anew
+  edits:
+    - file: controller/src/liveness/reconcile.rs
+      sound: 'view.master_epoch != old.master_epoch)'
+      faulty: 'false)'
