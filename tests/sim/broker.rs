@@ -22,7 +22,7 @@ use broker::{FlushDiskType, FreeSpace};
 use follow::Following;
 use ha::replica::master::Master;
 use ha::replica::published::{LastRole, Published};
-use ha::replica::role::{Promise, RoleConfig};
+use ha::replica::role::{BrokerSetView, ControllerAnswer, ControllerRequest, Promise, RoleConfig};
 use ha::replica::{Replica, ReplicaConfig, ReplicaEvent};
 use ha::{Acknowledgement, HaStatus};
 use lead::{Hold, Links, SecretHold};
@@ -286,7 +286,7 @@ impl Broker {
         match packet {
             Packet::Notify(view) => {
                 if ctx.is(Mutant::BelievesLateNotices) {
-                    self.forget_promise(ctx, view.epoch);
+                    self.forget_promise(ctx, &view);
                 }
                 let view = self.believed(ctx, *view);
                 self.event(ctx, ReplicaEvent::Notified(view));
@@ -375,9 +375,9 @@ impl Broker {
         self.process.as_ref().is_some_and(|it| it.caught_up > CORRECTED_TICKS) && self.disk.dispatch_behind() <= 0
     }
 
-    /// For a planted bug: forgets a newer promise, so that the replica accepts this epoch.
-    fn forget_promise(&mut self, ctx: &mut SimContext, epoch: Epoch) {
-        let config = replica_config(ctx, self.node);
+    /// For a planted bug: forgets a newer promise, so that the replica accepts this view.
+    fn forget_promise(&mut self, ctx: &mut SimContext, view: &BrokerSetView) {
+        let (config, epoch) = (replica_config(ctx, self.node), view.epoch);
         let Some(it) = &mut self.process else { return };
         let replica = it.replica.as_ref().filter(|it| it.mastership().is_none());
         if replica.is_some_and(|it| epoch < it.promise().epoch) {
@@ -385,6 +385,8 @@ impl Broker {
             it.replica = Some(Box::new(Replica::new(config, it.published.clone(), promise)));
             let me = it.me;
             self.event(ctx, ReplicaEvent::Identified(me));
+            // The new replica has not registered, and would ignore a notification.
+            self.event(ctx, ReplicaEvent::Answered(ControllerRequest::Poll, ControllerAnswer::View(view.clone())));
         }
     }
 
