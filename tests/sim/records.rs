@@ -98,7 +98,10 @@ fn half_offset(ended: &[u8]) -> Option<i64> {
 ///
 /// Two masters can append the same bytes: a delayed message, if their clocks show the same time at its delivery.
 #[derive(Clone, Default)]
-pub struct Authors(Rc<RefCell<BTreeMap<(Offset, u32), Vec<Epoch>>>>);
+pub struct Authors(Rc<RefCell<BTreeMap<RecordKey, Vec<Epoch>>>>);
+
+/// A record's offset and checksum.
+type RecordKey = (Offset, u32);
 
 impl Authors {
     /// Returns the first epoch in which the record was appended. `writes` is the epoch in which it is appended now.
