@@ -79,7 +79,8 @@ pub fn set_digest(cluster: &str, broker_set: &str) -> u16 {
     (crc32fast::hash(format!("{cluster}/{broker_set}").as_bytes()) % 0x3FFF) as u16 + 1
 }
 
-/// Like [`set_digest`], for a slave that knows which process is its master. No other one at that address accepts it.
+/// Like [`set_digest`], for a slave that knows which process is its master. Another process at that address refuses
+/// it, unless the 14 bits are equal by chance.
 pub fn master_digest(cluster: &str, broker_set: &str, boot_id: &str) -> u16 {
     set_digest(cluster, &format!("{broker_set}/{boot_id}"))
 }

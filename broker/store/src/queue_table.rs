@@ -112,7 +112,7 @@ impl QueueTable {
         Ok(names)
     }
 
-    /// The folder of all queues, if it may be on another disk than the root folder. A dead disk tells no device.
+    /// The folder of all queues, if it may be on another disk than the root folder, or if `stat` fails.
     pub fn on_own_disk(&self) -> Option<&Path> {
         let device = |folder: &Path| folder.metadata().map(|it| it.dev()).ok();
         let devices = device(&self.dir).zip(self.dir.parent().and_then(device));

@@ -74,8 +74,8 @@ pub(crate) struct Shared {
     pub ends_in_log: Mutex<Vec<QueueEnd>>,
     /// The size of the last append for which the disk gave no commit log file, or 0. Small files may still fit.
     pub refused_append: AtomicUsize,
-    /// The files of the disk probe, in the root folder and beside the log. They stay open, so that the probe also works
-    /// when the process has no free file descriptor.
+    /// The files of the disk probe, for the root folder, the log and the queues. They stay open, so that the probe also
+    /// works when the process has no free file descriptor.
     pub probe_files: Mutex<[Option<File>; 3]>,
     /// How often the disk was probed.
     pub probes: AtomicU64,
