@@ -1,4 +1,4 @@
-//! A broker without sockets, threads and registration. The simulation runs it: what it answers, copies, forwards and
+//! A broker without sockets, threads and nameservers. The simulation runs it: what it answers, copies, forwards and
 //! delivers is what a broker does.
 
 use crate::access_control::AccessControl;
@@ -7,12 +7,10 @@ use crate::broker::{self, Broker};
 use crate::config::Config;
 use crate::metadata::Metadata;
 use crate::rpc::Rpc;
-use crate::services;
 use crate::tables::OffsetTable;
+use crate::{loss, services};
 use anyhow::Context;
-use ha::Replication;
-use ha::replica::ReplicaEvent;
-use ha::replica::published::Published;
+use ha::{DetachedReplica, HaConfig, Replication, RoleRequests};
 use node::access::Access;
 use node::remoting::{Client, ClientOptions, Connection, Connector, Handler, Reply};
 use node::task;
@@ -20,37 +18,37 @@ use parking_lot::MutexGuard;
 use proto::Command;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use store::{AgeOf, Store, StoreError};
-use tokio::sync::mpsc;
+use store::{AgeOf, Recovery, Store, StoreError};
 use tokio_util::sync::CancellationToken;
 
 /// What a broker is made of. The caller runs the replica and the store's background tasks.
 pub struct Parts {
     pub config: Config,
     pub store: Arc<Store>,
-    pub published: Arc<Published>,
-    /// Takes what the replica has to react to.
-    pub events: mpsc::Sender<ReplicaEvent>,
+    pub recovery: Recovery,
+    pub replica: DetachedReplica,
     pub connector: Connector,
 }
 
 pub struct Embedded {
     rpc: Arc<Rpc>,
+    /// Sends the replica's requests to the controllers.
+    pub requests: RoleRequests,
 }
 
 impl Embedded {
     /// Loads the tables and starts the tasks. Needs a simulated executor ([`node::task::simulate`]) and a tokio
     /// runtime, whose clock the caller drives.
     pub fn start(parts: Parts) -> anyhow::Result<Embedded> {
-        let Parts { config, store, published, events, connector } = parts;
+        let Parts { config, store, recovery, replica, connector } = parts;
         let address = config.address(config.listen_port)?;
         let store_host: SocketAddr = address.parse().context("brokerIP1 is an IP address in a simulation")?;
-        let ha_config = config.ha(config.listen_port)?;
-        let ha_address = ha_config.ha_address.clone();
-        let replication = Replication::detached(ha_config, store.clone(), published, events);
         let (metadata, writer) = Metadata::load(&config, &config.root())?;
         task::spawn(writer.run_as_task());
         let client = Client::new(ClientOptions { connector: Some(connector), ..ClientOptions::default() });
+        let ha_config = HaConfig { loss: loss(&recovery, &metadata), ..config.ha(config.listen_port)? };
+        let ha_address = ha_config.ha_address.clone();
+        let (replication, requests) = Replication::detached(ha_config, store.clone(), &client, replica);
         let parts = broker::Parts {
             config,
             address,
@@ -66,7 +64,7 @@ impl Embedded {
         for service in services(&rpc, &client, &CancellationToken::new()) {
             task::spawn(service);
         }
-        Ok(Embedded { rpc })
+        Ok(Embedded { rpc, requests })
     }
 
     /// Answers a request as it would come from a socket.

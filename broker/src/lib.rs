@@ -131,14 +131,7 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
     }
     // Replication ends later than the listener and the registration, so it has a token of its own.
     let inner = CancellationToken::new();
-    let lacks_changes = metadata.is_lost() || metadata.is_from_backup();
-    let loss = match recovery {
-        Recovery { lost_flushed: true, .. } => ha::Loss::Certain,
-        _ if lacks_changes => ha::Loss::Tables,
-        _ if recovery.lost_unflushed => ha::Loss::Possible,
-        _ => ha::Loss::None,
-    };
-    let ha_config = HaConfig { loss, ..config.ha(port)? };
+    let ha_config = HaConfig { loss: loss(&recovery, &metadata), ..config.ha(port)? };
     if config.has_controllers() {
         let (epochs, identity) = (absolute(&ha_config.epoch_file), absolute(&ha_config.identity_file));
         tracing::info!(epochs, identity, "files of this replica");
@@ -186,6 +179,16 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
     let (namesrv_addr, nameservers) = watch::channel(broker.config.namesrv_addr.clone());
     let main = tokio::spawn(run(broker, listener, vip, client, nameservers, stop, inner));
     Ok(Running { address, role, namesrv_addr, main })
+}
+
+/// What the start has found out about this replica's acknowledged messages and changes (S7, S13).
+fn loss(recovery: &Recovery, metadata: &Metadata) -> ha::Loss {
+    match recovery {
+        Recovery { lost_flushed: true, .. } => ha::Loss::Certain,
+        _ if metadata.is_lost() || metadata.is_from_backup() => ha::Loss::Tables,
+        Recovery { lost_unflushed: true, .. } => ha::Loss::Possible,
+        _ => ha::Loss::None,
+    }
 }
 
 /// The second port, `listenPort` - 2. Only Java's slaves need it, so the broker also starts without it.

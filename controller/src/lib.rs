@@ -20,7 +20,9 @@ mod rpc;
 mod status;
 
 pub use config::Config;
+pub use monitor::notify::notification;
 pub use monitor::task::settings as liveness_settings;
+pub use rpc::{BrokerRequests, decode_heartbeat};
 
 use crate::leader::Leader;
 use crate::leader::process::Process;

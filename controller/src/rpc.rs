@@ -5,6 +5,7 @@
 //! date, and says which one leads.
 
 pub(crate) use access::{ControllerAccess, Readers};
+pub use broker::{BrokerRequests, decode_heartbeat};
 mod access;
 mod admin;
 mod broker;
@@ -152,15 +153,9 @@ impl Service {
 
     async fn answer(&self, command: Command) -> Result<Command, Failure> {
         match command.code {
-            request::CONTROLLER_ALTER_SYNC_STATE_SET => self.alter_sync_state_set(&command).await,
-            request::CONTROLLER_ELECT_MASTER => self.elect_master(&command).await,
-            request::CONTROLLER_REGISTER_BROKER => self.register(&command).await,
-            request::CONTROLLER_GET_REPLICA_INFO => self.replica_info(&command).await,
             request::CONTROLLER_GET_METADATA_INFO => Ok(self.metadata()),
             request::CONTROLLER_GET_SYNC_STATE_DATA => self.sync_state_data(&command).await,
             request::CLEAN_BROKER_DATA => self.clean_broker_data(&command).await,
-            request::CONTROLLER_GET_NEXT_BROKER_ID => self.next_broker_id(&command).await,
-            request::CONTROLLER_APPLY_BROKER_ID => self.apply_broker_id(&command).await,
             request::UPDATE_CONTROLLER_CONFIG => self.update_config(&command).await,
             request::GET_CONTROLLER_CONFIG => Ok(self.get_config()),
             request::BATON_HISTORY => self.history(&command).await,
@@ -171,9 +166,7 @@ impl Service {
             request::BATON_DRAIN => self.drain(&command).await,
             request::BATON_PAUSE => self.pause(&command).await,
             request::BATON_RETIRE => self.retire(&command).await,
-            code => {
-                Ok(Command::error(response::REQUEST_CODE_NOT_SUPPORTED, format!(" request type {code} not supported")))
-            }
+            _ => BrokerRequests { leader: &self.leader, config: &self.config.load_full() }.try_answer(&command).await,
         }
     }
 }

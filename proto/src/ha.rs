@@ -97,6 +97,12 @@ pub enum SlaveKind {
 }
 
 impl SlaveHandshake {
+    /// Whether the slave wants the master with these names and this boot id, as far as its digest tells.
+    pub fn wants(&self, cluster: &str, broker_set: &str, boot_id: Option<&str>) -> bool {
+        let of_process = boot_id.map_or(0, |it| master_digest(cluster, broker_set, it));
+        [0, set_digest(cluster, broker_set), of_process].contains(&self.set_digest)
+    }
+
     pub fn encode(&self) -> [u8; SLAVE_HANDSHAKE_SIZE] {
         let mut out = [0; SLAVE_HANDSHAKE_SIZE];
         out[..4].copy_from_slice(&HANDSHAKE.to_be_bytes());

@@ -11,6 +11,7 @@ mod memory;
 mod requests;
 mod service;
 
+use crate::controller::group;
 use crate::ctx::{NodeId, SimContext, Timer};
 use crate::disk::{Identity, LOG_FILE, QUEUE_FILE, StoreDisk};
 use crate::java::{self, Implementation};
@@ -21,23 +22,26 @@ use crate::records::Authors;
 use broker::{FlushDiskType, FreeSpace};
 use follow::Following;
 use ha::replica::master::Master;
-use ha::replica::published::{LastRole, Published};
+use ha::replica::published::Published;
 use ha::replica::role::{BrokerSetView, ControllerAnswer, ControllerRequest, Promise, RoleConfig};
 use ha::replica::{Replica, ReplicaConfig, ReplicaEvent};
-use ha::{Acknowledgement, HaStatus};
+use ha::{Acknowledgement, DetachedReplica, HaStatus};
 use lead::{Hold, Links, SecretHold};
 use node::clock::PauseDetector;
 use proto::{BrokerId, Epoch, Millis, Offset};
-use requests::Controllers;
 use service::Service;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use store::BackgroundTask;
+use tokio::sync::mpsc;
 
 /// So many ticks are between two asynchronous flushes, and between two checkpoints: mostly half a second.
 const FLUSH_TICKS: u64 = 25;
 /// Ticks after which a new master that has caught up has corrected its consumer offsets. Its task looks every 5 ms.
 const CORRECTED_TICKS: u64 = 2;
+/// Events from the tasks that may wait for the replica.
+const EVENTS: usize = 64;
+pub const CLUSTER: &str = "c";
 
 /// A replica: its disk, and its process if there is one.
 pub struct Broker {
@@ -59,7 +63,6 @@ pub fn boot_id(broker: usize, life: u32) -> String {
 
 pub struct Process {
     boot_id: String,
-    pub me: BrokerId,
     /// `None` while the replica handles an event.
     replica: Option<Box<Replica>>,
     /// Events that the replica has not handled yet.
@@ -68,19 +71,15 @@ pub struct Process {
     /// The connections of its slaves, while this replica is the master.
     links: Option<Links>,
     following: Option<Following>,
-    controllers: Controllers,
     pub service: Service,
     /// Since when the queues of this master are complete, in ticks. 0 while they are not.
     caught_up: u64,
     /// The last epoch that this process has led.
     led: Option<Epoch>,
-    /// Whether messages that this replica has acknowledged may be lost.
-    lost: bool,
     /// Controllers that wait for the end of a drain.
     holds: Vec<Hold>,
     secret_hold: Option<SecretHold>,
     flushing: bool,
-    last_role: Option<LastRole>,
     pause_detector: PauseDetector,
     /// When the process last noticed that its machine had stood still.
     paused_at: Option<Millis>,
@@ -93,6 +92,11 @@ impl Process {
         self.replica.as_ref()?.mastership()
     }
 
+    /// Returns the replica's id, or 0 before it has one.
+    fn id(&self) -> BrokerId {
+        self.published.heartbeats.id()
+    }
+
     fn leads(&self) -> bool {
         self.links.is_some()
     }
@@ -101,7 +105,7 @@ impl Process {
 fn replica_config(ctx: &SimContext, node: NodeId) -> ReplicaConfig {
     ReplicaConfig {
         role: RoleConfig {
-            address: ctx.names[node.0].clone(),
+            address: ctx.address(node),
             poll_ms: ctx.profile.poll_ms,
             heartbeat_timeout_ms: ctx.profile.timeout_ms,
             is_learner: false,
@@ -162,25 +166,24 @@ impl Broker {
             promise = Promise { epoch: promise.epoch - 1, master: None };
         }
         let published = Arc::new(Published::new(lead::least(ctx)));
-        let same_process = ctx.is(Mutant::ResumesMastership);
-        let service = Service::start(config, &self.disk, published.clone(), self.now(ctx));
+        let boot_id = boot_id(self.index, if ctx.is(Mutant::ResumesMastership) { 0 } else { life });
+        let (events, results) = mpsc::channel(EVENTS);
+        let replica =
+            DetachedReplica { published: published.clone(), events, boot_id: boot_id.clone(), promised: promise.epoch };
+        let service = Service::start(config, &self.disk, recovery, replica, results, self.now(ctx));
         self.process = Some(Process {
-            boot_id: boot_id(self.index, if same_process { 0 } else { life }),
-            me: 0,
+            boot_id,
             replica: Some(Box::new(Replica::new(replica_config(ctx, self.node), published.clone(), promise))),
             events: VecDeque::new(),
             published,
             links: None,
             following: None,
-            controllers: Controllers::new(ctx.profile.controllers),
             service,
             caught_up: 0,
             led: None,
-            lost: recovery.lost_acknowledged(),
             holds: Vec::new(),
             secret_hold: None,
             flushing: false,
-            last_role: None,
             pause_detector: PauseDetector::default(),
             paused_at: None,
             next_link: 1,
@@ -192,24 +195,37 @@ impl Broker {
                 "starts: log ends at {}, promised {:?}{}",
                 self.disk.end(),
                 promise,
-                if self.disk.host_restarted { ", its host has restarted" } else { "" }
+                if self.disk.has_unreported_loss { ", it may have lost messages" } else { "" }
             ),
         );
-        self.identify(ctx);
         let lag = ctx.rng.below(ctx.profile.tick_us);
         ctx.timer(self.node, lag, Timer::Tick);
-        let lag = ctx.rng.below(ctx.profile.heartbeat_ms * 1_000);
-        ctx.timer(self.node, lag, Timer::Beat);
         let lag = ctx.rng.below(FLUSH_TICKS * ctx.profile.tick_us);
         ctx.timer(self.node, lag, Timer::Flush);
+        self.run_until_idle(ctx);
+    }
+
+    /// Opens the store while the folder of its commit log is empty. The store has to refuse, unless it never had a log.
+    pub fn start_without_log(&mut self, ctx: &mut SimContext) {
+        self.wake(ctx);
+        let config = self.config(ctx).store();
+        if self.disk.end() > 0 && self.disk.opens_without_log(config) {
+            self.fails(ctx, "S12", format_args!("starts without its commit log"));
+        }
     }
 
     fn config(&mut self, ctx: &SimContext) -> broker::Config {
         let profile = &ctx.profile;
         broker::Config {
+            broker_cluster_name: CLUSTER.to_owned(),
             broker_name: self.set.name().to_owned(),
-            broker_ip1: Some(service::host(self.index).ip().to_string()),
+            broker_ip1: Some(ctx.ip(self.node)),
             enable_controller_mode: true,
+            controller_addr: (0..profile.controllers).map(group::address).collect::<Vec<_>>().join(";"),
+            broker_heartbeat_interval: profile.heartbeat_ms,
+            controller_heart_beat_timeout_mills: profile.timeout_ms,
+            all_ack_in_sync_state_set: Some(profile.copies == 0),
+            broker_election_priority: 0,
             store_path_root_dir: Some(self.disk.folder().display().to_string()),
             mapped_file_size_commit_log: LOG_FILE,
             mapped_file_size_consume_queue: QUEUE_FILE,
@@ -271,9 +287,14 @@ impl Broker {
         match incoming {
             Incoming::Opened(Port::Ha) => self.on_slave_connected(ctx, conn),
             Incoming::Opened(Port::Main) => {}
-            Incoming::Connected => self.on_connected(ctx, conn),
-            Incoming::Failed | Incoming::Closed => self.on_closed(ctx, conn, matches!(incoming, Incoming::Failed)),
-            Incoming::Data(packet) => self.on_data(ctx, conn, packet),
+            Incoming::Connected if self.master_link_opened(ctx, conn) => {}
+            Incoming::Connected => self.service_link_opened(conn),
+            Incoming::Failed | Incoming::Closed if self.master_link_closed(ctx, conn) || self.link_down(ctx, conn) => {}
+            Incoming::Failed | Incoming::Closed => self.service_link_closed(conn),
+            Incoming::Data(Packet::Remoting(it)) => self.on_remoting(ctx, conn, *it),
+            Incoming::Data(Packet::SlaveHandshake(it)) => self.on_slave_handshake(ctx, conn, *it),
+            Incoming::Data(Packet::Ack(offset)) => self.on_ack(ctx, conn, offset),
+            Incoming::Data(other) => self.on_master_packet(ctx, conn, other),
         }
         self.run_until_idle(ctx);
     }
@@ -284,13 +305,7 @@ impl Broker {
             return it.on_datagram(&mut host, from, packet);
         }
         match packet {
-            Packet::Notify(view) => {
-                if ctx.is(Mutant::BelievesLateNotices) {
-                    self.forget_promise(ctx, &view);
-                }
-                let view = self.believed(ctx, *view);
-                self.event(ctx, ReplicaEvent::Notified(view));
-            }
+            Packet::Remoting(it) => self.on_one_way(from, *it),
             Packet::Call { id, request, .. } => self.on_order(ctx, from, id, request),
             other => self.on_client(ctx, from, &other),
         }
@@ -307,11 +322,6 @@ impl Broker {
                 self.on_tick(ctx);
                 ctx.timer(self.node, ctx.profile.tick_us, Timer::Tick);
             }
-            Timer::Beat => {
-                self.disk.probe(self.now(ctx));
-                self.beat(ctx);
-                ctx.timer(self.node, ctx.profile.heartbeat_ms * 1_000, Timer::Beat);
-            }
             Timer::Flush => {
                 self.disk.run_task(BackgroundTask::Flush);
                 self.disk.run_task(BackgroundTask::Checkpoint);
@@ -326,12 +336,10 @@ impl Broker {
                 self.flush_soon(ctx);
                 self.report(ctx);
             }
-            Timer::Call(id) => self.call_timed_out(ctx, id),
-            Timer::Search(id) => self.search_timed_out(ctx, id),
-            Timer::Identify => self.identify(ctx),
             Timer::Connect(number) => self.connect_timed_out(ctx, number),
             Timer::Follow(number) => self.follow_again(ctx, number),
-            Timer::Handle(_) | Timer::Notify { .. } | Timer::Client | Timer::Greet | Timer::Join => {}
+            Timer::Handle(_) | Timer::Search(_) | Timer::Notify { .. } | Timer::Client | Timer::Greet | Timer::Join => {
+            }
         }
         self.run_until_idle(ctx);
     }
@@ -340,12 +348,14 @@ impl Broker {
         if self.disk.dispatch_behind() > 0 {
             self.disk.run_task(BackgroundTask::Dispatch);
         }
+        self.disk.probe(self.now(ctx));
         self.misremember(ctx);
         self.event(ctx, ReplicaEvent::Tick);
         self.tick_slave(ctx);
         self.pump(ctx);
         let now = self.now(ctx);
         let Some(it) = &mut self.process else { return };
+        it.service.embedded.requests.on_tick();
         it.service.tasks.advance(now);
         it.caught_up = if it.leads() && it.service.embedded.has_caught_up() { it.caught_up + 1 } else { 0 };
     }
@@ -383,7 +393,7 @@ impl Broker {
         if replica.is_some_and(|it| epoch < it.promise().epoch) {
             let promise = Promise { epoch: epoch - 1, master: None };
             it.replica = Some(Box::new(Replica::new(config, it.published.clone(), promise)));
-            let me = it.me;
+            let me = it.id();
             self.event(ctx, ReplicaEvent::Identified(me));
             // The new replica has not registered, and would ignore a notification.
             self.event(ctx, ReplicaEvent::Answered(ControllerRequest::Poll, ControllerAnswer::View(view.clone())));

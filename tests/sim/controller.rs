@@ -13,18 +13,21 @@ use crate::mutants::Mutant;
 use crate::net::{ConnId, Incoming};
 use crate::packet::{Packet, Reply, Request, SetId};
 use ::raft::eraftpb::Message;
-use controller::liveness::{IndirectHeartbeat, Input, Liveness, Probed, Settings};
+use controller::liveness::{IndirectHeartbeat, Input, Liveness, Probed};
 use controller::monitor::Monitor;
 use controller::raft::{Members, Options, RaftEvent, Stepped};
 use controller::replicas::SetSummary;
+use controller::{Config, liveness_settings};
 use environment::SimulatedEnvironment;
 use group::Directory;
 use ha::MasterAddress;
 use ha::replica::role::BrokerSetView;
 use leader::Tasks;
+use proto::header::BrokerHeartbeatResponse;
 use proto::{BrokerId, Millis, Offset};
 use requests::Asked;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use tokio::sync::{mpsc, oneshot};
 
@@ -49,6 +52,7 @@ pub struct Controller {
 
 pub struct Process {
     pub raft: Stepped<RaftDisk>,
+    config: Arc<Config>,
     /// Raft ids and directories of the controllers that have introduced themselves to this process.
     greeted: BTreeSet<(u64, u64)>,
     outbox: Receiver<Message>,
@@ -57,7 +61,7 @@ pub struct Process {
     monitor: Option<Monitor>,
     tasks: Tasks,
     /// Requests that have arrived and whose tasks have not begun.
-    asked: BTreeMap<u64, Asked>,
+    asked: BTreeMap<u64, (ConnId, Asked)>,
     probes: BTreeMap<ConnId, Probe>,
     inquiries: BTreeMap<u64, Inquiry>,
     /// The requests to masters to hold their writes that have no answer.
@@ -126,10 +130,11 @@ impl Controller {
         };
         self.process = Some(Process {
             raft,
+            config: Arc::new(config(ctx)),
             greeted: BTreeSet::new(),
             outbox,
             events,
-            monitor: Some(Monitor::new(settings(ctx), ctx.local(self.node))),
+            monitor: Some(Monitor::new(liveness_settings(&config(ctx)), ctx.local(self.node))),
             tasks: Tasks::default(),
             asked: BTreeMap::new(),
             probes: BTreeMap::new(),
@@ -153,6 +158,7 @@ impl Controller {
         ctx.set_clocks(self.node);
         match incoming {
             Incoming::Data(Packet::Call { id, set, request }) => self.on_call(ctx, conn, id, set, request),
+            Incoming::Data(Packet::Remoting(it)) => self.on_remoting(ctx, conn, *it),
             Incoming::Connected => self.probed(ctx, conn, Probed::Alive),
             Incoming::Failed => self.probed(ctx, conn, Probed::Refused),
             Incoming::Closed => {
@@ -281,7 +287,7 @@ impl Controller {
                 let term = self.process.as_ref().map_or(0, |it| it.raft.leadership().term);
                 ctx.truths.iter_mut().for_each(|it| it.controller_leads(self.index, term, now));
                 if let Some(it) = self.process.as_mut().filter(|_| ctx.is(Mutant::NewLeaderForgets)) {
-                    it.monitor = Some(Monitor::new(settings(ctx), now));
+                    it.monitor = Some(Monitor::new(liveness_settings(&it.config), now));
                 }
                 self.step(ctx, Input::Leading);
             }
@@ -296,7 +302,7 @@ impl Controller {
     // ---- liveness
 
     /// Takes a step of the monitor. Returns an answer if the input was a heartbeat.
-    fn step(&mut self, ctx: &mut SimContext, input: Input) -> Option<Reply> {
+    fn step(&mut self, ctx: &mut SimContext, input: Input) -> Option<BrokerHeartbeatResponse> {
         let mut now = ctx.local(self.node);
         if ctx.is(Mutant::NewLeaderDoesNotWait) && input == Input::Leading {
             now = now.saturating_sub(ctx.profile.timeout_ms);
@@ -311,12 +317,7 @@ impl Controller {
         for input in known {
             self.step(ctx, input);
         }
-        answer.map(|it| Reply::Heartbeat {
-            lease: it.lease_mills.map(|it| it as Millis),
-            registered: it.registered.is_none(),
-            epoch: it.master_epoch,
-            set_epoch: it.sync_state_set_epoch,
-        })
+        answer
     }
 
     fn probed(&mut self, ctx: &mut SimContext, conn: ConnId, result: Probed) {
@@ -375,8 +376,8 @@ impl Controller {
     }
 }
 
-fn settings(ctx: &SimContext) -> Settings {
-    let config = controller::Config {
+fn config(ctx: &SimContext) -> Config {
+    Config {
         enable_elect_unclean_master: ctx.is(Mutant::ElectsAnyone),
         elect_on_refused_connection: ctx.profile.proof_of_death,
         witness_wait_mills: ctx.profile.indirect_check_ms,
@@ -384,26 +385,19 @@ fn settings(ctx: &SimContext) -> Settings {
         // Runs are short and full of faults: election backoff would hide everything else.
         max_automatic_master_changes: 0,
         ..Default::default()
-    };
-    controller::liveness_settings(&config)
+    }
 }
 
 fn ids(of: &[controller::replicas::Candidate]) -> BTreeSet<BrokerId> {
     of.iter().map(|it| it.id).collect()
 }
 
-/// Returns the set's state as brokers receive it.
+/// Returns the set's state as RocketMQ's brokers receive it.
 fn view_of(summary: &SetSummary) -> BrokerSetView {
     let master = summary.master.zip(summary.master_address.clone());
     BrokerSetView {
         epoch: summary.master_epoch,
-        master: master.map(|(id, address)| MasterAddress {
-            id,
-            address,
-            ha_address: summary.master_ha_address.clone(),
-            // The simulated brokers never have the id of a store from other controllers.
-            boot_id: None,
-        }),
+        master: master.map(|(id, address)| MasterAddress { id, address, ha_address: None, boot_id: None }),
         sync_state_set: summary.sync_state_set.clone(),
         sync_state_set_epoch: summary.sync_state_set_epoch,
     }

@@ -12,6 +12,9 @@ use crate::schedule::Act;
 use node::clock::{self, Virtual};
 use proto::Millis;
 
+/// The beginning of each broker's IP address.
+const BROKERS: &str = "10.0.0.";
+
 /// The number of a process: controllers first, then brokers, clients and consumers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct NodeId(pub usize);
@@ -21,12 +24,9 @@ pub struct NodeId(pub usize);
 pub enum Timer {
     /// The regular work of the process.
     Tick,
-    Beat,
     Flush,
     Flushed,
-    Call(u64),
     Search(u64),
-    Identify,
     Connect(u64),
     Follow(u64),
     Handle(u64),
@@ -203,8 +203,22 @@ impl SimContext {
         NodeId(self.profile.controllers + self.profile.brokers() + index)
     }
 
-    /// Returns the broker with this address.
+    /// Returns a broker's IP address: `10.0.0.2` for B2.
+    pub fn ip(&self, broker: NodeId) -> String {
+        format!("{BROKERS}{}", broker.0 - self.profile.controllers + 1)
+    }
+
+    /// Returns the address that a broker registers.
+    pub fn address(&self, broker: NodeId) -> String {
+        format!("{}:10911", self.ip(broker))
+    }
+
+    /// Returns the server with this address, whatever the port.
     pub fn at(&self, address: &str) -> Option<NodeId> {
-        self.names.iter().position(|it| it == address).map(NodeId)
+        let host = address.split(':').next()?;
+        match host.strip_prefix(BROKERS) {
+            Some(number) => Some(self.broker(number.parse::<usize>().ok()? - 1)),
+            None => self.names.iter().position(|it| it == host).map(NodeId),
+        }
     }
 }

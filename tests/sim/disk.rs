@@ -69,14 +69,15 @@ pub struct StoreDisk {
     pub confirm: Offset,
     pub epochs: EpochHistory,
     pub promise: Option<Promise>,
+    /// Baton's brokers keep their id in a real file. This is what they have last said.
     pub identity: Identity,
     pub authors: Authors,
     /// The epoch in which the store takes appends.
     writes: Option<Epoch>,
     /// Until this microsecond of true time the disk has no room for a new file.
     pub full_until: u64,
-    /// The host has restarted, and no registration has reported that yet (S7).
-    pub host_restarted: bool,
+    /// The host has restarted or the store is an older copy, and no registration has reported that yet (S7).
+    pub has_unreported_loss: bool,
     /// For a planted bug: the bytes of a cut that was not durable. They return at the next start.
     pub revenant: Vec<u8>,
 }
@@ -99,6 +100,15 @@ fn note_other_boot(root: &Path) {
     }
 }
 
+fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
+    std::fs::create_dir_all(to)?;
+    std::fs::read_dir(from)?.try_for_each(|entry| {
+        let entry = entry?;
+        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        if from.is_dir() { copy_folder(&from, &to) } else { std::fs::copy(from, to).map(drop) }
+    })
+}
+
 impl StoreDisk {
     pub fn end(&self) -> Offset {
         self.records.end()
@@ -112,6 +122,37 @@ impl StoreDisk {
     /// Returns an empty disk for the same replica.
     pub fn exchanged(&self) -> StoreDisk {
         StoreDisk::new(self.authors.clone())
+    }
+
+    /// Returns a copy of this disk, which no process may have open.
+    pub fn backup(&mut self) -> StoreDisk {
+        let folder = storage::home();
+        copy_folder(self.folder(), folder.path()).expect("room for a copy");
+        StoreDisk {
+            folder: Some(folder),
+            records: self.records.clone(),
+            on_disk: self.on_disk,
+            epochs: self.epochs.clone(),
+            promise: self.promise,
+            identity: self.identity.clone(),
+            ..self.exchanged()
+        }
+    }
+
+    /// For a planted bug: takes the id of another disk, if that has one.
+    pub fn take_identity(&mut self, of: &mut StoreDisk) {
+        if std::fs::copy(of.folder().join("brokerIdentity"), self.folder().join("brokerIdentity")).is_ok() {
+            self.identity = of.identity.clone();
+        }
+    }
+
+    /// Whether the store opens with an empty folder in the place of its commit log. Afterwards the log is back.
+    pub fn opens_without_log(&mut self, config: StoreConfig) -> bool {
+        let (log, away) = (config.commit_log.clone(), storage::home());
+        std::fs::rename(&log, away.path()).and_then(|()| std::fs::create_dir(&log)).expect("the log can be moved");
+        let opens = Store::open_without_threads(config, self.is_full.clone()).is_ok();
+        std::fs::remove_dir_all(&log).and_then(|()| std::fs::rename(away.path(), &log)).expect("and back");
+        opens
     }
 
     pub fn store(&self) -> &Arc<Store> {
@@ -158,7 +199,7 @@ impl StoreDisk {
     /// Loses the host's memory. The log then ends somewhere between the flushed and the written bytes, perhaps in the
     /// middle of a message.
     pub fn lose_memory(&mut self, kept_percent: u64) {
-        self.host_restarted = true;
+        self.has_unreported_loss = true;
         let Some(root) = self.folder.as_ref().map(|it| it.path().to_owned()) else { return };
         let kept = self.on_disk + (self.end() - self.on_disk) * kept_percent as Offset / 100;
         let first = kept - kept % LOG_FILE as Offset;
@@ -283,16 +324,6 @@ impl StoreDisk {
             self.probed = now;
             self.store().run_task(BackgroundTask::Probe);
         }
-    }
-
-    /// Returns how many milliseconds ago the disk last took a write.
-    pub fn probe_age(&self) -> Millis {
-        self.store().disk_probe_age_ms()
-    }
-
-    pub fn losses_reported(&mut self) -> Result<(), StoreError> {
-        self.host_restarted = false;
-        self.store().losses_reported()
     }
 
     /// Lets the log's files expire that end at or below this offset: they seem to be written long ago.

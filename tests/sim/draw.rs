@@ -4,7 +4,7 @@ use crate::ctx::Point;
 use crate::faults::{Kind, Profile, Theme};
 use crate::packet::SetId;
 use crate::rng::Rng;
-use crate::schedule::{Act, Direction, Group, Order, POINTS, Partition, Target, Timed};
+use crate::schedule::{Act, Direction, Group, Meanwhile, Order, POINTS, Partition, Target, Timed};
 
 /// When the first act may strike, in microseconds. The set has a master by then.
 const FIRST_US: u64 = 2_000_000;
@@ -97,6 +97,10 @@ impl Draw<'_> {
             }
             Kind::Switchover => Act::Order(Order::Switch { set: self.some_set() }),
             Kind::WipeBroker => Act::Wipe { who: self.some_broker(), back: self.duration() },
+            Kind::Remount => {
+                let who = self.some_broker();
+                self.remount(who)
+            }
             Kind::WipeController => Act::Wipe { who: self.some_controller(), back: self.duration() },
             Kind::WipeControllers => {
                 self.quiet_us = REGISTERING_US;
@@ -155,6 +159,11 @@ impl Draw<'_> {
                 return both;
             }
         }
+    }
+
+    fn remount(&mut self, who: Target) -> Act {
+        let meanwhile = self.rng.pick(&[Meanwhile::NoStore, Meanwhile::NoLog, Meanwhile::SameStore]);
+        Act::Remount { who, meanwhile, lasts: self.duration() }
     }
 
     fn power_off_broker(&mut self) -> Act {
@@ -324,7 +333,7 @@ impl Draw<'_> {
         let point = self.point();
         let longest = self.rng.pick(&[1, 300, 3_000, 30_000]);
         let wait = self.rng.below(longest);
-        let act = match self.rng.below(15) {
+        let act = match self.rng.below(16) {
             0 | 1 => Act::Kill { who: Target::It, back: self.duration() },
             2 | 3 => Act::Pause { who: Target::It, lasts: self.duration() },
             4 => Act::PowerOff { who: Target::It, back: self.duration(), kept_percent: self.rng.below(101) },
@@ -338,6 +347,7 @@ impl Draw<'_> {
                 let set = Target::Set(self.some_set());
                 Act::Fill { who: self.rng.pick(&[Target::It, set]), lasts: self.duration() }
             }
+            13 => self.remount(Target::It),
             _ => self.isolate(Target::It),
         };
         let ambush = Act::Ambush { point, wait, act: Box::new(act) };

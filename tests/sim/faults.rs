@@ -111,6 +111,7 @@ pub enum Kind {
     /// Cuts the power of one host, and kills the other brokers of its set. The host returns before them.
     Catastrophe,
     WipeBroker,
+    Remount,
     WipeController,
     /// Replaces all controllers by new ones.
     WipeControllers,
@@ -126,7 +127,7 @@ pub enum Kind {
     Triangle,
 }
 
-const KINDS: [(Kind, u64); 24] = [
+const KINDS: [(Kind, u64); 25] = [
     (Kind::KillBroker, 10),
     (Kind::CrashBroker, 8),
     (Kind::PowerBroker, 6),
@@ -144,6 +145,7 @@ const KINDS: [(Kind, u64); 24] = [
     (Kind::LoseControllers, 3),
     (Kind::Catastrophe, 2),
     (Kind::WipeBroker, 2),
+    (Kind::Remount, 4),
     (Kind::WipeController, 1),
     (Kind::WipeControllers, 2),
     (Kind::Freeze, 3),
@@ -161,6 +163,8 @@ pub enum Fault {
     Heal(NodeId, NodeId),
     Resume(NodeId),
     Start(NodeId),
+    /// The broker with this number gets the store back that was put away.
+    Remount(usize),
     /// The operator checks whether a step has had its effect.
     Operator,
     /// All faults end.

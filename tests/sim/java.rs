@@ -232,7 +232,7 @@ impl Process {
             }
             if now >= self.poll_at {
                 self.poll_at = now + POLL_MS;
-                self.link.ask_leader(host, Purpose::Poll, Request::Poll { boot_id: None });
+                self.link.ask_leader(host, Purpose::Poll, Request::Poll);
             }
             return;
         }
@@ -243,7 +243,7 @@ impl Process {
         match (self.stage, host.disk.identity.clone()) {
             (Stage::Identify, Identity::Unknown) => drop(self.link.ask_leader(host, Purpose::NextId, Request::NextId)),
             (Stage::Identify, Identity::Applying(id, check_code)) => {
-                self.link.ask_leader(host, Purpose::ApplyId, Request::ApplyId { id, check_code, promised: None });
+                self.link.ask_leader(host, Purpose::ApplyId, Request::ApplyId { id, check_code });
             }
             (Stage::Identify, Identity::Known(id)) => (self.me, self.stage) = (id, Stage::Register),
             (Stage::Register, _) => self.register(host),
@@ -255,23 +255,14 @@ impl Process {
     fn run_or_elect(&mut self, host: &mut Host<'_>) {
         self.beat(host);
         if matches!(self.role, Role::None) {
-            self.link.ask_leader(host, Purpose::Elect, Request::Elect { id: self.me, promised: 0, boot_id: None });
+            self.link.ask_leader(host, Purpose::Elect, Request::Elect { id: self.me });
         } else {
             self.run(host);
         }
     }
 
     fn register(&mut self, host: &mut Host<'_>) {
-        let address = host.ctx.names[host.node.0].clone();
-        let request = Request::Register {
-            id: self.me,
-            address,
-            boot_id: None,
-            unclean: false,
-            promised: 0,
-            withdrawn: None,
-            last_role: None,
-        };
+        let request = Request::Register { id: self.me, address: host.ctx.address(host.node) };
         self.link.ask_leader(host, Purpose::Register, request);
     }
 
@@ -286,7 +277,7 @@ impl Process {
             broker_set: host.set.name().to_owned(),
             id: self.me,
             connection: 0,
-            address: host.ctx.names[host.node.0].clone(),
+            address: host.ctx.address(host.node),
             timeout: TIMEOUT_MS,
             epoch: host.disk.epochs.last_epoch(),
             promised: None,
@@ -317,10 +308,10 @@ impl Process {
 
     fn on_reply(&mut self, host: &mut Host<'_>, purpose: Purpose, reply: Reply) {
         match (purpose, reply) {
-            (Purpose::Find, Reply::Metadata { leader, .. }) => self.link.found(leader),
+            (Purpose::Find, Reply::Metadata { leader }) => self.link.found(leader),
             (Purpose::NextId, Reply::Id(id)) => {
                 host.disk.identity =
-                    Identity::Applying(id, format!("{};{}", host.ctx.names[host.node.0], host.ctx.now));
+                    Identity::Applying(id, format!("{};{}", host.ctx.address(host.node), host.ctx.now));
             }
             (Purpose::ApplyId, Reply::Done) => {
                 if let Identity::Applying(id, _) = host.disk.identity {
@@ -354,7 +345,7 @@ impl Process {
     fn on_polled(&mut self, host: &mut Host<'_>, view: BrokerSetView) {
         match &mut self.role {
             _ if view.epoch > self.epoch && view.master.is_none() => {
-                self.link.ask_leader(host, Purpose::Elect, Request::Elect { id: self.me, promised: 0, boot_id: None });
+                self.link.ask_leader(host, Purpose::Elect, Request::Elect { id: self.me });
             }
             Role::Master(it) if view.epoch == self.epoch => {
                 it.adopt(host, view.sync_state_set, view.sync_state_set_epoch);

@@ -1,7 +1,7 @@
 //! The messages between simulated processes: requests of RocketMQ and of Baton, decoded.
 
 use crate::records::{Entry, Topic};
-use controller::liveness::{Heartbeat, LastRole};
+use controller::liveness::Heartbeat;
 use controller::raft::Hello;
 use ha::replica::role::BrokerSetView;
 use proto::ha::{MasterHandshake, SlaveHandshake, TransferHeader};
@@ -40,7 +40,7 @@ pub enum Packet {
         id: u64,
         reply: Reply,
     },
-    /// NOTIFY_BROKER_ROLE_CHANGED (1008).
+    /// NOTIFY_BROKER_ROLE_CHANGED (1008), for one of RocketMQ's brokers.
     Notify(Box<BrokerSetView>),
     SlaveHandshake(Box<SlaveHandshake>),
     Ack(Offset),
@@ -68,7 +68,7 @@ pub enum Packet {
         life: Option<u32>,
         raft_id: u64,
     },
-    /// A request of another replica's service, or the answer.
+    /// A request to or from one of Baton's brokers, or the answer.
     Remoting(Box<Command>),
     /// A message of a client. `Sent` tells the client the result.
     Send(Sending),
@@ -187,6 +187,7 @@ pub struct Popped {
     pub handle: String,
 }
 
+/// A request of RocketMQ's brokers, of operators or of controllers. Baton's brokers send [`Packet::Remoting`].
 #[derive(Clone, Debug)]
 pub enum Request {
     Metadata,
@@ -194,35 +195,20 @@ pub enum Request {
     ApplyId {
         id: BrokerId,
         check_code: String,
-        promised: Option<Epoch>,
     },
     Register {
         id: BrokerId,
         address: String,
-        /// RocketMQ's brokers send no boot id.
-        boot_id: Option<String>,
-        unclean: bool,
-        /// The newest epoch that the replica has promised. RocketMQ's brokers send none: 0.
-        promised: Epoch,
-        /// The epoch that the replica gives back, because it could not begin it.
-        withdrawn: Option<Epoch>,
-        last_role: Option<LastRole>,
     },
     Elect {
         id: BrokerId,
-        promised: Epoch,
-        boot_id: Option<String>,
     },
-    Poll {
-        boot_id: Option<String>,
-    },
+    Poll,
     Alter {
         master: BrokerId,
         epoch: Epoch,
         set: BTreeSet<BrokerId>,
         set_epoch: i32,
-        /// Whether the master wants a new version of the same set, which ends the doubt about earlier proposals.
-        fence: bool,
     },
     Heartbeat(Box<Heartbeat>),
     IndirectCheck {
@@ -245,26 +231,18 @@ pub enum Request {
 #[derive(Clone, Debug)]
 pub enum Reply {
     Metadata {
-        leading: bool,
         leader: Option<usize>,
     },
     Id(BrokerId),
     Done,
     View(Box<BrokerSetView>),
     Unregistered,
-    NotLeader,
     Failed,
     /// The controllers decided against the request.
     Refused,
     Altered {
         set: BTreeSet<BrokerId>,
         epoch: i32,
-    },
-    Heartbeat {
-        lease: Option<Millis>,
-        registered: bool,
-        epoch: Option<Epoch>,
-        set_epoch: Option<i32>,
     },
     IndirectCheck(Option<(Millis, usize)>),
     Held(Result<Offset, String>),

@@ -114,6 +114,12 @@ pub enum Act {
         who: Target,
         back: u64,
     },
+    /// Restarts a broker twice. The second process has the store that the broker had before the first one.
+    Remount {
+        who: Target,
+        meanwhile: Meanwhile,
+        lasts: u64,
+    },
     /// Fills the disk: there is no room for another file, but the log's last file can still be written.
     Fill {
         who: Target,
@@ -135,6 +141,17 @@ pub enum Act {
         wait: u64,
         act: Box<Act>,
     },
+}
+
+/// What a broker finds between the two restarts of [`Act::Remount`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Meanwhile {
+    /// An empty folder, because its disk is not mounted.
+    NoStore,
+    /// Its store without the commit log, whose disk is not mounted.
+    NoLog,
+    /// Its store, which is later restored from a backup.
+    SameStore,
 }
 
 /// An order of an operator.

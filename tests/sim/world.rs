@@ -7,6 +7,7 @@ mod clients;
 mod end;
 mod operator;
 mod processes;
+mod stores;
 mod strikes;
 mod watch;
 
@@ -15,6 +16,7 @@ use crate::checks::{GroundTruth, Uses, Violation};
 use crate::consumer::Consumer;
 use crate::controller::Controller;
 use crate::ctx::{Clock, Event, EventTrace, NodeId, SimContext, Timer};
+use crate::disk::StoreDisk;
 use crate::event_queue::EventQueue;
 use crate::faults::{Fault, Profile};
 use crate::java::Implementation;
@@ -28,7 +30,7 @@ use alone::Alone;
 use clients::Client;
 use controller::raft::MembershipRequest;
 use operator::Operator;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 const JAVA_STARTS_US: u64 = 4_000_000;
 
@@ -73,6 +75,8 @@ struct World {
     inboxes: Vec<VecDeque<Deferred>>,
     /// By node: after how many more outputs the process dies, and after how many microseconds it starts again.
     fuses: Vec<Option<(u32, u64)>>,
+    /// By broker: the store that it will get back.
+    put_away: BTreeMap<usize, StoreDisk>,
     lives: u32,
     sent: u32,
     calm_since: Option<u64>,
@@ -195,6 +199,7 @@ impl World {
             steady_since: vec![None; ctx.profile.sets],
             acknowledged_since: vec![false; ctx.profile.sets],
             ctx,
+            put_away: BTreeMap::new(),
             lives: 0,
             sent: 0,
             calm_since: None,

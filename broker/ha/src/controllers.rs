@@ -123,8 +123,7 @@ impl From<HeaderError> for RequestError {
 }
 
 impl Controllers {
-    pub(crate) fn new(config: HaConfig, client: Client) -> Controllers {
-        let boot_id = format!("{:016x}", rand::random::<u64>());
+    pub(crate) fn new(config: HaConfig, client: Client, boot_id: String) -> Controllers {
         let has_id = config.identity_file.exists();
         let boot_ids = Arc::new(BootIds::open(config.promise_file.with_file_name("bootIds"), boot_id, has_id));
         let has_new_id = boot_ids.earlier.is_empty() && !has_id;

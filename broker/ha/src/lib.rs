@@ -13,6 +13,7 @@ pub mod files;
 mod master_settings;
 mod registered_replicas;
 mod replication;
+mod role_requests;
 mod role_source;
 mod server;
 mod shared;
@@ -23,7 +24,8 @@ pub use master_settings::{MasterMismatch, check_master_at_start};
 pub use registered_replicas::registered_replicas;
 pub use replica::maximal_set::MaximalSet;
 pub use replica::metadata_reports::MetadataState;
-pub use replication::Replication;
+pub use replication::{DetachedReplica, Replication};
+pub use role_requests::RoleRequests;
 pub use role_source::OtherReplicas;
 pub use slave_access::SlaveAccess;
 
@@ -153,6 +155,16 @@ pub struct MasterAddress {
     pub ha_address: Option<String>,
     /// The master's process, if Baton's controllers name a Baton master.
     pub boot_id: Option<String>,
+}
+
+impl MasterAddress {
+    /// What a slave's handshake says about the master that it wants.
+    pub fn digest(&self, cluster: &str, broker_set: &str) -> u16 {
+        match &self.boot_id {
+            Some(boot_id) => proto::ha::master_digest(cluster, broker_set, boot_id),
+            None => proto::ha::set_digest(cluster, broker_set),
+        }
+    }
 }
 
 /// The role of this replica. Published when a change of role is complete.

@@ -17,6 +17,7 @@ use crate::replica::maximal_set::MaximalSet;
 use crate::replica::published::Published;
 use crate::replica::role::{Promise, RoleConfig};
 use crate::replica::{Replica, ReplicaConfig, ReplicaEvent};
+use crate::role_requests::RoleRequests;
 use crate::role_source::{FixedRoles, OtherReplicas, RoleSource};
 use crate::server::{EVENT_QUEUE, Server};
 use crate::shared::Shared;
@@ -27,7 +28,6 @@ use crate::{
 };
 use node::clock::monotonic_ms;
 use node::listener::BindError;
-use node::properties::with_origins;
 use node::remoting::Client;
 use parking_lot::Mutex;
 use proto::body::SyncStateSet;
@@ -41,12 +41,10 @@ use std::time::Duration;
 use store::Store;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
-use tracing::{error, info, warn};
+use tracing::{error, warn};
 
-const IDENTIFY_AGAIN: Duration = Duration::from_secs(1);
 /// How long a shutdown waits for writes under way to be acknowledged.
 const DRAIN: Duration = Duration::from_millis(500);
-const NOTE_SERVICE: Duration = Duration::from_secs(1);
 /// Any epoch is newer than this one, also that of the fixed roles, which is 0.
 const BEFORE_FIXED_ROLES: Promise = Promise { epoch: -1, master: None };
 
@@ -63,6 +61,17 @@ pub struct Replication {
     threads: Mutex<Vec<std::thread::JoinHandle<()>>>,
     /// Where slaves connect. If `haListenPort` is 0, it contains the port that the system chose.
     ha_address: String,
+}
+
+/// A replica that a simulation runs.
+pub struct DetachedReplica {
+    pub published: Arc<Published>,
+    /// Takes what the replica has to react to.
+    pub events: mpsc::Sender<ReplicaEvent>,
+    /// Differs in each process.
+    pub boot_id: String,
+    /// The epoch of the promise on its disk.
+    pub promised: Epoch,
 }
 
 impl Replication {
@@ -108,7 +117,10 @@ impl Replication {
         let own_client = client.with_own_connections();
         let roles = match fixed_role {
             Some(role) => RoleSource::Fixed(Arc::new(FixedRoles::new(config.clone(), role, own_client))),
-            None => RoleSource::Controllers(Arc::new(Controllers::new(config.clone(), own_client))),
+            None => {
+                let boot_id = format!("{:016x}", rand::random::<u64>());
+                RoleSource::Controllers(Arc::new(Controllers::new(config.clone(), own_client, boot_id)))
+            }
         };
         let replica_config = ReplicaConfig {
             role: RoleConfig {
@@ -124,16 +136,12 @@ impl Replication {
         let shared = Arc::new(Shared::new(config, store, epochs));
         let end = CancellationToken::new();
         close_gate_on(stop, end.clone(), shared.clone());
-        note_service(end.clone(), shared.clone());
 
         let (events, inbox) = mpsc::channel(EVENT_QUEUE);
         let (runtime, asking) = controllers::thread::start(end.clone()).map_err(no_thread)?;
         let known_replicas = Arc::new(KnownReplicas::new(shared.clone(), roles.clone(), runtime.clone()));
         match &roles {
-            RoleSource::Controllers(controllers) => {
-                runtime.spawn(identify(controllers.clone(), shared.clone(), promise.epoch, events.clone()));
-                runtime.spawn(known_replicas.clone().keep_fresh());
-            }
+            RoleSource::Controllers(_) => drop(runtime.spawn(known_replicas.clone().keep_fresh())),
             RoleSource::Fixed(fixed) => {
                 let fixed = fixed.clone();
                 let id = fixed_role.map_or(MASTER_ID, FixedRole::id);
@@ -149,13 +157,10 @@ impl Replication {
         let controllers = roles.controllers().cloned();
         let server = Server {
             shared: shared.clone(),
-            roles,
-            runtime,
-            events: events.clone(),
+            requests: RoleRequests::start(shared.clone(), roles, promise.epoch, runtime, events.clone(), end.clone()),
             listener: listener.clone(),
             promise_file,
             following: None,
-            heartbeat_now: Arc::default(),
             meters: BTreeMap::new(),
             own_meter: ProgressMeter::default(),
         };
@@ -173,14 +178,18 @@ impl Replication {
     pub fn detached(
         config: HaConfig,
         store: Arc<Store>,
-        published: Arc<Published>,
-        events: mpsc::Sender<ReplicaEvent>,
-    ) -> Arc<Replication> {
+        client: &Client,
+        replica: DetachedReplica,
+    ) -> (Arc<Replication>, RoleRequests) {
+        let DetachedReplica { published, events, boot_id, promised } = replica;
         let ha_address = config.ha_address.clone();
+        let controllers = Arc::new(Controllers::new(config.clone(), client.with_own_connections(), boot_id));
         let shared = Arc::new(Shared::with(config, store, EpochFile::detached(), published));
         let (end, threads) = (CancellationToken::new(), Mutex::default());
-        let (controllers, known_replicas) = (None, None);
-        Arc::new(Replication { shared, events, controllers, known_replicas, end, threads, ha_address })
+        let (roles, runtime) = (RoleSource::Controllers(controllers.clone()), tokio::runtime::Handle::current());
+        let requests = RoleRequests::start(shared.clone(), roles, promised, runtime, events.clone(), end.clone());
+        let (controllers, known_replicas) = (Some(controllers), None);
+        (Arc::new(Replication { shared, events, controllers, known_replicas, end, threads, ha_address }), requests)
     }
 
     pub fn set_epochs(&self, history: EpochHistory) {
@@ -547,46 +556,6 @@ fn close_gate_on(stop: CancellationToken, end: CancellationToken, shared: Arc<Sh
             () = end.cancelled() => {}
         }
     });
-}
-
-/// Notes that the runtime of the caller, which serves clients, still runs tasks.
-fn note_service(end: CancellationToken, shared: Arc<Shared>) {
-    tokio::spawn(async move {
-        while !end.is_cancelled() {
-            shared.served_at.store(monotonic_ms(), Ordering::Relaxed);
-            tokio::select! {
-                () = end.cancelled() => {}
-                () = tokio::time::sleep(NOTE_SERVICE) => {}
-            }
-        }
-    });
-}
-
-/// Gets the id of this replica in the background. After a disk error it tries again, because the disk may recover.
-async fn identify(
-    controllers: Arc<Controllers>,
-    shared: Arc<Shared>,
-    promised: Epoch,
-    events: mpsc::Sender<ReplicaEvent>,
-) {
-    let mut said = String::new();
-    loop {
-        match controllers.identify(&shared, promised).await {
-            Ok(id) => {
-                info!(id, "this replica's id");
-                let _stopping = events.send(ReplicaEvent::Identified(id)).await;
-                return;
-            }
-            Err(e) => {
-                let why = with_origins(&e.to_string(), &shared.config.origins);
-                if why != said {
-                    error!(%why, "this replica has no id and takes no part in its set; it tries again each second");
-                    said = why;
-                }
-                tokio::time::sleep(IDENTIFY_AGAIN).await;
-            }
-        }
-    }
 }
 
 /// Starts the replication thread, which runs the replica and all HA connections.

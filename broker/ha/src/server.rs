@@ -3,34 +3,31 @@
 //!
 //! The replication thread runs the replica and all HA connections. An fsync or a cut in the middle of a role change
 //! therefore delays replication, but nothing else in the broker. Heartbeats and questions to the controllers have a
-//! thread of their own, and their answers come back as events.
-//!
-//! If the role is fixed, this module answers those questions by the broker's file ([`RoleSource::Fixed`]).
+//! thread of their own ([`RoleRequests`]).
 
-use crate::controllers::{Controllers, Heartbeat};
 use crate::files::promise_file::PromiseFile;
 use crate::links::catch_up::{ProgressMeter, ProgressReport};
 use crate::links::master::Listener;
 use crate::links::slave;
 use crate::replica::master::{LinkId, Master};
-use crate::replica::role::{ControllerAnswer, ControllerRequest, Promise};
-use crate::replica::sync_state_set::ProposalOutcome;
+use crate::replica::role::{ControllerRequest, Promise};
 use crate::replica::{Failure, ProposalPurpose, Replica, ReplicaEnvironment, ReplicaEvent};
+use crate::role_requests::RoleRequests;
 use crate::role_source::RoleSource;
 use crate::shared::Shared;
-use crate::{CatchUpProgress, HaStatus, Role, RoleState, SlaveStatus};
+use crate::{CatchUpProgress, HaStatus, RoleState, SlaveStatus};
 use node::clock::{PauseDetector, monotonic_ms};
 use proto::ha::MAX_EPOCH_ENTRIES;
 use proto::{BrokerId, Epoch, Millis, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use store::{Store, StoreError};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, error, info, warn};
+use tracing::{debug, error, info};
 
 /// How many events may wait. If the queue is full, the connections wait. That loses nothing, because a later
 /// acknowledgement covers the earlier ones.
@@ -39,25 +36,15 @@ pub(crate) const EVENT_QUEUE: usize = 4096;
 const EVENT_BATCH: usize = 256;
 /// How often the replica checks its deadlines.
 const TICK: Duration = Duration::from_millis(20);
-/// Pause before a heartbeat without an answer is repeated. It is short, because a controller that starts must hear of
-/// this set before it takes the set for a new one.
-const UNANSWERED_AGAIN: Duration = Duration::from_millis(100);
-/// A broker that has served nobody for this long is to be replaced, although its heartbeats have a thread of their own.
-/// Clients can keep a healthy one busy for 3 s.
-const STUCK_MS: Millis = 15_000;
 
 pub(crate) struct Server {
     pub shared: Arc<Shared>,
-    pub roles: RoleSource,
-    /// Runs everything that asks the controllers or the nameservers.
-    pub runtime: tokio::runtime::Handle,
-    pub events: mpsc::Sender<ReplicaEvent>,
+    pub requests: RoleRequests,
     pub listener: Arc<Listener>,
     /// `None` if the role is fixed: there are no epochs to promise.
     pub promise_file: Option<PromiseFile>,
     /// On a slave, the task that copies from the master.
     pub following: Option<JoinHandle<()>>,
-    pub heartbeat_now: Arc<Notify>,
     /// How fast each connected slave copies, and this replica itself.
     pub meters: BTreeMap<LinkId, ProgressMeter>,
     pub own_meter: ProgressMeter,
@@ -70,7 +57,6 @@ impl Server {
         mut inbox: mpsc::Receiver<ReplicaEvent>,
         stop: CancellationToken,
     ) {
-        self.start_heartbeats(&stop);
         let (mut max, mut flushed) = (self.shared.store.watch_max(), self.shared.store.watch_flushed());
         let sync_flush = self.shared.config.sync_flush;
         let waits_for_slaves = self.shared.config.waits_for_slaves();
@@ -91,7 +77,7 @@ impl Server {
                 _ = tick.tick() => {
                     // Only after a look whether the machine stood still: a tick may confirm messages.
                     batch.push(ReplicaEvent::Tick);
-                    self.shared.replicated_at.store(monotonic_ms(), Ordering::Relaxed);
+                    self.requests.on_tick();
                     self.publish_status(replica.mastership().map(|it| it.1));
                 }
                 () = stop.cancelled() => break,
@@ -131,28 +117,6 @@ impl Server {
         }
         self.shared.status.store(Arc::new(status));
     }
-
-    /// Notes this replica's role at `epoch` for later registrations. The role may be over by then.
-    fn note_role(&self, epoch: Epoch) {
-        if let Some(controllers) = self.roles.controllers() {
-            controllers.set_last_role(self.shared.published.role_at(epoch));
-        }
-    }
-
-    fn start_heartbeats(&self, stop: &CancellationToken) {
-        let Some(controllers) = self.roles.controllers() else { return };
-        for address in controllers.addresses().iter().cloned().map(Some).chain([None]) {
-            let heartbeats = heartbeat_loop(
-                self.shared.clone(),
-                controllers.clone(),
-                self.heartbeat_now.clone(),
-                self.events.clone(),
-                address,
-            );
-            let stop = stop.clone();
-            self.runtime.spawn(async move { stop.run_until_cancelled(heartbeats).await });
-        }
-    }
 }
 
 impl ReplicaEnvironment for Server {
@@ -190,7 +154,7 @@ impl ReplicaEnvironment for Server {
     }
 
     fn begin_epoch(&mut self, epoch: Epoch) -> Result<Offset, Failure> {
-        if let RoleSource::Fixed(_) = self.roles {
+        if let RoleSource::Fixed(_) = self.requests.roles {
             // The start has sealed the log, and nothing has come since. This step cannot fail: no later epoch would
             // repeat it.
             return Ok(self.shared.store.max_offset());
@@ -241,9 +205,9 @@ impl ReplicaEnvironment for Server {
         let link = slave::MasterLink {
             is_known_to_fit: was_member && self.shared.fits_set.load(Ordering::Acquire),
             shared: self.shared.clone(),
-            roles: self.roles.clone(),
-            runtime: self.runtime.clone(),
-            events: self.events.clone(),
+            roles: self.requests.roles.clone(),
+            runtime: self.requests.runtime.clone(),
+            events: self.requests.events.clone(),
             me: self.shared.published.heartbeats.id(),
             epoch,
             master,
@@ -252,41 +216,20 @@ impl ReplicaEnvironment for Server {
     }
 
     fn ask(&mut self, ask: ControllerRequest) {
-        let (roles, events, current_heartbeat) =
-            (self.roles.clone(), self.events.clone(), current_heartbeat(&self.shared));
-        let store = self.shared.store.clone();
-        self.runtime.spawn(async move {
-            let answer = match &roles {
-                RoleSource::Controllers(it) => ask_controllers(it, ask, current_heartbeat, store).await,
-                RoleSource::Fixed(it) => ControllerAnswer::View(it.view().await),
-            };
-            let _stopping = events.send(ReplicaEvent::Answered(ask, answer)).await;
-        });
+        self.requests.ask(ask);
     }
 
     fn propose(&mut self, epoch: Epoch, set: BTreeSet<BrokerId>, set_epoch: i32, purpose: ProposalPurpose) {
-        self.note_role(epoch);
-        let (roles, events) = (self.roles.clone(), self.events.clone());
-        let me = self.shared.published.heartbeats.id();
-        self.runtime.spawn(async move {
-            let outcome = match &roles {
-                RoleSource::Controllers(it) => it.alter(me, epoch, set, set_epoch, purpose).await,
-                // No other replica ever becomes the master, so the set is what this one says.
-                RoleSource::Fixed(_) => ProposalOutcome::Accepted { set, set_epoch: set_epoch + 1 },
-            };
-            let _stopping = events.send(ReplicaEvent::Proposed { epoch, outcome }).await;
-        });
+        self.requests.propose(epoch, set, set_epoch, purpose);
     }
 
     fn send_heartbeats(&mut self) {
-        self.heartbeat_now.notify_waiters();
+        self.requests.send_heartbeats();
     }
 
     fn role_published(&mut self, state: &RoleState) {
         debug!(?state, "role state");
-        if state.role != Role::Unassigned {
-            self.note_role(state.master_epoch);
-        }
+        self.requests.on_role(state);
     }
 
     fn alarm(&mut self, text: &str) {
@@ -301,71 +244,6 @@ fn check_complete(store: &Store) -> Result<(), Failure> {
     if store.lacks_lost_bytes() { Err(Failure::Disk(why.to_owned())) } else { Ok(()) }
 }
 
-async fn ask_controllers(
-    controllers: &Controllers,
-    ask: ControllerRequest,
-    current_heartbeat: Heartbeat,
-    store: Arc<Store>,
-) -> ControllerAnswer {
-    match ask {
-        ControllerRequest::Register | ControllerRequest::Withdraw(_) => {
-            let Heartbeat { id, promised, .. } = current_heartbeat;
-            let answer = controllers.register(id, promised, ask.withdrawn()).await;
-            if matches!(answer, ControllerAnswer::View(_)) {
-                // Heartbeats do not wait for the disk.
-                let reported = tokio::task::spawn_blocking(move || store.losses_reported()).await;
-                if let Ok(Err(e)) = reported {
-                    warn!(%e, "the next start will report again what was lost");
-                }
-            }
-            answer
-        }
-        ControllerRequest::Elect => controllers.elect(current_heartbeat).await,
-        ControllerRequest::Poll => controllers.poll().await,
-    }
-}
-
-/// Sends heartbeats to one controller. A slow answer delays neither the next heartbeat nor those to other controllers.
-///
-/// Without an address they go to a leader that the file does not name. It would take this replica for dead.
-async fn heartbeat_loop(
-    shared: Arc<Shared>,
-    controllers: Arc<Controllers>,
-    now: Arc<Notify>,
-    events: mpsc::Sender<ReplicaEvent>,
-    address: Option<String>,
-) {
-    let mut interval = tokio::time::interval(Duration::from_millis(shared.config.heartbeat_interval_ms.max(1)));
-    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let (again, is_waiting) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
-    loop {
-        tokio::select! {
-            _ = interval.tick() => {}
-            () = now.notified() => {}
-            () = again.notified() => {}
-        }
-        if !shared.published.heartbeats.are_due(monotonic_ms()) {
-            continue;
-        }
-        let Some(address) = address.clone().or_else(|| controllers.unlisted_leader()) else { continue };
-        let (controllers, events, heartbeat) = (controllers.clone(), events.clone(), current_heartbeat(&shared));
-        let (again, is_waiting) = (again.clone(), is_waiting.clone());
-        tokio::spawn(async move {
-            let sent = monotonic_ms();
-            match controllers.heartbeat(&address, &heartbeat).await {
-                // While the disk hangs, the queue is full. Its answers would be too old later.
-                Some(answer) => drop(events.try_send(ReplicaEvent::Heartbeat { sent, answer })),
-                None if is_waiting.swap(true, Ordering::Relaxed) => {}
-                None => {
-                    tokio::time::sleep(UNANSWERED_AGAIN).await;
-                    is_waiting.store(false, Ordering::Relaxed);
-                    again.notify_one();
-                }
-            }
-        });
-    }
-}
-
 /// Logs how a slave that is far behind catches up.
 fn log_progress(slave: BrokerId, bytes: Offset, progress: CatchUpProgress, due: Option<ProgressReport>) {
     let CatchUpProgress { bytes_per_second, seconds_left } = progress;
@@ -373,30 +251,5 @@ fn log_progress(slave: BrokerId, bytes: Offset, progress: CatchUpProgress, due: 
         Some(ProgressReport::FarBehind) => info!(slave, bytes, bytes_per_second, seconds_left, "a slave is far behind"),
         Some(ProgressReport::CaughtUp) => info!(slave, "the slave has caught up"),
         None => {}
-    }
-}
-
-fn current_heartbeat(shared: &Shared) -> Heartbeat {
-    let heartbeats = &shared.published.heartbeats;
-    let signs_of_life = [&shared.served_at, &shared.replicated_at, &shared.writes_since];
-    let is_stuck = signs_of_life.iter().any(|it| monotonic_ms().saturating_sub(it.load(Ordering::Relaxed)) > STUCK_MS);
-    let cannot_lead = heartbeats.cannot_lead() || is_stuck;
-    // Consumers wait for a message that this disk has lost, and another master may have it. But if this replica is the
-    // only one left, it is a better master than none.
-    let is_master = shared.published.state.borrow().role == Role::Master;
-    let store = &shared.store;
-    Heartbeat {
-        id: heartbeats.id(),
-        epoch: shared.epochs.current().last_epoch(),
-        promised: heartbeats.promised(),
-        max_offset: store.max_offset(),
-        confirm_offset: store.confirm_offset(),
-        // The controllers do not elect a replica whose last disk probe is too old.
-        disk_probe_age_ms: match is_master {
-            _ if cannot_lead => u64::MAX,
-            true => store.disk_probe_age_ms(),
-            false => store.disk_write_age_ms(),
-        },
-        has_damage: store.has_lasting_damage(),
     }
 }

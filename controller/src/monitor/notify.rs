@@ -27,7 +27,7 @@ impl Notifier {
 
     pub(crate) fn notify(&self, set: &BrokerSet, id: BrokerId) {
         let Some(replica) = set.replicas.get(&id) else { return };
-        let (address, command, client) = (replica.address.clone(), command(set, replica), self.client.clone());
+        let (address, command, client) = (replica.address.clone(), notification(set, replica), self.client.clone());
         let (broker_set, epoch) = (set.name.clone(), set.master_epoch);
         tokio::spawn(async move {
             for wait in [Duration::ZERO].into_iter().chain(RETRIES) {
@@ -42,7 +42,8 @@ impl Notifier {
     }
 }
 
-fn command(set: &BrokerSet, receiver: &Replica) -> Command {
+/// The request that tells `receiver` who is master of its set.
+pub fn notification(set: &BrokerSet, receiver: &Replica) -> Command {
     let it = SetSummary::from(set);
     let header = NotifyBrokerRoleChangedRequest {
         master_address: it.master_address,

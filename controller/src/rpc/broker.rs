@@ -1,16 +1,18 @@
-//! Brokers' requests: ids (1012, 1013), registration (1003), heartbeats (904).
+//! Brokers' requests: ids (1012, 1013), registration (1003), the master (1004), heartbeats (904).
 
 use super::{Failure, Service, json, refused, sync_state_set, unexpected};
-use crate::leader::Registration;
+use crate::config::Config;
+use crate::leader::{Leader, LeaderEnvironment, Registration};
 use crate::liveness::{Heartbeat, Profile, RaftLease};
 use crate::replicas::{ApplyBrokerId, Outcome, newest_epoch};
 use node::clock::wall_ms;
 use node::remoting::Reply;
 use proto::Command;
-use proto::code::response;
+use proto::code::{request, response};
 use proto::header::{
     ApplyBrokerIdRequest, ApplyBrokerIdResponse, BrokerHeartbeatRequest, GetNextBrokerIdRequest,
-    GetNextBrokerIdResponse, HeaderError, RegisterBrokerToControllerRequest, RegisterBrokerToControllerResponse,
+    GetNextBrokerIdResponse, GetReplicaInfoRequest, GetReplicaInfoResponse, HeaderError,
+    RegisterBrokerToControllerRequest, RegisterBrokerToControllerResponse,
 };
 use std::sync::Arc;
 
@@ -22,7 +24,50 @@ const LONGEST_TIMEOUT: i64 = 86_400_000;
 /// Most bytes of a name. All controllers keep the names of all sets in memory and on disk.
 const LONGEST_NAME: usize = 255;
 
-impl Service {
+/// Answers the requests with which replicas enter and change their sets, in a process and in the simulation.
+pub struct BrokerRequests<'a, E> {
+    pub leader: &'a Leader<E>,
+    pub config: &'a Config,
+}
+
+impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
+    /// Answers the requests 1001 to 1004, 1012 and 1013. A failure is an answer with its code.
+    pub async fn answer(&self, command: &Command) -> Command {
+        self.try_answer(command).await.unwrap_or_else(Failure::answer)
+    }
+
+    pub(super) async fn try_answer(&self, command: &Command) -> Result<Command, Failure> {
+        match command.code {
+            request::CONTROLLER_ALTER_SYNC_STATE_SET => self.alter_sync_state_set(command).await,
+            request::CONTROLLER_ELECT_MASTER => self.elect_master(command).await,
+            request::CONTROLLER_REGISTER_BROKER => self.register(command).await,
+            request::CONTROLLER_GET_REPLICA_INFO => self.replica_info(command).await,
+            request::CONTROLLER_GET_NEXT_BROKER_ID => self.next_broker_id(command).await,
+            request::CONTROLLER_APPLY_BROKER_ID => self.apply_broker_id(command).await,
+            code => {
+                Ok(Command::error(response::REQUEST_CODE_NOT_SUPPORTED, format!(" request type {code} not supported")))
+            }
+        }
+    }
+
+    async fn replica_info(&self, request: &Command) -> Result<Command, Failure> {
+        self.leader.term()?;
+        let GetReplicaInfoRequest { broker_name, boot_id } = request.header()?;
+        self.check_registered(&broker_name, boot_id).await?;
+        let Some(set) = self.leader.summary(broker_name).await? else {
+            let (code, text) = (response::CONTROLLER_BROKER_METADATA_NOT_EXIST, "Broker metadata is not existed");
+            return Ok(Command::error(code, text));
+        };
+        let header = GetReplicaInfoResponse {
+            master_broker_id: set.master,
+            master_address: set.master_address.clone(),
+            master_epoch: Some(set.master_epoch),
+            master_ha_address: set.master_ha_address.clone(),
+            master_boot_id: set.master_boot_id.clone(),
+        };
+        Ok(Command::response(response::SUCCESS).with_header(&header).with_body(json(&sync_state_set(&set))))
+    }
+
     /// Refuses the request of a process that has not registered with the set.
     pub(super) async fn check_registered(&self, broker_set: &str, boot_id: Option<String>) -> Result<(), Failure> {
         if self.leader.is_unregistered(broker_set, boot_id).await? {
@@ -32,7 +77,7 @@ impl Service {
         Ok(())
     }
 
-    pub(super) async fn next_broker_id(&self, request: &Command) -> Result<Command, Failure> {
+    async fn next_broker_id(&self, request: &Command) -> Result<Command, Failure> {
         self.leader.term()?;
         let GetNextBrokerIdRequest { cluster_name, broker_name } = request.header()?;
         let next = self.leader.next_broker_id(broker_name.clone()).await?;
@@ -43,7 +88,7 @@ impl Service {
         }))
     }
 
-    pub(super) async fn apply_broker_id(&self, request: &Command) -> Result<Command, Failure> {
+    async fn apply_broker_id(&self, request: &Command) -> Result<Command, Failure> {
         self.leader.term()?;
         let request: ApplyBrokerIdRequest = request.header()?;
         let header = ApplyBrokerIdResponse {
@@ -59,7 +104,7 @@ impl Service {
             broker_set: request.broker_name,
             id: request.applied_broker_id,
             check_code: request.register_check_code,
-            max_sets: Some(self.config.load().max_broker_sets),
+            max_sets: Some(self.config.max_broker_sets),
             promised: request.promised_epoch.map(|it| newest_epoch(Some(it), 0)),
             at_ms: wall_ms(),
         };
@@ -70,7 +115,7 @@ impl Service {
         }
     }
 
-    pub(super) async fn register(&self, request: &Command) -> Result<Command, Failure> {
+    async fn register(&self, request: &Command) -> Result<Command, Failure> {
         self.leader.term()?;
         let request: RegisterBrokerToControllerRequest = request.header()?;
         let mut header = RegisterBrokerToControllerResponse {
@@ -100,19 +145,42 @@ impl Service {
 /// Takes a heartbeat, on every controller and in order of arrival. RocketMQ's brokers send it one-way. Baton's wait for
 /// the answer, which has the lease.
 pub(super) fn heartbeat(service: Arc<Service>, connection: u64, request: &Command) -> Reply {
+    let raft_lease = if service.raft.lease_holds() { RaftLease::Held } else { RaftLease::NotHeld };
+    let heartbeat = match decode_heartbeat(request, connection, &service.config.load(), raft_lease) {
+        Ok(it) => it,
+        Err(refusal) => return Reply::Now(refusal),
+    };
+    if request.is_one_way() {
+        service.monitor.send_heartbeat(heartbeat);
+        return Reply::None;
+    }
+    let answer = service.monitor.heartbeat(heartbeat);
+    Reply::Later(Box::pin(async move {
+        let header = answer.await;
+        Command::error(response::SUCCESS, "Heart beat success").with_header(&header)
+    }))
+}
+
+/// Decodes request 904, with defaults for what RocketMQ's brokers leave out. The error is the answer to a faulty one.
+pub fn decode_heartbeat(
+    request: &Command,
+    connection: u64,
+    config: &Config,
+    raft_lease: RaftLease,
+) -> Result<Heartbeat, Command> {
     let it: BrokerHeartbeatRequest = match request.header() {
         Ok(it) => it,
         Err(why @ HeaderError::IllTyped { field: "brokerId", .. }) => {
             let text = format!("Heart beat with empty brokerId: {why}");
-            return Reply::Now(Command::error(response::CONTROLLER_INVALID_REQUEST, text));
+            return Err(Command::error(response::CONTROLLER_INVALID_REQUEST, text));
         }
-        Err(why) => return Reply::Now(Failure::Header(why).answer()),
+        Err(why) => return Err(Failure::Header(why).answer()),
     };
     let Some(id) = it.broker_id else {
-        return Reply::Now(Command::error(response::CONTROLLER_INVALID_REQUEST, "Heart beat with empty brokerId"));
+        return Err(Command::error(response::CONTROLLER_INVALID_REQUEST, "Heart beat with empty brokerId"));
     };
-    let default_timeout = service.config.load().default_heartbeat_timeout_mills as i64;
-    let heartbeat = Heartbeat {
+    let default_timeout = config.default_heartbeat_timeout_mills as i64;
+    Ok(Heartbeat {
         broker_set: it.broker_name,
         id,
         connection,
@@ -130,15 +198,6 @@ pub(super) fn heartbeat(service: Arc<Service>, connection: u64, request: &Comman
         zone: it.broker_zone.filter(|it| !it.is_empty()),
         is_learner: it.async_learner == Some(true),
         profile: if it.all_ack_in_sync_state_set == Some(true) { Profile::Strict } else { Profile::Relaxed },
-        raft_lease: if service.raft.lease_holds() { RaftLease::Held } else { RaftLease::NotHeld },
-    };
-    if request.is_one_way() {
-        service.monitor.send_heartbeat(heartbeat);
-        return Reply::None;
-    }
-    let answer = service.monitor.heartbeat(heartbeat);
-    Reply::Later(Box::pin(async move {
-        let header = answer.await;
-        Command::error(response::SUCCESS, "Heart beat success").with_header(&header)
-    }))
+        raft_lease,
+    })
 }

@@ -1,8 +1,8 @@
 //! Requests that change the master (1002) or the SyncStateSet (1001).
 
 use super::planned::flag;
-use super::{Failure, Service, json, refused, sync_state_set, unexpected};
-use crate::leader::ElectError;
+use super::{BrokerRequests, Failure, json, refused, sync_state_set, unexpected};
+use crate::leader::{ElectError, LeaderEnvironment};
 use crate::monitor::task::unclean;
 use crate::monitor::{AlterRequest, ElectionRequest};
 use crate::replicas::{ElectMode, Fence, Outcome, RaftCommand, SetSummary, UncleanElection, newest_epoch};
@@ -26,17 +26,15 @@ impl From<ElectError> for Failure {
     }
 }
 
-impl Service {
+impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
     pub(super) async fn elect_master(&self, request: &Command) -> Result<Command, Failure> {
         self.leader.term()?;
         flag(request, UNCLEAN)?;
-        let unclean = match (
-            unclean(&self.config.load()),
-            request.ext.get(UNCLEAN).is_some_and(|it| it.eq_ignore_ascii_case("true")),
-        ) {
-            (UncleanElection::Allowed, true) => UncleanElection::Ordered,
-            (configured, _) => configured,
-        };
+        let unclean =
+            match (unclean(self.config), request.ext.get(UNCLEAN).is_some_and(|it| it.eq_ignore_ascii_case("true"))) {
+                (UncleanElection::Allowed, true) => UncleanElection::Ordered,
+                (configured, _) => configured,
+            };
         let request: ElectMasterRequest = request.header()?;
         self.check_registered(&request.broker_name, request.boot_id).await?;
         let id = request.broker_id.filter(|id| *id >= 0);

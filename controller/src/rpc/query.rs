@@ -1,11 +1,11 @@
-//! Answers which controller leads (1005), which replica is master (1004), and which ones are in sync (1006).
+//! Answers which controller leads (1005), and which replicas are in sync (1006).
 
-use super::{Failure, Service, json, sync_state_set};
+use super::{Failure, Service, json};
 use crate::config::Flavour;
 use crate::replicas::BrokerSet;
 use proto::body::{BrokerReplicasInfo, ReplicaIdentity, ReplicasInfo};
 use proto::code::response;
-use proto::header::{GetMetadataInfoResponse, GetReplicaInfoRequest, GetReplicaInfoResponse};
+use proto::header::GetMetadataInfoResponse;
 use proto::{BrokerId, Command};
 use std::collections::BTreeSet;
 
@@ -33,24 +33,6 @@ impl Service {
             Ok(Flavour::JRaft) => format!("{address};"),
             _ => format!("{name}:{address};"),
         }
-    }
-
-    pub(super) async fn replica_info(&self, request: &Command) -> Result<Command, Failure> {
-        self.leader.term()?;
-        let GetReplicaInfoRequest { broker_name, boot_id } = request.header()?;
-        self.check_registered(&broker_name, boot_id).await?;
-        let Some(set) = self.leader.summary(broker_name).await? else {
-            let (code, text) = (response::CONTROLLER_BROKER_METADATA_NOT_EXIST, "Broker metadata is not existed");
-            return Ok(Command::error(code, text));
-        };
-        let header = GetReplicaInfoResponse {
-            master_broker_id: set.master,
-            master_address: set.master_address.clone(),
-            master_epoch: Some(set.master_epoch),
-            master_ha_address: set.master_ha_address.clone(),
-            master_boot_id: set.master_boot_id.clone(),
-        };
-        Ok(Command::response(response::SUCCESS).with_header(&header).with_body(json(&sync_state_set(&set))))
     }
 
     pub(super) async fn sync_state_data(&self, request: &Command) -> Result<Command, Failure> {

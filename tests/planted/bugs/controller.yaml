@@ -258,7 +258,7 @@
   what: a leader that the brokers' files do not name takes all replicas for dead
   test: lost_metadata::a_leader_that_no_file_names_hears_the_brokers_and_replaces_their_master
   edits:
-    - file: broker/ha/src/server.rs
+    - file: broker/ha/src/role_requests.rs
       sound: 'controllers.unlisted_leader()'
       faulty: 'None::<String>'
 

@@ -239,7 +239,7 @@
   what: a replica that could not write its id stays out until its restart
   test: identity::an_identity_that_cannot_be_written_is_completed_as_soon_as_it_can_be
   edits:
-    - file: broker/ha/src/replication.rs
+    - file: broker/ha/src/role_requests.rs
       sound: tokio::time::sleep(IDENTIFY_AGAIN).await
       faulty: return
 
@@ -343,9 +343,9 @@
   what: a wrong HA address lets a slave copy and acknowledge for another set (S3)
   test: role_switch::a_master_refuses_the_slave_of_another_set
   edits:
-    - file: broker/ha/src/links/master/admit.rs
+    - file: proto/src/ha.rs
       after: 'of_process].contains('
-      sound: '&slave.set_digest'
+      sound: '&self.set_digest'
       faulty: '&0'
 
 - name: SlaveTriesOneAddressOnly

@@ -10,7 +10,7 @@ use ha::replica::master::LinkId;
 use ha::replica::role::{BrokerSetView, ControllerRequest, Promise};
 use ha::replica::sync_state_set::ProposalOutcome;
 use ha::replica::{Failure, ProposalPurpose, Replica, ReplicaEnvironment, ReplicaEvent};
-use ha::{MasterAddress, Role, RoleState};
+use ha::{MasterAddress, Role, RoleRequests, RoleState};
 use proto::header::BrokerHeartbeatResponse;
 use proto::{BrokerId, Epoch, Millis, Offset};
 use std::collections::BTreeSet;
@@ -211,7 +211,7 @@ impl ReplicaEnvironment for SimulatedEnvironment<'_> {
 
     fn ask(&mut self, ask: ControllerRequest) {
         if !self.ctx.burns() {
-            self.broker.ask(self.ctx, ask);
+            self.broker.request(|it| it.ask(ask));
         }
     }
 
@@ -219,9 +219,6 @@ impl ReplicaEnvironment for SimulatedEnvironment<'_> {
         let SimulatedEnvironment { broker, ctx } = self;
         if ctx.burns() {
             return;
-        }
-        if let Some(it) = &mut broker.process {
-            it.last_role = Some(it.published.role_at(epoch));
         }
         ctx.reaches(Point::Proposal, broker.node);
         if purpose == ProposalPurpose::Change
@@ -231,25 +228,23 @@ impl ReplicaEnvironment for SimulatedEnvironment<'_> {
         }
         ctx.truth(broker.set).proposes(epoch, set_epoch, &set);
         ctx.say(broker.node, format_args!("proposes set {set:?} over version {set_epoch}"));
-        broker.alter(ctx, epoch, set.clone(), set_epoch, purpose == ProposalPurpose::Fence);
+        broker.request(|it| it.propose(epoch, set.clone(), set_epoch, purpose));
         if ctx.is(Mutant::ShrinksOnItsOwn) {
-            let me = broker.process.as_ref().map_or(0, |it| it.me);
-            self.later(claimed((me, self.ctx.names[self.broker.node.0].clone()), epoch, set, set_epoch + 1));
+            let me = broker.process.as_ref().map_or(0, |it| it.id());
+            self.later(claimed((me, self.ctx.address(self.broker.node)), epoch, set, set_epoch + 1));
         } else if ctx.is(Mutant::AcksByCommittedSetOnly) {
             self.later(ReplicaEvent::Proposed { epoch, outcome: ProposalOutcome::Refused });
         }
     }
 
     fn send_heartbeats(&mut self) {
-        self.broker.beat(self.ctx);
+        self.broker.request(RoleRequests::send_heartbeats);
     }
 
     fn role_published(&mut self, state: &RoleState) {
         let SimulatedEnvironment { broker, ctx } = self;
         let Some(it) = broker.process.as_mut().filter(|_| !ctx.burns()) else { return };
-        if state.role != Role::Unassigned {
-            it.last_role = Some(it.published.role_at(state.master_epoch));
-        }
+        it.service.embedded.requests.on_role(state);
         let leads = (state.role == Role::Master).then_some(state.master_epoch);
         if leads.is_some() && std::mem::replace(&mut it.led, leads) != leads {
             let topics = it.service.embedded.topics();

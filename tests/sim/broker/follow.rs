@@ -1,7 +1,7 @@
 //! The slave's connection to its master: the real `broker/ha/src/links/slave_session.rs` over the simulated network.
 //! This file decides nothing. A planted bug is an effect that is wrong.
 
-use super::Broker;
+use super::{Broker, CLUSTER};
 use crate::ctx::{Point, SimContext, Timer};
 use crate::mutants::Mutant;
 use crate::net::{ConnId, Port};
@@ -67,8 +67,8 @@ impl Broker {
             return;
         }
         let config = SlaveConfig {
-            set_digest: 0,
-            me: it.me,
+            set_digest: master.digest(CLUSTER, self.set.name()),
+            me: it.id(),
             promised: epoch,
             peer: if is_java(&master) && !ctx.is(Mutant::TakesJavaForBaton) { Peer::Java } else { Peer::Baton },
             sync_from_last_file: false,

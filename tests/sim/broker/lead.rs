@@ -1,7 +1,7 @@
 //! The master's side: the connections of its slaves (`broker/ha/src/links/master.rs`), and the controllers' orders.
 
-use super::Broker;
 use super::environment::claimed;
+use super::{Broker, CLUSTER};
 use crate::ctx::{NodeId, Point, SimContext};
 use crate::mutants::Mutant;
 use crate::net::ConnId;
@@ -10,7 +10,6 @@ use ha::links::transfer::{Next, Transfer};
 use ha::replica::ReplicaEvent;
 use ha::replica::epochs::EpochHistory;
 use ha::replica::master::LinkId;
-use ha::replica::sync_state_set::ProposalOutcome;
 use ha::{CatchUpProgress, SlaveStatus};
 use proto::ha::{MasterHandshake, SlaveHandshake, SlaveKind};
 use proto::header::HoldWritesRequest;
@@ -91,15 +90,6 @@ impl Broker {
         }
     }
 
-    pub(super) fn proposed(&mut self, ctx: &mut SimContext, epoch: Epoch, outcome: ProposalOutcome) {
-        let outcome = match outcome {
-            ProposalOutcome::Unknown if ctx.is(Mutant::TakesSilenceForRefusal) => ProposalOutcome::Refused,
-            other => other,
-        };
-        ctx.say(self.node, format_args!("proposal: {outcome:?}"));
-        self.event(ctx, ReplicaEvent::Proposed { epoch, outcome });
-    }
-
     /// Returns the epoch of this mastership and the replicas that count in it, if at least `least` replicas are in
     /// sync.
     pub fn members_to_wait_for(&self, least: usize) -> Option<(Epoch, BTreeSet<BrokerId>)> {
@@ -136,7 +126,7 @@ impl Broker {
         let Some(it) = &mut self.process else { return false };
         let Some(links) = &mut it.links else { return false };
         let Some(link) = links.of.remove(&conn).map(|it| it.number) else { return false };
-        let (epoch, me) = (links.epoch, it.me);
+        let (epoch, me) = (links.epoch, it.id());
         // A planted bug: a replica without a connection is no member.
         let forgotten = it.mastership().filter(|_| ctx.is(Mutant::ForgetsDisconnectedMembers)).and_then(|it| {
             let gone = it.1.acks().find(|it| it.1 == link)?.0;
@@ -145,13 +135,18 @@ impl Broker {
         });
         self.event(ctx, ReplicaEvent::LinkDown { epoch, link });
         if let Some((set, version)) = forgotten {
-            let address = ctx.names[self.node.0].clone();
+            let address = ctx.address(self.node);
             self.event(ctx, claimed((me, address), epoch, set, version));
         }
         true
     }
 
     pub(super) fn on_slave_handshake(&mut self, ctx: &mut SimContext, conn: ConnId, slave_handshake: SlaveHandshake) {
+        if !slave_handshake.wants(CLUSTER, self.set.name(), self.boot_id()) {
+            ctx.close(conn, self.node);
+            self.link_down(ctx, conn);
+            return;
+        }
         let end = self.disk.end();
         let Some(links) = self.process.as_mut().and_then(|it| it.links.as_mut()) else { return };
         let Some(link) = links.of.get_mut(&conn) else { return };

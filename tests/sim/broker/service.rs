@@ -1,5 +1,5 @@
 //! The broker's real service (`broker::Embedded`) over the simulated network: it answers clients and slaves, copies
-//! tables, forwards writes and delivers delayed messages. This file only carries bytes and time.
+//! tables, forwards writes, delivers delayed messages and asks the controllers. This file only carries bytes.
 
 use super::Broker;
 use super::clients::Asked;
@@ -13,23 +13,21 @@ use crate::tasks::Tasks;
 use broker::{Embedded, EmbeddedParts, SyncBody};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use ha::DetachedReplica;
 use ha::replica::ReplicaEvent;
-use ha::replica::published::Published;
 use node::remoting::{CallError, ClientConnection, Connect, Connection, Connector, DetachedEnd, Reply};
 use proto::body::TopicConfig;
 use proto::code::{request, response};
 use proto::forward::ForwardOutcome;
 use proto::{Command, Epoch, Millis};
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use store::Recovery;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Events from the service that may wait for the replica.
-const EVENTS: usize = 64;
 
 /// Who gets an answer.
 #[derive(Clone, Debug)]
@@ -62,9 +60,9 @@ impl Connect for Network {
 
 /// A connection that this broker has opened.
 enum Outgoing {
-    Opening(String, oneshot::Sender<Result<ClientConnection, CallError>>),
+    Opening(NodeId, String, oneshot::Sender<Result<ClientConnection, CallError>>),
     /// With the numbers of the requests that were sent, for a planted bug.
-    Open(DetachedEnd, Vec<i32>),
+    Open(NodeId, DetachedEnd, Vec<i32>),
 }
 
 /// A connection to this broker.
@@ -85,24 +83,27 @@ pub struct Service {
     outgoing: BTreeMap<ConnId, Outgoing>,
     clients: BTreeMap<NodeId, Peer>,
     replicas: BTreeMap<ConnId, Peer>,
+    /// The server whose answer has come last.
+    pub(super) answered_last: NodeId,
     /// For a planted bug: the topic that this slave does not know to be deleted.
     remade: Option<TopicConfig>,
 }
 
-/// The address that a broker writes into its records.
-pub fn host(broker: usize) -> SocketAddr {
-    ([10, 0, 0, broker as u8 + 1], 10911).into()
-}
-
 impl Service {
-    pub fn start(config: broker::Config, disk: &StoreDisk, published: Arc<Published>, now: Millis) -> Service {
+    pub fn start(
+        config: broker::Config,
+        disk: &StoreDisk,
+        recovery: Recovery,
+        replica: DetachedReplica,
+        events: mpsc::Receiver<ReplicaEvent>,
+        now: Millis,
+    ) -> Service {
         let (tasks, wanted) = (Tasks::new(now), Arc::<Mutex<Wanted>>::default());
-        let (sender, events) = mpsc::channel(EVENTS);
         let connector = Connector(Arc::new(Network(wanted.clone())));
-        let parts = EmbeddedParts { config, store: disk.store().clone(), published, events: sender, connector };
+        let parts = EmbeddedParts { config, store: disk.store().clone(), recovery, replica, connector };
         let embedded = tasks.enter(|| Embedded::start(parts)).expect("the tables can be read");
         let (outgoing, clients, replicas) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        Service { tasks, embedded, wanted, events, outgoing, clients, replicas, remade: None }
+        Service { tasks, embedded, wanted, events, outgoing, clients, replicas, answered_last: NodeId(0), remade: None }
     }
 
     fn answer(&self, peer: &Peer, requester: Requester, command: Command) {
@@ -147,37 +148,26 @@ impl Broker {
     pub(super) fn serve(&mut self, ctx: &mut SimContext) -> bool {
         let Some(it) = &mut self.process else { return false };
         let answered = !it.service.wanted.lock().expect("one thread").answers.is_empty();
-        if !it.service.tasks.run() && !answered {
+        if !it.service.tasks.run() && !answered && it.service.events.is_empty() {
             return false;
         }
         self.disk.look();
-        let Some(it) = &mut self.process else { return false };
-        while let Ok(event) = it.service.events.try_recv() {
-            it.events.push_back(event);
+        while let Some(mut event) = self.service_mut().and_then(|it| it.events.try_recv().ok()) {
+            self.on_result(ctx, &mut event);
+            if let Some(it) = &mut self.process {
+                it.events.push_back(event);
+            }
         }
+        self.send_requests(ctx);
+        let Some(it) = &mut self.process else { return false };
         let Wanted { connections, answers } = std::mem::take(&mut *it.service.wanted.lock().expect("one thread"));
         for (address, opened) in connections {
             // An address that no process has is never reached.
             if let Some(to) = ctx.at(&address) {
                 let conn = ctx.connect(self.node, to, Port::Main);
-                it.service.outgoing.insert(conn, Outgoing::Opening(address, opened));
+                it.service.outgoing.insert(conn, Outgoing::Opening(to, address, opened));
             }
         }
-        it.service.outgoing.retain(|conn, it| {
-            let Outgoing::Open(end, sent) = it else { return true };
-            for request in end.take_requests() {
-                if ctx.is(Mutant::TakesLostForNotAppended) {
-                    sent.push(request.opaque);
-                }
-                if !ctx.burns() {
-                    ctx.send(*conn, self.node, Packet::Remoting(Box::new(request)));
-                }
-            }
-            if end.is_closed() {
-                ctx.close(*conn, self.node);
-            }
-            !end.is_closed()
-        });
         let pushed = it.service.clients.iter_mut().filter(|it| it.1.is_registered);
         let pushed =
             pushed.flat_map(|(client, it)| std::iter::from_fn(move || Some((*client, it.pushed.try_recv().ok()?))));
@@ -190,27 +180,50 @@ impl Broker {
         true
     }
 
-    /// Returns whether the connection is one that the service has asked for.
-    pub(super) fn service_link_opened(&mut self, conn: ConnId) -> bool {
-        let Some(it) = self.service_mut() else { return false };
-        match it.outgoing.remove(&conn) {
-            Some(Outgoing::Opening(address, opened)) => {
-                let (connection, end) = ClientConnection::detached(&address);
-                if opened.send(Ok(connection)).is_err() {
-                    end.close();
+    fn send_requests(&mut self, ctx: &mut SimContext) {
+        let Some(mut outgoing) = self.service_mut().map(|it| std::mem::take(&mut it.outgoing)) else { return };
+        outgoing.retain(|conn, it| {
+            let Outgoing::Open(_, end, sent) = it else { return true };
+            for mut request in end.take_requests() {
+                self.on_request(ctx, &mut request);
+                if ctx.is(Mutant::TakesLostForNotAppended) {
+                    sent.push(request.opaque);
                 }
-                it.outgoing.insert(conn, Outgoing::Open(end, Vec::new()));
-                true
+                if !ctx.burns() {
+                    ctx.send(*conn, self.node, Packet::Remoting(Box::new(request)));
+                }
             }
-            _ => false,
+            if end.is_closed() {
+                ctx.close(*conn, self.node);
+            }
+            !end.is_closed()
+        });
+        if let Some(it) = self.service_mut() {
+            it.outgoing = outgoing;
         }
+    }
+
+    pub(super) fn service_link_opened(&mut self, conn: ConnId) {
+        let Some(it) = self.service_mut() else { return };
+        let Some(Outgoing::Opening(to, address, opened)) = it.outgoing.remove(&conn) else { return };
+        let (connection, end) = ClientConnection::detached(&address);
+        if opened.send(Ok(connection)).is_err() {
+            end.close();
+        }
+        it.outgoing.insert(conn, Outgoing::Open(to, end, Vec::new()));
+    }
+
+    /// Takes a request that gets no answer.
+    pub(super) fn on_one_way(&mut self, from: NodeId, command: Command) {
+        let Some(it) = self.service_mut() else { return };
+        it.tasks.enter(|| it.embedded.handle(&Peer::new(from.0).connection, command));
     }
 
     pub(super) fn service_link_closed(&mut self, conn: ConnId) {
         let Some(it) = self.service_mut() else { return };
         match it.outgoing.remove(&conn) {
-            Some(Outgoing::Opening(address, opened)) => drop(opened.send(Err(CallError::Refused { address }))),
-            Some(Outgoing::Open(end, sent)) => {
+            Some(Outgoing::Opening(_, address, opened)) => drop(opened.send(Err(CallError::Refused { address }))),
+            Some(Outgoing::Open(_, end, sent)) => {
                 for opaque in sent {
                     let lost = Command::error(response::SERVICE_NOT_AVAILABLE, "the connection has closed");
                     end.answer(ForwardOutcome::NotAppended.write(lost).answering(opaque));
@@ -230,7 +243,8 @@ impl Broker {
     /// Takes a request of another replica, or an answer to one of this broker's.
     pub(super) fn on_remoting(&mut self, ctx: &SimContext, conn: ConnId, mut command: Command) {
         let Some(it) = self.service_mut() else { return };
-        if let Some(Outgoing::Open(end, _)) = it.outgoing.get(&conn) {
+        if let Some(Outgoing::Open(from, end, _)) = it.outgoing.get(&conn) {
+            it.answered_last = *from;
             if ctx.is(Mutant::HidesDeletedTopics) {
                 hide_deletion(&mut it.remade, &mut command);
             }

@@ -34,7 +34,7 @@ impl Agreement {
             self.same[it.index][own.index] = self.same[own.index][it.index];
         }
         // A replica whose host lost its memory leaves the set when it reports that. Until then it is not elected.
-        Some(same && (!on_disk || it.disk.on_disk >= end) || it.disk.host_restarted)
+        Some(same && (!on_disk || it.disk.on_disk >= end) || it.disk.has_unreported_loss)
     }
 }
 

@@ -14,7 +14,7 @@ impl GroundTruth {
         let counts =
             |it: &Broker| it.identity().is_some_and(|id| newest.set.contains(&id) || newest.eligible.contains(&id));
         let others = || self.of(brokers).iter().filter(|it| it.index != broker);
-        if others().any(|it| it.disk.host_restarted) {
+        if others().any(|it| it.disk.has_unreported_loss) {
             return false;
         }
         let alone = newest.set.len() + newest.eligible.len() == 1 && counts(&brokers[broker]);
@@ -31,7 +31,7 @@ impl GroundTruth {
         let until = self.confirmed.end();
         let intact = |it: &&Broker| {
             let holds = it.disk.records.agree(&self.confirmed, 0, until);
-            it.index != broker && it.process.is_some() && counts(it) && !it.disk.host_restarted && holds
+            it.index != broker && it.process.is_some() && counts(it) && !it.disk.has_unreported_loss && holds
         };
         !counts(&brokers[broker]) || self.of(brokers).iter().filter(intact).any(|_| brokers[broker].is_set_certain())
     }
@@ -40,6 +40,11 @@ impl GroundTruth {
     pub fn disk_lost(&mut self, broker: usize, id: Option<BrokerId>) {
         self.gone.extend(id);
         self.promised[broker] = 0;
+    }
+
+    /// The disk of this replica is back.
+    pub fn disk_found(&mut self, id: Option<BrokerId>) {
+        self.gone.retain(|it| Some(*it) != id);
     }
 
     /// Whether the disks of all replicas that could be elected are lost. Then nothing is promised.

@@ -3,6 +3,7 @@
 
 use super::{Controller, INDIRECT_CHECK_US, Inquiry, PROBE_US, Probe, group, ids, view_of};
 use crate::ctx::{NodeId, Point, SimContext, Timer};
+use crate::java::Implementation;
 use crate::mutants::Mutant;
 use crate::net::Port;
 use crate::packet::{Packet, Request, SetId};
@@ -88,14 +89,14 @@ impl MonitorEnvironment for SimulatedEnvironment<'_> {
     }
 
     fn fail_back(&mut self, set: Arc<BrokerSet>, _: BrokerId) {
-        unreachable!("no replica of {} is preferred: see `settings`", set.name);
+        unreachable!("no replica of {} is preferred: see `config`", set.name);
     }
 }
 
 impl SimulatedEnvironment<'_> {
     /// Only the main port is tried: all addresses of a process accept and refuse alike.
     fn connect(&mut self, address: String, probe: Probe) {
-        let (Some(to), Some(it)) = (self.ctx.at(&address.replace('H', "B")), &mut self.it.process) else { return };
+        let (Some(to), Some(it)) = (self.ctx.at(&address), &mut self.it.process) else { return };
         let number = it.next;
         it.next += 1;
         let conn = self.ctx.connect(self.it.node, to, Port::Main);
@@ -110,8 +111,11 @@ pub(super) fn notify(ctx: &mut SimContext, from: NodeId, view: &BrokerSet, id: B
     let to = view.replicas.get(&id).and_then(|it| ctx.at(&it.address));
     let (Some(to), Some(set)) = (to, SetId::named(&view.name)) else { return };
     if ctx.net.hosts[to.0].life.is_some() {
-        let view = view_of(&SetSummary::from(view));
-        ctx.datagram(from, to, Packet::Notify(Box::new(view)));
+        let packet = match ctx.profile.make(to.0 - ctx.profile.controllers) {
+            Implementation::Baton => Packet::Remoting(Box::new(controller::notification(view, &view.replicas[&id]))),
+            Implementation::Java => Packet::Notify(Box::new(view_of(&SetSummary::from(view)))),
+        };
+        ctx.datagram(from, to, packet);
     } else if let Some(wait) = NOTIFY_AGAIN_US.get(attempt) {
         ctx.timer(from, *wait, Timer::Notify { set, id, attempt: attempt + 1 });
     }

@@ -1,8 +1,9 @@
-//! Hands the requests of brokers and operators to the real [`Leader`], and turns its results into replies.
-//! `controller/src/rpc` does so with RocketMQ's headers.
+//! Hands the requests of Baton's brokers to the real [`BrokerRequests`]. Those of RocketMQ's brokers and of operators
+//! have no headers here, and go to the real [`Leader`].
 
 use super::leader::SimulatedProcess;
-use super::{Controller, view_of};
+use super::{Controller, group, view_of};
+use crate::broker::CLUSTER;
 use crate::ctx::{SimContext, Timer};
 use crate::mutants::Mutant;
 use crate::net::ConnId;
@@ -12,70 +13,81 @@ use controller::leader::{ElectError, Leader, LeaderEnvironment, Registration};
 use controller::liveness::{Heartbeat, Input, RaftLease};
 use controller::monitor::{AlterRequest, ElectionRequest};
 use controller::raft::RaftError;
-use controller::replicas::{
-    ApplyBrokerId, CleanLiving, ElectMode, Fence, Outcome, RaftCommand, Refusal, UncleanElection,
-};
+use controller::replicas::{ApplyBrokerId, CleanLiving, ElectMode, Outcome, Refusal, Replicas, UncleanElection};
+use controller::{BrokerRequests, decode_heartbeat, liveness_settings};
 use ha::replica::role::BrokerSetView;
 use node::clock::wall_ms;
-use proto::header::RegisterBrokerToControllerRequest;
+use proto::Command;
+use proto::body::SyncStateSet;
+use proto::code::{request, response};
+use proto::header::{
+    AlterSyncStateSetRequest, BrokerHeartbeatResponse, GetMetadataInfoResponse, RegisterBrokerToControllerRequest,
+};
 
 /// A request whose task has not begun.
-pub struct Asked {
-    conn: ConnId,
-    call: u64,
-    set: SetId,
-    request: Request,
-}
-
-#[derive(Clone, Copy)]
-struct Asker {
-    conn: ConnId,
-    call: u64,
+pub enum Asked {
+    Decoded { call: u64, set: SetId, request: Request },
+    Remoting(Command),
 }
 
 impl Controller {
+    /// Takes a request of one of RocketMQ's brokers.
     pub(super) fn on_call(&mut self, ctx: &mut SimContext, conn: ConnId, call: u64, set: SetId, request: Request) {
-        let asker = Asker { conn, call };
         match request {
             Request::Metadata => {
-                let leadership = self.process.as_ref().map(|it| it.raft.leadership()).unwrap_or_default();
-                let leader = leadership.leader.and_then(|it| self.index_of(it));
-                self.reply(ctx, asker, Reply::Metadata { leading: leadership.leading, leader });
+                ctx.send(conn, self.node, Packet::Reply { id: call, reply: Reply::Metadata { leader: self.leader() } });
             }
             Request::Heartbeat(it) => {
-                let held = self.process.as_ref().is_some_and(|it| it.raft.lease_holds());
-                let held = held || (ctx.is(Mutant::GrantsLeasesWithoutRaftLease) && self.leads());
-                let raft_lease = if held { RaftLease::Held } else { RaftLease::NotHeld };
-                let mut heartbeat = Heartbeat { connection: conn, raft_lease, ..*it };
-                self.note_heartbeat(ctx, conn, set, &heartbeat);
-                if ctx.is(Mutant::BeginsLostSetsAnew) {
-                    (heartbeat.promised, heartbeat.epoch) = (None, heartbeat.epoch.min(0));
-                }
-                if ctx.is(Mutant::RemembersEveryLeaver) {
-                    heartbeat.min_in_sync = Some(i32::MAX);
-                }
-                if ctx.is(Mutant::ExpiresBeforeTheLease) || ctx.is(Mutant::GivesUpTooSoon) {
-                    heartbeat.timeout /= 2;
-                }
-                if let Some(mut reply) = self.step(ctx, Input::Heartbeat(heartbeat)) {
-                    self.note_answer(ctx, set, &reply);
-                    if let (true, Reply::Heartbeat { lease, .. }) = (ctx.is(Mutant::ExpiresBeforeTheLease), &mut reply)
-                    {
-                        *lease = lease.map(|it| it * 2);
-                    }
-                    self.reply(ctx, asker, reply);
-                }
+                self.on_heartbeat(ctx, Heartbeat { connection: conn, raft_lease: self.raft_lease(ctx), ..*it });
             }
-            request => {
-                let Some(it) = &mut self.process else { return };
-                let number = it.next;
-                it.next += 1;
-                it.asked.insert(number, Asked { conn, call, set, request });
-                // Each request has a task of its own, so requests overtake each other.
-                let lag = ctx.rng.between(10, ctx.profile.task_us);
-                ctx.timer(self.node, lag, Timer::Handle(number));
-            }
+            request => self.handle_soon(ctx, conn, Asked::Decoded { call, set, request }),
         }
+    }
+
+    /// Takes a request of one of Baton's brokers.
+    pub(super) fn on_remoting(&mut self, ctx: &mut SimContext, conn: ConnId, command: Command) {
+        let (Some(it), success) = (&self.process, Command::response(response::SUCCESS)) else { return };
+        let answer = match command.code {
+            request::CONTROLLER_GET_METADATA_INFO => success.with_header(&GetMetadataInfoResponse {
+                controller_leader_address: self.leader().map(group::address),
+                is_leader: self.leads(),
+                ..Default::default()
+            }),
+            request::BROKER_HEARTBEAT => {
+                let heartbeat = decode_heartbeat(&command, conn, &it.config, self.raft_lease(ctx));
+                let Some(answer) = self.on_heartbeat(ctx, heartbeat.expect("a broker's heartbeat")) else { return };
+                success.with_header(&answer)
+            }
+            _ => return self.handle_soon(ctx, conn, Asked::Remoting(command)),
+        };
+        ctx.send(conn, self.node, Packet::Remoting(Box::new(answer.answering(command.opaque))));
+    }
+
+    fn leader(&self) -> Option<usize> {
+        self.index_of(self.process.as_ref()?.raft.leadership().leader?)
+    }
+
+    fn raft_lease(&self, ctx: &SimContext) -> RaftLease {
+        let held = self.process.as_ref().is_some_and(|it| it.raft.lease_holds());
+        let held = held || (ctx.is(Mutant::GrantsLeasesWithoutRaftLease) && self.leads());
+        if held { RaftLease::Held } else { RaftLease::NotHeld }
+    }
+
+    fn on_heartbeat(&mut self, ctx: &mut SimContext, mut heartbeat: Heartbeat) -> Option<BrokerHeartbeatResponse> {
+        let set = SetId::named(&heartbeat.broker_set)?;
+        self.note_heartbeat(ctx, heartbeat.connection, set, &heartbeat);
+        match ctx.mutant {
+            Some(Mutant::BeginsLostSetsAnew) => heartbeat.epoch = heartbeat.epoch.min(0),
+            Some(Mutant::RemembersEveryLeaver) => heartbeat.min_in_sync = Some(i32::MAX),
+            Some(Mutant::ExpiresBeforeTheLease | Mutant::GivesUpTooSoon) => heartbeat.timeout /= 2,
+            _ => {}
+        }
+        let mut answer = self.step(ctx, Input::Heartbeat(heartbeat))?;
+        if let Some(lease) = &mut answer.lease_mills {
+            self.note_lease(ctx, set, *lease);
+            *lease *= if ctx.is(Mutant::ExpiresBeforeTheLease) { 2 } else { 1 };
+        }
+        Some(answer)
     }
 
     /// Tells the checks that a replica's heartbeat arrived.
@@ -89,40 +101,49 @@ impl Controller {
 
     /// Checks the answer to a heartbeat. S5: only a leader grants leases. S10: it grants none while a switchover is
     /// undecided.
-    fn note_answer(&self, ctx: &mut SimContext, set: SetId, reply: &Reply) {
-        let Reply::Heartbeat { lease: Some(lease), .. } = reply else { return };
+    fn note_lease(&self, ctx: &mut SimContext, set: SetId, lease: i64) {
         ctx.truth(set).answers_as_leader(self.index);
         let switching = self.process.as_ref().is_some_and(|it| it.tasks.is_switching(set));
-        if switching && *lease > 0 {
+        if switching && lease > 0 {
             let why = format!("C{} grants a lease of {lease} ms while it moves mastership", self.index + 1);
             ctx.truth(set).fail("S10", why);
         }
     }
 
-    fn reply(&self, ctx: &mut SimContext, to: Asker, reply: Reply) {
-        ctx.send(to.conn, self.node, Packet::Reply { id: to.call, reply });
+    /// Each request has a task of its own, so requests overtake each other.
+    fn handle_soon(&mut self, ctx: &mut SimContext, conn: ConnId, asked: Asked) {
+        let Some(it) = &mut self.process else { return };
+        let number = it.next;
+        it.next += 1;
+        it.asked.insert(number, (conn, asked));
+        let lag = ctx.rng.between(10, ctx.profile.task_us);
+        ctx.timer(self.node, lag, Timer::Handle(number));
     }
 
     /// Begins the task of a broker's request.
     pub(super) fn handle(&mut self, ctx: &mut SimContext, number: u64) {
         let Some(it) = &mut self.process else { return };
-        let Some(Asked { conn, call, set, mut request }) = it.asked.remove(&number) else { return };
-        if let Request::Alter { epoch, set_epoch, .. } = &mut request
-            && let Some(known) = it.raft.applied().get(set.name()).filter(|_| ctx.is(Mutant::AltersWithoutCompare))
-        {
-            (*epoch, *set_epoch) = (known.master_epoch, known.sync_state_set_epoch);
+        let Some((conn, mut asked)) = it.asked.remove(&number) else { return };
+        if let (Asked::Remoting(command), true) = (&mut asked, ctx.is(Mutant::AltersWithoutCompare)) {
+            skip_comparison(command, it.raft.applied());
         }
-        let (env, node, unclean) = (it.tasks.environment(), self.node, super::settings(ctx).unclean);
+        let (env, node, config) = (it.tasks.environment(), self.node, it.config.clone());
         env.clone().spawn(async move {
-            let reply = match serve(Leader::new(env.clone()), set, request, unclean).await {
-                Ok(reply) => reply,
-                Err(RaftError::NotLeader) => Reply::NotLeader,
-                Err(_) => Reply::Failed,
+            let leader = Leader::new(env.clone());
+            let answer = match asked {
+                Asked::Remoting(command) => {
+                    let answer = BrokerRequests { leader: &leader, config: &config }.answer(&command).await;
+                    Packet::Remoting(Box::new(answer.answering(command.opaque)))
+                }
+                Asked::Decoded { call, set, request } => {
+                    let reply = serve(leader, set, request, liveness_settings(&config).unclean).await;
+                    Packet::Reply { id: call, reply: reply.unwrap_or(Reply::Failed) }
+                }
             };
             env.send(move |ctx| {
                 // The process may die between the decision and this answer.
                 if !ctx.burns() {
-                    ctx.send(conn, node, Packet::Reply { id: call, reply });
+                    ctx.send(conn, node, answer);
                 }
             });
         });
@@ -132,12 +153,22 @@ impl Controller {
     pub(super) fn on_order(&mut self, ctx: &mut SimContext, set: SetId, request: Request) {
         let Some(it) = self.process.as_ref().filter(|_| self.leads()) else { return };
         ctx.say(self.node, format_args!("is told for set {}: {request:?}", set.name()));
-        let (env, node, unclean) = (it.tasks.environment(), self.node, super::settings(ctx).unclean);
+        let (env, node, unclean) = (it.tasks.environment(), self.node, liveness_settings(&it.config).unclean);
         env.clone().spawn(async move {
             let reply = serve(Leader::new(env.clone()), set, request, unclean).await;
             env.send(move |ctx| ctx.say(node, format_args!("answers the operator of set {}: {reply:?}", set.name())));
         });
     }
+}
+
+/// For a planted bug: lets a proposal name the epochs that the controllers have.
+fn skip_comparison(command: &mut Command, state: &Replicas) -> Option<()> {
+    let known = state.get(&command.header::<AlterSyncStateSetRequest>().ok()?.broker_name)?;
+    let proposed: SyncStateSet = proto::json::from_slice(&command.body).ok()?;
+    let proposed = SyncStateSet { sync_state_set_epoch: known.sync_state_set_epoch, ..proposed };
+    command.body = proto::json::to_vec(&proposed).into();
+    command.ext.insert("masterEpoch".into(), known.master_epoch.to_string());
+    Some(())
 }
 
 async fn serve(
@@ -147,8 +178,8 @@ async fn serve(
     unclean: UncleanElection,
 ) -> Result<Reply, RaftError> {
     let (broker_set, at_ms) = (set.name().to_owned(), wall_ms());
-    let elect = async |id, mode, promised| match leader
-        .elect(ElectionRequest { broker_set: set.name().to_owned(), id, mode, promised, unclean })
+    let elect = async |id, mode| match leader
+        .elect(ElectionRequest { broker_set: set.name().to_owned(), id, mode, promised: 0, unclean })
         .await
     {
         Ok(outcome) => Ok(reply_to(outcome)),
@@ -157,33 +188,27 @@ async fn serve(
     };
     match request {
         Request::NextId => leader.next_broker_id(broker_set).await.map(Reply::Id),
-        Request::Poll { boot_id } | Request::Elect { boot_id, .. }
-            if leader.is_unregistered(&broker_set, boot_id.clone()).await? =>
-        {
-            Ok(Reply::Unregistered)
-        }
-        Request::Poll { .. } => {
+        Request::Poll => {
             let summary = leader.summary(broker_set).await?;
             Ok(summary.map_or(Reply::Unregistered, |it| Reply::View(Box::new(view_of(&it)))))
         }
-        Request::ApplyId { id, check_code, promised } => {
-            let change =
-                ApplyBrokerId { cluster: "c".to_owned(), broker_set, id, check_code, max_sets: None, promised, at_ms };
+        Request::ApplyId { id, check_code } => {
+            let change = ApplyBrokerId {
+                cluster: CLUSTER.to_owned(),
+                broker_set,
+                id,
+                check_code,
+                max_sets: None,
+                promised: None,
+                at_ms,
+            };
             leader.apply_broker_id(change).await.map(reply_to)
         }
-        Request::Register { id, address, boot_id, unclean, promised, withdrawn, last_role } => {
-            let members = last_role.iter().flat_map(|it| &it.sync_state_set).map(ToString::to_string);
+        Request::Register { id, address } => {
             let request = RegisterBrokerToControllerRequest {
                 broker_name: broker_set,
                 broker_id: id,
-                ha_address: boot_id.is_some().then(|| address.replace('B', "H")),
                 broker_address: address,
-                boot_id,
-                unclean_shutdown: Some(unclean),
-                promised_epoch: Some(promised),
-                withdrawn_epoch: withdrawn,
-                last_role_epoch: last_role.as_ref().map(|it| it.epoch),
-                last_sync_state_set: Some(members.collect::<Vec<_>>().join(";")),
                 ..Default::default()
             };
             Ok(match leader.register(request).await? {
@@ -193,19 +218,13 @@ async fn serve(
                 Registration { outcome, .. } => reply_to(outcome),
             })
         }
-        Request::Alter { master, epoch: master_epoch, set_epoch: sync_state_set_epoch, fence: true, .. } => {
-            let fence = Fence { broker_set, master, master_epoch, sync_state_set_epoch, at_ms };
-            leader.propose(RaftCommand::Fence(fence)).await.map(reply_to)
-        }
-        Request::Alter {
-            master, epoch: master_epoch, set: sync_state_set, set_epoch: sync_state_set_epoch, ..
-        } => {
+        Request::Alter { master, epoch: master_epoch, set: sync_state_set, set_epoch: sync_state_set_epoch } => {
             let asked = AlterRequest { broker_set, master, master_epoch, sync_state_set, sync_state_set_epoch };
             leader.alter(asked).await.map(reply_to)
         }
-        Request::Elect { id, promised, .. } => elect(Some(id), ElectMode::Best, promised).await,
-        Request::ElectBest => elect(None, ElectMode::Best, 0).await,
-        Request::Designate { id } => elect(Some(id), ElectMode::Designated, 0).await,
+        Request::Elect { id } => elect(Some(id), ElectMode::Best).await,
+        Request::ElectBest => elect(None, ElectMode::Best).await,
+        Request::Designate { id } => elect(Some(id), ElectMode::Designated).await,
         Request::Switchover => {
             let Some(set) = leader.set(broker_set).await? else { return Ok(Reply::Unregistered) };
             Ok(leader.switch_over(&set, None, Reason::Operator).await.map_or(Reply::Failed, |_| Reply::Done))

@@ -156,7 +156,7 @@ impl Leading {
             host.ctx.reaches(Point::Joining, host.node);
         }
         host.ctx.truth(host.set).proposes(epoch, set_epoch, &set);
-        Some(Request::Alter { master: self.me, epoch, set, set_epoch, fence: false })
+        Some(Request::Alter { master: self.me, epoch, set, set_epoch })
     }
 
     /// Returns the replicas that count. While a proposal has no answer, these are the members of both sets.

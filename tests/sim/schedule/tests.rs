@@ -23,6 +23,9 @@ seed 17; network 3; calm at 9000 ms; without loss; without slow packets
 3004 ms: remove leader
 3004 ms: wipe B3 for 40 ms
 3004 ms: fill B3 for 40 ms
+3004 ms: unmount B3 for 40 ms
+3004 ms: unmount the log of B3 for 40 ms
+3004 ms: restore B3 after 40 ms
 3004 ms: expire B3
 3004 ms: delete b
 3004 ms: jump a.master by -3600000 ms

@@ -5,7 +5,6 @@ use super::World;
 use crate::ctx::{Event, NodeId};
 use crate::faults::Fault;
 use crate::java::Implementation;
-use crate::mutants::Mutant;
 use crate::packet::SetId;
 use crate::schedule::{Act, Direction, Group, Partition, Target};
 
@@ -22,6 +21,7 @@ impl World {
             Fault::Heal(from, to) => self.ctx.heal(from, to),
             Fault::Resume(node) => self.go_on(node),
             Fault::Start(node) => self.start(node),
+            Fault::Remount(index) => self.remount(index),
             Fault::Operator => self.operate(),
             Fault::Calm => self.calm_down(),
             Fault::Look => self.look(),
@@ -29,7 +29,7 @@ impl World {
         }
     }
 
-    fn later(&mut self, after: u64, fault: Fault) {
+    pub(super) fn later(&mut self, after: u64, fault: Fault) {
         self.ctx.event_queue.put(self.ctx.now + after, Event::Fault(fault));
     }
 
@@ -111,6 +111,9 @@ impl World {
             }
             Act::Wipe { who: Target::Controllers, back } => self.replace_all_controllers(back),
             Act::Wipe { who, back } => self.each(who, node_id, |world, node| world.exchange_disk(node, back)),
+            Act::Remount { who, meanwhile, lasts } => {
+                self.each(who, node_id, |world, node| world.unmount(node, meanwhile, lasts));
+            }
             Act::Fill { who, lasts } => self.each(who, node_id, |world, node| {
                 if let Some(index) = world.broker_index(node) {
                     world.ctx.say(node, format_args!("its disk is full"));
@@ -197,30 +200,15 @@ impl World {
     /// Exchanges a disk only if the rules promise something afterwards: not of the last replica that has everything,
     /// and not of a second controller.
     fn exchange_disk(&mut self, node: NodeId, back: u64) {
-        match self.broker_index(node) {
-            Some(index) => {
-                let (set, id) = (self.brokers[index].set, self.brokers[index].identity());
-                if self.brokers[index].make == Implementation::Java
-                    || !self.ctx.truths[set.0].may_lose_disk(&self.brokers, index)
-                {
-                    return;
-                }
-                self.ctx.say(node, format_args!("is killed, and its disk is exchanged for an empty one"));
-                self.stop(node);
-                let empty = self.brokers[index].disk.exchanged();
-                let lost = std::mem::replace(&mut self.brokers[index].disk, empty);
-                if self.ctx.is(Mutant::KeepsIdentityOfLostDisk) {
-                    self.brokers[index].disk.identity = lost.identity;
-                } else {
-                    self.ctx.truth(set).disk_lost(index, id);
-                }
-            }
+        let broker = self.broker_index(node);
+        if !broker.map_or_else(|| self.may_lose_controller(node.0), |index| self.may_lose_store(index)) {
+            return;
+        }
+        self.ctx.say(node, format_args!("is killed, and its disk is exchanged for an empty one"));
+        self.stop(node);
+        match broker {
+            Some(index) => self.lose_store(index),
             None => {
-                if !self.may_lose_controller(node.0) {
-                    return;
-                }
-                self.ctx.say(node, format_args!("is killed, and its disk is exchanged for an empty one"));
-                self.stop(node);
                 self.controllers[node.0].wipe();
                 self.replace(node.0);
             }

@@ -113,10 +113,7 @@ impl MasterLink {
         let config = &self.shared.config;
         SlaveConfig {
             me: self.me,
-            set_digest: match &self.master.boot_id {
-                Some(boot_id) => proto::ha::master_digest(&config.cluster_name, &config.broker_name, boot_id),
-                None => proto::ha::set_digest(&config.cluster_name, &config.broker_name),
-            },
+            set_digest: self.master.digest(&config.cluster_name, &config.broker_name),
             promised: self.epoch,
             peer: match &self.roles {
                 RoleSource::Fixed(_) => Peer::Fixed,

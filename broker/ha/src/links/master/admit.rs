@@ -5,10 +5,7 @@ use crate::slave_access::Needs;
 use bytes::{Buf, BytesMut};
 use node::access::Secret;
 use node::log_limiter::LogLimiter;
-use proto::ha::{
-    HaProtocol, SignedHandshake, SlaveHandshake, SlaveKind, decode_signature, encode_challenge, master_digest,
-    set_digest,
-};
+use proto::ha::{HaProtocol, SignedHandshake, SlaveHandshake, SlaveKind, decode_signature, encode_challenge};
 use proto::{BrokerId, Decoded};
 use std::collections::BTreeSet;
 use tokio::io::AsyncWriteExt;
@@ -44,10 +41,8 @@ impl SlaveLink {
     /// Also fails for a slave that wants another process at this address: it would cut its log to this one's (S9).
     fn check_set(&self, slave: &SlaveHandshake) -> anyhow::Result<()> {
         let (config, id) = (&self.shared.config, slave.slave);
-        let (cluster, set) = (&config.cluster_name, &config.broker_name);
-        let of_process = self.known_replicas.own_boot_id().map_or(0, |it| master_digest(cluster, set, it));
         anyhow::ensure!(
-            [0, set_digest(cluster, set), of_process].contains(&slave.set_digest),
+            slave.wants(&config.cluster_name, &config.broker_name, self.known_replicas.own_boot_id()),
             "replica {id} wants an earlier process at this address, or belongs to another broker set, whose master \
              has named an HA address that leads here. If this goes on, correct `brokerIP2` and `haListenPort` of that \
              master"
