@@ -11,8 +11,8 @@ use proto::properties;
 use proto::timer::TimerRank;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Popped messages that are kept, and as many acknowledgements. They take some 200 MB, and a master has so many only if
-/// nobody acknowledges anything.
+/// Popped messages that are kept, and as many acknowledgements. They take some 200 MB. A master has so many if
+/// its groups pop 17,000 messages a second, and hide each for a minute.
 const MOST: usize = if cfg!(test) { 6 } else { 1_000_000 };
 
 /// The kinds of records, by their tags.
@@ -55,6 +55,13 @@ pub struct OpenMessage {
     pub message: InFlight,
 }
 
+/// What a RocketMQ master has left to do.
+pub struct Unfinished {
+    pub open: Vec<OpenMessage>,
+    /// Queues with too many records. Their groups have to pop everything again from these offsets on.
+    pub again_from: BTreeMap<GroupQueue, i64>,
+}
+
 /// The records that were read so far, in any order.
 #[derive(Debug, Default)]
 pub struct PopRecords {
@@ -66,24 +73,25 @@ pub struct PopRecords {
     popped: usize,
     /// Messages in `acks`.
     acked: usize,
-    dropped: usize,
+    /// The lowest offset of the checkpoints that were not kept, in each queue.
+    dropped_from: BTreeMap<GroupQueue, i64>,
 }
 
 impl PopRecords {
     /// Adds a record. Ignores what cannot be read, as RocketMQ does.
     pub fn add(&mut self, record: PopRecord, body: &[u8]) {
-        let kept = if record == PopRecord::CheckPoint { self.popped } else { self.acked };
-        if kept >= MOST {
-            self.dropped += 1;
-            return;
-        }
         match record {
             PopRecord::CheckPoint => {
-                if let Some((id, point)) = check_point(body) {
+                let Some((id, point)) = check_point(body) else { return };
+                if self.popped < MOST {
                     self.popped += point.open_offsets().len().max(1);
                     self.check_points.insert(id, point);
+                } else if self.dropped_from.get(&id.queue).is_none_or(|it| id.start_offset < *it) {
+                    self.dropped_from.insert(id.queue, id.start_offset);
                 }
             }
+            // Its messages come again.
+            PopRecord::Ack if self.acked >= MOST => {}
             PopRecord::Ack => {
                 let Ok(ack) = proto::json::from_slice::<PopAck>(body) else { return };
                 let id = pop_id(&ack.topic, &ack.consumer_group, ack.queue_id, ack.start_offset, ack.pop_time);
@@ -99,13 +107,8 @@ impl PopRecords {
         self.finished.extend(check_point(body).map(|it| it.0));
     }
 
-    /// Records that were not kept, because there are too many.
-    pub fn dropped(&self) -> usize {
-        self.dropped
-    }
-
-    pub fn open(self) -> Vec<OpenMessage> {
-        let PopRecords { check_points, acks, finished, .. } = self;
+    pub fn unfinished(self) -> Unfinished {
+        let PopRecords { check_points, acks, finished, dropped_from: mut again_from, .. } = self;
         let mut open = Vec::new();
         for (id, point) in check_points.into_iter().filter(|it| !finished.contains(&it.0)) {
             let acked = acks.get(&id);
@@ -116,9 +119,12 @@ impl PopRecords {
                 is_suspended: point.suspend,
             };
             let offsets = point.open_offsets().into_iter().filter(|it| !acked.is_some_and(|acked| acked.contains(it)));
-            open.extend(offsets.map(|offset| OpenMessage { queue: id.queue.clone(), offset, message }));
+            match again_from.get_mut(&id.queue) {
+                Some(from) => *from = offsets.fold(*from, i64::min),
+                None => open.extend(offsets.map(|offset| OpenMessage { queue: id.queue.clone(), offset, message })),
+            }
         }
-        open
+        Unfinished { open, again_from }
     }
 }
 
@@ -154,16 +160,17 @@ mod tests {
         records.add(PopRecord::CheckPoint, b"no checkpoint");
         records.add(PopRecord::CheckPoint, point(20, 2).as_bytes());
         records.add_finished(point(20, 2).as_bytes());
-        let open: Vec<_> = records.open().into_iter().map(|it| (it.offset, it.message.visible_at)).collect();
+        let open: Vec<_> = records.unfinished().open.into_iter().map(|it| (it.offset, it.message.visible_at)).collect();
         assert_eq!(open, [(11, 60_001)], "another pop's acknowledgement does not count");
     }
 
     #[test]
-    fn only_so_many_messages_are_kept() {
+    fn a_queue_with_too_many_records_is_popped_again() {
         let mut records = PopRecords::default();
         (1..=3).for_each(|it| records.add(PopRecord::CheckPoint, point(10 * it, it).as_bytes()));
         records.add(PopRecord::Ack, br#"{"ao":10,"bn":"b","c":"G","pt":1,"q":0,"so":10,"t":"T"}"#);
-        assert_eq!((records.dropped(), records.open().len()), (1, 5));
+        let Unfinished { open, again_from } = records.unfinished();
+        assert_eq!((open, again_from.into_values().collect()), (vec![], vec![11]));
     }
 
     #[test]

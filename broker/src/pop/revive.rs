@@ -5,7 +5,7 @@
 //! if this master had handed them out. The offsets of `CID_RMQ_SYS_REVIVE_GROUP` say how far the records are read. A
 //! Baton master writes none, so its successor finds nothing new.
 
-use super::checkpoints::{OpenMessage, PopRecord, PopRecords};
+use super::checkpoints::{OpenMessage, PopRecord, PopRecords, Unfinished};
 use crate::broker::Broker;
 use node::clock::wall_ms;
 use proto::Epoch;
@@ -189,12 +189,18 @@ fn is_late(kind: PopRecord, body: &[u8]) -> bool {
 }
 
 fn put_in_flight(broker: &Broker, records: PopRecords) {
-    if records.dropped() > 0 {
-        let advice = "reset the groups that pop to the time before this replica became master";
-        let dropped = records.dropped();
-        tracing::error!(dropped, advice, "a RocketMQ master had too much in flight: some messages do not come again");
+    let Unfinished { open, again_from } = records.unfinished();
+    for (queue, from) in again_from {
+        let committed = broker.metadata.offsets().get(&queue.group, &queue.topic, queue.queue_id);
+        if let Some(from) = committed.map(|it| it.min(from)) {
+            tracing::warn!(
+                ?queue,
+                from,
+                "a RocketMQ master had too much in flight: the group pops these messages again"
+            );
+            broker.pops.reset(&broker.metadata, &queue, from);
+        }
     }
-    let open = records.open();
     if open.is_empty() {
         return;
     }

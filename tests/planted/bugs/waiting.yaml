@@ -346,3 +346,11 @@
     - file: broker/src/pop/table.rs
       sound: 'self.done_ahead < MOST_DONE_AHEAD_IN_ALL'
       faulty: 'true'
+
+- name: BusyJavaMastersPopsAreDropped
+  what: the newest messages in flight of a busy RocketMQ master never come again
+  test: pop::checkpoints::tests::a_queue_with_too_many_records_is_popped_again
+  edits:
+    - file: broker/src/pop/checkpoints.rs
+      sound: 'self.dropped_from.get(&id.queue).is_none_or(|it| id.start_offset < *it)'
+      faulty: 'false'
