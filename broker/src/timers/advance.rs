@@ -121,7 +121,10 @@ fn move_timer(
 ) -> Result<bool, InternalAppendError> {
     let longest_ms = if entry.offset < stay.leave_below { 0 } else { stay.longest_ms };
     let waiting = broker.metadata.offsets().delays().timers().waiting.values().sum();
-    let Some(stored) = broker.store.store_time(TIMER_TOPIC, 0, ranked.1) else { return Ok(false) };
+    let Some(stored) = broker.store.store_time(TIMER_TOPIC, 0, ranked.1) else {
+        // A timer that is lost for good must not keep the log until it is due.
+        return Ok(matches!(broker.store.waiting_record((TIMER_TOPIC, 0, ranked.1), entry), Ok(None)));
+    };
     if !broker.timers.schedule.lock().has_to_move(ranked, stored, wall_ms(), longest_ms, waiting) {
         return Ok(false);
     }
@@ -135,8 +138,7 @@ fn move_timer(
             Err(InternalAppendError::Illegal(_)) => Ok(false),
             Err(not_now) => Err(not_now),
         })?;
-    // What cannot be read is skipped when it is due.
-    Ok(has_moved.unwrap_or(false))
+    Ok(has_moved.unwrap_or(true))
 }
 
 /// The position in the log of the first timer that waits. Everything behind it has to be kept.

@@ -354,3 +354,11 @@
     - file: broker/src/pop/checkpoints.rs
       sound: 'self.dropped_from.get(&id.queue).is_none_or(|it| id.start_offset < *it)'
       faulty: 'false'
+
+- name: LostTimerKeepsTheLog
+  what: a timer that the disk has lost keeps the whole log until it is due
+  test: rpc::tests::timers::a_timer_that_the_disk_has_lost_does_not_keep_the_log
+  edits:
+    - file: broker/src/timers/advance.rs
+      sound: 'matches!(broker.store.waiting_record((TIMER_TOPIC, 0, ranked.1), entry), Ok(None))'
+      faulty: 'false'

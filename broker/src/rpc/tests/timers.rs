@@ -6,6 +6,7 @@ use node::clock::wall_ms;
 use proto::timer::{RecallHandle, TimerCheckpoint, TimerKind, TimerRank};
 use proto::topic::TIMER_TOPIC;
 use std::collections::BTreeSet;
+use std::os::unix::fs::FileExt;
 
 /// Longer than any test.
 const NEVER_MS: i64 = 1_000_000;
@@ -236,6 +237,22 @@ async fn a_message_that_waits_for_long_is_moved_and_comes_once() {
     let answer = broker.call(Command::request(request::GET_TIMER_METRICS)).await;
     let metrics: TimerMetrics = proto::json::from_slice(&answer.body).expect("numbers");
     assert_eq!(metrics.timing_count.get("T").map(|it| it.count), Some(1));
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_timer_that_the_disk_has_lost_does_not_keep_the_log() {
+    let broker = start().await;
+    send_after(&broker, "never", NEVER_MS).await;
+    wait_progress(&broker, |it| it.read_to == 1).await;
+    let path = broker.root.path().join("commitlog/00000000000000000000");
+    let body = std::fs::read(&path).expect("the log").windows(5).position(|it| it == b"never").expect("the timer");
+    let log = std::fs::OpenOptions::new().write(true).open(path).expect("the log");
+    log.write_all_at(b"lost!", body as u64).expect("written");
+    for at in 0..12 {
+        send_after(&broker, &format!("quick {at}"), 1).await;
+    }
+    wait_progress(&broker, |it| it.first_open == Some(13)).await;
     broker.stop().await;
 }
 
