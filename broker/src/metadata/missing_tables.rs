@@ -15,14 +15,15 @@ pub const ROCKSDB_WAY_BACK: &str = "Topics, groups and offsets of such a store a
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MissingTables {
     #[error(
-        "{found}: RocketMQ kept this store with `storeType=defaultRocksDB`, and {missing} is missing. {way_back}",
+        "{found}: RocketMQ kept this store with `storeType=defaultRocksDB`, so {file} is missing or out of date. \
+         {way_back}. When that is done, or if RocketMQ ran last without that key, move this folder away",
         way_back = ROCKSDB_WAY_BACK
     )]
-    RocksDb { found: String, missing: &'static str },
+    RocksDb { found: String, file: &'static str },
     #[error(
-        "{found}: RocketMQ kept the consumers' offsets of this store with `enableLmq=true`, and consumerOffset.json \
-         is missing. Copy lmqConsumerOffset.json to consumerOffset.json in that folder: it has the offsets of all \
-         ordinary groups in the same format"
+        "{found}: RocketMQ kept the consumers' offsets of this store with `enableLmq=true`. Rename this file to \
+         consumerOffset.json, which is missing or out of date. If a broker has since run without that key, or was \
+         Baton's, move this file away instead"
     )]
     Lmq { found: String },
     #[error(
@@ -55,15 +56,15 @@ pub fn check(root: &Path) -> Result<(), MissingTables> {
         ("subscriptionGroups", "subscriptionGroup.json"),
         ("consumerOffsets", "consumerOffset.json"),
     ];
-    for (folder, missing) in rocksdb {
+    for (folder, file) in rocksdb {
         let found = config.join(folder);
         // Every RocksDB database has this file.
-        if found.join("CURRENT").exists() && lacks(missing) {
-            return Err(MissingTables::RocksDb { found: found.display().to_string(), missing });
+        if found.join("CURRENT").exists() {
+            return Err(MissingTables::RocksDb { found: found.display().to_string(), file });
         }
     }
     let lmq = config.join("lmqConsumerOffset.json");
-    if lmq.exists() && lacks("consumerOffset.json") {
+    if lmq.exists() {
         return Err(MissingTables::Lmq { found: lmq.display().to_string() });
     }
     let Some(topic) = topic_with_messages(root) else { return Ok(()) };
@@ -136,11 +137,15 @@ mod tests {
         let why = refusal().expect_err("topics in RocksDB");
         assert!(why.contains("config/topics") && why.contains("rocksDBConfigToJson"), "{why}");
         put("topics.json");
+        refusal().expect_err("that file may be from before RocksDB");
+        std::fs::remove_dir_all(config.join("topics")).expect("removed");
         assert_eq!(refusal(), Ok(()), "converted");
         put("lmqConsumerOffset.json");
         let why = refusal().expect_err("offsets beside");
-        assert!(why.contains("lmqConsumerOffset.json") && why.contains("Copy"), "{why}");
+        assert!(why.contains("lmqConsumerOffset.json") && why.contains("Rename"), "{why}");
         put("consumerOffset.json");
+        refusal().expect_err("that file may be from before `enableLmq`");
+        std::fs::rename(config.join("lmqConsumerOffset.json"), config.join("consumerOffset.json")).expect("renamed");
         assert_eq!(refusal(), Ok(()));
     }
 }

@@ -79,6 +79,9 @@ pub struct OffsetFile {
     /// The queues in which an operator has moved the group, and in which it has not begun to read there.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub reset_queues: ResetQueues,
+    /// Where RocketMQ keeps the offsets of groups named `%LMQ%…`, by `topic@group`. Baton has them in `offset_table`.
+    #[serde(skip_serializing)]
+    pub lmq_offset_table: BTreeMap<String, i64>,
 }
 
 fn key(topic: &str, group: &str) -> String {
@@ -86,7 +89,10 @@ fn key(topic: &str, group: &str) -> String {
 }
 
 impl OffsetTable {
-    pub fn from_file(file: OffsetFile) -> OffsetTable {
+    pub fn from_file(mut file: OffsetFile) -> OffsetTable {
+        for (key, offset) in file.lmq_offset_table {
+            file.offset_table.entry(key).or_default().insert(0, offset);
+        }
         let resets = ResetTable::new(file.reset_queues);
         let mut this = OffsetTable { version: file.data_version, resets, ..Default::default() };
         this.merge(file.offset_table, file.pop_table);
@@ -99,6 +105,7 @@ impl OffsetTable {
             offset_table: self.newer_than(None),
             pop_table: self.popped_newer_than(None),
             reset_queues: self.resets.queues().clone(),
+            lmq_offset_table: BTreeMap::new(),
         }
     }
 

@@ -317,3 +317,19 @@
     - file: broker/ha/src/controllers.rs
       sound: 'self.master_elsewhere.lock().clone()'
       faulty: 'None'
+
+- name: StaleJsonHidesRocksDb
+  what: tables from before RocksDB are taken for the present ones
+  test: metadata::missing_tables::tests::tables_that_are_kept_elsewhere_are_not_taken_for_none
+  edits:
+    - file: broker/src/metadata/missing_tables.rs
+      sound: 'found.join("CURRENT").exists()'
+      faulty: 'found.join("CURRENT").exists() && lacks(file)'
+
+- name: LightGroupsOffsetsAreIgnored
+  what: RocketMQ's second table of offsets is not read
+  test: tables::offsets::tests::rocketmqs_offsets_of_light_groups_are_read
+  edits:
+    - file: broker/src/tables/offsets.rs
+      sound: 'file.lmq_offset_table'
+      faulty: 'BTreeMap::new()'

@@ -181,3 +181,9 @@ fn long_names_fill_the_table_before_its_number_of_offsets_does() {
     table.remove_group("00000");
     assert!(table.has_room("another", &topic, 0));
 }
+
+#[test]
+fn rocketmqs_offsets_of_light_groups_are_read() {
+    let file = proto::json::from_slice(br#"{"offsetTable":{},"lmqOffsetTable":{"%LMQ%q@%LMQ%g":5}}"#).expect("a table");
+    assert_eq!(OffsetTable::from_file(file).get("%LMQ%g", "%LMQ%q", 0), Some(5));
+}
