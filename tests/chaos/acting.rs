@@ -113,6 +113,11 @@ fn a_slave_delivers_to_another_master_and_gives_the_progress_back() {
     });
     wait_until("the slave knows that", TIMEOUT, || delivered(&slave) == Some(DELAYED));
     assert_eq!(pop(&slave), 1, "the slave does not hand out again what is invisible");
+    let mut consumer = wire::Connection::open(&slave, TIMEOUT).expect("connected");
+    for outside in [-1, 1_000] {
+        let next = queries::pull(&mut consumer, "orders", 0, outside).map(|it| it.1);
+        assert_eq!(next, Ok(outside), "only the master knows where the queue begins and ends");
+    }
     let committed = queries::commit_offset(&slave, "readers", "orders", 0, 1).expect("an answer");
     assert_eq!(committed.code, queries::OK, "{:?}", committed.remark);
     // The slave's new process has never been connected to the master.

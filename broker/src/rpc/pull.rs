@@ -13,7 +13,8 @@ use crate::connection_state::ConnectionState;
 use crate::consume::long_polling::{self, NewestPull};
 use crate::consume::page_cache;
 use crate::consume::pull_decision::{
-    MasterCertainty, PullDecision, PullWait, QueueState, ReadAuthority, ReplicaState, decide, master_may_have,
+    Freshness, MasterCertainty, PullDecision, PullWait, QueueState, ReadAuthority, ReplicaState, decide,
+    master_may_have,
 };
 use crate::consume::read_replica::{self, ReadableReplicas};
 use crate::statistics::QueueRead;
@@ -444,7 +445,12 @@ async fn replaced(newest: Option<&mut NewestPull>) {
 fn standing(broker: &Broker) -> (ReadAuthority, ReadableReplicas) {
     let reads_alone = broker.is_master() && !broker.live().slave_read_enable;
     let view = if reads_alone { ReadableReplicas::default() } else { ReadableReplicas::of(broker) };
-    let replica = if broker.serves_groups() { master_state(broker) } else { ReplicaState::Slave(view.freshness()) };
+    let replica = match broker.is_master() {
+        true => master_state(broker),
+        // No replica has more for now. But the master may return with messages that this one has never copied.
+        false if broker.is_acting_master() => ReplicaState::Slave(Freshness::UpToDate),
+        false => ReplicaState::Slave(view.freshness()),
+    };
     (ReadAuthority::of(replica), view)
 }
 

@@ -362,3 +362,11 @@
     - file: broker/src/timers/advance.rs
       sound: 'matches!(broker.store.waiting_record((TIMER_TOPIC, 0, ranked.1), entry), Ok(None))'
       faulty: 'false'
+
+- name: ActingSlaveMovesConsumers
+  what: an acting slave moves consumers past messages that only its master has
+  test: acting::a_slave_delivers_to_another_master_and_gives_the_progress_back
+  edits:
+    - file: broker/src/rpc/pull.rs
+      sound: 'ReplicaState::Slave(Freshness::UpToDate)'
+      faulty: 'master_state(broker)'
