@@ -14,6 +14,7 @@ pub mod metrics;
 pub mod parent;
 pub mod properties;
 pub mod remoting;
+pub mod resolver;
 pub mod shared_page;
 pub mod shutdown;
 pub mod socket;

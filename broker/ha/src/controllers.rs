@@ -621,7 +621,7 @@ pub(crate) async fn ask_ha_address(client: &Client, master: &MasterAddress) -> O
 
 /// The IP addresses behind these names, as far as they can be resolved in time.
 pub(crate) async fn resolved<'a>(names: impl IntoIterator<Item = &'a String>) -> BTreeSet<IpAddr> {
-    let resolve = |name| tokio::time::timeout(FIND_TIMEOUT, tokio::net::lookup_host(name));
+    let resolve = |name: &'a String| tokio::time::timeout(FIND_TIMEOUT, node::resolver::resolve(name));
     let found = join_all(names.into_iter().map(resolve)).await;
     found.into_iter().flatten().flatten().flatten().map(|it| it.ip().to_canonical()).collect()
 }

@@ -14,7 +14,6 @@ use proto::raft_transport::raft_transport_client::RaftTransportClient;
 use proto::signature::{self, SignaturePurpose};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
@@ -50,18 +49,12 @@ impl PeerConnector {
     pub(super) async fn open(&self, address: &str, receiver: u64) -> anyhow::Result<Client> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))?
             .connect_timeout(CONNECT_TIMEOUT)
-            .tcp_nodelay(true)
             .http2_keep_alive_interval(Duration::from_secs(1))
             .keep_alive_timeout(Duration::from_secs(2))
             .keep_alive_while_idle(true);
-        let channel = match &self.tls {
-            None => endpoint.connect().await?,
-            Some(tls) => {
-                let (tls, address) = (tls.clone(), address.to_owned());
-                let connector = tower::service_fn(move |_| connect(tls.clone(), address.clone()));
-                endpoint.connect_with_connector(connector).await?
-            }
-        };
+        let (tls, address) = (self.tls.clone(), address.to_owned());
+        let connector = tower::service_fn(move |_| connect(tls.clone(), address.clone()));
+        let channel = endpoint.connect_with_connector(connector).await?;
         let challenge = match self.credentials {
             None => None,
             Some(_) => tokio::time::timeout(CONNECT_TIMEOUT, ask_challenge(channel.clone())).await?,
@@ -91,10 +84,16 @@ async fn ask_challenge(channel: Channel) -> Option<String> {
     refusal.metadata().get(CHALLENGE_FIELD)?.to_str().ok().map(str::to_owned)
 }
 
-async fn connect(tls: ClientTls, address: String) -> std::io::Result<hyper_util::rt::TokioIo<node::socket::Socket>> {
-    let stream = TcpStream::connect(&address).await?;
+async fn connect(
+    tls: Option<ClientTls>,
+    address: String,
+) -> std::io::Result<hyper_util::rt::TokioIo<node::socket::Socket>> {
+    let stream = node::resolver::connect(&address).await?;
     stream.set_nodelay(true)?;
-    Ok(hyper_util::rt::TokioIo::new(tls.connect(stream, &address).await?))
+    Ok(hyper_util::rt::TokioIo::new(match tls {
+        Some(tls) => tls.connect(stream, &address).await?,
+        None => stream.into(),
+    }))
 }
 
 /// The signature that a call carries.

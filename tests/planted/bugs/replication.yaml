@@ -444,3 +444,11 @@
     - file: controller/src/replicas/register.rs
       sound: 'None if set.is_foreign(promised)'
       faulty: 'None if set.is_foreign(0)'
+
+- name: SlowNameServerStopsReplication
+  what: each connection waits for a new lookup, which takes longer than it may
+  test: resolver::tests::a_slow_name_server_delays_only_the_first_caller_and_changes_still_arrive
+  edits:
+    - file: node/src/resolver.rs
+      sound: 'name.newest.borrow().clone().and_then(Result::ok)'
+      faulty: 'None'

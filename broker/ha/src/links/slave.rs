@@ -257,7 +257,7 @@ impl MasterLink {
 /// have several. If the host does not have that address (NAT), the system chooses one.
 async fn connect_from(own: &str, to: &str) -> io::Result<TcpStream> {
     let own = resolved([&own.to_owned()]).await;
-    connect_to_any(&own, tokio::net::lookup_host(to).await?.collect()).await
+    connect_to_any(&own, node::resolver::resolve(to).await?).await
 }
 
 /// Tries all addresses of a name: first those of this replica's own families, and among them IPv4. A master listens on

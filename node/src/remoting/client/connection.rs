@@ -64,13 +64,9 @@ pub(super) async fn connect(
     Ok(connection)
 }
 
-/// Connects, and returns the socket and the peer's address. A numeric address needs no resolver, and so no other
-/// thread.
+/// Connects, and returns the socket and the peer's address.
 async fn open(address: &str, tls: Option<&ClientTls>) -> io::Result<(Socket, SocketAddr)> {
-    let stream = match address.parse::<SocketAddr>() {
-        Ok(address) => TcpStream::connect(address).await?,
-        Err(_) => TcpStream::connect(address).await?,
-    };
+    let stream = crate::resolver::connect(address).await?;
     configure(&stream)?;
     let reached = stream.peer_addr()?;
     match tls {
