@@ -310,6 +310,11 @@ impl Config {
             let (key, value) = ("defaultHeartbeatTimeoutMills", self.default_heartbeat_timeout_mills);
             all.push(ConfigError::OutOfRange { key, value, want: "milliseconds, from 500 to a day" });
         }
+        // Brokers probe their disks once a second. With less, healthy replicas could not be elected.
+        if self.disk_stall_timeout_mills < 1_500 {
+            let (key, value) = ("diskStallTimeoutMills", self.disk_stall_timeout_mills);
+            all.push(ConfigError::OutOfRange { key, value, want: "milliseconds, from 1500 to a day" });
+        }
         if !(50..=60_000).contains(&self.election_timeout_mills) {
             let (key, value) = ("electionTimeoutMills", self.election_timeout_mills);
             all.push(ConfigError::OutOfRange { key, value, want: "50 to 60000" });

@@ -193,3 +193,9 @@ fn all_mistakes_of_a_list_of_peers_are_told_at_once() {
     };
     assert_eq!(config.problems().len(), 3, "{:#?}", config.problems());
 }
+
+#[test]
+fn a_disk_has_more_time_than_lies_between_two_probes() {
+    let mistakes = |disk_stall_timeout_mills| Config { disk_stall_timeout_mills, ..Config::default() }.out_of_range();
+    assert_eq!([0, 2, 1_000, 1_500].map(|it| mistakes(it).len()), [1, 1, 1, 0]);
+}

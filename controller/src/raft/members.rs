@@ -159,7 +159,9 @@ impl Members {
     }
 
     pub(super) fn check_add(&self, name: &str, address: &str) -> Result<MembershipChange, MemberRefusal> {
-        if name.is_empty() || !name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_') {
+        // In a file for jRaft a controller's id is `host:port`.
+        let signs = if name.contains(':') { "_-.:[]" } else { "_" };
+        if name.is_empty() || !name.chars().all(|it| it.is_ascii_alphanumeric() || signs.contains(it)) {
             return Err(MemberRefusal::BadName(name.to_owned()));
         }
         let port = address.rsplit_once(':').filter(|it| !it.0.is_empty()).and_then(|it| it.1.parse::<u16>().ok());
@@ -304,5 +306,11 @@ mod tests {
             controller n1 (Raft id 2) is not a member any more: to bring it back, empty its controllerStorePath and start it. If it was removed, also run `mqadmin addController -a CONTROLLERS --id n1 --address ITS_ADDRESS`
         "]]
         .assert_eq(&told);
+    }
+
+    #[test]
+    fn a_controller_with_a_file_for_jraft_can_be_added() {
+        let members = Members::founders([("mq-0.local:9880".to_owned(), "mq-0.local:9770".to_owned())]);
+        assert!(members.check_add("mq-1.local:9880", "mq-1.local:9770").is_ok());
     }
 }

@@ -357,3 +357,11 @@
     - file: controller/src/liveness/reconcile.rs
       sound: 'view.master_epoch != old.master_epoch)'
       faulty: 'false)'
+
+- name: EveryDiskCountsAsStalled
+  what: diskStallTimeoutMills=0 is accepted, and nobody can be elected
+  test: config::tests::a_disk_has_more_time_than_lies_between_two_probes
+  edits:
+    - file: controller/src/config.rs
+      sound: 'self.disk_stall_timeout_mills < 1_500'
+      faulty: 'false'
