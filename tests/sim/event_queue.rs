@@ -80,7 +80,7 @@ mod tests {
 
     fn number(event: &Event) -> u64 {
         match event {
-            Event::Timer { timer: Timer::Call(it), .. } => *it,
+            Event::Timer { timer: Timer::Handle(it), .. } => *it,
             _ => unreachable!("only these were put"),
         }
     }
@@ -94,7 +94,7 @@ mod tests {
             for _ in 0..rng.below(3) {
                 let farthest = rng.pick(&[1, 5, 3_000, 40_000_000]);
                 let at = now + rng.below(farthest);
-                event_queue.put(at, Event::Timer { node: NodeId(0), life: 0, timer: Timer::Call(it) });
+                event_queue.put(at, Event::Timer { node: NodeId(0), life: 0, timer: Timer::Handle(it) });
                 let index = expected.partition_point(|(before, _)| *before <= at);
                 expected.insert(index, (at, it));
             }

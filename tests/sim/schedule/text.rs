@@ -236,7 +236,7 @@ const FORMS: &str = "`kill B1 for 40 ms`, `crash B1 after 7 outputs for 40 ms`, 
                      `expire B1`, `jump C1 by -3600000 ms`, `switch a`, `elect a`, `designate B1`, `clean a`, \
                      `delete a`, `transfer C1`, `add C4`, `remove C1`, or `at the next proposal, after 0.3 ms: …`";
 
-fn remount(who: &str, meanwhile: Meanwhile, lasts: &str) -> Result<Act, String> {
+fn remount(who: &str, meanwhile: Meanwhile, lasts: &str) -> Result<Act, BadSchedule> {
     Ok(Act::Remount { who: who.parse()?, meanwhile, lasts: time(lasts)? })
 }
 
