@@ -213,8 +213,8 @@ async fn ask_controllers(
 fn current_heartbeat(shared: &Shared) -> Heartbeat {
     let heartbeats = &shared.published.heartbeats;
     let signs_of_life = [&shared.served_at, &shared.replicated_at, &shared.writes_since];
-    let is_stuck = signs_of_life.iter().any(|it| monotonic_ms().saturating_sub(it.load(Ordering::Relaxed)) > STUCK_MS);
-    let cannot_lead = heartbeats.cannot_lead() || is_stuck;
+    let signs_of_life = signs_of_life.map(|it| it.load(Ordering::Relaxed));
+    let cannot_lead = heartbeats.cannot_lead() || is_stuck(&signs_of_life, &shared.store);
     // Consumers wait for a message that this disk has lost, and another master may have it. But if this replica is the
     // only one left, it is a better master than none.
     let is_master = shared.published.state.borrow().role == Role::Master;
@@ -232,5 +232,47 @@ fn current_heartbeat(shared: &Shared) -> Heartbeat {
             false => store.disk_write_age_ms(),
         },
         has_damage: store.has_lasting_damage(),
+    }
+}
+
+/// Whether one of these times is too long ago. A new master that reads its log's tail is slow, but not stuck. Its
+/// successor may have to read as much, so that none would ever begin.
+fn is_stuck(signs_of_life: &[Millis], store: &Store) -> bool {
+    let is_old = |at: &Millis| monotonic_ms().saturating_sub(*at) > STUCK_MS;
+    signs_of_life.iter().any(is_old) && is_old(&store.tail_read_at())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use node::clock::{Virtual, simulate};
+    use store::StoreConfig;
+
+    #[test]
+    fn a_replica_that_reads_a_long_tail_is_not_stuck() {
+        let root = tempfile::tempdir().unwrap();
+        let config = StoreConfig {
+            root: root.path().into(),
+            commit_log: root.path().join("commitlog"),
+            commit_log_file_size: 4096,
+            consume_queue_file_size: 200,
+            flush: store::FlushDiskType::AsyncFlush,
+            file_reserved_hours: 72,
+            delay_levels: Default::default(),
+            index: None,
+            light_queues: false,
+            replicated: true,
+            has_master: true,
+            has_id: false,
+        };
+        let (store, _) = Store::open(config).unwrap();
+        store.append_replicated(0, &[0, 0, 1]).unwrap();
+        let is_stuck_at = |monotonic_ms| {
+            simulate(Virtual { monotonic_ms, wall_ms: 1 });
+            is_stuck(&[0], &store)
+        };
+        assert!(is_stuck_at(2 * STUCK_MS));
+        store.seal_tail().unwrap();
+        assert!(!is_stuck_at(3 * STUCK_MS) && is_stuck_at(4 * STUCK_MS));
     }
 }

@@ -454,6 +454,12 @@ impl Store {
         self.shared.failed.get().is_some()
     }
 
+    /// When [`Store::seal_tail`] has last read a message, in monotonic milliseconds. It reads all that are in no queue
+    /// yet, which takes minutes for a large log without queues.
+    pub fn tail_read_at(&self) -> u64 {
+        self.shared.counted_ms.load(std::sync::atomic::Ordering::Relaxed)
+    }
+
     /// Milliseconds since a small write to the store's disk last succeeded (S14). `u64::MAX` after a failure that lasts
     /// until a restart.
     pub fn disk_probe_age_ms(&self) -> u64 {

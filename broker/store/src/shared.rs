@@ -64,6 +64,8 @@ pub(crate) struct Shared {
     pub failed: OnceLock<String>,
     /// When the disk probe last succeeded, in monotonic milliseconds. At first, when the store was opened.
     pub probed_ms: AtomicU64,
+    /// When [`Shared::count_tail`] last took a step, in monotonic milliseconds.
+    pub counted_ms: AtomicU64,
     pub probe_fails: AtomicBool,
     /// Whether the disk has refused the last write to a consume queue. No queue grows until it takes that one.
     pub dispatch_fails: AtomicBool,
@@ -138,6 +140,7 @@ impl Shared {
             grown_notify: Notify::new(),
             flush_wanted: AtomicI64::new(0),
             failed: OnceLock::new(),
+            counted_ms: AtomicU64::new(0),
             probed_ms: AtomicU64::new(node::clock::monotonic_ms()),
             probe_fails: AtomicBool::new(false),
             dispatch_fails: AtomicBool::new(false),

@@ -13,6 +13,7 @@ use crate::dispatch::Dispatcher;
 use crate::durable::{At, lacks_descriptor};
 use crate::scan::{Step, Verify};
 use crate::{Shared, StoreError, TruncatedTail};
+use node::clock::monotonic_ms;
 use proto::{Epoch, Offset, queue_entry};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -289,6 +290,7 @@ impl Shared {
         let mut stop = TailStop::LogEnd;
         let mut reader = DiskReader::default();
         while end < max {
+            self.counted_ms.store(monotonic_ms(), Ordering::Relaxed);
             let Some(file) = self.log.find(end) else { break };
             let step = match self.may_be_on_disk_only(end) {
                 true => reader.step(&file, end, (max - end) as usize, Verify::Checksum),

@@ -452,3 +452,11 @@
     - file: node/src/resolver.rs
       sound: 'name.newest.borrow().clone().and_then(Result::ok)'
       faulty: 'None'
+
+- name: LongTailDeposesEveryMaster
+  what: each master of a large log without queues is replaced before it has read the log
+  test: role_requests::tests::a_replica_that_reads_a_long_tail_is_not_stuck
+  edits:
+    - file: broker/ha/src/role_requests.rs
+      sound: 'is_old(&store.tail_read_at())'
+      faulty: 'true'
