@@ -252,6 +252,8 @@ impl Shared {
         file.replace(damage.position, &content).at(&file.path, "repair")?;
         drop(writer);
         self.log.sync_file(&file).at(&file.path, "sync a repaired part")?;
+        // The kernel may fail in larger units than a page. The damage then has to last, so that another replica leads.
+        file.populate(damage.position..damage.position + size).at(&file.path, "read a repaired part")?;
         self.damages.remove(part);
         if was_intact {
             // Both replicas have the same whole message. Each reader would otherwise report it again.

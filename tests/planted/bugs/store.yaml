@@ -313,3 +313,11 @@
     - file: broker/store/src/flush.rs
       sound: 'self.queues.on_own_disk()'
       faulty: 'self.queues.on_own_disk().filter(|_| false)'
+
+- name: FailedRepairCountsAsDone
+  what: a page that stays unreadable is repaired for ever, and no other replica takes over
+  test: tests::damaged::a_page_that_stays_unreadable_does_not_count_as_repaired
+  edits:
+    - file: broker/store/src/damage.rs
+      sound: 'file.populate(damage.position..damage.position + size)'
+      faulty: 'Ok(())'

@@ -235,6 +235,30 @@ fn pages_that_the_disk_cannot_read_are_written_again() {
     assert_eq!(bodies(&store, "T", 0), (0..COUNT).map(body).collect::<Vec<_>>());
 }
 
+#[test]
+fn a_page_that_stays_unreadable_does_not_count_as_repaired() {
+    struct LosesWrites;
+    impl DiskObserver for LosesWrites {
+        fn wrote(&self, path: &Path, range: std::ops::Range<u64>) {
+            if range.start == FILE_SIZE {
+                std::fs::OpenOptions::new().write(true).open(path).unwrap().set_len(FILE_SIZE).unwrap();
+            }
+        }
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let config = || StoreConfig { commit_log_file_size: 16 * FILE_SIZE, ..config(dir.path()) };
+    let store = master(config());
+    store.append(&[message("T", 0, [b'x'; 2 * FILE_SIZE as usize])]).unwrap();
+    wait_dispatched(&store);
+    store.shutdown().unwrap();
+    let store = Store::open_without_threads(config(), Arc::new(LosesWrites)).unwrap().0;
+    LosesWrites.wrote(&log_file(dir.path(), 0), FILE_SIZE..FILE_SIZE);
+    store.get("T", 0, 0, 1, 1 << 20, &|_| true);
+    let found = store.damages();
+    assert!(store.repair(&found[0], &[b'x'; FILE_SIZE as usize]).is_err());
+    assert_eq!(store.damages(), found, "it grows older, until another replica takes over");
+}
+
 /// The disk or its cable may fail for a moment only.
 #[test]
 fn a_message_that_reaches_into_a_bad_page_gets_no_filler_as_a_changed_one() {
