@@ -127,17 +127,17 @@ model: tools
 sim: tools
 ifdef SCHEDULE
 	@BATON_SIM_SCHEDULE="$$SCHEDULE" BATON_SIM_MUTANT=$(MUTANT) \
-		cargo test --profile optimized-tests -p baton-sim test_one_schedule -- --nocapture
+		cargo test --profile sim -p baton-sim test_one_schedule -- --nocapture
 else
 	BATON_SIM_SEEDS=$(or $(SEEDS),1000) BATON_SIM_SEED=$(or $(SEED),1) \
-		cargo test --profile optimized-tests -p baton-sim no_seed -- --nocapture
+		cargo test --profile sim -p baton-sim no_seed -- --nocapture
 endif
 
 # Prints the table even if a bug was missed, because then it is needed most.
 mutants: tools
 	@rm -f $(TARGET)/mutants.txt; \
 		BATON_SIM_MUTANT_SEEDS=$(or $(SEEDS),1000) BATON_SIM_SEED=$(or $(SEED),1) BATON_SIM_MUTANT=$(MUTANT) \
-		BATON_SIM_TABLE=$(TARGET)/mutants.txt cargo test --profile optimized-tests -p baton-sim planted -- --nocapture >&2; \
+		BATON_SIM_TABLE=$(TARGET)/mutants.txt cargo test --profile sim -p baton-sim planted -- --nocapture >&2; \
 		status=$$?; [ ! -f $(TARGET)/mutants.txt ] || cat $(TARGET)/mutants.txt; exit $$status
 
 regressions: tools
