@@ -123,7 +123,7 @@ fuzz: tools
 model: tools
 	BATON_MODEL_DEEP=1 cargo test --profile optimized-tests -p baton-tests --test model -- --nocapture
 
-# A seed takes about a second of one core. For a seed that breaks a rule it prints every event.
+# A seed takes about two seconds of one core. For a seed that breaks a rule it prints every event.
 sim: tools
 ifdef SCHEDULE
 	@BATON_SIM_SCHEDULE="$$SCHEDULE" BATON_SIM_MUTANT=$(MUTANT) \

@@ -298,6 +298,9 @@ impl GroundTruth {
 
     /// S1: epochs grow and have one master, and all controllers apply the same.
     pub fn committed(&mut self, controller: usize, set: &BrokerSet) {
+        if let Err(why) = set.check() {
+            self.fail("S1", format!("C{} has applied an impossible state: {why}", controller + 1));
+        }
         if self.newest.as_ref().is_none_or(|newest| newest.revision < set.revision) {
             self.verify_changes(set);
         }
@@ -360,6 +363,8 @@ impl GroundTruth {
     /// The controllers begin a new log. What brokers have promised and led still counts.
     pub fn controllers_forget(&mut self) {
         self.revisions.clear();
+        // New controllers cannot know the ids of lost disks, and may give them again.
+        self.gone.clear();
         self.newest = None;
         self.proof.forget_leader();
     }
