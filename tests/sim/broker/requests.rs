@@ -24,6 +24,9 @@ impl Broker {
         if request.code == request::BROKER_HEARTBEAT && self.leads().is_some() {
             ctx.reaches(Point::Heartbeat, self.node);
         }
+        if request.code == request::BROKER_HEARTBEAT && ctx.is(Mutant::AcksBelowMinimum) {
+            request.ext.insert("minInSyncReplicas".into(), ctx.profile.min_in_sync.to_string());
+        }
         let hidden: &[&str] = match ctx.mutant {
             Some(Mutant::HidesHostRestart) => &["uncleanShutdown", "lostFlushed"],
             Some(Mutant::KeepsIdentityOfLostDisk) => &["uncleanShutdown", "lostFlushed", "earlierBootIds"],
