@@ -118,7 +118,7 @@ pub const ALL: &[Planted] = &[
     soon(Mutant::CountsConnectionsAsCopies, "S3", "a slave that has connected counts as having everything"),
     soon(Mutant::ShrinksOnItsOwn, "S3, rmq#6342", "a master shrinks its set before the controllers agree"),
     late(Mutant::AltersWithoutCompare, "S3", "the controllers take a set without comparing versions"),
-    soon(Mutant::AcksBelowMinimum, "S7", "a master acknowledges with fewer members than the minimum"),
+    late(Mutant::AcksBelowMinimum, "S7", "a master acknowledges with fewer members than the minimum"),
     late(Mutant::BelievesLateNotices, "S2", "a late notification of an older epoch is believed"),
     soon(Mutant::CountsUnflushed, "S11", "with synchronous flush, bytes count before they are on disk"),
     soon(Mutant::ElectsAnyone, "S7", "a replica outside the set is elected"),

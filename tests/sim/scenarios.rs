@@ -64,6 +64,13 @@ fn data_after_an_election_the_tail_that_nobody_confirmed_is_cut() {
     assert!(broken(&without).contains(&"S9"), "{:?}", broken(&without));
 }
 
+#[test]
+fn a_former_member_lacks_nothing_because_its_master_has_acknowledged_nothing_alone() {
+    let trace = "pair; 3000 ms: kill a.slave for 3000 ms; 5000 ms: kill a.master for 4000 ms";
+    let (_, without) = compare_under(1, trace, Mutant::AcksBelowMinimum);
+    assert_eq!(broken(&without), ["S13"]);
+}
+
 // ---- failures that seeds have found
 
 /// The controllers may elect another master in spite of this one's lease, and the new one confirms more.
