@@ -318,14 +318,6 @@
       sound: 'self.master_elsewhere.lock().clone()'
       faulty: 'None'
 
-- name: StaleJsonHidesRocksDb
-  what: tables from before RocksDB are taken for the present ones
-  test: metadata::missing_tables::tests::tables_that_are_kept_elsewhere_are_not_taken_for_none
-  edits:
-    - file: broker/src/metadata/missing_tables.rs
-      sound: 'found.join("CURRENT").exists()'
-      faulty: 'found.join("CURRENT").exists() && lacks(file)'
-
 - name: LightGroupsOffsetsAreIgnored
   what: RocketMQ's second table of offsets is not read
   test: tables::offsets::tests::rocketmqs_offsets_of_light_groups_are_read

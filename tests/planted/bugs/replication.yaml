@@ -385,8 +385,8 @@
   what: a slave cuts its log to that of an empty master from other controllers (S9)
   test: lost_metadata::a_slave_does_not_follow_an_empty_master_from_other_controllers
   edits:
-    - file: broker/ha/src/links/slave.rs
-      sound: '&self.master.boot_id'
+    - file: broker/ha/src/lib.rs
+      sound: '&self.boot_id'
       faulty: '&None::<String>'
 
 - name: EmptyRootCutsTheEpochFile
