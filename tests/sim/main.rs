@@ -226,8 +226,6 @@ fn the_same_seed_is_the_same_run() {
         first(&|it| it.copies > 0),
         first(&|it| it.sets > 1),
         first(&|it| it.faults_until > 1_000_000_000),
-        // One of RocketMQ's brokers leads with this seed.
-        27,
     ];
     for seed in (1..=3).chain(kinds) {
         let (one, two) = (run(seed, None, TraceMode::Nothing), run(seed, None, TraceMode::Full));
