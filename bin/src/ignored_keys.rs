@@ -71,10 +71,7 @@ const BROKER: Table = &[
         "the master checks the SyncStateSet after each acknowledgement and each change of a connection",
         &["checkSyncStateSetPeriod"],
     ),
-    (
-        "the broker asks every controller when the leader does not answer",
-        &["syncControllerMetadataPeriod", "fetchControllerAddrByDnsLookup"],
-    ),
+    ("the broker asks every controller when the leader does not answer", &["syncControllerMetadataPeriod"]),
     (
         "requests run as they arrive, within the limit of each connection",
         &[

@@ -6,7 +6,7 @@
 
 use crate::broker::Broker;
 use crate::config::Config;
-use crate::rpc::refuse;
+use crate::rpc::other_set;
 use crate::tables::topics::TopicTable;
 use ::ha::{Role, RoleState};
 use proto::body::TopicConfig;
@@ -19,8 +19,8 @@ use std::collections::BTreeMap;
 /// Rewrites broker name and queue of a send through an alias of this set, as if the send named the set itself. Other
 /// sends stay as they are. Call this before the message is appended.
 ///
-/// Fails if the alias belongs to another set, under which this address was once registered. Clients try another broker
-/// after this code.
+/// Fails if the send names another set or its alias, under which this address was once registered. That set's consumers
+/// would never get the message. Clients try another broker after this code.
 pub(crate) fn resolve(broker: &Broker, header: &mut SendMessageRequest) -> Result<(), Command> {
     let own = &broker.config.broker_name;
     match target(own, header.broker_name.as_deref()) {
@@ -31,10 +31,7 @@ pub(crate) fn resolve(broker: &Broker, header: &mut SendMessageRequest) -> Resul
             header.broker_name = Some(own.clone());
             broker.metrics.sent_through_alias();
         }
-        Target::Foreign(name) => {
-            let remark = format!("`{name}` is an alias of another broker set; this is a replica of `{own}`");
-            return Err(refuse(response::SERVICE_NOT_AVAILABLE, remark));
-        }
+        Target::Foreign(name) => return Err(other_set(broker, name, response::SERVICE_NOT_AVAILABLE)),
     }
     Ok(())
 }
@@ -42,7 +39,7 @@ pub(crate) fn resolve(broker: &Broker, header: &mut SendMessageRequest) -> Resul
 /// What a send's broker name means to a replica of a set.
 #[derive(Debug, PartialEq, Eq)]
 enum Target<'a> {
-    /// The set itself, no name, or a name that is no alias.
+    /// The set itself, or no name.
     Set,
     Alias(BrokerId),
     Foreign(&'a str),
@@ -50,11 +47,10 @@ enum Target<'a> {
 
 fn target<'a>(own: &str, name: Option<&'a str>) -> Target<'a> {
     // A set's own name may look like an alias.
-    let Some(name) = name.filter(|it| *it != own) else { return Target::Set };
+    let Some(name) = name.filter(|it| *it != own && !it.is_empty()) else { return Target::Set };
     match alias::parse(name) {
         Some((set, id)) if set == own => Target::Alias(id),
-        Some(_) => Target::Foreign(name),
-        None => Target::Set,
+        _ => Target::Foreign(name),
     }
 }
 
@@ -118,8 +114,10 @@ mod tests {
     fn an_alias_of_any_id_leads_to_the_set() {
         assert_eq!(target("a", Some("a@2")), Target::Alias(2));
         assert_eq!(target("a", Some("a@77")), Target::Alias(77));
-        assert_eq!(target("a", Some("b@2")), Target::Foreign("b@2"));
-        for plain in [None, Some("a"), Some("b"), Some(""), Some("a@"), Some("__syslo__a")] {
+        for other in ["b", "b@2", "a@"] {
+            assert_eq!(target("a", Some(other)), Target::Foreign(other));
+        }
+        for plain in [None, Some("a"), Some("")] {
             assert_eq!(target("a", plain), Target::Set, "{plain:?}");
         }
     }

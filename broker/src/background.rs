@@ -1,19 +1,17 @@
 //! The background tasks of a broker. They follow its role, remove silent clients, notify consumers, publish and save
-//! consumer offsets, finish deletions, and delete old files.
+//! consumer offsets, and finish deletions. [`crate::retention`] deletes old files.
 
 use crate::broker::Broker;
-use crate::disk_space::{self, Space};
+use crate::deletions;
 use crate::metadata::table_sizes::Watched;
-use crate::{Config, delay, deletions, timers};
-use ha::{HaStatus, Role, RoleState};
-use node::clock::{monotonic_ms, wall_ms};
+use ha::{Role, RoleState};
+use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
+use proto::Epoch;
 use proto::topic::{TIMER_TOPIC, TRACE_TOPIC, group_of, is_system_topic};
-use proto::{Epoch, Offset};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
-use store::{AgeOf, NewestTail, Store, StoreError};
+use store::Store;
 use tokio_util::sync::CancellationToken;
 
 /// How often slaves can get new consumer offsets. This is half of the 100 ms that S13 allows them to lag.
@@ -30,33 +28,7 @@ const CATCH_UP_PERIOD: Duration = Duration::from_millis(5);
 /// being replaced.
 const UNREPLICATED_WARNING: u64 = 180;
 
-/// A clock that was set ahead by more than this may be wrong, in ms.
-const LEAP_MS: i64 = 3_600_000;
-/// How long an operator has to correct such a clock before files expire by it, in ms.
-const CORRECTED_WITHIN_MS: i64 = 3_600_000;
-
 static DELETIONS: LogLimiter = LogLimiter::new();
-
-/// Notices a wall clock that was set ahead. By a wrong one all files may have expired.
-#[derive(Default)]
-struct ClockLeaps {
-    /// Wall clock minus monotonic clock at the last look.
-    ahead: Option<i64>,
-    /// On the monotonic clock.
-    doubtful_until: i64,
-}
-
-impl ClockLeaps {
-    /// Whether the wall clock may be wrong. Both times are in ms.
-    fn is_doubtful(&mut self, monotonic: i64, wall: i64) -> bool {
-        let ahead = wall - monotonic;
-        let leap = self.ahead.replace(ahead).map_or(0, |before| ahead - before);
-        if leap.abs() > LEAP_MS {
-            self.doubtful_until = if leap > 0 { monotonic + CORRECTED_WITHIN_MS } else { 0 };
-        }
-        monotonic < self.doubtful_until
-    }
-}
 
 /// Seconds for which this master has been the only member of its SyncStateSet.
 #[derive(Default)]
@@ -72,7 +44,7 @@ impl UnreplicatedTime {
 }
 
 /// Waits for `pause`. True if cancelled meanwhile.
-async fn stopped(stop: &CancellationToken, pause: Duration) -> bool {
+pub async fn stopped(stop: &CancellationToken, pause: Duration) -> bool {
     tokio::select! {
         biased;
         () = stop.cancelled() => true,
@@ -261,154 +233,13 @@ fn may_be_copy(topic: &str) -> bool {
     group_of(topic).is_some() || (is_system_topic(topic) && topic != TRACE_TOPIC)
 }
 
-/// Deletes expired files at the hours of `deleteWhen`, and at any hour when the disk is nearly full. Until it is almost
-/// full, files that a connected slave still has to copy are kept. A new slave could otherwise not finish its copy.
-/// Files with timers that wait are always kept. None expires soon after the clock was set ahead.
-pub async fn clean_up(broker: Arc<Broker>, stop: CancellationToken) {
-    let period = || Duration::from_millis(broker.live().clean_resource_interval);
-    let folder = broker.config.store().commit_log;
-    let (mut clock, mut was_doubtful) = (ClockLeaps::default(), false);
-    limit_sends(&broker);
-    while !stopped(&stop, period()).await {
-        let is_doubtful = clock.is_doubtful(monotonic_ms() as i64, wall_ms());
-        if is_doubtful && !was_doubtful {
-            let advice = "correct it within an hour if it is wrong";
-            tracing::warn!(advice, "the clock was set ahead: no message expires in the next hour");
-        }
-        was_doubtful = is_doubtful;
-        let (space, fullest) = (disk_space::space(&folder), limit_sends(&broker));
-        limit_truncated(&broker, space).await;
-        let for_log = cleaning(&broker.live(), space, jiff::Zoned::now().hour(), is_doubtful);
-        // Expired files take their queues with them, which may be on another disk.
-        let for_queues = !is_doubtful && fullest.is_nearly_full(&broker.live());
-        let Some((free, age)) = for_log.or(for_queues.then_some((FreeSpace::Enough, AgeOf::Messages))) else {
-            continue;
-        };
-        let cleaned = broker.clone();
-        match node::task::blocking(move || clean(&cleaned, wall_ms(), free, age)).await {
-            Ok(Ok(0)) => {}
-            Ok(Ok(files)) if free == FreeSpace::Forced => {
-                tracing::warn!(files, "the disk is almost full: deleted the oldest messages (cleanFileForciblyEnable)");
-            }
-            Ok(Ok(files)) => tracing::info!(files, "deleted expired commit log files"),
-            Ok(Err(error)) => tracing::warn!(%error, "expired files are not deleted"),
-            Err(error) => tracing::warn!(%error, "expired files are not deleted"),
-        }
-    }
-}
-
-/// Applies `diskSpaceWarningLevelRatio` to the disks of the log and of the queues. Returns the space of the fuller one.
-fn limit_sends(broker: &Broker) -> Space {
-    let disks = [broker.config.store().commit_log, broker.config.root()].map(|it| (disk_space::space(&it), it));
-    let [log, root] = disks;
-    let (space, folder) = if root.0.used_ratio() > log.0.used_ratio() { root } else { log };
-    let has_refused = broker.refuses_sends.load(Ordering::Acquire);
-    let refuses = space.refuses_sends(&broker.live(), has_refused);
-    broker.refuses_sends.store(refuses, Ordering::Release);
-    if refuses && !has_refused {
-        let (used, advice) = (format!("{:.0} %", space.used_ratio() * 100.0), "free room, or lower fileReservedTime");
-        let folder = folder.display();
-        tracing::warn!(%folder, used, advice, "the disk has reached diskSpaceWarningLevelRatio: sends are refused");
-    } else if has_refused && !refuses {
-        tracing::info!("the disk has room for sends again");
-    }
-    space
-}
-
-/// Whether and how to delete files at this hour of the day. `is_doubtful`: the clock may be ahead.
-fn cleaning(config: &Config, space: Space, hour: i8, is_doubtful: bool) -> Option<(FreeSpace, AgeOf)> {
-    if space.is_almost_full(config) {
-        let free = if config.clean_file_forcibly_enable { FreeSpace::Forced } else { FreeSpace::Scarce };
-        Some((free, AgeOf::Messages))
-    } else if is_doubtful {
-        None
-    } else if space.is_nearly_full(config) {
-        Some((FreeSpace::Enough, AgeOf::Messages))
-    } else {
-        config.delete_hours().contains(&hour).then_some((FreeSpace::Enough, AgeOf::File))
-    }
-}
-
-/// Deletes the oldest parts that were cut from the log if there is more than `maxTruncatedBytes` of them.
-async fn limit_truncated(broker: &Arc<Broker>, space: Space) {
-    let (store, (most, newest)) = (broker.store.clone(), truncated_limit(&broker.live(), space));
-    if let Ok(Err(error)) = node::task::blocking(move || store.limit_truncated(most, newest)).await {
-        tracing::warn!(%error, "what was cut from the commit log is not deleted");
-    }
-}
-
-/// How many bytes of cut parts may stay. On an almost full disk it is 1 % of the disk at most, because a log that was
-/// set aside may leave no room for the master's.
-fn truncated_limit(config: &Config, space: Space) -> (u64, NewestTail) {
-    match space.is_almost_full(config) {
-        true => (config.max_truncated_bytes.min(space.total / 100), NewestTail::Goes),
-        false => (config.max_truncated_bytes, NewestTail::Stays),
-    }
-}
-
-/// What the disk still has room for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FreeSpace {
-    Enough,
-    /// Expired files are deleted even if a slave still has to copy them.
-    Scarce,
-    /// The oldest files are deleted even if they have not expired (`cleanFileForciblyEnable`).
-    Forced,
-}
-
-/// Deletes what has expired at `now_ms`, in milliseconds since 1970. Returns how many files went.
-pub fn clean(broker: &Broker, now_ms: i64, free: FreeSpace, age: AgeOf) -> Result<usize, StoreError> {
-    let copied = match free {
-        FreeSpace::Enough => copied_to(&broker.replication.status()),
-        FreeSpace::Scarce | FreeSpace::Forced => Offset::MAX,
-    };
-    // At the end of time every file has expired.
-    let now_ms = if free == FreeSpace::Forced { i64::MAX } else { now_ms };
-    // Read first, because only messages in the queues are known to wait.
-    let dispatched = broker.store.dispatched_offset();
-    let keep_from = copied.min(dispatched).min(timers::first_position(broker)).min(delay::first_position(broker));
-    let removed = broker.store.clean_expired_before(now_ms, keep_from, age)?;
-    let mut used = broker.metadata.offsets().topics();
-    used.append(&mut broker.clients.lock().subscribed_topics());
-    let is_used = |topic: &str| used.contains(topic) || broker.metadata.settings().topics.get(topic).is_some();
-    // A replica that is still copying cannot tell its master's live light queues from the expired ones.
-    let light_queues = broker.config.max_lmq_consume_queue_num.saturating_mul(if broker.is_master() { 1 } else { 4 });
-    broker.store.forget_topics(&is_used, light_queues)?;
-    Ok(removed)
-}
-
-/// The offset up to which all connected slaves have been sent the log. It is -1 if one of them has not asked for bytes
-/// yet: it may need the oldest ones.
-fn copied_to(status: &HaStatus) -> Offset {
-    status.slaves.iter().map(|it| it.transfer_offset).min().unwrap_or(Offset::MAX)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Config;
     use crate::internal_append::tests::message;
     use std::sync::atomic::{AtomicBool, Ordering};
     use store::{BackgroundTask, DiskAccess, DiskObserver};
-
-    #[test]
-    fn a_log_that_was_set_aside_makes_room_on_an_almost_full_disk() {
-        let limit =
-            |free_gib: u64| truncated_limit(&Config::default(), Space { total: 100 << 30, free: free_gib << 30 });
-        assert_eq!([limit(50), limit(10)], [(10 << 30, NewestTail::Stays), (1 << 30, NewestTail::Goes)]);
-    }
-
-    #[test]
-    fn files_that_have_not_expired_are_deleted_only_if_the_configuration_asks_for_it() {
-        let free = |forcibly, used: u64, hour, is_doubtful| {
-            let config = Config { clean_file_forcibly_enable: forcibly, ..Config::default() };
-            cleaning(&config, Space { total: 100, free: 100 - used }, hour, is_doubtful).map(|it| it.0)
-        };
-        let enough = Some(FreeSpace::Enough);
-        assert_eq!([free(true, 50, 3, false), free(true, 50, 4, false), free(true, 50, 4, true)], [None, enough, None]);
-        assert_eq!([free(true, 80, 3, false), free(true, 80, 3, true)], [enough, None]);
-        assert_eq!(free(false, 90, 3, true), Some(FreeSpace::Scarce));
-        assert_eq!(free(true, 90, 3, false), Some(FreeSpace::Forced));
-    }
 
     /// A disk that flushes no commit log once this is true.
     #[derive(Default)]
@@ -442,16 +273,6 @@ mod tests {
             assert!(store.has_failed() && !flushed(&store).await);
             assert_eq!(keeps_copies(&store).await, wanted, "{topic}");
         }
-    }
-
-    #[test]
-    fn nothing_expires_for_an_hour_after_the_clock_was_set_ahead() {
-        const HOUR: i64 = 3_600_000;
-        let mut clock = ClockLeaps::default();
-        let looks =
-            [(0, 0), (10, 10), (20, 90 * HOUR), (30, 90 * HOUR + 10), (40, 50), (50, 90 * HOUR), (2 * HOUR, 92 * HOUR)];
-        let doubtful = looks.map(|(monotonic, wall)| clock.is_doubtful(monotonic, wall));
-        assert_eq!(doubtful, [false, false, true, true, false, true, false]);
     }
 
     #[test]

@@ -91,6 +91,8 @@ pub struct Config {
     pub enable_controller_mode: bool,
     /// The addresses of all controllers. Default: none.
     pub controller_addr: String,
+    /// A name in `controllerAddr` stands for all controllers at its addresses. The broker looks them up each second.
+    pub fetch_controller_addr_by_dns_lookup: bool,
     /// The controllers replace a master that has sent no heartbeat for this long. Unit: ms.
     pub controller_heart_beat_timeout_mills: u64,
     /// The broker sends heartbeats to the controllers at this interval. Unit: ms.
@@ -179,7 +181,7 @@ pub struct Config {
     /// count as 35 to 90, but with 100 only a full disk refuses sends. Unit: percent.
     pub disk_space_warning_level_ratio: i32,
     /// From `diskSpaceCleanForciblyRatio` on, the broker also deletes its oldest files that have not expired. Consumers
-    /// lose what they have not read.
+    /// lose what they have not read. On a full disk the oldest delayed messages and timers are lost, too.
     pub clean_file_forcibly_enable: bool,
     /// The broker keeps at most this much of what was cut from the commit log (`truncated/`). It deletes the oldest
     /// parts first, and the newest one only from `diskSpaceCleanForciblyRatio` on. Unit: bytes.
@@ -407,6 +409,7 @@ impl Default for Config {
             register_broker_timeout_mills: 24_000,
             enable_controller_mode: false,
             controller_addr: String::new(),
+            fetch_controller_addr_by_dns_lookup: false,
             controller_heart_beat_timeout_mills: 2000,
             broker_heartbeat_interval: 500,
             broker_election_priority: i32::MAX,
@@ -734,6 +737,7 @@ impl Config {
             ha_bind: self.listen_address(ha_port),
             ha_address: self.ha_address(ha_port)?,
             controllers: self.controllers(),
+            looks_up_controllers: self.fetch_controller_addr_by_dns_lookup,
             fixed_role: self.fixed_role(),
             // In RocketMQ's files for controller mode every replica is a `SLAVE`, with `brokerId=-1`.
             was_slave: self.broker_role == BrokerRole::Slave && self.broker_id > 0 && self.enable_controller_mode,

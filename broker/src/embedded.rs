@@ -2,10 +2,10 @@
 //! delivers is what a broker does.
 
 use crate::access_control::AccessControl;
-use crate::background::{self, FreeSpace};
 use crate::broker::{self, Broker};
 use crate::config::Config;
 use crate::metadata::Metadata;
+use crate::retention::{self, FreeSpace};
 use crate::rpc::Rpc;
 use crate::tables::OffsetTable;
 use crate::{loss, services};
@@ -80,9 +80,11 @@ impl Embedded {
         &self.rpc.broker.replication
     }
 
-    /// Deletes the files that have expired at `now_ms`, in milliseconds since 1970.
+    /// Deletes the files that have expired at `now_ms`, in milliseconds since 1970. A slave does not ask its master
+    /// first, as if its disk were almost full.
     pub fn clean(&self, now_ms: i64, free: FreeSpace) -> Result<usize, StoreError> {
-        background::clean(&self.rpc.broker, now_ms, free, AgeOf::File)
+        let needed_from = retention::copied_to(&self.replication().status());
+        retention::clean(&self.rpc.broker, now_ms, free, AgeOf::File, needed_from)
     }
 
     /// Whether every message that the log had when this replica became master is confirmed and in its queue.

@@ -30,6 +30,7 @@ mod new_groups;
 mod pop;
 mod registration;
 mod repair;
+mod retention;
 mod routes;
 mod rpc;
 mod statistics;
@@ -38,11 +39,11 @@ mod tables;
 mod timers;
 mod transactions;
 
-pub use background::FreeSpace;
 pub use config::{BrokerRole, Config, ConfigProblem, DLedgerGroup, DLedgerPeer, FlushDiskType};
 pub use embedded::{Embedded, Parts as EmbeddedParts};
 pub use ha::{Role, RoleState};
 pub use metadata::sync_protocol::SyncBody;
+pub use retention::FreeSpace;
 
 use crate::access_control::AccessControl;
 use crate::broker::{Broker, Parts};
@@ -328,7 +329,7 @@ async fn run(
     let listener = listener.with_graceful_stop(graceful_stop.clone());
     listening.spawn(listener.serve(handler, Some(http), limits, inner.clone()));
     tasks.spawn(background::every_second(broker.clone(), inner.clone()));
-    tasks.spawn(background::clean_up(broker.clone(), inner.clone()));
+    tasks.spawn(retention::clean_up(broker.clone(), inner.clone()));
     tasks.spawn(repair::run(broker.clone(), client.clone(), inner.clone()));
     tasks.spawn(acting::run(broker.clone(), inner.clone()));
     let leaving = CancellationToken::new();

@@ -35,7 +35,7 @@ pub const WITHOUT_NEW: &str = "batonWithoutNew";
 pub struct NewGroups(BTreeMap<(String, String), Millis>);
 
 impl NewGroups {
-    fn begins(&mut self, now: Millis, topic: &str, group: &str) {
+    pub fn begins(&mut self, now: Millis, topic: &str, group: &str) {
         self.0.retain(|_, begun| *begun + NEW_FOR > now);
         self.0.insert((topic.to_owned(), group.to_owned()), now);
     }
@@ -91,7 +91,7 @@ pub async fn begin(broker: &Arc<Broker>, group: &str, topic: &str, at: i64) {
 }
 
 /// Asks the other broker sets with this topic. One that does not answer may know the group.
-async fn is_known_elsewhere(broker: &Broker, group: &str, topic: &str) -> bool {
+pub async fn is_known_elsewhere(broker: &Broker, group: &str, topic: &str) -> bool {
     let Ok(Some(route)) = broker.routes.route(broker, topic).await else {
         return !broker.live().nameservers().is_empty();
     };

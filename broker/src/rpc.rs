@@ -219,7 +219,7 @@ impl Rpc {
             request::GET_MAX_OFFSET => after_dispatch(broker, command, queues::max_offset),
             request::QUERY_CONSUME_QUEUE => blocking(broker, LongWork::Queries, command, queues::entries),
             request::CLEAN_EXPIRED_CONSUMEQUEUE | request::CLEAN_UNUSED_TOPIC | request::DELETE_EXPIRED_COMMITLOG => {
-                blocking(broker, LongWork::Statistics, command, cleaning::clean)
+                Reply::Later(Box::pin(cleaning::clean(broker.clone(), command.code)))
             }
             request::BATON_TRUNCATED_MESSAGES => blocking(broker, LongWork::Queries, command, truncated::messages),
             request::UPDATE_BROKER_CONFIG => configuration::update(broker, command),
@@ -301,10 +301,13 @@ fn check_set(broker: &Broker, named: &str, code: i32) -> Result<(), Command> {
     if named.is_empty() || named == own || proto::alias::parse(named).is_some_and(|it| it.0 == own) {
         return Ok(());
     }
-    Err(refuse(
-        code,
-        format!("the request is for {}, and this is {own}: look up the route again", proto::printable(named)),
-    ))
+    Err(other_set(broker, named, code))
+}
+
+/// The refusal of a request that is meant for the broker set `named`.
+pub(crate) fn other_set(broker: &Broker, named: &str, code: i32) -> Command {
+    let (named, own) = (proto::printable(named), &broker.config.broker_name);
+    refuse(code, format!("the request is for {named}, and this is {own}: look up the route again"))
 }
 
 /// The answer of a handler. A refusal is an answer too; as an `Err` it lets `?` end the handler early.

@@ -243,8 +243,8 @@ async fn start_raft(
     let told = raft.clone();
     let stop = stop.clone();
     tokio::spawn(async move {
-        if let Some(Some(why)) = stop.run_until_cancelled(banned.recv()).await {
-            told.fail(why).await;
+        while let Some(Some((by, why))) = stop.run_until_cancelled(banned.recv()).await {
+            told.refused(by, why);
         }
     });
     Ok(Started { raft, identity })

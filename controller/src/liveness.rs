@@ -338,7 +338,7 @@ impl Liveness {
         self.sets.get(broker_set).map(|it| it.candidates(now, self.leading_since)).unwrap_or_default()
     }
 
-    /// The replicas whose last heartbeat has said that they are learners.
+    /// The learners that no election waits for: another replica has a log that is at least as new.
     pub fn learners(&self, broker_set: &str) -> Vec<BrokerId> {
         self.sets.get(broker_set).map(MonitoredSet::learners).unwrap_or_default()
     }

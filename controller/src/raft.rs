@@ -15,6 +15,7 @@ pub mod offline;
 mod peer_check;
 mod peer_connector;
 mod reads;
+mod refusals;
 mod thread;
 pub mod transport;
 
@@ -56,8 +57,13 @@ enum Input {
         directory: u64,
         done: oneshot::Sender<thread::Recognition>,
     },
-    /// End, because the other controllers refuse this one for this reason.
+    /// End, because the other controllers have confirmed this reason.
     Fail(String),
+    /// The controller with this Raft id refuses this one for good.
+    Refused {
+        by: u64,
+        why: String,
+    },
     Stop,
 }
 
@@ -219,15 +225,23 @@ impl Raft {
         self.log_loss.clone()
     }
 
-    /// Ends the thread with an error, because the other controllers refuse this one.
+    /// Reports that the controller with Raft id `by` refuses this one for good. The thread ends if its log is empty, or
+    /// if too few controllers are left for a majority.
+    pub fn refused(&self, by: u64, why: String) {
+        // If the queue is full, the next attempt to connect brings the same refusal.
+        let _ = self.enqueue(Input::Refused { by, why });
+    }
+
+    /// Ends the thread with an error, because the other controllers have confirmed that this one's log has lost
+    /// entries.
     pub async fn fail(&self, why: String) {
         while let Err(RaftError::Busy) = self.enqueue(Input::Fail(why.clone())) {
             tokio::time::sleep(BUSY_RETRY).await;
         }
     }
 
-    /// Whether the thread has ended because of [`Raft::fail`], and its log was empty. The controller may then join the
-    /// others as a new member: it has nothing that they lack.
+    /// Whether the thread has ended because the others refuse it, and its log was empty. The controller may then join
+    /// them as a new member: it has nothing that they lack.
     pub fn was_refused_without_log(&self) -> bool {
         self.refused_without_log.load(Ordering::Acquire)
     }

@@ -224,7 +224,7 @@ fn code_of(why: &Refusal) -> i32 {
             response::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED
         }
         NobodyElectable => response::CONTROLLER_MASTER_NOT_AVAILABLE,
-        ElectFailed(_) | UncleanOverMaster { .. } | ElectionsPaused { .. } => response::CONTROLLER_ELECT_MASTER_FAILED,
+        ElectFailed(_) | NeedlessLoss { .. } | ElectionsPaused { .. } => response::CONTROLLER_ELECT_MASTER_FAILED,
         TooManySets { .. } | OtherSet { .. } | TooManyReplicas { .. } => response::CONTROLLER_INVALID_REQUEST,
         DrainBelowMinimum { .. } | RetireOnly { .. } => response::SYSTEM_ERROR,
         // The replica's process may be ending, so `mqadmin` asks again.

@@ -4,7 +4,7 @@
 //! connection. So a lookup outlives its caller, and the next caller gets its result.
 
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::Duration;
@@ -36,6 +36,13 @@ pub async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
         Ok(numeric) => Ok(vec![numeric]),
         Err(_) => resolve_with(|it| Ok(it.to_socket_addrs()?.collect()), address).await,
     }
+}
+
+/// Returns one `ip:port` for each host among the addresses of a name. A host may have an address of each IP version, so
+/// only one version counts.
+pub fn hosts(found: &[SocketAddr]) -> BTreeSet<String> {
+    let has_v4 = found.iter().any(SocketAddr::is_ipv4);
+    found.iter().filter(|it| it.is_ipv4() == has_v4).map(SocketAddr::to_string).collect()
 }
 
 /// Connects to the first address of `host:port` that accepts.

@@ -1,7 +1,8 @@
-//! A replica is away until its master has deleted the bytes that follow its log. It begins anew by itself (S9).
+//! Replicas whose files expire at different times.
 
 use baton_tests::wire::{Connection, call};
-use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, logs, queries, three_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT};
+use baton_tests::{holds_within, logs, queries, three_at_a_time, wait_for, wait_until};
 
 /// Brokers with log files of 64 KiB, which expire as soon as they are full.
 pub fn expiring_at_once() -> ClusterSpec {
@@ -19,6 +20,7 @@ fn send(address: &str, topic: &str, body: Vec<u8>) -> i64 {
     })
 }
 
+/// Its master has deleted the bytes that follow its log (S9).
 #[test]
 fn a_replica_that_was_away_for_too_long_begins_anew_and_keeps_its_old_log() {
     let _turn = three_at_a_time();
@@ -51,4 +53,23 @@ fn a_replica_that_was_away_for_too_long_begins_anew_and_keeps_its_old_log() {
     let mut connection = Connection::open(&returned.address, 5 * SECOND).expect("it listens");
     let found = wait_for("its messages", TIMEOUT, || queries::pull(&mut connection, "orders", 0, last).ok());
     assert_eq!(found.0.first().map(|it| &it.body[..]), Some(&b"last"[..]));
+}
+
+/// Otherwise consumers would skip their backlog once this slave is the master.
+#[test]
+fn a_slave_with_a_shorter_retention_keeps_what_its_master_has() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 2, ..expiring_at_once() });
+    cluster.brokers[0].extend_program("fileReservedTime=72");
+    cluster.start_in_order();
+    cluster.create_topic("orders", 1);
+    for _ in 0..10 {
+        send(&cluster.brokers[0].address, "orders", vec![b'x'; 20_000]);
+    }
+    let first_file = |broker: usize| logs::files(&cluster.brokers[broker].commit_log()).first().map(|it| it.0);
+    assert!(!holds_within(2 * SECOND, || first_file(1) != Some(0)), "it looks for expired files every 50 ms");
+
+    let change = ["updateBrokerConfig", "-b", &cluster.brokers[0].address, "-k", "fileReservedTime", "-v", "0"];
+    assert!(cluster.mqadmin_by_nameserver(&change).status.success());
+    wait_until("both delete their first file", TIMEOUT, || first_file(0).min(first_file(1)) > Some(0));
 }

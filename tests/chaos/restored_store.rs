@@ -1,7 +1,8 @@
 //! A replica starts on a backup of its store, or has lost its store.
 
-use baton_tests::cluster::BROKER_SET;
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries, three_at_a_time, wait_until};
+use baton_tests::cluster::{BROKER_SET, Node};
+use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT};
+use baton_tests::{holds_within, logs, queries, three_at_a_time, wait_until};
 use std::process::Command;
 
 /// The master stops last, so it is the only member of the SyncStateSet.
@@ -41,12 +42,33 @@ fn the_last_member_does_not_lead_with_a_backup_while_another_replica_has_more() 
 /// The other replica comes only when the controllers say that they wait for it. It has to become the master.
 fn start_last_member_first(cluster: &mut Cluster, last: usize) {
     cluster.brokers[last].launch();
-    wait_until("the controllers wait for the other replica", TIMEOUT, || {
-        let leader = &cluster.controllers[cluster.wait_leader()].address;
-        queries::explain(leader, BROKER_SET).contains("has lost messages or started on a backup")
-    });
+    wait_explained(cluster, "has lost messages or started on a backup");
     cluster.brokers[1 - last].start();
     assert_eq!(cluster.wait_master(), 1 - last);
+}
+
+#[track_caller]
+fn wait_explained(cluster: &Cluster, text: &str) {
+    wait_until(text, TIMEOUT, || {
+        queries::explain(&cluster.controllers[cluster.wait_leader()].address, BROKER_SET).contains(text)
+    });
+}
+
+fn start_learner(cluster: &Cluster) -> Node {
+    let controllers = format!("controllerAddr={}", cluster.controller_list());
+    let keys = ["asyncLearner=true", "enableControllerMode=true", &controllers];
+    let mut learner = cluster.prepare_broker("learner", BROKER_SET, &keys);
+    learner.launch();
+    wait_until("the learner has an id", TIMEOUT, || cluster.wait_replicas().addresses.len() > cluster.brokers.len());
+    learner
+}
+
+fn lose_all_but_the_id(broker: &Node) {
+    let store = broker.store();
+    let identity = std::fs::read(store.join("brokerIdentity")).expect("its id");
+    std::fs::remove_dir_all(&store).and_then(|()| std::fs::create_dir(&store)).expect("the store");
+    std::fs::write(store.join("brokerIdentity"), identity).expect("room for a file");
+    std::fs::write(store.join("acceptCommitLog"), "").expect("room for a file");
 }
 
 /// The controllers never hear a learner as a candidate, so they must not wait for it either.
@@ -59,23 +81,73 @@ fn the_last_member_does_not_lead_with_an_empty_store_and_its_old_id() {
     let load = Load::start(cluster.nameserver(), "orders", 1);
     load.wait_progress(20);
     let history = load.stop();
-    let controllers = format!("controllerAddr={}", cluster.controller_list());
-    let keys = ["asyncLearner=true", "enableControllerMode=true", &controllers];
-    let mut learner = cluster.prepare_broker("learner", BROKER_SET, &keys);
-    learner.launch();
-    wait_until("the learner has an id", TIMEOUT, || cluster.wait_replicas().addresses.len() == 3);
+    let _learner = start_learner(&cluster);
     let master = stop_all(&mut cluster);
 
-    let store = cluster.brokers[master].store();
-    let identity = std::fs::read(store.join("brokerIdentity")).expect("its id");
-    std::fs::remove_dir_all(&store).and_then(|()| std::fs::create_dir(&store)).expect("the store");
-    std::fs::write(store.join("brokerIdentity"), identity).expect("room for a file");
-    std::fs::write(store.join("acceptCommitLog"), "").expect("room for a file");
+    lose_all_but_the_id(&cluster.brokers[master]);
     start_last_member_first(&mut cluster, master);
     wait_until("the nameserver names the master", TIMEOUT, || {
         queries::master_address(cluster.nameserver(), "orders", BROKER_SET).is_some()
     });
     let said = String::from_utf8_lossy(&cluster.mqadmin(&["explain", "-b", BROKER_SET]).stdout).into_owned();
     assert!(said.contains("acknowledged messages may be lost"), "the controllers cannot know that none is: {said}");
+    history.check(cluster.nameserver());
+}
+
+#[test]
+fn the_last_member_does_not_lead_with_an_empty_store_while_only_a_learner_has_the_messages() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::start(ClusterSpec { brokers: 1, ..ClusterSpec::default() });
+    cluster.create_topic("orders", 1);
+    let mut learner = start_learner(&cluster);
+    let load = Load::start(cluster.nameserver(), "orders", 1);
+    load.wait_progress(20);
+    let history = load.stop();
+    let end = |it: &Node| queries::epochs(&it.address).map(|it| it.max_offset);
+    wait_until("the learner has all", TIMEOUT, || {
+        end(&learner) == end(&cluster.brokers[0]) && queries::knows_topic(&learner.address, "orders")
+    });
+    assert!(cluster.brokers[0].stop().success());
+
+    lose_all_but_the_id(&cluster.brokers[0]);
+    cluster.brokers[0].launch();
+    wait_explained(&cluster, "restart it with `asyncLearner=false`");
+    assert!(!holds_within(3 * SECOND, || cluster.master().is_some()), "the controllers compare logs after 1 s");
+    learner.stop();
+    learner.extend_program("asyncLearner=false");
+    learner.start();
+    cluster.brokers.push(learner);
+    assert_eq!(cluster.wait_master(), 1);
+    cluster.wait_whole();
+    history.check(cluster.nameserver());
+}
+
+/// Only the checkpoint tells how long the log was.
+#[test]
+fn a_member_without_its_checkpoint_and_its_newest_log_file_does_not_lead() {
+    let _turn = three_at_a_time();
+    let spec = ClusterSpec { brokers: 2, ..ClusterSpec::default() };
+    let mut cluster = Cluster::start(spec.broker_key("mappedFileSizeCommitLog=65536"));
+    cluster.create_topic("orders", 1);
+    let load = Load::start(cluster.nameserver(), "orders", 1);
+    wait_until("the log has several files", TIMEOUT, || {
+        load.wait_progress(20);
+        logs::files(&cluster.brokers[0].commit_log()).len() > 2
+    });
+    let history = load.stop();
+    cluster.wait_whole();
+    // Without controllers both replicas stay in the SyncStateSet.
+    cluster.controllers.iter_mut().chain(&mut cluster.brokers).for_each(Node::kill);
+
+    let files = logs::files(&cluster.brokers[0].commit_log()).into_iter().skip(1).map(|it| it.1);
+    for lost in files.chain([cluster.brokers[0].store().join("checkpoint")]) {
+        std::fs::remove_file(lost).expect("a file of the store");
+    }
+    cluster.controllers.iter_mut().for_each(Node::launch);
+    cluster.brokers[0].launch();
+    wait_explained(&cluster, "is alive, not in the SyncStateSet");
+    cluster.brokers[1].start();
+    assert_eq!(cluster.wait_master(), 1);
+    cluster.wait_whole();
     history.check(cluster.nameserver());
 }

@@ -2,6 +2,8 @@
 
 mod figures;
 
+use baton_tests::process::binary;
+use baton_tests::small_disk::on_small_disk;
 use baton_tests::wire::call;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_for, wait_until};
 use proto::Command;
@@ -111,4 +113,32 @@ fn first_open(broker: &str) -> Option<i64> {
     let answer = call(broker, Command::request(45), PROMPT).ok()?;
     let table: serde_json::Value = serde_json::from_slice(&answer.body).ok()?;
     table["timers"]["firstOpen"].as_i64()
+}
+
+/// A delivery needs room for a copy, and the timers that wait keep the log's first file.
+#[test]
+fn timers_that_have_filled_a_disk_give_way_only_if_the_operator_accepts_their_loss() {
+    let _turn = three_at_a_time();
+    let spec = ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() };
+    let keys = ["mappedFileSizeCommitLog=1048576", "mappedFileSizeConsumeQueue=6000", "cleanResourceInterval=50"];
+    let spec = keys.into_iter().fold(spec, ClusterSpec::broker_key);
+    let mut cluster = Cluster::prepare(&spec.broker_key("messageIndexEnable=false"));
+    let Some(on_disk) = on_small_disk("16m", &cluster.brokers[0].store()) else { return };
+    cluster.brokers[0].run_with(move || on_disk(&binary("mqbroker")));
+    cluster.launch_all();
+    let broker = &cluster.brokers[0];
+    let is_stored = |it: Command| call(&broker.address, it, TIMEOUT).is_ok_and(|it| it.code == queries::OK);
+    wait_until("it has the topic", TIMEOUT, || queries::create_topic(&broker.address, "orders", 1).is_ok());
+    assert!(is_stored(queries::send_request("orders", 0, "creates the queue")));
+    // Timers that are due within a minute stay in their places.
+    let due = now_ms() + 30_000;
+    let large = |at: i64| timer("orders", &at.to_string(), due).with_body(vec![b't'; 200_000]);
+    assert!((0..1_000).take_while(|at| is_stored(large(*at))).count() < 1_000, "the disk is full");
+    wait_until("it names the cure", TIMEOUT, || broker.output().contains("cleanFileForciblyEnable=true"));
+    assert!(!is_stored(large(0)));
+
+    let change = ["updateBrokerConfig", "-b", &broker.address, "-k", "cleanFileForciblyEnable", "-v", "true"];
+    assert!(cluster.mqadmin_by_nameserver(&change).status.success());
+    wait_until("it has room again", TIMEOUT, || is_stored(queries::send_request("orders", 0, vec![b'm'; 200_000])));
+    wait_until("it reports the loss", TIMEOUT, || broker.output().contains("deleted messages that still waited"));
 }

@@ -3,6 +3,7 @@
 //! The broker searches for the leader again when the known one answers "not leader" (2007), closes the connection or is
 //! silent. This module decides nothing: it turns every answer into a [`BrokerSetView`] or a [`ProposalOutcome`].
 
+mod addresses;
 mod answers;
 pub(crate) mod thread;
 
@@ -36,6 +37,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use tokio::sync::watch;
 use tracing::{debug, error, info, warn};
 
 /// Longest wait for one answer. RocketMQ's brokers use the same timeout.
@@ -54,6 +56,8 @@ const REPEAT_WARNING: Duration = Duration::from_secs(60);
 pub(crate) struct Controllers {
     config: HaConfig,
     pub client: Client,
+    /// Those of `controllerAddr`, or what [`Controllers::look_up`] has made of them.
+    addresses: watch::Sender<Vec<String>>,
     boot_ids: Arc<BootIds>,
     /// Whether this is the store's first process, which gets its id.
     has_new_id: bool,
@@ -130,6 +134,7 @@ impl Controllers {
         let (leader, search, failing) = (Mutex::default(), Mutex::new(no_failure()), Mutex::default());
         let (id_refused, has_registered, master_elsewhere, last_role) = Default::default();
         Controllers {
+            addresses: watch::Sender::new(config.controllers.clone()),
             config,
             client,
             boot_ids,
@@ -160,17 +165,28 @@ impl Controllers {
         *self.last_role.lock() = Some(role);
     }
 
-    pub(crate) fn addresses(&self) -> &[String] {
-        &self.config.controllers
+    pub(crate) fn addresses(&self) -> watch::Receiver<Vec<String>> {
+        self.addresses.subscribe()
+    }
+
+    /// With `fetchControllerAddrByDnsLookup`, follows the addresses of the names in `controllerAddr`, and never ends.
+    pub(crate) async fn look_up(self: Arc<Self>) {
+        let names = self.config.controllers.clone();
+        let resolve = async |name: String| node::resolver::resolve(&name).await;
+        match self.config.looks_up_controllers {
+            true => addresses::look_up(names, &self.addresses, resolve).await,
+            false => addresses::warn_of_shared_names(names).await,
+        }
     }
 
     /// The leader's address, if it is known and the file does not name it. An operator may have added that controller.
     pub(crate) fn unlisted_leader(&self) -> Option<String> {
-        self.leader.lock().as_ref().filter(|it| !self.config.controllers.contains(it)).cloned()
+        self.leader.lock().as_ref().filter(|it| !self.addresses.borrow().contains(it)).cloned()
     }
 
     pub(crate) fn disconnect(&self) {
-        self.config.controllers.iter().chain(&self.unlisted_leader()).for_each(|it| self.client.close(it));
+        let unlisted = self.unlisted_leader();
+        self.addresses.borrow().iter().chain(&unlisted).for_each(|it| self.client.close(it));
     }
 
     /// Returns the id of this replica. A new replica gets its id from the controllers, and asks until they grant one.
@@ -551,7 +567,8 @@ impl Controllers {
     /// Asks all controllers at once. A controller that calls itself leader is preferred to one that another controller
     /// names. The error says what is wrong with each of them.
     async fn find_leader(&self) -> Result<String, String> {
-        let mut answers: FuturesUnordered<_> = self.config.controllers.iter().map(|it| self.who_leads(it)).collect();
+        let addresses = self.addresses.borrow().clone();
+        let mut answers: FuturesUnordered<_> = addresses.iter().map(|it| self.who_leads(it)).collect();
         let (mut hint, mut wrong) = (None, BTreeSet::new());
         while let Some(answer) = answers.next().await {
             match answer {

@@ -58,6 +58,8 @@ pub struct HaConfig {
     pub ha_address: String,
     /// The addresses in `controllerAddr`.
     pub controllers: Vec<String>,
+    /// `fetchControllerAddrByDnsLookup`: each address of such a name is a controller.
+    pub looks_up_controllers: bool,
     /// `None` in controller mode.
     pub fixed_role: Option<FixedRole>,
     /// The file still says that this replica is a slave with a fixed role. It has controllers now.

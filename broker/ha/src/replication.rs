@@ -54,6 +54,8 @@ pub struct Replication {
     events: mpsc::Sender<ReplicaEvent>,
     /// `None` without controllers.
     controllers: Option<Arc<Controllers>>,
+    /// Runs the requests of `controllers`.
+    runtime: tokio::runtime::Handle,
     /// The replicas of this set. `None` in a simulation.
     known_replicas: Option<Arc<KnownReplicas>>,
     /// Ends the thread and the background tasks. Cancelled by [`Replication::shutdown`] or with the last handle.
@@ -155,9 +157,11 @@ impl Replication {
         let listener = Arc::new(Listener::new(shared.clone(), events.clone(), known_replicas.clone(), clients));
         let replica = Replica::new(replica_config, shared.published.clone(), promise);
         let controllers = roles.controllers().cloned();
+        let requests =
+            RoleRequests::start(shared.clone(), roles, promise.epoch, runtime.clone(), events.clone(), end.clone());
         let server = Server {
             shared: shared.clone(),
-            requests: RoleRequests::start(shared.clone(), roles, promise.epoch, runtime, events.clone(), end.clone()),
+            requests,
             listener: listener.clone(),
             promise_file,
             following: None,
@@ -170,7 +174,7 @@ impl Replication {
             let mut state = shared.published.state.subscribe();
             let _published = state.wait_for(|it| it.role == Role::Master).await.map(drop);
         }
-        Ok(Arc::new(Replication { shared, events, controllers, known_replicas, end, threads, ha_address }))
+        Ok(Arc::new(Replication { shared, events, controllers, runtime, known_replicas, end, threads, ha_address }))
     }
 
     /// A handle to a replica that a simulation runs. The simulation takes its events, and tells it of the epoch history
@@ -187,9 +191,13 @@ impl Replication {
         let shared = Arc::new(Shared::with(config, store, EpochFile::detached(), published));
         let (end, threads) = (CancellationToken::new(), Mutex::default());
         let (roles, runtime) = (RoleSource::Controllers(controllers.clone()), tokio::runtime::Handle::current());
-        let requests = RoleRequests::start(shared.clone(), roles, promised, runtime, events.clone(), end.clone());
+        let requests =
+            RoleRequests::start(shared.clone(), roles, promised, runtime.clone(), events.clone(), end.clone());
         let (controllers, known_replicas) = (Some(controllers), None);
-        (Arc::new(Replication { shared, events, controllers, known_replicas, end, threads, ha_address }), requests)
+        (
+            Arc::new(Replication { shared, events, controllers, runtime, known_replicas, end, threads, ha_address }),
+            requests,
+        )
     }
 
     pub fn set_epochs(&self, history: EpochHistory) {
@@ -225,6 +233,15 @@ impl Replication {
             Some(known_replicas) => known_replicas.other_replicas().await,
             None => Some(OtherReplicas::default()),
         }
+    }
+
+    /// Asks this slave's master for the offset of its oldest byte. `None` without controllers, without a master, or if
+    /// the master does not answer.
+    pub async fn min_offset_of_master(&self) -> Option<Offset> {
+        let Role::Slave { master } = self.shared.published.state.borrow().role.clone() else { return None };
+        let controllers = self.controllers.clone()?;
+        // The client's connections belong to the runtime that sends the heartbeats.
+        self.runtime.spawn(async move { controllers.oldest_offset(&master).await }).await.ok()?
     }
 
     /// Admits a write if this replica is the master and its set has at least `minInSyncReplicas` members.

@@ -10,6 +10,7 @@ use crate::replica::{ProposalPurpose, ReplicaEvent};
 use crate::role_source::RoleSource;
 use crate::shared::Shared;
 use crate::{Role, RoleState};
+use futures_util::future::join_all;
 use node::clock::monotonic_ms;
 use node::properties::with_origins;
 use node::task;
@@ -59,10 +60,8 @@ impl RoleRequests {
         if let Some(controllers) = it.roles.controllers() {
             task::spawn(end.clone().run_until_cancelled_owned(note_service(it.shared.clone())));
             it.spawn(it.clone().identify(controllers.clone(), promised));
-            for address in controllers.addresses().iter().cloned().map(Some).chain([None]) {
-                let heartbeats = it.clone().heartbeat_loop(controllers.clone(), address);
-                it.spawn(end.clone().run_until_cancelled_owned(heartbeats));
-            }
+            it.spawn(end.clone().run_until_cancelled_owned(controllers.clone().look_up()));
+            it.spawn(end.run_until_cancelled_owned(it.clone().heartbeat_loops(controllers.clone())));
         }
         it
     }
@@ -138,6 +137,21 @@ impl RoleRequests {
         };
         info!(id, "this replica's id");
         let _stopping = self.events.send(ReplicaEvent::Identified(id)).await;
+    }
+
+    /// Sends heartbeats to all controllers, also when their addresses change.
+    async fn heartbeat_loops(self, controllers: Arc<Controllers>) {
+        let mut addresses = controllers.addresses();
+        loop {
+            let each = addresses.borrow_and_update().clone().into_iter().map(Some).chain([None]);
+            let loops = join_all(each.map(|it| self.clone().heartbeat_loop(controllers.clone(), it)));
+            tokio::select! {
+                biased;
+                // `controllers` has the sender, so this does not fail.
+                _ = addresses.changed() => {}
+                _ = loops => {}
+            }
+        }
     }
 
     /// Sends heartbeats to one controller. A slow answer delays neither the next one nor those to other controllers.

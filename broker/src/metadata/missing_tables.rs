@@ -21,6 +21,12 @@ pub enum MissingTables {
     )]
     RocksDb { found: String, file: &'static str },
     #[error(
+        "{found}: RocketMQ kept topics, groups and offsets of this store there, with `configManagerVersion=v2`. So the \
+         JSON files beside it are missing or out of date. Start this broker with an empty store as a slave of \
+         RocketMQ's: it copies messages and tables. If RocketMQ ran last without that key, move this folder away"
+    )]
+    Version2 { found: String },
+    #[error(
         "{found}: RocketMQ kept the consumers' offsets of this store with `enableLmq=true`. Rename this file to \
          consumerOffset.json, which is missing or out of date. If a broker has since run without that key, or was \
          Baton's, move this file away instead"
@@ -62,6 +68,10 @@ pub fn check(root: &Path) -> Result<(), MissingTables> {
         if found.join("CURRENT").exists() {
             return Err(MissingTables::RocksDb { found: found.display().to_string(), file });
         }
+    }
+    let version_2 = config.join("rdb");
+    if version_2.join("CURRENT").exists() {
+        return Err(MissingTables::Version2 { found: version_2.display().to_string() });
     }
     let lmq = config.join("lmqConsumerOffset.json");
     if lmq.exists() {
@@ -140,6 +150,10 @@ mod tests {
         refusal().expect_err("that file may be from before RocksDB");
         std::fs::remove_dir_all(config.join("topics")).expect("removed");
         assert_eq!(refusal(), Ok(()), "converted");
+        put("rdb/CURRENT");
+        let why = refusal().expect_err("all tables in one RocksDB");
+        assert!(why.contains("config/rdb") && why.contains("configManagerVersion=v2"), "{why}");
+        std::fs::remove_dir_all(config.join("rdb")).expect("removed");
         put("lmqConsumerOffset.json");
         let why = refusal().expect_err("offsets beside");
         assert!(why.contains("lmqConsumerOffset.json") && why.contains("Rename"), "{why}");

@@ -78,9 +78,7 @@ async fn warn_if_several(name: &str) {
 /// Each nameserver is known by its address, also if the name has only one. Otherwise a second address would end the
 /// registration with the first nameserver and begin it again, and both at once may leave the broker unregistered.
 fn wanted<T>(known: &BTreeMap<String, T>, found: Vec<SocketAddr>) -> BTreeSet<String> {
-    // A host with IPv4 and IPv6 addresses is one nameserver, so only one family counts.
-    let any_v4 = found.iter().any(SocketAddr::is_ipv4);
-    let found: BTreeSet<_> = found.iter().filter(|it| it.is_ipv4() == any_v4).map(SocketAddr::to_string).collect();
+    let found = node::resolver::hosts(&found);
     if found.is_empty() { known.keys().cloned().collect() } else { found }
 }
 

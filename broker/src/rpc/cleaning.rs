@@ -1,17 +1,23 @@
 //! Makes room at an operator's word: CLEAN_EXPIRED_CONSUMEQUEUE (306), CLEAN_UNUSED_TOPIC (316),
 //! DELETE_EXPIRED_COMMITLOG (329).
 
-use super::{Answer, success, unreadable};
-use crate::background::{self, FreeSpace};
+use super::{LongWork, long_work, success, unreadable};
 use crate::broker::Broker;
+use crate::retention::{self, FreeSpace};
 use node::clock::wall_ms;
 use proto::Command;
+use std::sync::Arc;
 use store::AgeOf;
 
 /// Deletes expired log files, the queue files that point only into them, and the queues of unused topics. RocketMQ has
 /// a request for each of the three.
-pub(super) fn clean(broker: &Broker, command: &Command) -> Answer {
-    let files = background::clean(broker, wall_ms(), FreeSpace::Enough, AgeOf::File).map_err(unreadable)?;
-    tracing::info!(files, code = command.code, "an operator had expired files deleted");
-    Ok(success())
+pub(super) async fn clean(broker: Arc<Broker>, code: i32) -> Command {
+    let (cleaned, needed_from) = (broker.clone(), retention::needed_by_others(&broker).await);
+    let clean = move || {
+        let cleaned = retention::clean(&cleaned, wall_ms(), FreeSpace::Enough, AgeOf::File, needed_from);
+        let files = cleaned.map_err(unreadable)?;
+        tracing::info!(files, code, "an operator had expired files deleted");
+        Ok(success())
+    };
+    long_work(&broker, LongWork::Statistics, clean).await
 }

@@ -63,7 +63,8 @@ pub(super) async fn advance(broker: &Arc<Broker>, delivered: usize) -> Result<bo
 }
 
 fn pass_all(broker: &Broker, most: i64) -> Passed {
-    let (mut to, mut moved) = (broker.timers.schedule.lock().progress().first_open, Appends::default());
+    let first_open = broker.timers.schedule.lock().progress().first_open;
+    let (mut to, mut moved) = (within_queue(broker, first_open), Appends::default());
     let ended = pass_some(broker, most, &mut to, &mut moved);
     Passed { to, moved, ended }
 }
@@ -144,7 +145,12 @@ fn move_timer(
 /// The position in the log of the first timer that waits. Everything behind it has to be kept.
 pub fn first_position(broker: &Broker) -> Offset {
     let first_open = broker.metadata.offsets().delays().timers().first_open;
-    first_open.map_or(Offset::MAX, |it| log_position(broker.store.entries(TIMER_TOPIC, 0, it, 1)))
+    first_open.map_or(Offset::MAX, |it| log_position(broker.store.entries(TIMER_TOPIC, 0, within_queue(broker, it), 1)))
+}
+
+/// This queue offset, or the queue's first one if that is higher. A full disk may have cost the oldest timers.
+fn within_queue(broker: &Broker, offset: i64) -> i64 {
+    broker.store.queue_bounds(TIMER_TOPIC, 0).map_or(offset, |(min, _)| offset.max(min))
 }
 
 /// Removes the index of timers that a RocketMQ broker has left in this store. It knows nothing of what was delivered

@@ -112,7 +112,8 @@ pub struct Recovery {
     /// keeps that data.
     pub host_restarted: bool,
     /// The host has restarted, and the previous process had acknowledged messages before it flushed them. Or
-    /// recovery has cut intact records behind damage, which may have been acknowledged after the last checkpoint.
+    /// recovery has cut intact records behind damage, which may have been acknowledged after the last checkpoint. Or
+    /// the checkpoint is lost, so that nothing tells how long the log was.
     pub lost_unflushed: bool,
     /// Data that was on disk or confirmed is missing from the log: the disk has lost or changed it, or an operator has
     /// accepted another log.
@@ -452,6 +453,11 @@ impl Store {
     /// Whether the disk has failed, so that the store takes no appends and flushes nothing until a restart.
     pub fn has_failed(&self) -> bool {
         self.shared.failed.get().is_some()
+    }
+
+    /// Whether the disk has refused the commit log file that an append needs, and still does.
+    pub fn has_refused_log_file(&self) -> bool {
+        self.shared.refused_append.load(std::sync::atomic::Ordering::Acquire) > 0
     }
 
     /// When [`Store::seal_tail`] has last read a message, in monotonic milliseconds. It reads all that are in no queue

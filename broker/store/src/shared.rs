@@ -108,7 +108,7 @@ impl Shared {
         std::fs::create_dir_all(&root).at(&root, "create store directory")?;
         let lock = LockFile::acquire(&root, "storePathRootDir")?;
         let log_folder = LogFolder::open(&config)?;
-        let (known, last) = note_start(&config, &disk)?;
+        let (mut known, last) = note_start(&config, &disk)?;
         let trust = if known.unclean && known.host_restarted { Trust::Checkpoint } else { Trust::All };
         let index = config.index.map(|size| Index::new(root.join("index"), size, disk.clone(), trust));
         let at_stop = QueuesAtStop::take(&root, &disk, &checkpoint::read(&root.join("checkpoint")))?;
@@ -164,6 +164,8 @@ impl Shared {
         }
         if log_folder.is_accepted() {
             shared.take_log_as_it_is()?;
+        } else {
+            known.lost_unflushed |= shared.detect_lost_checkpoint()?;
         }
         log_folder.keep(&shared.disk)?;
         let is_lost = last == LastShutdown::LostFlushed || log_folder.is_accepted_as_lost();

@@ -184,8 +184,12 @@ impl MonitoredSet {
         alive.map(candidate).collect()
     }
 
+    /// The learners that no election waits for. One whose log is newer than all others may be the only replica with
+    /// some acknowledged messages, and would cut them under another master (S7).
     pub(super) fn learners(&self) -> Vec<BrokerId> {
-        self.statuses.iter().filter(|it| it.1.is_learner).map(|it| *it.0).collect()
+        let log = |it: &ReplicaStatus| (it.epoch, it.max_offset);
+        let newest = self.statuses.values().filter(|it| !it.is_learner).map(log).max();
+        self.statuses.iter().filter(|it| it.1.is_learner && Some(log(it.1)) <= newest).map(|it| *it.0).collect()
     }
 
     /// Whether the replica is in the zone that the master last reported.

@@ -11,6 +11,7 @@ use super::log::Log;
 use super::members::{Member, Members, MembershipChange};
 use super::metrics::RaftMetrics;
 use super::reads::Reads;
+use super::refusals::Refusals;
 use super::{Input, Leadership, QUEUE, Raft, RaftError};
 use crate::replicas::{BrokerSet, Outcome, RaftCommand, Replicas};
 use ::raft::eraftpb::{Entry, Message, MessageType};
@@ -139,6 +140,7 @@ struct Driver<D> {
     publish: watch::Sender<Leadership>,
     /// `Some` while the log seems to have lost entries.
     log_loss: watch::Sender<Option<LogLoss>>,
+    refusals: Refusals,
     /// See [`Raft::was_refused_without_log`].
     refused_without_log: Arc<AtomicBool>,
     lease: Arc<SharedLease>,
@@ -225,6 +227,7 @@ impl<D: Disk> Driver<D> {
             events,
             publish,
             log_loss: watch::Sender::new(None),
+            refusals: Refusals::default(),
             refused_without_log: Arc::default(),
             lease: Arc::default(),
             metrics: Arc::default(),
@@ -338,10 +341,8 @@ impl<D: Disk> Driver<D> {
                 // As above.
                 let _ = done.send(self.recognize(from, directory));
             }
-            Input::Fail(why) => {
-                self.refused_without_log.store(self.node.store().last() == 0, Ordering::Release);
-                bail!("{why}")
-            }
+            Input::Fail(why) => return self.give_up(&why),
+            Input::Refused { by, why } => return self.on_refused(by, &why),
             Input::Stop => {}
         }
         Ok(())

@@ -52,12 +52,12 @@ const NO_LEADER: &str = "no controller leads: most of the others have to run wit
 const MOST_FOUNDERS: usize = 64;
 
 /// Keeps a sender for each other member, and returns the function that hands them messages. If a member refuses this
-/// controller for good, the reason goes to `banned`.
+/// controller for good, its Raft id and the reason go to `banned`.
 pub fn connect(
     identity: &Identity,
     own_address: &str,
     mut members: watch::Receiver<Members>,
-    banned: mpsc::Sender<String>,
+    banned: mpsc::Sender<(u64, String)>,
     connector: PeerConnector,
     stop: &CancellationToken,
 ) -> super::thread::Outbox {
@@ -90,7 +90,7 @@ pub fn connect(
 struct PeerSenders {
     identity: Arc<Identity>,
     own_address: String,
-    banned: mpsc::Sender<String>,
+    banned: mpsc::Sender<(u64, String)>,
     connector: PeerConnector,
     stop: CancellationToken,
     open: Arc<Mutex<BTreeMap<u64, PeerSender>>>,
@@ -191,7 +191,7 @@ struct Peer {
     id: u64,
     address: String,
     own_address: String,
-    banned: mpsc::Sender<String>,
+    banned: mpsc::Sender<(u64, String)>,
     connector: PeerConnector,
     refusals: Arc<RefusalLog>,
 }
@@ -257,7 +257,8 @@ impl Peer {
 
     async fn pump(&self, mut client: Client, messages: &mut mpsc::Receiver<Message>) -> StreamEnd {
         let (stream, body) = mpsc::channel(STREAM);
-        let (address, banned, refusals) = (self.address.clone(), self.banned.clone(), self.refusals.clone());
+        let (id, address) = (self.id, self.address.clone());
+        let (banned, refusals) = (self.banned.clone(), self.refusals.clone());
         let call = tokio::spawn(async move {
             let Err(status) = client.send(Request::new(ReceiverStream::new(body))).await else {
                 return StreamEnd::Lost;
@@ -269,9 +270,8 @@ impl Peer {
                     }
                     return StreamEnd::Refused;
                 }
-                // One such refusal is enough, so a full channel does no harm.
                 Code::FailedPrecondition => {
-                    let _ = banned.try_send(status.message().to_owned());
+                    let _stopping = banned.send((id, status.message().to_owned())).await;
                     return StreamEnd::Refused;
                 }
                 code => info!(peer = address, ?code, "stream to controller ended: {}", status.message()),

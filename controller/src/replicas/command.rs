@@ -97,7 +97,8 @@ pub struct Elect {
     /// The replicas that the leader counts as alive, in id order. A master that is listed stays master, unless another
     /// replica is designated.
     pub alive: Vec<Candidate>,
-    /// The replicas that the leader knows as learners. They are not in `alive`, and no election waits for them.
+    /// The learners whose logs have nothing that all other replicas lack. No election waits for them. No learner is in
+    /// `alive`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub learners: Vec<BrokerId>,
     pub unclean: UncleanElection,

@@ -74,9 +74,7 @@ impl BrokerSet {
             UncleanElection::Forbidden => false,
             // A live replica that has every acknowledged message may not be electable yet. It soon is, or its timeout
             // ends.
-            UncleanElection::Allowed if elect.designated().is_none() => !is_alive(&self.complete_replicas()),
-            // A chosen replica that may lack messages does not replace a live master.
-            UncleanElection::Allowed => !is_alive(&self.master.into_iter().collect()),
+            UncleanElection::Allowed => !is_alive(&self.complete_replicas()),
             UncleanElection::Ordered => true,
         };
         if may_lose_messages {
@@ -284,9 +282,10 @@ impl BrokerSet {
     fn why_nobody(&self, command: &Elect) -> Refusal {
         let alive = |id: BrokerId| command.alive.iter().any(|it| it.id == id);
         let wanted = command.designated().filter(|id| alive(*id));
-        match (wanted, self.master.filter(|id| alive(*id))) {
-            (Some(id), Some(master)) if command.unclean == UncleanElection::Allowed => {
-                Refusal::UncleanOverMaster { broker_set: self.name.clone(), id, master }
+        let complete = self.complete_replicas();
+        match (wanted.filter(|id| !complete.contains(id)), complete.iter().copied().find(|id| alive(*id))) {
+            (Some(id), Some(complete)) if command.unclean == UncleanElection::Allowed && !self.in_sync_unknown => {
+                Refusal::NeedlessLoss { broker_set: self.name.clone(), id, complete }
             }
             _ => Refusal::ElectFailed(self.elect_failure(command)),
         }

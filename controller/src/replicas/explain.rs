@@ -400,9 +400,13 @@ fn health_text(state: HealthState) -> String {
 fn advice(set: &BrokerSet, now: &[ReplicaHealth]) -> String {
     let may = set.complete_replicas();
     if let Some(id) = set.unclean_last.filter(|_| set.awaits_all) {
+        let learners = match now.iter().any(|it| it.state == HealthState::Learner) {
+            true => " If a learner has the newest log, restart it with `asyncLearner=false`.",
+            false => "",
+        };
         return format!(
             " Broker {id} was the last one in sync, and has lost messages or started on a backup. Start all other \
-             replicas: the newest log will lead. Remove those that are gone (`mqadmin removeBroker`). \
+             replicas: the newest log will lead.{learners} Remove those that are gone (`mqadmin removeBroker`). \
              {ALLOW_UNCLEAN} does without them."
         );
     }

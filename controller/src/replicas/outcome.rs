@@ -137,11 +137,11 @@ pub enum Refusal {
     #[error("{ELECT_FAILED}: {0}")]
     ElectFailed(ElectFailure),
     #[error(
-        "replica {id} of {broker_set} is not in the SyncStateSet, and the master, {master}, is alive: what the \
-         replica lacks would be lost. Wait until it is in sync, or accept the loss with \
+        "replica {id} of {broker_set} is not in the SyncStateSet, so what it lacks would be lost. Replica {complete} \
+         is alive and has every acknowledged message. Wait until {id} is in sync, or accept the loss with \
          `mqadmin electMaster … --unclean`"
     )]
-    UncleanOverMaster { broker_set: String, id: BrokerId, master: BrokerId },
+    NeedlessLoss { broker_set: String, id: BrokerId, complete: BrokerId },
     #[error("elections of {broker_set} are paused until {until_ms} (milliseconds of Unix time); see `mqadmin resume`")]
     ElectionsPaused { broker_set: String, until_ms: i64 },
     #[error(

@@ -247,6 +247,38 @@ async fn two_lost_disks_of_three_wait_for_an_operator() {
     group.stop(0).await;
 }
 
+/// The third controller knows the other two with their lost disks, and refuses them.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_controller_of_an_earlier_group_ends_no_majority_and_joins_it_once_it_is_empty() {
+    let mut group = Group::start().await;
+    group.lead(2).await;
+    for i in 0..2 {
+        group.knows_disk_of(i).await;
+    }
+    for i in 0..3 {
+        group.stop(i).await;
+    }
+    for i in 0..2 {
+        group.wipe(i);
+        group.launch(i, false).await.expect("founds a new group");
+    }
+    group.ask(take_id(1), &[0]).await;
+    group.launch(2, false).await.expect("starts");
+    group.knows_disk_of(2).await;
+    // They are refused again after a restart, before they have a leader.
+    group.stop(0).await;
+    group.launch(0, false).await.expect("starts");
+    group.ask(take_id(2), &[0]).await;
+
+    group.stop(2).await;
+    group.wipe(2);
+    group.launch(2, false).await.expect("starts, and hears of it a moment later");
+    group.rejoins(2, 4).await;
+    for i in 0..3 {
+        group.stop(i).await;
+    }
+}
+
 /// The removed controller looks for the others under Raft ids that they no longer have, and signs for these.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_controller_is_told_so_by_others_that_were_replaced() {

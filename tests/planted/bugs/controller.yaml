@@ -365,3 +365,28 @@
     - file: controller/src/config.rs
       sound: 'self.disk_stall_timeout_mills < 1_500'
       faulty: 'false'
+
+- name: StaleControllerEndsMajority
+  what: one controller of an earlier group ends the two others
+  test: tests::membership::a_controller_of_an_earlier_group_ends_no_majority_and_joins_it_once_it_is_empty
+  edits:
+    - file: controller/src/raft/thread/membership.rs
+      sound: '!has_majority'
+      faulty: 'true'
+
+- name: LearnersNewerLogIsCut
+  what: the last member leads with an empty store, although a learner has the messages (S7)
+  test: restored_store::the_last_member_does_not_lead_with_an_empty_store_while_only_a_learner_has_the_messages
+  edits:
+    - file: controller/src/liveness/reconcile.rs
+      sound: 'Some(log(it.1)) <= newest'
+      faulty: 'true'
+
+- name: ElectMasterPassesOverLiveMember
+  what: without --unclean an operator elects a replica outside the set beside a live member (S7)
+  test: replicas::tests::scripts::a_replica_outside_the_set_is_not_elected_beside_a_live_member_unless_ordered
+  edits:
+    - file: controller/src/replicas/elect.rs
+      after: 'UncleanElection::Allowed =>'
+      sound: '!is_alive(&self.complete_replicas())'
+      faulty: '!is_alive(&self.master.into_iter().collect())'

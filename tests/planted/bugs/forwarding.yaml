@@ -39,3 +39,11 @@
     - file: broker/src/forward/recover.rs
       sound: '*it >= 0 && !is_alias'
       faulty: '*it < -1'
+
+- name: SendForAnotherSetIsStored
+  what: a send that names another broker set is acknowledged
+  test: rpc::tests::traffic::a_send_that_names_another_broker_set_is_refused
+  edits:
+    - file: broker/src/alias.rs
+      sound: '!it.is_empty()'
+      faulty: 'alias::parse(it).is_some()'

@@ -325,3 +325,11 @@
     - file: broker/src/tables/offsets.rs
       sound: 'file.lmq_offset_table'
       faulty: 'BTreeMap::new()'
+
+- name: StaleJsonBesideVersion2
+  what: a store of configManagerVersion=v2 opens with stale tables
+  test: metadata::missing_tables::tests::tables_that_are_kept_elsewhere_are_not_taken_for_none
+  edits:
+    - file: broker/src/metadata/missing_tables.rs
+      sound: 'version_2.join("CURRENT").exists()'
+      faulty: 'false'

@@ -296,6 +296,7 @@
   test: tests::recovering::a_new_store_of_a_replica_with_an_id_is_a_loss_until_it_is_reported
   edits:
     - file: broker/store/src/recovery.rs
+      after: 'fn detect_lost_store('
       sound: 'self.config.has_id'
       faulty: 'false'
 

@@ -104,9 +104,9 @@
 
 - name: LogSetAsideKeepsDiskFull
   what: a log that was set aside leaves no room for the master's
-  test: background::tests::a_log_that_was_set_aside_makes_room_on_an_almost_full_disk
+  test: retention::tests::a_log_that_was_set_aside_makes_room_on_an_almost_full_disk
   edits:
-    - file: broker/src/background.rs
+    - file: broker/src/retention.rs
       sound: config.max_truncated_bytes.min(space.total / 100)
       faulty: config.max_truncated_bytes
 
@@ -321,3 +321,19 @@
     - file: broker/store/src/damage.rs
       sound: 'file.populate(damage.position..damage.position + size)'
       faulty: 'Ok(())'
+
+- name: LostCheckpointHidesLostFiles
+  what: a member without its checkpoint and its newest log files is elected, and the others cut theirs (S7)
+  test: restored_store::a_member_without_its_checkpoint_and_its_newest_log_file_does_not_lead
+  edits:
+    - file: broker/store/src/shared.rs
+      sound: 'shared.detect_lost_checkpoint()?'
+      faulty: 'false'
+
+- name: SlaveExpiresBeforeItsMaster
+  what: a slave with a shorter retention deletes a backlog, and may be elected
+  test: left_behind::a_slave_with_a_shorter_retention_keeps_what_its_master_has
+  edits:
+    - file: broker/src/retention.rs
+      sound: 'broker.replication.min_offset_of_master().await.unwrap_or(0)'
+      faulty: 'Offset::MAX'

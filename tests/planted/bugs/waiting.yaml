@@ -62,7 +62,7 @@
   what: a log file is deleted while a message in it waits for its level
   test: rpc::tests::redelivery::an_expired_file_stays_while_a_message_in_it_waits_for_its_level
   edits:
-    - file: broker/src/background.rs
+    - file: broker/src/retention.rs
       sound: delay::first_position(broker)
       faulty: Offset::MAX
 
@@ -215,6 +215,7 @@
       sound: 0..self.from.queues
       faulty: '*queue_id..queue_id + 1'
     - file: broker/src/rpc/pop/read.rs
+      after: 'fn begin(&self'
       sound: '!broker.metadata.offsets().has(group, topic)'
       faulty: 'true'
 
@@ -370,3 +371,19 @@
     - file: broker/src/rpc/pull.rs
       sound: 'ReplicaState::Slave(Freshness::UpToDate)'
       faulty: 'master_state(broker)'
+
+- name: TimersKeepAFullDiskFull
+  what: timers that cannot be delivered keep a full disk full, whatever the operator sets
+  test: timers::timers_that_have_filled_a_disk_give_way_only_if_the_operator_accepts_their_loss
+  edits:
+    - file: broker/src/retention.rs
+      sound: 'free != FreeSpace::Forced'
+      faulty: 'true'
+
+- name: PoppingGroupSkipsANewSet
+  what: a group that pops skips what a new broker set has got before its first pop
+  test: rpc::tests::new_groups::a_popping_group_with_progress_on_another_broker_set_skips_nothing
+  edits:
+    - file: broker/src/rpc/pop/read.rs
+      sound: 'is_known_elsewhere(broker, group, topic).await'
+      faulty: 'false'

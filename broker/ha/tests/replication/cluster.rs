@@ -156,6 +156,7 @@ fn ha_config(controllers: Vec<String>, root: &Path) -> HaConfig {
         ha_bind: "127.0.0.1:0".into(),
         ha_address: "127.0.0.1:0".into(),
         controllers,
+        looks_up_controllers: false,
         fixed_role: None,
         was_slave: false,
         nameservers: Vec::new(),

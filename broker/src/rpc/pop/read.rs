@@ -1,8 +1,9 @@
 //! Takes messages for a pop from the queues of its topic and of the group's retry topics.
 
-use super::{Pop, end_turn};
+use super::{Pop, PoppedTopic, end_turn};
 use crate::broker::Broker;
 use crate::consume::pull_decision::{PullDecision, decide};
+use crate::new_groups::is_known_elsewhere;
 use crate::pop::queue::{PopOrder, ReadMessages};
 use crate::pop::table::{GroupQueue, Read};
 use crate::pop::with_handle;
@@ -10,7 +11,7 @@ use crate::rpc::offsets::warm_beginning;
 use crate::rpc::pull::master_authority;
 use crate::statistics::QueueRead;
 use bytes::BytesMut;
-use node::clock::wall_ms;
+use node::clock::{monotonic_ms, wall_ms};
 use proto::code::response;
 use proto::message::Record;
 use proto::pop::{INIT_MODE_MAX, OffsetInfo, ReceiptHandle};
@@ -65,6 +66,9 @@ impl Pop {
     /// Takes up to the wanted number of messages. A share of the pops begins with the retry topics
     /// (`popFromRetryProbability`), so that neither kind of message waits for the end of the other.
     pub(super) async fn read(&self, broker: &Broker) -> Popped {
+        if self.lite.is_none() && broker.pops.is_loaded(broker) {
+            self.keep_history_of_new_set(broker).await;
+        }
         let mut popped = Popped { pop_time: wall_ms(), ..Popped::default() };
         if !broker.pops.is_loaded(broker) {
             return popped;
@@ -170,17 +174,39 @@ impl Pop {
         };
         let firsts: Vec<_> = queues.map(|id| (id, self.first_offset(broker, topic, id))).collect();
         // Another pop must not see only some of these offsets.
-        let _beginning = broker.new_groups.lock();
+        let mut new_groups = broker.new_groups.lock();
         if is_new() {
             firsts.into_iter().for_each(|(id, offset)| _ = broker.commit_first(group, topic, id, offset));
+            if self.wants_last(topic) && *topic == self.from.topic && !is_new() {
+                new_groups.begins(monotonic_ms(), topic, group);
+            }
         }
         broker.commit_first(group, topic, *queue_id, bounds(broker, topic, *queue_id).0)
+    }
+
+    fn wants_last(&self, topic: &str) -> bool {
+        self.header.init_mode == INIT_MODE_MAX && !topic.starts_with(RETRY_PREFIX)
+    }
+
+    /// Lets a group begin at the first messages if the topic has come to this broker set after the group began
+    /// elsewhere. One offset is enough for that, because a queue without one counts as added later.
+    async fn keep_history_of_new_set(&self, broker: &Broker) {
+        let PoppedTopic { topic, group, queues } = &self.from;
+        let is_new = || !broker.metadata.offsets().has(group, topic);
+        let has_history = || (0..*queues).map(|it| bounds(broker, topic, it)).any(|(min, max)| max - min > 1);
+        if self.wants_last(topic) && is_new() && has_history() && is_known_elsewhere(broker, group, topic).await {
+            let _beginning = broker.new_groups.lock();
+            // Another replica may have become the master meanwhile.
+            if is_new() && broker.pops.is_loaded(broker) {
+                let _has_room = broker.commit_first(group, topic, 0, bounds(broker, topic, 0).0);
+            }
+        }
     }
 
     /// Where a new group begins in a queue.
     fn first_offset(&self, broker: &Broker, topic: &str, queue_id: i32) -> i64 {
         let (min, max) = bounds(broker, topic, queue_id);
-        if self.header.init_mode != INIT_MODE_MAX || topic.starts_with(RETRY_PREFIX) {
+        if !self.wants_last(topic) {
             return min;
         }
         let young =

@@ -89,25 +89,33 @@ async fn a_silent_nameserver_keeps_no_consumer_from_its_queues() {
     stop.cancel();
 }
 
-/// A topic that has just come to another broker set: the group has to read all of it there.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_group_with_progress_on_another_broker_set_skips_nothing() {
-    let (nameserver, stop) = (Arc::new(Nameserver::default()), CancellationToken::new());
+/// The broker sets `a` and `b`, both [`with_history`], and a nameserver that runs as long as the test's runtime.
+async fn two_sets(consumers: &[Command]) -> (Fixture, Fixture) {
+    let nameserver = Arc::new(Nameserver::default());
     let listener = Listener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local.to_string();
-    let serving = tokio::spawn(listener.serve(nameserver.clone(), None, Limits::default(), stop.clone()));
+    tokio::spawn(listener.serve(nameserver.clone(), None, Limits::default(), CancellationToken::new()));
     let named = |name: &'static str| {
         let address = address.clone();
-        move |it: &mut Config| (it.broker_name, it.namesrv_addr) = (name.into(), Some(address))
+        move |it: &mut Config| {
+            (it.broker_name, it.namesrv_addr) = (name.into(), Some(address));
+            it.init_pop_offset_by_check_msg_in_mem = false;
+        }
     };
-    let consumers = [heartbeat("new", LAST), heartbeat("old", LAST)];
-    let (a, b) = tokio::join!(with_history(&consumers, named("a")), with_history(&consumers, named("b")));
+    let (a, b) = tokio::join!(with_history(consumers, named("a")), with_history(consumers, named("b")));
     let set = |name: &str, it: &Fixture| BrokerData {
         broker_name: name.into(),
         broker_addrs: [(0, it.address.clone())].into(),
         ..Default::default()
     };
     nameserver.0.lock().broker_datas = vec![set("a", &a), set("b", &b)];
+    (a, b)
+}
+
+/// A topic that has just come to another broker set: the group has to read all of it there.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_with_progress_on_another_broker_set_skips_nothing() {
+    let (a, b) = two_sets(&[heartbeat("new", LAST), heartbeat("old", LAST)]).await;
     assert_eq!([first_offset(&a, "new").await, first_offset(&b, "new").await], [1, 1], "it is new to both");
     let commit =
         UpdateConsumerOffsetRequest { consumer_group: "old".into(), topic: "T".into(), queue_id: 0, commit_offset: 1 };
@@ -115,6 +123,22 @@ async fn a_group_with_progress_on_another_broker_set_skips_nothing() {
     assert_eq!(first_offset(&b, "old").await, 0);
     a.stop().await;
     b.stop().await;
-    stop.cancel();
-    serving.await.expect("the nameserver ends");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_popping_group_with_progress_on_another_broker_set_skips_nothing() {
+    let (a, b) = two_sets(&[]).await;
+    let pop = async |broker: &Fixture, group: &str| {
+        let (consumer_group, topic, init_mode) = (group.into(), "T".into(), proto::pop::INIT_MODE_MAX);
+        let pop = PopMessageRequest { consumer_group, topic, init_mode, max_msg_nums: 32, ..Default::default() };
+        bodies(&broker.ask(request::POP_MESSAGE, &PopMessageRequest { invisible_time: 600_000, ..pop }).await)
+    };
+    assert_eq!([pop(&a, "new").await, pop(&b, "new").await], [["new"], ["new"]], "it is new to both");
+    let commit =
+        UpdateConsumerOffsetRequest { consumer_group: "old".into(), topic: "T".into(), queue_id: 0, commit_offset: 1 };
+    assert_eq!(a.call(heartbeat("old", LAST)).await.code, response::SUCCESS);
+    assert_eq!(a.ask(request::UPDATE_CONSUMER_OFFSET, &commit).await.code, response::SUCCESS);
+    assert_eq!(pop(&b, "old").await, ["old", "new"]);
+    a.stop().await;
+    b.stop().await;
 }

@@ -264,3 +264,15 @@ async fn a_nameserver_that_does_not_answer_does_not_hold_up_the_end() {
     let (_open, _) = silent.accept().await.expect("the broker connects");
     tokio::time::timeout(DEADLINE, broker.stop()).await.expect("it ends");
 }
+
+/// The producer's route is old, and this broker has got the address of the other set's master.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_send_that_names_another_broker_set_is_refused() {
+    let broker = Fixture::start().await;
+    for (named, code) in [("broker-b", response::SERVICE_NOT_AVAILABLE), ("broker-a", response::SUCCESS)] {
+        let header = SendMessageRequest { broker_name: Some(named.into()), ..send_header("T", 0, "") };
+        let answer = broker.call(Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("m")).await;
+        assert_eq!(answer.code, code, "{named}: {:?}", answer.remark);
+    }
+    broker.stop().await;
+}

@@ -12,9 +12,12 @@ use super::Driver;
 use ::raft::StateRole;
 use ::raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, EntryType};
 use anyhow::{Context, bail};
+use node::clock::monotonic_ms;
+use node::log_limiter::LogLimiter;
 use protobuf::Message as _;
+use std::sync::atomic::Ordering;
 use tokio::sync::oneshot;
-use tracing::info;
+use tracing::{error, info};
 
 /// A learner that lacks at most this many entries becomes a voter.
 const CAUGHT_UP: u64 = 100;
@@ -210,6 +213,25 @@ impl<D: Disk> Driver<D> {
             Some(_) => Ok(Ok(())),
             None => self.remember(hello).map(Ok),
         }
+    }
+
+    /// Handles another controller's refusal of this one. Fails if this controller has to end.
+    pub(super) fn on_refused(&mut self, by: u64, why: &str) -> anyhow::Result<()> {
+        static ERRORS: LogLimiter = LogLimiter::new();
+        let has_majority = self.refusals.add(monotonic_ms(), by, &self.members);
+        if !has_majority || self.node.store().last() == 0 {
+            return self.give_up(why);
+        }
+        let by = self.members.get(by).map_or("", |it| &it.name);
+        let advice = "if that controller was away while the others began with empty directories, do not follow its \
+                      words: stop it, empty its controllerStorePath and start it";
+        ERRORS.log(|_| error!(by, its_words = why, advice, "a controller refuses this one, which goes on without it"));
+        Ok(())
+    }
+
+    pub(super) fn give_up(&self, why: &str) -> anyhow::Result<()> {
+        self.refused_without_log.store(self.node.store().last() == 0, Ordering::Release);
+        bail!("{why}")
     }
 
     fn remember(&mut self, hello: &Hello) -> anyhow::Result<()> {

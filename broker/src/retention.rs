@@ -1,0 +1,248 @@
+//! Deletes the oldest files of the commit log, and refuses sends while a disk is too full. Begin with [`clean_up`].
+//!
+//! | the disk | a file is deleted | unless |
+//! |---|---|---|
+//! | has room | when it has expired, at `deleteWhen` | another replica needs it, or a message in it waits |
+//! | is nearly full | when it has expired | the same |
+//! | is almost full | when it has expired, or with `cleanFileForciblyEnable` | a message in it waits |
+//! | has refused a file | the same | a message in it waits, and `cleanFileForciblyEnable` is off |
+
+use crate::background::stopped;
+use crate::broker::Broker;
+use crate::disk_space::{self, Space};
+use crate::{Config, delay, timers};
+use ha::HaStatus;
+use node::clock::{monotonic_ms, wall_ms};
+use node::log_limiter::LogLimiter;
+use proto::Offset;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use store::{AgeOf, NewestTail, StoreError};
+use tokio_util::sync::CancellationToken;
+
+/// A clock that was set ahead by more than this may be wrong, in ms.
+const LEAP_MS: i64 = 3_600_000;
+/// How long an operator has to correct such a clock before files expire by it, in ms.
+const CORRECTED_WITHIN_MS: i64 = 3_600_000;
+
+/// Notices a wall clock that was set ahead. By a wrong one all files may have expired.
+#[derive(Default)]
+struct ClockLeaps {
+    /// Wall clock minus monotonic clock at the last look.
+    ahead: Option<i64>,
+    /// On the monotonic clock.
+    doubtful_until: i64,
+}
+
+impl ClockLeaps {
+    /// Whether the wall clock may be wrong. Both times are in ms.
+    fn is_doubtful(&mut self, monotonic: i64, wall: i64) -> bool {
+        let ahead = wall - monotonic;
+        let leap = self.ahead.replace(ahead).map_or(0, |before| ahead - before);
+        if leap.abs() > LEAP_MS {
+            self.doubtful_until = if leap > 0 { monotonic + CORRECTED_WITHIN_MS } else { 0 };
+        }
+        monotonic < self.doubtful_until
+    }
+}
+
+/// Looks at the disks every `cleanResourceInterval`, and deletes files. None expires soon after the clock was set
+/// ahead.
+pub async fn clean_up(broker: Arc<Broker>, stop: CancellationToken) {
+    let period = || Duration::from_millis(broker.live().clean_resource_interval);
+    let folder = broker.config.store().commit_log;
+    let (mut clock, mut was_doubtful) = (ClockLeaps::default(), false);
+    limit_sends(&broker);
+    while !stopped(&stop, period()).await {
+        let is_doubtful = clock.is_doubtful(monotonic_ms() as i64, wall_ms());
+        if is_doubtful && !was_doubtful {
+            let advice = "correct it within an hour if it is wrong";
+            tracing::warn!(advice, "the clock was set ahead: no message expires in the next hour");
+        }
+        was_doubtful = is_doubtful;
+        let (space, fullest) = (disk_space::space(&folder), limit_sends(&broker));
+        limit_truncated(&broker, space).await;
+        let for_log = cleaning(&broker.live(), space, jiff::Zoned::now().hour(), is_doubtful);
+        // Expired files take their queues with them, which may be on another disk.
+        let for_queues = !is_doubtful && fullest.is_nearly_full(&broker.live());
+        let Some((free, age)) = for_log.or(for_queues.then_some((FreeSpace::Enough, AgeOf::Messages))) else {
+            continue;
+        };
+        let (cleaned, needed_from) = (broker.clone(), needed_by_others(&broker).await);
+        match node::task::blocking(move || clean(&cleaned, wall_ms(), free, age, needed_from)).await {
+            Ok(Ok(0)) => {}
+            Ok(Ok(files)) if free == FreeSpace::Forced => {
+                tracing::warn!(files, "the disk is almost full: deleted the oldest messages (cleanFileForciblyEnable)");
+            }
+            Ok(Ok(files)) => tracing::info!(files, "deleted expired commit log files"),
+            Ok(Err(error)) => tracing::warn!(%error, "expired files are not deleted"),
+            Err(error) => tracing::warn!(%error, "expired files are not deleted"),
+        }
+    }
+}
+
+/// Applies `diskSpaceWarningLevelRatio` to the disks of the log and of the queues. Returns the space of the fuller one.
+fn limit_sends(broker: &Broker) -> Space {
+    let disks = [broker.config.store().commit_log, broker.config.root()].map(|it| (disk_space::space(&it), it));
+    let [log, root] = disks;
+    let (space, folder) = if root.0.used_ratio() > log.0.used_ratio() { root } else { log };
+    let has_refused = broker.refuses_sends.load(Ordering::Acquire);
+    let refuses = space.refuses_sends(&broker.live(), has_refused);
+    broker.refuses_sends.store(refuses, Ordering::Release);
+    if refuses && !has_refused {
+        let (used, advice) = (format!("{:.0} %", space.used_ratio() * 100.0), "free room, or lower fileReservedTime");
+        let folder = folder.display();
+        tracing::warn!(%folder, used, advice, "the disk has reached diskSpaceWarningLevelRatio: sends are refused");
+    } else if has_refused && !refuses {
+        tracing::info!("the disk has room for sends again");
+    }
+    space
+}
+
+/// Whether and how to delete files at this hour of the day. `is_doubtful`: the clock may be ahead.
+fn cleaning(config: &Config, space: Space, hour: i8, is_doubtful: bool) -> Option<(FreeSpace, AgeOf)> {
+    if space.is_almost_full(config) {
+        let free = if config.clean_file_forcibly_enable { FreeSpace::Forced } else { FreeSpace::Scarce };
+        Some((free, AgeOf::Messages))
+    } else if is_doubtful {
+        None
+    } else if space.is_nearly_full(config) {
+        Some((FreeSpace::Enough, AgeOf::Messages))
+    } else {
+        config.delete_hours().contains(&hour).then_some((FreeSpace::Enough, AgeOf::File))
+    }
+}
+
+/// Deletes the oldest parts that were cut from the log if there is more than `maxTruncatedBytes` of them.
+async fn limit_truncated(broker: &Arc<Broker>, space: Space) {
+    let (store, (most, newest)) = (broker.store.clone(), truncated_limit(&broker.live(), space));
+    if let Ok(Err(error)) = node::task::blocking(move || store.limit_truncated(most, newest)).await {
+        tracing::warn!(%error, "what was cut from the commit log is not deleted");
+    }
+}
+
+/// How many bytes of cut parts may stay. On an almost full disk it is 1 % of the disk at most, because a log that was
+/// set aside may leave no room for the master's.
+fn truncated_limit(config: &Config, space: Space) -> (u64, NewestTail) {
+    match space.is_almost_full(config) {
+        true => (config.max_truncated_bytes.min(space.total / 100), NewestTail::Goes),
+        false => (config.max_truncated_bytes, NewestTail::Stays),
+    }
+}
+
+/// What the disk still has room for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FreeSpace {
+    Enough,
+    /// Expired files are deleted even if another replica needs them.
+    Scarce,
+    /// The oldest files are deleted even if they have not expired (`cleanFileForciblyEnable`).
+    Forced,
+}
+
+/// From where on the set needs this replica's log.
+///
+/// A master keeps what its connected slaves have to copy. A new slave could otherwise not finish its copy. A replica
+/// that may succeed the master keeps what the master has, whatever its own clock and `fileReservedTime` say. Otherwise
+/// consumers would skip their backlog after a failover.
+pub async fn needed_by_others(broker: &Broker) -> Offset {
+    if broker.is_master() || !broker.config.has_controllers() || broker.config.async_learner {
+        return copied_to(&broker.replication.status());
+    }
+    broker.replication.min_offset_of_master().await.unwrap_or(0)
+}
+
+/// Deletes what has expired at `now_ms`, in milliseconds since 1970. `needed_from` comes from [`needed_by_others`].
+/// Returns how many files went.
+pub fn clean(
+    broker: &Broker,
+    now_ms: i64,
+    free: FreeSpace,
+    age: AgeOf,
+    needed_from: Offset,
+) -> Result<usize, StoreError> {
+    let needed_from = match free {
+        FreeSpace::Enough => needed_from,
+        FreeSpace::Scarce | FreeSpace::Forced => Offset::MAX,
+    };
+    // At the end of time every file has expired.
+    let now_ms = if free == FreeSpace::Forced { i64::MAX } else { now_ms };
+    // Read first, because only messages in the queues are known to wait.
+    let dispatched = broker.store.dispatched_offset();
+    let waits_from = timers::first_position(broker).min(delay::first_position(broker));
+    let mut removed = broker.store.clean_expired_before(now_ms, needed_from.min(dispatched).min(waits_from), age)?;
+    if removed == 0 && broker.store.has_refused_log_file() {
+        removed = release_first_file(broker, free, waits_from)?;
+    }
+    let mut used = broker.metadata.offsets().topics();
+    used.append(&mut broker.clients.lock().subscribed_topics());
+    let is_used = |topic: &str| used.contains(topic) || broker.metadata.settings().topics.get(topic).is_some();
+    // A replica that is still copying cannot tell its master's live light queues from the expired ones.
+    let light_queues = broker.config.max_lmq_consume_queue_num.saturating_mul(if broker.is_master() { 1 } else { 4 });
+    broker.store.forget_topics(&is_used, light_queues)?;
+    Ok(removed)
+}
+
+/// Ends a deadlock on a full disk, if the operator accepts a loss. Messages that wait keep the log's first file, and
+/// their delivery needs room for a copy. Returns how many files went.
+fn release_first_file(broker: &Broker, free: FreeSpace, waits_from: Offset) -> Result<usize, StoreError> {
+    static WARNINGS: LogLimiter = LogLimiter::new();
+    let store = &broker.store;
+    let second_file = store.min_offset().saturating_add_unsigned(store.log_file_size());
+    if waits_from >= second_file {
+        return Ok(0);
+    }
+    if free != FreeSpace::Forced {
+        let advice = "add disk space, or accept the loss of the oldest ones with cleanFileForciblyEnable=true";
+        WARNINGS.log(|_| tracing::error!(advice, "the disk is full, and delayed messages or timers keep the log"));
+        return Ok(0);
+    }
+    let removed = store.clean_expired_before(i64::MAX, second_file, AgeOf::Messages)?;
+    if removed > 0 {
+        let below = store.min_offset();
+        tracing::error!(below, "the disk is full: deleted messages that still waited (cleanFileForciblyEnable)");
+    }
+    Ok(removed)
+}
+
+/// The offset up to which all connected slaves have been sent the log. It is -1 if one of them has not asked for bytes
+/// yet: it may need the oldest ones.
+pub fn copied_to(status: &HaStatus) -> Offset {
+    status.slaves.iter().map(|it| it.transfer_offset).min().unwrap_or(Offset::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_that_was_set_aside_makes_room_on_an_almost_full_disk() {
+        let limit =
+            |free_gib: u64| truncated_limit(&Config::default(), Space { total: 100 << 30, free: free_gib << 30 });
+        assert_eq!([limit(50), limit(10)], [(10 << 30, NewestTail::Stays), (1 << 30, NewestTail::Goes)]);
+    }
+
+    #[test]
+    fn files_that_have_not_expired_are_deleted_only_if_the_configuration_asks_for_it() {
+        let free = |forcibly, used: u64, hour, is_doubtful| {
+            let config = Config { clean_file_forcibly_enable: forcibly, ..Config::default() };
+            cleaning(&config, Space { total: 100, free: 100 - used }, hour, is_doubtful).map(|it| it.0)
+        };
+        let enough = Some(FreeSpace::Enough);
+        assert_eq!([free(true, 50, 3, false), free(true, 50, 4, false), free(true, 50, 4, true)], [None, enough, None]);
+        assert_eq!([free(true, 80, 3, false), free(true, 80, 3, true)], [enough, None]);
+        assert_eq!(free(false, 90, 3, true), Some(FreeSpace::Scarce));
+        assert_eq!(free(true, 90, 3, false), Some(FreeSpace::Forced));
+    }
+
+    #[test]
+    fn nothing_expires_for_an_hour_after_the_clock_was_set_ahead() {
+        const HOUR: i64 = 3_600_000;
+        let mut clock = ClockLeaps::default();
+        let looks =
+            [(0, 0), (10, 10), (20, 90 * HOUR), (30, 90 * HOUR + 10), (40, 50), (50, 90 * HOUR), (2 * HOUR, 92 * HOUR)];
+        let doubtful = looks.map(|(monotonic, wall)| clock.is_doubtful(monotonic, wall));
+        assert_eq!(doubtful, [false, false, true, true, false, true, false]);
+    }
+}
