@@ -110,9 +110,14 @@ pub fn first_position(broker: &Broker) -> Offset {
     broker.store.queues_with_messages(SCHEDULE_TOPIC).into_iter().map(of_level).min().unwrap_or(Offset::MAX)
 }
 
-/// The log offset of the first of these messages. If they cannot be read, it is 0, so that the whole log is kept.
+/// The log offset of the first of these messages. It is 0 if they cannot be read, or if all are blank and others may
+/// follow. So the whole log is kept.
 pub fn log_position(entries: Result<Vec<QueueEntry>, StoreError>) -> Offset {
-    entries.map_or(0, |it| it.iter().find(|it| !it.is_pre_blank()).map_or(Offset::MAX, |it| it.offset))
+    match entries.as_deref() {
+        Ok([]) => Offset::MAX,
+        Ok(entries) => entries.iter().find(|it| !it.is_pre_blank()).map_or(0, |it| it.offset),
+        Err(_) => 0,
+    }
 }
 
 /// Delivers the due messages of every level. Returns the pause before the next scan.

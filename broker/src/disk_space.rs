@@ -1,7 +1,7 @@
 //! Total and free space of the file system that a folder is on.
 
 use crate::Config;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// In bytes. Blocks that the file system keeps from this process count for neither number, as in `df` and RocketMQ.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,6 +52,17 @@ pub fn space(path: &Path) -> Space {
         }
         Err(_) => Space::default(),
     }
+}
+
+/// The fullest disk of a store, with its folder. The commit log and the consume queues may each have their own.
+pub fn fullest(config: &Config) -> (Space, PathBuf) {
+    let folders = [config.store().commit_log, config.root(), queue_folder(config)];
+    let disks = folders.into_iter().map(|it| (space(&it), it));
+    disks.reduce(|a, b| if b.0.used_ratio() > a.0.used_ratio() { b } else { a }).unwrap_or_default()
+}
+
+pub fn queue_folder(config: &Config) -> PathBuf {
+    config.root().join("consumequeue")
 }
 
 /// A number of bytes for people, such as `1.5 KiB`.

@@ -163,9 +163,11 @@ pub fn forward(broker: &Arc<Broker>, request: ClientRequest, idempotency: Idempo
 
 /// Forwards a send that this replica may not append. Refuses it if another replica has already forwarded it.
 pub fn forward_or_refuse(broker: &Arc<Broker>, request: ClientRequest, refused: Command) -> Reply {
+    // A planned change has begun since `route`. If it fails, the sends that wait for it would overtake this one.
+    let is_held = !request.has_order_guard() && broker.replication.is_held();
     match request.forward_header {
-        Some(_) => Reply::Now(ForwardOutcome::NotAppended.write(refused)),
-        None => forward(broker, request, Idempotency::Send),
+        Some(_) if !is_held => Reply::Now(ForwardOutcome::NotAppended.write(refused)),
+        _ => forward(broker, request, Idempotency::Send),
     }
 }
 
@@ -320,9 +322,8 @@ fn with_key(broker: &Broker, command: &mut Command) {
 fn refusal(broker: &Broker, why: ForwardRefusal) -> Command {
     let unavailable = |why: &str| refuse(response::SERVICE_NOT_AVAILABLE, format!("service not available now: {why}"));
     let answer = match why {
-        ForwardRefusal::Full => {
-            ForwardOutcome::NotAppended.write(unavailable("too many requests wait for a new master"))
-        }
+        // A slave must not try this one again: later requests of its client may have found room.
+        ForwardRefusal::Full => unavailable("too many requests wait for a new master"),
         ForwardRefusal::Late => unavailable("no master was found in time"),
         ForwardRefusal::NotMaster => {
             ForwardOutcome::NotAppended.write(unavailable("this replica is not the master, nor to pass it on"))

@@ -1,16 +1,18 @@
 //! Deletes the oldest files of the commit log, and refuses sends while a disk is too full. Begin with [`clean_up`].
 //!
-//! | the disk | a file is deleted | unless |
+//! | the fullest disk | a file is deleted | unless |
 //! |---|---|---|
 //! | has room | when it has expired, at `deleteWhen` | another replica needs it, or a message in it waits |
 //! | is nearly full | when it has expired | the same |
 //! | is almost full | when it has expired, or with `cleanFileForciblyEnable` | a message in it waits |
 //! | has refused a file | the same | a message in it waits, and `cleanFileForciblyEnable` is off |
+//!
+//! Only the disk of the log counts for `cleanFileForciblyEnable`.
 
 use crate::background::stopped;
 use crate::broker::Broker;
 use crate::disk_space::{self, Space};
-use crate::{Config, delay, timers};
+use crate::{Config, delay, timers, transactions};
 use ha::HaStatus;
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
@@ -63,10 +65,8 @@ pub async fn clean_up(broker: Arc<Broker>, stop: CancellationToken) {
         was_doubtful = is_doubtful;
         let (space, fullest) = (disk_space::space(&folder), limit_sends(&broker));
         limit_truncated(&broker, space).await;
-        let for_log = cleaning(&broker.live(), space, jiff::Zoned::now().hour(), is_doubtful);
-        // Expired files take their queues with them, which may be on another disk.
-        let for_queues = !is_doubtful && fullest.is_nearly_full(&broker.live());
-        let Some((free, age)) = for_log.or(for_queues.then_some((FreeSpace::Enough, AgeOf::Messages))) else {
+        let hour = jiff::Zoned::now().hour();
+        let Some((free, age)) = cleaning(&broker.live(), Disks { log: space, fullest }, hour, is_doubtful) else {
             continue;
         };
         let (cleaned, needed_from) = (broker.clone(), needed_by_others(&broker).await);
@@ -82,11 +82,9 @@ pub async fn clean_up(broker: Arc<Broker>, stop: CancellationToken) {
     }
 }
 
-/// Applies `diskSpaceWarningLevelRatio` to the disks of the log and of the queues. Returns the space of the fuller one.
+/// Applies `diskSpaceWarningLevelRatio` to the store's fullest disk, and returns its space.
 fn limit_sends(broker: &Broker) -> Space {
-    let disks = [broker.config.store().commit_log, broker.config.root()].map(|it| (disk_space::space(&it), it));
-    let [log, root] = disks;
-    let (space, folder) = if root.0.used_ratio() > log.0.used_ratio() { root } else { log };
+    let (space, folder) = disk_space::fullest(&broker.config);
     let has_refused = broker.refuses_sends.load(Ordering::Acquire);
     let refuses = space.refuses_sends(&broker.live(), has_refused);
     broker.refuses_sends.store(refuses, Ordering::Release);
@@ -100,14 +98,23 @@ fn limit_sends(broker: &Broker) -> Space {
     space
 }
 
+/// The disks of a store. Log files take their queues and their index with them, which may be on another disk.
+#[derive(Clone, Copy)]
+struct Disks {
+    log: Space,
+    fullest: Space,
+}
+
 /// Whether and how to delete files at this hour of the day. `is_doubtful`: the clock may be ahead.
-fn cleaning(config: &Config, space: Space, hour: i8, is_doubtful: bool) -> Option<(FreeSpace, AgeOf)> {
-    if space.is_almost_full(config) {
-        let free = if config.clean_file_forcibly_enable { FreeSpace::Forced } else { FreeSpace::Scarce };
-        Some((free, AgeOf::Messages))
+fn cleaning(config: &Config, disks: Disks, hour: i8, is_doubtful: bool) -> Option<(FreeSpace, AgeOf)> {
+    // Other files may fill another disk, and the whole log would go in vain.
+    if config.clean_file_forcibly_enable && disks.log.is_almost_full(config) {
+        Some((FreeSpace::Forced, AgeOf::Messages))
+    } else if disks.fullest.is_almost_full(config) {
+        Some((FreeSpace::Scarce, AgeOf::Messages))
     } else if is_doubtful {
         None
-    } else if space.is_nearly_full(config) {
+    } else if disks.fullest.is_nearly_full(config) {
         Some((FreeSpace::Enough, AgeOf::Messages))
     } else {
         config.delete_hours().contains(&hour).then_some((FreeSpace::Enough, AgeOf::File))
@@ -170,7 +177,9 @@ pub fn clean(
     let now_ms = if free == FreeSpace::Forced { i64::MAX } else { now_ms };
     // Read first, because only messages in the queues are known to wait.
     let dispatched = broker.store.dispatched_offset();
-    let waits_from = timers::first_position(broker).min(delay::first_position(broker));
+    // A transaction whose producer is gone stays open for `fileReservedTime`, and must not stop all sends meanwhile.
+    let open_from = if free == FreeSpace::Forced { Offset::MAX } else { transactions::first_position(broker) };
+    let waits_from = timers::first_position(broker).min(delay::first_position(broker)).min(open_from);
     let mut removed = broker.store.clean_expired_before(now_ms, needed_from.min(dispatched).min(waits_from), age)?;
     if removed == 0 && broker.store.has_refused_log_file() {
         removed = release_first_file(broker, free, waits_from)?;
@@ -195,7 +204,7 @@ fn release_first_file(broker: &Broker, free: FreeSpace, waits_from: Offset) -> R
     }
     if free != FreeSpace::Forced {
         let advice = "add disk space, or accept the loss of the oldest ones with cleanFileForciblyEnable=true";
-        WARNINGS.log(|_| tracing::error!(advice, "the disk is full, and delayed messages or timers keep the log"));
+        WARNINGS.log(|_| tracing::error!(advice, "the disk is full, and messages that wait keep the log"));
         return Ok(0);
     }
     let removed = store.clean_expired_before(i64::MAX, second_file, AgeOf::Messages)?;
@@ -227,13 +236,22 @@ mod tests {
     fn files_that_have_not_expired_are_deleted_only_if_the_configuration_asks_for_it() {
         let free = |forcibly, used: u64, hour, is_doubtful| {
             let config = Config { clean_file_forcibly_enable: forcibly, ..Config::default() };
-            cleaning(&config, Space { total: 100, free: 100 - used }, hour, is_doubtful).map(|it| it.0)
+            let space = Space { total: 100, free: 100 - used };
+            cleaning(&config, Disks { log: space, fullest: space }, hour, is_doubtful).map(|it| it.0)
         };
         let enough = Some(FreeSpace::Enough);
         assert_eq!([free(true, 50, 3, false), free(true, 50, 4, false), free(true, 50, 4, true)], [None, enough, None]);
         assert_eq!([free(true, 80, 3, false), free(true, 80, 3, true)], [enough, None]);
         assert_eq!(free(false, 90, 3, true), Some(FreeSpace::Scarce));
         assert_eq!(free(true, 90, 3, false), Some(FreeSpace::Forced));
+    }
+
+    /// Otherwise the slaves of a set without a master would keep everything, and none could ever lead.
+    #[test]
+    fn a_full_disk_of_the_queues_lets_expired_files_go_and_no_others() {
+        let config = Config { clean_file_forcibly_enable: true, ..Config::default() };
+        let disks = Disks { log: Space { total: 100, free: 90 }, fullest: Space { total: 100, free: 0 } };
+        assert_eq!(cleaning(&config, disks, 3, false).map(|it| it.0), Some(FreeSpace::Scarce));
     }
 
     #[test]

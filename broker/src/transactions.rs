@@ -81,6 +81,16 @@ pub fn may_be_given_up(broker: &Broker, half_offset: i64, position: Offset) -> b
     broker.transactions.has_forgotten(half_offset) && last_given_up() > Some(position)
 }
 
+/// The position in the log of the first half message that may be open. A master keeps the log from there on, until the
+/// transaction is given up.
+pub fn first_position(broker: &Broker) -> Offset {
+    let Some((min, _)) = broker.store.queue_bounds(TRANS_HALF_TOPIC, 0).filter(|_| broker.is_master()) else {
+        return Offset::MAX;
+    };
+    let first_open = broker.metadata.offsets().get(TRANSACTION_GROUP, TRANS_HALF_TOPIC, 0).unwrap_or(min);
+    crate::delay::log_position(broker.store.entries(TRANS_HALF_TOPIC, 0, first_open.max(min), BATCH))
+}
+
 /// The progress of the task in a mastership.
 struct Reading {
     epoch: Epoch,

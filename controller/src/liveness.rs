@@ -31,8 +31,8 @@ use failback::{FailbackCandidate, Failbacks, MastersByHost};
 use lost_metadata::Unregistered;
 use replica_status::ProbeState;
 
-use crate::replicas::{BrokerSet, Candidate, Cause, FAILED_DISK_AGE, UncleanElection};
-use proto::{BrokerId, Epoch, Millis};
+use crate::replicas::{BrokerSet, Candidate, Cause, FAILED_DISK_AGE, Register, UncleanElection};
+use proto::{BrokerId, Epoch, Millis, Offset};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -244,6 +244,8 @@ struct MonitoredSet {
     logs_awaited_since: Millis,
     /// The replicas that have begun this wait anew.
     arrived: BTreeSet<BrokerId>,
+    /// Last epoch and end of the logs whose disks took no writes at their last heartbeat during this wait.
+    stalled_logs: BTreeMap<BrokerId, (Epoch, Offset)>,
     /// What the replicas have reported, by the set's epoch at their registration. It counts only during that epoch.
     last_roles: BTreeMap<BrokerId, (Epoch, LastRole)>,
     /// Whether a replica with a past was heard, and had not registered, when the set was last reconciled.
@@ -380,18 +382,11 @@ impl Liveness {
         self.status(broker_set, id)?.min_in_sync
     }
 
-    /// The address of another process that speaks for this id over an open connection (two brokers with one identity
-    /// file).
-    pub fn taken_by(
-        &self,
-        now: Millis,
-        broker_set: &str,
-        id: BrokerId,
-        address: &str,
-        boot_id: Option<&str>,
-    ) -> Option<String> {
-        let status = self.status(broker_set, id)?;
-        let other = status.boot_id.as_deref() != boot_id && status.address != address;
+    /// The address of another process that speaks for this id over an open connection. Two brokers may have one
+    /// identity file. Or the registration is a late one of an earlier process, which looks like that of an older store.
+    pub fn taken_by(&self, now: Millis, register: &Register) -> Option<String> {
+        let status = self.status(&register.broker_set, register.id)?;
+        let other = status.boot_id != register.boot_id && (status.address != register.address || register.has_lost);
         (other && status.connection.is_some() && status.is_fresh(now, None)).then(|| status.address.clone())
     }
 

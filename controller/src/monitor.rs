@@ -280,13 +280,7 @@ impl Monitor {
 
     /// The registration, with the address of another live process that speaks for the same replica, if there is one.
     pub fn registration(&self, now: Millis, register: Register) -> RaftCommand {
-        let taken_by = self.liveness.taken_by(
-            now,
-            &register.broker_set,
-            register.id,
-            &register.address,
-            register.boot_id.as_deref(),
-        );
+        let taken_by = self.liveness.taken_by(now, &register);
         RaftCommand::Register(Register { taken_by, ..register })
     }
 }

@@ -124,12 +124,14 @@ impl Replicas {
             set.sync_state_set_epoch = set.sync_state_set_epoch.saturating_add(LOST_EPOCHS);
             (set.master, set.revision) = (None, index);
             (set.restored_epoch, set.knows_all_replicas) = (Some(set.master_epoch), false);
+            if from != RestoredFrom::Controller {
+                // What the set waited for is over, or lost.
+                (set.in_sync_unknown, set.unclean_last, set.awaits_all) = (true, None, false);
+            }
             if from == RestoredFrom::Backup {
-                // What the backup waited for is over. If an empty replica wins, the old ones must not follow it.
-                (set.unclean_last, set.awaits_all) = (None, false);
+                // If an empty replica wins, the old ones must not follow it.
                 set.erased_epoch = Some(set.master_epoch - 1);
             }
-            set.in_sync_unknown |= from != RestoredFrom::Controller;
         }
     }
 

@@ -212,3 +212,20 @@ fn a_wall_clock_that_is_set_changes_nothing() {
     assert_eq!((after.master_epoch, cluster.leader()), (before.master_epoch, Some(leader)), "nobody was replaced");
     verify(&cluster, load);
 }
+
+#[test]
+fn a_disk_of_the_queues_alone_has_the_same_thresholds() {
+    let _turn = three_at_a_time();
+    let spec = ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() };
+    let keys = ["mappedFileSizeConsumeQueue=20000", "diskSpaceWarningLevelRatio=90", "cleanResourceInterval=20"];
+    let mut cluster = Cluster::prepare(&keys.into_iter().fold(spec, ClusterSpec::broker_key));
+    let Some(on_disk) = on_small_disk("1m", &cluster.brokers[0].store().join("consumequeue")) else { return };
+    cluster.brokers[0].run_with(move || on_disk(&binary("mqbroker")));
+    cluster.launch_all();
+    let broker = &cluster.brokers[0];
+    wait_until("it has the topic", TIMEOUT, || queries::create_topic(&broker.address, "orders", 300).is_ok());
+    for queue_id in 0..300 {
+        wire::call(&broker.address, queries::send_request("orders", queue_id, "m"), TIMEOUT).expect("an answer");
+    }
+    wait_said(broker, &format!("sends are refused folder={}", broker.store().join("consumequeue").display()));
+}

@@ -3,7 +3,7 @@
 
 use baton_tests::cluster::BROKER_SET;
 use baton_tests::java::{JAVA_KEYS, JAVA_TIMEOUT, Java};
-use baton_tests::{Cluster, ClusterSpec, Load, SECOND, queries, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, SECOND, one_at_a_time, queries, wait_until};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -29,6 +29,7 @@ pub fn alone(java: &Java, topic: &str) -> Cluster {
     cluster
 }
 
+/// Three JVMs that start take both cores, so their test has to run alone.
 fn java_set(java: &Java) -> Cluster {
     let mut cluster = Cluster::prepare(&spec(3));
     cluster.brokers.iter_mut().for_each(|it| java.takes_over(it));
@@ -48,7 +49,7 @@ fn ids(cluster: &Cluster) -> BTreeMap<i64, String> {
 
 #[test]
 fn a_java_set_grows_shrinks_and_outlives_its_master_and_our_leader() {
-    let _turn = three_at_a_time();
+    let _turn = one_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = java_set(&java);
     let ids_at_first = ids(&cluster);
@@ -89,7 +90,7 @@ fn a_java_set_grows_shrinks_and_outlives_its_master_and_our_leader() {
 
 #[test]
 fn a_java_set_lives_through_a_rolling_restart_of_our_controllers() {
-    let _turn = three_at_a_time();
+    let _turn = one_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = java_set(&java);
     let before = cluster.wait_whole();
@@ -119,7 +120,7 @@ fn a_java_set_lives_through_a_rolling_restart_of_our_controllers() {
     // All brokers are killed at once. They keep their ids, elect a master again, and have every message.
     cluster.brokers.iter_mut().for_each(|it| it.kill());
     cluster.brokers.iter_mut().for_each(|it| it.launch());
-    cluster.brokers.iter_mut().for_each(|it| it.process().wait_for_output("The broker[", JAVA_TIMEOUT));
+    cluster.brokers.iter_mut().for_each(|it| it.wait_booted());
     assert_eq!(ids(&cluster), before.addresses);
     history.check(cluster.nameserver());
 }

@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 const RECALLS: &str = "recallMessageEnable=true";
+/// RocketMQ's broker records this often how far its timers are delivered. Other tests spare it that work.
+const USUAL_FLUSH: &str = "timerFlushIntervalMs=1000";
 /// The index of RocketMQ's broker in a mixed set.
 const JAVA: usize = 1;
 
@@ -45,7 +47,7 @@ fn timers_outlive_their_master_and_come_at_their_time() {
 fn timers_outlive_a_master_of_rocketmq_too() {
     let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
-    let mut cluster = Cluster::prepare(&java_brokers::spec(3).broker_key(RECALLS));
+    let mut cluster = Cluster::prepare(&java_brokers::spec(3).broker_key(RECALLS).broker_key(USUAL_FLUSH));
     cluster.brokers.iter_mut().for_each(|it| java.takes_over(it));
     cluster.nameservers.iter_mut().for_each(|it| it.start());
     cluster.controllers.iter_mut().for_each(|it| it.launch());
@@ -62,7 +64,7 @@ fn timers_outlive_a_master_of_rocketmq_too() {
 fn timers_change_hands_within_a_mixed_set() {
     let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
-    let mut cluster = Cluster::prepare(&java_brokers::spec(3));
+    let mut cluster = Cluster::prepare(&java_brokers::spec(3).broker_key(USUAL_FLUSH));
     java.takes_over(&mut cluster.brokers[JAVA]);
     cluster.nameservers.iter_mut().for_each(|it| it.start());
     cluster.controllers.iter_mut().for_each(|it| it.start());
@@ -97,7 +99,8 @@ fn timers_change_hands_with_the_store() {
     let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let spec = ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() };
-    let mut cluster = Cluster::prepare(&JAVA_KEYS.iter().fold(spec, |spec, key| spec.broker_key(key)));
+    let mut cluster =
+        Cluster::prepare(&JAVA_KEYS.iter().fold(spec, |spec, key| spec.broker_key(key)).broker_key(USUAL_FLUSH));
     cluster.nameservers[0].start();
     cluster.brokers[0].start();
     let address = cluster.brokers[0].address.clone();

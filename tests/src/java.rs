@@ -13,8 +13,10 @@ const VERSION: &str = "5.5.0";
 /// The JVMs of the tests run for seconds, and share few cores. These options save processor time at their start.
 const QUICK_START: [&str; 3] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"];
 
-/// What RocketMQ's servers need from a JDK 17, with little memory.
-const SERVER_OPTIONS: [&str; 8] = [
+/// What RocketMQ's servers need from a JDK 17, with little memory. With TLS each start would search for RSA keys, which
+/// takes a random number of seconds.
+const SERVER_OPTIONS: [&str; 9] = [
+    "-Dtls.server.mode=disabled",
     "-Xms256m",
     "-Xmx1g",
     "-XX:MaxDirectMemorySize=1g",
@@ -29,13 +31,15 @@ const SERVER_OPTIONS: [&str; 8] = [
 pub const JAVA_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Makes RocketMQ's broker wait for its whole set before it acknowledges, and lets it run on a small machine whose
-/// disk is up to 90 % full.
-pub const JAVA_KEYS: [&str; 5] = [
+/// disk is up to 90 % full. Without the last two keys an idle broker takes a third of a core.
+pub const JAVA_KEYS: [&str; 7] = [
     "allAckInSyncStateSet=true",
     "cleanFileForciblyEnable=false",
     "diskMaxUsedSpaceRatio=98",
     "registerNameServerPeriod=10000",
     "waitTimeMillsInSendQueue=3000",
+    "timerFlushIntervalMs=60000",
+    "transactionMetricFlushInterval=300",
 ];
 
 /// RocketMQ's logging prints a hundred lines about itself when a program starts, which would hide the program's own.

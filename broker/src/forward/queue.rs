@@ -13,7 +13,7 @@
 //!   behind it.
 //! - A request that may have been appended is sent again only after a newer master's log has shown that it was not. A
 //!   master appends a forwarded request at the epoch that the request names, or refuses it. So the log at the end of
-//!   that epoch tells.
+//!   that epoch tells. The next master may still have what this one lacks, so its log is searched again.
 //! - Count and bytes bound the memory, and time bounds the wait. One address cannot take all slots.
 
 use proto::{Epoch, Millis};
@@ -111,7 +111,7 @@ pub enum AttemptOutcome {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SearchOutcome {
     Found,
-    /// The log does not have the request, and never will.
+    /// This master's log does not have the request, and never will.
     Absent,
     /// The log has only a part of the request, or does not tell.
     Unclear,
@@ -228,6 +228,15 @@ impl Taken {
     }
 }
 
+/// A master's log lacks a request. A member that has not followed that master yet may have it, and be elected next.
+#[derive(Clone, Copy, Debug)]
+struct Absence {
+    /// The epoch at which the request may have been appended.
+    sent_at: Epoch,
+    /// The epoch of the master whose log lacks it.
+    searched_at: Epoch,
+}
+
 #[derive(Debug)]
 struct Request {
     connection_id: ConnectionId,
@@ -236,9 +245,18 @@ struct Request {
     bytes: usize,
     required_epoch: Option<Epoch>,
     state: State,
+    /// Set once a search has not found the request.
+    absence: Option<Absence>,
     attempt: u32,
     /// When the request is refused, unless a master is executing it by then.
     until: Millis,
+}
+
+impl Request {
+    /// `why`, unless it would deny an append that may yet turn up.
+    fn refusal(&self, why: ForwardRefusal) -> ForwardRefusal {
+        if self.absence.is_some() { ForwardRefusal::Unknown } else { why }
+    }
 }
 
 #[derive(Debug)]
@@ -330,6 +348,7 @@ impl ForwardQueue {
             bytes: arrival.bytes,
             required_epoch: arrival.required_epoch,
             state: State::Waiting,
+            absence: None,
             attempt: 0,
             until: now + self.config.hold_ms,
         };
@@ -342,6 +361,12 @@ impl ForwardQueue {
 
     fn put(&mut self, request_id: RequestId, state: State) {
         let Some(request) = self.requests.get_mut(&request_id) else { return };
+        let state = match request.absence {
+            Some(it) if state == State::Waiting && it.searched_at < self.location.epoch() => {
+                State::MaybeAppended { epoch: it.sent_at }
+            }
+            _ => state,
+        };
         request.state = state;
         self.search_due |= matches!(state, State::MaybeAppended { .. });
         self.dirty.insert(request.connection_id);
@@ -365,7 +390,7 @@ impl ForwardQueue {
         if !newer {
             return;
         }
-        let out = self.requests.iter().filter(|it| matches!(it.1.state, State::Sent { .. }));
+        let out = self.requests.iter().filter(|it| matches!(it.1.state, State::Sent { .. } | State::Waiting));
         let next = |it: &Request| match (it.state, it.kind) {
             (state, _) if it.required_epoch.is_some() => state,
             (State::Sent { epoch, .. }, RequestKind::Append { .. }) => State::MaybeAppended { epoch },
@@ -424,18 +449,22 @@ impl ForwardQueue {
     }
 
     fn on_searched(&mut self, request_id: RequestId, at: Epoch, searched: SearchOutcome, out: &mut Vec<Output>) {
-        let Some(State::Searching { epoch }) = self.requests.get(&request_id).map(|it| it.state) else { return };
+        let Some(request) = self.requests.get_mut(&request_id) else { return };
+        let State::Searching { epoch } = request.state else { return };
         match searched {
             SearchOutcome::Found => self.end(request_id, Output::Answer(request_id), out),
-            SearchOutcome::Absent if at == self.location.epoch() => self.put(request_id, State::Waiting),
-            SearchOutcome::Absent | SearchOutcome::Again => self.put(request_id, State::MaybeAppended { epoch }),
+            SearchOutcome::Absent => {
+                request.absence = Some(Absence { sent_at: epoch, searched_at: at });
+                self.put(request_id, State::Waiting);
+            }
+            SearchOutcome::Again => self.put(request_id, State::MaybeAppended { epoch }),
             SearchOutcome::Unclear => self.end(request_id, Output::Refuse(request_id, ForwardRefusal::Unknown), out),
         }
     }
 
     fn on_tick(&mut self, now: Millis, out: &mut Vec<Output>) {
         let late = |(request_id, it): (&RequestId, &Request)| match (it.state, it.kind) {
-            (State::Waiting, _) if now >= it.until => Some((*request_id, ForwardRefusal::Late)),
+            (State::Waiting, _) if now >= it.until => Some((*request_id, it.refusal(ForwardRefusal::Late))),
             (State::Sent { until, .. }, RequestKind::Repeatable) if now >= until => {
                 Some((*request_id, ForwardRefusal::Late))
             }
@@ -518,7 +547,8 @@ impl ForwardQueue {
             // The replica that forwarded the request knows a newer epoch. This one will soon hear of it.
             (_, Some(required_epoch)) if required_epoch > location.epoch() => return false,
             (MasterLocation::ShuttingDown { .. }, None) => {
-                self.end(request_id, Output::Refuse(request_id, ForwardRefusal::ShuttingDown), out);
+                let why = request.refusal(ForwardRefusal::ShuttingDown);
+                self.end(request_id, Output::Refuse(request_id, why), out);
             }
             (_, Some(required_epoch)) if required_epoch < location.epoch() => {
                 self.end(request_id, Output::Refuse(request_id, ForwardRefusal::NotMaster), out);

@@ -121,6 +121,6 @@ fn storage(gauges: &mut Gauges, broker: &Broker) {
     let states = [("open", damage.open as f64), ("repaired", damage.repaired as f64), ("lost", damage.lost as f64)];
     let places = states.map(|(state, count)| (vec![("state", state.to_owned())], count));
     gauges.many("baton_damaged_places", "Places where the disk has lost or changed the commit log", places);
-    let used = disk_space::space(&broker.config.store().commit_log).used_ratio();
-    gauges.one("baton_disk_used_ratio", "Of the disk with the commit log", used);
+    let used = disk_space::fullest(&broker.config).0.used_ratio();
+    gauges.one("baton_disk_used_ratio", "Of the store's fullest disk", used);
 }

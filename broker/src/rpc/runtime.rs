@@ -56,7 +56,7 @@ fn put_store(broker: &Broker, table: &mut BTreeMap<String, String>) {
     let space = disk_space::space(&broker.config.store().commit_log);
     put(table, "commitLogDiskRatio", space.used_ratio());
     put(table, &format!("commitLogDiskRatio_{}", broker.config.store().commit_log.display()), space.used_ratio());
-    put(table, "consumeQueueDiskRatio", disk_space::space(&broker.config.root()).used_ratio());
+    put(table, "consumeQueueDiskRatio", disk_space::space(&disk_space::queue_folder(&broker.config)).used_ratio());
     put(
         table,
         "commitLogDirCapacity",

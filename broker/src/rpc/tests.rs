@@ -130,6 +130,18 @@ impl Fixture {
         self.call(send(topic, queue_id, body, "TAGS\u{1}TagA\u{2}UNIQ_KEY\u{1}k\u{2}")).await
     }
 
+    /// Fills a file of the log, and has the expired ones deleted. Returns whether the log still begins at 0.
+    async fn keeps_first_file(&self) -> bool {
+        for _ in 0..2 {
+            assert_eq!(self.send("T", 0, &"x".repeat(600_000)).await.code, response::SUCCESS);
+        }
+        self.until(|it| it.contains("\"dispatchBehind\":0")).await;
+        assert_eq!(self.call(Command::request(request::DELETE_EXPIRED_COMMITLOG)).await.code, response::SUCCESS);
+        let info = self.call(Command::request(request::GET_BROKER_RUNTIME_INFO)).await;
+        let info: KvTable = proto::json::from_slice(&info.body).expect("a table");
+        info.table["commitLogMinOffset"] == "0"
+    }
+
     async fn pull(
         &self,
         topic: &str,
@@ -141,6 +153,15 @@ impl Fixture {
         let header = answer.header().expect("a pull answer has all its fields");
         (answer, header)
     }
+}
+
+/// Appends to the store of a stopped broker what no client may send.
+fn append_offline(root: &std::path::Path, messages: &[proto::message::Message]) {
+    let (store, _) = store::Store::open(config(root).store()).expect("the broker's store");
+    store.seal_tail().expect("a whole log");
+    store.open_writes(0);
+    store.append(messages).expect("appended");
+    store.shutdown().expect("flushed");
 }
 
 fn send_header(topic: &str, queue_id: i32, properties: &str) -> SendMessageRequest {

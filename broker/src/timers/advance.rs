@@ -97,7 +97,7 @@ impl Stay {
         let reserved = broker.live().file_reserved_time.max(1);
         let hours = if broker.timers.has_rocketmq.load(Relaxed) { reserved.min(ROCKETMQ_STAY_H) } else { reserved };
         let store = &broker.store;
-        let leave_below = match disk_space::space(&broker.config.store().commit_log).is_nearly_full(&broker.live()) {
+        let leave_below = match disk_space::fullest(&broker.config).0.is_nearly_full(&broker.live()) {
             true => second_file(store.min_offset()..store.max_offset(), store.log_file_size()),
             false => 0,
         };
@@ -145,7 +145,8 @@ fn move_timer(
 /// The position in the log of the first timer that waits. Everything behind it has to be kept.
 pub fn first_position(broker: &Broker) -> Offset {
     let first_open = broker.metadata.offsets().delays().timers().first_open;
-    first_open.map_or(Offset::MAX, |it| log_position(broker.store.entries(TIMER_TOPIC, 0, within_queue(broker, it), 1)))
+    first_open
+        .map_or(Offset::MAX, |it| log_position(broker.store.entries(TIMER_TOPIC, 0, within_queue(broker, it), BATCH)))
 }
 
 /// This queue offset, or the queue's first one if that is higher. A full disk may have cost the oldest timers.

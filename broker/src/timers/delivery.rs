@@ -85,6 +85,9 @@ fn end(broker: &Broker, rank: TimerRank, timer: &Record<'_>, batch: &mut Batch) 
         unique_key,
         due: rank.due(),
         born: timer.born_timestamp,
+        tags: property(properties::TAGS),
+        keys: property(properties::KEYS),
+        body_crc: timer.body_crc,
     });
     match id.and_then(|it| schedule().ended.why(&it)) {
         // The copy was counted.

@@ -210,10 +210,21 @@ impl MonitoredSet {
     }
 
     /// Whether only its disk keeps the replica with the newest log from leading. Another master would lose what only
-    /// this replica has.
+    /// this replica has. The wait goes on while that replica is away, because a failed disk needs a restart.
     fn awaits_disk(&self, now: Millis) -> bool {
         let log = |it: &ReplicaStatus| (it.epoch, it.max_offset);
-        let unable = self.statuses.values().filter(|it| it.speaks(now) && it.stalled.is_some()).map(log).max();
+        let unable = self.stalled_logs.iter().filter(|it| self.view.replicas.contains_key(it.0)).map(|it| *it.1).max();
         unable > self.statuses.values().filter(|it| it.is_electable(now)).map(log).max()
+    }
+
+    /// Notes whether a replica's disk keeps it from the comparison of the logs.
+    pub(super) fn note_stalled_log(&mut self, now: Millis, heartbeat: &Heartbeat, settings: &Settings) {
+        if self.view.in_sync_unknown && heartbeat.is_stalled(settings) && !heartbeat.is_learner {
+            self.stalled_logs.insert(heartbeat.id, (heartbeat.epoch, heartbeat.max_offset));
+        } else if self.stalled_logs.remove(&heartbeat.id).is_some() && heartbeat.promised < Some(self.view.master_epoch)
+        {
+            // Only now can it promise the epoch.
+            self.logs_awaited_since = now;
+        }
     }
 }

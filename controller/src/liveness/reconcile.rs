@@ -51,6 +51,7 @@ impl MonitoredSet {
             master_changed: now,
             logs_awaited_since: now,
             arrived: BTreeSet::new(),
+            stalled_logs: BTreeMap::new(),
             last_roles: BTreeMap::new(),
             has_unregistered: false,
             was_current: false,
@@ -80,6 +81,9 @@ impl MonitoredSet {
         }
         if compares_logs {
             self.arrived.clear();
+        }
+        if !view.in_sync_unknown {
+            self.stalled_logs.clear();
         }
         if change == ViewChange::Master {
             self.master_changed = now;
@@ -117,6 +121,7 @@ impl MonitoredSet {
         if self.view.in_sync_unknown && !heartbeat.is_learner && self.arrives(heartbeat.id) {
             self.logs_awaited_since = now;
         }
+        self.note_stalled_log(now, heartbeat, settings);
         let status = self.statuses.entry(heartbeat.id);
         status
             .or_insert_with(|| ReplicaStatus::unheard(now, &heartbeat.address, heartbeat.timeout))
@@ -135,8 +140,7 @@ impl MonitoredSet {
     /// and comes from the registered process (S5).
     pub(super) fn lease(&self, heartbeat: &Heartbeat, settings: &Settings) -> Millis {
         let is_master = self.view.master == Some(heartbeat.id);
-        let is_stalled = heartbeat.disk_probe_age.is_some_and(|age| age > settings.disk_stall);
-        match is_master && !is_stalled && self.speaks_for_registered(heartbeat) {
+        match is_master && !heartbeat.is_stalled(settings) && self.speaks_for_registered(heartbeat) {
             true => lease_for(heartbeat.timeout, settings),
             false => 0,
         }

@@ -124,6 +124,13 @@ pub struct ReplicaStatus {
     pub(super) attempts: u64,
 }
 
+impl Heartbeat {
+    /// Whether the replica's disk has taken no write for too long (S14).
+    pub(super) fn is_stalled(&self, settings: &Settings) -> bool {
+        self.disk_probe_age.is_some_and(|age| age > settings.disk_stall)
+    }
+}
+
 impl ReplicaStatus {
     /// A registered replica that this controller has not heard yet. It is suspect until it speaks.
     pub(super) fn unheard(now: Millis, address: &str, timeout: Millis) -> ReplicaStatus {
@@ -157,7 +164,7 @@ impl ReplicaStatus {
     /// Notes a heartbeat. True if the set must be reconciled: the replica was silent before, or its disk has stalled or
     /// recovered.
     pub(super) fn on_heartbeat(&mut self, now: Millis, heartbeat: &Heartbeat, settings: &Settings) -> bool {
-        let stalled = heartbeat.disk_probe_age.filter(|age| *age > settings.disk_stall);
+        let stalled = heartbeat.disk_probe_age.filter(|_| heartbeat.is_stalled(settings));
         let must_reconcile = self.connection.is_none()
             || self.is_quiet(now)
             || !self.is_fresh(now, None)

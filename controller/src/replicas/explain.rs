@@ -418,7 +418,8 @@ fn advice(set: &BrokerSet, now: &[ReplicaHealth]) -> String {
         });
         return format!(
             " The controllers compare the logs of all replicas that come within some seconds; the newest will lead, \
-             once its disk takes writes.{awaited}"
+             once its disk takes writes. If that replica is lost, `mqadmin electMaster` chooses the next \
+             newest.{awaited}"
         );
     }
     if may.is_empty() {

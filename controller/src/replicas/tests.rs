@@ -164,7 +164,7 @@ enum Step {
         paused: Option<i64>,
     },
     SnapshotRoundTrip,
-    /// Restores the controllers from a `controller` or a `backup`.
+    /// Restores the controllers from a `controller`, a `backup`, or a broker of a `dledger` group.
     BeginAnew {
         from: String,
     },
@@ -412,7 +412,11 @@ impl goldenscript::Runner for Machine {
             }
             Step::BeginAnew { from } => {
                 self.index += 1;
-                let from = if from == "backup" { RestoredFrom::Backup } else { RestoredFrom::Controller };
+                let from = match from.as_str() {
+                    "backup" => RestoredFrom::Backup,
+                    "dledger" => RestoredFrom::DLedgerBroker,
+                    _ => RestoredFrom::Controller,
+                };
                 self.replicas.bump_epochs_after_restore(self.index, from);
                 Ok(self.state())
             }

@@ -95,8 +95,9 @@
   test: replicas::tests::scripts::a_replica_outside_the_set_is_not_elected_over_a_live_master_unless_ordered
   edits:
     - file: controller/src/replicas/elect.rs
-      sound: '!is_alive(&self.master.into_iter().collect())'
-      faulty: 'true'
+      after: 'let may_lose_messages = match'
+      sound: 'elect.unclean'
+      faulty: 'if elect.unclean == UncleanElection::Allowed { UncleanElection::Ordered } else { elect.unclean }'
 
 - name: UncleanLastMemberLeadsUncompared
   what: the last member leads though it may have lost what others have (S7)
@@ -390,3 +391,27 @@
       after: 'UncleanElection::Allowed =>'
       sound: '!is_alive(&self.complete_replicas())'
       faulty: '!is_alive(&self.master.into_iter().collect())'
+
+- name: RestartEndsTheWaitForTheNewestLog
+  what: an older log is elected while the replica with the newest one restarts after a failed write (S7)
+  test: liveness::tests::scripts::the_newest_log_is_awaited_while_its_replica_restarts_after_a_failed_write
+  edits:
+    - file: controller/src/liveness/lost_metadata.rs
+      sound: 'self.view.replicas.contains_key(it.0)'
+      faulty: 'self.statuses.get(it.0).is_some_and(|it| it.speaks(now))'
+
+- name: ForcedGroupWaitsForLostBroker
+  what: after force-new-cluster a DLedger group waits for a broker that is lost
+  test: replicas::tests::scripts::a_forced_dledger_group_waits_for_none_of_its_lost_brokers
+  edits:
+    - file: controller/src/replicas.rs
+      sound: '(true, None, false)'
+      faulty: '(true, set.unclean_last.filter(|_| from != RestoredFrom::Backup), false)'
+
+- name: LateRegistrationCountsAsBackup
+  what: the late registration of an ended process makes a set wait for all its replicas
+  test: rpc::tests::election::the_late_registration_of_an_earlier_process_leaves_a_live_one_in_its_place
+  edits:
+    - file: controller/src/liveness.rs
+      sound: 'register.has_lost'
+      faulty: 'false'

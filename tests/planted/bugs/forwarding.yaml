@@ -47,3 +47,19 @@
     - file: broker/src/alias.rs
       sound: '!it.is_empty()'
       faulty: 'alias::parse(it).is_some()'
+
+- name: AbsenceOutlivesItsMaster
+  what: after two quick elections a send is stored twice
+  test: forward::queue::tests::scripts::what_one_master_lacks_is_looked_for_again_under_the_next
+  edits:
+    - file: broker/src/forward/queue.rs
+      sound: 'it.searched_at < self.location.epoch()'
+      faulty: 'false'
+
+- name: RefusedSendIsRepeatedOutOfOrder
+  what: a slave repeats a send that found no place, behind later sends of its client
+  test: rpc::tests::held_writes::a_forwarded_send_without_a_place_is_refused_for_good
+  edits:
+    - file: broker/src/forward.rs
+      sound: 'unavailable("too many requests wait for a new master")'
+      faulty: 'ForwardOutcome::NotAppended.write(unavailable("too many requests wait for a new master"))'

@@ -461,3 +461,11 @@
     - file: broker/ha/src/role_requests.rs
       sound: 'is_old(&store.tail_read_at())'
       faulty: 'true'
+
+- name: DivergedEndStaysUnderJavaMaster
+  what: a slave keeps an unacknowledged end in place of what a restarted Java master has acknowledged (S9)
+  test: replica::slave::tests::scripts::an_unconfirmed_end_is_compared_with_a_java_master_that_may_have_restarted
+  edits:
+    - file: broker/ha/src/replica/slave.rs
+      sound: 'self.facts.history.last_epoch() >= self.config.promised'
+      faulty: 'true'

@@ -337,3 +337,20 @@
     - file: broker/src/retention.rs
       sound: 'broker.replication.min_offset_of_master().await.unwrap_or(0)'
       faulty: 'Offset::MAX'
+
+- name: FullQueueDiskFreesNothing
+  what: replicas without a master delete no expired file while the disk of their queues is full
+  test: retention::tests::a_full_disk_of_the_queues_lets_expired_files_go_and_no_others
+  edits:
+    - file: broker/src/retention.rs
+      sound: 'disks.fullest.is_almost_full(config)'
+      faulty: 'disks.log.is_almost_full(config)'
+
+- name: QueueVolumeIsNotMeasured
+  what: a volume of the consume queues fills without a warning
+  test: disks::a_disk_of_the_queues_alone_has_the_same_thresholds
+  edits:
+    - file: broker/src/disk_space.rs
+      after: 'config.root(),'
+      sound: 'queue_folder(config)'
+      faulty: 'config.root()'

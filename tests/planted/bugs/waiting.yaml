@@ -387,3 +387,19 @@
     - file: broker/src/rpc/pop/read.rs
       sound: 'is_known_elsewhere(broker, group, topic).await'
       faulty: 'false'
+
+- name: TimersWithOneKeyCountAsOne
+  what: of two moved timers with one unique key only the first is delivered
+  test: rpc::tests::timers::copies_of_timers_that_differ_only_in_their_bodies_all_come
+  edits:
+    - file: broker/src/timers/delivery.rs
+      sound: 'timer.body_crc'
+      faulty: '0'
+
+- name: OpenTransactionExpires
+  what: a log file is deleted while a transaction in it is open
+  test: rpc::tests::transactions::an_expired_file_stays_while_a_transaction_in_it_is_open
+  edits:
+    - file: broker/src/retention.rs
+      sound: 'transactions::first_position(broker)'
+      faulty: 'Offset::MAX'

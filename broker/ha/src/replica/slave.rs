@@ -186,6 +186,8 @@ pub struct Slave {
     oldest: Offset,
     /// The master's log reaches at least up to here, by its handshake.
     master_end: Offset,
+    /// The confirm offset in the master's last packet. It may cover the bytes of that packet.
+    masters_confirm: Offset,
     /// From this time on the slave may ask for the master's oldest byte again.
     may_ask_at: Millis,
     /// Bytes of the present packet that are still to come.
@@ -216,6 +218,7 @@ impl Slave {
             next_offset: 0,
             oldest: 0,
             master_end: 0,
+            masters_confirm: 0,
             may_ask_at: 0,
             body_left: 0,
             may_acknowledge: 0,
@@ -325,10 +328,19 @@ impl Slave {
 
     fn on_oldest(&mut self, oldest: Offset, out: &mut Vec<Output>) {
         let end = self.facts.max;
+        if (self.next_offset + 1..=end).contains(&oldest) {
+            return self.compare_from(oldest, out);
+        }
         if end < oldest {
             let why = format!("this log ends at {end}, the master's oldest byte is {oldest}");
             self.wait_for_operator(Output::OutOfRange { end, oldest }, why, out);
         }
+    }
+
+    /// Ends the connection. The next one compares only what the master still has.
+    fn compare_from(&mut self, oldest: Offset, out: &mut Vec<Output>) {
+        self.oldest = oldest;
+        self.disconnect("the master has fewer bytes to compare".to_owned(), out);
     }
 
     fn on_handshake(&mut self, now: Millis, handshake: MasterHandshake, out: &mut Vec<Output>) {
@@ -385,8 +397,8 @@ impl Slave {
         }
         let adopted = facts.history.adopt(point, &self.master, to);
         self.facts.max = to;
-        self.next_offset = self.first_compared();
         self.save(adopted, out);
+        self.next_offset = self.first_compared();
     }
 
     /// Where to begin the comparison of the last bytes. Histories prove equal bytes only if no epoch ever had two
@@ -395,11 +407,24 @@ impl Slave {
     /// The offset is never 0 for a log with content, because 0 asks for the master's oldest byte.
     fn first_compared(&self) -> Offset {
         let end = self.facts.max;
-        if self.facts.is_empty() || self.config.peer == Peer::Java {
+        if self.facts.is_empty() {
             return end;
         }
         let first = end - self.config.compared_bytes as Offset;
-        first.max(self.facts.min).max(self.oldest).max(1).min(end)
+        let trusted = if self.config.peer == Peer::Java { self.trusted_under_java() } else { 0 };
+        first.max(trusted).max(self.facts.min).max(self.oldest).max(1).min(end)
+    }
+
+    /// Up to where this log is not compared with a RocketMQ master's, which takes the request for an acknowledgement.
+    ///
+    /// After a restart such a master names a later start of its epoch. The unconfirmed end of an older epoch then
+    /// passes for its own bytes. A slave with such an end is no member, so its request delays nobody.
+    fn trusted_under_java(&self) -> Offset {
+        if self.facts.history.last_epoch() >= self.config.promised {
+            return self.facts.max;
+        }
+        // It sends no bytes from before its first epoch.
+        self.facts.confirm.max(self.master.entries().first().map_or(0, |it| it.start))
     }
 
     fn common_point(&self, master_end: Offset) -> Option<CommonPoint> {
@@ -422,9 +447,7 @@ impl Slave {
             return self.set_log_aside("the master has deleted the bytes that follow this log", out);
         }
         if tells_next_offset && header.offset > self.next_offset {
-            // The next connection compares only what the master still has.
-            self.oldest = header.offset;
-            return self.disconnect("the master has fewer bytes to compare".to_owned(), out);
+            return self.compare_from(header.offset, out);
         }
         if header.epoch > self.config.promised {
             out.push(Output::AskController);
@@ -437,10 +460,11 @@ impl Slave {
             }
             self.body_left = header.body_size;
         }
+        self.masters_confirm = header.confirm_offset;
         // Behind `next_offset` this log may still differ from the master's.
         out.push(Output::Confirm(header.confirm_offset.min(self.next_offset)));
         // The master may also hold its bytes back for a while, so only its answer proves that they are deleted.
-        let lacks_bytes = tells_next_offset && self.master_end.max(header.confirm_offset) > self.facts.max;
+        let lacks_bytes = tells_next_offset && self.master_end.max(header.confirm_offset) > self.next_offset;
         if lacks_bytes && self.config.peer == Peer::Java && now >= self.may_ask_at {
             self.may_ask_at = now + self.config.heartbeat_ms;
             out.push(Output::AskOldest);
@@ -506,6 +530,14 @@ impl Slave {
             }
         }
         self.save(history, out);
+        self.confirm_taken(size, out);
+    }
+
+    /// Confirms the last `size` bytes as far as their packet says. The master does not say it again for seconds.
+    fn confirm_taken(&self, size: usize, out: &mut Vec<Output>) {
+        if self.masters_confirm > self.next_offset - size as Offset {
+            out.push(Output::Confirm(self.masters_confirm.min(self.next_offset)));
+        }
     }
 
     fn on_same(&mut self, now: Millis, size: usize, out: &mut Vec<Output>) {
@@ -516,6 +548,7 @@ impl Slave {
         self.received_at = now;
         // After the comparison this log goes on with the master's bytes: the operator has solved the problem.
         self.needs_operator &= self.to_compare() > 0;
+        self.confirm_taken(size, out);
         self.report(now, out);
     }
 

@@ -272,6 +272,8 @@ mod laws {
             let mut ended = BTreeSet::new();
             // Requests that may be in some log: they were sent, and no certain result has come back.
             let mut doubtful: BTreeSet<RequestId> = BTreeSet::new();
+            // Requests that the log of this epoch's master lacks. They are in doubt again under the next master.
+            let mut absent: BTreeMap<RequestId, Epoch> = BTreeMap::new();
             let mut searches: BTreeSet<RequestId> = BTreeSet::new();
             let mut attempts: BTreeMap<RequestId, u32> = BTreeMap::new();
             let mut location = MasterLocation::Unknown { epoch: 0 };
@@ -282,16 +284,24 @@ mod laws {
                     Input::Arrived(it) => drop(known.insert(it.request_id, *it)),
                     // Epochs only grow (S1).
                     Input::MasterLocation(it) if it.epoch() < location.epoch() => continue,
-                    Input::MasterLocation(it) => location = *it,
+                    Input::MasterLocation(it) => {
+                        doubtful.extend(absent.keys().filter(|_| it.epoch() > location.epoch()));
+                        location = *it;
+                    }
                     Input::Ended { request_id, attempt, outcome: AttemptOutcome::Refused }
                         if attempts.get(request_id) == Some(attempt) =>
                     {
-                        doubtful.remove(request_id);
+                        if absent.get(request_id).is_none_or(|at| *at == location.epoch()) {
+                            doubtful.remove(request_id);
+                        }
                     }
+                    // No log of a later master than the present one is searched.
+                    Input::Searched { at, .. } if *at > location.epoch() => continue,
                     Input::Searched { request_id, at, searched } => {
                         let asked = searches.remove(request_id);
-                        if asked && *searched == SearchOutcome::Absent && *at == location.epoch() {
-                            doubtful.remove(request_id);
+                        if asked && *searched == SearchOutcome::Absent {
+                            absent.insert(*request_id, *at);
+                            doubtful.retain(|it| it != request_id || *at < location.epoch());
                         }
                     }
                     _ => {}

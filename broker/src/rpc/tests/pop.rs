@@ -535,15 +535,11 @@ async fn what_a_rocketmq_master_has_popped_comes_again_unless_it_is_acknowledged
     let forged = broker.call(send(revive_topic, 0, &check_point, "TAGS\u{1}ck\u{2}")).await;
     assert_eq!(forged.code, response::NO_PERMISSION, "a client could move any group");
     let root = broker.stop().await;
-    let (store, _) = store::Store::open(config(root.path()).store()).expect("the broker's store");
-    store.seal_tail().expect("a whole log");
-    store.open_writes(0);
-    for (tag, body) in [("ck", check_point), ("ack", done)] {
-        let record = Message { body: body.into(), ..message(revive_topic, &format!("TAGS\u{1}{tag}\u{2}")) };
-        store.append(&[record]).expect("appended");
-    }
-    store.shutdown().expect("flushed");
-    drop(store);
+    let record = |(tag, body): (&str, String)| Message {
+        body: body.into(),
+        ..message(revive_topic, &format!("TAGS\u{1}{tag}\u{2}"))
+    };
+    append_offline(root.path(), &[("ck", check_point), ("ack", done)].map(record));
     let broker = Fixture::start_on(root, |_| {}).await;
     let mut again = Vec::new();
     while again.len() < 2 {

@@ -206,14 +206,7 @@ async fn an_expired_file_stays_while_a_message_in_it_waits_for_its_level() {
         })
         .await;
         assert_eq!(broker.call(delayed("T", "first", if waits { 6 } else { 0 })).await.code, response::SUCCESS);
-        for _ in 0..2 {
-            assert_eq!(broker.send("T", 0, &"x".repeat(600_000)).await.code, response::SUCCESS);
-        }
-        broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
-        assert_eq!(broker.call(Command::request(request::DELETE_EXPIRED_COMMITLOG)).await.code, response::SUCCESS);
-        let info = broker.call(Command::request(request::GET_BROKER_RUNTIME_INFO)).await;
-        let info: proto::body::KvTable = proto::json::from_slice(&info.body).expect("a table");
-        assert_eq!(info.table["commitLogMinOffset"] == "0", waits);
+        assert_eq!(broker.keeps_first_file().await, waits);
         broker.stop().await;
     }
 }

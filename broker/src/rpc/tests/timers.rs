@@ -1,8 +1,11 @@
 //! Messages whose producers have chosen the time of their delivery.
 
 use super::*;
+use crate::internal_append::tests::message;
 use futures_util::future::join_all;
 use node::clock::wall_ms;
+use proto::message::Message;
+use proto::properties;
 use proto::timer::{RecallHandle, TimerCheckpoint, TimerKind, TimerRank};
 use proto::topic::TIMER_TOPIC;
 use std::collections::BTreeSet;
@@ -237,6 +240,26 @@ async fn a_message_that_waits_for_long_is_moved_and_comes_once() {
     let answer = broker.call(Command::request(request::GET_TIMER_METRICS)).await;
     let metrics: TimerMetrics = proto::json::from_slice(&answer.body).expect("numbers");
     assert_eq!(metrics.timing_count.get("T").map(|it| it.count), Some(1));
+    broker.stop().await;
+}
+
+/// A Java producer that fills one `Message` object anew keeps its unique key.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copies_of_timers_that_differ_only_in_their_bodies_all_come() {
+    let broker = start().await;
+    assert_eq!(broker.send("T", 1, "creates the topic").await.code, response::SUCCESS);
+    let (root, due) = (broker.stop().await, wall_ms().to_string());
+    let properties = properties::build([
+        (properties::UNIQ_KEY, "k"),
+        (properties::REAL_TOPIC, "T"),
+        (properties::REAL_QUEUE_ID, "0"),
+        (properties::TIMER_OUT_MS, &due),
+        (properties::TIMER_ROLL_TIMES, "1"),
+    ]);
+    let copy = |body: &'static str| Message { body: body.into(), ..message(TIMER_TOPIC, &properties) };
+    append_offline(root.path(), &[copy("a"), copy("b")]);
+    let broker = start_on(root).await;
+    assert_eq!(bodies_of(&broker, 2).await, ["a", "b"]);
     broker.stop().await;
 }
 

@@ -414,3 +414,15 @@ async fn a_commit_that_the_broker_cannot_store_uses_up_no_check() {
     }
     broker.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_expired_file_stays_while_a_transaction_in_it_is_open() {
+    let sync = crate::config::FlushDiskType::SyncFlush;
+    let broker = Fixture::start_with(|it| (it.file_reserved_time, it.flush_disk_type) = (0, sync)).await;
+    let transaction = prepare(&broker, "open", "").await;
+    assert!(broker.keeps_first_file().await);
+    assert_eq!(end(&broker, &transaction, TRANSACTION_COMMIT).await.code, response::SUCCESS);
+    wait_progress(&broker, |it| it == 1).await;
+    assert!(!broker.keeps_first_file().await);
+    broker.stop().await;
+}

@@ -12,8 +12,8 @@ const MOST: usize = if cfg!(test) { 1 << 10 } else { 1 << 20 };
 /// whose producers have their answers.
 const MOST_AT_ONCE: usize = MOST / 2;
 
-/// What a timer and its copies have in common, and no other timer has. A producer may send a message again, or to
-/// several topics, with the same unique key.
+/// What a timer and its copies have in common. A producer may send a message again, to several topics, or with other
+/// content, all with the same unique key.
 #[derive(Clone, Copy, Debug, Hash)]
 pub struct TimerId<'a> {
     pub topic: &'a str,
@@ -23,6 +23,9 @@ pub struct TimerId<'a> {
     pub due: i64,
     /// When the producer has sent it, in milliseconds since 1970.
     pub born: i64,
+    pub tags: Option<&'a str>,
+    pub keys: Option<&'a str>,
+    pub body_crc: i32,
 }
 
 /// Marks of timers, each with the time at which the timer is due.
@@ -88,7 +91,8 @@ mod tests {
     use super::*;
 
     const DUE: i64 = 5_000;
-    const TIMER: TimerId<'_> = TimerId { topic: "T", queue_id: "3", unique_key: "K", due: DUE, born: 7 };
+    const TIMER: TimerId<'_> =
+        TimerId { topic: "T", queue_id: "3", unique_key: "K", due: DUE, born: 7, tags: None, keys: None, body_crc: 0 };
 
     #[test]
     fn a_recall_counts_for_its_key_and_its_time_only() {
@@ -119,6 +123,9 @@ mod tests {
             TimerId { queue_id: "4", ..TIMER },
             TimerId { due: DUE + 1, ..TIMER },
             TimerId { born: 8, ..TIMER },
+            TimerId { tags: Some("paid"), ..TIMER },
+            TimerId { keys: Some("order-7"), ..TIMER },
+            TimerId { body_crc: 1, ..TIMER },
         ] {
             assert_eq!(ended.why(&other), None, "{other:?}");
         }

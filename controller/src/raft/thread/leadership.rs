@@ -75,11 +75,12 @@ impl<D: Disk> Driver<D> {
             self.send_event(RaftEvent::Following)?;
             self.lose_leadership();
         }
-        self.publish.send_replace(now);
         if leading && (!before.leading || before.term != now.term) {
             self.begin_round(monotonic_ms());
+            // Report this before any caller can ask for an election, which has to wait for the old leases (S5).
             self.send_event(RaftEvent::Leading)?;
         }
+        self.publish.send_replace(now);
         Ok(())
     }
 

@@ -70,3 +70,15 @@ async fn a_master_gets_no_lease_while_a_requested_election_is_under_way() {
     assert!(beaten.contains("leaseMills=0 masterEpoch=1 "), "{beaten}");
     rig.stop().await;
 }
+
+/// The earlier process does not know the later one. So it looks like a backup, for which the whole set would wait.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_late_registration_of_an_earlier_process_leaves_a_live_one_in_its_place() {
+    let rig = Rig::start().await;
+    rig.in_sync("a", ["1", "2"]).await;
+    rig.on_heartbeat("a", "1", &[("heartbeatTimeoutMills", "60000")]).await;
+    let replica = [("clusterName", "c"), ("brokerName", "a"), ("brokerId", "1"), ("brokerAddress", "1")];
+    let told = rig.told(1003, &[&replica[..], &[("bootId", "0"), ("earlierBootIds", "first")]].concat(), "").await;
+    assert!(told.contains("is in use by the live broker"), "{told}");
+    rig.stop().await;
+}
