@@ -6,52 +6,29 @@
 
 use crate::broker::Broker;
 use crate::config::Config;
-use crate::rpc::other_set;
 use crate::tables::topics::TopicTable;
 use ::ha::{Role, RoleState};
 use proto::body::TopicConfig;
-use proto::code::response;
 use proto::header::SendMessageRequest;
 use proto::topic::{self, perm};
-use proto::{BrokerId, Command, alias};
+use proto::{BrokerId, alias};
 use std::collections::BTreeMap;
 
 /// Rewrites broker name and queue of a send through an alias of this set, as if the send named the set itself. Other
 /// sends stay as they are. Call this before the message is appended.
-///
-/// Fails if the send names another set or its alias, under which this address was once registered. That set's consumers
-/// would never get the message. Clients try another broker after this code.
-pub(crate) fn resolve(broker: &Broker, header: &mut SendMessageRequest) -> Result<(), Command> {
+pub(crate) fn resolve(broker: &Broker, header: &mut SendMessageRequest) {
     let own = &broker.config.broker_name;
-    match target(own, header.broker_name.as_deref()) {
-        Target::Set => {}
-        Target::Alias(id) => {
-            let queues = broker.metadata.settings().topics.config(&header.topic).map_or(0, |it| it.write_queue_nums);
-            header.queue_id = queue(id, queues);
-            header.broker_name = Some(own.clone());
-            broker.metrics.sent_through_alias();
-        }
-        Target::Foreign(name) => return Err(other_set(broker, name, response::SERVICE_NOT_AVAILABLE)),
+    if let Some(id) = header.broker_name.as_deref().and_then(|it| replica_of(own, it)) {
+        let queues = broker.metadata.settings().topics.config(&header.topic).map_or(0, |it| it.write_queue_nums);
+        header.queue_id = queue(id, queues);
+        header.broker_name = Some(own.clone());
+        broker.metrics.sent_through_alias();
     }
-    Ok(())
 }
 
-/// What a send's broker name means to a replica of a set.
-#[derive(Debug, PartialEq, Eq)]
-enum Target<'a> {
-    /// The set itself, or no name.
-    Set,
-    Alias(BrokerId),
-    Foreign(&'a str),
-}
-
-fn target<'a>(own: &str, name: Option<&'a str>) -> Target<'a> {
-    // A set's own name may look like an alias.
-    let Some(name) = name.filter(|it| *it != own && !it.is_empty()) else { return Target::Set };
-    match alias::parse(name) {
-        Some((set, id)) if set == own => Target::Alias(id),
-        _ => Target::Foreign(name),
-    }
+/// The replica for which `name` stands, if it is an alias of the set `own`. A set's own name may look like an alias.
+fn replica_of(own: &str, name: &str) -> Option<BrokerId> {
+    alias::parse(name).filter(|(set, _)| *set == own).map(|(_, id)| id)
 }
 
 /// The queue for sends through the alias of replica `id`; 0 if the topic has no queues.
@@ -112,21 +89,15 @@ mod tests {
 
     #[test]
     fn an_alias_of_any_id_leads_to_the_set() {
-        assert_eq!(target("a", Some("a@2")), Target::Alias(2));
-        assert_eq!(target("a", Some("a@77")), Target::Alias(77));
-        for other in ["b", "b@2", "a@"] {
-            assert_eq!(target("a", Some(other)), Target::Foreign(other));
-        }
-        for plain in [None, Some("a"), Some("")] {
-            assert_eq!(target("a", plain), Target::Set, "{plain:?}");
+        assert_eq!(["a@2", "a@77"].map(|it| replica_of("a", it)), [Some(2), Some(77)]);
+        for other in ["a", "b", "b@2", "", "a@", "__syslo__a"] {
+            assert_eq!(replica_of("a", other), None, "{other}");
         }
     }
 
     #[test]
     fn a_set_that_is_named_like_an_alias_is_still_a_set() {
-        assert_eq!(target("a@2", Some("a@2")), Target::Set);
-        assert_eq!(target("a@2", Some("a@2@3")), Target::Alias(3));
-        assert_eq!(target("a@2", Some("a@3")), Target::Foreign("a@3"));
+        assert_eq!(["a@2", "a@2@3", "a@3"].map(|it| replica_of("a@2", it)), [None, Some(3), None]);
     }
 
     #[test]

@@ -110,10 +110,10 @@ fn cleaning(config: &Config, disks: Disks, hour: i8, is_doubtful: bool) -> Optio
     // Other files may fill another disk, and the whole log would go in vain.
     if config.clean_file_forcibly_enable && disks.log.is_almost_full(config) {
         Some((FreeSpace::Forced, AgeOf::Messages))
+    } else if is_doubtful && !disks.log.is_almost_full(config) {
+        None
     } else if disks.fullest.is_almost_full(config) {
         Some((FreeSpace::Scarce, AgeOf::Messages))
-    } else if is_doubtful {
-        None
     } else if disks.fullest.is_nearly_full(config) {
         Some((FreeSpace::Enough, AgeOf::Messages))
     } else {
@@ -157,7 +157,12 @@ pub async fn needed_by_others(broker: &Broker) -> Offset {
     if broker.is_master() || !broker.config.has_controllers() || broker.config.async_learner {
         return copied_to(&broker.replication.status());
     }
-    broker.replication.min_offset_of_master().await.unwrap_or(0)
+    static WARNINGS: LogLimiter = LogLimiter::new();
+    let min_offset = broker.replication.min_offset_of_master().await;
+    if min_offset.is_none() {
+        WARNINGS.log(|_| tracing::warn!("no master says where its log begins: expired files stay while there is room"));
+    }
+    min_offset.unwrap_or(0)
 }
 
 /// Deletes what has expired at `now_ms`, in milliseconds since 1970. `needed_from` comes from [`needed_by_others`].
@@ -177,8 +182,9 @@ pub fn clean(
     let now_ms = if free == FreeSpace::Forced { i64::MAX } else { now_ms };
     // Read first, because only messages in the queues are known to wait.
     let dispatched = broker.store.dispatched_offset();
-    // A transaction whose producer is gone stays open for `fileReservedTime`, and must not stop all sends meanwhile.
-    let open_from = if free == FreeSpace::Forced { Offset::MAX } else { transactions::first_position(broker) };
+    // A transaction whose producer is gone must not stop all sends. A full disk has no room to give it up either.
+    let needs_room = free == FreeSpace::Forced || broker.store.has_refused_log_file();
+    let open_from = if needs_room { Offset::MAX } else { transactions::first_position(broker) };
     let waits_from = timers::first_position(broker).min(delay::first_position(broker)).min(open_from);
     let mut removed = broker.store.clean_expired_before(now_ms, needed_from.min(dispatched).min(waits_from), age)?;
     if removed == 0 && broker.store.has_refused_log_file() {
@@ -252,6 +258,7 @@ mod tests {
         let config = Config { clean_file_forcibly_enable: true, ..Config::default() };
         let disks = Disks { log: Space { total: 100, free: 90 }, fullest: Space { total: 100, free: 0 } };
         assert_eq!(cleaning(&config, disks, 3, false).map(|it| it.0), Some(FreeSpace::Scarce));
+        assert!(cleaning(&config, disks, 3, true).is_none(), "by a wrong clock all files have expired");
     }
 
     #[test]

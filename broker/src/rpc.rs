@@ -301,13 +301,10 @@ fn check_set(broker: &Broker, named: &str, code: i32) -> Result<(), Command> {
     if named.is_empty() || named == own || proto::alias::parse(named).is_some_and(|it| it.0 == own) {
         return Ok(());
     }
-    Err(other_set(broker, named, code))
-}
-
-/// The refusal of a request that is meant for the broker set `named`.
-pub(crate) fn other_set(broker: &Broker, named: &str, code: i32) -> Command {
-    let (named, own) = (proto::printable(named), &broker.config.broker_name);
-    refuse(code, format!("the request is for {named}, and this is {own}: look up the route again"))
+    Err(refuse(
+        code,
+        format!("the request is for {}, and this is {own}: look up the route again", proto::printable(named)),
+    ))
 }
 
 /// The answer of a handler. A refusal is an answer too; as an `Err` it lets `?` end the handler early.

@@ -152,9 +152,5 @@ fn all_sends_of_an_alias_go_to_one_queue_of_the_set_whoever_gets_them() {
         }
     }
     assert_eq!(metric(&master, "baton_alias_sends_total"), 12.0, "each is counted once, where it is stored");
-    let (code, why) = sent(&master, "broker-b@2").expect_err("the alias of another set");
-    assert_eq!(
-        (code, why.as_str()),
-        (14, "`broker-b@2` is an alias of another broker set; this is a replica of `broker-a`")
-    );
+    sent(&master, "broker-b@2").expect("Java's asynchronous retry keeps the alias of the set that it has tried first");
 }

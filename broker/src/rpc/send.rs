@@ -7,7 +7,7 @@
 mod message;
 
 use super::clients::may_create;
-use super::{header, not_master, refuse, topic_missing, with_send_fields};
+use super::{check_set, header, not_master, refuse, topic_missing, with_send_fields};
 use crate::broker::Broker;
 use crate::config::FlushDiskType;
 use crate::forward::{self, ClientRequest, Idempotency, OrderGuard};
@@ -97,7 +97,7 @@ impl Send {
                 .map_err(|error| refuse(response::SYSTEM_ERROR, error.to_string()))?,
             _ => header(command)?,
         };
-        crate::alias::resolve(broker, &mut send)?;
+        crate::alias::resolve(broker, &mut send);
         let is_order = |it: &Broker| it.metadata.settings().topics.config(&send.topic).is_some_and(|it| it.order);
         if !perm::is_writeable(broker.live().broker_permission) && is_order(broker) {
             let address = &broker.address;
@@ -151,6 +151,9 @@ impl Send {
         }
         let mut changes = Vec::new();
         let header = &self.header;
+        // With an old route a producer of another cluster may come here, and its consumers never do. Where the topic
+        // exists, the name does not count: Java's asynchronous retry keeps that of the set which it has tried first.
+        check_set(broker, header.broker_name.as_deref().unwrap_or_default(), response::SERVICE_NOT_AVAILABLE)?;
         match topic::group_of(&self.topic) {
             Some(group) => {
                 if settings.groups.get(group).is_none() && broker.live().auto_create_subscription_group {

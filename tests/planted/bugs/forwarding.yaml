@@ -41,12 +41,12 @@
       faulty: '*it < -1'
 
 - name: SendForAnotherSetIsStored
-  what: a send that names another broker set is acknowledged
-  test: rpc::tests::traffic::a_send_that_names_another_broker_set_is_refused
+  what: a send that names another broker set creates its topic, and is acknowledged
+  test: rpc::tests::traffic::a_send_that_names_another_broker_set_is_stored_but_creates_no_topic
   edits:
-    - file: broker/src/alias.rs
-      sound: '!it.is_empty()'
-      faulty: 'alias::parse(it).is_some()'
+    - file: broker/src/rpc/send.rs
+      sound: 'header.broker_name.as_deref().unwrap_or_default()'
+      faulty: '""'
 
 - name: AbsenceOutlivesItsMaster
   what: after two quick elections a send is stored twice

@@ -335,7 +335,7 @@
   test: left_behind::a_slave_with_a_shorter_retention_keeps_what_its_master_has
   edits:
     - file: broker/src/retention.rs
-      sound: 'broker.replication.min_offset_of_master().await.unwrap_or(0)'
+      sound: 'min_offset.unwrap_or(0)'
       faulty: 'Offset::MAX'
 
 - name: FullQueueDiskFreesNothing

@@ -265,11 +265,13 @@ async fn a_nameserver_that_does_not_answer_does_not_hold_up_the_end() {
     tokio::time::timeout(DEADLINE, broker.stop()).await.expect("it ends");
 }
 
-/// The producer's route is old, and this broker has got the address of the other set's master.
+/// The producer's route may be old, and belong to another cluster. Or Java's client repeats an asynchronous send here.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_send_that_names_another_broker_set_is_refused() {
+async fn a_send_that_names_another_broker_set_is_stored_but_creates_no_topic() {
     let broker = Fixture::start().await;
-    for (named, code) in [("broker-b", response::SERVICE_NOT_AVAILABLE), ("broker-a", response::SUCCESS)] {
+    let (stored, refused) = (response::SUCCESS, response::SERVICE_NOT_AVAILABLE);
+    let sends = [("b", refused), ("b@2", refused), ("broker-a@2", stored), ("b", stored), ("b@2", stored)];
+    for (named, code) in sends {
         let header = SendMessageRequest { broker_name: Some(named.into()), ..send_header("T", 0, "") };
         let answer = broker.call(Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("m")).await;
         assert_eq!(answer.code, code, "{named}: {:?}", answer.remark);
