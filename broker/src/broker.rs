@@ -428,6 +428,10 @@ impl Broker {
     }
 
     pub fn connection_closed(&self, id: ConnectionId) {
+        let slave = self.slaves.lock().iter().find(|it| it.1.id == id).map(|it| *it.0);
+        if let Some(slave) = slave {
+            self.metadata_replication.forget(&self.replication, slave, *self.metadata.versions().borrow());
+        }
         if self.connections.lock().remove(&id).is_some() {
             let changed = self.clients.lock().connection_closed(id);
             self.tell_to_rebalance(changed);

@@ -63,7 +63,12 @@ pub async fn clean_up(broker: Arc<Broker>, stop: CancellationToken) {
             tracing::warn!(advice, "the clock was set ahead: no message expires in the next hour");
         }
         was_doubtful = is_doubtful;
-        let (space, fullest) = (disk_space::space(&folder), limit_sends(&broker));
+        let (mut space, mut fullest) = (disk_space::space(&folder), limit_sends(&broker));
+        // A small disk or a quota may have no room for a whole file although it is far below all thresholds.
+        if broker.store.lacks_room() {
+            space.free = 0;
+            fullest = space;
+        }
         limit_truncated(&broker, space).await;
         let hour = jiff::Zoned::now().hour();
         let Some((free, age)) = cleaning(&broker.live(), Disks { log: space, fullest }, hour, is_doubtful) else {
@@ -183,11 +188,11 @@ pub fn clean(
     // Read first, because only messages in the queues are known to wait.
     let dispatched = broker.store.dispatched_offset();
     // A transaction whose producer is gone must not stop all sends. A full disk has no room to give it up either.
-    let needs_room = free == FreeSpace::Forced || broker.store.has_refused_log_file();
+    let needs_room = free == FreeSpace::Forced || broker.store.lacks_room();
     let open_from = if needs_room { Offset::MAX } else { transactions::first_position(broker) };
     let waits_from = timers::first_position(broker).min(delay::first_position(broker)).min(open_from);
     let mut removed = broker.store.clean_expired_before(now_ms, needed_from.min(dispatched).min(waits_from), age)?;
-    if removed == 0 && broker.store.has_refused_log_file() {
+    if removed == 0 && broker.store.lacks_room() {
         removed = release_first_file(broker, free, waits_from)?;
     }
     let mut used = broker.metadata.offsets().topics();

@@ -254,11 +254,15 @@ impl RouteClient {
     }
 
     async fn ask(&mut self, topic: &str) -> Result<TopicRoute, RouteError> {
-        let (mut failures, mut missing) = (Vec::new(), None);
+        let (mut failures, mut missing, mut without_master) = (Vec::new(), None, None);
         for turn in 0..self.nameservers.len() {
             let at = (self.preferred + turn) % self.nameservers.len();
             let nameserver = &self.nameservers[at];
             match ask_one(&self.client, nameserver, topic, self.aliases).await {
+                // The master may be unable to reach this nameserver.
+                Ok(Ok(route)) if route.publish_queues(topic).is_empty() => {
+                    without_master = without_master.or(Some(route))
+                }
                 Ok(Ok(route)) => {
                     self.preferred = at;
                     return Ok(route);
@@ -270,6 +274,9 @@ impl RouteClient {
                     failures.push(why);
                 }
             }
+        }
+        if let Some(route) = without_master {
+            return Ok(route);
         }
         if let Some(missing) = missing {
             return Err(missing);

@@ -31,14 +31,17 @@ use anyhow::Context;
 use arc_swap::ArcSwap;
 use database::Engine;
 use node::listener::{Limits, Listener};
+use node::log_limiter::LogLimiter;
 use node::remoting::{Client, ClientOptions, Signing};
 use node::tls::Tls;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, watch as channel};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 
 /// Views and changes of leadership that may wait for the monitor. With more of them the Raft thread waits.
 const EVENTS: usize = 16_384;
@@ -144,6 +147,7 @@ pub async fn start(config: Config, engine: &'static dyn Engine, stop: Cancellati
     info!(path = %store.display(), "the controller's store");
     let (events, listening) = mpsc::channel(EVENTS);
     let Started { raft, identity } = start_raft(&config, engine, &peers, &connector, &stop, events).await?;
+    tokio::spawn(stop.clone().run_until_cancelled_owned(report_deleted_store(engine, store)));
     warn_about_other_addresses(&raft.members(), &peers);
     let group = config.group().to_owned();
     let config = Arc::new(ArcSwap::from_pointee(config));
@@ -174,6 +178,22 @@ pub async fn start(config: Config, engine: &'static dyn Engine, stop: Cancellati
     let server =
         tokio::spawn(listener.serve(Arc::new(rpc::Rpc(service)), Some(router), Limits::default(), stop.clone()));
     Ok(Running { local, raft, config, engine, ended, server, stop, stop_for_good })
+}
+
+/// The database goes on writing to its open files after their deletion, and no restart finds them. The controller does
+/// not end, because it may be one of the last that have the state.
+async fn report_deleted_store(engine: &'static dyn Engine, store: PathBuf) {
+    const PERIOD: Duration = Duration::from_secs(2);
+    static ERRORS: LogLimiter = LogLimiter::new();
+    loop {
+        tokio::time::sleep(PERIOD).await;
+        let folder = store.clone();
+        if let Ok(false) = tokio::task::spawn_blocking(move || engine.has_written(&folder)).await {
+            let advice = "restart such controllers one at a time, and wait until `mqadmin listControllers` shows each \
+                          as a voter again: it copies the state from the others";
+            ERRORS.log(|_| error!(path = %store.display(), advice, "this controller's store is gone"));
+        }
+    }
 }
 
 /// Only the first controllers of a group move with the files. A file may be out of date on purpose.

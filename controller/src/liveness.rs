@@ -357,6 +357,17 @@ impl Liveness {
         self.sets.get(broker_set).is_some_and(|it| it.is_alive(now, self.leading_since, id))
     }
 
+    /// Whether slaves can follow the set's master: it is alive, or its disk has only lost something. A slave that has
+    /// copied everything can then succeed it.
+    pub fn can_be_followed(&self, now: Millis, broker_set: &str, master: BrokerId) -> bool {
+        self.is_alive(now, broker_set, master) || self.sets.get(broker_set).is_some_and(|it| it.has_damaged_master(now))
+    }
+
+    /// What `allowed` means at present for an election of this set that nobody has chosen.
+    pub fn unclean(&self, now: Millis, broker_set: &str, allowed: UncleanElection) -> UncleanElection {
+        self.sets.get(broker_set).map_or(allowed, |it| it.unclean(now, allowed))
+    }
+
     /// Whether the replica's heartbeats say that it will never write again.
     pub fn has_failed(&self, broker_set: &str, id: BrokerId) -> bool {
         self.status(broker_set, id).and_then(|it| it.stalled).is_some_and(|it| it >= FAILED_DISK_AGE)

@@ -173,12 +173,12 @@ impl Monitor {
             Output::Elect { broker_set, expect, cause, alive, detected } => {
                 let change = Elect {
                     learners: self.liveness.learners(&broker_set),
+                    unclean: self.liveness.unclean(now, &broker_set, self.liveness.settings.unclean),
                     broker_set,
                     broker_id: None,
                     mode: ElectMode::Best,
                     promised: 0,
                     alive,
-                    unclean: self.liveness.settings.unclean,
                     expect: Some(expect),
                     cause,
                     detected_ms: at_ms - now.saturating_sub(detected) as i64,
@@ -204,11 +204,14 @@ impl Monitor {
         Ok(RaftCommand::Elect(Elect {
             alive: self.liveness.candidates(now, &request.broker_set),
             learners: self.liveness.learners(&request.broker_set),
+            unclean: match request.mode {
+                ElectMode::Best => self.liveness.unclean(now, &request.broker_set, request.unclean),
+                ElectMode::Designated => request.unclean,
+            },
             broker_set: request.broker_set,
             broker_id: request.id,
             mode: request.mode,
             promised: request.promised,
-            unclean: request.unclean,
             expect: None,
             cause: match (request.mode, request.id) {
                 (ElectMode::Designated, Some(id)) => Cause::Designated { id },

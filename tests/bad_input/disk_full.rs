@@ -61,6 +61,19 @@ fn a_broker_that_may_clean_forcibly_takes_more_than_its_disk_holds() {
     assert!(broker.output().contains("deleted the oldest messages"), "{}", broker.output());
 }
 
+/// Two files take two thirds of the disk, which is below `diskSpaceCleanForciblyRatio`.
+#[test]
+fn a_disk_without_room_for_another_log_file_counts_as_full() {
+    let _turn = one_at_a_time();
+    let folder = tempfile::tempdir().expect("temporary folder");
+    let keys = ["cleanFileForciblyEnable=true", "mappedFileSizeCommitLog=14100000", "cleanResourceInterval=20"];
+    let Some((_broker, address)) = start_on_small_disk(folder.path(), &keys) else { return };
+    let mut connection = Connection::open(&address, SECOND).expect("connects");
+    for _ in 0..500 {
+        wait_for("there is room", TIMEOUT, || (send(&mut connection).0 == queries::OK).then_some(()));
+    }
+}
+
 #[test]
 fn a_disk_at_the_warning_level_refuses_sends_until_there_is_room() {
     let _turn = one_at_a_time();

@@ -1,7 +1,7 @@
-//! Kills the controller leader, alone or together with the master.
+//! Controllers die or lose their stores, alone or together with the master.
 
 use baton_tests::commands::{Commands, wait_same};
-use baton_tests::{Cluster, ClusterSpec, Load, three_at_a_time};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, three_at_a_time, wait_until};
 
 /// Brokers acknowledge messages without any controller (S8).
 #[test]
@@ -62,6 +62,35 @@ fn controller_leader_and_master_killed_together_lose_nothing_acknowledged() {
     }
     cluster.wait_whole();
     load.stop().check(cluster.nameserver());
+}
+
+#[test]
+fn brokers_whose_files_name_one_controller_outlive_it_and_their_master() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::prepare(&ClusterSpec::default());
+    let (all, first) = (cluster.controller_list(), cluster.controllers[0].address.clone());
+    for broker in &cluster.brokers {
+        let config = std::fs::read_to_string(broker.config()).expect("its file");
+        std::fs::write(broker.config(), config.replace(&all, &first)).expect("as above");
+    }
+    cluster.launch_all();
+    let before = cluster.wait_whole();
+    let master = cluster.wait_master();
+    assert!(cluster.brokers[master].output().contains("others than `controllerAddr` names"));
+    cluster.controllers[0].kill();
+    cluster.brokers[master].kill();
+    cluster.wait_master_after(before.master_epoch);
+}
+
+/// They go on, because each can take the state from the others while these run.
+#[test]
+fn controllers_whose_stores_are_deleted_say_so() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 0, nameservers: 0, ..ClusterSpec::default() });
+    cluster.launch_all();
+    cluster.wait_leader();
+    std::fs::remove_dir_all(cluster.controllers[0].store()).expect("its store");
+    wait_until("it logs an ERROR", TIMEOUT, || cluster.controllers[0].output().contains("store is gone"));
 }
 
 /// One of three controllers is killed again and again under load. Snapshots are taken and installed all the time.

@@ -2,7 +2,7 @@
 
 use crate::java_brokers::spec;
 use baton_tests::java::{JAVA_TIMEOUT, Java};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, logs, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, logs, queries, three_at_a_time, wait_until, wire};
 
 /// The index of RocketMQ's broker.
 const JAVA: usize = 1;
@@ -21,6 +21,37 @@ fn masters_of_both_kinds_replicate_much_to_slaves_of_both_kinds() {
     let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     switched_both_ways(&java, 28 << 20);
+}
+
+/// Its first epoch begins in the middle of its log.
+#[test]
+fn an_empty_slave_joins_a_java_master_that_had_messages_before_it_had_controllers() {
+    let _turn = three_at_a_time();
+    let Some(java) = Java::find() else { return };
+    let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, ..spec(2) });
+    cluster.nameservers[0].start();
+    let (master, store) = (cluster.brokers[0].address.clone(), cluster.brokers[0].store());
+    let send = || {
+        let stored = || wire::call(&master, queries::send_request("orders", 0, "m"), TIMEOUT);
+        wait_until("a message is acknowledged", JAVA_TIMEOUT, || stored().is_ok_and(|it| it.code == queries::OK));
+    };
+    let config = std::fs::read_to_string(cluster.brokers[0].config()).expect("its file");
+    let fixed = format!("{config}enableControllerMode=false\nbrokerRole=ASYNC_MASTER\nbrokerId=0\ncontrollerAddr=\n");
+    std::fs::write(cluster.brokers[0].config(), fixed).expect("as above");
+    cluster.brokers[0].start();
+    assert_eq!(queries::create_topic(&master, "orders", 1).expect("an answer").code, queries::OK);
+    send();
+    assert!(cluster.brokers[0].stop().success() && !store.join("brokerIdentity").exists());
+
+    std::fs::write(cluster.brokers[0].config(), config).expect("as above");
+    java.takes_over(&mut cluster.brokers[0]);
+    cluster.controllers[0].start();
+    cluster.brokers[0].start();
+    cluster.wait_whole();
+    send();
+    cluster.brokers[1].start();
+    cluster.wait_whole();
+    cluster.assert_one_log();
 }
 
 /// RocketMQ's broker deletes no file in its first minute. So it copies a log whose beginning is deleted already.

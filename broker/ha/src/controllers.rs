@@ -9,6 +9,7 @@ pub(crate) mod thread;
 
 pub(crate) use answers::notified;
 
+use addresses::Addresses;
 use answers::{altered, elected, never_sent, ok, registered, replica_info};
 
 use crate::failure_warning::FailureWarning;
@@ -56,8 +57,7 @@ const REPEAT_WARNING: Duration = Duration::from_secs(60);
 pub(crate) struct Controllers {
     config: HaConfig,
     pub client: Client,
-    /// Those of `controllerAddr`, or what [`Controllers::look_up`] has made of them.
-    addresses: watch::Sender<Vec<String>>,
+    addresses: Addresses,
     boot_ids: Arc<BootIds>,
     /// Whether this is the store's first process, which gets its id.
     has_new_id: bool,
@@ -86,7 +86,7 @@ pub(crate) struct Heartbeat {
     pub max_offset: i64,
     pub confirm_offset: i64,
     pub disk_probe_age_ms: u64,
-    /// Whether the disk lacks something that a master has to serve.
+    /// Whether the disk lacks something that a master has to serve, although the replica could take writes.
     pub has_damage: bool,
 }
 
@@ -134,7 +134,7 @@ impl Controllers {
         let (leader, search, failing) = (Mutex::default(), Mutex::new(no_failure()), Mutex::default());
         let (id_refused, has_registered, master_elsewhere, last_role) = Default::default();
         Controllers {
-            addresses: watch::Sender::new(config.controllers.clone()),
+            addresses: Addresses::new(config.controllers.clone()),
             config,
             client,
             boot_ids,
@@ -166,7 +166,7 @@ impl Controllers {
     }
 
     pub(crate) fn addresses(&self) -> watch::Receiver<Vec<String>> {
-        self.addresses.subscribe()
+        self.addresses.watch()
     }
 
     /// With `fetchControllerAddrByDnsLookup`, follows the addresses of the names in `controllerAddr`, and never ends.
@@ -174,19 +174,19 @@ impl Controllers {
         let names = self.config.controllers.clone();
         let resolve = async |name: String| node::resolver::resolve(&name).await;
         match self.config.looks_up_controllers {
-            true => addresses::look_up(names, &self.addresses, resolve).await,
+            true => self.addresses.look_up(names, resolve).await,
             false => addresses::warn_of_shared_names(names).await,
         }
     }
 
     /// The leader's address, if it is known and the file does not name it. An operator may have added that controller.
     pub(crate) fn unlisted_leader(&self) -> Option<String> {
-        self.leader.lock().as_ref().filter(|it| !self.addresses.borrow().contains(it)).cloned()
+        self.leader.lock().as_ref().filter(|it| !self.addresses.current().contains(it)).cloned()
     }
 
     pub(crate) fn disconnect(&self) {
         let unlisted = self.unlisted_leader();
-        self.addresses.borrow().iter().chain(&unlisted).for_each(|it| self.client.close(it));
+        self.addresses.current().iter().chain(&unlisted).for_each(|it| self.client.close(it));
     }
 
     /// Returns the id of this replica. A new replica gets its id from the controllers, and asks until they grant one.
@@ -567,7 +567,7 @@ impl Controllers {
     /// Asks all controllers at once. A controller that calls itself leader is preferred to one that another controller
     /// names. The error says what is wrong with each of them.
     async fn find_leader(&self) -> Result<String, String> {
-        let addresses = self.addresses.borrow().clone();
+        let addresses = self.addresses.current();
         let mut answers: FuturesUnordered<_> = addresses.iter().map(|it| self.who_leads(it)).collect();
         let (mut hint, mut wrong) = (None, BTreeSet::new());
         while let Some(answer) = answers.next().await {
@@ -586,6 +586,9 @@ impl Controllers {
         let header = answer.header::<GetMetadataInfoResponse>();
         let header = header.ok().filter(|_| answer.code == response::SUCCESS);
         let header = header.ok_or_else(|| format!("{address}: no controller, but something else, answers there"))?;
+        if let Some(peers) = header.peers.as_ref().filter(|_| header.controller_leader_address.is_some()) {
+            self.addresses.on_members(peers);
+        }
         // Use the configured address, because a controller may know itself by another one.
         let leader = if header.is_leader { Some(address.to_owned()) } else { header.controller_leader_address };
         let leader = leader.filter(|it| !it.is_empty());

@@ -245,7 +245,7 @@ fn current_heartbeat(shared: &Shared) -> Heartbeat {
             true => store.disk_probe_age_ms(),
             false => store.disk_write_age_ms(),
         },
-        has_damage: store.has_lasting_damage(),
+        has_damage: store.has_lasting_damage() && !cannot_lead && !store.has_failed(),
     }
 }
 

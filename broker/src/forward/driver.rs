@@ -294,6 +294,14 @@ impl Driver {
         let mut out = Vec::new();
         while let Some(input) = self.inputs.pop_front() {
             self.queue.step(monotonic_ms(), input, &mut out);
+            if let Input::Appended { request_id, .. } | Input::Ended { request_id, .. } = input
+                && let Some(slot) = self.slots.get_mut(&request_id)
+            {
+                match self.queue.is_appended_here(request_id) {
+                    true => slot.entry.permit.release_connection(),
+                    false => slot.entry.permit.hold_connection(),
+                }
+            }
             for output in out.drain(..) {
                 self.perform(output);
             }

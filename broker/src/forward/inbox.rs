@@ -26,10 +26,11 @@ pub struct Forward {
     reaches_master: AtomicBool,
 }
 
-/// How many requests of each connection have entered and are not answered.
 #[derive(Default)]
 struct Waiting {
+    /// Requests that have entered and are not answered.
     all: AtomicUsize,
+    /// Those of them that later requests of their connection must not overtake.
     by_connection: Mutex<BTreeMap<ConnectionId, usize>>,
 }
 
@@ -37,10 +38,23 @@ struct Waiting {
 pub(super) struct WaitingPermit {
     waiting: Arc<Waiting>,
     pub(super) connection_id: ConnectionId,
+    holds_connection: bool,
 }
 
-impl Drop for WaitingPermit {
-    fn drop(&mut self) {
+impl WaitingPermit {
+    /// Makes later requests of the connection enter the queue, too.
+    pub(super) fn hold_connection(&mut self) {
+        if !std::mem::replace(&mut self.holds_connection, true) {
+            *self.waiting.by_connection.lock().entry(self.connection_id).or_default() += 1;
+        }
+    }
+
+    /// Lets later requests pass the queue by, because this replica has appended the request. Otherwise a connection
+    /// that always has a send under way would stay in the queue for ever, and be bound by its limits.
+    pub(super) fn release_connection(&mut self) {
+        if !std::mem::take(&mut self.holds_connection) {
+            return;
+        }
         let mut by_connection = self.waiting.by_connection.lock();
         if let Some(count) = by_connection.get_mut(&self.connection_id) {
             *count -= 1;
@@ -48,6 +62,12 @@ impl Drop for WaitingPermit {
                 by_connection.remove(&self.connection_id);
             }
         }
+    }
+}
+
+impl Drop for WaitingPermit {
+    fn drop(&mut self) {
+        self.release_connection();
         self.waiting.all.fetch_sub(1, Ordering::AcqRel);
     }
 }
@@ -114,8 +134,9 @@ impl Forward {
 
     pub(super) fn permit(&self, connection_id: ConnectionId) -> WaitingPermit {
         self.waiting.all.fetch_add(1, Ordering::AcqRel);
-        *self.waiting.by_connection.lock().entry(connection_id).or_default() += 1;
-        WaitingPermit { waiting: self.waiting.clone(), connection_id }
+        let mut permit = WaitingPermit { waiting: self.waiting.clone(), connection_id, holds_connection: false };
+        permit.hold_connection();
+        permit
     }
 
     /// Passes a request to the driver. Refused if too many wait for it, or if it has ended.

@@ -269,8 +269,9 @@ pub struct ForwardQueue {
     /// The requests of each connection that hold up those behind them. These are all that have not been sent at the
     /// present epoch.
     blocking: BTreeMap<ConnectionId, BTreeSet<RequestId>>,
-    /// Connections of which earlier requests may still arrive. Their requests wait.
-    incomplete: BTreeSet<ConnectionId>,
+    /// Connections of which earlier requests may still arrive, and where writes went when that began. Their requests
+    /// wait, unless this replica has been the master since. It has then appended the earlier ones.
+    incomplete: BTreeMap<ConnectionId, MasterLocation>,
     taken: Taken,
     taken_by: BTreeMap<IpAddr, Taken>,
     /// Connections whose first request may take its next step.
@@ -289,7 +290,7 @@ impl ForwardQueue {
             matched_epoch: -1,
             requests: BTreeMap::new(),
             blocking: BTreeMap::new(),
-            incomplete: BTreeSet::new(),
+            incomplete: BTreeMap::new(),
             taken: Taken::default(),
             taken_by: BTreeMap::new(),
             dirty: BTreeSet::new(),
@@ -321,6 +322,12 @@ impl ForwardQueue {
         self.dispatch(now, out);
     }
 
+    /// Whether this replica has appended the request as the master that it still is.
+    pub fn is_appended_here(&self, request_id: RequestId) -> bool {
+        let state = self.requests.get(&request_id).map(|it| it.state);
+        matches!(state, Some(State::Sent { epoch, .. }) if self.location == MasterLocation::Local { epoch })
+    }
+
     /// Whether the queue still lacks [`Input::LogMatches`] of the present epoch.
     pub fn lacks_log_match(&self) -> bool {
         self.matched_epoch != self.location.epoch()
@@ -339,7 +346,7 @@ impl ForwardQueue {
         self.taken.add(arrival.bytes);
         self.taken_by.entry(arrival.from).or_default().add(arrival.bytes);
         if arrival.has_predecessors {
-            self.incomplete.insert(arrival.connection_id);
+            self.incomplete.entry(arrival.connection_id).or_insert(self.location);
         }
         let request = Request {
             connection_id: arrival.connection_id,
@@ -523,7 +530,7 @@ impl ForwardQueue {
             return;
         }
         for connection_id in std::mem::take(&mut self.dirty) {
-            if self.incomplete.contains(&connection_id) {
+            if self.awaits_predecessors(connection_id) {
                 continue;
             }
             while let Some(first) = self.blocking.get(&connection_id).and_then(BTreeSet::first).copied() {
@@ -534,6 +541,16 @@ impl ForwardQueue {
             if self.blocking.get(&connection_id).is_some_and(BTreeSet::is_empty) {
                 self.blocking.remove(&connection_id);
             }
+        }
+    }
+
+    fn awaits_predecessors(&self, connection_id: ConnectionId) -> bool {
+        match self.incomplete.get(&connection_id) {
+            None => false,
+            Some(&(MasterLocation::Local { epoch } | MasterLocation::Draining { epoch })) => {
+                self.location != MasterLocation::Local { epoch }
+            }
+            Some(_) => true,
         }
     }
 

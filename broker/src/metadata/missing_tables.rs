@@ -34,10 +34,10 @@ pub enum MissingTables {
     Lmq { found: String },
     #[error(
         "{path} is missing, and the store has messages of topic `{topic}`: a start would forget all topics, here and \
-         on every replica that follows this one. Copy the file from a backup or from another replica; or move the \
-         whole store away, then this replica copies everything from its master; or write {{}} into the file, and \
-         create each topic again with `mqadmin updateTopic`, with as many queues as before: its messages are still \
-         there"
+         on every replica that follows this one. Copy the file from a backup or from another replica; or, if \
+         another replica is the master, move the whole store away and copy everything; or write {{}} into the file, \
+         and create each topic again with `mqadmin updateTopic`, with as many queues as before: its messages are \
+         still there"
     )]
     Topics { path: String, topic: String },
     #[error(

@@ -46,6 +46,13 @@ impl MetadataReplication {
         self.changed.send_modify(|it| *it += 1);
     }
 
+    /// Forgets what a slave has reported, because its connection has closed. Its next process may have lost its tables,
+    /// and must not join the SyncStateSet on that report.
+    pub fn forget(&self, replication: &Replication, slave: BrokerId, current: SyncVersion) {
+        let mut table = self.table.lock();
+        replication.report_metadata(current.master_epoch, slave, table.forget(slave));
+    }
+
     /// Reports the slaves that lack the newest settings. They do not join the SyncStateSet until they have them.
     pub fn settings_changed(&self, replication: &Replication, current: SyncVersion) {
         let mut table = self.table.lock();

@@ -39,6 +39,8 @@ const LOG_ARRIVES: Duration = Duration::from_secs(30);
 const LOG_KEEPS_UP: Duration = Duration::from_secs(3);
 /// How long this slave waits for the log that belongs to the master's progress, before it withholds the progress.
 const LOG_IS_NEAR: Duration = Duration::from_millis(100);
+/// Time between two looks whether the log has the master's epoch.
+const COMPARED_PERIOD: Duration = Duration::from_millis(2);
 /// First pause after a failed poll. It is short, because a slave without its master's settings does not join the
 /// SyncStateSet.
 const RETRY_FIRST: Duration = Duration::from_millis(20);
@@ -197,7 +199,7 @@ async fn poll(
     let has = synced.has;
     // This slave joins the SyncStateSet as soon as its log is there, and needs the progress then.
     if let Some(end) = synced.withheld.first_end() {
-        wait_for_log(&broker.store, end, LOG_IS_NEAR).await;
+        wait_for_shared_log(broker, following.epoch, end).await;
     }
     let wait = if synced.withheld.is_empty() { WAIT.as_millis() as u64 } else { 0 };
     let request = SyncRequest { broker_id: following.own, has, wait, takes: Packing::Zlib, wants: Wanted::Beginning };
@@ -230,8 +232,8 @@ async fn poll(
         // If this poll fails, the next one asks for all offsets.
         synced.has.offsets = 0;
     }
-    wait_for_log(&broker.store, body.confirm_offset.unwrap_or(0), LOG_IS_NEAR).await;
-    withheld.choose(&mut body, version.offsets, broker.store.max_offset(), &broker.metadata.offsets());
+    let shared_end = wait_for_shared_log(broker, following.epoch, body.confirm_offset.unwrap_or(0)).await;
+    withheld.choose(&mut body, version.offsets, shared_end, &broker.metadata.offsets());
     let (is_whole, has_reset) = (body.whole_offsets, body.has_reset());
     apply(broker, version, body).await?;
     let is_first = has.master_epoch != version.master_epoch;
@@ -292,6 +294,20 @@ pub(crate) async fn ask_master(
         body.extend_from_slice(&part);
     }
     Ok((header, body.freeze()))
+}
+
+/// Waits a moment until this log equals that of the master of `epoch` up to `end`. Returns how far it is known to.
+/// Until the log has that epoch, its end may be bytes of an older master, which are yet to be cut (S9).
+async fn wait_for_shared_log(broker: &Broker, epoch: Epoch, end: Offset) -> Offset {
+    let is_compared = || broker.replication.log_epoch() >= epoch;
+    let reached = async {
+        while end > 0 && !is_compared() {
+            tokio::time::sleep(COMPARED_PERIOD).await;
+        }
+        wait_for_log(&broker.store, end, LOG_IS_NEAR).await;
+    };
+    let _is_behind = tokio::time::timeout(LOG_IS_NEAR, reached).await;
+    if is_compared() { broker.store.max_offset() } else { 0 }
 }
 
 /// Waits until this log reaches `end`, for `longest` at most.

@@ -14,6 +14,11 @@ use tokio::sync::oneshot;
 /// The queue id of pops that take messages of any queue.
 pub const ANY_QUEUE: i32 = -1;
 
+/// Topics for which all pops together may wait. They take some 100 MB. A pop of lite topics may name thousands.
+const MOST_TOPICS: usize = if cfg!(test) { 100 } else { 1 << 20 };
+/// A pop with so few topics waits even beyond [`MOST_TOPICS`]. Ordinary pops have their own and the retry topics.
+const FEW_TOPICS: usize = 4;
+
 /// Which of several waiting pops gets a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WakeFirst {
@@ -45,6 +50,8 @@ struct WaitQueues {
     count: usize,
     /// Who waits for messages of each topic.
     readers: BTreeMap<Arc<str>, Readers>,
+    /// The sum of the topics of all [`WaitingPop`]s.
+    topics: usize,
 }
 
 /// A waiting pop. Dropping this ends the wait.
@@ -60,7 +67,7 @@ pub struct WaitingPop {
 
 impl WaitingPops {
     pub fn new(first: WakeFirst) -> WaitingPops {
-        let waiting = WaitQueues { first, pops: BTreeMap::new(), count: 0, readers: BTreeMap::new() };
+        let waiting = WaitQueues { first, pops: BTreeMap::new(), count: 0, readers: BTreeMap::new(), topics: 0 };
         WaitingPops { table: Arc::new(Mutex::new(waiting)), next_id: AtomicU64::new(0) }
     }
 
@@ -80,13 +87,15 @@ impl WaitingPops {
         let (wake, woken) = oneshot::channel();
         let mut table = self.table.lock();
         let of_queue = table.pops.get(awaited).map_or(0, BTreeMap::len);
-        if of_queue >= limits.of_queue || table.count >= limits.all {
+        let names_too_many = retry_topics.len() > FEW_TOPICS && table.topics + retry_topics.len() >= MOST_TOPICS;
+        if of_queue >= limits.of_queue || table.count >= limits.all || names_too_many {
             return None;
         }
         table.pops.entry(awaited.clone()).or_default().insert(id, wake);
         table.count += 1;
         let retry_topics = retry_topics.iter().map(|it| Arc::from(it.as_str()));
         let topics: Vec<Arc<str>> = [awaited.topic.clone()].into_iter().chain(retry_topics).collect();
+        table.topics += topics.len();
         for topic in &topics {
             let groups = table.readers.entry(topic.clone()).or_default();
             *groups.entry((awaited.topic.clone(), awaited.group.clone())).or_default() += 1;
@@ -174,6 +183,7 @@ impl WaitQueues {
 
     fn remove_readers(&mut self, awaited: &GroupQueue, topics: &[Arc<str>]) {
         let group = (awaited.topic.clone(), awaited.group.clone());
+        self.topics -= topics.len();
         for topic in topics {
             let Some(groups) = self.readers.get_mut(topic) else { continue };
             if let Some(count) = groups.get_mut(&group) {
@@ -232,6 +242,18 @@ mod tests {
     fn is_woken(pop: &mut WaitingPop) -> bool {
         pop.has_noticed |= pop.woken.try_recv().is_ok();
         pop.has_noticed
+    }
+
+    #[test]
+    fn pops_of_many_lite_topics_share_a_limit_that_spares_the_others() {
+        let it = Fixture { waiting: WaitingPops::new(WakeFirst::Oldest) };
+        let awaited = GroupQueue { topic: "L".into(), group: "G".into(), queue_id: ANY_QUEUE };
+        let names: Vec<_> = (0..MOST_TOPICS - 1).map(|it| it.to_string()).collect();
+        let lite = || it.waiting.wait(&awaited, &names, it.waiting.next_id(), LIMITS);
+        let first = lite().expect("room");
+        assert!(lite().is_none() && it.wait("G", 0).is_some());
+        drop(first);
+        assert!(lite().is_some());
     }
 
     #[test]

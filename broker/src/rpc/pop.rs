@@ -160,6 +160,7 @@ impl Pop {
             let Some(mut waiting) = broker.pops.waiting.wait(&awaited, &others, id, limits(broker)) else {
                 return self.nothing(response::POLLING_FULL);
             };
+            drop(others);
             let popped = self.read(broker).await;
             if popped.has_messages() {
                 return self.found(broker, popped).await;

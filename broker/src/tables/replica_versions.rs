@@ -29,6 +29,13 @@ impl ReplicaVersions {
         self.state(id)
     }
 
+    /// Forgets what a slave has reported. Returns its state until it reports again.
+    pub fn forget(&mut self, id: BrokerId) -> MetadataState {
+        self.has.remove(&id);
+        self.reported_at.remove(&id);
+        self.state(id)
+    }
+
     /// Records the newest version. Returns the slaves that have reported a version and lack this one.
     pub fn changed(&mut self, current: SyncVersion) -> Vec<(BrokerId, MetadataState)> {
         self.moved_on(current);

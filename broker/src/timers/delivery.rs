@@ -2,7 +2,7 @@
 
 use super::message::recalled_key;
 use super::schedule::{RankedOffset, TimerId};
-use super::{Counts, TimerError, publish};
+use super::{Counts, ERRORS, TimerError, publish};
 use crate::broker::Broker;
 use crate::delay::{deliver, with_waiting};
 use crate::internal_append::{Appends, InternalAppendError};
@@ -76,6 +76,9 @@ fn end(broker: &Broker, rank: TimerRank, timer: &Record<'_>, batch: &mut Batch) 
     let schedule = || broker.timers.schedule.lock();
     if let Some(recalled) = property(properties::TIMER_DELETE_UNIQUE_KEY) {
         let topic = property(properties::REAL_TOPIC).unwrap_or_default();
+        if schedule().ended.is_full() {
+            ERRORS.log(|_| tracing::error!(topic, "too many timers of one second are recalled: some are delivered"));
+        }
         schedule().ended.recall(&recalled_key(topic, recalled), rank.due());
         return Ok(());
     }

@@ -237,6 +237,7 @@ impl Shared {
     /// choose another replica. A lack of file descriptors says nothing about the disk.
     fn note_refused(&self, size: usize, error: &std::io::Error) {
         if !lacks_descriptor(error) {
+            self.was_refused_for_room.store(is_full(error), Ordering::Release);
             self.refused_append.store(size, Ordering::Release);
         }
     }

@@ -455,9 +455,10 @@ impl Store {
         self.shared.failed.get().is_some()
     }
 
-    /// Whether the disk has refused the commit log file that an append needs, and still does.
-    pub fn has_refused_log_file(&self) -> bool {
-        self.shared.refused_append.load(std::sync::atomic::Ordering::Acquire) > 0
+    /// Whether the disk or its quota has no room for the commit log file that an append needs.
+    pub fn lacks_room(&self) -> bool {
+        use std::sync::atomic::Ordering::Acquire;
+        self.shared.refused_append.load(Acquire) > 0 && self.shared.was_refused_for_room.load(Acquire)
     }
 
     /// When [`Store::seal_tail`] has last read a message, in monotonic milliseconds. It reads all that are in no queue

@@ -76,9 +76,12 @@ impl Shared {
         // Hold the checkpoint lock, so that no truncation empties the log meanwhile and creates this file anew.
         let _checkpoint = self.checkpoint_lock.lock();
         let files = self.log.files().clone();
-        let [first, _, ..] = files.as_slice() else { return Ok(false) };
+        let [first, .., last] = files.as_slice() else { return Ok(false) };
         let safe = self.dispatched_offset().min(self.log.flushed()).min(keep_from);
-        if first.end() > safe || !self.is_expired(first, now_ms, age) {
+        // An operator may have deleted the file to make room, which it keeps while it is mapped. If the last file is
+        // missing too, the folder may only have been moved.
+        let is_deleted = || first.path.try_exists().is_ok_and(|it| !it) && last.path.exists();
+        if first.end() > safe || !(self.is_expired(first, now_ms, age) || is_deleted()) {
             return Ok(false);
         }
         // On a full disk this may fail. It is repeated when the deletion has made room.

@@ -76,6 +76,8 @@ pub(crate) struct Shared {
     pub ends_in_log: Mutex<Vec<QueueEnd>>,
     /// The size of the last append for which the disk gave no commit log file, or 0. Small files may still fit.
     pub refused_append: AtomicUsize,
+    /// Whether that was for lack of room, and not for another error.
+    pub was_refused_for_room: AtomicBool,
     /// The files of the disk probe, for the root folder, the log and the queues. They stay open, so that the probe also
     /// works when the process has no free file descriptor.
     pub probe_files: Mutex<[Option<File>; 3]>,
@@ -147,6 +149,7 @@ impl Shared {
             damages: Damages::default(),
             ends_in_log: Mutex::default(),
             refused_append: AtomicUsize::new(0),
+            was_refused_for_room: AtomicBool::new(false),
             probe_files: Mutex::default(),
             probes: AtomicU64::new(0),
             dispatch_wake: Wake::default(),

@@ -276,7 +276,10 @@ async fn a_second_nameserver_stands_in_for_the_first() {
     let namesrv = Namesrv::start().await;
     namesrv.route("T", &[("a", Some(&broker.address))]);
     let just_started = Namesrv::start().await;
-    let addresses = [vec![refusing_address()], just_started.addresses(), namesrv.addresses()].concat();
+    let without_master = Namesrv::start().await;
+    without_master.route("T", &[("a", None)]);
+    let useless = [vec![refusing_address()], just_started.addresses(), without_master.addresses()];
+    let addresses = [useless.concat(), namesrv.addresses()].concat();
     let producer =
         Producer::start(ProducerOptions { namesrv: addresses, send_timeout: LONG, ..ProducerOptions::default() });
     producer.send(&message()).await.unwrap();

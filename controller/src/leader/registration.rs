@@ -80,7 +80,9 @@ impl<E: LeaderEnvironment> Leader<E> {
             warn!(broker_set, id, effect, "a replica has started on an older copy of its store");
         }
         let names_master = match set.master {
-            Some(master) => self.env.query(move |now, it| it.liveness.is_alive(now, &broker_set, master)).await?,
+            Some(master) => {
+                self.env.query(move |now, it| it.liveness.can_be_followed(now, &broker_set, master)).await?
+            }
             None => {
                 self.env.tell(Input::Registered { broker_set, id, master_epoch: set.master_epoch, last_role }).await;
                 false

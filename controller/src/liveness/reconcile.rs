@@ -168,6 +168,17 @@ impl MonitoredSet {
         self.statuses.get(&id).is_some_and(|it| it.is_fresh(now, leading_since))
     }
 
+    /// Whether the master runs and takes writes, and only counts as failed because its disk has lost something.
+    pub(super) fn has_damaged_master(&self, now: Millis) -> bool {
+        let master = self.view.master.and_then(|it| self.statuses.get(&it));
+        master.is_some_and(|it| it.has_damage && it.connection.is_some() && it.speaks(now))
+    }
+
+    /// Whether an election that nobody has chosen may lose messages. One damaged message must not cost all later ones.
+    pub(super) fn unclean(&self, now: Millis, allowed: UncleanElection) -> UncleanElection {
+        if self.has_damaged_master(now) { UncleanElection::Forbidden } else { allowed }
+    }
+
     /// The live replicas without learners, which an election must not choose or wait for.
     pub(super) fn candidates(&self, now: Millis, leading_since: Option<Millis>) -> Vec<Candidate> {
         let is_starting = |id: &BrokerId, it: &ReplicaStatus| {
@@ -325,7 +336,7 @@ impl MonitoredSet {
             promised: 0,
             alive,
             learners: self.learners(),
-            unclean: settings.unclean,
+            unclean: self.unclean(now, settings.unclean),
             expect: None,
             cause,
             detected_ms: 0,

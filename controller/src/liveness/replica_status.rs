@@ -41,7 +41,7 @@ pub struct Heartbeat {
     pub min_in_sync: Option<i32>,
     /// How long the disk has taken no write, if the replica reports it.
     pub disk_probe_age: Option<Millis>,
-    /// Whether the disk lacks something that a master has to serve.
+    /// Whether the disk lacks something that a master has to serve, although the replica could take writes.
     pub has_damage: bool,
     /// `brokerZone`, if the replica reports it.
     pub zone: Option<String>,

@@ -415,3 +415,20 @@
     - file: controller/src/liveness.rs
       sound: 'register.has_lost'
       faulty: 'false'
+
+- name: DamageCausesUncleanElection
+  what: one damaged message lets a replica outside the set depose a master that takes writes (S7)
+  test: liveness::tests::scripts::a_master_with_damage_is_replaced_only_by_a_member
+  edits:
+    - file: controller/src/liveness/reconcile.rs
+      after: 'pub(super) fn unclean('
+      sound: 'self.has_damaged_master(now)'
+      faulty: 'false'
+
+- name: SlaveNeverFollowsDamagedMaster
+  what: a restarted slave never follows a master whose disk has lost a queue
+  test: rpc::tests::election::a_restarted_slave_learns_of_a_master_with_damage
+  edits:
+    - file: controller/src/liveness.rs
+      sound: 'it.has_damaged_master(now)'
+      faulty: 'false'

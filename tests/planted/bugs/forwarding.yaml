@@ -63,3 +63,11 @@
     - file: broker/src/forward.rs
       sound: 'unavailable("too many requests wait for a new master")'
       faulty: 'ForwardOutcome::NotAppended.write(unavailable("too many requests wait for a new master"))'
+
+- name: BusyConnectionStaysInTheQueue
+  what: a healthy master refuses the sends of a connection that is never idle
+  test: rpc::tests::held_writes::a_busy_connection_leaves_the_queue_of_held_writes
+  edits:
+    - file: broker/src/forward/driver.rs
+      sound: 'self.queue.is_appended_here(request_id)'
+      faulty: 'false'

@@ -333,3 +333,27 @@
     - file: broker/src/metadata/missing_tables.rs
       sound: 'version_2.join("CURRENT").exists()'
       faulty: 'false'
+
+- name: ClientStaysWithARouteWithoutMaster
+  what: a producer stays with a nameserver that the master does not reach
+  test: producer::tests::a_second_nameserver_stands_in_for_the_first
+  edits:
+    - file: client/src/routes.rs
+      sound: 'route.publish_queues(topic).is_empty()'
+      faulty: 'false'
+
+- name: BrokersKnowOnlyTheirFilesControllers
+  what: brokers whose files name one controller have no failover without it
+  test: controllers_die::brokers_whose_files_name_one_controller_outlive_it_and_their_master
+  edits:
+    - file: broker/ha/src/controllers/addresses.rs
+      sound: 'self.members.len() > self.configured.len()'
+      faulty: 'false'
+
+- name: DeletedControllerStoreGoesUnnoticed
+  what: a controller says nothing when its store is deleted
+  test: controllers_die::controllers_whose_stores_are_deleted_say_so
+  edits:
+    - file: controller/src/lib.rs
+      sound: 'engine.has_written(&folder)'
+      faulty: 'folder.is_absolute()'

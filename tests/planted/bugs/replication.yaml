@@ -469,3 +469,11 @@
     - file: broker/ha/src/replica/slave.rs
       sound: 'self.facts.history.last_epoch() >= self.config.promised'
       faulty: 'true'
+
+- name: SlaveNeverJoinsUpgradedJavaMaster
+  what: a slave copies for ever what a Java master had before its first epoch
+  test: replica::slave::tests::scripts::a_java_master_sends_what_it_had_before_its_first_epoch_as_part_of_it
+  edits:
+    - file: broker/ha/src/replica/slave.rs
+      sound: 'entry.epoch == 0'
+      faulty: 'false'

@@ -354,3 +354,20 @@
       after: 'config.root(),'
       sound: 'queue_folder(config)'
       faulty: 'config.root()'
+
+- name: SmallDiskNeverCountsAsFull
+  what: a disk without room for another log file stays below all thresholds, and nothing is deleted
+  test: disk_full::a_disk_without_room_for_another_log_file_counts_as_full
+  edits:
+    - file: broker/src/retention.rs
+      after: 'far below all thresholds.'
+      sound: 'broker.store.lacks_room()'
+      faulty: 'false'
+
+- name: DeletedFilesKeepTheDiskFull
+  what: log files that an operator has deleted keep their room
+  test: tests::appending::files_that_an_operator_has_deleted_give_their_room_back
+  edits:
+    - file: broker/store/src/retention.rs
+      sound: 'is_deleted()'
+      faulty: 'false'

@@ -403,3 +403,27 @@
     - file: broker/src/retention.rs
       sound: 'transactions::first_position(broker)'
       faulty: 'Offset::MAX'
+
+- name: ProgressIsCheckedAgainstAnUncutLog
+  what: a slave takes progress for bytes that it is about to cut, and skips a waiting message as master (S13)
+  test: metadata::sync::tests::a_slave_takes_no_progress_that_is_ahead_of_its_log
+  edits:
+    - file: broker/src/metadata/sync.rs
+      sound: 'broker.replication.log_epoch() >= epoch'
+      faulty: 'true'
+
+- name: LitePopsTakeAllMemory
+  what: waiting pops of many lite topics take gigabytes
+  test: pop::waiting_pops::tests::pops_of_many_lite_topics_share_a_limit_that_spares_the_others
+  edits:
+    - file: broker/src/pop/waiting_pops.rs
+      sound: 'retry_topics.len() > FEW_TOPICS'
+      faulty: 'false'
+
+- name: CopiesDisplaceRecalls
+  what: after a million moved timers a recalled one is delivered
+  test: timers::schedule::ended::tests::copies_leave_room_for_recalls
+  edits:
+    - file: broker/src/timers/schedule/ended.rs
+      sound: 'self.has_room()'
+      faulty: 'true'

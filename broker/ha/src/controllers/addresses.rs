@@ -2,9 +2,12 @@
 //!
 //! One name may stand for all controllers, as that of a headless service in Kubernetes does. A connection to such a
 //! name reaches only one of them. With `fetchControllerAddrByDnsLookup` each address of a name counts as a controller.
+//!
+//! If the controllers say that they are more than that, the broker also uses the addresses that they name.
 
 use futures_util::future::join_all;
 use node::resolver::{self, hosts};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
@@ -14,26 +17,84 @@ use tracing::{info, warn};
 
 /// Time between two lookups. A controller that has got another address hears no heartbeat meanwhile.
 const LOOK_UP_EVERY: Duration = Duration::from_secs(1);
+/// Most controllers that an answer may name. Each gets heartbeats.
+const MOST_MEMBERS: usize = 16;
 
-/// Keeps `addresses` equal to the addresses of these names. A name that cannot be resolved keeps its last ones.
-pub(super) async fn look_up<F>(
-    names: Vec<String>,
-    addresses: &watch::Sender<Vec<String>>,
-    resolve: impl Fn(String) -> F,
-) where
-    F: Future<Output = io::Result<Vec<SocketAddr>>>,
-{
-    let mut known: BTreeMap<&String, BTreeSet<String>> = names.iter().map(|it| (it, [it.clone()].into())).collect();
-    loop {
-        let found = join_all(names.iter().cloned().map(&resolve)).await;
-        known.extend(names.iter().zip(found).filter_map(|(name, it)| Some((name, hosts(&it.ok()?)))));
-        let all: BTreeSet<&String> = known.values().flatten().collect();
-        if !addresses.borrow().iter().eq(all.iter().copied()) {
-            info!(controllers = ?all, "looked up `controllerAddr`");
-            addresses.send_replace(all.into_iter().cloned().collect());
-        }
-        tokio::time::sleep(LOOK_UP_EVERY).await;
+pub(super) struct Addresses {
+    known: Mutex<Known>,
+    in_use: watch::Sender<Vec<String>>,
+}
+
+struct Known {
+    /// Those of `controllerAddr`, or what their lookup has found.
+    configured: Vec<String>,
+    /// The group's members, as a controller with a leader has named them.
+    members: BTreeSet<String>,
+}
+
+impl Known {
+    /// The members may know each other by other names than the file, so they count only if the file lacks some.
+    fn in_use(&self) -> Vec<String> {
+        let lacks_some = self.members.len() > self.configured.len();
+        let others = self.members.iter().filter(|it| lacks_some && !self.configured.contains(it));
+        self.configured.iter().chain(others).cloned().collect()
     }
+}
+
+impl Addresses {
+    pub(super) fn new(configured: Vec<String>) -> Addresses {
+        let in_use = watch::Sender::new(configured.clone());
+        Addresses { known: Mutex::new(Known { configured, members: BTreeSet::new() }), in_use }
+    }
+
+    pub(super) fn current(&self) -> Vec<String> {
+        self.in_use.borrow().clone()
+    }
+
+    pub(super) fn watch(&self) -> watch::Receiver<Vec<String>> {
+        self.in_use.subscribe()
+    }
+
+    /// Takes the field `peers` of an answer to CONTROLLER_GET_METADATA_INFO (1005).
+    pub(super) fn on_members(&self, peers: &str) {
+        let members = peers.split(';').filter_map(address_of).take(MOST_MEMBERS).map(str::to_owned).collect();
+        if self.change(|it| it.members = members) {
+            let advice = "name all of them, or this broker may not find their leader after its restart";
+            warn!(peers, advice, "the controllers are others than `controllerAddr` names");
+        }
+    }
+
+    /// Follows the addresses of the configured names for ever. A name that cannot be resolved keeps its last ones.
+    pub(super) async fn look_up<F>(&self, names: Vec<String>, resolve: impl Fn(String) -> F)
+    where
+        F: Future<Output = io::Result<Vec<SocketAddr>>>,
+    {
+        let mut of_name: BTreeMap<_, BTreeSet<String>> = names.iter().map(|it| (it, [it.clone()].into())).collect();
+        loop {
+            let found = join_all(names.iter().cloned().map(&resolve)).await;
+            of_name.extend(names.iter().zip(found).filter_map(|(name, it)| Some((name, hosts(&it.ok()?)))));
+            let all: BTreeSet<&String> = of_name.values().flatten().collect();
+            if self.change(|it| it.configured = all.iter().copied().cloned().collect()) {
+                info!(controllers = ?all, "looked up `controllerAddr`");
+            }
+            tokio::time::sleep(LOOK_UP_EVERY).await;
+        }
+    }
+
+    /// Returns whether other addresses are in use afterwards.
+    fn change(&self, change: impl FnOnce(&mut Known)) -> bool {
+        let mut known = self.known.lock();
+        change(&mut known);
+        let wanted = known.in_use();
+        self.in_use.send_if_modified(|it| std::mem::replace(it, wanted.clone()) != wanted)
+    }
+}
+
+/// The address in `id:host:port`, or in jRaft's `host:port`. The id may contain colons, and so may a host in brackets.
+fn address_of(peer: &str) -> Option<&str> {
+    let (before_port, _) = peer.rsplit_once(':')?;
+    let host = before_port.rfind('[').or_else(|| Some(before_port.rfind(':')? + 1));
+    Some(&peer[host.unwrap_or(0)..])
 }
 
 /// Warns of each name that seems to stand for several controllers.
@@ -51,6 +112,15 @@ mod tests {
     use super::*;
     use std::cell::RefCell;
 
+    #[test]
+    fn the_members_count_only_while_the_file_names_fewer() {
+        let addresses = Addresses::new(vec!["a:1".to_owned(), "other-name:1".to_owned()]);
+        addresses.on_members("n0:a:1;b:2:b:1;n2:[::1]:1;c:1;");
+        assert_eq!(addresses.current(), ["a:1", "other-name:1", "[::1]:1", "b:1", "c:1"]);
+        addresses.on_members("n0:a:1;n1:b:1;");
+        assert_eq!(addresses.current(), ["a:1", "other-name:1"]);
+    }
+
     #[tokio::test]
     async fn each_address_of_a_name_is_a_controller_until_the_name_has_others() {
         let answers = [&["10.0.0.1:1", "[::1]:1", "10.0.0.2:1"][..], &[], &["10.0.0.2:1", "10.0.0.3:1"]];
@@ -60,7 +130,9 @@ mod tests {
             let found = found.map(|all| all.iter().map(|it| it.parse().expect("an address")).collect());
             std::future::ready(found.ok_or(io::ErrorKind::NotFound.into()))
         };
-        let (addresses, mut seen) = watch::channel(Vec::new());
+        let names = vec!["controllers:1".to_owned()];
+        let addresses = Addresses::new(names.clone());
+        let mut seen = addresses.watch();
         let changes = async {
             for wanted in [["10.0.0.1:1", "10.0.0.2:1"], ["10.0.0.2:1", "10.0.0.3:1"]] {
                 seen.changed().await.expect("the sender lives");
@@ -68,7 +140,7 @@ mod tests {
             }
         };
         tokio::select! {
-            () = look_up(vec!["controllers:1".to_owned()], &addresses, resolve) => unreachable!("it never ends"),
+            () = addresses.look_up(names, resolve) => unreachable!("it never ends"),
             () = changes => {}
         }
     }

@@ -10,7 +10,7 @@
 //! - It cuts its log only to where both histories prove the same bytes. If the last of these bytes differ, it sets the
 //!   whole log aside.
 //! - It also sets the whole log aside if the master has deleted the bytes that follow it.
-//! - It saves the entry of an epoch before the first byte of that epoch.
+//! - It saves the entry of an epoch before it acknowledges the first byte of that epoch.
 //!
 //! A master with a fixed role has no epochs and sends no handshake ([`Peer::Fixed`]). Nothing proves then which of two
 //! logs is right, so the slave cuts nothing and leaves that to an operator.
@@ -503,6 +503,9 @@ impl Slave {
         let (entry, end) = self.master.covering(header.offset);
         let known =
             header.epoch == entry.epoch || self.master.entries().iter().any(|known| known.epoch == header.epoch);
+        // RocketMQ sends the bytes from before its first epoch as a part of that epoch.
+        let is_before_epochs = self.config.peer == Peer::Java && entry.epoch == 0;
+        let end = if is_before_epochs { end.and_then(|first| self.master.covering(first).1) } else { end };
         let within = end.is_none_or(|end| header.offset + header.body_size as Offset <= end);
         if !known || !within {
             self.disconnect(format!("{header:?} does not fit the master's history"), out);

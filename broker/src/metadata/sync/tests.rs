@@ -6,8 +6,10 @@ use crate::access_control::AccessControl;
 use crate::broker::Parts;
 use crate::internal_append::tests::message;
 use bytes::BytesMut;
+use ha::replica::epochs::EpochHistory;
 use node::remoting::ClientOptions;
 use proto::body::{DataVersion, DelayOffsetTable, SubscriptionGroupWrapper, TopicConfigSerializeWrapper};
+use proto::ha::EpochEntry;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
@@ -212,11 +214,16 @@ async fn a_slave_takes_no_progress_that_is_ahead_of_its_log() {
         tokio::spawn(baton_master(listener, SyncVersion { master_epoch: 1, settings: 1, offsets: 5 }, body));
     let following = FollowedMaster { own: 2, master, epoch: 1 };
     let mut synced = Synced::nothing();
-    for wanted in [0, 7] {
+    let mut delivered = async |log_epoch| {
+        let history = EpochHistory::from_entries([EpochEntry { epoch: log_epoch, start: 0 }]);
+        broker.replication.set_epochs(history.expect("one entry"));
         poll(&broker, &client, &following, &mut synced).await.expect("synced");
-        assert_eq!(broker.metadata.offsets().delays().get(3), wanted);
-        send(&broker.store, "T");
-    }
+        broker.metadata.offsets().delays().get(3)
+    };
+    assert_eq!(delivered(1).await, 0, "the log is too short");
+    send(&broker.store, "T");
+    assert_eq!(delivered(0).await, 0, "its end is an older master's, and may be cut");
+    assert_eq!(delivered(1).await, 7);
     master_ends.abort();
     broker.replication.shutdown().await;
     stop.cancel();

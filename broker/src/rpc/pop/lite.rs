@@ -50,17 +50,17 @@ fn change(broker: &Broker, subscription: LiteSubscription) -> Result<(), Command
         queue.ok_or_else(|| illegal(format!("lite topic `{name}`: want 1 to 64 letters, digits, `_` or `-`")))
     };
     let named: BTreeSet<Arc<str>> = lite_topic_set.iter().map(queue).collect::<Result<_, _>>()?;
-    if let (LiteAction::PartialAdd, Some(offset)) = (action, offset_option) {
-        named.iter().for_each(|it| move_group(broker, it, &group, offset));
-    }
-    let client = LiteClient { id: client_id.into(), group: group.into(), topic: topic.into() };
+    let client = LiteClient { id: client_id.into(), group: group.as_str().into(), topic: topic.into() };
     let changed = broker.lite_topics.lock().change(monotonic_ms(), client.clone(), |queues| match action {
-        LiteAction::PartialAdd => queues.extend(named),
+        LiteAction::PartialAdd => queues.extend(named.iter().cloned()),
         LiteAction::PartialRemove => queues.retain(|it| !named.contains(it)),
-        LiteAction::CompleteAdd => *queues = named,
+        LiteAction::CompleteAdd => queues.clone_from(&named),
         LiteAction::CompleteRemove => queues.clear(),
     });
     changed.map_err(|why| refuse(response::LITE_SUBSCRIPTION_QUOTA_EXCEEDED, why.to_string()))?;
+    if let (LiteAction::PartialAdd, Some(offset)) = (action, offset_option) {
+        named.iter().for_each(|it| move_group(broker, it, &group, offset));
+    }
     // A pop of this client may wait for other lite topics.
     broker.pops.waiting.wake(&client.awaited());
     Ok(())

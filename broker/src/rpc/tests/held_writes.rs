@@ -2,7 +2,9 @@
 
 use super::*;
 use bytes::BytesMut;
+use futures_util::StreamExt;
 use futures_util::future::select_all;
+use futures_util::stream::FuturesUnordered;
 use proto::forward::{ForwardHeader, ForwardOutcome};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -48,4 +50,22 @@ async fn invented_addresses_take_no_more_places_than_a_real_one() {
     tokio::time::timeout(DEADLINE, refused).await.expect("the fourth write is refused").0.expect("an answer");
     stop.cancel();
     running.finished().await.expect("a clean end");
+}
+
+/// The first send waits for its topic. The connection is never idle afterwards, because each send waits for a flush.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_busy_connection_leaves_the_queue_of_held_writes() {
+    let sync = crate::config::FlushDiskType::SyncFlush;
+    let broker = Fixture::start_with(|it| (it.forward_hold_count, it.flush_disk_type) = (40, sync)).await;
+    // More sends are under way than the queue holds, but only after the first ones have passed it.
+    let mut under_way: FuturesUnordered<_> = (0..10).map(|_| broker.send("T", 0, "x")).collect();
+    for answered in 0..2_000 {
+        let answer = under_way.next().await.expect("a send is under way");
+        assert_eq!(answer.code, response::SUCCESS, "after {answered}: {:?}", answer.remark);
+        while under_way.len() < if answered < 1_000 { 10 } else { 100 } {
+            under_way.push(broker.send("T", 0, "x"));
+        }
+    }
+    drop(under_way);
+    broker.stop().await;
 }

@@ -6,10 +6,10 @@ use proto::timer::TimerKind;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// Most marks in memory. They take some 50 MB. While there are so many, further recalls and copies do not count.
+/// Most marks in memory. They take some 50 MB. While there are so many, further recalls do not count.
 const MOST: usize = if cfg!(test) { 1 << 10 } else { 1 << 20 };
-/// With so many marks, producers recall no more timers that are due soon. The rest is for the recalls in the queue,
-/// whose producers have their answers.
+/// With so many marks, producers recall no more timers that are due soon, and copies are not marked. A missing mark of
+/// a copy only repeats a message. The rest is for the recalls in the queue, whose producers have their answers.
 const MOST_AT_ONCE: usize = MOST / 2;
 
 /// What a timer and its copies have in common. A producer may send a message again, to several topics, or with other
@@ -43,17 +43,24 @@ impl Ended {
         self.0.len() < MOST_AT_ONCE
     }
 
+    /// Whether no further recall counts.
+    pub fn is_full(&self) -> bool {
+        self.0.len() >= MOST
+    }
+
     /// The recall was not appended.
     pub fn take_back(&mut self, key: &str, due: i64) {
         self.0.remove(&(hash(key), due));
     }
 
     pub fn copy_delivered(&mut self, timer: &TimerId<'_>) {
-        self.add((hash(timer), timer.due));
+        if self.has_room() {
+            self.add((hash(timer), timer.due));
+        }
     }
 
     fn add(&mut self, mark: (u128, i64)) {
-        if self.0.len() < MOST {
+        if !self.is_full() {
             self.0.insert(mark);
         }
     }
@@ -131,6 +138,14 @@ mod tests {
         }
         ended.forget_before(DUE + 1);
         assert_eq!(ended.why(&TIMER), None);
+    }
+
+    #[test]
+    fn copies_leave_room_for_recalls() {
+        let mut ended = Ended::default();
+        (0..MOST as i64).for_each(|born| ended.copy_delivered(&TimerId { born, unique_key: "copy", ..TIMER }));
+        ended.recall("T+K", DUE);
+        assert_eq!(ended.why(&TIMER), Some(TimerKind::Recall));
     }
 
     #[test]

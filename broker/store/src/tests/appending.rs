@@ -398,6 +398,25 @@ fn a_new_replica_need_not_keep_old_messages_as_long_as_new_ones() {
     assert!(clean(AgeOf::Messages) > 0);
 }
 
+#[test]
+fn files_that_an_operator_has_deleted_give_their_room_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = master(config(dir.path()));
+    for i in 0..60 {
+        store.append(&[message("T", 0, format!("{i:0300}"))]).unwrap();
+    }
+    wait_dispatched(&store);
+    store.shared.flush();
+    let clean = || store.clean_expired_before(node::clock::wall_ms(), i64::MAX, AgeOf::File).unwrap();
+    let (log, moved) = (dir.path().join("commitlog"), dir.path().join("moved"));
+    std::fs::rename(&log, &moved).unwrap();
+    assert_eq!(clean(), 0, "the folder may come back");
+    std::fs::rename(&moved, &log).unwrap();
+    std::fs::remove_file(&store.shared.log.files()[0].path).unwrap();
+    clean();
+    assert_eq!(store.min_offset(), FILE_SIZE as i64);
+}
+
 /// The clock of a host may show 1970 until the host has asked for the time.
 #[test]
 fn a_file_does_not_expire_because_the_clock_was_wrong_for_a_moment() {

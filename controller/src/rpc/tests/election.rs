@@ -82,3 +82,22 @@ async fn the_late_registration_of_an_earlier_process_leaves_a_live_one_in_its_pl
     assert!(told.contains("is in use by the live broker"), "{told}");
     rig.stop().await;
 }
+
+/// Otherwise it would ask for elections for ever, and never be able to succeed that master.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restarted_slave_learns_of_a_master_with_damage() {
+    let rig = Rig::start().await;
+    rig.in_sync("a", ["1", "2"]).await;
+    let replica = [("clusterName", "c"), ("brokerName", "a"), ("brokerId", "2"), ("brokerAddress", "2")];
+    let restarted = [&replica[..], &[("bootId", "new"), ("uncleanShutdown", "true")]].concat();
+    let failed = [("diskProbeAgeMills", "9223372036854775807"), ("heartbeatTimeoutMills", "500")];
+    let names_master = async |more: &[(&str, &str)]| {
+        rig.on_heartbeat("a", "1", &[&failed[..], more].concat()).await;
+        rig.told(1003, &restarted, "").await.contains("masterBrokerId=1")
+    };
+    rig.told(1003, &restarted, "").await;
+    let is_so = async |it: bool| format!("so={it}");
+    rig.until("so", async || is_so(!names_master(&[]).await).await).await;
+    rig.until("so", async || is_so(names_master(&[("hasDamage", "true")]).await).await).await;
+    rig.stop().await;
+}
