@@ -63,6 +63,8 @@ pub struct Timers {
     pub arrived: Notify,
     /// Whether a RocketMQ broker is or was a replica of this set, as far as this process knows.
     pub has_rocketmq: AtomicBool,
+    /// Whether this process has taken the progress of a RocketMQ master. One without timers has none to give.
+    pub has_rocketmqs_progress: AtomicBool,
 }
 
 /// The progress of the task in a mastership.

@@ -69,7 +69,8 @@ pub struct Config {
     pub max_broker_sets: usize,
 
     // # Raft
-    /// A controller starts an election when it has not heard the leader for one to two times this long. Unit: ms.
+    /// A controller starts an election when it has not heard the leader for one to two times this long. Set it alike on
+    /// all controllers, because the leader's lease relies on that. Unit: ms.
     pub election_timeout_mills: u64,
     /// The controller takes a snapshot and shortens its log after this many entries.
     pub snapshot_entries: u64,

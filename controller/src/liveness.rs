@@ -360,7 +360,12 @@ impl Liveness {
     /// Whether slaves can follow the set's master: it is alive, or its disk has only lost something. A slave that has
     /// copied everything can then succeed it.
     pub fn can_be_followed(&self, now: Millis, broker_set: &str, master: BrokerId) -> bool {
-        self.is_alive(now, broker_set, master) || self.sets.get(broker_set).is_some_and(|it| it.has_damaged_master(now))
+        self.is_alive(now, broker_set, master) || self.has_damaged_master(now, broker_set)
+    }
+
+    /// Whether the set's master takes writes, and only counts as failed because its disk has lost something.
+    pub fn has_damaged_master(&self, now: Millis, broker_set: &str) -> bool {
+        self.sets.get(broker_set).is_some_and(|it| it.has_damaged_master(now))
     }
 
     /// What `allowed` means at present for an election of this set that nobody has chosen.

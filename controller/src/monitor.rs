@@ -200,6 +200,11 @@ impl Monitor {
         if let Some(why) = restrained.filter(|_| request.mode == ElectMode::Best) {
             return Err(why);
         }
+        // Without a winner this request would clear the master, and the next election could be unclean.
+        if request.id.is_none() && self.liveness.has_damaged_master(now, &request.broker_set) {
+            let when = "a slave replaces it as soon as one is in sync";
+            return Err(format!("the master of {} has damage on its disk: {when}", request.broker_set));
+        }
         let at_ms = wall_ms();
         Ok(RaftCommand::Elect(Elect {
             alive: self.liveness.candidates(now, &request.broker_set),
@@ -225,11 +230,20 @@ impl Monitor {
 
     /// Until when the live master that an operator replaces may acknowledge by itself (S4). `None` if it cannot, or if
     /// no master is replaced.
-    pub fn lease_of_replaced(&self, now: Millis, change: &RaftCommand) -> Option<Millis> {
-        let RaftCommand::Elect(it) = change else { return None };
-        let chosen = it.designated()?;
-        let replaces = matches!(self.liveness.view(&it.broker_set)?.choose(it).choice, Choice::New(..));
-        self.liveness.lease_until(now, &it.broker_set, chosen).filter(|_| replaces)
+    ///
+    /// # Errors
+    ///
+    /// Why the chosen replica cannot replace such a master. The election must not be proposed: the replica may have
+    /// joined the SyncStateSet when it is applied, and would win while the old master acknowledges.
+    pub fn lease_of_replaced(&self, now: Millis, change: &RaftCommand) -> Result<Option<Millis>, String> {
+        let RaftCommand::Elect(it) = change else { return Ok(None) };
+        let until = it.designated().and_then(|chosen| self.liveness.lease_until(now, &it.broker_set, chosen));
+        let Some((until, view)) = until.zip(self.liveness.view(&it.broker_set)) else { return Ok(None) };
+        match view.choose(it).choice {
+            Choice::New(..) => Ok(Some(until)),
+            Choice::Keep => Ok(None),
+            Choice::Nobody => Err(view.why_nobody(it).to_string()),
+        }
     }
 
     /// The member that is to take over in a planned change (S10): `wanted`, or else the best one.
@@ -333,6 +347,26 @@ mod tests {
             monitor.election(0, request).is_ok()
         };
         assert_eq!([1, 2].map(may_lead), [false, true]);
+    }
+
+    /// The change that adds replica 2 to the SyncStateSet may be committed already.
+    #[test]
+    fn no_election_of_an_outsider_is_proposed_while_the_master_has_a_lease() {
+        let mut monitor = Monitor::new(crate::liveness_settings(&crate::Config::default()), 0);
+        let boot_id = Some("b".to_owned());
+        let replicas = [1, 2].map(|id| (id, Replica { boot_id: boot_id.clone(), ..Replica::default() })).into();
+        let (name, sync_state_set) = ("a".to_owned(), [1].into());
+        let set =
+            BrokerSet { name, replicas, master: Some(1), master_epoch: 1, sync_state_set, ..BrokerSet::default() };
+        monitor.liveness.step(0, Input::View(Arc::new(set)), &mut Vec::new());
+        for id in [1, 2] {
+            let heartbeat = Heartbeat { profile: Profile::Relaxed, boot_id: boot_id.clone(), ..heartbeat(id, 0) };
+            monitor.liveness.step(0, Input::Heartbeat(heartbeat), &mut Vec::new());
+        }
+        let (broker_set, id, mode) = ("a".to_owned(), Some(2), ElectMode::Designated);
+        let request = ElectionRequest { broker_set, id, mode, promised: 0, unclean: UncleanElection::Forbidden };
+        let change = monitor.election(0, request).expect("a command");
+        assert!(monitor.lease_of_replaced(0, &change).is_err_and(|it| it.contains("choose one of these")));
     }
 
     /// The member's heartbeats are lost, but the master still copies to it.

@@ -319,13 +319,13 @@ fn a_stale_slave_waits_until_its_live_master_has_the_addresses_of_new_controller
     history.check(cluster.nameserver());
 }
 
-/// An operator has added that controller, and has not changed the brokers' files yet.
+/// An operator has exchanged a controller for that one, and has not changed the brokers' files yet.
 #[test]
 fn a_leader_that_no_file_names_hears_the_brokers_and_replaces_their_master() {
     let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 2, ..ClusterSpec::default() });
     let unnamed = format!(";{}", cluster.controllers[2].address);
-    cluster.brokers.iter().for_each(|it| replace_in_file(it, &unnamed, ""));
+    cluster.brokers.iter().for_each(|it| replace_in_file(it, &unnamed, ";127.0.0.1:1"));
     cluster.launch_all();
     cluster.wait_whole();
     wait_until("n2 leads, and hears both brokers", TIMEOUT, || {

@@ -8,8 +8,13 @@ mod plant;
 
 use plant::{Bug, SWITCH};
 use std::collections::BTreeMap;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::Mutex;
+
+/// Bugs that are tried at the same time. A test that notices its bug mostly waits for a timeout.
+const AT_A_TIME: usize = 3;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ is in the workspace")
@@ -36,11 +41,23 @@ fn planted(bugs: &[Bug]) -> BTreeMap<&Path, String> {
     })
 }
 
+/// Whether rustfmt can parse the text. It prints where it cannot.
+fn is_rust(text: &str) -> bool {
+    let mut rustfmt = Command::new("rustfmt");
+    // Formatting takes far longer than parsing.
+    let text = format!("#![rustfmt::skip]\n{text}");
+    rustfmt.args(["--edition", "2024"]).stdin(Stdio::piped()).stdout(Stdio::null());
+    let mut running = rustfmt.spawn().expect("rustfmt starts");
+    running.stdin.take().expect("a pipe").write_all(text.as_bytes()).expect("rustfmt reads");
+    running.wait().expect("rustfmt ends").success()
+}
+
 #[test]
 fn every_bug_fits_the_source() {
     let bugs = bugs();
     for (file, text) in planted(&bugs) {
         assert!(text.contains(SWITCH), "{}", file.display());
+        assert!(is_rust(&text), "{}: `sound` and `faulty` of each bug have to be expressions", file.display());
     }
     let mut names: Vec<&str> = bugs.iter().map(|it| &*it.name).collect();
     names.sort_unstable();
@@ -123,17 +140,22 @@ fn a_test_notices_every_bug() {
         all.iter().filter(|bug| only.is_empty() || only.split(',').any(|it| it == bug.name)).collect();
     assert!(!wanted.is_empty(), "BUG={only}: no bug in tests/planted/bugs has such a name");
     let copy = FaultyWorkspace::build(&all);
-    let mut missed = Vec::new();
-    for bug in &wanted {
-        // A test that fails without the bug, too, proves nothing.
-        let verdict = match (copy.passes(&bug.test, None), copy.passes(&bug.test, Some(&bug.name))) {
-            (true, false) => "found",
-            (true, true) => "NOT FOUND",
-            (false, _) => "FAILS ANYWAY",
-        };
-        println!("{verdict:<12} {:<40} {:<72} {}", bug.name, bug.what, bug.test);
-        missed.extend((verdict != "found").then_some(&bug.name));
-    }
+    let (left, missed) = (Mutex::new(wanted.iter()), Mutex::new(Vec::new()));
+    let next = || left.lock().expect("no thread has panicked").next();
+    let try_bugs = || {
+        while let Some(bug) = next() {
+            // A test that fails without the bug, too, proves nothing.
+            let verdict = match (copy.passes(&bug.test, None), copy.passes(&bug.test, Some(&bug.name))) {
+                (true, false) => "found",
+                (true, true) => "NOT FOUND",
+                (false, _) => "FAILS ANYWAY",
+            };
+            println!("{verdict:<12} {:<40} {:<72} {}", bug.name, bug.what, bug.test);
+            missed.lock().expect("no thread has panicked").extend((verdict != "found").then_some(&bug.name));
+        }
+    };
+    std::thread::scope(|scope| (0..AT_A_TIME).for_each(|_| drop(scope.spawn(try_bugs))));
+    let missed = missed.into_inner().expect("no thread has panicked");
     println!("{} of {} bugs in the source found", wanted.len() - missed.len(), wanted.len());
     assert!(missed.is_empty(), "not found: {missed:?}");
 }

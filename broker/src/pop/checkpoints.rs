@@ -47,6 +47,10 @@ struct PopId {
     pop_time: i64,
 }
 
+/// A pop, and an invisible time. If RocketMQ's broker cannot copy a message to the retry topic, it writes another
+/// checkpoint for the same pop with a longer one.
+type CheckPointId = (PopId, i64);
+
 /// A message that was popped from a RocketMQ master and is not acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenMessage {
@@ -65,10 +69,10 @@ pub struct Unfinished {
 /// The records that were read so far, in any order.
 #[derive(Debug, Default)]
 pub struct PopRecords {
-    check_points: BTreeMap<PopId, PopCheckPoint>,
+    check_points: BTreeMap<CheckPointId, PopCheckPoint>,
     acks: BTreeMap<PopId, BTreeSet<i64>>,
-    /// Pops that the RocketMQ master has finished.
-    finished: BTreeSet<PopId>,
+    /// Checkpoints that the RocketMQ master has finished.
+    finished: BTreeSet<CheckPointId>,
     /// Messages in `check_points`.
     popped: usize,
     /// Messages in `acks`.
@@ -85,7 +89,7 @@ impl PopRecords {
                 let Some((id, point)) = check_point(body) else { return };
                 if self.popped < MOST {
                     self.popped += point.open_offsets().len().max(1);
-                    self.check_points.insert(id, point);
+                    self.check_points.insert((id, point.invisible_time), point);
                 } else if self.dropped_from.get(&id.queue).is_none_or(|it| id.start_offset < *it) {
                     self.dropped_from.insert(id.queue, id.start_offset);
                 }
@@ -102,15 +106,15 @@ impl PopRecords {
         }
     }
 
-    /// The RocketMQ master has finished the pop of this checkpoint.
+    /// The RocketMQ master has finished this checkpoint.
     pub fn add_finished(&mut self, body: &[u8]) {
-        self.finished.extend(check_point(body).map(|it| it.0));
+        self.finished.extend(check_point(body).map(|(id, point)| (id, point.invisible_time)));
     }
 
     pub fn unfinished(self) -> Unfinished {
         let PopRecords { check_points, acks, finished, dropped_from: mut again_from, .. } = self;
         let mut open = Vec::new();
-        for (id, point) in check_points.into_iter().filter(|it| !finished.contains(&it.0)) {
+        for ((id, _), point) in check_points.into_iter().filter(|it| !finished.contains(&it.0)) {
             let acked = acks.get(&id);
             let message = InFlight {
                 pop_time: point.pop_time,
@@ -162,6 +166,16 @@ mod tests {
         records.add_finished(point(20, 2).as_bytes());
         let open: Vec<_> = records.unfinished().open.into_iter().map(|it| (it.offset, it.message.visible_at)).collect();
         assert_eq!(open, [(11, 60_001)], "another pop's acknowledgement does not count");
+    }
+
+    #[test]
+    fn a_checkpoint_that_was_written_again_outlives_the_first_one() {
+        let mut records = PopRecords::default();
+        records.add(PopRecord::CheckPoint, br#"{"c":"G","d":[0],"it":70000,"n":1,"pt":1,"rp":"1","so":10,"t":"T"}"#);
+        records.add(PopRecord::CheckPoint, point(10, 1).as_bytes());
+        records.add_finished(point(10, 1).as_bytes());
+        let open: Vec<_> = records.unfinished().open.into_iter().map(|it| (it.offset, it.message.visible_at)).collect();
+        assert_eq!(open, [(10, 70_001)]);
     }
 
     #[test]

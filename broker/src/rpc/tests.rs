@@ -77,10 +77,13 @@ impl Fixture {
         // With access control the tests ask as the broker's peers do.
         let credentials = config.has_access_control().then(|| config.credentials().expect("readable")).flatten();
         let options = ClientOptions { credentials, signing: Signing::Challenge, ..ClientOptions::default() };
-        let stop = CancellationToken::new();
+        let (stop, is_slave) = (CancellationToken::new(), config.broker_role == crate::config::BrokerRole::Slave);
         let running = crate::start(config, stop.clone()).await.expect("a broker");
         let client = Client::new(options);
         let fixture = Fixture { address: running.address.clone(), running: Some(running), client, stop, root };
+        if is_slave {
+            return fixture;
+        }
         // Without controllers a broker becomes the master by itself.
         fixture.until(|answer| answer.contains("\"role\":\"master\"")).await;
         // A change without effect ends when this mastership owns the tables. After that no version moves by itself.
@@ -135,6 +138,10 @@ impl Fixture {
         for _ in 0..2 {
             assert_eq!(self.send("T", 0, &"x".repeat(600_000)).await.code, response::SUCCESS);
         }
+        self.begins_at_0_after_cleaning().await
+    }
+
+    async fn begins_at_0_after_cleaning(&self) -> bool {
         self.until(|it| it.contains("\"dispatchBehind\":0")).await;
         assert_eq!(self.call(Command::request(request::DELETE_EXPIRED_COMMITLOG)).await.code, response::SUCCESS);
         let info = self.call(Command::request(request::GET_BROKER_RUNTIME_INFO)).await;

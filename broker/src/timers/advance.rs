@@ -11,11 +11,13 @@ use crate::json_file::FileError;
 use crate::metadata::timer_checkpoint;
 use node::clock::wall_ms;
 use proto::Offset;
+use proto::body::TimerProgress;
 use proto::queue_entry::QueueEntry;
 use proto::topic::TIMER_TOPIC;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// Entries that a step reads, besides those just delivered. Mostly it finds a timer that waits among the first ones.
@@ -144,8 +146,11 @@ fn move_timer(
 
 /// The position in the log of the first timer that waits. Everything behind it has to be kept.
 pub fn first_position(broker: &Broker) -> Offset {
-    let first_open = broker.metadata.offsets().delays().timers().first_open;
+    let TimerProgress { first_open, read_to, .. } = *broker.metadata.offsets().delays().timers();
+    // A replica that still copies has no progress yet. A RocketMQ master names no first timer: it moves old ones.
+    let is_unknown = read_to == 0 && !broker.timers.has_rocketmqs_progress.load(Ordering::Relaxed);
     first_open
+        .or(is_unknown.then_some(0))
         .map_or(Offset::MAX, |it| log_position(broker.store.entries(TIMER_TOPIC, 0, within_queue(broker, it), BATCH)))
 }
 

@@ -235,7 +235,7 @@ impl Shared {
 
     /// Notes that the disk gave no file for `size` bytes. The disk probe then fails until it does, so the controllers
     /// choose another replica. A lack of file descriptors says nothing about the disk.
-    fn note_refused(&self, size: usize, error: &std::io::Error) {
+    pub(crate) fn note_refused(&self, size: usize, error: &std::io::Error) {
         if !lacks_descriptor(error) {
             self.was_refused_for_room.store(is_full(error), Ordering::Release);
             self.refused_append.store(size, Ordering::Release);

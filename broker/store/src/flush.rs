@@ -330,7 +330,8 @@ impl Shared {
             return Ok(());
         }
         let _writer = self.writer.lock();
-        match self.log.prepare_append(self.refused_append.load(Ordering::Acquire)) {
+        let size = self.refused_append.load(Ordering::Acquire);
+        match self.log.prepare_append(size).inspect_err(|error| self.note_refused(size, error)) {
             Err(error) if lacks_descriptor(&error) => return Ok(()),
             prepared => prepared.at(&self.log.dir, "make the next commit log file")?,
         }

@@ -29,23 +29,25 @@ impl Shared {
             removed += usize::from(matches!(log, Ok(true)));
         }
         if removed > 0 {
-            removed += self.expire_queues(self.log.min())?;
+            removed += self.expire_queues()?;
         }
         log.and(tails).map(|()| removed)
     }
 
-    /// Removes what the queues have of records below `min`, and returns how many files went.
-    fn expire_queues(&self, min: Offset) -> Result<usize, StoreError> {
+    /// Removes what the queues have of records before the log's beginning, and returns how many files went.
+    fn expire_queues(&self) -> Result<usize, StoreError> {
         let expire = |queue: &Arc<ConsumeQueue>| {
             self.retry_without_descriptors(|| {
                 // Hold the dispatch lock. If the queue were emptied meanwhile, it would begin behind its end.
                 let _dispatch = self.dispatch.lock();
-                queue.remove_expired(min)
+                // A log that was set aside meanwhile may begin lower.
+                queue.remove_expired(self.log.min())
             })
         };
         // A queue that the disk cannot read must not keep the files of the others.
         let removed: Vec<_> = self.queues.all().iter().map(expire).collect();
         // Write last. A full disk may have room only now, because the log may be on another one.
+        let min = self.log.min();
         self.keep_ends(min)?;
         self.topics.change(|limits| limits.expire(min))?;
         self.remove_empty_light_queues()?;
@@ -101,7 +103,10 @@ impl Shared {
             let _writer = self.writer.lock();
             self.log.take_back_first(first.clone());
         }
-        deleted.map(|()| true)
+        deleted?;
+        // Only a new refusal may cost a further file. The probe does not try again while another disk fails.
+        self.was_refused_for_room.store(false, std::sync::atomic::Ordering::Release);
+        Ok(true)
     }
 
     fn is_expired(&self, file: &MappedFile, now_ms: i64, age: AgeOf) -> bool {

@@ -76,7 +76,7 @@ pub(crate) struct Shared {
     pub ends_in_log: Mutex<Vec<QueueEnd>>,
     /// The size of the last append for which the disk gave no commit log file, or 0. Small files may still fit.
     pub refused_append: AtomicUsize,
-    /// Whether that was for lack of room, and not for another error.
+    /// Whether that was for lack of room, and not for another error. The deletion of a file resets it.
     pub was_refused_for_room: AtomicBool,
     /// The files of the disk probe, for the root folder, the log and the queues. They stay open, so that the probe also
     /// works when the process has no free file descriptor.
@@ -244,7 +244,7 @@ impl Shared {
 
     pub fn losses_reported(&self) -> Result<(), StoreError> {
         // A process reports only what its start has found.
-        if self.lacks_lost_bytes() {
+        if self.lost_until.load(Ordering::Acquire) > 0 {
             return Ok(());
         }
         let root = &self.config.root;

@@ -35,7 +35,7 @@ impl<E: LeaderEnvironment> Leader<E> {
 
     async fn elect_after_lease(&self, asked: &ElectionRequest, term: u64) -> Result<Outcome, ElectError> {
         let (change, lease_until) = self.election(asked).await?;
-        let Some(until) = lease_until else { return self.propose_in(term, change).await };
+        let Some(until) = lease_until.map_err(ElectError::NotYet)? else { return self.propose_in(term, change).await };
         let held = self.wait_for_lease_end(asked, until).await?;
         let (change, _) = self.election(asked).await?;
         let outcome = self.propose_in(term, change).await;
@@ -47,9 +47,11 @@ impl<E: LeaderEnvironment> Leader<E> {
         outcome
     }
 
-    /// The command for the election. Also returns the end of the old master's lease, if that one may acknowledge by
-    /// itself until then.
-    async fn election(&self, asked: &ElectionRequest) -> Result<(RaftCommand, Option<Millis>), ElectError> {
+    /// The command for the election, and what [`crate::monitor::Monitor::lease_of_replaced`] says about it.
+    async fn election(
+        &self,
+        asked: &ElectionRequest,
+    ) -> Result<(RaftCommand, Result<Option<Millis>, String>), ElectError> {
         let asked = asked.clone();
         let election = self.env.query(move |now, it| {
             let change = it.election(now, asked)?;

@@ -100,10 +100,11 @@ impl Liveness {
     }
 
     /// How long ago, in milliseconds, this controller had a healthy heartbeat of a replica. Another controller asks for
-    /// this if it does not hear the replica.
+    /// this if it does not hear the replica. A replica with damage still takes writes, so all its heartbeats count.
     pub fn silent_for(&self, now: Millis, broker_set: &str, id: BrokerId) -> Option<Millis> {
         let status = self.status(broker_set, id).filter(|it| !it.is_proven_dead())?;
-        status.healthy.map(|it| now.saturating_sub(it))
+        let last = if status.has_damage { status.heard } else { status.healthy };
+        last.map(|it| now.saturating_sub(it))
     }
 
     /// Counts a change of master. If there were too many, further elections wait.
@@ -148,7 +149,9 @@ impl Liveness {
         if count > 0 && now < counted + COUNT_VALID_FOR {
             return count;
         }
-        let hears = |it: &&MonitoredSet| it.view.master.is_some_and(|id| it.is_alive(now, None, id));
+        let hears = |it: &&MonitoredSet| {
+            it.view.master.is_some_and(|id| it.is_alive(now, None, id)) || it.has_damaged_master(now)
+        };
         let count = self.sets.values().filter(hears).count();
         self.hears.set((now, count));
         count

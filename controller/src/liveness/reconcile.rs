@@ -171,7 +171,7 @@ impl MonitoredSet {
     /// Whether the master runs and takes writes, and only counts as failed because its disk has lost something.
     pub(super) fn has_damaged_master(&self, now: Millis) -> bool {
         let master = self.view.master.and_then(|it| self.statuses.get(&it));
-        master.is_some_and(|it| it.has_damage && it.connection.is_some() && it.speaks(now))
+        master.is_some_and(|it| it.has_damage && !it.is_proven_dead() && it.speaks(now))
     }
 
     /// Whether an election that nobody has chosen may lose messages. One damaged message must not cost all later ones.

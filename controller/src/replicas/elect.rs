@@ -279,7 +279,7 @@ impl BrokerSet {
     }
 
     /// The refusal of an election that was asked for and has chosen nobody.
-    fn why_nobody(&self, command: &Elect) -> Refusal {
+    pub(crate) fn why_nobody(&self, command: &Elect) -> Refusal {
         let alive = |id: BrokerId| command.alive.iter().any(|it| it.id == id);
         let wanted = command.designated().filter(|id| alive(*id));
         let complete = self.complete_replicas();

@@ -88,7 +88,7 @@
   edits:
     - file: controller/src/leader/election.rs
       sound: it.lease_of_replaced(now, &change)
-      faulty: None
+      faulty: Ok(None)
 
 - name: OutsiderReplacesLiveMaster
   what: electMaster puts a replica outside the set over a live master (S7)
@@ -348,16 +348,18 @@
   test: replicas::tests::scripts::controllers_that_waited_after_an_unclean_restart_catch_up
   edits:
     - file: controller/src/replicas/lost_metadata.rs
-      sound: 'self.last_lacks_tables) = (None, false, false)'
-      faulty: 'self.last_lacks_tables) = (self.unclean_last, false, false)'
+      after: 'What these controllers waited for is over.'
+      sound: '(None, false, false)'
+      faulty: '(self.unclean_last, false, false)'
 
 - name: FirstPromiseWinsAfterACatchUp
   what: after a further unknown epoch the first replica that promises is elected, whatever its log (S7)
   test: liveness::tests::scripts::a_further_unknown_epoch_begins_the_wait_anew
   edits:
     - file: controller/src/liveness/reconcile.rs
-      sound: 'view.master_epoch != old.master_epoch)'
-      faulty: 'false)'
+      after: 'let compares_logs ='
+      sound: 'view.master_epoch != old.master_epoch'
+      faulty: 'false'
 
 - name: EveryDiskCountsAsStalled
   what: diskStallTimeoutMills=0 is accepted, and nobody can be elected
@@ -432,3 +434,28 @@
     - file: controller/src/liveness.rs
       sound: 'it.has_damaged_master(now)'
       faulty: 'false'
+
+- name: ResetConnectionReplacesDamagedMaster
+  what: a closed connection lets an unclean election replace a master with one damaged message
+  test: liveness::tests::scripts::a_master_with_damage_is_replaced_only_by_a_member
+  edits:
+    - file: controller/src/liveness/reconcile.rs
+      after: 'it.has_damage &&'
+      sound: '!it.is_proven_dead()'
+      faulty: 'it.connection.is_some()'
+
+- name: RequestClearsDamagedMaster
+  what: an election without an id clears a master with one damaged message
+  test: rpc::tests::election::an_election_without_an_id_leaves_a_master_with_damage_in_its_place
+  edits:
+    - file: controller/src/monitor.rs
+      sound: 'request.id.is_none()'
+      faulty: 'false'
+
+- name: JoiningReplicaWinsUnderALease
+  what: electMaster of a replica that is just joining passes over the lease of a relaxed master (S4)
+  test: monitor::tests::no_election_of_an_outsider_is_proposed_while_the_master_has_a_lease
+  edits:
+    - file: controller/src/monitor.rs
+      sound: 'Err(view.why_nobody(it).to_string())'
+      faulty: 'Ok(None)'

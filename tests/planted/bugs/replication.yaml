@@ -216,7 +216,7 @@
     - file: broker/store/src/retention.rs
       after: // Hold the dispatch lock. If the queue
       sound: self.dispatch.lock()
-      faulty: return queue.remove_expired(min)
+      faulty: return queue.remove_expired(self.log.min())
 
 - name: RetentionHoldsUpAppends
   what: appends wait while an expired log file is deleted
@@ -403,8 +403,9 @@
   test: lost_metadata::a_slave_does_not_follow_an_empty_master_from_other_controllers
   edits:
     - file: broker/src/metadata/sync.rs
-      sound: '= &master.boot_id'
-      faulty: '= &None::<String>'
+      after: 'if let Some(boot_id) ='
+      sound: '&master.boot_id'
+      faulty: '&None::<String>'
 
 - name: RefusedStoreObeysNotification
   what: a store that the controllers refuse follows their notification, and cuts its log (S9)
@@ -435,16 +436,17 @@
   test: lost_metadata::a_running_slave_does_not_follow_an_empty_broker_that_new_controllers_have_elected
   edits:
     - file: controller/src/leader/registration.rs
-      sound: 'if boot_id.is_none()'
-      faulty: 'if true'
+      sound: 'boot_id.is_none()'
+      faulty: 'true'
 
 - name: OldStoreGetsAnIdInAnotherHistory
   what: a store that applies for its id while an empty one is elected follows it, and cuts its log (S9)
   test: replicas::tests::scripts::an_old_store_that_applies_during_the_first_election_is_not_lost
   edits:
     - file: controller/src/replicas/register.rs
-      sound: 'None if set.is_foreign(promised)'
-      faulty: 'None if set.is_foreign(0)'
+      after: 'None if set.is_foreign('
+      sound: 'promised'
+      faulty: '0'
 
 - name: SlowNameServerStopsReplication
   what: each connection waits for a new lookup, which takes longer than it may

@@ -132,8 +132,8 @@
   test: tests::deleting::a_full_disk_gets_its_room_from_expired_files
   edits:
     - file: broker/store/src/retention.rs
-      sound: self.expire_queues(self.log.min())
-      faulty: self.keep_ends(self.log.min()).and_then(|()| self.expire_queues(self.log.min()))
+      sound: self.expire_queues()
+      faulty: self.keep_ends(self.log.min()).and_then(|()| self.expire_queues())
 
 - name: MissingFirstQueueFileHidesMessages
   what: a start takes the messages of a queue's missing first file for expired
@@ -371,3 +371,20 @@
     - file: broker/store/src/retention.rs
       sound: 'is_deleted()'
       faulty: 'false'
+
+- name: OneRefusalDeletesTheWholeLog
+  what: a disk counts as full although deletions have made room
+  test: tests::failing::a_lack_of_room_has_to_show_again_after_a_deletion
+  edits:
+    - file: broker/store/src/retention.rs
+      after: 'self.was_refused_for_room.store('
+      sound: 'false'
+      faulty: 'true'
+
+- name: RegistrationErasesALoss
+  what: the answer to an earlier registration erases the note of a log that is being set aside
+  test: tests::damaged::a_log_that_was_set_aside_counts_as_lost_until_it_is_copied_again
+  edits:
+    - file: broker/store/src/shared.rs
+      sound: 'self.lost_until.load(Ordering::Acquire) > 0'
+      faulty: 'self.lacks_lost_bytes()'

@@ -427,3 +427,28 @@
     - file: broker/src/timers/schedule/ended.rs
       sound: 'self.has_room()'
       faulty: 'true'
+
+- name: CopyingReplicaDeletesTimers
+  what: a replica without the progress of the timers deletes those that wait
+  test: rpc::tests::timers::a_slave_keeps_timers_of_whose_progress_it_knows_nothing
+  edits:
+    - file: broker/src/timers/advance.rs
+      sound: 'read_to == 0'
+      faulty: 'false'
+
+- name: SlaveOfJavaKeepsTimersForEver
+  what: a slave of a RocketMQ master without timers never deletes the log behind an old timer
+  test: metadata::sync::tests::timers_do_not_keep_the_log_under_a_java_master_that_has_none
+  edits:
+    - file: broker/src/metadata/sync/java.rs
+      after: 'has_rocketmqs_progress.fetch_or('
+      sound: '!is_behind'
+      faulty: 'false'
+
+- name: RewrittenCheckPointIsDropped
+  what: a popped message that a RocketMQ master could not copy to the retry topic never comes again
+  test: pop::checkpoints::tests::a_checkpoint_that_was_written_again_outlives_the_first_one
+  edits:
+    - file: broker/src/pop/checkpoints.rs
+      sound: 'finished.contains(&it.0)'
+      faulty: 'finished.iter().any(|done| done.0 == it.0.0)'

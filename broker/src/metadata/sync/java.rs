@@ -1,6 +1,6 @@
 //! Copies a master's tables as Java's slaves do: polls them, and applies those that have changed.
 
-use super::withheld::withhold_progress;
+use super::withheld::{add_first_offsets, withhold_progress};
 use super::{FollowedMaster, SyncError, apply, delete_topics, parse, raise_queue_ends, succeeded, wait_for_log};
 use crate::broker::Broker;
 use crate::metadata::sync_protocol::{DELETED_TOPICS, SyncBody, SyncVersion};
@@ -53,6 +53,10 @@ impl Polled {
             Some((end, older)) if own_end >= *end => {
                 *end = masters_end;
                 std::mem::swap(older, progress);
+                // The older table would erase the first offsets that this slave has taken since.
+                if let Some((chosen, newer)) = progress.offsets.as_mut().zip(older.offsets.as_ref()) {
+                    add_first_offsets(&mut chosen.offset_table, &newer.offset_table);
+                }
             }
             withheld => {
                 withheld.get_or_insert_with(|| (masters_end, progress.clone()));
@@ -167,6 +171,7 @@ pub(super) async fn poll_java(
     }
     let version = SyncVersion { master_epoch: following.epoch, settings: 0, offsets: 0 };
     let removed = apply(broker, version, body).await?;
+    broker.timers.has_rocketmqs_progress.fetch_or(!is_behind, Ordering::Relaxed);
     // The first answer of a process proves no deletion: it may have lost its tables.
     if polled.counted.is_some() {
         delete_topics(&broker.store, &removed.into_iter().map(|topic| (topic, before)).collect()).await?;
@@ -335,6 +340,20 @@ mod tests {
         };
         let polls = [(100, 50), (200, 90), (300, 150), (400, 310), (500, 500)];
         assert_eq!(polls.map(|(masters, own)| taken(masters, own)), [None, None, Some(100), Some(300), Some(500)]);
+    }
+
+    #[test]
+    fn a_slave_that_stays_behind_keeps_the_first_offset_of_a_new_group() {
+        let of = |offsets: &[(&str, i64)]| {
+            let offset_table = offsets.iter().map(|(key, it)| (key.to_string(), [(0, *it)].into())).collect();
+            let offsets = Some(OffsetFile { offset_table, ..OffsetFile::default() });
+            DeliveryProgress { offsets, delays: None, timers: None }
+        };
+        let (mut polled, mut newer) = (Polled::default(), of(&[("T@old", 9), ("T@new", 2)]));
+        assert!(!polled.choose_progress(&mut of(&[("T@old", 1)]), 100, 50));
+        assert!(polled.choose_progress(&mut newer, 200, 100));
+        let table = |it: DeliveryProgress| it.offsets.map(|it| it.offset_table);
+        assert_eq!(table(newer), table(of(&[("T@old", 1), ("T@new", 2)])));
     }
 
     #[test]

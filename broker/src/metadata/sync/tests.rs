@@ -183,6 +183,29 @@ async fn what_a_topic_gets_while_a_java_master_says_that_it_is_gone_stays() {
     store.shutdown().expect("a clean end");
 }
 
+/// Java's broker with `timerWheelEnable=false` never names a progress, and deletes its old timers.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn timers_do_not_keep_the_log_under_a_java_master_that_has_none() {
+    let (root, stop) = (tempfile::tempdir().expect("temp dir"), CancellationToken::new());
+    let (broker, client) = (slave(root.path(), &stop).await, Client::new(ClientOptions::default()));
+    let end = send(&broker.store, proto::topic::TIMER_TOPIC);
+    while broker.store.dispatched_offset() < end {
+        tokio::time::sleep(LOOK).await;
+    }
+    assert_eq!(crate::timers::first_position(&broker), 0);
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = listener.local_addr().expect("bound").to_string();
+    let master = MasterAddress { id: 1, address, ha_address: None, boot_id: None };
+    let master_ends = tokio::spawn(java_master(listener, vec![vec![]], |_| {}));
+    let following = FollowedMaster { own: 2, master, epoch: 1 };
+    poll_java(&broker, &client, &following, &mut Polled::default()).await.expect("synced");
+    assert_eq!(crate::timers::first_position(&broker), i64::MAX);
+    master_ends.abort();
+    broker.replication.shutdown().await;
+    stop.cancel();
+    broker.store.shutdown().expect("a clean end");
+}
+
 /// Answers each poll of a slave with the same tables.
 async fn baton_master(listener: TcpListener, version: SyncVersion, body: SyncBody) {
     let (mut socket, _) = listener.accept().await.expect("the slave");

@@ -6,6 +6,7 @@
 
 use crate::metadata::sync_protocol::SyncBody;
 use crate::tables::OffsetTable;
+use crate::tables::offsets::ByQueue;
 use proto::Offset;
 use proto::topic::is_brokers_group;
 use std::collections::VecDeque;
@@ -74,10 +75,15 @@ impl Withheld {
         }
         // A whole table also replaces the first offsets that this slave has taken from later answers.
         let later = self.parts.iter().map(|it| &it.progress).take(if answer.whole_offsets { MOST_PARTS } else { 0 });
-        for (key, queues) in later.chain([&firsts]).flat_map(|it| &it.offsets).filter(|it| !is_brokers(it.0)) {
-            let chosen = answer.offsets.entry(key.clone()).or_default();
-            queues.iter().for_each(|(queue_id, offset)| _ = chosen.entry(*queue_id).or_insert(*offset));
-        }
+        later.chain([&firsts]).for_each(|it| add_first_offsets(&mut answer.offsets, &it.offsets));
+    }
+}
+
+/// Adds the offsets of consumers that only the `later` table has.
+pub(super) fn add_first_offsets(offsets: &mut ByQueue<i64>, later: &ByQueue<i64>) {
+    for (key, queues) in later.iter().filter(|it| !is_brokers(it.0)) {
+        let chosen = offsets.entry(key.clone()).or_default();
+        queues.iter().for_each(|(queue_id, offset)| _ = chosen.entry(*queue_id).or_insert(*offset));
     }
 }
 

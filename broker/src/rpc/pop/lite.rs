@@ -51,7 +51,9 @@ fn change(broker: &Broker, subscription: LiteSubscription) -> Result<(), Command
     };
     let named: BTreeSet<Arc<str>> = lite_topic_set.iter().map(queue).collect::<Result<_, _>>()?;
     let client = LiteClient { id: client_id.into(), group: group.as_str().into(), topic: topic.into() };
-    let changed = broker.lite_topics.lock().change(monotonic_ms(), client.clone(), |queues| match action {
+    // Held until the group has moved, so that no pop reads from the old offset.
+    let mut subscriptions = broker.lite_topics.lock();
+    let changed = subscriptions.change(monotonic_ms(), client.clone(), |queues| match action {
         LiteAction::PartialAdd => queues.extend(named.iter().cloned()),
         LiteAction::PartialRemove => queues.retain(|it| !named.contains(it)),
         LiteAction::CompleteAdd => queues.clone_from(&named),
@@ -61,6 +63,7 @@ fn change(broker: &Broker, subscription: LiteSubscription) -> Result<(), Command
     if let (LiteAction::PartialAdd, Some(offset)) = (action, offset_option) {
         named.iter().for_each(|it| move_group(broker, it, &group, offset));
     }
+    drop(subscriptions);
     // A pop of this client may wait for other lite topics.
     broker.pops.waiting.wake(&client.awaited());
     Ok(())

@@ -2,9 +2,7 @@
 
 use super::*;
 use bytes::BytesMut;
-use futures_util::StreamExt;
 use futures_util::future::select_all;
-use futures_util::stream::FuturesUnordered;
 use proto::forward::{ForwardHeader, ForwardOutcome};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -52,20 +50,29 @@ async fn invented_addresses_take_no_more_places_than_a_real_one() {
     running.finished().await.expect("a clean end");
 }
 
-/// The first send waits for its topic. The connection is never idle afterwards, because each send waits for a flush.
+/// The first send waits for its topic, and then for a slave that acknowledges nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_busy_connection_leaves_the_queue_of_held_writes() {
-    let sync = crate::config::FlushDiskType::SyncFlush;
-    let broker = Fixture::start_with(|it| (it.forward_hold_count, it.flush_disk_type) = (40, sync)).await;
-    // More sends are under way than the queue holds, but only after the first ones have passed it.
-    let mut under_way: FuturesUnordered<_> = (0..10).map(|_| broker.send("T", 0, "x")).collect();
-    for answered in 0..2_000 {
-        let answer = under_way.next().await.expect("a send is under way");
-        assert_eq!(answer.code, response::SUCCESS, "after {answered}: {:?}", answer.remark);
-        while under_way.len() < if answered < 1_000 { 10 } else { 100 } {
-            under_way.push(broker.send("T", 0, "x"));
+    let broker = Fixture::start_with(|it| {
+        (it.forward_hold_count, it.broker_role) = (16, crate::config::BrokerRole::SyncMaster);
+        it.ha_trusted_addresses = "127.0.0.1".to_owned();
+    })
+    .await;
+    let asked = broker.call(Command::request(request::EXCHANGE_BROKER_HA_INFO)).await;
+    let info: proto::header::ExchangeHaInfo = asked.header().expect("the master's addresses");
+    let mut slave = TcpStream::connect(info.master_ha_address.expect("one for slaves")).await.expect("connected");
+    slave.write_i64(0).await.expect("its log's end");
+    broker.until(|it| !it.contains("\"slaves\":[]")).await;
+    let (mut under_way, mut copied) = (Vec::new(), Vec::new());
+    for count in 1..=20 {
+        under_way.push(Box::pin(broker.send("T", 0, "a busy body")));
+        while String::from_utf8_lossy(&copied).matches("a busy body").count() < count {
+            tokio::select! {
+                read = slave.read_buf(&mut copied) => assert!(read.expect("read") > 0),
+                (answer, ..) = select_all(&mut under_way) => panic!("one has ended already: {:?}", answer.remark),
+            }
         }
     }
-    drop(under_way);
+    drop((under_way, slave));
     broker.stop().await;
 }

@@ -315,3 +315,21 @@ async fn what_rocketmqs_broker_has_delivered_is_not_delivered_again() {
     tokio::time::timeout(DEADLINE, removed).await.expect("it is out of date");
     broker.stop().await;
 }
+
+/// A new slave gets the progress of the timers only when it has copied the log.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slave_keeps_timers_of_whose_progress_it_knows_nothing() {
+    let master = start().await;
+    send_after(&master, "waits", NEVER_MS).await;
+    assert!(master.keeps_first_file().await);
+    let root = master.stop().await;
+    for progress in ["delayOffset.json", "delayOffset.json.bak", "timercheck"] {
+        let _may_be_missing = std::fs::remove_file(root.path().join("config").join(progress));
+    }
+    let as_slave = |it: &mut Config| {
+        (it.broker_role, it.broker_id, it.file_reserved_time) = (crate::config::BrokerRole::Slave, 1, 0);
+    };
+    let slave = Fixture::start_on(root, as_slave).await;
+    assert!(slave.begins_at_0_after_cleaning().await);
+    slave.stop().await;
+}

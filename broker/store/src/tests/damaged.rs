@@ -539,6 +539,8 @@ fn a_log_that_was_set_aside_counts_as_lost_until_it_is_copied_again() {
     let store = Store::open(replicated(dir.path())).unwrap().0;
     let (end, log) = (store.max_offset(), store.slice(0, FILE_SIZE as usize).unwrap().to_vec());
     store.note_loss(end).unwrap();
+    // The answer to an earlier registration may arrive before the cut.
+    store.losses_reported().unwrap();
     store.truncate(0, 1).unwrap();
     store.append_replicated(0, &log[..1000]).unwrap();
     assert!(store.lacks_lost_bytes());

@@ -324,6 +324,36 @@ fn the_probe_fails_while_the_log_gets_no_file_although_the_disk_has_room() {
     }
 }
 
+/// Has no room for files below `commitlog` while set.
+#[derive(Default)]
+struct LogIsFull(NoLogFiles);
+
+impl DiskObserver for LogIsFull {
+    fn before(&self, access: DiskAccess, path: &Path) -> std::io::Result<()> {
+        self.0.before(access, path).map_err(|_| rustix::io::Errno::NOSPC.into())
+    }
+}
+
+#[test]
+fn a_lack_of_room_has_to_show_again_after_a_deletion() {
+    let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::new(LogIsFull::default()));
+    let store = master_by_hand(config(dir.path()), disk.clone());
+    let append = || store.append(&[message("T", 0, "body")]);
+    while store.shared.log.files().len() < 2 {
+        append().unwrap();
+    }
+    disk.0.0.store(true, Ordering::SeqCst);
+    assert!((0..1000).any(|_| append().is_err()) && store.lacks_room());
+    store.shared.flush();
+    while store.dispatched_offset() < FILE_SIZE as i64 {
+        store.run_task(BackgroundTask::Dispatch);
+    }
+    assert!(store.clean_expired_before(i64::MAX, i64::MAX, AgeOf::Messages).unwrap() > 0);
+    assert!(!store.lacks_room());
+    store.run_task(BackgroundTask::Probe);
+    assert!(store.lacks_room());
+}
+
 #[test]
 fn the_probe_fails_with_the_disk_of_a_log_outside_the_root_folder() {
     let (root, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());

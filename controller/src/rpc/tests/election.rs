@@ -101,3 +101,14 @@ async fn a_restarted_slave_learns_of_a_master_with_damage() {
     rig.until("so", async || is_so(names_master(&[("hasDamage", "true")]).await).await).await;
     rig.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_election_without_an_id_leaves_a_master_with_damage_in_its_place() {
+    let rig = Rig::start().await;
+    rig.in_sync("a", ["1", "2"]).await;
+    let damaged = [("diskProbeAgeMills", "9223372036854775807"), ("hasDamage", "true")];
+    rig.on_heartbeat("a", "1", &damaged).await;
+    let told = rig.told(1002, &of(&[]), "").await;
+    assert!(told.contains("has damage on its disk"), "{told}");
+    rig.stop().await;
+}
