@@ -66,12 +66,13 @@ fn a_broker_that_may_clean_forcibly_takes_more_than_its_disk_holds() {
 fn a_disk_without_room_for_another_log_file_counts_as_full() {
     let _turn = one_at_a_time();
     let folder = tempfile::tempdir().expect("temporary folder");
-    let keys = ["cleanFileForciblyEnable=true", "mappedFileSizeCommitLog=14100000", "cleanResourceInterval=20"];
-    let Some((_broker, address)) = start_on_small_disk(folder.path(), &keys) else { return };
+    let keys = ["cleanFileForciblyEnable=true", "mappedFileSizeCommitLog=14100000", "cleanResourceInterval=3000"];
+    let Some((mut broker, address)) = start_on_small_disk(folder.path(), &keys) else { return };
     let mut connection = Connection::open(&address, SECOND).expect("connects");
-    for _ in 0..500 {
-        wait_for("there is room", TIMEOUT, || (send(&mut connection).0 == queries::OK).then_some(()));
-    }
+    // Each refused send fills a tmpfs for a moment. A broker that looked just then would find it full anyway.
+    (0..500).take_while(|_| send(&mut connection).0 == queries::OK).for_each(drop);
+    broker.wait_for_output("deleted the oldest messages", TIMEOUT);
+    wait_for("there is room", TIMEOUT, || (send(&mut connection).0 == queries::OK).then_some(()));
 }
 
 #[test]

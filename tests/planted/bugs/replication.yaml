@@ -417,7 +417,7 @@
 
 - name: LostListMakesAnotherStore
   what: a store that has lost `bootIds` and starts twice is refused as another store
-  test: a_lost_list_begins_anew_with_a_process_that_the_controllers_know
+  test: files::boot_ids::tests::a_lost_list_begins_anew_with_a_process_that_the_controllers_know
   edits:
     - file: broker/ha/src/files/boot_ids.rs
       sound: 'has_id && earlier.is_empty()'

@@ -289,11 +289,10 @@ mod laws {
                         location = *it;
                     }
                     Input::Ended { request_id, attempt, outcome: AttemptOutcome::Refused }
-                        if attempts.get(request_id) == Some(attempt) =>
+                        if attempts.get(request_id) == Some(attempt)
+                            && absent.get(request_id).is_none_or(|at| *at == location.epoch()) =>
                     {
-                        if absent.get(request_id).is_none_or(|at| *at == location.epoch()) {
-                            doubtful.remove(request_id);
-                        }
+                        doubtful.remove(request_id);
                     }
                     // No log of a later master than the present one is searched.
                     Input::Searched { at, .. } if *at > location.epoch() => continue,
