@@ -5,6 +5,7 @@ use baton_tests::every_command::cut_messages;
 use baton_tests::java::text;
 use baton_tests::process::binary;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until, wire};
+use proto::code::{request, response};
 use std::net::SocketAddrV4;
 use std::process::Command;
 
@@ -184,7 +185,7 @@ fn a_resource_is_deleted_from_the_policies_of_both_types() {
     ends(&cluster, &format!("createAcl {anna} -r Topic:orders,Topic:bills -a Pub -d Allow"), 0);
     let entry = r#"{"resource":"Topic:orders","actions":["Sub"],"decision":"Allow"}"#;
     let acl = format!(r#"{{"subject":"User:anna","policies":[{{"policyType":"Default","entries":[{entry}]}}]}}"#);
-    let create = proto::Command::request(proto::code::request::AUTH_CREATE_ACL).with_body(acl);
+    let create = proto::Command::request(request::AUTH_CREATE_ACL).with_body(acl);
     assert_eq!(wire::call(&cluster.brokers[0].address, create, TIMEOUT).expect("an answer").code, queries::OK);
     ends(&cluster, &format!("deleteAcl {anna} -r Topic:orders"), 0);
     let left = ends(&cluster, &format!("getAcl {anna}"), 0);
@@ -211,22 +212,45 @@ fn options_that_are_left_out_keep_their_values() {
     }
 }
 
+/// The command that asks for a set's first message, which has offset 0, with the id that this replica would give it.
+fn query_first(address: &str) -> String {
+    let host: SocketAddrV4 = address.parse().expect("an address");
+    format!("queryMsgById -t orders -f UTF-8 -i {:08X}{:08X}{:016X}", host.ip().to_bits(), host.port(), 0)
+}
+
+#[test]
+fn a_message_that_is_not_confirmed_yet_is_not_called_expired() {
+    let _turn = three_at_a_time();
+    let mut cluster = start();
+    let master = cluster.brokers[0].address.clone();
+    let mut producer = wire::Connection::open(&master, TIMEOUT).expect("connected");
+    // Without a controller the slave stays in the SyncStateSet.
+    cluster.controllers[0].kill();
+    cluster.brokers[1].pause();
+    producer.send(queries::send_request("orders", 0, "first")).expect("sent");
+    wait_until("the master has stored the message", TIMEOUT, || view_first(&master) == Some(response::SYSTEM_BUSY));
+    cluster.brokers[1].kill();
+    says(&cluster, &query_first(&master), 1, "is not confirmed yet");
+}
+
+/// The code of a replica's answer to the question for the message at offset 0.
+fn view_first(address: &str) -> Option<i32> {
+    let view = proto::Command::request(request::VIEW_MESSAGE_BY_ID).with_ext("offset", 0);
+    wire::call(address, view, TIMEOUT).ok().map(|it| it.code)
+}
+
 #[test]
 fn an_offset_id_is_found_whichever_replica_it_names() {
     let _turn = three_at_a_time();
     let cluster = start();
-    // Each set's first message has offset 0.
-    let query = |address: &str| {
-        let host: SocketAddrV4 = address.parse().expect("an address");
-        format!("queryMsgById -t orders -f UTF-8 -i {:08X}{:08X}{:016X}", host.ip().to_bits(), host.port(), 0)
-    };
     ends(&cluster, "sendMessage -t orders -p first", 0);
     let new = cluster.switch_to(1).master_address;
     wait_until("the nameserver has the new master", TIMEOUT, || {
         queries::master_address(cluster.nameserver(), "orders", BROKER_SET).as_ref() == Some(&new)
     });
-    says(&cluster, &query(&cluster.brokers[0].address), 0, "first");
-    says(&cluster, &query("10.0.0.1:10911"), 0, "where no broker is registered; the message at its offset is");
+    wait_until("the new master has confirmed the message", TIMEOUT, || view_first(&new) == Some(response::SUCCESS));
+    says(&cluster, &query_first(&cluster.brokers[0].address), 0, "first");
+    says(&cluster, &query_first("10.0.0.1:10911"), 0, "where no broker is registered; the message at its offset is");
 
     let mut other = cluster.prepare_broker("other", "broker-b", &[]);
     other.start();
@@ -235,9 +259,9 @@ fn an_offset_id_is_found_whichever_replica_it_names() {
             && queries::master_address(cluster.nameserver(), "orders", "broker-b").is_some()
     });
     ends(&cluster, "sendMessage -t orders -p second -b broker-b -i 0", 0);
-    says(&cluster, &query(&other.address), 0, "second");
-    says(&cluster, &query(&cluster.brokers[0].address), 0, "first");
-    says(&cluster, &query("10.0.0.1:10911"), 1, "several sets have a message at its offset");
+    says(&cluster, &query_first(&other.address), 0, "second");
+    says(&cluster, &query_first(&cluster.brokers[0].address), 0, "first");
+    says(&cluster, &query_first("10.0.0.1:10911"), 1, "several sets have a message at its offset");
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! DELETE_SUBSCRIPTIONGROUP (207), GET_SUBSCRIPTIONGROUP_CONFIG (352), GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201),
 //! GET_CONSUME_STATS (208), QUERY_TOPICS_BY_CONSUMER (343).
 
+use super::progress::keep_offsets;
 use super::topics::MOST_QUEUES;
 use super::topics::{changed, only_on_master, page, queue, queues_from, settings_of};
 use super::{Answer, body, group_missing, header, json, refuse, success};
@@ -98,12 +99,15 @@ pub(super) fn delete(broker: &Arc<Broker>, command: &Command) -> Reply {
     let clean = request.clean_offset.unwrap_or(false);
     let broker = broker.clone();
     Reply::Later(Box::pin(async move {
-        match broker.change(vec![Change::RemoveGroup(request.group_name.clone())]).await {
-            Ok(_) if clean => broker.metadata.offsets().remove_group(&request.group_name),
-            Ok(_) => {}
-            Err(error) => return error.into(),
+        if let Err(error) = broker.change(vec![Change::RemoveGroup(request.group_name.clone())]).await {
+            return error.into();
         }
-        success()
+        if !clean {
+            return success();
+        }
+        broker.metadata.offsets().remove_group(&request.group_name);
+        broker.metadata.publish_offsets();
+        keep_offsets(&broker).await.err().unwrap_or_else(success)
     }))
 }
 

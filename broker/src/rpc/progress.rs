@@ -119,10 +119,15 @@ async fn move_group(broker: &Broker, group: &str, topic: &str, offsets: &Offsets
         broker.long_polling.wake(&topic, queue_id);
         broker.pops.wake(&name(queue_id));
     }
+    keep_offsets(broker).await
+}
+
+/// Waits until the published offsets are on this broker's disk, and all required replicas have them (S13).
+pub(super) async fn keep_offsets(broker: &Broker) -> Result<(), Command> {
     let version = *broker.metadata.versions().borrow();
-    // A broker without slaves would lose the reset if it died.
+    // A broker without slaves would lose the change if it died.
     if tokio::time::timeout(LONGEST_SAVE, crate::background::save_offsets_now(broker)).await != Ok(true) {
-        let remark = "the group is moved, but the disk has not taken that: a restart may undo it. Look into the disk";
+        let remark = "the disk has not taken the changed offsets: a restart may undo the change. Look into the disk";
         return Err(refuse(response::SYSTEM_ERROR, remark));
     }
     let replicated = broker.metadata_replication.wait_replicated(&broker.replication, version).await;

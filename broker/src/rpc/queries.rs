@@ -63,7 +63,11 @@ fn record(broker: &Broker, offset: Offset) -> Result<LogSlice, Command> {
     let confirmed = offset >= 0 && offset < broker.store.confirm_offset();
     let found = broker.store.message_at(offset).map_err(unreadable)?;
     let missing = || refuse(response::SYSTEM_ERROR, format!("can not find message by offset: {offset}"));
-    found.filter(|_| confirmed).ok_or_else(missing)
+    let found = found.ok_or_else(missing)?;
+    // A new master has acknowledged messages that it confirms only when its slaves are connected again.
+    let early =
+        || refuse(response::SYSTEM_BUSY, format!("the message at offset {offset} is not confirmed yet: ask again"));
+    confirmed.then_some(found).ok_or_else(early)
 }
 
 /// Lets a consumer consume one message now, and answers what came of it. The group's progress does not change.

@@ -12,7 +12,7 @@ use crate::scan::{Step, Verify, record_size};
 use crate::{Shared, StoreError};
 use node::clock::monotonic_ms;
 use parking_lot::Mutex;
-use proto::message::{BLANK_SIZE, RecordCheck, check, store_timestamp};
+use proto::message::{BLANK_SIZE, MIN_SIZE, RecordCheck, check, store_timestamp};
 use proto::{Millis, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -294,7 +294,7 @@ impl Shared {
                 if DiskReader::default().is_intact(&file, part.start, file.end()) {
                     return Ok(SkipResult::Unreadable);
                 }
-                self.replace_with_filler(&file, part, &damage.to_string())?;
+                self.replace_with_filler(&file, from_message(part, damage), &damage.to_string())?;
                 self.dispatch_wake.wake();
                 Ok(SkipResult::Lost)
             }
@@ -383,6 +383,14 @@ impl Shared {
         self.damages.lost.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }
+}
+
+/// The rest of a damaged part from the message on that no replica has. One that still copies may have earlier ones.
+fn from_message(part: Range<Offset>, damage: &Damage) -> Range<Offset> {
+    // Each of the two pieces must have room for a filler.
+    let inside = part.start + MIN_SIZE as Offset..=part.end - MIN_SIZE as Offset;
+    let splits = damage.kind == DamageKind::Changed && inside.contains(&damage.offset);
+    if splits { damage.offset..part.end } else { part }
 }
 
 /// What a file has around a place that was found damaged.

@@ -104,7 +104,7 @@ impl Shared {
             self.log.take_back_first(first.clone());
         }
         deleted?;
-        // Only a new refusal may cost a further file. The probe does not try again while another disk fails.
+        // Only a new refusal may cost a further batch. The probe does not try again while another disk fails.
         self.was_refused_for_room.store(false, std::sync::atomic::Ordering::Release);
         Ok(true)
     }

@@ -357,3 +357,11 @@
     - file: controller/src/lib.rs
       sound: 'engine.has_written(&folder)'
       faulty: 'folder.is_absolute()'
+
+- name: DeletedGroupsOffsetsReturn
+  what: the offsets of a deleted group are back after a crash
+  test: rpc::tests::resets::the_offsets_of_a_deleted_group_have_left_the_disk_with_the_answer
+  edits:
+    - file: broker/src/rpc/groups.rs
+      sound: 'keep_offsets(&broker).await.err()'
+      faulty: 'None::<Command>'

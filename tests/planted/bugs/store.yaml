@@ -388,3 +388,11 @@
     - file: broker/store/src/shared.rs
       sound: 'self.lost_until.load(Ordering::Acquire) > 0'
       faulty: 'self.lacks_lost_bytes()'
+
+- name: FillerCoversEarlierMessages
+  what: a filler covers earlier damaged messages that a copying replica has
+  test: tests::damaged::a_filler_leaves_earlier_damaged_messages_to_be_repaired
+  edits:
+    - file: broker/store/src/damage.rs
+      sound: 'from_message(part, damage)'
+      faulty: 'part'

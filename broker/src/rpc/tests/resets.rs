@@ -162,3 +162,19 @@ async fn consumers_can_be_left_to_move_themselves() {
     assert_eq!(answer.code, response::CONSUMER_NOT_ONLINE);
     broker.stop().await;
 }
+
+/// A group that is created again after a crash would otherwise go on at the old offsets.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_offsets_of_a_deleted_group_have_left_the_disk_with_the_answer() {
+    let broker = with_messages(3, |it| it.flush_consumer_offset_interval = 600_000).await;
+    let file = broker.root.path().join("config/consumerOffset.json");
+    let has_offsets = || std::fs::read_to_string(&file).expect("the offsets").contains("T@CG");
+    broker.call(heartbeat("c1", &["T"])).await;
+    commit(&broker, 2).await;
+    assert_eq!(broker.ask(request::INVOKE_BROKER_TO_RESET_OFFSET, &reset(0)).await.code, response::SUCCESS);
+    assert!(has_offsets());
+    let delete = DeleteSubscriptionGroupRequest { group_name: GROUP.into(), clean_offset: Some(true) };
+    assert_eq!(broker.ask(request::DELETE_SUBSCRIPTIONGROUP, &delete).await.code, response::SUCCESS);
+    assert!(!has_offsets());
+    broker.stop().await;
+}

@@ -318,6 +318,28 @@ fn readers_go_on_behind_a_message_that_no_replica_has() {
     assert_eq!((held.messages.len(), held.next_begin_offset), (1, COUNT as i64 + 1));
 }
 
+/// A replica that is still copying has the first messages of a damaged part, and not the last ones.
+#[test]
+fn a_filler_leaves_earlier_damaged_messages_to_be_repaired() {
+    // The second part reaches the end of its file.
+    for (first, end) in [(30, 34), (36, 40)] {
+        let dir = tempfile::tempdir().unwrap();
+        let offsets = stopped(dir.path(), COUNT);
+        let good = std::fs::read(log_file(dir.path(), offsets[first])).unwrap();
+        overwrite(dir.path(), offsets[first], &vec![0; (offsets[end] - offsets[first]) as usize]);
+        let store = master(config(dir.path()));
+        let damage_of = |message: usize| {
+            store.get("T", 0, message as i64, 1, 1 << 20, &|_| true);
+            store.damages().into_iter().find(|it| it.offset == offsets[message]).expect("damage")
+        };
+        assert_eq!(store.skip_damage(&damage_of(first + 2)).unwrap(), SkipResult::Lost);
+        let damage = damage_of(first);
+        assert_eq!(store.repair(&damage, &good[damage.position..]).unwrap(), RepairResult::Done);
+        assert_eq!(store.skip_damage(&damage_of(first + 1)).unwrap(), SkipResult::Lost);
+        assert_eq!(bodies(&store, "T", 0), (0..=first).chain(end..COUNT).map(body).collect::<Vec<_>>());
+    }
+}
+
 fn overwrite_entry(root: &Path, index: u64, bytes: &[u8]) {
     let (size, per_file) = (proto::queue_entry::SIZE as u64, config(root).consume_queue_file_size);
     let (at, queue) = (index * size % per_file, root.join("consumequeue/T/0"));
