@@ -11,7 +11,7 @@ use ::ha::{Role, RoleState};
 use proto::body::TopicConfig;
 use proto::header::SendMessageRequest;
 use proto::topic::{self, perm};
-use proto::{BrokerId, alias};
+use proto::{BrokerId, Millis, alias};
 use std::collections::BTreeMap;
 
 /// Rewrites broker name and queue of a send through an alias of this set, as if the send named the set itself. Other
@@ -46,10 +46,16 @@ pub(crate) enum WantedAlias {
     Name(String),
 }
 
-pub(crate) fn wanted(broker_set: &str, state: &RoleState) -> WantedAlias {
+/// How long a slave keeps its alias without a connection to its master. A failover takes less.
+const LONGEST_CUT_OFF_MS: Millis = 5_000;
+
+/// `cut_off_ms` is how long this slave has been unable to forward sends.
+pub(crate) fn wanted(broker_set: &str, state: &RoleState, cut_off_ms: Millis) -> WantedAlias {
     match state.role {
         Role::Unassigned => WantedAlias::Unchanged,
         Role::Master => WantedAlias::Nothing,
+        // Each send through the alias would wait for seconds, although the producer may reach the master.
+        Role::Slave { .. } if cut_off_ms > LONGEST_CUT_OFF_MS => WantedAlias::Nothing,
         Role::Slave { .. } => WantedAlias::Name(alias::name(broker_set, state.broker_id)),
     }
 }
@@ -117,9 +123,11 @@ mod tests {
             sync_state_set_epoch: 1,
         };
         let master = ::ha::MasterAddress { id: 1, address: "10.0.0.1:10911".into(), ha_address: None, boot_id: None };
-        assert_eq!(wanted("a", &state(Role::Slave { master })), WantedAlias::Name("a@2".into()));
-        assert_eq!(wanted("a", &state(Role::Master)), WantedAlias::Nothing);
-        assert_eq!(wanted("a", &state(Role::Unassigned)), WantedAlias::Unchanged);
+        let slave = state(Role::Slave { master });
+        assert_eq!(wanted("a", &slave, LONGEST_CUT_OFF_MS), WantedAlias::Name("a@2".into()));
+        assert_eq!(wanted("a", &slave, LONGEST_CUT_OFF_MS + 1), WantedAlias::Nothing);
+        assert_eq!(wanted("a", &state(Role::Master), 0), WantedAlias::Nothing);
+        assert_eq!(wanted("a", &state(Role::Unassigned), 0), WantedAlias::Unchanged);
     }
 
     /// Name, queues to read and write, permission.

@@ -72,10 +72,13 @@ pub struct Rpc {
 impl Handler for Rpc {
     fn handle(&self, connection: &Arc<Connection>, command: Command) -> Reply {
         let (code, began) = (command.code, Instant::now());
-        let ignores_errors = ignored_error::is_sender_of(&command);
+        let delay_refusal = match () {
+            () if ignored_error::is_sender_of(&command) => ignored_error::delay_refusal,
+            () if refused_query::repeats_after_timeout(&command) => refused_query::delay_refusal,
+            () => std::convert::identity,
+        };
         let asker = refused_query::is_query(&command).then(|| connection.clone());
-        let reply = self.answer(connection, command);
-        match if ignores_errors { ignored_error::delay_refusal(reply) } else { reply } {
+        match delay_refusal(self.answer(connection, command)) {
             Reply::Now(answer) => {
                 count(&self.broker, code, &answer, began);
                 asker.inspect(|it| refused_query::note(it, &answer));
@@ -138,7 +141,9 @@ impl Rpc {
                     return Reply::Now(refused);
                 }
                 match ClientRequest::new(&self.broker, connection, pop::forwarded(command), None) {
-                    Ok(origin) => forward::forward(&self.broker, origin, idempotency),
+                    Ok(origin) => refused_query::with_copy(&self.broker, origin, |it| {
+                        forward::forward(&self.broker, it, idempotency)
+                    }),
                     Err(refused) => Reply::Now(refused),
                 }
             }

@@ -75,6 +75,25 @@ fn each_slave_has_an_alias_for_as_long_as_it_is_one() {
 }
 
 #[test]
+fn a_slave_that_is_cut_off_from_its_master_has_no_alias() {
+    let _turn = three_at_a_time();
+    let Some(spec) = ClusterSpec::default().broker_key("enableFailoverAlias=true").on_a_network() else { return };
+    let network = spec.network.clone().expect("a network");
+    let cluster = Cluster::start(spec);
+    cluster.create_topic(TOPIC, QUEUES);
+    wait_aliases(&cluster, TOPIC);
+    let master = cluster.wait_master();
+    let slave = &cluster.brokers[(master + 1) % 3];
+    network.part(&[&slave.name], &[&cluster.brokers[master].name]);
+    // An idle connection does not notice that its packets vanish.
+    let mut producer = wire::Connection::open(&slave.address, TIMEOUT).expect("connected");
+    producer.send(send_request(TOPIC, 0, "forwarded")).expect("sent");
+    wait_until("it withdraws its alias", TIMEOUT, || !aliases(&cluster, TOPIC).values().any(|it| *it == slave.address));
+    network.heal();
+    assert_eq!(wait_aliases(&cluster, TOPIC).len(), 2);
+}
+
+#[test]
 fn the_alias_of_a_hung_slave_runs_out_and_comes_back_with_it() {
     let _turn = three_at_a_time();
     let mut cluster = cluster();

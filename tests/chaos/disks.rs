@@ -1,6 +1,6 @@
 //! One process at a time has a full, failing or slow disk, or a wrong clock, under load.
 
-use baton_tests::cluster::Node;
+use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::interposed::Disk;
 use baton_tests::process::binary;
 use baton_tests::queries::{self, Replicas};
@@ -83,6 +83,28 @@ fn a_full_disk_of_master_or_slave_loses_nothing_and_heals() {
         cluster.wait_whole();
         load.wait_progress(50);
     }
+    verify(&cluster, load);
+}
+
+#[test]
+fn a_slave_that_returns_succeeds_a_lone_master_whose_disk_is_full() {
+    let _turn = three_at_a_time();
+    let (mut cluster, load, before) = loaded();
+    let master = cluster.wait_master();
+    let slaves = [(master + 1) % 3, (master + 2) % 3];
+    slaves.iter().for_each(|it| cluster.brokers[*it].kill());
+    wait_until("the master is alone", TIMEOUT, || cluster.replicas().is_some_and(|it| it.in_sync.len() == 1));
+    load.wait_progress(50);
+    cluster.brokers[master].interposed().set_disk(Disk::Full);
+    let leader = cluster.controllers[cluster.wait_leader()].address.clone();
+    wait_until("the controllers know", TIMEOUT, || {
+        queries::explain(&leader, BROKER_SET).contains("its disk has taken no write")
+    });
+    cluster.brokers[slaves[0]].start();
+    assert_eq!(cluster.wait_master_after(before.master_epoch).master_address, cluster.brokers[slaves[0]].address);
+    load.wait_progress(50);
+    cluster.brokers[master].interposed().set_disk(Disk::Works);
+    cluster.brokers[slaves[1]].start();
     verify(&cluster, load);
 }
 

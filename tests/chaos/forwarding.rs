@@ -4,10 +4,13 @@ use baton_tests::cluster::Node;
 use baton_tests::queries::{self, OK};
 use baton_tests::record::Record;
 use baton_tests::wire::Connection;
-use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, loudly, one_at_a_time, wait_until, wire};
+use baton_tests::{
+    Cluster, ClusterSpec, Load, SECOND, TIMEOUT, loudly, one_at_a_time, three_at_a_time, wait_until, wire,
+};
 use proto::Command;
 use proto::batch::{self, BatchMessage};
-use proto::command::MAX_FRAME;
+use proto::code::request::QUERY_CONSUMER_OFFSET;
+use proto::command::{Language, MAX_FRAME};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -430,6 +433,27 @@ fn what_was_passed_on_once_is_not_passed_on_again() {
     let stored = read_all(&cluster, "orders", 0);
     assert_eq!(stored.len(), 1);
     assert_eq!(stored[0].born_host.to_string(), "10.1.2.3:4567");
+}
+
+/// After a refusal that client would begin at offset 0.
+#[test]
+fn without_a_master_a_client_in_cpp_gets_the_slaves_copy_of_its_offset() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::start(ClusterSpec::default().broker_key("flushConsumerOffsetInterval=100"));
+    cluster.create_topic("orders", 1);
+    cluster.create_group("readers");
+    let (master, slave) = (&cluster.brokers[cluster.wait_master()].address, a_slave(&cluster));
+    assert_eq!(wire::call(master, queries::send_request("orders", 0, "m"), TIMEOUT).expect("an answer").code, OK);
+    assert_eq!(queries::commit_offset(master, "readers", "orders", 0, 1).expect("an answer").code, OK);
+    let file = cluster.brokers[slave].store().join("config/consumerOffset.json");
+    wait_until("the slave has the offset", TIMEOUT, || {
+        std::fs::read_to_string(&file).is_ok_and(|it| it.contains("orders@readers"))
+    });
+    assert_eq!(without_master(&mut cluster), slave);
+    let query = queries::offset_request(QUERY_CONSUMER_OFFSET, "readers", "orders", 0);
+    let query = Command { language: Language::from_name("CPP"), ..query };
+    let answer = wire::call(&cluster.brokers[slave].address, query, TIMEOUT).expect("an answer");
+    assert_eq!(answer.ext.get("offset").map(String::as_str), Some("1"), "{:?}", answer.remark);
 }
 
 /// Consumers' requests are forwarded, too: committed offsets, locks, and the ends of queues.

@@ -251,7 +251,8 @@ pub fn committed_offset(broker: &str, group: &str, topic: &str, queue_id: i32) -
     ask(broker, offset_request(14, group, topic, queue_id))?.ext.get("offset")?.parse().ok()
 }
 
-fn offset_request(code: i32, group: &str, topic: &str, queue_id: i32) -> Command {
+/// A request about a consumer group's offset in one queue.
+pub fn offset_request(code: i32, group: &str, topic: &str, queue_id: i32) -> Command {
     Command::request(code).with_ext("consumerGroup", group).with_ext("topic", topic).with_ext("queueId", queue_id)
 }
 

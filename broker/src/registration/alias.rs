@@ -12,6 +12,8 @@ use super::requests::{LARGEST, requests};
 use super::{RETRY, UNREGISTER_TIMEOUT, with_addresses};
 use crate::alias::{self, WantedAlias};
 use crate::broker::Broker;
+use ::ha::Role;
+use node::clock::monotonic_ms;
 use node::remoting::{CallError, Client};
 use proto::alias::ALIAS_OF;
 use proto::body::{DataVersion, TopicConfig};
@@ -20,7 +22,7 @@ use proto::header::{
     QueryDataVersionRequest, QueryDataVersionResponse, RegisterBrokerRequest, UnregisterBrokerRequest,
 };
 use proto::topic::SELF_TEST_TOPIC;
-use proto::{Command, MASTER_ID};
+use proto::{Command, MASTER_ID, Millis};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +36,7 @@ const LIFETIME_MS: i64 = 10_000;
 /// Keeps the alias registered with one nameserver while this replica is a slave. Withdraws it when the broker stops.
 pub(super) async fn keep_announced(broker: Arc<Broker>, client: Client, nameserver: String, stop: CancellationToken) {
     let mut changed = broker.registration.subscribe();
-    let mut nameserver = Nameserver { broker, client, address: nameserver, announced: None };
+    let mut nameserver = Nameserver { broker, client, address: nameserver, announced: None, cut_off_since: None };
     loop {
         changed.mark_unchanged();
         let Some(outcome) = stop.run_until_cancelled(nameserver.reconcile()).await else { break };
@@ -72,14 +74,22 @@ struct Nameserver {
     address: String,
     /// The alias that is registered there.
     announced: Option<Announced>,
+    /// Since when each check has found this slave without a connection to its master.
+    cut_off_since: Option<Millis>,
 }
 
 impl Nameserver {
+    fn wanted(&mut self) -> WantedAlias {
+        let (now, role) = (monotonic_ms(), self.broker.role.borrow());
+        let is_cut_off = matches!(role.role, Role::Slave { .. }) && !self.broker.forward.reaches_master();
+        self.cut_off_since = is_cut_off.then(|| self.cut_off_since.unwrap_or(now));
+        alias::wanted(&self.broker.config.broker_name, &role, self.cut_off_since.map_or(0, |it| now - it))
+    }
+
     /// Registers or withdraws the alias, so that the nameserver has what it should have. Returns the pause before the
     /// next check.
     async fn reconcile(&mut self) -> Result<Duration, String> {
-        let wanted = alias::wanted(&self.broker.config.broker_name, &self.broker.role.borrow());
-        let name = match wanted {
+        let name = match self.wanted() {
             WantedAlias::Unchanged => return Ok(CHECK_PERIOD),
             WantedAlias::Nothing => {
                 self.withdraw().await?;

@@ -1,18 +1,29 @@
 //! Makes up for a fault of RocketMQ's clients in C++, in Java before 5.0 and in Go before 2.1.1. They take every
-//! refusal of QUERY_CONSUMER_OFFSET (14) for "this group has no offset", and ask for the queue's end at once. With an
-//! answer to that, the group would skip its backlog. After a second refusal they try again with their next rebalance.
+//! refusal of QUERY_CONSUMER_OFFSET (14) for "this group has no offset". The group would then begin anew: at offset 0,
+//! or at the queue's end.
+//!
+//! Java's client asks again with its next rebalance if it gets no answer in time. So the broker delays its refusal. The
+//! others take a timeout for "no offset", too. A slave without a master gives them its own copy of the offset. If it
+//! has none, it also refuses their next question, which is for the queue's end.
 
-use super::refuse;
+use super::{answered, header, refuse, success};
+use crate::broker::Broker;
 use crate::connection_state::ConnectionState;
+use crate::forward::ClientRequest;
 use node::clock::monotonic_ms;
-use node::remoting::Connection;
+use node::remoting::{Connection, Reply};
 use proto::code::{request, response};
 use proto::forward::ForwardHeader;
+use proto::header::{OffsetResponse, QueryConsumerOffsetRequest};
 use proto::{Command, Millis};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 /// How long after a refusal the client may ask where to begin instead.
 const FOLLOWS_MS: Millis = 3_000;
+/// Java's client waits for 5 s.
+const TOO_LATE: Duration = Duration::from_millis(5_500);
 /// The ordinal of `MQVersion.V5_0_0`.
 const JAVA_5: i32 = 413;
 
@@ -28,9 +39,54 @@ pub(super) fn is_query(command: &Command) -> bool {
         && matches!(ForwardHeader::read(&command.ext), Ok(None))
 }
 
+/// Whether the sender of such a question can tell a timeout from "no offset".
+pub(super) fn repeats_after_timeout(command: &Command) -> bool {
+    is_query(command) && command.language.name() == "JAVA"
+}
+
+fn is_refusal(answer: &Command) -> bool {
+    ![response::SUCCESS, response::QUERY_NOT_FOUND].contains(&answer.code)
+}
+
+/// Delays a refusal until the client has given up.
+pub(super) fn delay_refusal(reply: Reply) -> Reply {
+    Reply::Later(Box::pin(async move {
+        let answer = answered(reply).await;
+        if is_refusal(&answer) {
+            tokio::time::sleep(TOO_LATE).await;
+        }
+        answer
+    }))
+}
+
+/// Forwards a request. If it is such a question and no master answers, a member of the SyncStateSet answers it itself.
+/// The group then repeats what it has consumed since this replica copied the offsets.
+pub(super) fn with_copy(
+    broker: &Arc<Broker>,
+    request: ClientRequest,
+    forward: impl FnOnce(ClientRequest) -> Reply,
+) -> Reply {
+    let needs_copy = is_query(&request.command) && !repeats_after_timeout(&request.command);
+    let asked = needs_copy.then(|| header::<QueryConsumerOffsetRequest>(&request.command).ok()).flatten();
+    let Some(asked) = asked else { return forward(request) };
+    let (broker, reply) = (broker.clone(), forward(request));
+    Reply::Later(Box::pin(async move {
+        let answer = answered(reply).await;
+        let copy = if answer.code == response::SERVICE_NOT_AVAILABLE { copy(&broker, &asked) } else { None };
+        copy.map_or(answer, |offset| success().with_header(&OffsetResponse { offset }))
+    }))
+}
+
+/// A replica outside the SyncStateSet may have missed an operator's reset (S13).
+fn copy(broker: &Broker, asked: &QueryConsumerOffsetRequest) -> Option<i64> {
+    let role = broker.role.borrow().clone();
+    let offset = broker.metadata.offsets().get(&asked.consumer_group, &asked.topic, asked.queue_id);
+    offset.filter(|_| role.sync_state_set.contains(&role.broker_id))
+}
+
 /// Notes the answer to such a question.
 pub(super) fn note(connection: &Connection, answer: &Command) {
-    if ![response::SUCCESS, response::QUERY_NOT_FOUND].contains(&answer.code) {
+    if is_refusal(answer) {
         ConnectionState::of(connection).doubts_offset_until.store(monotonic_ms() + FOLLOWS_MS, Ordering::Relaxed);
     }
 }

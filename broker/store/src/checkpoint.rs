@@ -71,6 +71,11 @@ impl Checkpoint {
         if self.verified.is_some() { self.master_flushed_offset } else { 0 }
     }
 
+    /// Records older than this were completely on disk. 0 if [`Checkpoint::flushed`] tells that more exactly.
+    pub fn flushed_before_ms(&self) -> i64 {
+        if self.verified.is_some() { 0 } else { self.physic_timestamp }
+    }
+
     /// Lowers the positions to those of a log that ends at `end` and is confirmed up to `confirm`.
     pub fn lower(&mut self, end: Offset, confirm: Offset) {
         self.confirm_offset = self.confirm_offset.min(confirm);

@@ -61,6 +61,9 @@ impl Shared {
             // A master with a fixed role may have a slave.
             (false, _) => flushed,
         };
+        // An intact record of RocketMQ's may look torn, because its properties may have zeroes.
+        let flushed_times = 1..self.checkpoint.saved().flushed_before_ms();
+        let is_old = |step: Step| matches!(step, Step::Record(it) if flushed_times.contains(&it.store_timestamp));
         let (mut reader, mut stored) = (DiskReader::default(), 0);
         loop {
             let Some(file) = self.log.find(at) else { return Ok(LogEnd { at, why: None, not_before: stored }) };
@@ -68,6 +71,9 @@ impl Shared {
             let verify = match at + size as Offset {
                 end if size > 0 && end <= repairable => Verify::Layout,
                 end if end <= flushed => Verify::Checksum,
+                _ if !flushed_times.is_empty() && is_old(reader.step(&file, at, file.size(), Verify::Layout)) => {
+                    Verify::Checksum
+                }
                 _ => Verify::Whole,
             };
             let why = match reader.step(&file, at, file.size(), verify) {

@@ -166,7 +166,9 @@ impl Shared {
             shared.note_accepted_loss()?;
         }
         if log_folder.is_accepted() {
-            shared.take_log_as_it_is()?;
+            // The converter has synced a log that it carried over.
+            let flushed_before_ms = if log_folder.is_accepted_as_lost() { 0 } else { node::clock::wall_ms() };
+            shared.take_log_as_it_is(flushed_before_ms)?;
         } else {
             known.lost_unflushed |= shared.detect_lost_checkpoint()?;
         }

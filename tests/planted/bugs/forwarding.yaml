@@ -71,3 +71,27 @@
     - file: broker/src/forward/driver.rs
       sound: 'self.queue.is_appended_here(request_id)'
       faulty: 'false'
+
+- name: RefusedOffsetRewindsTheGroup
+  what: an old client begins at offset 0 after its offset was refused
+  test: rpc::tests::consumers::an_old_java_client_gives_up_before_its_offset_is_refused
+  edits:
+    - file: broker/src/rpc.rs
+      sound: 'refused_query::repeats_after_timeout(&command)'
+      faulty: 'false'
+
+- name: CutOffSlaveKeepsItsAlias
+  what: producers keep sending through a slave that cannot reach its master
+  test: aliases::a_slave_that_is_cut_off_from_its_master_has_no_alias
+  edits:
+    - file: broker/src/registration/alias.rs
+      sound: '!self.broker.forward.reaches_master()'
+      faulty: 'false'
+
+- name: SlaveKeepsItsCopyOfTheOffset
+  what: a client in C++ begins at offset 0 while its set has no master
+  test: forwarding::without_a_master_a_client_in_cpp_gets_the_slaves_copy_of_its_offset
+  edits:
+    - file: broker/src/rpc/refused_query.rs
+      sound: 'copy(&broker, &asked)'
+      faulty: 'None'

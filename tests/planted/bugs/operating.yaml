@@ -365,3 +365,11 @@
     - file: broker/src/rpc/groups.rs
       sound: 'keep_offsets(&broker).await.err()'
       faulty: 'None::<Command>'
+
+- name: RestartedSlaveMissesStalledMaster
+  what: a restarted slave asks for elections for ever, and never follows a master with a full disk
+  test: disks::a_slave_that_returns_succeeds_a_lone_master_whose_disk_is_full
+  edits:
+    - file: broker/ha/src/replica/role.rs
+      sound: 'self.is_news(it)'
+      faulty: 'it.0 > self.promise.epoch'

@@ -396,3 +396,11 @@
     - file: broker/store/src/damage.rs
       sound: 'from_message(part, damage)'
       faulty: 'part'
+
+- name: FlushedRecordLooksTorn
+  what: a takeover cuts RocketMQ's log at an intact record with a zero in a property
+  test: dledger::tests::zeroes_in_a_property_do_not_end_a_log_that_was_carried_over
+  edits:
+    - file: broker/store/src/log_end.rs
+      sound: 'self.checkpoint.saved().flushed_before_ms()'
+      faulty: '0'

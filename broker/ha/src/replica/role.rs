@@ -203,9 +203,9 @@ pub struct RoleMachine {
     answered: Option<Epoch>,
     /// The set has no master, or has this replica's previous process as its master.
     wants_election: bool,
-    /// The newest epoch in the answers to heartbeats, until a question about the set has been answered. While this
-    /// replica has not promised it, the controllers may refuse an election.
-    hinted: Epoch,
+    /// The epochs of master and SyncStateSet in the answers to heartbeats, until a question about the set has been
+    /// answered. While this replica knows only older ones, the controllers may refuse an election.
+    hinted: Option<(Epoch, i32)>,
     /// The epoch that this replica could not begin, until the controllers know of it.
     withdrawn: Option<Epoch>,
     /// Until this time the controllers must hear no heartbeat. So the replica does not ask for an election either,
@@ -231,7 +231,7 @@ impl RoleMachine {
             registered: false,
             answered: None,
             wants_election: false,
-            hinted: 0,
+            hinted: None,
             withdrawn: None,
             silent_until: 0,
             asking: None,
@@ -255,8 +255,8 @@ impl RoleMachine {
                 }
             }
             Input::Hint { master_epoch, sync_state_set_epoch } => {
-                if (master_epoch, sync_state_set_epoch) > (self.promise.epoch, self.set_epoch) {
-                    self.hinted = master_epoch;
+                if self.is_news((master_epoch, sync_state_set_epoch)) {
+                    self.hinted = Some((master_epoch, sync_state_set_epoch));
                     self.ask_at = now;
                 }
             }
@@ -289,6 +289,11 @@ impl RoleMachine {
         self.promise
     }
 
+    /// Whether these epochs of master and SyncStateSet are newer than those of the last view.
+    fn is_news(&self, epochs: (Epoch, i32)) -> bool {
+        epochs > (self.promise.epoch, self.set_epoch)
+    }
+
     fn may_ask_for_election(&self) -> bool {
         self.wants_election && !self.config.is_learner
     }
@@ -300,8 +305,9 @@ impl RoleMachine {
         let ask = match (self.withdrawn, self.registered, self.may_ask_for_election()) {
             (Some(epoch), ..) => ControllerRequest::Withdraw(epoch),
             (None, false, _) => ControllerRequest::Register,
-            // S14: a refused election names no epoch. So if the notification is lost, only a poll tells the new one.
-            (None, true, true) if now >= self.silent_until && self.hinted <= self.promise.epoch => {
+            // S14: a refused election says nothing about the set. Only a poll tells of an epoch whose notification is
+            // lost, or of a master whose disk had stalled when this replica registered.
+            (None, true, true) if now >= self.silent_until && !self.hinted.is_some_and(|it| self.is_news(it)) => {
                 ControllerRequest::Elect
             }
             (None, true, _) => ControllerRequest::Poll,
@@ -324,7 +330,7 @@ impl RoleMachine {
         match answer {
             ControllerAnswer::View(view) => {
                 self.registered = true;
-                self.hinted = 0;
+                self.hinted = None;
                 self.withdrawn.take_if(|it| ask.withdrawn() == Some(*it));
                 let names_another = view.master.as_ref().is_some_and(|it| Some(it.id) != self.me);
                 if names_another || (!ask.registers() && view.master.is_some()) {

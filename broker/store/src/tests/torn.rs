@@ -57,6 +57,21 @@ fn a_record_of_javas_with_a_nul_in_a_property_survives_and_a_torn_one_does_not()
     }
 }
 
+#[test]
+fn a_record_that_rocketmq_had_flushed_is_not_taken_for_torn() {
+    let mut log = Vec::new();
+    java_appends(&mut log, 0, 100, &format!("KEYS\u{1}{}k\u{2}", "\0".repeat(SECTOR)));
+    // The record's store time is 1.
+    for (physic_timestamp, end) in [(2_i64, log.len()), (1, 0)] {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(replicated(dir.path())).unwrap().0;
+        store.append_replicated(0, &log).unwrap();
+        dies(store, dir.path());
+        fs::write(dir.path().join("checkpoint"), physic_timestamp.to_be_bytes()).unwrap();
+        assert_eq!(Store::open(replicated(dir.path())).unwrap().1.max_offset, end as i64);
+    }
+}
+
 /// A log with three records and a fourth one for the same queue. The fourth one's queue offset ends four bytes before
 /// the end of a sector.
 fn up_to_a_sector(queue_offsets: [i64; 4]) -> (Vec<u8>, usize) {
