@@ -161,9 +161,8 @@ fn a_committed_transaction_still_names_its_half_message() {
 fn zeroes_in_a_property_do_not_end_a_log_that_was_carried_over() {
     let root = tempfile::tempdir().unwrap();
     let properties = format!("KEYS\u{1}{}k\u{2}", "\0".repeat(crate::scan::SECTOR));
-    let all: Vec<_> = (0..3)
-        .map(|i| (1, Message { properties: properties.clone().into(), ..message("T", 0, format!("m{i}")) }))
-        .collect();
+    let all: Vec<_> =
+        (0..3).map(|i| (1, Message { properties: properties.clone(), ..message("T", 0, format!("m{i}")) })).collect();
     write_log(root.path(), &all);
     let carried = convert(config(root.path()), &root.path().join("dledger-n0"), OnDamage::EndLog, &|| false).unwrap();
     carried.put_in_place().unwrap();
