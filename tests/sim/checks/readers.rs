@@ -105,6 +105,11 @@ impl GroundTruth {
         }
     }
 
+    /// Whether the set's consumer has read every message that the set agrees on.
+    pub fn is_all_read(&self) -> bool {
+        self.queue_between(self.readers.read_to, i64::MAX).is_empty()
+    }
+
     /// The set's consumer has received every acknowledged message. `now` is the master's wall clock in ms.
     pub fn verify_delivery(&mut self, now: i64) {
         if !self.readers_are_promised() {

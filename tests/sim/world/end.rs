@@ -100,7 +100,8 @@ impl World {
         }
         let Some(master) = self.master(set).map(|it| &self.brokers[it]) else { return false };
         let end = master.disk.records.queue_end_below(master.disk.confirm);
-        truth.readers.read_to >= end && !truth.waits(self.ctx.wall(master.node))
+        // All members may have a delivered timer before the master hears so.
+        truth.readers.read_to >= end && truth.is_all_read() && !truth.waits(self.ctx.wall(master.node))
     }
 
     fn verify_the_end(&mut self) {

@@ -121,13 +121,7 @@ impl World {
                 }
             }),
             Act::Expire { who } => self.each(who, node_id, World::expire),
-            Act::Jump { who, by_ms } => self.each(who, node_id, |world, node| {
-                world.ctx.clocks[node.0].wall_ahead_ms += by_ms;
-                world.ctx.say(node, format_args!("its wall clock jumps by {by_ms} ms"));
-                if let Some(index) = world.broker_index(node) {
-                    world.ctx.truth(world.brokers[index].set).clock_is_set();
-                }
-            }),
+            Act::Jump { who, by_ms } => self.each(who, node_id, |world, node| world.jump(node, by_ms)),
             Act::Order(order) => self.order(&order, node_id),
             Act::Ambush { point, wait, act } => self.ctx.ambush = Some((point, wait, act)),
         }
@@ -173,6 +167,19 @@ impl World {
             self.ctx.say(node, format_args!("its machine stands still"));
             self.frozen_since[node.0] = Some(self.ctx.now);
             self.pause(node, lasts);
+        }
+    }
+
+    /// Sets no clock back while its machine stands still. That would hide the pause, and no lease survives a pause that
+    /// neither clock shows (S5).
+    fn jump(&mut self, node: NodeId, by_ms: i64) {
+        if by_ms < 0 && self.frozen_since[node.0].is_some() {
+            return;
+        }
+        self.ctx.clocks[node.0].wall_ahead_ms += by_ms;
+        self.ctx.say(node, format_args!("its wall clock jumps by {by_ms} ms"));
+        if let Some(index) = self.broker_index(node) {
+            self.ctx.truth(self.brokers[index].set).clock_is_set();
         }
     }
 
