@@ -72,16 +72,17 @@ pub struct Rpc {
 impl Handler for Rpc {
     fn handle(&self, connection: &Arc<Connection>, command: Command) -> Reply {
         let (code, began) = (command.code, Instant::now());
-        let delay_refusal = match () {
-            () if ignored_error::is_sender_of(&command) => ignored_error::delay_refusal,
-            () if refused_query::repeats_after_timeout(&command) => refused_query::delay_refusal,
-            () => std::convert::identity,
+        let (ignores_errors, asker) =
+            (ignored_error::is_sender_of(&command), refused_query::Asker::of(connection, &command));
+        let reply = self.answer(connection, command);
+        let reply = match asker {
+            Some(asker) => asker.watch(reply),
+            None if ignores_errors => ignored_error::delay_refusal(reply),
+            None => reply,
         };
-        let asker = refused_query::is_query(&command).then(|| connection.clone());
-        match delay_refusal(self.answer(connection, command)) {
+        match reply {
             Reply::Now(answer) => {
                 count(&self.broker, code, &answer, began);
-                asker.inspect(|it| refused_query::note(it, &answer));
                 Reply::Now(answer)
             }
             Reply::Later(answer) => {
@@ -89,7 +90,6 @@ impl Handler for Rpc {
                 Reply::Later(Box::pin(async move {
                     let answer = answer.await;
                     count(&broker, code, &answer, began);
-                    asker.inspect(|it| refused_query::note(it, &answer));
                     answer
                 }))
             }

@@ -2,9 +2,9 @@
 //! refusal of QUERY_CONSUMER_OFFSET (14) for "this group has no offset". The group would then begin anew: at offset 0,
 //! or at the queue's end.
 //!
-//! Java's client asks again with its next rebalance if it gets no answer in time. So the broker delays its refusal. The
-//! others take a timeout for "no offset", too. A slave without a master gives them its own copy of the offset. If it
-//! has none, it also refuses their next question, which is for the queue's end.
+//! A slave without a master gives them its own copy of the offset. If it has none, it also refuses their next question,
+//! which is for the queue's end. Java's client asks again with its next rebalance if it gets no answer in time. So the
+//! broker delays its refusal. The others take a timeout for "no offset", too.
 
 use super::{answered, header, refuse, success};
 use crate::broker::Broker;
@@ -28,7 +28,7 @@ const TOO_LATE: Duration = Duration::from_millis(5_500);
 const JAVA_5: i32 = 413;
 
 /// Whether this is such a client's own question for its offset. A replica that passes it on notes the refusal itself.
-pub(super) fn is_query(command: &Command) -> bool {
+fn is_query(command: &Command) -> bool {
     let has_fault = || match command.language.name() {
         "JAVA" => command.version < JAVA_5,
         // All versions of the Go client name the same version.
@@ -39,24 +39,32 @@ pub(super) fn is_query(command: &Command) -> bool {
         && matches!(ForwardHeader::read(&command.ext), Ok(None))
 }
 
-/// Whether the sender of such a question can tell a timeout from "no offset".
-pub(super) fn repeats_after_timeout(command: &Command) -> bool {
-    is_query(command) && command.language.name() == "JAVA"
+/// A client that has asked such a question.
+pub(super) struct Asker {
+    connection: Arc<Connection>,
+    /// How long a refusal is delayed.
+    delay: Duration,
 }
 
-fn is_refusal(answer: &Command) -> bool {
-    ![response::SUCCESS, response::QUERY_NOT_FOUND].contains(&answer.code)
-}
+impl Asker {
+    /// Returns `None` for all other requests.
+    pub(super) fn of(connection: &Arc<Connection>, command: &Command) -> Option<Asker> {
+        let delay = if command.language.name() == "JAVA" { TOO_LATE } else { Duration::ZERO };
+        is_query(command).then(|| Asker { connection: connection.clone(), delay })
+    }
 
-/// Delays a refusal until the client has given up.
-pub(super) fn delay_refusal(reply: Reply) -> Reply {
-    Reply::Later(Box::pin(async move {
-        let answer = answered(reply).await;
-        if is_refusal(&answer) {
-            tokio::time::sleep(TOO_LATE).await;
-        }
-        answer
-    }))
+    /// Notes a refusal, and then delays it. A pull consumer in Java asks for the queue's end once it has given up.
+    pub(super) fn watch(self, reply: Reply) -> Reply {
+        Reply::Later(Box::pin(async move {
+            let answer = answered(reply).await;
+            if ![response::SUCCESS, response::QUERY_NOT_FOUND].contains(&answer.code) {
+                let until = monotonic_ms() + self.delay.as_millis() as Millis + FOLLOWS_MS;
+                ConnectionState::of(&self.connection).doubts_offset_until.fetch_max(until, Ordering::Relaxed);
+                tokio::time::sleep(self.delay).await;
+            }
+            answer
+        }))
+    }
 }
 
 /// Forwards a request. If it is such a question and no master answers, a member of the SyncStateSet answers it itself.
@@ -66,8 +74,8 @@ pub(super) fn with_copy(
     request: ClientRequest,
     forward: impl FnOnce(ClientRequest) -> Reply,
 ) -> Reply {
-    let needs_copy = is_query(&request.command) && !repeats_after_timeout(&request.command);
-    let asked = needs_copy.then(|| header::<QueryConsumerOffsetRequest>(&request.command).ok()).flatten();
+    let asked =
+        is_query(&request.command).then(|| header::<QueryConsumerOffsetRequest>(&request.command).ok()).flatten();
     let Some(asked) = asked else { return forward(request) };
     let (broker, reply) = (broker.clone(), forward(request));
     Reply::Later(Box::pin(async move {
@@ -82,13 +90,6 @@ fn copy(broker: &Broker, asked: &QueryConsumerOffsetRequest) -> Option<i64> {
     let role = broker.role.borrow().clone();
     let offset = broker.metadata.offsets().get(&asked.consumer_group, &asked.topic, asked.queue_id);
     offset.filter(|_| role.sync_state_set.contains(&role.broker_id))
-}
-
-/// Notes the answer to such a question.
-pub(super) fn note(connection: &Connection, answer: &Command) {
-    if is_refusal(answer) {
-        ConnectionState::of(connection).doubts_offset_until.store(monotonic_ms() + FOLLOWS_MS, Ordering::Relaxed);
-    }
 }
 
 /// Refuses the question that follows a refusal.

@@ -76,9 +76,9 @@
   what: an old client begins at offset 0 after its offset was refused
   test: rpc::tests::consumers::an_old_java_client_gives_up_before_its_offset_is_refused
   edits:
-    - file: broker/src/rpc.rs
-      sound: 'refused_query::repeats_after_timeout(&command)'
-      faulty: 'false'
+    - file: broker/src/rpc/refused_query.rs
+      sound: 'tokio::time::sleep(self.delay).await;'
+      faulty: ''
 
 - name: CutOffSlaveKeepsItsAlias
   what: producers keep sending through a slave that cannot reach its master
@@ -95,3 +95,11 @@
     - file: broker/src/rpc/refused_query.rs
       sound: 'copy(&broker, &asked)'
       faulty: 'None'
+
+- name: DelayedRefusalSkipsTheBacklog
+  what: an old pull consumer in Java is told the queue's end after its question for the offset has timed out
+  test: rpc::tests::consumers::an_old_java_client_gives_up_before_its_offset_is_refused
+  edits:
+    - file: broker/src/rpc/refused_query.rs
+      sound: 'self.delay.as_millis() as Millis + FOLLOWS_MS'
+      faulty: 'FOLLOWS_MS'

@@ -149,7 +149,13 @@ async fn an_old_java_client_gives_up_before_its_offset_is_refused() {
     let query = Command { language: proto::command::Language::from_name("JAVA"), version: 401, ..query };
     assert_eq!(broker.call(query.clone().with_ext("bname", "broker-a")).await.code, response::SUCCESS);
     let asked = std::time::Instant::now();
-    assert_eq!(broker.call(query.with_ext("bname", "broker-b")).await.code, response::SERVICE_NOT_AVAILABLE);
-    assert!(asked.elapsed() > CLIENT_WAITS);
+    let refused = async { (broker.call(query.with_ext("bname", "broker-b")).await.code, asked.elapsed()) };
+    let gives_up = async {
+        tokio::time::sleep(CLIENT_WAITS).await;
+        broker.ask(request::GET_MAX_OFFSET, &GetMaxOffsetRequest { topic: "T".into(), ..Default::default() }).await.code
+    };
+    let ((code, took), end) = tokio::join!(refused, gives_up);
+    assert_eq!([code, end], [response::SERVICE_NOT_AVAILABLE; 2]);
+    assert!(took > CLIENT_WAITS);
     broker.stop().await;
 }
