@@ -105,9 +105,9 @@ impl GroundTruth {
         }
     }
 
-    /// Whether the set's consumer has read every message that the set agrees on.
-    pub fn is_all_read(&self) -> bool {
-        self.queue_between(self.readers.read_to, i64::MAX).is_empty()
+    /// How many messages of the consumer's queue are confirmed.
+    pub fn confirmed_messages(&self) -> usize {
+        self.queue.len()
     }
 
     /// The set's consumer has received every acknowledged message. `now` is the master's wall clock in ms.

@@ -82,9 +82,11 @@ impl World {
         self.ctx.event_queue.put(now + LOOK_US, Event::Fault(Fault::Look));
     }
 
-    /// Whether the consumers have read everything, or have received nothing new for a while.
+    /// Whether the consumers have read everything, or have received nothing new for a while. The while begins anew when
+    /// a waiting message is delivered, because its consumer needs time to ask for it.
     fn reading_is_over(&mut self, since: u64) -> bool {
-        let so_far = self.ctx.truths.iter().map(|it| it.readers.read_to as u64 + it.uses.popped).sum();
+        let progress = |it: &GroundTruth| it.readers.read_to as u64 + it.uses.popped + it.confirmed_messages() as u64;
+        let so_far = self.ctx.truths.iter().map(progress).sum();
         if self.read.0 != so_far {
             self.read = (so_far, self.ctx.now);
         }
@@ -100,8 +102,7 @@ impl World {
         }
         let Some(master) = self.master(set).map(|it| &self.brokers[it]) else { return false };
         let end = master.disk.records.queue_end_below(master.disk.confirm);
-        // All members may have a delivered timer before the master hears so.
-        truth.readers.read_to >= end && truth.is_all_read() && !truth.waits(self.ctx.wall(master.node))
+        truth.readers.read_to >= end && !truth.waits(self.ctx.wall(master.node))
     }
 
     fn verify_the_end(&mut self) {
