@@ -435,9 +435,9 @@ fn what_was_passed_on_once_is_not_passed_on_again() {
     assert_eq!(stored[0].born_host.to_string(), "10.1.2.3:4567");
 }
 
-/// After a refusal that client would begin at offset 0.
+/// After a refusal such a client would begin at offset 0.
 #[test]
-fn without_a_master_a_client_in_cpp_gets_the_slaves_copy_of_its_offset() {
+fn without_a_master_an_old_client_gets_the_slaves_copy_of_its_offset() {
     let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default().broker_key("flushConsumerOffsetInterval=100"));
     cluster.create_topic("orders", 1);
@@ -451,9 +451,12 @@ fn without_a_master_a_client_in_cpp_gets_the_slaves_copy_of_its_offset() {
     });
     assert_eq!(without_master(&mut cluster), slave);
     let query = queries::offset_request(QUERY_CONSUMER_OFFSET, "readers", "orders", 0);
-    let query = Command { language: Language::from_name("CPP"), ..query };
-    let answer = wire::call(&cluster.brokers[slave].address, query, TIMEOUT).expect("an answer");
-    assert_eq!(answer.ext.get("offset").map(String::as_str), Some("1"), "{:?}", answer.remark);
+    for language in ["CPP", "JAVA"] {
+        // The ordinal of a version before 5.0.
+        let query = Command { language: Language::from_name(language), version: 401, ..query.clone() };
+        let answer = wire::call(&cluster.brokers[slave].address, query, TIMEOUT).expect("an answer");
+        assert_eq!(answer.ext.get("offset").map(String::as_str), Some("1"), "{language}: {:?}", answer.remark);
+    }
 }
 
 /// Consumers' requests are forwarded, too: committed offsets, locks, and the ends of queues.

@@ -49,8 +49,10 @@ pub(super) struct Asker {
 impl Asker {
     /// Returns `None` for all other requests.
     pub(super) fn of(connection: &Arc<Connection>, command: &Command) -> Option<Asker> {
-        let delay = if command.language.name() == "JAVA" { TOO_LATE } else { Duration::ZERO };
-        is_query(command).then(|| Asker { connection: connection.clone(), delay })
+        is_query(command).then(|| {
+            let delay = if command.language.name() == "JAVA" { TOO_LATE } else { Duration::ZERO };
+            Asker { connection: connection.clone(), delay }
+        })
     }
 
     /// Notes a refusal, and then delays it. A pull consumer in Java asks for the queue's end once it has given up.

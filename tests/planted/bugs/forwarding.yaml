@@ -90,7 +90,7 @@
 
 - name: SlaveKeepsItsCopyOfTheOffset
   what: a client in C++ begins at offset 0 while its set has no master
-  test: forwarding::without_a_master_a_client_in_cpp_gets_the_slaves_copy_of_its_offset
+  test: forwarding::without_a_master_an_old_client_gets_the_slaves_copy_of_its_offset
   edits:
     - file: broker/src/rpc/refused_query.rs
       sound: 'copy(&broker, &asked)'
