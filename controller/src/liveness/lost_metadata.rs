@@ -124,8 +124,7 @@ impl Liveness {
         let Some((replica, last)) = set.view.replicas.get(&register.id).zip(set.statuses.get(&register.id)) else {
             return false;
         };
-        let is_copy = replica.first_boot_id.is_some() && replica.first_boot_id == register.first_boot_id;
-        let is_comparable = is_copy || set.view.sync_state_set.is_empty();
+        let is_comparable = replica.shares_store_with(register) || set.view.sync_state_set.is_empty();
         log_end.1 > 0 && (last.max_offset == 0 || (is_comparable && log_end > (last.epoch, last.max_offset)))
     }
 

@@ -72,6 +72,9 @@ enum Step {
         /// The largest id that is registered.
         #[arg(key)]
         known: Option<BrokerId>,
+        /// The id that another store has just taken back.
+        #[arg(key)]
+        taken_back: Option<BrokerId>,
     },
     Beat {
         id: BrokerId,
@@ -351,10 +354,14 @@ impl goldenscript::Runner for Table {
                 retired,
                 in_sync_unknown,
                 known,
+                taken_back,
             } => {
                 let (paused_until_ms, known) = (paused_until.unwrap_or(0), known.unwrap_or(3));
                 let mut view = view(set, *master, *epoch, boots.as_deref(), ha.as_deref());
                 view.replicas.retain(|id, _| *id <= known);
+                for (id, replica) in &mut view.replicas {
+                    replica.first_boot_id = (Some(*id) != *taken_back).then(|| "first".to_owned());
+                }
                 Input::View(Arc::new(BrokerSet {
                     paused_until_ms,
                     drained: drained.iter().copied().collect(),

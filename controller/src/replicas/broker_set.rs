@@ -2,6 +2,7 @@
 
 use super::candidate::CandidateReport;
 use super::cause::Cause;
+use super::command::Register;
 use super::event_log::{EventKind, EventLog, RoleChange};
 use proto::{BrokerId, Epoch};
 use serde::{Deserialize, Serialize};
@@ -107,6 +108,11 @@ impl Replica {
     /// It may lack acknowledged messages (S7).
     pub fn is_newer_than(&self, boot_ids: &[String]) -> bool {
         self.boot_id.as_ref().is_some_and(|last| !boot_ids.contains(last))
+    }
+
+    /// Whether the registering store is this replica's, or a copy of it. Both have begun with the same process.
+    pub fn shares_store_with(&self, register: &Register) -> bool {
+        self.first_boot_id.is_some() && self.first_boot_id == register.first_boot_id
     }
 
     /// The addresses on which the replica's process listens.

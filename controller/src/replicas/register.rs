@@ -130,7 +130,7 @@ impl BrokerSet {
         }
         // It cannot tell that it lacks anything, so it would stay in the SyncStateSet, if that is known.
         if command.has_new_id {
-            let is_own = replica.first_boot_id.is_some() && replica.first_boot_id == command.first_boot_id;
+            let is_own = replica.shares_store_with(command);
             let is_compared = self.in_sync_unknown && command.has_newer_log && (is_own || !self.has_history());
             return replica.boot_id.is_some() && !is_compared;
         }

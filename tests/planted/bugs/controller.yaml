@@ -499,3 +499,11 @@
     - file: controller/src/liveness/lost_metadata.rs
       sound: 'if has_past { quiet } else { late }'
       faulty: 'late.max(quiet + u64::from(has_past))'
+
+- name: IdTakenBackMissesTheElection
+  what: new controllers elect before the store that has taken its id back has promised their epoch
+  test: liveness::tests::scripts::a_store_that_takes_its_id_back_begins_the_wait_anew
+  edits:
+    - file: controller/src/liveness/reconcile.rs
+      sound: 'was.first_boot_id.is_some() && it.first_boot_id.is_none()'
+      faulty: 'false'
