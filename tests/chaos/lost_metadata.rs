@@ -5,7 +5,7 @@ use baton_tests::queries::Replicas;
 use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, holds_within, queries, three_at_a_time, wait_until, wire};
 use proto::Command;
 use proto::code::{request, response};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Starts a set of three whose master was replaced once.
 fn cluster_with_a_past() -> (Cluster, Load, Replicas) {
@@ -355,13 +355,19 @@ fn a_leader_that_no_file_names_hears_the_brokers_and_replaces_their_master() {
     cluster.brokers.iter().for_each(|it| replace_in_file(it, &unnamed, ";127.0.0.1:1"));
     cluster.launch_all();
     cluster.wait_whole();
-    wait_until("n2 leads, and hears both brokers", TIMEOUT, || {
+    let hears_both = || {
         if cluster.leader() != Some(2) {
             cluster.mqadmin(&["transferLeadership", "--id", "n2"]);
             return false;
         }
         let listed = cluster.mqadmin(&["getSyncStateSet", "-b", BROKER_SET]);
         String::from_utf8_lossy(&listed.stdout).matches("alive=true").count() == 2 && cluster.leader() == Some(2)
+    };
+    // Without heartbeats a broker may still count as alive for one timeout of 2 s.
+    let mut since = None;
+    wait_until("n2 leads, and hears both brokers for two timeouts", TIMEOUT, || {
+        since = hears_both().then(|| since.unwrap_or_else(Instant::now));
+        since.is_some_and(|it| it.elapsed() > Duration::from_secs(4))
     });
     let (before, master) = (cluster.wait_whole(), cluster.wait_master());
     cluster.brokers[master].kill();

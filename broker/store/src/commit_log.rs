@@ -388,8 +388,8 @@ fn load_files(
             && before.end() != start
         {
             return Err(StoreError::Unusable(format!(
-                "{}: a commit log file is missing before it (the one before ends at {}); restore it, or move this and \
-                 later files away to lose their messages",
+                "{}: a commit log file is missing before it (the one before ends at {}); copy it from another \
+                 replica or a backup, or move this and later files away to lose their messages",
                 path.display(),
                 before.end()
             )));
