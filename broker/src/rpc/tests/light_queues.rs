@@ -235,6 +235,8 @@ async fn a_client_gets_the_messages_of_its_lite_topics_in_order() {
     for (name, body) in [("a", "1"), ("c", "not for it"), ("b", "x"), ("a", "2"), ("b", "y")] {
         send(name, body).await;
     }
+    // So the first pop of `b` finds both of its messages.
+    broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
     let mut found = Vec::new();
     while !found.iter().any(|it: &(String, String)| it.1 == "y") || !found.iter().any(|it| it.1 == "2") {
         found.extend(reader.finish(&reader.pop(LONG).await).await);
