@@ -162,8 +162,9 @@ pub struct GroundTruth {
     pub elections: u64,
     /// Epochs that began with a planned change (S10).
     planned: BTreeSet<Epoch>,
-    /// Replicas that the controllers removed from the set because they were dead.
-    found_dead: BTreeSet<BrokerId>,
+    /// Replicas that the controllers removed from the set without their master: dead ones, and those that may have lost
+    /// messages.
+    removed: BTreeSet<BrokerId>,
     /// Replicas whose disks are lost.
     pub gone: BTreeSet<BrokerId>,
     pub readers: readers::Readers,
@@ -206,7 +207,7 @@ impl GroundTruth {
             heard: Vec::new(),
             elections: 0,
             planned: BTreeSet::new(),
-            found_dead: BTreeSet::new(),
+            removed: BTreeSet::new(),
             gone: BTreeSet::new(),
             readers: readers::Readers::default(),
             proof: proof::Proof::default(),
@@ -369,8 +370,8 @@ impl GroundTruth {
         self.proof.forget_leader();
     }
 
-    pub fn found_dead(&mut self, ids: &BTreeSet<BrokerId>) {
-        self.found_dead.extend(ids);
+    pub fn controllers_remove(&mut self, ids: impl IntoIterator<Item = BrokerId>) {
+        self.removed.extend(ids);
     }
 
     // ---- pending checks

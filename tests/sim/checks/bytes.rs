@@ -146,11 +146,11 @@ impl GroundTruth {
                 let them = replicas.iter().filter_map(Broker::identity);
                 replica_versions.max(them.filter(|id| holds(*id) == Some(true)).count())
             }
-            // A copy also counts on a replica that the controllers removed as dead, as long as the master has not heard
+            // A copy also counts on a replica that the controllers have removed, as long as the master has not heard
             // of that. S4 promises copies, and a lease binds the controllers only to the master.
             false => {
                 let unheard = own.process.as_ref().and_then(|it| it.mastership()).map_or(0, |it| {
-                    let known = it.1.in_sync().committed().intersection(&self.found_dead);
+                    let known = it.1.in_sync().committed().intersection(&self.removed);
                     known.filter(|id| !newest.set.contains(id) && holds(**id) == Some(true)).count()
                 });
                 replica_versions + unheard

@@ -39,7 +39,7 @@ impl MonitorEnvironment for SimulatedEnvironment<'_> {
             RaftCommand::RemoveDead(it) => {
                 self.ctx.say(node, format_args!("takes dead {:?} out of set {}", it.ids, it.broker_set));
                 if let Some(set) = SetId::named(&it.broker_set) {
-                    self.ctx.truth(set).found_dead(&it.ids);
+                    self.ctx.truth(set).controllers_remove(it.ids.iter().copied());
                 }
             }
             other => self.ctx.say(node, format_args!("proposes {other:?}")),

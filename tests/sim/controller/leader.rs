@@ -150,6 +150,11 @@ impl LeaderEnvironment for SimulatedProcess {
             {
                 ctx.truth(id).wants_election(it.index, now, set, elect);
             }
+            if let RaftCommand::Register(register) = &change
+                && let Some(set) = SetId::named(&register.broker_set).filter(|_| register.unclean || register.has_lost)
+            {
+                ctx.truth(set).controllers_remove([register.id]);
+            }
             Some(raft.propose(&change))
         });
         self.within(PROPOSAL_MS, decision.await).await?
