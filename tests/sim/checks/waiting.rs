@@ -21,7 +21,8 @@ enum Fate {
     RolledBack,
     /// Its producer has recalled it, and has no answer.
     Unknown,
-    Recalled,
+    /// A broker has answered the recall in this epoch.
+    Recalled(Option<Epoch>),
 }
 
 struct Wait {
@@ -70,7 +71,9 @@ impl Waiting {
         match it.fate {
             Fate::Undecided => return Some(("withdrawn", "nobody has committed it".to_owned())),
             Fate::RolledBack => return Some(("withdrawn", "it was rolled back".to_owned())),
-            Fate::Recalled => return Some(("withdrawn", "it was recalled".to_owned())),
+            // As in `recalled`. The set may confirm the earlier master's delivery only after the recall.
+            Fate::Recalled(answered) if Some(epoch) < answered => {}
+            Fate::Recalled(_) => return Some(("withdrawn", format!("it was due at {} ms and recalled", it.due))),
             Fate::Delivered | Fate::Unknown => {}
         }
         if it.due > stored && !Sending::has_delay(message) {
@@ -121,8 +124,9 @@ impl GroundTruth {
     /// that are due up to `ahead`.
     pub fn recalled(&mut self, message: u32, ahead: i64) {
         let epoch = self.newest.as_ref().map(|it| it.epoch);
-        let Some(it) = self.waiting.all.get_mut(&message).filter(|it| it.fate != Fate::Recalled) else { return };
-        it.fate = Fate::Recalled;
+        let is_new = |it: &&mut Wait| !matches!(it.fate, Fate::Recalled(_));
+        let Some(it) = self.waiting.all.get_mut(&message).filter(is_new) else { return };
+        it.fate = Fate::Recalled(epoch);
         self.uses.recalled += 1;
         // An earlier master whose clock was ahead may have delivered it just before it died. Its successor does not
         // know of that (S13).
@@ -156,7 +160,8 @@ impl GroundTruth {
             }
             Topic::Read => {
                 if let Some((rule, why)) = waiting.wrong_delivery(message, written.epoch, written.stored) {
-                    return self.fail(rule, format!("message {message} is delivered, and {why}"));
+                    let when = format!("in epoch {} at {} ms", written.epoch, written.stored);
+                    return self.fail(rule, format!("message {message} is delivered {when}, and {why}"));
                 }
                 if let Some(it) = waiting.all.get_mut(&message) {
                     self.uses.timers += u64::from(it.topic == Topic::Timer && it.delivered.is_empty());
