@@ -4,6 +4,7 @@
 use super::GroundTruth;
 use crate::broker::Broker;
 use proto::{BrokerId, Epoch, Offset};
+use std::collections::BTreeSet;
 
 /// By two brokers: the offset up to which their logs are known to be the same. So each byte is compared only once.
 pub(super) struct Agreement {
@@ -122,13 +123,12 @@ impl GroundTruth {
             }
             return;
         }
-        let replica_versions = newest.set.iter().filter(|id| holds(**id) == Some(true)).count();
-        let all = replica_versions == newest.set.len();
+        let holders = newest.set.iter().filter(|id| holds(**id) == Some(true)).count();
+        let all = holders == newest.set.len();
         if moves && !all {
             let (broker, members) = (broker + 1, newest.set.len());
-            let why = format!(
-                "B{broker} acknowledges what {replica_versions} of {members} have, and may be replaced as planned"
-            );
+            let why =
+                format!("B{broker} acknowledges what {holders} of {members} have, and may be replaced as planned");
             return self.fail("S10", why);
         }
         // If this replica itself was elected at the newer epoch and has not heard of it yet, its lease still binds the
@@ -140,22 +140,16 @@ impl GroundTruth {
         }
         // If the whole set has the message, so has every replica that can be elected. Then a copy outside the set
         // counts, too: that replica may have left while its master could not hear of it (S8).
-        let copies = match all {
-            // A member whose disk was exchanged meanwhile has lost its id, and had the message.
-            true => {
-                let them = replicas.iter().filter_map(Broker::identity);
-                replica_versions.max(them.filter(|id| holds(*id) == Some(true)).count())
-            }
+        let mastership = own.process.as_ref().and_then(|it| it.mastership());
+        let known = mastership.iter().flat_map(|it| it.1.in_sync().committed()).copied();
+        let others: BTreeSet<BrokerId> = match all {
+            // A member whose disk was exchanged meanwhile has lost its id. Only its master still knows it.
+            true => replicas.iter().filter_map(Broker::identity).chain(known).collect(),
             // A copy also counts on a replica that the controllers have removed, as long as the master has not heard
             // of that. S4 promises copies, and a lease binds the controllers only to the master.
-            false => {
-                let unheard = own.process.as_ref().and_then(|it| it.mastership()).map_or(0, |it| {
-                    let known = it.1.in_sync().committed().intersection(&self.removed);
-                    known.filter(|id| !newest.set.contains(id) && holds(**id) == Some(true)).count()
-                });
-                replica_versions + unheard
-            }
+            false => known.filter(|id| self.removed.contains(id)).collect(),
         };
+        let copies = holders + others.difference(&newest.set).filter(|id| holds(**id) == Some(true)).count();
         if newest.epoch == epoch && copies < self.copies {
             let why = format!("B{} acknowledges with {copies} copies of {}", broker + 1, self.copies);
             self.fail("S4", why);
