@@ -337,7 +337,9 @@ impl GroundTruth {
             let (was, is) = ((newest.epoch, newest.set_epoch), (it.epoch, it.set_epoch));
             // S7: the set is as before an election whose winner could not begin its epoch.
             let is_withdrawn = it.master.is_none() && newest.master.is_some() && !self.led.contains_key(&it.epoch);
-            let grows = !it.set.is_subset(&newest.set) && !is_withdrawn;
+            // S7: until an epoch has begun, any replica may lead. So the controllers admit each new one.
+            let is_unused = it.master.is_none() && self.led.is_empty() && !self.java.has_led();
+            let grows = !it.set.is_subset(&newest.set) && !is_withdrawn && !is_unused;
             if is.0 < was.0 || is.1 < was.1 {
                 self.fail("S1", format!("epochs go back from {was:?} to {is:?}"));
             } else if is == (was.0, was.1 + 1) && grows && !self.proposed.contains(&(is.0, was.1, it.set.clone())) {
