@@ -83,7 +83,7 @@ struct World {
     /// By set: whether a message was acknowledged after the faults, or after the final fault.
     acknowledged_since: Vec<bool>,
     /// By set: until when a slave has waited before it cuts what a master of RocketMQ's has lost.
-    hesitated_until: Vec<u64>,
+    cut_postponed_until: Vec<u64>,
     /// When the final fault struck: masters are lost for good, and other replicas have to take over in time.
     last_blow: Option<u64>,
     victims: Vec<usize>,
@@ -201,7 +201,7 @@ impl World {
             fuses: vec![None; nodes],
             steady_since: vec![None; ctx.profile.sets],
             acknowledged_since: vec![false; ctx.profile.sets],
-            hesitated_until: vec![0; ctx.profile.sets],
+            cut_postponed_until: vec![0; ctx.profile.sets],
             ctx,
             put_away: BTreeMap::new(),
             lives: 0,

@@ -27,7 +27,7 @@ const MIXED_COPY_TIMES: u64 = 3;
 /// A master of RocketMQ's is replaced after 10 s of silence, drops members after 15 s, and retries every 5 s.
 const JAVA_LED_TIMES: u64 = 3;
 /// A slave waits ten minutes before it cuts confirmed messages for a master of RocketMQ's that names an older epoch.
-const HESITATES_US: u64 = 610_000_000;
+const CUT_POSTPONED_US: u64 = 610_000_000;
 
 impl World {
     pub(super) fn calm_down(&mut self) {
@@ -129,10 +129,10 @@ impl World {
     /// S14: `passed_us` microseconds after the last fault the set has to acknowledge messages and to be whole.
     fn verify_healing(&mut self, set: SetId, passed_us: u64) {
         let (name, passed) = (set.name(), passed_us / 1_000_000);
-        if passed_us < HESITATES_US && self.java_master_lacks_messages(set) {
-            self.hesitated_until[set.0] = self.ctx.now;
+        if passed_us < CUT_POSTPONED_US && self.java_master_lacks_messages(set) {
+            self.cut_postponed_until[set.0] = self.ctx.now;
         }
-        let passed_us = passed_us.min(self.ctx.now - self.hesitated_until[set.0]);
+        let passed_us = passed_us.min(self.ctx.now - self.cut_postponed_until[set.0]);
         let (copy_times, times) = match (self.ctx.profile.is_mixed(set), self.ctx.profile.min_in_sync) {
             (false, _) => (1, 1),
             (true, _) if self.ctx.truths[set.0].java.has_led() => (JAVA_LED_TIMES, JAVA_LED_TIMES),
