@@ -81,6 +81,10 @@ fn a_dledger_group_of_ours_has_what_rocketmqs_has_stored() {
     cluster.brokers[master].start();
     cluster.brokers[up_to_date].kill();
     load.wait_progress(100);
+    // A second start must not carry the messages over again.
+    cluster.brokers[up_to_date].start();
+    cluster.brokers[behind].kill();
+    load.wait_progress(100);
     load.stop().check(cluster.nameserver());
     before.check(cluster.nameserver());
     for (i, broker) in cluster.brokers.iter().enumerate() {
