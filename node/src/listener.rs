@@ -6,13 +6,14 @@
 
 mod connection_limit;
 mod http;
+mod http_limit;
 mod preface;
 mod read_limit;
 mod sniff;
 pub mod socket_activation;
 mod write_timeout;
 
-pub use read_limit::ReadLimit;
+pub use http_limit::HttpLimit;
 pub(crate) use read_limit::ReadSchedule;
 
 use crate::log_limiter::LogLimiter;
@@ -238,7 +239,7 @@ async fn accept(socket: &TcpListener, serving: Serving, connections: &TaskTracke
     }
 }
 
-/// What an HTTP connection costs its quota at least. Its streams run in tasks that nobody meters.
+/// What an HTTP connection costs its quota at least. The listener and the kernel work for it, too.
 const HTTP_CONNECTION: Duration = Duration::from_millis(2);
 
 /// Peers can cause these log lines as often as they like.
@@ -277,11 +278,10 @@ impl Serving {
                     return BAD_CONNECTIONS.log(|suppressed| warn!(%peer, why, suppressed, "connection closed"));
                 };
                 let header = self.limits.opening.min(self.limits.idle);
-                let served =
-                    http::serve(socket, opening.input, router.clone(), header, self.versions, share.http_reads());
-                // Raft's streams must not wait. The address's next connections wait instead.
                 if self.until_silent(share.http().prepay(HTTP_CONNECTION)).await.is_some() {
-                    self.until_silent(share.http().metered(served)).await;
+                    let limit = HttpLimit::new(share.clone());
+                    let served = http::serve(socket, opening.input, router.clone(), header, self.versions, limit);
+                    self.until_silent(served).await;
                 }
             }
             (Protocol::Http, None) => {

@@ -10,7 +10,7 @@ use super::{Identity, Raft};
 use ::raft::eraftpb::{Message, MessageType};
 use axum::middleware::Next;
 use futures_util::StreamExt;
-use node::listener::ReadLimit;
+use node::listener::HttpLimit;
 use parking_lot::Mutex;
 use proto::raft_transport::raft_transport_server::{RaftTransport, RaftTransportServer};
 use proto::raft_transport::{Closed, Envelope, Hello, IdentifyAnswer, IdentifyRequest, JoinAnswer, JoinRequest};
@@ -392,7 +392,7 @@ struct Inbox {
 impl RaftTransport for Inbox {
     async fn send(&self, request: Request<Streaming<Envelope>>) -> Result<Response<Closed>, Status> {
         let is_ours = peer_connector::check_receiver(&request, self.identity.raft_id());
-        let read_limit = request.extensions().get::<ReadLimit>().cloned().unwrap_or_default();
+        let limit = request.extensions().get::<HttpLimit>().cloned();
         let mut stream = request.into_inner();
         let first = tokio::time::timeout(HELLO_TIMEOUT, stream.message()).await;
         let first = first.map_err(|_| Status::deadline_exceeded("a stream opens with who opens it"))??;
@@ -402,7 +402,7 @@ impl RaftTransport for Inbox {
                 warn!("refused a controller: {}", it.message());
             }
         })?;
-        read_limit.lift();
+        limit.iter().for_each(HttpLimit::lift);
         let (from, mut received, mut bytes, mut snapshot) = (first.from, 0, Vec::new(), None);
         while let Some(envelope) = stream.message().await? {
             bytes.extend_from_slice(&envelope.message);

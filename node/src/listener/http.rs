@@ -1,15 +1,17 @@
 //! Serves HTTP on a connection whose first bytes were already read. HTTP/2 is only for gRPC, because its peers can keep
 //! a server from writing for ever.
 
-use super::read_limit::{LimitedReader, ReadLimit, ReadSchedule};
+use super::http_limit::HttpLimit;
+use super::read_limit::LimitedReader;
 use super::write_timeout::WriteTimeout;
 use crate::socket::{Rewound, Socket};
 use axum::Router;
 use bytes::BytesMut;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::service::TowerToHyperService;
 use std::time::Duration;
+use tower::Layer;
 use tracing::debug;
 
 /// Interval and timeout of HTTP/2 pings. They find a peer (another controller) that vanished without closing its
@@ -39,13 +41,13 @@ pub(super) async fn serve(
     router: Router,
     header: Duration,
     versions: Versions,
-    reads: ReadSchedule,
+    limit: HttpLimit,
 ) {
     let (reader, writer) = tokio::io::split(WriteTimeout::new(Rewound { input, stream }, UNREAD_FOR));
-    let limit = ReadLimit::default();
-    let io = TokioIo::new(tokio::io::join(LimitedReader::new(reader, limit.clone(), reads), writer));
-    let service = TowerToHyperService::new(router.layer(axum::Extension(limit)));
-    let mut builder = auto::Builder::new(TokioExecutor::new());
+    let reader = LimitedReader::new(reader, limit.lifted.clone(), limit.address.http_reads());
+    let io = TokioIo::new(tokio::io::join(reader, writer));
+    let service = TowerToHyperService::new(axum::Extension(limit.clone()).layer(router));
+    let mut builder = auto::Builder::new(limit.clone());
     builder.http1().timer(TokioTimer::new()).header_read_timeout(header).max_buf_size(HEADERS as usize);
     builder
         .http2()
@@ -55,11 +57,10 @@ pub(super) async fn serve(
         .adaptive_window(true)
         .max_concurrent_streams(STREAMS)
         .max_header_list_size(HEADERS);
-    let ended = match versions {
-        Versions::Http1 => builder.http1_only().serve_connection(io, service).await,
-        Versions::Both => builder.serve_connection(io, service).await,
-    };
-    if let Err(e) = ended {
+    if versions == Versions::Http1 {
+        builder = builder.http1_only();
+    }
+    if let Err(e) = limit.run(builder.serve_connection(io, service)).await {
         debug!(error = %e, "HTTP connection ended");
     }
 }

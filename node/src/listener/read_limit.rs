@@ -1,5 +1,4 @@
-//! Limits how fast the server reads the HTTP connections of one address. Endless frames or requests of a dozen bytes
-//! would otherwise keep all threads busy, and need no secret.
+//! Limits how fast the server reads the HTTP connections of one address.
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -32,20 +31,9 @@ impl ReadSchedule {
     }
 }
 
-/// An extension of each HTTP request: the limit of its connection.
-#[derive(Clone, Debug, Default)]
-pub struct ReadLimit(CancellationToken);
-
-impl ReadLimit {
-    /// Lets the peer send at any rate. Call this when it has proven who it is.
-    pub fn lift(&self) {
-        self.0.cancel();
-    }
-}
-
 pub(super) struct LimitedReader<R> {
     reader: R,
-    limit: ReadLimit,
+    lifted: CancellationToken,
     /// Bytes that may still be read without a new period.
     left: usize,
     schedule: ReadSchedule,
@@ -53,15 +41,15 @@ pub(super) struct LimitedReader<R> {
 }
 
 impl<R> LimitedReader<R> {
-    pub(super) fn new(reader: R, limit: ReadLimit, schedule: ReadSchedule) -> LimitedReader<R> {
-        LimitedReader { reader, limit, left: 0, schedule, pause: None }
+    pub(super) fn new(reader: R, lifted: CancellationToken, schedule: ReadSchedule) -> LimitedReader<R> {
+        LimitedReader { reader, lifted, left: 0, schedule, pause: None }
     }
 }
 
 impl<R: AsyncRead + Unpin> AsyncRead for LimitedReader<R> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        let ReadLimit(lifted) = &this.limit;
+        let lifted = &this.lifted;
         if lifted.is_cancelled() {
             return Pin::new(&mut this.reader).poll_read(cx, out);
         }
@@ -90,14 +78,14 @@ mod tests {
 
     #[tokio::test]
     async fn the_connections_of_an_address_share_a_rate_until_their_limit_is_lifted() {
-        let (limit, schedule, began) = (ReadLimit::default(), ReadSchedule::default(), Instant::now());
-        let reader = || LimitedReader::new(tokio::io::repeat(1), limit.clone(), schedule.clone());
+        let (lifted, schedule, began) = (CancellationToken::new(), ReadSchedule::default(), Instant::now());
+        let reader = || LimitedReader::new(tokio::io::repeat(1), lifted.clone(), schedule.clone());
         let mut bytes = vec![0; 3 * BYTES];
         for _ in 0..=50 {
             assert_eq!(reader().read(&mut bytes).await.unwrap(), BYTES);
         }
         assert!(began.elapsed() >= 50 * PERIOD - SAVED_FOR);
-        limit.lift();
+        lifted.cancel();
         assert_eq!(reader().read(&mut bytes).await.unwrap(), 3 * BYTES);
     }
 }

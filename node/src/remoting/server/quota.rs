@@ -6,6 +6,7 @@
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::ready;
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
@@ -115,6 +116,23 @@ impl Quota {
                 self.charge(thread_time().saturating_sub(began));
             }
             polled
+        })
+        .await
+    }
+
+    /// Counts the processor time of `work`, and lets each of its steps wait for the quota, however long that takes.
+    pub(crate) async fn throttled<T>(&self, work: impl Future<Output = T>) -> T {
+        let (mut work, mut delay) = (std::pin::pin!(self.metered(work)), None);
+        std::future::poll_fn(|cx| {
+            if delay.is_none() && self.is_exceeded() {
+                delay = Some(Box::pin(self.acquire()));
+            }
+            let _permit = match &mut delay {
+                Some(delay) => Some(ready!(delay.as_mut().poll(cx))),
+                None => None,
+            };
+            delay = None;
+            work.as_mut().poll(cx)
         })
         .await
     }

@@ -35,7 +35,7 @@ struct Shared {
     quota: Quota,
     /// Work on other threads has a quota of its own. One long statistic would otherwise delay all small requests.
     long_work: Arc<Quota>,
-    /// So has HTTP. A controller's Raft stream would otherwise delay the heartbeats of a broker on the same host.
+    /// So has HTTP. Requests for metrics would otherwise delay the heartbeats of a broker on the same host.
     http: Quota,
     http_reads: ReadSchedule,
     http_connections: Semaphore,
