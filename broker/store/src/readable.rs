@@ -66,33 +66,44 @@ impl Shared {
         if let Some(damage) = self.damages.open().iter().find(|it| (from..to).contains(&it.offset)) {
             return Err(StoreError::Unusable(format!("{damage}; slaves copy it when it is repaired")));
         }
-        let (mut reader, mut numbers) = (DiskReader::for_slave(from..to), QueueOffsets::default());
-        let mut at = if next < from { self.record_before(&mut reader, file, from) } else { next };
+        let guess = if next < from { self.record_before(file, from, |_| true) } else { next };
+        // A body may contain what looks like a record, followed by what looks like damage. So only a walk from a record
+        // that its queue names can report damage. That walk may be long, for example through a deleted topic.
+        let is_queued = |at| self.message_at(at).is_ok_and(|it| it.is_some());
+        self.verify_records(file, guess, from..to)
+            .or_else(|_| self.verify_records(file, self.record_before(file, from, is_queued), from..to))
+            .map_err(|damaged| self.report_changed(damaged, 0))
+    }
+
+    /// Walks from the record at `at` through `part`. Returns where the next record begins, or fails with the offset of
+    /// a damaged one.
+    fn verify_records(&self, file: &MappedFile, mut at: Offset, part: Range<Offset>) -> Result<Offset, Offset> {
+        let (from, to) = (part.start, part.end);
+        let (mut reader, mut numbers) = (DiskReader::for_slave(part), QueueOffsets::default());
         while at < to {
             at = match reader.step(file, at, file.size(), Verify::Checksum) {
-                Step::Record(record) if at >= from && self.is_misnumbered(&record, &mut numbers) => {
-                    return Err(self.report_changed(at, 0));
-                }
+                Step::Record(record) if at >= from && self.is_misnumbered(&record, &mut numbers) => return Err(at),
                 Step::Record(record) => at + record.size as Offset,
                 Step::NextFile(next_file) => next_file,
-                // A body may contain what looks like a record. The repair has found that no record begins behind it.
+                // The repair has found that no record begins there.
                 _ if self.damages.is_wrong_entry(at, 0) => file.end(),
                 // Damage that ends before the first byte does not matter.
-                _ => {
-                    let behind = reader.next_intact(file, at, self.log.max()).filter(|it| *it <= from);
-                    behind.ok_or_else(|| self.report_changed(at, 0))?
-                }
+                _ => reader.next_intact(file, at, self.log.max()).filter(|it| *it <= from).ok_or(at)?,
             };
         }
         Ok(at)
     }
 
-    /// Where a record begins at `from` or shortly before. A slave may ask for bytes from the middle of one.
-    fn record_before(&self, reader: &mut DiskReader, file: &MappedFile, from: Offset) -> Offset {
+    /// Where a record that `accepts` begins at `from` or shortly before, or else the file's first one. A slave may ask
+    /// for bytes from the middle of a record.
+    fn record_before(&self, file: &MappedFile, from: Offset, accepts: impl Fn(Offset) -> bool) -> Offset {
+        let mut reader = DiskReader::for_slave(0..0);
         let (first, end) = (file.start.max(self.log.min()), self.log.max());
         let distances = std::iter::successors(Some(PAGE as Offset), |it| it.checked_mul(4));
         let mut places = distances.map(|it| from - it).take_while(|it| *it > first);
-        places.find_map(|at| reader.first_intact(file, at, end).filter(|it| *it <= from)).unwrap_or(first)
+        places
+            .find_map(|at| reader.first_intact(file, at, end).filter(|it| *it <= from && accepts(*it)))
+            .unwrap_or(first)
     }
 
     /// Whether the queue that the record names has it at another place, or has passed it. No checksum covers its queue
@@ -154,7 +165,7 @@ impl Shared {
         const LONGEST: usize = 2048;
         let (file, mut reader) = (&own.file, DiskReader::default());
         let from = file.start + own.at as Offset;
-        let (mut at, mut properties) = (self.record_before(&mut reader, file, from), Vec::new());
+        let (mut at, mut properties) = (self.record_before(file, from, |_| true), Vec::new());
         while at < from + own.len as Offset
             && let Step::Record(record) = reader.step(file, at, file.size(), Verify::Layout)
         {

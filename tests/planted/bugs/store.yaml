@@ -471,3 +471,11 @@
     - file: broker/store/src/recovery.rs
       sound: 'self.keep_ends(min)'
       faulty: 'self.keep_ends(0)'
+
+- name: RecordInBodyStopsReplication
+  what: a record inside a body makes a master report damage, and refuse slaves
+  test: tests::damaged::a_record_in_a_body_does_not_make_the_rest_of_that_body_look_damaged
+  edits:
+    - file: broker/store/src/readable.rs
+      sound: 'accepts(*it)'
+      faulty: 'true'

@@ -169,6 +169,20 @@ fn no_slave_copies_a_message_that_the_disk_has_changed() {
     assert_eq!(damage.offset, changed);
 }
 
+#[test]
+fn a_record_in_a_body_does_not_make_the_rest_of_that_body_look_damaged() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = master(StoreConfig { commit_log_file_size: 16 * FILE_SIZE, ..config(dir.path()) });
+    let (mut body, at_body) = (vec![b'x'; 3_000], 88);
+    message("T", 0, "forged").encode_into(&mut body, 0, at_body + 3_000, 1).unwrap();
+    body.resize(9_000, b'x');
+    store.append(&[message("T", 0, body)]).unwrap();
+    wait_dispatched(&store);
+    assert!(store.record_at(at_body + 3_000).unwrap().is_some());
+    assert_eq!(store.check_for_slave(0, 5_000, 4_096).unwrap(), store.max_offset());
+    assert_eq!(store.damages(), []);
+}
+
 /// While damage waits for its repair, no slave copies the log or joins the SyncStateSet.
 #[test]
 fn a_message_that_enters_its_queue_during_the_check_for_a_slave_is_no_damage() {
