@@ -80,6 +80,42 @@ fn a_replica_that_no_nameserver_registers_is_elected_last() {
 }
 
 #[test]
+fn a_replica_with_a_wrong_address_is_elected_last() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, ..ClusterSpec::default() });
+    let wrong = "127.0.0.2";
+    cluster.brokers[2].set_keys(&[&format!("brokerIP1={wrong}"), "bindAddress=127.0.0.1", "brokerElectionPriority=1"]);
+    cluster.start_in_order();
+    let explain = |cluster: &Cluster| cluster.mqadmin_says(&["explain", "-b", BROKER_SET]);
+    wait_until("the controllers know of it", TIMEOUT, || {
+        cluster.wait_replicas().in_sync.len() == 3 && explain(&cluster).contains("not reachable at its address")
+    });
+    let (before, master) = (cluster.wait_replicas(), cluster.wait_master());
+    assert!(!cluster.mqadmin_says(&["switchover", "-b", BROKER_SET, "--dry-run"]).contains(wrong));
+    cluster.brokers[master].kill();
+    assert!(!cluster.wait_master_after(before.master_epoch).master_address.contains(wrong));
+}
+
+/// `enableElectUncleanMaster` would also cost other sets their messages, whose last member is only restarting.
+#[test]
+fn the_advised_unclean_election_needs_no_key() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
+    cluster.wait_whole();
+    let master = cluster.wait_master();
+    cluster.brokers[1 - master].kill();
+    wait_until("the master is the last member", TIMEOUT, || cluster.wait_replicas().in_sync.len() == 1);
+    cluster.brokers[master].kill();
+    cluster.brokers[1 - master].start();
+    let options = wait_for("`explain` prints a command", TIMEOUT, || {
+        let told = cluster.mqadmin_says(&["explain", "-b", BROKER_SET]);
+        told.split('`').find_map(|it| it.strip_prefix("mqadmin electMaster -a CONTROLLERS ")).map(str::to_owned)
+    });
+    cluster.mqadmin_says(&["electMaster"].into_iter().chain(options.split(' ')).collect::<Vec<_>>());
+    assert_eq!(cluster.wait_master(), 1 - master);
+}
+
+#[test]
 fn a_master_that_no_nameserver_registers_hands_over() {
     let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });

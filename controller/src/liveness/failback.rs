@@ -141,7 +141,8 @@ impl MonitoredSet {
             Some(Rank { priority: status.priority, masters, id })
         };
         let serves_all = |id: &BrokerId| {
-            self.statuses.get(id).is_some_and(|it| !it.is_full && !it.lacks_nameserver && !self.lacks_files(it))
+            let found = self.statuses.get(id).filter(|it| !it.lacks_nameserver && !self.is_unreachable(now, it));
+            found.is_some_and(|it| !it.is_full && !self.lacks_files(it))
         };
         let members = self.view.sync_state_set.iter().copied().filter(|id| fit(*id) && serves_all(id));
         members.filter_map(rank).min().map(|it| it.id)

@@ -201,6 +201,11 @@ impl MonitoredSet {
         wanted.is_some() && status.min_offset > wanted
     }
 
+    /// See [`Candidate::is_unreachable`]. A controller that reaches no replica may only be in another network.
+    pub(super) fn is_unreachable(&self, now: Millis, status: &ReplicaStatus) -> bool {
+        status.was_tried_in_vain(now) && self.statuses.values().any(|it| it.has_reached(&it.address))
+    }
+
     /// The live replicas without learners, which an election must not choose or wait for.
     pub(super) fn candidates(&self, now: Millis, leading_since: Option<Millis>) -> Vec<Candidate> {
         let is_starting = |id: &BrokerId, it: &ReplicaStatus| {
@@ -218,6 +223,7 @@ impl MonitoredSet {
             electable: it.is_electable(now),
             is_full: it.is_full,
             lacks_nameserver: it.lacks_nameserver,
+            is_unreachable: self.is_unreachable(now, it),
             lacks_files: self.lacks_files(it),
             zone: self.zone_of(it),
         };

@@ -11,13 +11,15 @@ impl Liveness {
         let state = |id: BrokerId| match set.statuses.get(&id) {
             None => HealthState::Silent { for_ms: None },
             Some(it) => match self.state(now, it) {
-                HealthState::Alive | HealthState::DiskFull | HealthState::NoNameserver if set.is_behind(now, id) => {
+                state if state.is_electable() && set.is_behind(now, id) => {
                     HealthState::BehindEpoch { epoch: set.view.master_epoch }
                 }
+                HealthState::Alive if set.is_unreachable(now, it) => HealthState::Unreachable,
                 other => other,
             },
         };
-        set.view.replicas.keys().map(|id| ReplicaHealth { id: *id, state: state(*id) }).collect()
+        let log_end = |id| set.statuses.get(id).map(|it| (it.epoch, it.max_offset));
+        set.view.replicas.keys().map(|id| ReplicaHealth { id: *id, state: state(*id), log_end: log_end(id) }).collect()
     }
 
     /// Whether clients can write to a set, as far as this controller knows: its master lives and has begun its epoch.

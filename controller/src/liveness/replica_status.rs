@@ -66,6 +66,8 @@ const PROBE_LONGEST: Millis = 500;
 const LEASE_TENTHS: Millis = 9;
 /// How often a live replica's addresses are tried until they have accepted a connection.
 const REACH_EVERY: Millis = 10_000;
+/// How long the first of these tries may take.
+const REACH_WITHIN: Millis = 1_000;
 
 /// The lease for a replica with this timeout, in milliseconds. A new leader that never heard the replica waits only for
 /// the default timeout, so a lease is never longer (S5).
@@ -76,6 +78,7 @@ pub(super) fn lease_for(timeout: Millis, settings: &Settings) -> Millis {
 /// Whether a replica's addresses can be reached from this controller.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Reachability {
+    first_tried: Option<Millis>,
     tried: Option<Millis>,
     /// The addresses that have accepted a connection.
     accepted: BTreeSet<String>,
@@ -237,6 +240,7 @@ impl ReplicaStatus {
         let lacks = registered.addresses().any(|it| !self.has_reached(it));
         let due = lacks && self.reach.tried.is_none_or(|it| now >= it + REACH_EVERY);
         if due {
+            self.reach.first_tried.get_or_insert(now);
             self.reach.tried = Some(now);
         }
         due
@@ -248,6 +252,11 @@ impl ReplicaStatus {
 
     pub(super) fn has_reached(&self, address: &str) -> bool {
         self.reach.accepted.contains(address)
+    }
+
+    /// Whether this controller has tried to connect to the replica's address, and has never succeeded.
+    pub(super) fn was_tried_in_vain(&self, now: Millis) -> bool {
+        !self.has_reached(&self.address) && self.reach.first_tried.is_some_and(|it| now > it + REACH_WITHIN)
     }
 
     /// Probes the replica again if it has no connection. A new leader does this, because earlier results may be old.

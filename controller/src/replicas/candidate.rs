@@ -25,6 +25,9 @@ pub struct Candidate {
     /// Whether no nameserver registers the replica, so that clients would not find it.
     #[serde(default)]
     pub lacks_nameserver: bool,
+    /// Whether the leader can connect to other replicas, and never could to this one. Clients probably cannot either.
+    #[serde(default)]
+    pub is_unreachable: bool,
     /// Whether its log begins later than the master's. Consumers may still need the older messages.
     #[serde(default)]
     pub lacks_files: bool,
@@ -49,7 +52,7 @@ pub enum ElectMode {
     Designated,
 }
 
-/// `enableElectUncleanMaster`.
+/// `enableElectUncleanMaster` and `electMaster --unclean`: neither, one of them, or both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UncleanElection {
     Forbidden,
@@ -100,6 +103,8 @@ pub enum CandidateResult {
     DiskFull,
     /// Clients would not find it, and they find the winner.
     NoNameserver,
+    /// See [`Candidate::is_unreachable`].
+    Unreachable,
     /// It lacks old log files that the winner has.
     LacksFiles,
     /// The winner's `brokerElectionPriority` is smaller.

@@ -38,7 +38,7 @@ fn check(set: Option<&BrokerSet>, command: &Clean) -> Result<(), Refusal> {
         None => Ok(()),
         Some(ids) => match ids.intersection(&command.alive).next() {
             Some(id) if spares => Err(Refusal::CleanLiveReplica { broker_set, id: *id }),
-            _ if set.is_some_and(|it| it.needs_one_of(ids)) => {
+            _ if set.is_some_and(|it| it.needs_one_of(ids, &command.alive)) => {
                 Err(Refusal::CleanLastInSync { broker_set, ids: ids.clone() })
             }
             _ => Ok(()),
@@ -47,13 +47,14 @@ fn check(set: Option<&BrokerSet>, command: &Clean) -> Result<(), Refusal> {
 }
 
 impl BrokerSet {
-    /// Whether no remaining replica could ever be elected without these (S7).
-    fn needs_one_of(&self, ids: &BTreeSet<BrokerId>) -> bool {
+    /// Whether no remaining replica could ever be elected without these (S7). A live one registers again.
+    fn needs_one_of(&self, ids: &BTreeSet<BrokerId>, alive: &BTreeSet<BrokerId>) -> bool {
         let stays = |id: &BrokerId| !ids.contains(id);
         let may_lead = || self.sync_state_set.iter().chain(&self.eligible);
         let loses_all = may_lead().next().is_some() && !may_lead().any(stays);
         let is_known = !self.in_sync_unknown || self.unclean_last.is_some();
-        loses_all && is_known && self.replicas.keys().any(stays)
+        let only_others_return = !alive.is_empty() && !may_lead().any(|id| alive.contains(id));
+        loses_all && is_known && (self.replicas.keys().any(stays) || only_others_return)
     }
 
     /// Erases replicas. Unlike in RocketMQ, an erased replica is neither master nor member any more.

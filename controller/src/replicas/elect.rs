@@ -142,6 +142,7 @@ impl BrokerSet {
     fn compare(&self, order: Order, a: &Candidate, b: &Candidate) -> (Ordering, CandidateResult) {
         let room = (b.is_full.cmp(&a.is_full), CandidateResult::DiskFull);
         let found = (b.lacks_nameserver.cmp(&a.lacks_nameserver), CandidateResult::NoNameserver);
+        let reached = (b.is_unreachable.cmp(&a.is_unreachable), CandidateResult::Unreachable);
         let files = (b.lacks_files.cmp(&a.lacks_files), CandidateResult::LacksFiles);
         let is_free = |it: &Candidate| !self.drained.contains(&it.id);
         let drained = (is_free(a).cmp(&is_free(b)), CandidateResult::Drained);
@@ -154,15 +155,15 @@ impl BrokerSet {
         let zone = (a.zone.cmp(&b.zone), CandidateResult::SameZone);
         let id = (b.id.cmp(&a.id), CandidateResult::LargerId);
         let criteria = match order {
-            Order::Priority => [room, files, found, drained, priority, epoch, length, zone],
-            Order::Log => [epoch, length, tables, room, files, found, priority, zone],
+            Order::Priority => [room, files, found, reached, drained, priority, epoch, length, zone],
+            Order::Log => [epoch, length, tables, room, files, found, reached, priority, zone],
         };
         criteria.into_iter().find(|it| it.0.is_ne()).unwrap_or(id)
     }
 
     /// How a replica's topics, groups and users compare with those of the others. They can change while no message
     /// arrives, so equal logs say nothing about them (S13).
-    fn tables_of(&self, id: BrokerId) -> Ordering {
+    pub(super) fn tables_of(&self, id: BrokerId) -> Ordering {
         match self.unclean_last == Some(id) {
             true if self.last_lacks_tables => Ordering::Less,
             true => Ordering::Greater,

@@ -6,9 +6,9 @@ use super::broker_set::BrokerSet;
 use super::candidate::{CandidateReport, CandidateResult, Eligibility};
 use super::cause::{Cause, FAILED_DISK_AGE, MovedBy};
 use super::event_log::{Event, EventKind, Operation, RoleChange, SetChangeCause};
-use super::outcome::{ALLOW_UNCLEAN, ids};
+use super::outcome::ids;
 use jiff::Timestamp;
-use proto::{BrokerId, Epoch};
+use proto::{BrokerId, Epoch, Offset};
 use std::collections::BTreeSet;
 
 /// What the leader knows at present of a replica's process.
@@ -16,6 +16,8 @@ use std::collections::BTreeSet;
 pub struct ReplicaHealth {
     pub id: BrokerId,
     pub state: HealthState,
+    /// The last epoch of its log and the log's end, by its last heartbeat.
+    pub log_end: Option<(Epoch, Offset)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +27,8 @@ pub enum HealthState {
     DiskFull,
     /// It is alive, but no nameserver registers it.
     NoNameserver,
+    /// It is alive, but the leader cannot connect to the address that it gives to clients.
+    Unreachable,
     /// It is alive, and must not become master (`asyncLearner`).
     Learner,
     /// It counts as alive, but may not become master: it has no connection to the leader, or was not heard since that
@@ -42,6 +46,12 @@ pub enum HealthState {
     Silent {
         for_ms: Option<u64>,
     },
+}
+
+impl HealthState {
+    pub(crate) fn is_electable(self) -> bool {
+        matches!(self, Self::Alive | Self::DiskFull | Self::NoNameserver | Self::Unreachable)
+    }
 }
 
 /// What delays the leader's elections.
@@ -169,9 +179,9 @@ fn cure_below_min(set: &BrokerSet, now: &[ReplicaHealth]) -> String {
 
 /// Whether the set has a master that serves, as far as the leader knows.
 fn is_served(set: &BrokerSet, now: &[ReplicaHealth]) -> bool {
-    use HealthState::{Alive, DiskFull, Learner, NoNameserver, Presumed};
+    use HealthState::{Learner, Presumed};
     let life = now.iter().find(|it| Some(it.id) == set.master).map(|it| it.state);
-    set.master.is_some() && life.is_none_or(|it| matches!(it, Alive | DiskFull | NoNameserver | Learner | Presumed))
+    set.master.is_some() && life.is_none_or(|it| it.is_electable() || matches!(it, Learner | Presumed))
 }
 
 fn decision(set: &BrokerSet, change: &RoleChange, verb: &str) -> String {
@@ -259,6 +269,7 @@ fn result_text(report: &CandidateReport, from: Option<BrokerId>) -> &'static str
         CandidateResult::Drained => "drained by an operator",
         CandidateResult::DiskFull => "its disk has reached diskSpaceWarningLevelRatio",
         CandidateResult::NoNameserver => "no nameserver registers it",
+        CandidateResult::Unreachable => "the leader cannot connect to its address",
         CandidateResult::LacksFiles => "it lacks the oldest log files",
         CandidateResult::OlderEpoch => "its log ends in an older epoch",
         CandidateResult::ShorterLog => "its log is shorter",
@@ -420,6 +431,7 @@ fn health_text(state: HealthState) -> String {
         HealthState::Alive => "alive".to_owned(),
         HealthState::DiskFull => "alive but without room for sends (diskSpaceWarningLevelRatio)".to_owned(),
         HealthState::NoNameserver => "alive but registered with no nameserver (see its log)".to_owned(),
+        HealthState::Unreachable => "alive but not reachable at its address (see its `brokerIP1`)".to_owned(),
         HealthState::Learner => "alive but never elected (asyncLearner=true)".to_owned(),
         HealthState::Presumed => "presumed alive but not connected to the leader".to_owned(),
         HealthState::DiskStalled { probe_age_ms } if probe_age_ms >= FAILED_DISK_AGE => {
@@ -441,11 +453,12 @@ fn advice(set: &BrokerSet, now: &[ReplicaHealth], waiting: &ElectionDelay) -> St
         true => " If a learner has the newest log, restart it with `asyncLearner=false`.",
         false => "",
     };
+    let unclean = unclean_election(set, now);
     if let Some(id) = set.unclean_last.filter(|_| set.awaits_all) {
         return format!(
             " Broker {id} was the last one in sync, and has lost messages or started on a backup. Start all other \
-             replicas: the newest log will lead.{learners} Remove those that are gone (`mqadmin removeBroker`). \
-             {ALLOW_UNCLEAN} does without those, too."
+             replicas: the newest log will lead.{learners} Remove those that are gone \
+             (`mqadmin removeBroker`).{unclean}"
         );
     }
     if set.in_sync_unknown {
@@ -456,20 +469,22 @@ fn advice(set: &BrokerSet, now: &[ReplicaHealth], waiting: &ElectionDelay) -> St
         return format!(
             " The controllers compare the logs of all replicas that come within some seconds; the newest will lead, \
              once its disk takes writes. If that replica is lost, `mqadmin electMaster` chooses the next \
-             newest.{learners} {awaited}. {ALLOW_UNCLEAN} does without."
+             newest.{learners} {awaited}.{unclean}"
         );
     }
     if may.is_empty() {
         return " No replica may be elected: register one and let it ask.".to_owned();
     }
-    let is_electable = |it| matches!(it, HealthState::Alive | HealthState::DiskFull | HealthState::NoNameserver);
-    if now.iter().any(|it| may.contains(&it.id) && is_electable(it.state)) {
+    if now.iter().any(|it| may.contains(&it.id) && it.state.is_electable()) {
         let when = if waiting.paused_until_ms.is_some() { " after the pause" } else { "" };
         return format!(" A replica that may be master is alive: an election is due{when}.");
     }
     let is_stalled = |it: &ReplicaHealth| matches!(it.state, HealthState::DiskStalled { .. });
     if let Some(it) = now.iter().find(|it| may.contains(&it.id) && is_stalled(it)) {
-        return format!(" Broker {} may be master once its disk takes writes: make room on it, or mend it.", it.id);
+        return format!(
+            " Broker {} may be master once its disk takes writes: make room, or do what its log says.",
+            it.id
+        );
     }
     if let Some(it) = now.iter().find(|it| may.contains(&it.id) && it.state == HealthState::Learner) {
         return format!(" Broker {} may be master once it is restarted with `asyncLearner=false`.", it.id);
@@ -477,9 +492,21 @@ fn advice(set: &BrokerSet, now: &[ReplicaHealth], waiting: &ElectionDelay) -> St
     format!(
         " There is no master because only {} may be one (the others may lack acknowledged messages) and none of them \
          is heard. Start one of them: it is elected at once. If one runs, its log says why it is not heard, such as a \
-         refused signature (code 16). If they are lost for good, start all other replicas.{learners} Then \
-         {ALLOW_UNCLEAN} elects another and may lose acknowledged messages.",
+         refused signature (code 16). If they are lost for good, start all other replicas, and ask \
+         again.{learners}{unclean}",
         ids(&may)
+    )
+}
+
+/// The command that elects the live replica with the newest log. Empty if there is none, or if it is a learner.
+fn unclean_election(set: &BrokerSet, now: &[ReplicaHealth]) -> String {
+    let alive = now.iter().filter(|it| it.state.is_electable() || it.state == HealthState::Learner);
+    let newest = alive.max_by_key(|it| (it.log_end, it.state.is_electable(), set.tables_of(it.id), -it.id));
+    let Some(id) = newest.filter(|it| it.state.is_electable()).map(|it| it.id) else { return String::new() };
+    format!(
+        " Of the replicas that can lead now, broker {id} has the newest log. `mqadmin electMaster -a CONTROLLERS -c {} \
+         -bn {} -b {id} --unclean` elects it, and loses the acknowledged messages that it lacks.",
+        set.cluster, set.name
     )
 }
 
@@ -529,8 +556,12 @@ mod tests {
     #[test]
     fn a_learner_that_is_the_last_member_is_told_to_become_a_voter() {
         let set = BrokerSet { sync_state_set: [1].into(), ..BrokerSet::default() };
-        let told = advice(&set, &[ReplicaHealth { id: 1, state: HealthState::Learner }], &ElectionDelay::default());
-        assert!(told.contains("`asyncLearner=false`") && !told.contains(ALLOW_UNCLEAN), "{told}");
+        let told = advice(
+            &set,
+            &[ReplicaHealth { id: 1, state: HealthState::Learner, log_end: None }],
+            &ElectionDelay::default(),
+        );
+        assert!(told.contains("`asyncLearner=false`") && !told.contains("--unclean"), "{told}");
     }
 
     /// Otherwise nobody would start it while the others wait for it.
@@ -538,10 +569,11 @@ mod tests {
     fn the_last_in_sync_replica_is_named_while_the_logs_are_compared() {
         let told = |unclean_last| {
             let set = BrokerSet { in_sync_unknown: true, unclean_last, ..BrokerSet::default() };
-            advice(&set, &[], &ElectionDelay::default())
+            let alive = |(id, end)| ReplicaHealth { id, state: HealthState::Alive, log_end: Some(end) };
+            advice(&set, &[(1, (1, 900)), (3, (2, 500)), (4, (2, 400))].map(alive), &ElectionDelay::default())
         };
         let awaited = told(Some(2));
-        assert!(awaited.contains("Broker 2 has to be among them") && awaited.contains(ALLOW_UNCLEAN), "{awaited}");
+        assert!(awaited.contains("Broker 2 has to be among them") && awaited.contains("-b 3 --unclean"), "{awaited}");
         assert!(!told(None).contains("has to be among them"), "{}", told(None));
     }
 }

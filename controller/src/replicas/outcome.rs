@@ -57,9 +57,6 @@ fn null(id: &Option<BrokerId>) -> String {
 
 /// RocketMQ's whole answer to a failed election.
 pub(super) const ELECT_FAILED: &str = "Failed to elect a new master";
-/// The command that allows unclean elections, as texts for operators name it.
-pub(super) const ALLOW_UNCLEAN: &str =
-    "`mqadmin updateControllerConfig -a CONTROLLERS -k enableElectUncleanMaster -v true`";
 
 /// Why an election that a replica or an operator asked for gives no master.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -71,8 +68,8 @@ pub enum ElectFailure {
     ChosenUnable { broker_set: String, id: BrokerId },
     #[error(
         "only {} of {broker_set} may be master, because other replicas may lack acknowledged messages (a broker whose \
-         store was emptied is a new replica). Start or choose one of these. If they are lost for good, {ALLOW_UNCLEAN} \
-         allows another master, and the loss; enableElectUncleanMaster is off, so `electMaster --unclean` does not",
+         store was emptied is a new replica). Start or choose one of these. If they are lost for good, \
+         `mqadmin explain` prints the command that elects another one, and accepts the loss",
         ids(.may)
     )]
     NotInSync { broker_set: String, may: BTreeSet<BrokerId> },
@@ -141,7 +138,7 @@ pub enum Refusal {
     #[error(
         "replica {id} of {broker_set} is not in the SyncStateSet, so what it lacks would be lost. Replica {complete} \
          is alive and has every acknowledged message. Wait until {id} is in sync, or accept the loss with \
-         `mqadmin electMaster … --unclean`"
+         `mqadmin electMaster … --unclean` while `enableElectUncleanMaster` is on. That key acts on all broker sets"
     )]
     NeedlessLoss { broker_set: String, id: BrokerId, complete: BrokerId },
     #[error("elections of {broker_set} are paused until {until_ms} (milliseconds of Unix time); see `mqadmin resume`")]

@@ -189,6 +189,7 @@ fn candidate(text: &str, min_in_sync: Option<i32>) -> Result<Candidate, Box<dyn 
         electable,
         is_full: false,
         lacks_nameserver: false,
+        is_unreachable: false,
         lacks_files: false,
         zone,
     })
@@ -349,7 +350,7 @@ impl Machine {
                 "stalled" => HealthState::DiskStalled { probe_age_ms: 9_000 },
                 ms => HealthState::Silent { for_ms: ms.parse().ok() },
             };
-            Some(ReplicaHealth { id: id.parse().ok()?, state })
+            Some(ReplicaHealth { id: id.parse().ok()?, state, log_end: None })
         };
         let lives = lives.split(',').filter_map(life).collect::<Vec<_>>();
         let at = at.map(|it| 1_795_262_400_000 + it * 1_000);

@@ -33,6 +33,8 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
         let unclean =
             match (unclean(self.config), request.ext.get(UNCLEAN).is_some_and(|it| it.eq_ignore_ascii_case("true"))) {
                 (UncleanElection::Allowed, true) => UncleanElection::Ordered,
+                // The key would allow the loss in all other sets, too.
+                (UncleanElection::Forbidden, true) => UncleanElection::Allowed,
                 (configured, _) => configured,
             };
         let request: ElectMasterRequest = request.header()?;

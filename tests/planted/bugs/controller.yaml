@@ -566,3 +566,19 @@
     - file: controller/src/replicas.rs
       sound: 'set.retired.clear()'
       faulty: '()'
+
+- name: UnreachableReplicaIsElected
+  what: a replica with a wrong brokerIP1 becomes master, and clients reach none
+  test: explained::a_replica_with_a_wrong_address_is_elected_last
+  edits:
+    - file: controller/src/replicas/elect.rs
+      sound: 'b.is_unreachable.cmp(&a.is_unreachable)'
+      faulty: 'Ordering::Equal'
+
+- name: UncleanElectionNeedsKeyForAllSets
+  what: the way back for one set lets all other sets lose messages
+  test: explained::the_advised_unclean_election_needs_no_key
+  edits:
+    - file: controller/src/rpc/election.rs
+      sound: 'it.eq_ignore_ascii_case("true")'
+      faulty: 'it.is_empty()'

@@ -157,7 +157,7 @@
   edits:
     - file: controller/src/replicas/explain.rs
       after: fn is_served(
-      sound: matches!(it, Alive | DiskFull | NoNameserver | Learner | Presumed)
+      sound: it.is_electable() || matches!(it, Learner | Presumed)
       faulty: 'true'
 
 - name: JavaMasterInheritsMinimum

@@ -53,7 +53,7 @@ pub(super) const ELECT: Command = Command {
 const UNCLEAN: Opt = Opt::flag(
     "u",
     "unclean",
-    "Baton: also if the broker may lack acknowledged messages and the master is alive (needs enableElectUncleanMaster)",
+    "Baton: also if the broker may lack messages; over a live member only with enableElectUncleanMaster",
 );
 
 pub(super) const CLEAN: Command = Command {
