@@ -53,6 +53,8 @@ pub const LONGEST_ABSENCE_MS: Millis = 600_000;
 const ACTING_PERIOD: Duration = Duration::from_secs(1);
 /// Long answers of each kind that are computed at a time. Sends have the rest of the machine.
 const LONG_WORK: usize = 2;
+/// Slaves that copy the settings at a time. Without a secret anybody can claim to be one, and each gets replies.
+pub const MOST_SLAVES: usize = 32;
 /// So many topics are deleted at a time. They share the writes of the table.
 const DELETION_TASKS: usize = 256;
 
@@ -431,11 +433,17 @@ impl Broker {
         ids.iter().filter_map(|it| connections.get(it).cloned()).collect()
     }
 
-    /// Remembers the connection of a slave, so that the broker can send requests to it.
-    pub fn track_slave(&self, id: BrokerId, connection: &Arc<Connection>) {
+    /// Remembers the connection of a slave, so that the broker can send requests to it. False if there are
+    /// [`MOST_SLAVES`], and this one is not in the SyncStateSet.
+    pub fn track_slave(&self, id: BrokerId, connection: &Arc<Connection>) -> bool {
+        let is_member =
+            self.replication.required_replicas().borrow().as_ref().is_some_and(|it| it.others.contains_key(&id));
         let mut slaves = self.slaves.lock();
-        slaves.retain(|_, it| !it.is_closed());
-        slaves.insert(id, connection.clone());
+        let has_room = is_member || slaves.len() < MOST_SLAVES || slaves.contains_key(&id);
+        if has_room {
+            slaves.insert(id, connection.clone());
+        }
+        has_room
     }
 
     pub fn slave_connections(&self) -> Vec<Arc<Connection>> {
@@ -456,8 +464,8 @@ impl Broker {
     }
 
     pub fn connection_closed(&self, id: ConnectionId) {
-        let slave = self.slaves.lock().iter().find(|it| it.1.id == id).map(|it| *it.0);
-        if let Some(slave) = slave {
+        let slaves: Vec<_> = self.slaves.lock().extract_if(.., |_, it| it.id == id).collect();
+        for (slave, _) in slaves {
             self.metadata_replication.forget(&self.replication, slave, *self.metadata.versions().borrow());
         }
         if self.connections.lock().remove(&id).is_some() {

@@ -241,6 +241,8 @@ async fn accept(socket: &TcpListener, serving: Serving, connections: &TaskTracke
 
 /// What an HTTP connection costs its quota at least. The listener and the kernel work for it, too.
 const HTTP_CONNECTION: Duration = Duration::from_millis(2);
+/// How long a step of a TLS handshake waits for its quota. A handshake has two or three, and clients wait for 3 s.
+const HANDSHAKE_WAIT: Duration = Duration::from_secs(1);
 
 /// Peers can cause these log lines as often as they like.
 static BAD_CONNECTIONS: LogLimiter = LogLimiter::new();
@@ -255,7 +257,7 @@ impl Serving {
         let local = stream.local_addr().unwrap_or(self.local);
         let first = async {
             drop(share.quota().acquire_soon().await);
-            let opening = share.quota().metered(self.open(stream));
+            let opening = share.quota().metered(self.open(stream, &share));
             tokio::time::timeout(self.limits.opening.min(self.limits.idle), opening).await
         };
         let (socket, opening) = match self.until_silent(first).await {
@@ -319,7 +321,7 @@ impl Serving {
     }
 
     /// Reads the protocol of the connection, after the TLS handshake if there is one. The caller sets the deadline.
-    async fn open(&self, mut stream: TcpStream) -> io::Result<(Socket, Preface)> {
+    async fn open(&self, mut stream: TcpStream, share: &AddressShare) -> io::Result<(Socket, Preface)> {
         let opening = read_preface(&mut stream).await?;
         let peer = stream.peer_addr()?;
         // Clients only see a closed connection, so the log has to say why.
@@ -329,7 +331,10 @@ impl Serving {
         };
         match (opening.protocol, &self.tls) {
             (Protocol::Tls, Some(tls)) => {
-                let mut stream = tls.accept(Rewound { input: opening.input, stream }).await.map_err(refused)?;
+                let handshake = Box::pin(tls.accept(Rewound { input: opening.input, stream }));
+                let done = share.handshakes().throttled(HANDSHAKE_WAIT, handshake).await;
+                let too_many = || Err(io::Error::other("this address begins more handshakes than its quota allows"));
+                let mut stream = done.unwrap_or_else(too_many).map_err(refused)?;
                 let inside = read_preface(&mut stream).await?;
                 if matches!(inside.protocol, Protocol::Tls) || inside.peer.is_some() {
                     return Err(io::Error::other("TLS or a PROXY header inside TLS"));

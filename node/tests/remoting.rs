@@ -663,3 +663,16 @@ async fn a_one_way_request_takes_effect_although_its_sender_has_closed_the_conne
     server.handler.gate().add_permits(1);
     until("done", || server.handler.released.load(Ordering::SeqCst) == 1).await;
 }
+
+#[tokio::test]
+async fn a_complete_request_counts_for_its_address_and_no_longer_as_arriving() {
+    let limits = Limits { in_flight: 1, address_memory: 3 << 20, ..Limits::default() };
+    let server = Server::start(limits.clone()).await;
+    let (mut first, mut second, mut out) = (server.raw().await, server.raw().await, BytesMut::new());
+    Command::request(WAIT).with_body(vec![0; 2 << 20]).encode(&mut out);
+    first.write_all(&out).await.unwrap();
+    until("it waits", || server.handler.waiting.load(Ordering::SeqCst) == 1).await;
+    assert_eq!(limits.arriving.held(), 0);
+    let _may_be_closed = second.write_all(&out[..3 << 19]).await;
+    until("the second one is too much", || server.handler.closed.load(Ordering::SeqCst) == 1).await;
+}

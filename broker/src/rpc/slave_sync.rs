@@ -4,6 +4,7 @@
 
 use super::{Answer, LongWork, header, json, not_master, refuse, success};
 use crate::broker::Broker;
+use crate::broker::MOST_SLAVES;
 use crate::long_answers::PART;
 use crate::metadata::sync_protocol::{
     Long, MASTER_BOOT_ID, RESTORES_SECRET, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted,
@@ -51,7 +52,10 @@ pub(super) fn baton(broker: &Arc<Broker>, connection: &Arc<Connection>, command:
             || refuse(response::SYSTEM_ERROR, format!("answer {answer} has no part at {from} any more: ask anew"));
         return Reply::Now(part.map_or_else(gone, |part| success().with_body(part)));
     }
-    broker.track_slave(request.broker_id, connection);
+    if !broker.track_slave(request.broker_id, connection) {
+        let remark = format!("this master has {MOST_SLAVES} slaves; if you do not know them, set a shared secret");
+        return Reply::Now(refuse(response::SYSTEM_BUSY, remark));
+    }
     // The slave has signed its request with this secret.
     let secret = command.ext.get(RESTORES_SECRET).and_then(|_| Some(broker.config.wanted_credentials().ok()??.1));
     let broker = broker.clone();

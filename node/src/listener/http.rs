@@ -60,7 +60,7 @@ pub(super) async fn serve(
     if versions == Versions::Http1 {
         builder = builder.http1_only();
     }
-    if let Err(e) = limit.run(builder.serve_connection(io, service)).await {
+    if let Some(Err(e)) = limit.run(builder.serve_connection(io, service)).await {
         debug!(error = %e, "HTTP connection ended");
     }
 }

@@ -2,7 +2,11 @@
 //! processor time. [`super::read_limit`] bounds the length of one step, and the memory of unfinished requests.
 
 use crate::remoting::server::AddressShare;
+use std::time::Duration;
 use tokio_util::sync::CancellationToken;
+
+/// Longest wait for the quota. Prometheus gives up after that time.
+const LONGEST_WAIT: Duration = Duration::from_secs(10);
 
 /// The limits of one HTTP connection. Each of its requests has them as an extension.
 #[derive(Clone, Debug)]
@@ -21,12 +25,12 @@ impl HttpLimit {
         self.lifted.cancel();
     }
 
-    /// Runs `work` within the quota of the address, until the limits are lifted.
-    pub(super) async fn run<T>(self, work: impl Future<Output = T>) -> T {
+    /// Runs `work` within the quota of the address, until the limits are lifted. `None` after [`LONGEST_WAIT`].
+    pub(super) async fn run<T>(self, work: impl Future<Output = T>) -> Option<T> {
         let mut work = std::pin::pin!(work);
-        match self.lifted.run_until_cancelled(self.address.http().throttled(&mut work)).await {
+        match self.lifted.run_until_cancelled(self.address.http().throttled(LONGEST_WAIT, &mut work)).await {
             Some(done) => done,
-            None => work.await,
+            None => Some(work.await),
         }
     }
 }

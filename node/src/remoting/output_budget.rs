@@ -85,6 +85,9 @@ impl ConnectionBudget {
     }
 
     pub(super) fn hold(&mut self, bytes: usize) {
+        if bytes == self.held {
+            return;
+        }
         for budget in self.budget.whole.iter().chain([&self.budget]) {
             budget.held.fetch_add(bytes, Ordering::Relaxed);
             budget.held.fetch_sub(self.held, Ordering::Relaxed);

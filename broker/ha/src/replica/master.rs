@@ -352,6 +352,8 @@ impl Master {
                 self.synced_metadata.insert(slave);
                 self.metadata_behind.remove(&slave);
             }
+            // Its time begins when it connects. Anybody may have invented this id.
+            MetadataState::Behind(_) if !self.slaves.contains_key(&slave) => _ = self.synced_metadata.remove(&slave),
             MetadataState::Behind(version) => {
                 self.synced_metadata.remove(&slave);
                 let known = self.metadata_behind.entry(slave).or_insert((version, now));

@@ -201,6 +201,9 @@ fn popped_from(
 
 /// The queue may be one that its topic had when the message was popped.
 fn queue(broker: &Broker, topic: &str, group: &str, queue_id: i32) -> Result<GroupQueue, Command> {
+    if group.len() > proto::topic::MAX_RETRY_TOPIC {
+        return Err(refuse(response::INVALID_PARAMETER, format!("no group has a name of {} bytes", group.len())));
+    }
     let settings = broker.metadata.settings();
     let (name, config) = settings.topics.entry(topic).ok_or_else(|| topic_missing(topic))?;
     let queues = config.config.read_queue_nums;

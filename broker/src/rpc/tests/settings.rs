@@ -315,6 +315,20 @@ async fn operators_see_figures_settings_and_roles() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn invented_slaves_are_limited() {
+    let broker = Fixture::start().await;
+    let poll = async |broker_id| {
+        let has = SyncVersion { master_epoch: -1, settings: 0, offsets: 0 };
+        let header = SyncRequest { broker_id, has, wait: 0, takes: Packing::Plain, wants: Wanted::Whole };
+        broker.ask(request::BATON_METADATA_SYNC, &header).await.code
+    };
+    for id in (2..).take(crate::broker::MOST_SLAVES) {
+        assert_eq!(poll(id).await, response::SUCCESS);
+    }
+    assert_eq!([poll(1_000).await, poll(2).await], [response::SYSTEM_BUSY, response::SUCCESS]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slaves_poll_brings_everything_first_and_then_what_changes() {
     let broker = Fixture::start().await;
     let poll = |has| {

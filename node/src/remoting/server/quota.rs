@@ -6,7 +6,7 @@
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::ready;
+use std::task::{Poll, ready};
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
@@ -120,19 +120,20 @@ impl Quota {
         .await
     }
 
-    /// Counts the processor time of `work`, and lets each of its steps wait for the quota, however long that takes.
-    pub(crate) async fn throttled<T>(&self, work: impl Future<Output = T>) -> T {
+    /// Counts the processor time of `work`, and lets each of its steps wait for the quota. Drops the work if a step has
+    /// waited for `limit`. An overloaded server would otherwise work only for peers that have given up.
+    pub(crate) async fn throttled<T>(&self, limit: Duration, work: impl Future<Output = T>) -> Option<T> {
         let (mut work, mut delay) = (std::pin::pin!(self.metered(work)), None);
         std::future::poll_fn(|cx| {
             if delay.is_none() && self.is_exceeded() {
-                delay = Some(Box::pin(self.acquire()));
+                delay = Some(Box::pin(tokio::time::timeout(limit, self.acquire())));
             }
-            let _permit = match &mut delay {
-                Some(delay) => Some(ready!(delay.as_mut().poll(cx))),
-                None => None,
+            let permit = match &mut delay {
+                Some(delay) => ready!(delay.as_mut().poll(cx)).map(Some),
+                None => Ok(None),
             };
             delay = None;
-            work.as_mut().poll(cx)
+            if permit.is_ok() { work.as_mut().poll(cx).map(Some) } else { Poll::Ready(None) }
         })
         .await
     }
@@ -159,6 +160,15 @@ mod tests {
         assert_eq!(delay(2, &[10, 10]), 88);
         assert_eq!(delay(10, &[10]), 0);
         assert_eq!(delay(2, &[1_000]), LONGEST_DELAY.as_millis());
+    }
+
+    #[tokio::test]
+    async fn throttled_work_never_passes_the_queue() {
+        let quota = Quota::new(Arc::new(2.into()), 2);
+        let earlier = quota.acquire().await;
+        assert_eq!(quota.throttled(Duration::from_millis(1), async {}).await, None);
+        drop(earlier);
+        assert_eq!(quota.throttled(Duration::from_millis(1), async {}).await, Some(()));
     }
 
     #[tokio::test]

@@ -34,6 +34,8 @@ const OUTPUT_MOST: usize = 2 * MAX_FRAME;
 const BODIES_HIGH: usize = 2 * MAX_FRAME;
 /// So much of a header's memory does not count, in bytes. Each unanswered request counts as so much for its address.
 const USUAL_HEADER: usize = 4096;
+/// Bytes that JSON needs for one control character.
+const LONGEST_ESCAPE: usize = 6;
 
 /// The memory that a request may keep until its answer, in bytes.
 pub fn counted_size(request: &Command) -> usize {
@@ -233,9 +235,17 @@ impl Task {
         }
         let turn = self.take_turn(cx);
         self.frames.shrink();
-        self.of_address.hold(self.unanswered() * USUAL_HEADER + self.frames.arrived());
+        self.count_requests();
         self.requests.end();
         turn
+    }
+
+    /// Tells the budgets what the requests of this connection take now.
+    fn count_requests(&mut self) {
+        let arrived = self.frames.arrived();
+        self.of_address.hold(self.unanswered() * USUAL_HEADER + self.bodies + arrived);
+        // What one address has beyond its own limit must not close the connections of others.
+        self.arriving.hold(if arrived < SMALL_REQUEST || self.address_is_full() { 0 } else { arrived });
     }
 
     fn take_turn(&mut self, cx: &mut Context<'_>) -> Result<(), CloseReason> {
@@ -320,19 +330,17 @@ impl Task {
     /// Whether the memory suffices for what has arrived of an incomplete request.
     fn may_arrive(&mut self, cx: &mut Context<'_>) -> bool {
         let arrived = self.frames.arrived();
-        if arrived < SMALL_REQUEST {
-            if self.incomplete.take().is_some() {
-                self.arriving.hold(0);
-            }
+        if arrived < SMALL_REQUEST || self.connection.is_trusted() {
+            self.incomplete = None;
             return true;
         }
-        self.arriving.hold(arrived);
+        self.count_requests();
         if arrived >= LARGE_REQUEST && (self.address_is_full() || self.arriving.is_far_exceeded()) {
             return false;
         }
         let incomplete = self.incomplete.get_or_insert_with(|| Idle::new(self.incomplete_for));
         while incomplete.poll(cx).is_ready() {
-            if self.arriving.is_exhausted() {
+            if self.arriving.is_exhausted() || self.of_address.is_exhausted() {
                 return false;
             }
         }
@@ -421,9 +429,11 @@ impl Task {
         if asked.one_way {
             return;
         }
-        let (at, size) = (self.frames.output.len(), answer.body.len());
+        // A header may repeat what the peer has sent.
+        let header = answer.header_memory().saturating_sub(USUAL_HEADER) * LONGEST_ESCAPE;
+        let (at, size) = (self.frames.output.len(), header + answer.body.len());
         let has_room = self.share.admits(size) && (at < OUTPUT_MOST || size < SMALL_REQUEST);
-        let answer = if has_room { answer } else { self.no_room(&answer) };
+        let answer = if has_room { answer } else { self.no_room(size) };
         self.requests.count_answer(self.handler.is_exempt(asked.code, Some(&answer)), answer.body.len());
         crate::task::copying(answer.body.len(), || answer.answering(asked.opaque).encode(&mut self.frames.output));
         let size = self.frames.output.len() - at;
@@ -435,8 +445,7 @@ impl Task {
         self.share.hold_at_least(self.frames.output.len());
     }
 
-    fn no_room(&self, answer: &Command) -> Command {
-        let size = answer.body.len();
+    fn no_room(&self, size: usize) -> Command {
         BUSY.log(|suppressed| {
             let peer = self.connection.peer;
             warn!(

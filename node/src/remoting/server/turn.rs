@@ -37,6 +37,8 @@ struct Shared {
     long_work: Arc<Quota>,
     /// So has HTTP. Requests for metrics would otherwise delay the heartbeats of a broker on the same host.
     http: Quota,
+    /// And so have TLS handshakes, which fail if they wait for long.
+    handshakes: Quota,
     http_reads: ReadSchedule,
     http_connections: Semaphore,
     memory: Arc<OutputBudget>,
@@ -54,6 +56,7 @@ impl AddressShare {
             quota: quota(),
             long_work,
             http: quota(),
+            handshakes: quota(),
             http_reads: ReadSchedule::default(),
             http_connections: Semaphore::new(HTTP_CONNECTIONS),
             memory,
@@ -81,6 +84,10 @@ impl AddressShare {
 
     pub(crate) fn http(&self) -> &Quota {
         &self.0.http
+    }
+
+    pub(crate) fn handshakes(&self) -> &Quota {
+        &self.0.handshakes
     }
 
     pub(crate) fn http_reads(&self) -> ReadSchedule {
