@@ -169,6 +169,17 @@ impl Group {
     }
 }
 
+/// A Raft thread must not close its RocksDB while the process ends, and destroys RocksDB's static objects.
+impl Drop for Group {
+    fn drop(&mut self) {
+        for (running, stop) in self.running.drain(..).flatten() {
+            stop.cancel();
+            let _may_have_failed =
+                tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(running.finished()));
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_master_is_replaced_though_the_leader_died_before() {
     let mut group = Group::start().await;

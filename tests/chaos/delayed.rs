@@ -124,10 +124,13 @@ fn a_switchover_repeats_no_delivery_and_keeps_the_last_offset() {
         let new: Vec<String> = (first..first + 100).map(|i| format!("message {i}")).collect();
         new.iter().for_each(|it| send(&cluster, it, 1));
         wanted.extend(new.iter().cloned());
+        let leader = &cluster.controllers[cluster.wait_leader()].address;
         let offset = wait_for("deliveries begin", TIMEOUT, || Some(end()).filter(|it| *it > begin));
         let committed = queries::commit_offset(&master.address, "billing", "orders", 0, offset);
         assert_eq!(committed.expect("an answer").code, queries::OK);
-        let has_switched = cluster.mqadmin(&["switchover", "-b", BROKER_SET]).status.success();
+        // Slaves would copy the offset by themselves while `mqadmin` starts.
+        let switchover = Command::request(proto::code::request::BATON_SWITCHOVER).with_ext("brokerName", BROKER_SET);
+        let has_switched = call(leader, switchover, TIMEOUT).is_ok_and(|it| it.code == queries::OK);
         let successor = cluster.wait_whole().master_address;
         let found = wait_delivered(&cluster, "orders", &wanted);
         let stored = queries::queue_end(&successor, "SCHEDULE_TOPIC_XXXX", 0);

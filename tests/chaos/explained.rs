@@ -85,7 +85,12 @@ fn a_replica_with_a_wrong_address_is_elected_last() {
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, ..ClusterSpec::default() });
     let wrong = "127.0.0.2";
     cluster.brokers[2].set_keys(&[&format!("brokerIP1={wrong}"), "bindAddress=127.0.0.1", "brokerElectionPriority=1"]);
-    cluster.start_in_order();
+    cluster.nameservers[0].start();
+    cluster.controllers[0].start();
+    for broker in 0..3 {
+        cluster.brokers[broker].start();
+        cluster.wait_master();
+    }
     let explain = |cluster: &Cluster| cluster.mqadmin_says(&["explain", "-b", BROKER_SET]);
     wait_until("the controllers know of it", TIMEOUT, || {
         cluster.wait_replicas().in_sync.len() == 3 && explain(&cluster).contains("not reachable at its address")

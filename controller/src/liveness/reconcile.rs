@@ -213,8 +213,12 @@ impl MonitoredSet {
         };
         let is_alive = |(id, it): &(&BrokerId, &ReplicaStatus)| it.is_fresh(now, leading_since) || is_starting(id, it);
         let alive = self.statuses.iter().filter(|it| !it.1.is_learner).filter(is_alive);
-        let candidate = |(id, it): (&BrokerId, &ReplicaStatus)| Candidate {
-            id: *id,
+        alive.map(|(id, it)| self.candidate(now, *id, it)).collect()
+    }
+
+    pub(super) fn candidate(&self, now: Millis, id: BrokerId, it: &ReplicaStatus) -> Candidate {
+        Candidate {
+            id,
             epoch: it.epoch,
             promised: it.promised,
             max_offset: it.max_offset,
@@ -226,8 +230,7 @@ impl MonitoredSet {
             is_unreachable: self.is_unreachable(now, it),
             lacks_files: self.lacks_files(it),
             zone: self.zone_of(it),
-        };
-        alive.map(candidate).collect()
+        }
     }
 
     /// The learners that no election waits for. One whose log is newer than all others may be the only replica with

@@ -18,8 +18,12 @@ impl Liveness {
                 other => other,
             },
         };
-        let log_end = |id| set.statuses.get(id).map(|it| (it.epoch, it.max_offset));
-        set.view.replicas.keys().map(|id| ReplicaHealth { id: *id, state: state(*id), log_end: log_end(id) }).collect()
+        let candidate = |id| set.statuses.get(&id).map(|it| set.candidate(now, id, it));
+        set.view
+            .replicas
+            .keys()
+            .map(|id| ReplicaHealth { id: *id, state: state(*id), candidate: candidate(*id) })
+            .collect()
     }
 
     /// Whether clients can write to a set, as far as this controller knows: its master lives and has begun its epoch.

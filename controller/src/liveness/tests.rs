@@ -144,7 +144,9 @@ enum Step {
     /// Whether clients can write to the set.
     Served,
     /// Which id a new replica gets, and how long it has to wait for that.
-    FreeId,
+    FreeId {
+        has_past: Option<bool>,
+    },
     Closed {
         connection: u64,
     },
@@ -312,7 +314,9 @@ impl goldenscript::Runner for Table {
                 return Ok(format!("{:?}", self.liveness.lease_until(self.now, "a", *chosen)));
             }
             Step::Served => return Ok(format!("{}", self.liveness.is_served(self.now, "a"))),
-            Step::FreeId => return Ok(format!("{:?}", self.liveness.first_free_id(self.now, "a", false))),
+            Step::FreeId { has_past } => {
+                return Ok(format!("{:?}", self.liveness.first_free_id(self.now, "a", *has_past == Some(true))));
+            }
             Step::IndirectCheck { wait } => {
                 self.liveness.settings.indirect_check_wait = *wait;
                 return Ok(String::new());

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// A live replica, as its heartbeats describe it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(Default))]
 pub struct Candidate {
     pub id: BrokerId,
     /// The newest epoch in its log, −1 if there is none.
@@ -33,6 +34,13 @@ pub struct Candidate {
     pub lacks_files: bool,
     #[serde(default)]
     pub zone: Zone,
+}
+
+impl Candidate {
+    /// The greater one belongs to the newer log.
+    pub(super) fn log_end(&self) -> (Epoch, Offset) {
+        (self.epoch, self.max_offset)
+    }
 }
 
 /// Where a candidate is, compared with the old master (`brokerZone`).

@@ -38,9 +38,10 @@ fn check(set: Option<&BrokerSet>, command: &Clean) -> Result<(), Refusal> {
         None => Ok(()),
         Some(ids) => match ids.intersection(&command.alive).next() {
             Some(id) if spares => Err(Refusal::CleanLiveReplica { broker_set, id: *id }),
-            _ if set.is_some_and(|it| it.needs_one_of(ids, &command.alive)) => {
-                Err(Refusal::CleanLastInSync { broker_set, ids: ids.clone() })
-            }
+            _ if set.is_some_and(|it| it.needs_one_of(ids, &command.alive)) => Err(Refusal::CleanLastInSync {
+                broker_set,
+                ids: set.map(BrokerSet::complete_replicas).unwrap_or_default(),
+            }),
             _ => Ok(()),
         },
     }

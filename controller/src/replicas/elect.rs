@@ -62,8 +62,9 @@ impl BrokerSet {
     /// one (S7).
     fn groups(&self, elect: &Elect) -> Vec<(Eligibility, BTreeSet<BrokerId>)> {
         let all = self.replicas.keys().copied().collect();
+        let unclean = if elect.passed_over().is_some() { UncleanElection::Forbidden } else { elect.unclean };
         if self.in_sync_unknown {
-            let may_elect = elect.unclean != UncleanElection::Forbidden || self.has_awaited_logs(elect);
+            let may_elect = unclean != UncleanElection::Forbidden || self.has_awaited_logs(elect);
             return may_elect.then_some((Eligibility::NewestLog, all)).into_iter().collect();
         }
         let is_alive = |ids: &BTreeSet<BrokerId>| elect.alive.iter().any(|it| ids.contains(&it.id));
@@ -71,7 +72,7 @@ impl BrokerSet {
         if !is_alive(&self.sync_state_set) || elect.designated().is_some() {
             groups.push((Eligibility::FormerMember, self.eligible.clone()));
         }
-        let may_lose_messages = match elect.unclean {
+        let may_lose_messages = match unclean {
             UncleanElection::Forbidden => false,
             // A live replica that has every acknowledged message may not be electable yet. It soon is, or its timeout
             // ends.
@@ -163,12 +164,22 @@ impl BrokerSet {
 
     /// How a replica's topics, groups and users compare with those of the others. They can change while no message
     /// arrives, so equal logs say nothing about them (S13).
-    pub(super) fn tables_of(&self, id: BrokerId) -> Ordering {
+    fn tables_of(&self, id: BrokerId) -> Ordering {
         match self.unclean_last == Some(id) {
             true if self.last_lacks_tables => Ordering::Less,
             true => Ordering::Greater,
             false => Ordering::Equal,
         }
+    }
+}
+
+impl Elect {
+    /// A live replica with a newer log than the chosen one, unless the operator has ordered that loss. It may have
+    /// returned since `explain` has printed the command.
+    fn passed_over(&self) -> Option<BrokerId> {
+        let chosen = self.alive.iter().find(|it| Some(it.id) == self.designated())?;
+        let newer = self.alive.iter().find(|it| it.log_end() > chosen.log_end())?;
+        (self.unclean == UncleanElection::Allowed).then_some(newer.id)
     }
 }
 
@@ -305,6 +316,9 @@ impl BrokerSet {
         let is_able = |id: BrokerId| command.alive.iter().any(|it| it.id == id && it.electable);
         let chosen = command.designated();
         let lacks_members = chosen.is_some() || !command.alive.iter().any(|it| may.contains(&it.id));
+        if let Some(newer) = command.passed_over().filter(|_| chosen.is_some_and(is_able)) {
+            return ElectFailure::OlderLog { broker_set, newer };
+        }
         match chosen.filter(|id| !is_able(*id)) {
             Some(id) => ElectFailure::ChosenUnable { broker_set, id },
             None if self.in_sync_unknown => ElectFailure::InSyncUnknown { broker_set },

@@ -3,12 +3,13 @@
 //! Times are in UTC, so that the texts of several controllers can be compared with each other and with graphs.
 
 use super::broker_set::BrokerSet;
-use super::candidate::{CandidateReport, CandidateResult, Eligibility};
+use super::candidate::{Candidate, CandidateReport, CandidateResult, Eligibility};
 use super::cause::{Cause, FAILED_DISK_AGE, MovedBy};
+use super::elect::Order;
 use super::event_log::{Event, EventKind, Operation, RoleChange, SetChangeCause};
 use super::outcome::ids;
 use jiff::Timestamp;
-use proto::{BrokerId, Epoch, Offset};
+use proto::{BrokerId, Epoch};
 use std::collections::BTreeSet;
 
 /// What the leader knows at present of a replica's process.
@@ -16,8 +17,8 @@ use std::collections::BTreeSet;
 pub struct ReplicaHealth {
     pub id: BrokerId,
     pub state: HealthState,
-    /// The last epoch of its log and the log's end, by its last heartbeat.
-    pub log_end: Option<(Epoch, Offset)>,
+    /// What an election would compare, by its last heartbeat.
+    pub candidate: Option<Candidate>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -498,11 +499,17 @@ fn advice(set: &BrokerSet, now: &[ReplicaHealth], waiting: &ElectionDelay) -> St
     )
 }
 
-/// The command that elects the live replica with the newest log. Empty if there is none, or if it is a learner.
+/// The command that elects the live replica with the newest log. Empty if there is none, if it is a learner, or if the
+/// controllers will soon elect a master by themselves.
 fn unclean_election(set: &BrokerSet, now: &[ReplicaHealth]) -> String {
-    let alive = now.iter().filter(|it| it.state.is_electable() || it.state == HealthState::Learner);
-    let newest = alive.max_by_key(|it| (it.log_end, it.state.is_electable(), set.tables_of(it.id), -it.id));
-    let Some(id) = newest.filter(|it| it.state.is_electable()).map(|it| it.id) else { return String::new() };
+    let all = |is: fn(HealthState) -> bool| now.iter().filter(move |it| is(it.state)).flat_map(|it| &it.candidate);
+    let Some(newest) = set.best(all(HealthState::is_electable), Order::Log) else { return String::new() };
+    let has_last = set.unclean_last.is_none_or(|id| all(HealthState::is_electable).any(|it| it.id == id));
+    let is_due = set.in_sync_unknown && !set.awaits_all && has_last && (newest.epoch > 0 || newest.max_offset > 0);
+    if is_due || all(|it| it == HealthState::Learner).any(|it| it.log_end() > newest.log_end()) {
+        return String::new();
+    }
+    let id = newest.id;
     format!(
         " Of the replicas that can lead now, broker {id} has the newest log. `mqadmin electMaster -a CONTROLLERS -c {} \
          -bn {} -b {id} --unclean` elects it, and loses the acknowledged messages that it lacks.",
@@ -558,7 +565,7 @@ mod tests {
         let set = BrokerSet { sync_state_set: [1].into(), ..BrokerSet::default() };
         let told = advice(
             &set,
-            &[ReplicaHealth { id: 1, state: HealthState::Learner, log_end: None }],
+            &[ReplicaHealth { id: 1, state: HealthState::Learner, candidate: None }],
             &ElectionDelay::default(),
         );
         assert!(told.contains("`asyncLearner=false`") && !told.contains("--unclean"), "{told}");
@@ -569,11 +576,15 @@ mod tests {
     fn the_last_in_sync_replica_is_named_while_the_logs_are_compared() {
         let told = |unclean_last| {
             let set = BrokerSet { in_sync_unknown: true, unclean_last, ..BrokerSet::default() };
-            let alive = |(id, end)| ReplicaHealth { id, state: HealthState::Alive, log_end: Some(end) };
-            advice(&set, &[(1, (1, 900)), (3, (2, 500)), (4, (2, 400))].map(alive), &ElectionDelay::default())
+            let alive = |(id, epoch, max_offset)| {
+                let candidate = Candidate { id, epoch, max_offset, is_unreachable: id == 3, ..Candidate::default() };
+                ReplicaHealth { id, state: HealthState::Alive, candidate: Some(candidate) }
+            };
+            advice(&set, &[(1, 1, 900), (3, 2, 500), (4, 2, 500), (5, 2, 400)].map(alive), &ElectionDelay::default())
         };
         let awaited = told(Some(2));
-        assert!(awaited.contains("Broker 2 has to be among them") && awaited.contains("-b 3 --unclean"), "{awaited}");
+        assert!(awaited.contains("Broker 2 has to be among them") && awaited.contains("-b 4 --unclean"), "{awaited}");
+        assert!(!told(None).contains("--unclean"), "the controllers need no help");
         assert!(!told(None).contains("has to be among them"), "{}", told(None));
     }
 }

@@ -83,6 +83,8 @@ pub enum ElectFailure {
          that are not running"
     )]
     InSyncUnknown { broker_set: String },
+    #[error("replica {newer} of {broker_set} is alive and has a newer log; `mqadmin explain` says what to do now")]
+    OlderLog { broker_set: String, newer: BrokerId },
 }
 
 /// Formats replicas, as in `{1, 3}`.

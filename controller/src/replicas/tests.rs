@@ -350,7 +350,8 @@ impl Machine {
                 "stalled" => HealthState::DiskStalled { probe_age_ms: 9_000 },
                 ms => HealthState::Silent { for_ms: ms.parse().ok() },
             };
-            Some(ReplicaHealth { id: id.parse().ok()?, state, log_end: None })
+            let id = id.parse().ok()?;
+            Some(ReplicaHealth { id, state, candidate: Some(Candidate { id, ..Candidate::default() }) })
         };
         let lives = lives.split(',').filter_map(life).collect::<Vec<_>>();
         let at = at.map(|it| 1_795_262_400_000 + it * 1_000);

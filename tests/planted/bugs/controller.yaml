@@ -96,7 +96,7 @@
   edits:
     - file: controller/src/replicas/elect.rs
       after: 'let may_lose_messages = match'
-      sound: 'elect.unclean'
+      sound: 'unclean'
       faulty: 'if elect.unclean == UncleanElection::Allowed { UncleanElection::Ordered } else { elect.unclean }'
 
 - name: UncleanLastMemberLeadsUncompared
@@ -505,7 +505,7 @@
 
 - name: LostIdMissesTheElection
   what: a replica that has lost its id gets a new one only after new controllers have elected another
-  test: lost_metadata::new_controllers_elect_the_newest_log_although_it_has_lost_its_id
+  test: liveness::tests::scripts::a_new_replica_gets_no_id_of_a_set_with_lost_metadata_before_its_election
   edits:
     - file: controller/src/liveness/lost_metadata.rs
       sound: 'if has_past { quiet } else { late }'
@@ -582,3 +582,11 @@
     - file: controller/src/rpc/election.rs
       sound: 'it.eq_ignore_ascii_case("true")'
       faulty: 'it.is_empty()'
+
+- name: OldAdvicePassesOverNewerLog
+  what: electMaster --unclean elects an older log although a newer one has returned
+  test: replicas::tests::scripts::an_unclean_election_passes_over_no_newer_log_unless_ordered
+  edits:
+    - file: controller/src/replicas/elect.rs
+      sound: 'it.log_end() > chosen.log_end()'
+      faulty: 'false'

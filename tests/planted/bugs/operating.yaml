@@ -510,7 +510,7 @@
       sound: 'heartbeat.is_stalled(settings) || heartbeat.is_learner'
       faulty: 'heartbeat.is_stalled(settings)'
     - file: controller/src/replicas/elect.rs
-      sound: 'elect.unclean != UncleanElection::Forbidden'
+      sound: 'unclean != UncleanElection::Forbidden'
       faulty: 'true'
 
 - name: ReplicaWithoutOldFilesIsElected
