@@ -456,7 +456,9 @@ impl Broker {
         /// Producers to look at, so that a large group of strangers takes no time.
         const TRIES: usize = 16;
         let some = self.clients.lock().some_producers(group, TRIES, rand::random_range(0..usize::MAX));
-        some.into_iter().find_map(|(id, user)| {
+        // One user's thousands of connections must not hide the real producers.
+        let others = std::iter::once_with(|| self.clients.lock().producer_of_each_user(group)).flatten();
+        some.into_iter().chain(others).find_map(|(id, user)| {
             let connection = self.connections.lock().get(&id).cloned()?;
             let from = connection.source.ip();
             self.access_control.may_write(self, &user, topic, from).then_some(connection)

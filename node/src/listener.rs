@@ -333,9 +333,10 @@ impl Serving {
             (Protocol::Tls, Some(tls)) => {
                 let handshake = Box::pin(tls.accept(Rewound { input: opening.input, stream }));
                 let done = share.handshakes().throttled(HANDSHAKE_WAIT, handshake).await;
-                let too_many = || Err(io::Error::other("this address begins more handshakes than its quota allows"));
-                let mut stream = done.unwrap_or_else(too_many).map_err(refused)?;
-                let inside = read_preface(&mut stream).await?;
+                let too_many = || refused(io::Error::other("this address begins too many handshakes for its quota"));
+                let mut stream = done.ok_or_else(too_many)?.map_err(refused)?;
+                let inside = share.handshakes().throttled(self.limits.opening, read_preface(&mut stream)).await;
+                let inside = inside.ok_or_else(too_many)??;
                 if matches!(inside.protocol, Protocol::Tls) || inside.peer.is_some() {
                     return Err(io::Error::other("TLS or a PROXY header inside TLS"));
                 }

@@ -1,5 +1,6 @@
 //! A TCP connection with or without TLS, and a stream whose first bytes were already read.
 
+use crate::tls::transport::Transport;
 use bytes::{Buf, BytesMut};
 use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
@@ -22,7 +23,7 @@ pub fn source_towards(peer: SocketAddr) -> Option<IpAddr> {
 /// A TCP connection, plain or inside TLS.
 pub enum Socket {
     Plain(TcpStream),
-    Tls(Box<TlsStream<Rewound<TcpStream>>>),
+    Tls(Box<TlsStream<Transport>>),
 }
 
 /// A stream whose first bytes were already read. Readers get `input` first, then the rest of the stream.
@@ -36,7 +37,7 @@ impl Socket {
     pub fn has_unread(&self) -> bool {
         let stream = match self {
             Socket::Plain(it) => it,
-            Socket::Tls(it) => &it.get_ref().0.stream,
+            Socket::Tls(it) => it.get_ref().0.writer().as_ref(),
         };
         socket2::SockRef::from(stream).peek(&mut [MaybeUninit::uninit()]).is_ok_and(|count| count > 0)
     }
@@ -52,7 +53,10 @@ impl AsyncRead for Socket {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Socket::Plain(it) => Pin::new(it).poll_read(cx, buf),
-            Socket::Tls(it) => Pin::new(it).poll_read(cx, buf),
+            Socket::Tls(it) => {
+                it.get_mut().0.reader_mut().restart();
+                Pin::new(it).poll_read(cx, buf)
+            }
         }
     }
 }

@@ -7,6 +7,7 @@ mod client;
 mod files;
 mod server;
 mod settings;
+pub(crate) mod transport;
 
 pub use client::ClientTls;
 pub use server::ServerTls;

@@ -31,6 +31,9 @@ const PEER: i32 = 7;
 const SEND_AWAY: i32 = 8;
 /// Like [`WAIT`], and goes on after the end of its connection.
 const COMMIT: i32 = 9;
+/// The answer has the body as its remark, or as a field.
+const AS_REMARK: i32 = 10;
+const AS_FIELD: i32 = 11;
 
 #[derive(Default)]
 struct Scripted {
@@ -62,6 +65,8 @@ impl Handler for Scripted {
                     Command::response(0).with_body(size.map_or(request.body, |size| vec![0; size].into()))
                 }))
             }
+            AS_REMARK => Reply::Now(Command::error(13, String::from_utf8_lossy(&request.body))),
+            AS_FIELD => Reply::Now(Command::response(0).with_ext("n", String::from_utf8_lossy(&request.body))),
             SEEN => Reply::Now(Command::response(0).with_body(self.seen.lock().join(","))),
             ASK_BACK => {
                 let connection = Arc::clone(connection);
@@ -675,4 +680,13 @@ async fn a_complete_request_counts_for_its_address_and_no_longer_as_arriving() {
     assert_eq!(limits.arriving.held(), 0);
     let _may_be_closed = second.write_all(&out[..3 << 19]).await;
     until("the second one is too much", || server.handler.closed.load(Ordering::SeqCst) == 1).await;
+}
+
+#[tokio::test]
+async fn no_answer_has_a_header_that_would_make_the_peer_hang_up() {
+    let (server, client) = (Server::start(Limits::default()).await, client());
+    for (code, answered) in [(AS_REMARK, 13), (AS_FIELD, 1)] {
+        let request = Command::request(code).with_body("€".repeat(1 << 20));
+        assert_eq!(client.call(&server.address(), request, LONG).await.unwrap().code, answered);
+    }
 }

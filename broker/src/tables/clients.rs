@@ -283,6 +283,12 @@ impl ClientTable {
         some
     }
 
+    /// The newest producer of each user in a group.
+    pub fn producer_of_each_user(&self, group: &str) -> Vec<(ConnectionId, Arc<str>)> {
+        let (members, mut users) = (self.producers.get(group).into_iter().flatten(), BTreeSet::new());
+        members.rev().filter(|it| users.insert(&it.1.user)).map(|(id, client)| (*id, client.user.clone())).collect()
+    }
+
     /// The connections of a client, whatever groups it is in. There may be several, as its id need not be unique and an
     /// old connection may not be known to be lost yet.
     pub fn connections_of(&self, client_id: &str) -> Vec<ConnectionId> {

@@ -31,6 +31,10 @@ pub(super) async fn read_preface(stream: &mut (impl AsyncRead + Unpin)) -> io::R
                 if stream.read_buf(&mut opening.input).await? == 0 {
                     return Err(io::ErrorKind::UnexpectedEof.into());
                 }
+                // Inside TLS each byte may be costly, and the quota applies between two steps.
+                if matches!(sniff(&opening.input), Sniffed::NeedMore) {
+                    tokio::task::yield_now().await;
+                }
                 continue;
             }
             // Only the first header counts. The client itself may have sent a second one, with any address.

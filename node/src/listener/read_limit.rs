@@ -34,15 +34,15 @@ impl ReadSchedule {
 pub(super) struct LimitedReader<R> {
     reader: R,
     lifted: CancellationToken,
-    /// Bytes that may still be read without a new period.
-    left: usize,
+    /// Whether a period has begun. It allows one read, however short: inside TLS a few bytes may be costly.
+    may_read: bool,
     schedule: ReadSchedule,
     pause: Option<BoxFuture<'static, ()>>,
 }
 
 impl<R> LimitedReader<R> {
     pub(super) fn new(reader: R, lifted: CancellationToken, schedule: ReadSchedule) -> LimitedReader<R> {
-        LimitedReader { reader, lifted, left: 0, schedule, pause: None }
+        LimitedReader { reader, lifted, may_read: false, schedule, pause: None }
     }
 }
 
@@ -53,20 +53,20 @@ impl<R: AsyncRead + Unpin> AsyncRead for LimitedReader<R> {
         if lifted.is_cancelled() {
             return Pin::new(&mut this.reader).poll_read(cx, out);
         }
-        if this.left == 0 {
+        if !this.may_read {
             let pause = || {
                 tokio::time::timeout_at(this.schedule.reserve(Instant::now()), lifted.clone().cancelled_owned())
                     .map(drop)
                     .boxed()
             };
             ready!(this.pause.get_or_insert_with(pause).poll_unpin(cx));
-            (this.left, this.pause) = (BYTES, None);
+            (this.may_read, this.pause) = (true, None);
         }
-        let mut part = ReadBuf::new(out.initialize_unfilled_to(this.left.min(out.remaining())));
+        let mut part = ReadBuf::new(out.initialize_unfilled_to(BYTES.min(out.remaining())));
         ready!(Pin::new(&mut this.reader).poll_read(cx, &mut part))?;
         let read = part.filled().len();
         out.advance(read);
-        this.left -= read;
+        this.may_read = false;
         Poll::Ready(Ok(()))
     }
 }

@@ -1,6 +1,7 @@
 //! TLS for the connections that a process opens: which servers it trusts, and which certificate it shows.
 
 use super::files::{ConfiguredFile, identity};
+use super::transport::transport;
 use super::{Settings, TlsError, provider};
 use crate::log_limiter::LogLimiter;
 use crate::socket::{Rewound, Socket};
@@ -59,7 +60,7 @@ impl ClientTls {
     pub async fn connect(&self, stream: TcpStream, address: &str) -> io::Result<Socket> {
         let host = address.rsplit_once(':').map_or(address, |it| it.0).trim_matches(['[', ']']);
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        let stream = Rewound { input: BytesMut::new(), stream };
+        let stream = transport(Rewound { input: BytesMut::new(), stream });
         let stream = TlsConnector::from(self.config()).connect(name, stream).await?;
         Ok(Socket::Tls(Box::new(TlsStream::Client(stream))))
     }

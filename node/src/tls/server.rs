@@ -1,6 +1,7 @@
 //! TLS for the connections that a process accepts: which certificate it shows, and which clients it lets in.
 
 use super::files::{ConfiguredFile, Identity, identity};
+use super::transport::{Transport, transport};
 use super::{ClientAuth, Mode, Settings, TlsError, provider};
 use crate::socket::Rewound;
 use arc_swap::ArcSwapOption;
@@ -48,11 +49,11 @@ impl ServerTls {
     }
 
     /// Does the TLS handshake. The caller sets the deadline. Fails if there is no certificate.
-    pub(crate) async fn accept(&self, stream: Rewound<TcpStream>) -> io::Result<TlsStream<Rewound<TcpStream>>> {
+    pub(crate) async fn accept(&self, stream: Rewound<TcpStream>) -> io::Result<TlsStream<Transport>> {
         let config = self.config.load_full();
         let config =
             config.ok_or_else(|| io::Error::other("TLS without `tls.server.certPath` and `tls.server.keyPath`"))?;
-        Ok(TlsStream::Server(TlsAcceptor::from(config).accept(stream).await?))
+        Ok(TlsStream::Server(TlsAcceptor::from(config).accept(transport(stream)).await?))
     }
 
     /// Uses renewed files for new connections. Never returns. Certificate and key are replaced one after the other, and

@@ -230,3 +230,13 @@ fn some_producers_come_from_all_parts_of_a_group() {
     assert_eq!(some(64, 39)[..2], [39, 0]);
     assert!(table.some_producers("Q", 4, 7).is_empty());
 }
+
+#[test]
+fn the_producers_of_one_user_do_not_hide_those_of_another() {
+    let mut table = ClientTable::default();
+    for connection in 0..1_000 {
+        let user = if connection == 7 { "orders" } else { "stranger" };
+        table.register_producer("P", connection, Client { user: user.into(), ..client("a", 0) });
+    }
+    assert_eq!(table.producer_of_each_user("P"), [(999, "stranger".into()), (7, "orders".into())]);
+}

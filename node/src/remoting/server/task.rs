@@ -10,12 +10,13 @@ use crate::remoting::graceful_close::GracefulClose;
 use crate::remoting::idle::Idle;
 use crate::remoting::output_budget::ConnectionBudget;
 use crate::socket::Socket;
+use crate::tls::transport::LONGEST_READ;
 use bytes::BytesMut;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use proto::code::response;
-use proto::command::MAX_FRAME;
+use proto::command::{MAX_FRAME, MAX_LONG_HEADER};
 use proto::{Command, FrameError};
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -34,6 +35,8 @@ const OUTPUT_MOST: usize = 2 * MAX_FRAME;
 const BODIES_HIGH: usize = 2 * MAX_FRAME;
 /// So much of a header's memory does not count, in bytes. Each unanswered request counts as so much for its address.
 const USUAL_HEADER: usize = 4096;
+/// A remark is cut after so many bytes.
+const LONGEST_REMARK: usize = 16 * 1024;
 /// Bytes that JSON needs for one control character.
 const LONGEST_ESCAPE: usize = 6;
 
@@ -290,11 +293,17 @@ impl Task {
             if self.handle_arrived()? == Reading::Full {
                 return Ok(Reading::Full);
             }
-            match self.frames.poll_read(cx) {
-                Poll::Ready(read) => read?,
-                Poll::Pending => return Ok(Reading::NoMoreInput),
+            let began = std::time::Instant::now();
+            let has_read = self.frames.poll_read(cx)?.is_ready();
+            if has_read {
+                self.idle.touch();
             }
-            self.idle.touch();
+            if began.elapsed() > LONGEST_READ {
+                break;
+            }
+            if !has_read {
+                return Ok(Reading::NoMoreInput);
+            }
         }
         self.handle_arrived()?;
         self.requests.repeat(cx);
@@ -421,7 +430,7 @@ impl Task {
         }
     }
 
-    fn write(&mut self, answer: Command, asked: RequestInfo) {
+    fn write(&mut self, mut answer: Command, asked: RequestInfo) {
         if self.handler.is_exempt(asked.code, None) && !self.handler.is_exempt(asked.code, Some(&answer)) {
             // The request has counted as exempt. Its refusal has to outweigh that.
             self.requests.count_against(2);
@@ -430,16 +439,22 @@ impl Task {
             return;
         }
         // A header may repeat what the peer has sent.
+        if let Some(remark) = &mut answer.remark {
+            remark.truncate(remark.floor_char_boundary(LONGEST_REMARK));
+        }
         let header = answer.header_memory().saturating_sub(USUAL_HEADER) * LONGEST_ESCAPE;
         let (at, size) = (self.frames.output.len(), header + answer.body.len());
         let has_room = self.share.admits(size) && (at < OUTPUT_MOST || size < SMALL_REQUEST);
         let answer = if has_room { answer } else { self.no_room(size) };
-        self.requests.count_answer(self.handler.is_exempt(asked.code, Some(&answer)), answer.body.len());
-        crate::task::copying(answer.body.len(), || answer.answering(asked.opaque).encode(&mut self.frames.output));
+        let body = answer.body.len();
+        self.requests.count_answer(self.handler.is_exempt(asked.code, Some(&answer)), body);
+        crate::task::copying(body, || answer.answering(asked.opaque).encode(&mut self.frames.output));
         let size = self.frames.output.len() - at;
-        if size > MAX_FRAME {
+        // The peer would close the connection. That of a slave carries the requests of all its clients.
+        let most = MAX_FRAME.min(body + MAX_LONG_HEADER);
+        if size > most {
             self.frames.output.truncate(at);
-            let why = format!("the answer has {size} bytes, and peers read {MAX_FRAME} at most: ask for less");
+            let why = format!("the answer has {size} bytes, and peers read {most} at most: ask for less");
             Command::error(response::SYSTEM_ERROR, why).answering(asked.opaque).encode(&mut self.frames.output);
         }
         self.share.hold_at_least(self.frames.output.len());
