@@ -213,6 +213,12 @@ impl Monitor {
             let when = "a slave replaces it as soon as one is in sync";
             return Err(format!("the master of {} has damage on its disk: {when}", request.broker_set));
         }
+        if (request.mode, request.unclean) == (ElectMode::Designated, UncleanElection::Allowed)
+            && let Some(newer) = request.id.and_then(|id| self.liveness.newer_unelectable(now, &request.broker_set, id))
+        {
+            let cure = "mend its disk or restart it with `asyncLearner=false`, or stop it to accept the loss";
+            return Err(format!("replica {newer} of {} has a newer log, and cannot lead: {cure}", request.broker_set));
+        }
         let at_ms = wall_ms();
         Ok(RaftCommand::Elect(Elect {
             alive: self.liveness.candidates(now, &request.broker_set),

@@ -4,7 +4,7 @@
 
 use super::replica_status::{Heartbeat, ReplicaStatus};
 use super::{Liveness, MonitoredSet, Output, Settings};
-use crate::replicas::{Candidate, LARGEST_GAP, Register, newest_epoch};
+use crate::replicas::{BrokerSet, Candidate, LARGEST_GAP, Register, newest_epoch};
 use proto::{BrokerId, Epoch, Millis};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -162,6 +162,18 @@ impl Liveness {
         let (other, _) = speaking().find(|(of, it)| it.max_offset > end || is_unable(**of, it))?;
         let why = "has messages from before it had controllers, and has to lead first, once its disk takes writes";
         Some(format!("replica {other} of {broker_set} {why}"))
+    }
+
+    /// A learner, or a replica with a failed disk, whose messages an unclean election of `chosen` would lose. The
+    /// election itself compares only candidates.
+    pub fn newer_unelectable(&self, now: Millis, broker_set: &str, chosen: BrokerId) -> Option<BrokerId> {
+        let is_unclean = |it: &BrokerSet| it.in_sync_unknown || !it.complete_replicas().contains(&chosen);
+        let set = self.sets.get(broker_set).filter(|it| is_unclean(&it.view))?;
+        let log = |it: &ReplicaStatus| (it.epoch, it.max_offset);
+        let of_chosen = log(set.statuses.get(&chosen).filter(|it| it.is_electable(now))?);
+        let is_heard = |it: &ReplicaStatus| it.connection.and(it.heard).is_some_and(|at| now <= at + it.timeout);
+        let is_lost = |it: &ReplicaStatus| is_heard(it) && !it.is_electable(now) && log(it) > of_chosen;
+        set.statuses.iter().find(|it| is_lost(it.1)).map(|it| *it.0)
     }
 
     /// Why a broker's request for an election is refused, if the controllers have lost its metadata.

@@ -143,6 +143,10 @@ enum Step {
     },
     /// Whether clients can write to the set.
     Served,
+    /// Which replica that cannot lead has a newer log than this one.
+    Newer {
+        chosen: BrokerId,
+    },
     /// Which id a new replica gets, and how long it has to wait for that.
     FreeId {
         has_past: Option<bool>,
@@ -312,6 +316,9 @@ impl goldenscript::Runner for Table {
             }
             Step::LeaseUntil { chosen } => {
                 return Ok(format!("{:?}", self.liveness.lease_until(self.now, "a", *chosen)));
+            }
+            Step::Newer { chosen } => {
+                return Ok(format!("{:?}", self.liveness.newer_unelectable(self.now, "a", *chosen)));
             }
             Step::Served => return Ok(format!("{}", self.liveness.is_served(self.now, "a"))),
             Step::FreeId { has_past } => {

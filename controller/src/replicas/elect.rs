@@ -330,7 +330,7 @@ impl BrokerSet {
     }
 
     /// The replicas that have every acknowledged message, alive or not: the SyncStateSet, and the eligible ones (S7).
-    pub(super) fn complete_replicas(&self) -> BTreeSet<BrokerId> {
+    pub(crate) fn complete_replicas(&self) -> BTreeSet<BrokerId> {
         self.sync_state_set.union(&self.eligible).copied().collect()
     }
 
