@@ -28,6 +28,7 @@ pub use open::{Claim, ClaimedFor};
 use crate::acting::send_to_other_master;
 use crate::broker::Broker;
 use crate::internal_append::InternalAppendError;
+use crate::tables::clients::ConnectionId;
 use crate::tables::{Change, topics};
 use message::{given_up, marked, moved, named_by, prepared, question, read_half};
 use node::clock::{monotonic_ms, wall_ms};
@@ -37,9 +38,10 @@ use proto::message::{Message, Record};
 use proto::queue_entry::QueueEntry;
 use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC, TRANSACTION_GROUP};
 use proto::{Epoch, Offset};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use store::StoreError;
+use store::{LogSlice, StoreError};
 use tokio_util::sync::CancellationToken;
 
 /// Time between two scans, unless a scan leaves something to do.
@@ -52,6 +54,9 @@ const CATCH_UP_INTERVAL: Duration = Duration::from_millis(5);
 const RETRY: Duration = Duration::from_secs(1);
 /// Entries of a queue, and due transactions, that are processed at a time.
 const BATCH: i64 = 256;
+/// Bytes of half messages after which a batch ends. The thread serves clients, too. One message of the default
+/// `maxMessageSize` does not fill it, so a producer that does not read costs one copy for all its checks.
+const BATCH_BYTES: usize = 6 << 20;
 
 static ERRORS: LogLimiter = LogLimiter::new();
 static GIVEN_UP: LogLimiter = LogLimiter::new();
@@ -186,19 +191,44 @@ async fn follow(broker: &Broker, policy: &CheckPolicy, epoch: Epoch) -> Result<D
         return Ok(SCAN_INTERVAL);
     }
     let to_move = if appends { broker.transactions.open.lock().to_move(BATCH as usize) } else { Vec::new() };
+    let (mut moves, mut batch) = (Batch::default(), Batch::default());
     for (half_offset, position) in to_move {
-        move_half(broker, epoch, half_offset, position)?;
+        move_half(broker, epoch, half_offset, moves.read(broker, position)?)?;
+        if moves.is_full() {
+            break;
+        }
     }
     broker.transactions.unanswered.lock().expire(monotonic_ms().saturating_sub(policy.interval_ms.unsigned_abs()));
     let due = broker.transactions.open.lock().due(policy, wall_ms(), BATCH as usize);
     for transaction in &due {
         match transaction.step {
-            _ if !appends => pass_on(broker, policy, transaction)?,
-            Step::Check => check(broker, policy, transaction)?,
-            Step::GiveUp => give_up(broker, epoch, transaction).await?,
+            _ if !appends => pass_on(broker, policy, transaction, &mut batch)?,
+            Step::Check => check(broker, policy, transaction, &mut batch)?,
+            Step::GiveUp => give_up(broker, epoch, transaction, &mut batch).await?,
+        }
+        if batch.is_full() {
+            return Ok(BUSY_INTERVAL);
         }
     }
     Ok(if due.len() as i64 == BATCH { BUSY_INTERVAL } else { SCAN_INTERVAL })
+}
+
+/// The half messages that one scan reads.
+#[derive(Default)]
+struct Batch {
+    bytes: usize,
+    /// Producers that have had no room for a question. A further copy for them would be in vain.
+    not_reading: BTreeSet<ConnectionId>,
+}
+
+impl Batch {
+    fn read(&mut self, broker: &Broker, position: Offset) -> Result<Option<LogSlice>, StoreError> {
+        Ok(broker.record_at(position)?.inspect(|it| self.bytes += it.len()))
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes > BATCH_BYTES
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -231,11 +261,16 @@ fn read_on(broker: &Broker, policy: &CheckPolicy) -> Result<bool, ScanError> {
     }
     let from = transactions.open.lock().next_half();
     let (halves, has_more) = entries(broker, TRANS_HALF_TOPIC, from)?;
+    let mut batch = Batch::default();
     for (half_offset, entry) in (from..).zip(&halves) {
+        if batch.is_full() {
+            return Ok(false);
+        }
         if !transactions.open.lock().wants_next_half() {
             continue;
         }
         let record = broker.store.waiting_record((TRANS_HALF_TOPIC, 0, half_offset), entry)?;
+        batch.bytes += record.as_ref().map_or(0, |it| it.len());
         let half = record.as_deref().and_then(|it| Record::decode(it).ok()).map(|it| read_half(&it));
         let Some(half) = half else {
             transactions.open.lock().skip_half();
@@ -274,8 +309,8 @@ fn end_copy(broker: &Broker, half_offset: i64) {
 
 /// Appends a copy of a half message that has many others behind it. Otherwise a successor would have to read them all.
 /// The copy replaces the old one when this task reads it from the queue. By then it is confirmed.
-fn move_half(broker: &Broker, epoch: Epoch, half_offset: i64, position: Offset) -> Result<(), ScanError> {
-    let Some(record) = broker.record_at(position)? else {
+fn move_half(broker: &Broker, epoch: Epoch, half_offset: i64, record: Option<LogSlice>) -> Result<(), ScanError> {
+    let Some(record) = record else {
         broker.transactions.open.lock().close(half_offset);
         return Ok(());
     };
@@ -287,8 +322,10 @@ fn move_half(broker: &Broker, epoch: Epoch, half_offset: i64, position: Offset) 
     match put {
         Ok(_) => Ok(()),
         // The half message stays where it is, for example because its properties have no room for the old queue offset.
-        Err(InternalAppendError::Illegal(_)) => {
+        Err(InternalAppendError::Illegal(why)) => {
+            broker.transactions.open.lock().keep_in_place(half_offset);
             broker.transactions.release(half_offset);
+            ERRORS.log(|_| tracing::warn!(half_offset, why, "a new master will read all transactions behind this one"));
             Ok(())
         }
         Err(error) => {
@@ -299,8 +336,9 @@ fn move_half(broker: &Broker, epoch: Epoch, half_offset: i64, position: Offset) 
 }
 
 /// Asks one of the group's producers. It answers with END_TRANSACTION.
-fn check(broker: &Broker, policy: &CheckPolicy, due: &Due) -> Result<(), StoreError> {
-    let Some(producer) = broker.producer(&due.producer_group, &due.topic) else {
+fn check(broker: &Broker, policy: &CheckPolicy, due: &Due, batch: &mut Batch) -> Result<(), StoreError> {
+    let producer = broker.producer(&due.producer_group, &due.topic);
+    let Some(producer) = producer.filter(|it| !batch.not_reading.contains(&it.id)) else {
         broker.transactions.open.lock().not_checked(due.half_offset, policy, wall_ms());
         return Ok(());
     };
@@ -308,7 +346,7 @@ fn check(broker: &Broker, policy: &CheckPolicy, due: &Due) -> Result<(), StoreEr
         broker.transactions.open.lock().postpone(due.half_offset, policy, wall_ms());
         return Ok(());
     }
-    let Some(record) = broker.record_at(due.position)? else {
+    let Some(record) = batch.read(broker, due.position)? else {
         close_expired(broker, due);
         return Ok(());
     };
@@ -323,8 +361,10 @@ fn check(broker: &Broker, policy: &CheckPolicy, due: &Due) -> Result<(), StoreEr
     let mut open = broker.transactions.open.lock();
     match asked {
         Ok(true) => open.checked(due.half_offset, policy, wall_ms()),
-        // The producer does not read its requests at present.
-        Ok(false) => open.not_checked(due.half_offset, policy, wall_ms()),
+        Ok(false) => {
+            batch.not_reading.insert(producer.id);
+            open.not_checked(due.half_offset, policy, wall_ms());
+        }
         Err(why) => {
             open.checked(due.half_offset, policy, wall_ms());
             ERRORS.log(|_| tracing::warn!(half_offset = due.half_offset, why, "no producer can be asked about this"));
@@ -334,8 +374,8 @@ fn check(broker: &Broker, policy: &CheckPolicy, due: &Due) -> Result<(), StoreEr
 }
 
 /// Passes a prepared message on to another master, and forgets its transaction here.
-fn pass_on(broker: &Broker, policy: &CheckPolicy, due: &Due) -> Result<(), ScanError> {
-    let Some(record) = broker.record_at(due.position)? else {
+fn pass_on(broker: &Broker, policy: &CheckPolicy, due: &Due, batch: &mut Batch) -> Result<(), ScanError> {
+    let Some(record) = batch.read(broker, due.position)? else {
         close_expired(broker, due);
         return Ok(());
     };
@@ -359,12 +399,12 @@ fn pass_on(broker: &Broker, policy: &CheckPolicy, due: &Due) -> Result<(), ScanE
 }
 
 /// Moves a half message to the topic of those that were given up. RESUME_CHECK_HALF_MESSAGE brings it back.
-async fn give_up(broker: &Broker, epoch: Epoch, due: &Due) -> Result<(), ScanError> {
+async fn give_up(broker: &Broker, epoch: Epoch, due: &Due, batch: &mut Batch) -> Result<(), ScanError> {
     if broker.metadata.settings().topics.get(TRANS_CHECK_MAX_TIME_TOPIC).is_none() {
         let topic = topics::derived(TRANS_CHECK_MAX_TIME_TOPIC.to_owned(), 1);
         broker.change(vec![Change::CreateTopic(topic)]).await?;
     }
-    let Some(record) = broker.record_at(due.position)? else {
+    let Some(record) = batch.read(broker, due.position)? else {
         close_expired(broker, due);
         return Ok(());
     };

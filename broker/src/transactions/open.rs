@@ -84,6 +84,7 @@ struct OpenTransaction {
     /// Earlier places of the half message.
     former: Vec<i64>,
     claim: Option<ClaimedFor>,
+    is_movable: bool,
 }
 
 /// What this master has appended, or is about to, and has not read from the queues yet.
@@ -243,6 +244,7 @@ impl OpenTransactions {
             expires: half.since.min(now).saturating_add(policy.reserved_ms),
             former: half.original.into_iter().collect(),
             claim: self.ending.remove(&half_offset).then_some(ClaimedFor::End),
+            is_movable: true,
         };
         if let Some(replaced) = replaced {
             let OpenTransaction { checks, due, next_try, expires, former, .. } = replaced;
@@ -373,7 +375,12 @@ impl OpenTransactions {
     pub fn to_move(&self, most: usize) -> Vec<(i64, Offset)> {
         let longest = LONGEST_SPAN.max(4 * self.open.len() as i64);
         let far = self.open.iter().take_while(|(half_offset, _)| self.next_half - **half_offset > longest);
-        far.filter(|it| it.1.claim.is_none()).take(most).map(|it| (*it.0, it.1.position)).collect()
+        far.filter(|it| it.1.claim.is_none() && it.1.is_movable).take(most).map(|it| (*it.0, it.1.position)).collect()
+    }
+
+    /// The store takes no copy of this half message.
+    pub fn keep_in_place(&mut self, half_offset: i64) {
+        self.open.entry(half_offset).and_modify(|it| it.is_movable = false);
     }
 
     // ---- checks

@@ -103,16 +103,18 @@ impl Send {
             let stored = self.stored(broker, &given, &pairs, &key)?;
             self.check_room(broker, &stored)?;
             let wait = self.wait(broker, &pairs)?;
+            // A half message repeats its key as the id of its transaction.
+            let added = ADDED_LATER + if matches!(wait, Wait::Commit) { key.len() } else { 0 };
             // The broker could not append such a message again, and it would keep the log from expiring.
-            if !matches!(wait, Wait::Nothing) && stored.len() + ADDED_LATER > properties::MAX_BYTES {
-                let most = properties::MAX_BYTES - ADDED_LATER;
+            if !matches!(wait, Wait::Nothing) && stored.len() + added > properties::MAX_BYTES {
+                let most = properties::MAX_BYTES.saturating_sub(added);
                 let remark = format!("the message is illegal: one that waits may have {most} bytes of properties");
                 return Err(refuse(response::MESSAGE_ILLEGAL, remark));
             }
             let message = self.message(broker.store_host, topic.clone(), queue_id, flag, config, body, stored);
             let file_size = broker.store.log_file_size();
             // Its commit comes with an op entry, and its copy has a longer topic.
-            if !matches!(wait, Wait::Nothing) && (message.encoded_size() + 2 * ADDED_LATER) as u64 > file_size {
+            if !matches!(wait, Wait::Nothing) && (message.encoded_size() + added + ADDED_LATER) as u64 > file_size {
                 let remark = format!("the message is illegal: its copy would not fit a log file of {file_size} bytes");
                 return Err(refuse(response::MESSAGE_ILLEGAL, remark));
             }

@@ -480,3 +480,10 @@ async fn no_transaction_is_given_up_unasked_while_its_producer_is_busy() {
     assert_eq!(asked.concat(), "aaabbbccc");
     broker.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_key_that_would_leave_no_room_to_move_its_half_message_is_refused() {
+    let broker = start().await;
+    prepare(&broker, &"k".repeat(15_000), "").await;
+    assert_eq!(broker.call(prepared(&"k".repeat(16_200), "")).await.code, response::MESSAGE_ILLEGAL);
+}
