@@ -13,6 +13,7 @@ mod sniff;
 pub mod socket_activation;
 mod write_timeout;
 
+pub(crate) use http_limit::HttpConnections;
 pub use http_limit::HttpLimit;
 pub(crate) use read_limit::ReadSchedule;
 
@@ -241,7 +242,7 @@ async fn accept(socket: &TcpListener, serving: Serving, connections: &TaskTracke
 
 /// What an HTTP connection costs its quota at least. The listener and the kernel work for it, too.
 const HTTP_CONNECTION: Duration = Duration::from_millis(2);
-/// How long a step of a TLS handshake waits for its quota. A handshake has two or three, and clients wait for 3 s.
+/// How long a TLS handshake waits to begin. Its later steps may wait as long, and clients give up after 3 s.
 const HANDSHAKE_WAIT: Duration = Duration::from_secs(1);
 
 /// Peers can cause these log lines as often as they like.
@@ -275,15 +276,15 @@ impl Serving {
         };
         match (opening.protocol, &self.http) {
             (Protocol::Http, Some(router)) => {
-                let Some(_permit) = share.http_connection() else {
-                    let why = "this address has too many HTTP connections";
-                    return BAD_CONNECTIONS.log(|suppressed| warn!(%peer, why, suppressed, "connection closed"));
-                };
                 let header = self.limits.opening.min(self.limits.idle);
                 if self.until_silent(share.http().prepay(HTTP_CONNECTION)).await.is_some() {
                     let limit = HttpLimit::new(share.clone());
-                    let served = http::serve(socket, opening.input, router.clone(), header, self.versions, limit);
-                    self.until_silent(served).await;
+                    let served =
+                        http::serve(socket, opening.input, router.clone(), header, self.versions, limit.clone());
+                    if self.until_silent(share.http_connections().until_evicted(&limit, served)).await == Some(None) {
+                        let why = "this address has too many HTTP connections";
+                        BAD_CONNECTIONS.log(|suppressed| warn!(%peer, why, suppressed, "connection closed"));
+                    }
                 }
             }
             (Protocol::Http, None) => {

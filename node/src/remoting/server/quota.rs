@@ -6,7 +6,7 @@
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::{Poll, ready};
+use std::task::ready;
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
@@ -26,6 +26,7 @@ pub struct Quota {
     /// How many addresses are connected.
     addresses: Arc<AtomicUsize>,
     threads: u32,
+    saved_for: Duration,
     /// Until when the quota is used up.
     used_until: Mutex<Instant>,
     /// The first in this queue waits for `used_until`.
@@ -43,7 +44,19 @@ impl Default for Quota {
 
 impl Quota {
     pub(super) fn new(addresses: Arc<AtomicUsize>, threads: usize) -> Quota {
-        Quota { addresses, threads: threads as u32, used_until: Mutex::new(Instant::now()), queue: Arc::default() }
+        Quota {
+            addresses,
+            threads: threads as u32,
+            saved_for: SAVED_FOR,
+            used_until: Mutex::new(Instant::now()),
+            queue: Arc::default(),
+        }
+    }
+
+    /// Lets the address use the quota of this time at once, from its first connection on.
+    pub(super) fn with_burst(self, saved_for: Duration) -> Quota {
+        let now = Instant::now();
+        Quota { saved_for, used_until: Mutex::new(now.checked_sub(saved_for).unwrap_or(now)), ..self }
     }
 
     /// Runs `work` after the earlier work of this address, when the quota allows. Its whole duration counts.
@@ -82,7 +95,7 @@ impl Quota {
 
     fn charge_at(&self, now: Instant, time: Duration) {
         let mut used_until = self.used_until.lock();
-        let from = now.checked_sub(time + SAVED_FOR).unwrap_or(now).max(*used_until);
+        let from = now.checked_sub(time + self.saved_for).unwrap_or(now).max(*used_until);
         *used_until = (from + time * PARTS / self.threads).min(now + LONGEST_DELAY);
     }
 
@@ -120,20 +133,21 @@ impl Quota {
         .await
     }
 
-    /// Counts the processor time of `work`, and lets each of its steps wait for the quota. Drops the work if a step has
-    /// waited for `limit`. An overloaded server would otherwise work only for peers that have given up.
+    /// Counts the processor time of `work`, and lets each of its steps wait for the quota. Drops the work if it cannot
+    /// begin within `limit`. An overloaded server would otherwise work only for peers that have given up.
     pub(crate) async fn throttled<T>(&self, limit: Duration, work: impl Future<Output = T>) -> Option<T> {
+        let mut permit = match self.is_exceeded() {
+            true => Some(tokio::time::timeout(limit, self.acquire()).await.ok()?),
+            false => None,
+        };
         let (mut work, mut delay) = (std::pin::pin!(self.metered(work)), None);
         std::future::poll_fn(|cx| {
-            if delay.is_none() && self.is_exceeded() {
-                delay = Some(Box::pin(tokio::time::timeout(limit, self.acquire())));
+            if delay.is_some() || (permit.is_none() && self.is_exceeded()) {
+                permit = Some(ready!(delay.get_or_insert_with(|| Box::pin(self.acquire())).as_mut().poll(cx)));
+                delay = None;
             }
-            let permit = match &mut delay {
-                Some(delay) => ready!(delay.as_mut().poll(cx)).map(Some),
-                None => Ok(None),
-            };
-            delay = None;
-            if permit.is_ok() { work.as_mut().poll(cx).map(Some) } else { Poll::Ready(None) }
+            let _permit = permit.take();
+            work.as_mut().poll(cx).map(Some)
         })
         .await
     }
@@ -160,6 +174,13 @@ mod tests {
         assert_eq!(delay(2, &[10, 10]), 88);
         assert_eq!(delay(10, &[10]), 0);
         assert_eq!(delay(2, &[1_000]), LONGEST_DELAY.as_millis());
+    }
+
+    #[test]
+    fn a_new_address_has_its_burst() {
+        let quota = Quota::new(Arc::new(2.into()), 2).with_burst(Duration::from_secs(1));
+        quota.charge(Duration::from_millis(199));
+        assert!(!quota.is_exceeded());
     }
 
     #[tokio::test]

@@ -5,14 +5,14 @@
 //! hundreds. A connection that has lately moved no messages also waits for its address's [`Quota`].
 
 use super::quota::{Quota, QuotaPermit, thread_time};
-use crate::listener::ReadSchedule;
+use crate::listener::{HttpConnections, ReadSchedule};
 use crate::remoting::OutputBudget;
 use futures_util::future::BoxFuture;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::PollSemaphore;
 
 /// After this time a turn ends with the request that is being handled. One system call then writes many answers.
@@ -20,8 +20,8 @@ const LONGEST: Duration = Duration::from_micros(500);
 /// The length of a turn while many connections of the address wait. The runtime looks only after a few turns for tasks
 /// that other threads have woken, such as those of acknowledged messages.
 const SHORTEST: Duration = Duration::from_micros(50);
-/// HTTP connections of one address. No budget counts their buffers.
-const HTTP_CONNECTIONS: usize = 256;
+/// The clients behind a proxy connect at the same moment after a restart.
+const HANDSHAKE_BURST: Duration = Duration::from_secs(1);
 
 /// What the connections of one address may use together: turns, processor time and memory.
 #[derive(Clone, Debug)]
@@ -40,7 +40,7 @@ struct Shared {
     /// And so have TLS handshakes, which fail if they wait for long.
     handshakes: Quota,
     http_reads: ReadSchedule,
-    http_connections: Semaphore,
+    http_connections: HttpConnections,
     memory: Arc<OutputBudget>,
     output: OnceLock<Arc<OutputBudget>>,
 }
@@ -56,9 +56,9 @@ impl AddressShare {
             quota: quota(),
             long_work,
             http: quota(),
-            handshakes: quota(),
+            handshakes: quota().with_burst(HANDSHAKE_BURST),
             http_reads: ReadSchedule::default(),
-            http_connections: Semaphore::new(HTTP_CONNECTIONS),
+            http_connections: HttpConnections::default(),
             memory,
             output: OnceLock::new(),
         }))
@@ -77,9 +77,8 @@ impl AddressShare {
         self.0.output.get_or_init(|| Arc::new(OutputBudget::part_of(of_all.clone()))).clone()
     }
 
-    /// `None` if the address has too many.
-    pub(crate) fn http_connection(&self) -> Option<SemaphorePermit<'_>> {
-        self.0.http_connections.try_acquire().ok()
+    pub(crate) fn http_connections(&self) -> &HttpConnections {
+        &self.0.http_connections
     }
 
     pub(crate) fn http(&self) -> &Quota {
