@@ -242,7 +242,7 @@ async fn accept(socket: &TcpListener, serving: Serving, connections: &TaskTracke
 
 /// What an HTTP connection costs its quota at least. The listener and the kernel work for it, too.
 const HTTP_CONNECTION: Duration = Duration::from_millis(2);
-/// How long a TLS handshake waits to begin. Its later steps may wait as long, and clients give up after 3 s.
+/// How long a TLS handshake waits to begin. Clients give up after 3 s.
 const HANDSHAKE_WAIT: Duration = Duration::from_secs(1);
 
 /// Peers can cause these log lines as often as they like.
@@ -332,12 +332,13 @@ impl Serving {
         };
         match (opening.protocol, &self.tls) {
             (Protocol::Tls, Some(tls)) => {
-                let handshake = Box::pin(tls.accept(Rewound { input: opening.input, stream }));
+                let handshake = Box::pin(async {
+                    let mut stream = tls.accept(Rewound { input: opening.input, stream }).await.map_err(refused)?;
+                    read_preface(&mut stream).await.map(|inside| (stream, inside))
+                });
                 let done = share.handshakes().throttled(HANDSHAKE_WAIT, handshake).await;
                 let too_many = || refused(io::Error::other("this address begins too many handshakes for its quota"));
-                let mut stream = done.ok_or_else(too_many)?.map_err(refused)?;
-                let inside = share.handshakes().throttled(self.limits.opening, read_preface(&mut stream)).await;
-                let inside = inside.ok_or_else(too_many)??;
+                let (stream, inside) = done.ok_or_else(too_many)??;
                 if matches!(inside.protocol, Protocol::Tls) || inside.peer.is_some() {
                     return Err(io::Error::other("TLS or a PROXY header inside TLS"));
                 }

@@ -41,6 +41,9 @@ pub(super) fn by_key(broker: &Broker, command: &Command) -> Answer {
         return Err(refuse(response::SYSTEM_BUSY, why).with_header(&header));
     }
     let (code, why) = match broker.config.message_index_enable {
+        true if found.is_incomplete => {
+            (response::SYSTEM_ERROR, "the search has ended early: too many keys have a similar hash")
+        }
         true => (response::QUERY_NOT_FOUND, "can not find message, maybe time range not correct"),
         // The message may be here. `truncatedMessages` would send it again.
         false => (response::SYSTEM_ERROR, "can not find message: this broker has no index (messageIndexEnable=false)"),

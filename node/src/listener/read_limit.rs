@@ -2,15 +2,16 @@
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use parking_lot::Mutex;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, ReadBuf};
+use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 /// Bytes that are read in each [`PERIOD`]. A request for metrics has some hundred.
 const BYTES: usize = 512;
@@ -18,16 +19,20 @@ const PERIOD: Duration = Duration::from_millis(5);
 /// For so long an address saves the periods that it does not use.
 const SAVED_FOR: Duration = Duration::from_millis(100);
 
-/// The last period that a connection of an address has reserved.
+/// The last period that a connection of an address has had.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReadSchedule(Arc<Mutex<Option<Instant>>>);
 
 impl ReadSchedule {
-    /// Returns when the caller may read its next [`BYTES`].
-    fn reserve(&self, now: Instant) -> Instant {
-        let (mut last, earliest) = (self.0.lock(), now.checked_sub(SAVED_FOR).unwrap_or(now));
+    /// Returns when the caller may read its next [`BYTES`]. A connection that closes before that takes no period.
+    async fn next_period(self) {
+        let (mut last, now) = (self.0.lock().await, Instant::now());
+        let earliest = now.checked_sub(SAVED_FOR).unwrap_or(now);
         let next = last.map_or(earliest, |it| earliest.max(it + PERIOD));
-        *last.insert(next)
+        if next > now {
+            tokio::time::sleep_until(next).await;
+        }
+        *last = Some(next);
     }
 }
 
@@ -54,11 +59,9 @@ impl<R: AsyncRead + Unpin> AsyncRead for LimitedReader<R> {
             return Pin::new(&mut this.reader).poll_read(cx, out);
         }
         if !this.may_read {
-            let pause = || {
-                tokio::time::timeout_at(this.schedule.reserve(Instant::now()), lifted.clone().cancelled_owned())
-                    .map(drop)
-                    .boxed()
-            };
+            // A task of its own leaves the queue also while HTTP does not read. All others would wait for it.
+            let period = || lifted.clone().run_until_cancelled_owned(this.schedule.clone().next_period());
+            let pause = || AbortOnDropHandle::new(tokio::spawn(period())).map(drop).boxed();
             ready!(this.pause.get_or_insert_with(pause).poll_unpin(cx));
             (this.may_read, this.pause) = (true, None);
         }
@@ -75,6 +78,14 @@ impl<R: AsyncRead + Unpin> AsyncRead for LimitedReader<R> {
 mod tests {
     use super::*;
     use tokio::io::AsyncReadExt;
+
+    #[tokio::test]
+    async fn closed_connections_leave_no_debt() {
+        let schedule = ReadSchedule::default();
+        let reader = || LimitedReader::new(tokio::io::repeat(1), CancellationToken::new(), schedule.clone());
+        (0..10_000).for_each(|_| drop(reader().read_u8().now_or_never()));
+        assert!(tokio::time::timeout(2_000 * PERIOD, reader().read_u8()).await.is_ok());
+    }
 
     #[tokio::test]
     async fn the_connections_of_an_address_share_a_rate_until_their_limit_is_lifted() {

@@ -11,7 +11,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 /// How many entries one query reads at most. Keys that have their slot in common with a very frequent one may therefore
 /// not be found. The limit is about a second of work.
 const MOST_STEPS: u32 = 1 << 20;
-/// The same limit for the bytes of the keys that a query compares.
+/// The same limit for the bytes of the properties in which a query looks for its key.
 const MOST_EXAMINED: usize = 128 << 20;
 /// How far the clocks of two masters may differ, in milliseconds. Store times do not grow when the next master's clock
 /// is behind.
@@ -28,6 +28,8 @@ pub struct FoundByKey {
     pub last_timestamp: i64,
     /// Bytes of the log from that record on. There are many while the index is being built.
     pub unindexed_bytes: Offset,
+    /// Whether the search has ended at its limit of work. Older messages may have the key.
+    pub is_incomplete: bool,
 }
 
 /// What a query asks for.
@@ -97,6 +99,7 @@ impl Shared {
             None => Ok(FoundByKey {
                 messages: found.into_values().collect(),
                 last_offset,
+                is_incomplete: (max_messages > 0 && steps == 0) || examined > MOST_EXAMINED,
                 unindexed_bytes: (self.dispatch_limit() - last_offset.max(self.log.min())).max(0),
                 last_timestamp: last.map_or(0, |it| it.end_timestamp),
             }),
@@ -116,9 +119,10 @@ impl Shared {
         }
         let is_asked_for = |slice: &LogSlice| {
             Record::decode(slice).is_ok_and(|record| {
+                *examined += record.properties.len();
                 record.topic == question.topic
                     && question.times.contains(&record.store_timestamp)
-                    && keys(&record).inspect(|it| *examined += it.len() + 1).any(|key| key == question.key)
+                    && keys(&record).any(|key| key == question.key)
                     && !self.is_deleted(&record)
             })
         };

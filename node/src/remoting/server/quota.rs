@@ -31,6 +31,8 @@ pub struct Quota {
     used_until: Mutex<Instant>,
     /// The first in this queue waits for `used_until`.
     queue: Arc<tokio::sync::Mutex<()>>,
+    /// New work enters the queue one by one, so that work that has begun is finished first.
+    admission: tokio::sync::Mutex<()>,
 }
 
 /// While this exists, the others in the queue of a quota wait.
@@ -50,6 +52,7 @@ impl Quota {
             saved_for: SAVED_FOR,
             used_until: Mutex::new(Instant::now()),
             queue: Arc::default(),
+            admission: Default::default(),
         }
     }
 
@@ -136,8 +139,12 @@ impl Quota {
     /// Counts the processor time of `work`, and lets each of its steps wait for the quota. Drops the work if it cannot
     /// begin within `limit`. An overloaded server would otherwise work only for peers that have given up.
     pub(crate) async fn throttled<T>(&self, limit: Duration, work: impl Future<Output = T>) -> Option<T> {
+        let admitted = async {
+            let _first = self.admission.lock().await;
+            self.acquire().await
+        };
         let mut permit = match self.is_exceeded() {
-            true => Some(tokio::time::timeout(limit, self.acquire()).await.ok()?),
+            true => Some(tokio::time::timeout(limit, admitted).await.ok()?),
             false => None,
         };
         let (mut work, mut delay) = (std::pin::pin!(self.metered(work)), None);
