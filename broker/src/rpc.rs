@@ -258,7 +258,7 @@ impl Rpc {
             request::BATON_TRUNCATED_MESSAGES => blocking(LongWork::Queries, command, truncated::messages),
             request::UPDATE_BROKER_CONFIG => configuration::update(broker, command),
             request::QUERY_TOPIC_CONSUME_BY_WHO => statistics(command, topics::consumed_by),
-            request::QUERY_MESSAGE => within_quota(connection, blocking(LongWork::Queries, command, queries::by_key)),
+            request::QUERY_MESSAGE => blocking(LongWork::Queries, command, queries::by_key),
             request::CONSUME_MESSAGE_DIRECTLY => queries::consume_directly(broker, &command),
             request::QUERY_TOPICS_BY_CONSUMER => statistics(command, groups::topics),
             request::GET_ALL_TOPIC_CONFIG => blocking(LongWork::Tables, command, topics::all),

@@ -83,7 +83,11 @@ mod tests {
     async fn closed_connections_leave_no_debt() {
         let schedule = ReadSchedule::default();
         let reader = || LimitedReader::new(tokio::io::repeat(1), CancellationToken::new(), schedule.clone());
-        (0..10_000).for_each(|_| drop(reader().read_u8().now_or_never()));
+        let mut queued: Vec<_> = (0..10_000).map(|_| reader()).collect();
+        queued.iter_mut().for_each(|it| drop(it.read_u8().now_or_never()));
+        tokio::task::yield_now().await;
+        // These stay open, and do not read again.
+        queued.truncate(100);
         assert!(tokio::time::timeout(2_000 * PERIOD, reader().read_u8()).await.is_ok());
     }
 

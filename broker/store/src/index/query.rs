@@ -12,7 +12,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 /// not be found. The limit is about a second of work.
 const MOST_STEPS: u32 = 1 << 20;
 /// The same limit for the bytes of the properties in which a query looks for its key.
-const MOST_EXAMINED: usize = 128 << 20;
+const MOST_EXAMINED: usize = 16 << 20;
 /// How far the clocks of two masters may differ, in milliseconds. Store times do not grow when the next master's clock
 /// is behind.
 const CLOCK_SKEW: i64 = 10_000;
