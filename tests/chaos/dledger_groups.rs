@@ -295,6 +295,8 @@ fn a_former_master_keeps_the_messages_that_the_first_master_of_its_group_lacks()
     let brokers = &mut group.cluster.brokers;
     brokers[0].launch();
     brokers[0].process().wait_for_output("delete the folder `controller`", TIMEOUT);
+    // The broker does not wait for its own controller.
+    wait_until("that folder exists", TIMEOUT, || brokers[0].store().join("controller").exists());
 
     // The operator follows that advice.
     brokers.iter_mut().for_each(Node::kill);
