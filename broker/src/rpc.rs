@@ -192,8 +192,8 @@ impl Rpc {
         order_guard: Option<OrderGuard>,
     ) -> Reply {
         let broker = &self.broker;
-        let blocking = |kind, command, work| blocking(broker, kind, connection.source.ip(), command, work);
-        let statistics = |command, work| within_quota(connection, blocking(LongWork::Statistics, command, work));
+        let blocking = |kind, command, work| blocking(broker, kind, connection, command, work);
+        let statistics = |command, work| blocking(LongWork::Statistics, command, work);
         match command.code {
             request::SEND_MESSAGE | request::SEND_MESSAGE_V2 | request::SEND_BATCH_MESSAGE => {
                 send::send(broker, connection, command, order_guard)
@@ -217,7 +217,7 @@ impl Rpc {
             request::BATON_HOLD_WRITES => ha::hold_writes(broker, &command),
             request::BATON_RELEASE_WRITES => ha::release_writes(broker, &command),
             request::BATON_METADATA_SYNC => slave_sync::baton(broker, connection, &command),
-            request::BATON_READ_LOG => blocking(LongWork::Queries, command, ha::read_log),
+            request::BATON_READ_LOG => blocking(LongWork::LogReads, command, ha::read_log),
             request::HEART_BEAT => clients::heartbeat(broker, connection, &command),
             request::GET_CONSUMER_RUNNING_INFO => clients::running_info(broker, command),
             request::INVOKE_BROKER_TO_RESET_OFFSET => progress::reset(broker, &command),
@@ -443,31 +443,36 @@ pub(crate) enum LongWork {
     Tables,
     Sync,
     Queries,
+    /// Bytes with which another replica compares or repairs its log.
+    LogReads,
     /// Where a group begins, to where it is moved, or what it acknowledges at once.
     Offsets,
     /// A question to all consumers of a group.
     ConsumerStatus,
 }
 
+impl LongWork {
+    /// Whether the work waits for its address's quota. What replicas and consumers need to go on does not.
+    fn has_quota(self) -> bool {
+        matches!(self, LongWork::Statistics | LongWork::Queries)
+    }
+}
+
 /// Computes an answer on a blocking thread, a few of each kind at a time. The threads that serve sends stay free.
 fn blocking(
     broker: &Arc<Broker>,
     kind: LongWork,
-    from: IpAddr,
+    connection: &Connection,
     command: Command,
     work: fn(&Broker, &Command) -> Answer,
 ) -> Reply {
-    let broker = broker.clone();
+    let (broker, from, quota) = (broker.clone(), connection.source.ip(), connection.long_work.clone());
     Reply::Later(Box::pin(async move {
+        let reservation = if kind.has_quota() { quota.reserve().await } else { Default::default() };
         let working = broker.clone();
-        computed(&broker, kind, Some(from), move || work(&working, &command)).await.flatten().unwrap_or_else(|it| it)
+        let work = move || reservation.metered(|| work(&working, &command));
+        computed(&broker, kind, Some(from), work).await.flatten().unwrap_or_else(|refused| refused)
     }))
-}
-
-/// Delays long work while the peer's address is above its quota.
-fn within_quota(connection: &Connection, work: Reply) -> Reply {
-    let quota = connection.long_work.clone();
-    Reply::Later(Box::pin(async move { quota.run(answered(work)).await }))
 }
 
 async fn long_work(broker: &Broker, kind: LongWork, work: impl FnOnce() -> Answer + Send + 'static) -> Command {

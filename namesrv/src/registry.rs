@@ -145,7 +145,7 @@ impl Registry {
                 biased;
                 // No budget counts the request of a closed connection.
                 () = from.closed() => return stopping(),
-                first = from.long_work.run(registry.submit_large(&from, request)) => first,
+                first = registry.submit_large(&from, request) => first,
             };
             registry.resolve_conflict(&from, std::future::ready(first).boxed()).await
         });
@@ -153,13 +153,17 @@ impl Registry {
     }
 
     async fn submit_large(&self, from: &Arc<Connection>, request: Command) -> Result<Outcome, Command> {
+        let reservation = from.long_work.clone().reserve().await;
         let (turn, id) = (self.decoders.clone().acquire_owned().await.map_err(|_| stopping())?, from.id);
         // The work keeps the turn, because it goes on when the peer hangs up.
-        let decoded = node::task::computing(move || (decode(&request, id), turn)).await;
-        let (registration, turn) = decoded.map_err(|_| stopping())?;
-        let outcome = self.submit(from, registration?);
+        let decoded =
+            node::task::computing(move || (reservation.metered(|| decode(&request, id)), reservation, turn)).await;
+        let (registration, reservation, turn) = decoded.map_err(|_| stopping())?;
+        let (began, outcome) = (std::time::Instant::now(), self.submit(from, registration?));
         drop(turn);
-        outcome.await
+        let outcome = outcome.await;
+        reservation.charge(began.elapsed());
+        outcome
     }
 
     fn submit(&self, from: &Arc<Connection>, registration: Box<Registration>) -> Asked<Outcome> {

@@ -19,6 +19,8 @@ const SAVED_FOR: Duration = Duration::from_millis(2);
 const LONGEST_DELAY: Duration = Duration::from_millis(500);
 /// No connection waits longer in the queue. A broker's heartbeats may come from the same address as a flood.
 const LONGEST_WAIT: Duration = Duration::from_millis(250);
+/// What it costs to hand work to a blocking thread, and its result back.
+const THREAD_SWITCHES: Duration = Duration::from_micros(150);
 
 /// The quota of one address. The default one never applies.
 #[derive(Debug)]
@@ -37,6 +39,28 @@ pub struct Quota {
 
 /// While this exists, the others in the queue of a quota wait.
 pub(crate) type QuotaPermit = OwnedMutexGuard<()>;
+
+/// Keeps further long work of an address waiting. The work has to own it, because it goes on when its peer hangs up.
+/// The default one counts nothing.
+#[derive(Debug, Default)]
+pub struct Reservation(Option<(Arc<Quota>, QuotaPermit)>);
+
+impl Reservation {
+    /// Counts the processor time of `work`, but not its waits for the disk or for a processor.
+    pub fn metered<T>(&self, work: impl FnOnce() -> T) -> T {
+        let began = thread_time();
+        let result = work();
+        self.charge(thread_time().saturating_sub(began));
+        result
+    }
+
+    /// Counts work that another task has just ended.
+    pub fn charge(&self, time: Duration) {
+        if let Some((quota, _permit)) = &self.0 {
+            quota.charge(time);
+        }
+    }
+}
 
 impl Default for Quota {
     fn default() -> Quota {
@@ -62,16 +86,14 @@ impl Quota {
         Quota { saved_for, used_until: Mutex::new(now.checked_sub(saved_for).unwrap_or(now)), ..self }
     }
 
-    /// Runs `work` after the earlier work of this address, when the quota allows. Its whole duration counts.
-    pub async fn run<T>(&self, work: impl Future<Output = T>) -> T {
+    /// Waits for the earlier long work of this address, and then for the quota.
+    pub async fn reserve(self: Arc<Quota>) -> Reservation {
         if !self.applies() {
-            return work.await;
+            return Reservation::default();
         }
-        let _permit = self.acquire().await;
-        let began = Instant::now();
-        let result = work.await;
-        self.charge(began.elapsed());
-        result
+        let permit = self.acquire().await;
+        self.charge(THREAD_SWITCHES);
+        Reservation(Some((self, permit)))
     }
 
     /// Waits for the quota, and counts work that follows and cannot be measured.
@@ -202,9 +224,9 @@ mod tests {
     #[tokio::test]
     async fn long_work_waits_for_that_of_the_same_address_unless_the_address_is_alone() {
         for (addresses, runs) in [(1, true), (2, false)] {
-            let quota = Quota::new(Arc::new(addresses.into()), 2);
-            let _earlier = quota.acquire().await;
-            assert_eq!(futures_util::FutureExt::now_or_never(quota.run(async {})).is_some(), runs);
+            let quota = Arc::new(Quota::new(Arc::new(addresses.into()), 2).with_burst(Duration::from_secs(1)));
+            let _earlier = quota.clone().reserve().await;
+            assert_eq!(futures_util::FutureExt::now_or_never(quota.reserve()).is_some(), runs);
         }
     }
 }
