@@ -98,7 +98,7 @@ pub struct Broker {
     pub deliveries: Deliveries,
     pub long_answers: Mutex<LongAnswers>,
     /// Limits how many long answers of each kind are computed at a time.
-    pub long_work: [FairSemaphore; 7],
+    pub long_work: [FairSemaphore; 8],
     /// Limits the changes of the configuration that go on without their clients.
     pub configuration_tasks: Arc<Semaphore>,
     /// The same for deletions of topics.

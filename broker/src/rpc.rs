@@ -211,7 +211,7 @@ impl Rpc {
             request::BATCH_ACK_MESSAGE => pop::ack_batch(broker, connection.source.ip(), command),
             request::CHANGE_MESSAGE_INVISIBLETIME => pop::change_invisible_time(broker, command),
             request::NOTIFICATION => pop::notification(broker, connection, &command),
-            request::PEEK_MESSAGE => blocking(LongWork::Queries, command, pop::peek),
+            request::PEEK_MESSAGE => blocking(LongWork::Peeks, command, pop::peek),
             request::QUERY_ASSIGNMENT => assignment::query(broker, connection, &command),
             request::SET_MESSAGE_REQUEST_MODE => assignment::set_mode(broker, &command),
             request::BATON_HOLD_WRITES => ha::hold_writes(broker, &command),
@@ -443,6 +443,8 @@ pub(crate) enum LongWork {
     Tables,
     Sync,
     Queries,
+    /// Slaves forward these on the connection that carries their clients' sends, so no quota may delay them.
+    Peeks,
     /// Bytes with which another replica compares or repairs its log.
     LogReads,
     /// Where a group begins, to where it is moved, or what it acknowledges at once.

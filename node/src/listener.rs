@@ -235,6 +235,7 @@ async fn accept(socket: &TcpListener, serving: Serving, connections: &TaskTracke
             drop(descriptor);
             // The quota is forgotten with the address's last connection, so hanging up must not renew it.
             permit.share.quota().renewed().await;
+            permit.share.long_work().drained().await;
             drop(permit);
         });
     }

@@ -19,6 +19,8 @@ const SAVED_FOR: Duration = Duration::from_millis(2);
 const LONGEST_DELAY: Duration = Duration::from_millis(500);
 /// No connection waits longer in the queue. A broker's heartbeats may come from the same address as a flood.
 const LONGEST_WAIT: Duration = Duration::from_millis(250);
+/// A closed connection waits no longer for its address's work, because it still counts as open meanwhile.
+const LONGEST_WORK: Duration = Duration::from_secs(5);
 /// What it costs to hand work to a blocking thread, and its result back.
 const THREAD_SWITCHES: Duration = Duration::from_micros(150);
 
@@ -142,6 +144,11 @@ impl Quota {
         if used_until > Instant::now() {
             tokio::time::sleep_until(used_until).await;
         }
+    }
+
+    /// Waits until the work that has begun has ended, and is within the quota.
+    pub(crate) async fn drained(&self) {
+        drop(tokio::time::timeout(LONGEST_WORK, self.acquire()).await);
     }
 
     /// Counts the processor time of `work`, and does not delay it.
