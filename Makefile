@@ -85,8 +85,8 @@ waiting-tests:
 
 # These must not delay the processes under test. With a still lower priority they would hardly advance on a busy machine.
 computing-tests:
-	@echo "The simulation and clippy write to $(TARGET)/computing-tests.log."
-	@MAKEFLAGS= nice -n 10 sh -c 'cargo test --profile sim -p baton-sim; status=$$?; $(CLIPPY) && exit $$status' \
+	@echo "The simulation, the model check and clippy write to $(TARGET)/computing-tests.log."
+	@MAKEFLAGS= nice -n 10 sh -c 'cargo test --profile sim -p baton-sim --no-fail-fast; status=$$?; $(CLIPPY) && exit $$status' \
 		>"$(TARGET)/computing-tests.log" 2>&1
 
 interop-long: programs
@@ -121,23 +121,23 @@ fuzz: tools
 
 # Takes minutes. `make test` checks only the smaller bounds.
 model: tools
-	BATON_MODEL_DEEP=1 cargo test --profile optimized-tests -p baton-tests --test model -- --nocapture
+	BATON_MODEL_DEEP=1 cargo test --profile sim -p baton-sim --test model -- --nocapture
 
 # A seed takes about two seconds of one core. For a seed that breaks a rule it prints every event.
 sim: tools
 ifdef SCHEDULE
 	@BATON_SIM_SCHEDULE="$$SCHEDULE" BATON_SIM_MUTANT=$(MUTANT) \
-		cargo test --profile sim -p baton-sim test_one_schedule -- --nocapture
+		cargo test --profile sim -p baton-sim --test sim test_one_schedule -- --nocapture
 else
 	BATON_SIM_SEEDS=$(or $(SEEDS),1000) BATON_SIM_SEED=$(or $(SEED),1) \
-		cargo test --profile sim -p baton-sim no_seed -- --nocapture
+		cargo test --profile sim -p baton-sim --test sim no_seed -- --nocapture
 endif
 
 # Prints the table even if a bug was missed, because then it is needed most.
 mutants: tools
 	@rm -f $(TARGET)/mutants.txt; \
 		BATON_SIM_MUTANT_SEEDS=$(or $(SEEDS),1000) BATON_SIM_SEED=$(or $(SEED),1) BATON_SIM_MUTANT=$(MUTANT) \
-		BATON_SIM_TABLE=$(TARGET)/mutants.txt cargo test --profile sim -p baton-sim planted -- --nocapture >&2; \
+		BATON_SIM_TABLE=$(TARGET)/mutants.txt cargo test --profile sim -p baton-sim --test sim planted -- --nocapture >&2; \
 		status=$$?; [ ! -f $(TARGET)/mutants.txt ] || cat $(TARGET)/mutants.txt; exit $$status
 
 regressions: tools

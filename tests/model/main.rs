@@ -66,7 +66,7 @@ fn every_rule_is_needed() {
             panic!("nothing is lost without the rule {rule:?}: it is not needed, or the model is too small")
         });
         let text = format!("{}\n\n{trace}", rule.text());
-        expect_file![format!("{}/model/counterexamples/{}.txt", env!("CARGO_MANIFEST_DIR"), rule.file())]
+        expect_file![format!("{}/../model/counterexamples/{}.txt", env!("CARGO_MANIFEST_DIR"), rule.file())]
             .assert_eq(&text);
     }
 }
