@@ -68,6 +68,8 @@ impl JsonFile {
     pub fn load<T: DeserializeOwned>(&self) -> Result<Option<(T, Source)>, FileError> {
         match (read(&self.path), read(&self.backup())) {
             (Read::Present(it), _) => Ok(Some((it, Source::File))),
+            (Read::Forbidden(error), _) => Err(self.failed("read", error)),
+            (_, Read::Forbidden(error)) => Err(failed(&self.backup(), "read", error)),
             (Read::Missing, Read::Missing) => Ok(None),
             (damaged, Read::Present(it)) => {
                 let why = if let Read::Damaged(why) = damaged { why } else { "missing".to_owned() };
@@ -123,11 +125,14 @@ enum Read<T> {
     Missing,
     Present(T),
     Damaged(String),
+    /// The file may be intact: another user has started the broker before.
+    Forbidden(std::io::Error),
 }
 
 fn read<T: DeserializeOwned>(path: &Path) -> Read<T> {
     match fs::read(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Read::Missing,
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => Read::Forbidden(error),
         Err(error) => Read::Damaged(error.to_string()),
         Ok(bytes) if bytes.is_empty() => Read::Damaged("the file is empty".to_owned()),
         Ok(bytes) => match proto::json::from_slice(&bytes) {

@@ -6,8 +6,10 @@
 //! progress on another broker set.
 
 use crate::broker::Broker;
-use crate::rpc::{LongWork, computed};
+use crate::rpc::{LongWork, computed, warm_beginning};
+use futures_util::future::join_all;
 use node::clock::{monotonic_ms, wall_ms};
+use node::log_limiter::LogLimiter;
 use proto::body::TopicList;
 use proto::code::{request, response};
 use proto::header::QueryTopicsByConsumerRequest;
@@ -20,6 +22,10 @@ use std::time::Duration;
 /// How long before its first heartbeat a consumer may have missed a new topic or a new broker set of it. Clients look
 /// for them every 30 s, and send heartbeats every 30 s.
 const DISCOVERY: Millis = if cfg!(test) { 50 } else { 120_000 };
+/// How long running consumers may take to find a new or restarted master.
+const RECONNECTION: Millis = 120_000;
+/// Other broker sets that are asked about a group at once, so that a silent one hides no answer of the others.
+const ASKED_AT_ONCE: usize = 8;
 /// How long a group counts as new for other broker sets, which its consumers ask at about the same time. If this were
 /// longer than [`DISCOVERY`], the group could skip there what was sent after it began here.
 const NEW_FOR: Millis = 120_000;
@@ -29,6 +35,8 @@ const LOGGED: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// In QUERY_TOPICS_BY_CONSUMER (343): leave out topics in which the group is new. RocketMQ's brokers ignore this.
 pub const WITHOUT_NEW: &str = "batonWithoutNew";
+
+static UNANSWERED: LogLimiter = LogLimiter::new();
 
 /// Groups that have begun here, by `topic@group`, and when, on the monotonic clock.
 #[derive(Debug, Default)]
@@ -45,33 +53,58 @@ impl NewGroups {
     }
 }
 
-/// From when on this group wants to read the topic: wall clock in ms. `None` unless it has no offset there, and all its
-/// consumers want the last one.
-pub fn begins_at(broker: &Broker, group: &str, topic: &str) -> Option<i64> {
+/// What the other broker sets of a topic know about a group. Of several answers the greatest counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Elsewhere {
+    New,
+    Unanswered,
+    /// The group has progress there, so the topic has come to this broker set later.
+    Known,
+}
+
+impl Elsewhere {
+    /// Whether the group begins at the first message. Without an answer RocketMQ's rule decides: only if that is young.
+    pub fn keeps_history(self, is_young: impl FnOnce() -> bool) -> bool {
+        match self {
+            Elsewhere::New => false,
+            Elsewhere::Unanswered => is_young(),
+            Elsewhere::Known => true,
+        }
+    }
+}
+
+/// When this group's first consumer of the topic has connected: wall clock in ms. `None` unless the group has no offset
+/// there, and all its consumers want the last one.
+pub fn connected_at(broker: &Broker, group: &str, topic: &str) -> Option<i64> {
     let since = {
         let clients = broker.clients.lock();
         clients.consumers(group).filter(|it| it.wants_last_offset())?.subscribed_since(topic)?
     };
     let is_new = group_of(topic).is_none() && !broker.metadata.offsets().has(group, topic);
-    let ago = monotonic_ms().saturating_sub(since) + DISCOVERY;
+    let ago = monotonic_ms().saturating_sub(since);
     is_new.then(|| wall_ms() - ago as i64)
 }
 
 /// Commits where the group begins in each queue of the topic. So it misses nothing if its consumers end before they
 /// have committed anything. A group with progress on another broker set begins at the first message.
-pub async fn begin(broker: &Arc<Broker>, group: &str, topic: &str, at: i64) {
+pub async fn begin(broker: &Arc<Broker>, group: &str, topic: &str, connected: i64) {
     let queues = broker.metadata.settings().topics.config(topic).map_or(0, |it| it.read_queue_nums);
-    let (store, name) = (broker.store.clone(), topic.to_owned());
+    let (reader, name) = (broker.clone(), topic.to_owned());
     // This and the search below read old messages of each queue.
-    let is_older = move || {
-        let first = |queue_id| store.queue_bounds(&name, queue_id).filter(|(min, max)| min < max);
-        let stored = |queue_id| store.store_time(&name, queue_id, first(queue_id)?.0);
-        (0..queues).filter_map(stored).any(|it| it < at)
+    let look_back = move || {
+        let at = wanted_from(&reader, &name, queues, connected);
+        let first = |queue_id| reader.store.queue_bounds(&name, queue_id).filter(|(min, max)| min < max);
+        let stored = |queue_id| reader.store.store_time(&name, queue_id, first(queue_id)?.0);
+        (at, (0..queues).filter_map(stored).any(|it| it < at))
     };
-    let Ok(is_older) = computed(broker, LongWork::Offsets, None, is_older).await else { return };
-    let at = if is_older && is_known_elsewhere(broker, group, topic).await { 0 } else { at };
-    let (store, name) = (broker.store.clone(), topic.to_owned());
-    let offsets = move || -> Vec<i64> { (0..queues).map(|it| store.offset_by_time(&name, it, at)).collect() };
+    let Ok((at, has_older)) = computed(broker, LongWork::Offsets, None, look_back).await else { return };
+    let elsewhere = if has_older { ask_other_sets(broker, group, topic).await } else { Elsewhere::New };
+    let (reader, name) = (broker.clone(), topic.to_owned());
+    let first = move |queue_id| {
+        let reads_all = elsewhere.keeps_history(|| warm_beginning(&reader, &name, queue_id).is_some());
+        reader.store.offset_by_time(&name, queue_id, if reads_all { 0 } else { at })
+    };
+    let offsets = move || -> Vec<i64> { (0..queues).map(first).collect() };
     let Ok(offsets) = computed(broker, LongWork::Offsets, None, offsets).await else { return };
     // Another consumer of the group may have been quicker.
     let mut new_groups = broker.new_groups.lock();
@@ -90,24 +123,55 @@ pub async fn begin(broker: &Arc<Broker>, group: &str, topic: &str, at: i64) {
     }
 }
 
-/// Asks the other broker sets with this topic. One that does not answer may know the group.
-pub async fn is_known_elsewhere(broker: &Broker, group: &str, topic: &str) -> bool {
+/// From when on a group reads whose first consumer has connected at this time. Both are wall clock in ms.
+///
+/// A consumer that comes right after an outage may have subscribed before it, however long it has lasted.
+fn wanted_from(broker: &Broker, topic: &str, queues: i32, connected: i64) -> i64 {
+    let promoted = broker.promoted_ms().filter(|it| connected < it + RECONNECTION as i64);
+    let last_before = |queue_id| {
+        let next = broker.store.offset_by_time(topic, queue_id, promoted?);
+        broker.store.store_time(topic, queue_id, (next > 0).then(|| next - 1)?)
+    };
+    let outage = (0..queues).filter_map(last_before).max();
+    outage.unwrap_or(connected).min(connected) - DISCOVERY as i64
+}
+
+/// Asks the other broker sets with this topic whether they know the group.
+pub async fn ask_other_sets(broker: &Broker, group: &str, topic: &str) -> Elsewhere {
     let Ok(Some(route)) = broker.routes.route(broker, topic).await else {
-        return !broker.live().nameservers().is_empty();
+        let is_alone = broker.live().nameservers().is_empty();
+        return if is_alone { Elsewhere::New } else { unanswered(group, topic, "no nameserver has a route") };
     };
     let is_other = |name: &str| *name != *broker.config.broker_name && alias::parse(name).is_none();
-    for set in route.broker_datas.iter().filter(|it| is_other(&it.broker_name)) {
-        let header = QueryTopicsByConsumerRequest { group: group.to_owned() };
-        let question = Command::request(request::QUERY_TOPICS_BY_CONSUMER).with_header(&header);
-        let Some((_, address)) = set.broker_addrs.first_key_value() else { return true };
-        let answer = broker.peers.call(address, question.with_ext(WITHOUT_NEW, true), TIMEOUT).await;
-        let topics: Option<TopicList> = answer
-            .ok()
-            .filter(|it| it.code == response::SUCCESS)
-            .and_then(|it| proto::json::from_request(&it.body).ok());
-        if topics.is_none_or(|it| it.topic_list.iter().any(|it| it == topic)) {
-            return true;
+    let others = route.broker_datas.iter().filter(|it| is_other(&it.broker_name));
+    let addresses: Vec<_> = others.filter_map(|it| it.broker_addrs.values().next()).collect();
+    for some in addresses.chunks(ASKED_AT_ONCE) {
+        let answers = join_all(some.iter().map(|it| ask(broker, it, group, topic))).await;
+        if let Some(answer) = answers.into_iter().max().filter(|it| *it != Elsewhere::New) {
+            return answer;
         }
     }
-    false
+    Elsewhere::New
+}
+
+async fn ask(broker: &Broker, address: &str, group: &str, topic: &str) -> Elsewhere {
+    let header = QueryTopicsByConsumerRequest { group: group.to_owned() };
+    let question = Command::request(request::QUERY_TOPICS_BY_CONSUMER).with_header(&header);
+    let topics = match broker.peers.call(address, question.with_ext(WITHOUT_NEW, true), TIMEOUT).await {
+        Ok(it) if it.code != response::SUCCESS => Err(format!("refused with code {}", it.code)),
+        Ok(it) => proto::json::from_request::<TopicList>(&it.body).map_err(|error| error.to_string()),
+        Err(error) => Err(error.to_string()),
+    };
+    match topics {
+        Ok(it) if it.topic_list.iter().any(|it| it == topic) => Elsewhere::Known,
+        Ok(_) => Elsewhere::New,
+        Err(why) => unanswered(group, topic, &format!("{address}: {why}")),
+    }
+}
+
+fn unanswered(group: &str, topic: &str, why: &str) -> Elsewhere {
+    let advice = "with access control, give all brokers the same `innerClientAuthenticationCredentials`";
+    let what = "cannot ask another broker set whether a group is new, so it reads all of a young topic";
+    UNANSWERED.log(|suppressed| tracing::warn!(group, topic, why, suppressed, advice, "{what}"));
+    Elsewhere::Unanswered
 }

@@ -35,6 +35,7 @@ mod truncated;
 mod unserved;
 mod users;
 
+pub(crate) use offsets::warm_beginning;
 pub(crate) use reply::pass_on;
 
 use crate::broker::{Broker, ChangeError};

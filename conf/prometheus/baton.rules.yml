@@ -204,4 +204,4 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The table {{ $labels.table }} of {{ $labels.instance }} fills half of the largest answer."
-          action: Delete topics and groups that are not used. RocketMQ's slaves and tools do not get a larger table.
+          action: Delete topics and groups that are not used. Fixed slaves and RocketMQ's programs get no larger table.

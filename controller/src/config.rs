@@ -277,6 +277,16 @@ impl Config {
         all
     }
 
+    /// Fails if this controller could not start on its data with the changed configuration.
+    pub fn check_change(&self, changed: &Config) -> Result<(), String> {
+        changed.problems().into_iter().next().map_or(Ok(()), Err)?;
+        let own_name = |it: &Config| it.peers().ok().and_then(|peers| peers.name(peers.self_id).map(str::to_owned));
+        if (self.group(), own_name(self)) != (changed.group(), own_name(changed)) {
+            return Err("nothing was changed: a controller's data belongs to its name and its group's name".to_owned());
+        }
+        Ok(())
+    }
+
     /// Checks what no single value can tell.
     pub fn peers(&self) -> Result<Peers, ConfigError> {
         self.out_of_range().into_iter().next().map_or(Ok(()), Err)?;

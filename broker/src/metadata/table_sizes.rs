@@ -39,7 +39,7 @@ impl Watched {
     pub fn look(&mut self) {
         for (table, share) in self.grown() {
             let percent = (share * 100.0) as u64;
-            let advice = "delete topics and groups that nobody uses; beyond 100 % RocketMQ's slaves and tools fail";
+            let advice = "delete unused topics and groups; beyond 100 % fixed slaves and RocketMQ's programs fail";
             tracing::error!(table, percent, advice, "this table fills a large part of the frame that it travels in");
         }
     }

@@ -43,7 +43,7 @@ async fn begin(broker: &Arc<Broker>, from: IpAddr, request: QueryConsumerOffsetR
     };
     let missing = || refuse(response::QUERY_NOT_FOUND, "Not found, maybe this group consumer boot first");
     let first = first.ok_or_else(missing)?;
-    if let Some(at) = new_groups::begins_at(broker, group, topic).filter(|_| broker.is_master()) {
+    if let Some(at) = new_groups::connected_at(broker, group, topic).filter(|_| broker.is_master()) {
         new_groups::begin(broker, group, topic, at).await;
     }
     // Another consumer of the group may have committed meanwhile.
@@ -58,7 +58,7 @@ fn first_offset(broker: &Broker, request: &QueryConsumerOffsetRequest) -> Option
 }
 
 /// The offset of a queue's first message. `None` if that has expired, or is likely not in memory.
-pub(super) fn warm_beginning(broker: &Broker, topic: &str, queue_id: i32) -> Option<i64> {
+pub(crate) fn warm_beginning(broker: &Broker, topic: &str, queue_id: i32) -> Option<i64> {
     let Some((min, max)) = broker.store.queue_bounds(topic, queue_id) else { return Some(0) };
     if min > broker.store.queue_begin(topic, queue_id) {
         return None;

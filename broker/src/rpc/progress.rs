@@ -131,7 +131,8 @@ fn move_group(broker: &Broker, group: &str, topic: &str, offsets: &Offsets) -> R
     let name = |queue_id| GroupQueue { topic: topic.clone(), group: group.clone(), queue_id };
     for (queue_id, offset) in offsets {
         if !broker.metadata.offsets().has_room(&group, &topic, *queue_id) {
-            return Err(refuse(response::SYSTEM_ERROR, "the broker has no room for more consumer offsets"));
+            let why = format!("the broker has no room for more consumer offsets: it moved no queue from {queue_id} on");
+            return Err(refuse(response::SYSTEM_ERROR, why));
         }
         broker.pops.reset(&broker.metadata, &name(*queue_id), *offset);
     }

@@ -410,8 +410,9 @@ impl Shared {
         self.log.sync_file(file).at(&file.path, "sync a filler")?;
         let (path, offset, bytes) = (file.path.display(), part.start, part.end - part.start);
         let kept = kept.path.display();
-        let what = "messages are lost: the commit log is damaged, and no replica has them. Reading goes on behind them";
-        error!(file = %path, position = begin, offset, bytes, why, %kept, "{what}");
+        let what = "messages are lost: the commit log is damaged. Reading goes on behind them";
+        let advice = "a replica may still have them if it is away, or if this broker is just starting";
+        error!(file = %path, position = begin, offset, bytes, why, %kept, advice, "{what}");
         self.damages.remove(part);
         self.damages.lost.fetch_add(1, Ordering::Relaxed);
         Ok(())

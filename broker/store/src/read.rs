@@ -288,7 +288,9 @@ impl Shared {
         match (self.queue_bounds(topic, queue_id), self.queues.get(topic, queue_id)) {
             (Some((min, max)), Some(queue)) if min < max => {
                 // A message that cannot be read counts as new, so that nobody is moved past those behind it.
-                let unknown = |it: &QueueEntry| (!it.is_pre_blank() && it.offset >= self.log.min()).then_some(i64::MAX);
+                let has_expired =
+                    |it: &QueueEntry| it.is_pre_blank() || (it.is_written() && it.offset < self.log.min());
+                let unknown = |it: &QueueEntry| (!has_expired(it)).then_some(i64::MAX);
                 let search = || queue.lower_bound(timestamp, |it| self.record_time(it.offset, it.size).or(unknown(it)));
                 // As in `get`, a cut may be under way. A consumer that gets messages again loses none.
                 search().or_else(|_| search()).unwrap_or(min)

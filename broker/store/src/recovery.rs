@@ -199,7 +199,7 @@ impl Shared {
         if lost {
             let advice = match self.config.has_master {
                 true => "this replica leaves the SyncStateSet until it has copied that from the master",
-                false => "no replica has it: look into the disk, and restore a backup if these messages matter",
+                false => "look into the disk. If these messages matter, take them from a slave or from a backup",
             };
             let log = self.log.dir.display();
             warn!(end, %log, advice, "the log ends before something that was on disk or confirmed");

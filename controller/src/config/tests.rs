@@ -212,3 +212,19 @@ async fn the_brokers_address_counts_only_if_the_own_entry_is_not_of_this_host() 
         assert_eq!(crate::where_to_listen(&config, &config.peers().expect("valid")).await, want);
     }
 }
+
+#[test]
+fn a_change_that_would_stop_the_next_start_is_refused() {
+    let current = || Config {
+        controller_d_leger_peers: "n0-127.0.0.1:9878;n1-127.0.0.1:9879".into(),
+        controller_d_leger_self_id: "n0".into(),
+        ..Config::default()
+    };
+    let changes = [
+        Config { max_broker_sets: 7, ..current() },
+        Config { max_broker_sets: 0, ..current() },
+        Config { controller_d_leger_group: "other".into(), ..current() },
+        Config { controller_d_leger_self_id: "n1".into(), ..current() },
+    ];
+    assert_eq!(changes.map(|it| current().check_change(&it).is_ok()), [true, false, false, false]);
+}

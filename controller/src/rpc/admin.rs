@@ -56,10 +56,7 @@ impl Service {
         })?;
         let changed = Config { file: current.file.clone(), fallback_ip: current.fallback_ip, ..changed };
         // The next start must not fail because of the file.
-        changed.peers().map_err(|e| refuse(e.to_string()))?;
-        if let Some(problem) = changed.problems().into_iter().next() {
-            return Err(refuse(problem));
-        }
+        current.check_change(&changed).map_err(refuse)?;
         settings.iter().for_each(|(key, value)| info!(key, value, "updateControllerConfig"));
         let (text, path) = (sorted(&node::properties::print_with_secrets(&changed)), changed.persist_path());
         let told = match settings.iter().find(|(key, _)| !Config::is_read_anew(key)) {

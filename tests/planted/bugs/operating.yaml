@@ -600,3 +600,19 @@
     - file: broker/store/src/kept_tail.rs
       sound: 'it.from == part.end'
       faulty: 'it.from < 0'
+
+- name: SilentSetReplaysOldTopic
+  what: a new group reads days of history because another broker set does not answer
+  test: rpc::tests::new_groups::without_an_answer_of_the_other_sets_a_new_group_reads_only_a_young_history
+  edits:
+    - file: broker/src/new_groups.rs
+      sound: 'is_young()'
+      faulty: 'true'
+
+- name: OutageHidesFirstMessages
+  what: a running consumer skips a new topic's first messages after an outage
+  test: rpc::tests::new_groups::a_consumer_that_returns_after_an_outage_gets_what_came_just_before_it
+  edits:
+    - file: broker/src/new_groups.rs
+      sound: 'outage.unwrap_or(connected)'
+      faulty: 'connected'

@@ -487,3 +487,11 @@
     - file: broker/store/src/readable.rs
       sound: 'entries.has(&self.queues, &record)'
       faulty: 'false'
+
+- name: ZeroedEntryCountsAsExpired
+  what: a reset by time moves a group past messages before a zeroed queue entry
+  test: tests::damaged::a_search_by_time_does_not_take_zeroed_entries_for_expired_ones
+  edits:
+    - file: broker/store/src/read.rs
+      sound: 'it.is_written() && it.offset < self.log.min()'
+      faulty: 'it.offset < self.log.min()'

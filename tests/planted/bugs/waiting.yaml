@@ -385,7 +385,7 @@
   test: rpc::tests::new_groups::a_popping_group_with_progress_on_another_broker_set_skips_nothing
   edits:
     - file: broker/src/rpc/pop/read.rs
-      sound: 'is_known_elsewhere(broker, group, topic).await'
+      sound: 'ask_other_sets(broker, group, topic).await.keeps_history(is_young)'
       faulty: 'false'
 
 - name: TimersWithOneKeyCountAsOne
@@ -500,3 +500,11 @@
     - file: broker/src/transactions.rs
       sound: 'broker.transactions.open.lock().postpone(due.half_offset, policy, wall_ms())'
       faulty: 'broker.transactions.open.lock().not_checked(due.half_offset, policy, wall_ms())'
+
+- name: CutDeliveryEndsTimer
+  what: a master that is elected again skips a timer whose delivery it has cut
+  test: timers::schedule::tests::a_new_mastership_keeps_recalls_and_trusts_no_earlier_delivery
+  edits:
+    - file: broker/src/timers/schedule.rs
+      sound: 'std::mem::take(&mut self.ended).only_recalls()'
+      faulty: 'std::mem::take(&mut self.ended)'

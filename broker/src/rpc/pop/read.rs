@@ -3,7 +3,7 @@
 use super::{Pop, PoppedTopic, is_end_of_turn};
 use crate::broker::Broker;
 use crate::consume::pull_decision::{PullDecision, decide};
-use crate::new_groups::is_known_elsewhere;
+use crate::new_groups::ask_other_sets;
 use crate::pop::queue::{PopOrder, ReadMessages};
 use crate::pop::table::{GroupQueue, Read};
 use crate::pop::with_handle;
@@ -244,7 +244,9 @@ impl Pop {
         let PoppedTopic { topic, group, queues } = &self.from;
         let is_new = || !broker.metadata.offsets().has(group, topic);
         let has_history = || (0..*queues).map(|it| bounds(broker, topic, it)).any(|(min, max)| max - min > 1);
-        if self.wants_last(topic) && is_new() && has_history() && is_known_elsewhere(broker, group, topic).await {
+        let is_young = || (0..*queues).all(|it| warm_beginning(broker, topic, it).is_some());
+        let would_skip = self.wants_last(topic) && is_new() && has_history();
+        if would_skip && ask_other_sets(broker, group, topic).await.keeps_history(is_young) {
             let _beginning = broker.new_groups.lock();
             // Another replica may have become the master meanwhile.
             if is_new() && broker.pops.is_loaded(broker) {

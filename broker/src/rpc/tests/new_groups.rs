@@ -50,6 +50,7 @@ async fn a_new_group_skips_the_history_of_a_young_topic_only_if_it_wants_to() {
     let broker = with_history(&consumers, |_| {}).await;
     assert_eq!([first_offset(&broker, "first").await, first_offset(&broker, "last").await], [0, 1]);
     tokio::time::sleep(LONG_AGO).await;
+    assert_eq!(broker.send("T", 0, "later").await.code, response::SUCCESS);
     let broker = Fixture::start_on(broker.stop().await, |_| {}).await;
     assert_eq!(broker.call(heartbeat("last", LAST)).await.code, response::SUCCESS);
     assert_eq!(first_offset(&broker, "last").await, 1, "its consumers may end before they commit anything");
@@ -116,6 +117,7 @@ async fn two_sets(consumers: &[Command]) -> (Fixture, Fixture) {
         move |it: &mut Config| {
             (it.broker_name, it.namesrv_addr) = (name.into(), Some(address));
             it.init_pop_offset_by_check_msg_in_mem = false;
+            (it.file_reserved_time, it.flush_disk_type) = (0, crate::config::FlushDiskType::SyncFlush);
         }
     };
     let (a, b) = tokio::join!(with_history(consumers, named("a")), with_history(consumers, named("b")));
@@ -143,14 +145,16 @@ async fn a_group_with_progress_on_another_broker_set_skips_nothing() {
     b.stop().await;
 }
 
+/// The bodies that a group pops which wants the last offset.
+async fn pop(broker: &Fixture, group: &str) -> Vec<String> {
+    let (consumer_group, topic, init_mode) = (group.into(), "T".into(), proto::pop::INIT_MODE_MAX);
+    let pop = PopMessageRequest { consumer_group, topic, init_mode, max_msg_nums: 32, ..Default::default() };
+    bodies(&broker.ask(request::POP_MESSAGE, &PopMessageRequest { invisible_time: 600_000, ..pop }).await)
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_popping_group_with_progress_on_another_broker_set_skips_nothing() {
     let (a, b) = two_sets(&[]).await;
-    let pop = async |broker: &Fixture, group: &str| {
-        let (consumer_group, topic, init_mode) = (group.into(), "T".into(), proto::pop::INIT_MODE_MAX);
-        let pop = PopMessageRequest { consumer_group, topic, init_mode, max_msg_nums: 32, ..Default::default() };
-        bodies(&broker.ask(request::POP_MESSAGE, &PopMessageRequest { invisible_time: 600_000, ..pop }).await)
-    };
     assert_eq!([pop(&a, "new").await, pop(&b, "new").await], [["new"], ["new"]], "it is new to both");
     let commit =
         UpdateConsumerOffsetRequest { consumer_group: "old".into(), topic: "T".into(), queue_id: 0, commit_offset: 1 };
@@ -159,4 +163,28 @@ async fn a_popping_group_with_progress_on_another_broker_set_skips_nothing() {
     assert_eq!(pop(&b, "old").await, ["old", "new"]);
     a.stop().await;
     b.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_an_answer_of_the_other_sets_a_new_group_reads_only_a_young_history() {
+    let (a, b) = two_sets(&[heartbeat("pulls", LAST)]).await;
+    a.stop().await;
+    assert_eq!(first_offset(&b, "pulls").await, 0);
+    assert!(!b.keeps_first_file().await);
+    for body in ["history", "last"] {
+        assert_eq!(b.send("T", 0, body).await.code, response::SUCCESS);
+    }
+    b.until(|it| it.contains("\"dispatchBehind\":0")).await;
+    assert_eq!(pop(&b, "pops").await, ["last"]);
+    b.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_consumer_that_returns_after_an_outage_gets_what_came_just_before_it() {
+    let root = with_history(&[heartbeat("last", LAST)], |_| {}).await.stop().await;
+    tokio::time::sleep(LONG_AGO).await;
+    let broker = Fixture::start_on(root, |_| {}).await;
+    assert_eq!(broker.call(heartbeat("last", LAST)).await.code, response::SUCCESS);
+    assert_eq!(first_offset(&broker, "last").await, 1);
+    broker.stop().await;
 }

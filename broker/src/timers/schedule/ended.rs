@@ -41,57 +41,66 @@ impl Hash for SentProperties<'_> {
 
 /// Marks of timers, each with the time at which the timer is due.
 #[derive(Debug, Default)]
-pub struct Ended(BTreeSet<(u128, i64)>);
+pub struct Ended {
+    recalls: BTreeSet<(u128, i64)>,
+    copies: BTreeSet<(u128, i64)>,
+}
 
 impl Ended {
     /// Recalls the timers that are due at `due`, or less than a second later. The key comes from [`recalled_key`].
     pub fn recall(&mut self, key: &str, due: i64) {
-        self.add((hash(key), due));
+        if !self.is_full() {
+            self.recalls.insert((hash(key), due));
+        }
     }
 
     /// Whether a recall that a producer asks for now would count.
     pub fn has_room(&self) -> bool {
-        self.0.len() < MOST_AT_ONCE
+        self.marks() < MOST_AT_ONCE
     }
 
     /// Whether no further recall counts.
     pub fn is_full(&self) -> bool {
-        self.0.len() >= MOST
+        self.marks() >= MOST
     }
 
     /// The recall was not appended.
     pub fn take_back(&mut self, key: &str, due: i64) {
-        self.0.remove(&(hash(key), due));
+        self.recalls.remove(&(hash(key), due));
     }
 
     pub fn copy_delivered(&mut self, timer: &TimerId<'_>) {
         if self.has_room() {
-            self.add((hash(timer), timer.due));
+            self.copies.insert((hash(timer), timer.due));
         }
     }
 
-    fn add(&mut self, mark: (u128, i64)) {
-        if !self.is_full() {
-            self.0.insert(mark);
-        }
+    /// Forgets the delivered copies. Another master may have had their deliveries cut from the log.
+    pub fn only_recalls(self) -> Ended {
+        Ended { copies: BTreeSet::new(), ..self }
+    }
+
+    fn marks(&self) -> usize {
+        self.recalls.len() + self.copies.len()
     }
 
     /// Why a timer is not to be delivered: it was recalled, or a copy was delivered. `None` if it is to be.
     pub fn why(&self, timer: &TimerId<'_>) -> Option<TimerKind> {
-        if self.0.is_empty() {
+        if self.marks() == 0 {
             return None;
         }
         let key = hash(recalled_key(timer.topic, timer.unique_key));
         let earliest = timer.due.saturating_sub(PRECISION_MS - 1);
-        if self.0.range((key, earliest)..=(key, timer.due)).next().is_some() {
+        if self.recalls.range((key, earliest)..=(key, timer.due)).next().is_some() {
             return Some(TimerKind::Recall);
         }
-        self.0.contains(&(hash(timer), timer.due)).then_some(TimerKind::Copy)
+        self.copies.contains(&(hash(timer), timer.due)).then_some(TimerKind::Copy)
     }
 
     /// Forgets the timers that are due before `due`.
     pub fn forget_before(&mut self, due: i64) {
-        self.0.retain(|it| it.1 >= due);
+        self.recalls.retain(|it| it.1 >= due);
+        self.copies.retain(|it| it.1 >= due);
     }
 }
 
@@ -171,6 +180,6 @@ mod tests {
     fn the_marks_have_a_limit() {
         let mut ended = Ended::default();
         (0..2 * MOST as i64).for_each(|due| ended.recall("K", due));
-        assert_eq!(ended.0.len(), MOST);
+        assert_eq!(ended.marks(), MOST);
     }
 }

@@ -360,3 +360,12 @@ proptest! {
         prop_assert_eq!(run.schedule.progress().first_open, run.queue.len() as i64);
     }
 }
+
+#[test]
+fn a_new_mastership_keeps_recalls_and_trusts_no_earlier_delivery() {
+    let mut schedule = Schedule::default();
+    schedule.ended.copy_delivered(&id("copied", START));
+    schedule.ended.recall("T+recalled", START);
+    schedule.begin(Progress::default());
+    assert_eq!(["copied", "recalled"].map(|it| schedule.ended.why(&id(it, START))), [None, Some(TimerKind::Recall)]);
+}

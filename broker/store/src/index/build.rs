@@ -121,8 +121,8 @@ impl Shared {
         };
         let from = self.follow_cut(index, position)?.max(self.log.min());
         let limit = self.dispatched_offset();
+        index.expire(self.log.min())?;
         if from >= limit || self.log.files().is_empty() {
-            index.expire(self.log.min())?;
             builder.position = Some(from.max(0));
             return Ok(Next::Pause);
         }

@@ -375,6 +375,18 @@ fn queue_entries_that_read_as_zeroes_move_no_consumer() {
 }
 
 #[test]
+fn a_search_by_time_does_not_take_zeroed_entries_for_expired_ones() {
+    let dir = tempfile::tempdir().unwrap();
+    stopped(dir.path(), COUNT);
+    let store = master(config(dir.path()));
+    store.clean_expired_before(i64::MAX / 2, FILE_SIZE as Offset, AgeOf::File).unwrap();
+    let (min, max) = store.queue_bounds("T", 0).unwrap();
+    assert!(min > 0);
+    (min + 1..max).for_each(|index| overwrite_entry(dir.path(), index as _, &[0; 20]));
+    assert_eq!(store.offset_by_time("T", 0, 0), min);
+}
+
+#[test]
 fn a_waiting_message_is_found_although_its_entry_points_outside_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let offsets = stopped(dir.path(), COUNT);
