@@ -165,7 +165,7 @@ pub async fn needed_by_others(broker: &Broker) -> Offset {
     static WARNINGS: LogLimiter = LogLimiter::new();
     let min_offset = broker.replication.min_offset_of_master().await;
     if min_offset.is_none() {
-        WARNINGS.log(|_| tracing::warn!("no master says where its log begins: expired files stay while there is room"));
+        WARNINGS.log(|_| tracing::warn!("no master says where its log begins: no file expires while there is room"));
     }
     min_offset.unwrap_or(0)
 }

@@ -102,6 +102,24 @@ fn a_slave_whose_master_has_another_name_does_not_start() {
 }
 
 #[test]
+fn a_master_starts_although_another_set_has_got_its_former_address() {
+    let _turn = one_at_a_time();
+    let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
+    cluster.nameservers[0].start();
+    let mut other = cluster.prepare_broker("other", OTHER_SET, &[MASTER]);
+    let mut former = cluster.prepare_broker("former", BROKER_SET, &[MASTER, &format!("brokerIP1={}", other.address)]);
+    let register = |broker: &mut Node| {
+        broker.start();
+        broker.process().wait_for_output("registered: clients find this broker", TIMEOUT);
+    };
+    register(&mut former);
+    // As after a loss of power, the nameserver sees no closed connection.
+    former.process().pause();
+    register(&mut other);
+    register(&mut cluster.prepare_broker("moved", BROKER_SET, &[MASTER]));
+}
+
+#[test]
 fn a_slave_copies_nothing_from_another_set_that_its_master_names() {
     let _turn = one_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });

@@ -69,6 +69,18 @@ impl MasterSettings {
         Ok(MasterSettings { address: address.to_owned(), text, is_forbidden })
     }
 
+    /// Asks a broker that the nameservers list in this replica's set. `None` without an answer, or if it has another
+    /// name: a dead broker may still be registered, and a broker of another set may have got its address.
+    pub(crate) async fn ask_registered(
+        config: &HaConfig,
+        client: &Client,
+        address: &str,
+        timeout: Duration,
+    ) -> Option<MasterSettings> {
+        let settings = MasterSettings::ask(client, address, timeout).await.ok()?;
+        settings.get("brokerName").is_none_or(|it| it == config.broker_name).then_some(settings)
+    }
+
     /// Fails if the master's access control refuses this replica.
     pub(crate) fn check_permission(&self) -> Result<(), MasterMismatch> {
         if self.is_forbidden { Err(MasterMismatch::NoPermission { master: self.address.clone() }) } else { Ok(()) }

@@ -68,7 +68,7 @@ pub(crate) async fn check_master(config: &HaConfig, client: &Client, log_end: Of
 async fn master_has_controllers(config: &HaConfig, client: &Client) -> Result<bool, HaError> {
     let named = registered_replicas(config, client).await.remove(&MASTER_ID);
     let Some(master) = named.filter(|it| *it != config.broker_address) else { return Ok(false) };
-    match has_controllers(client, &master).await {
+    match has_controllers(config, client, &master).await {
         Some(false) => {}
         known => return Ok(known.is_some()),
     }
@@ -98,7 +98,7 @@ pub(crate) async fn master_elsewhere(config: &HaConfig, client: &Client, seen: O
     let search = async {
         let named = registered_replicas(config, client).await.remove(&MASTER_ID);
         let master = named.filter(|it| *it != config.broker_address).or_else(|| seen.clone())?;
-        let settings = MasterSettings::ask(client, &master, ANSWER).await.ok()?;
+        let settings = MasterSettings::ask_registered(config, client, &master, ANSWER).await?;
         // A master that is stopping refuses the request, which tells nothing.
         if !settings.has_controllers()? {
             return Some(Some(master));
@@ -116,9 +116,9 @@ pub(crate) async fn master_elsewhere(config: &HaConfig, client: &Client, seen: O
     tokio::time::timeout(QUICK_ANSWER, search).await.ok().flatten().unwrap_or(seen)
 }
 
-/// Whether the broker at this address has controllers. `None` without an answer: a dead broker may still be registered.
-pub(crate) async fn has_controllers(client: &Client, address: &str) -> Option<bool> {
-    MasterSettings::ask(client, address, SETTINGS).await.ok()?.has_controllers()
+/// Whether the broker at this address has controllers. `None` unless a broker of this set answers.
+pub(crate) async fn has_controllers(config: &HaConfig, client: &Client, address: &str) -> Option<bool> {
+    MasterSettings::ask_registered(config, client, address, SETTINGS).await?.has_controllers()
 }
 
 /// The result of a check that has found nothing against this replica's joining its set.

@@ -194,7 +194,7 @@ impl FixedRoles {
         let mut others = self.registered_replicas().await;
         others.retain(|_, address| *address != self.config.broker_address);
         if let Some(master) = others.get(&MASTER_ID)
-            && has_controllers(&self.client, master).await == Some(true)
+            && has_controllers(&self.config, &self.client, master).await == Some(true)
         {
             return Err(HaError::Identity(format!(
                 "the master of `brokerName={name}` at {master} has controllers, and copies nothing to a broker without \
@@ -203,9 +203,7 @@ impl FixedRoles {
             )));
         }
         let Some(other) = others.remove(&id) else { return Ok(()) };
-        // A dead broker may still be registered.
-        let question = Command::request(request::GET_BROKER_RUNTIME_INFO);
-        if self.client.call(&other, question, FIGURES).await.is_err() {
+        if MasterSettings::ask_registered(&self.config, &self.client, &other, master_settings::ANSWER).await.is_none() {
             return Ok(());
         }
         let cure = match self.role {

@@ -399,8 +399,8 @@ fn load_files(
         {
             return Err(StoreError::Unusable(format!(
                 "{}: a commit log file is missing before it (the one before ends at {}); copy it from another \
-                 replica or a backup. Without one, move the {} earlier file(s) away to give up the oldest messages, or \
-                 this and later files to give up the newest",
+                 replica or a backup, or move a slave's store away to copy everything. Without these, move the {} \
+                 earlier file(s) away to give up the oldest messages, or this and later files to give up the newest",
                 path.display(),
                 before.end(),
                 files.len()

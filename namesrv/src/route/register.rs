@@ -53,12 +53,17 @@ impl RouteTable {
         if broker_id == MASTER_ID || prime_slave {
             let is_read_only = prime_slave && registration.enable_acting_master == Some(true);
             let access = if is_read_only { QueueAccess::ReadOnly } else { QueueAccess::AsConfigured };
-            let live = self.live.get(&member.key()).filter(|_| known);
+            let live = self.live_in(&member.broker_set, &member.cluster, &member.address).filter(|_| known);
             self.update_topics(registration, live.map(|it| it.version), access, rules);
         }
         let master = (broker_id != MASTER_ID).then(|| self.master_of(member)).flatten();
         self.remember(now, registration);
         Registered::Accepted { master }
+    }
+
+    /// The set's replica at this address. `None` if a broker of another set has registered there since.
+    fn live_in(&self, broker_set: &str, cluster: &str, address: &str) -> Option<&Live> {
+        self.live.get(&(cluster.to_owned(), address.to_owned())).filter(|it| it.broker_set == broker_set)
     }
 
     /// An address has one id. A slave that became master must not be listed under both.
@@ -72,7 +77,7 @@ impl RouteTable {
     /// keeps id 0 (S1).
     fn newer_holder(&self, registration: &Registration) -> Option<String> {
         let holder = self.sets.get(&registration.member.broker_set)?.addresses.get(&registration.broker_id)?;
-        let live = self.live.get(&(registration.member.cluster.clone(), holder.clone()))?;
+        let live = self.live_in(&registration.member.broker_set, &registration.member.cluster, holder)?;
         (*holder != registration.member.address && live.version.state_version > registration.version.state_version)
             .then(|| holder.clone())
     }
@@ -83,7 +88,7 @@ impl RouteTable {
         let set = self.sets.get(&registration.member.broker_set).filter(|set| set.alias_of.is_none())?;
         let holder =
             set.addresses.get(&registration.broker_id).filter(|holder| **holder != registration.member.address)?;
-        let live = self.live.get(&(set.cluster.clone(), holder.clone()))?;
+        let live = self.live_in(&registration.member.broker_set, &set.cluster, holder)?;
         // The epochs of two clusters say nothing about each other.
         let is_rival = set.cluster != registration.member.cluster
             || live.version.state_version == registration.version.state_version;
@@ -94,7 +99,7 @@ impl RouteTable {
 
     fn master_of(&self, member: &Member) -> Option<MasterAddress> {
         let address = self.sets.get(&member.broker_set)?.addresses.get(&MASTER_ID)?;
-        let live = self.live.get(&(member.cluster.clone(), address.clone()))?;
+        let live = self.live_in(&member.broker_set, &member.cluster, address)?;
         Some(MasterAddress { address: address.clone(), ha_address: live.ha_address.clone() })
     }
 

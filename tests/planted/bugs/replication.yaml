@@ -519,3 +519,19 @@
     - file: broker/ha/src/slave_access.rs
       sound: 'Known { addresses: BTreeSet::new(), ..before }'
       faulty: 'before'
+
+- name: ReusedAddressStopsTheStart
+  what: a master does not start because another set's broker has its former address
+  test: roles::a_master_starts_although_another_set_has_got_its_former_address
+  edits:
+    - file: broker/ha/src/master_settings.rs
+      sound: 'it == config.broker_name'
+      faulty: '!it.is_empty()'
+
+- name: ReusedAddressHoldsTheRoute
+  what: a nameserver refuses a master because another set's broker has its former address
+  test: roles::a_master_starts_although_another_set_has_got_its_former_address
+  edits:
+    - file: namesrv/src/route/register.rs
+      sound: 'it.broker_set == broker_set'
+      faulty: 'true'
