@@ -24,7 +24,7 @@ use std::time::Duration;
 const DISCOVERY: Millis = if cfg!(test) { 50 } else { 120_000 };
 /// How long running consumers may take to find a new or restarted master.
 const RECONNECTION: Millis = 120_000;
-/// Other broker sets that are asked about a group at once, so that a silent one hides no answer of the others.
+/// Other broker sets that are asked about a group at once, so that the timeouts of silent ones overlap.
 const ASKED_AT_ONCE: usize = 8;
 /// How long a group counts as new for other broker sets, which its consumers ask at about the same time. If this were
 /// longer than [`DISCOVERY`], the group could skip there what was sent after it began here.
@@ -145,13 +145,15 @@ pub async fn ask_other_sets(broker: &Broker, group: &str, topic: &str) -> Elsewh
     let is_other = |name: &str| *name != *broker.config.broker_name && alias::parse(name).is_none();
     let others = route.broker_datas.iter().filter(|it| is_other(&it.broker_name));
     let addresses: Vec<_> = others.filter_map(|it| it.broker_addrs.values().next()).collect();
+    let mut greatest = Elsewhere::New;
     for some in addresses.chunks(ASKED_AT_ONCE) {
         let answers = join_all(some.iter().map(|it| ask(broker, it, group, topic))).await;
-        if let Some(answer) = answers.into_iter().max().filter(|it| *it != Elsewhere::New) {
-            return answer;
+        greatest = answers.into_iter().fold(greatest, Elsewhere::max);
+        if greatest == Elsewhere::Known {
+            break;
         }
     }
-    Elsewhere::New
+    greatest
 }
 
 async fn ask(broker: &Broker, address: &str, group: &str, topic: &str) -> Elsewhere {

@@ -80,11 +80,16 @@ pub struct CorruptMessage {
 impl MessageView {
     /// Decodes every record in the answer to a pull. Fails at the first one that cannot be read.
     pub fn decode_all(buf: &[u8], broker_name: &str) -> Result<Vec<MessageView>, CorruptMessage> {
+        MessageView::decode_each(buf, broker_name).collect()
+    }
+
+    /// Like [`MessageView::decode_all`], but goes on behind a message whose body cannot be read.
+    pub fn decode_each(buf: &[u8], broker_name: &str) -> impl Iterator<Item = Result<MessageView, CorruptMessage>> {
         let decode = |(at, record): (usize, Result<Record, proto::message::RecordError>)| {
             let view = record.map_err(|e| e.to_string()).and_then(|it| MessageView::of(&it, broker_name));
             view.map_err(|why| CorruptMessage { at, why })
         };
-        proto::message::records(buf).enumerate().map(decode).collect()
+        proto::message::records(buf).enumerate().map(decode)
     }
 
     fn of(record: &Record<'_>, broker_name: &str) -> Result<MessageView, String> {

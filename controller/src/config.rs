@@ -277,7 +277,7 @@ impl Config {
         all
     }
 
-    /// Fails if this controller could not start on its data with the changed configuration.
+    /// Fails if the changed configuration is invalid, or renames this controller or its group.
     pub fn check_change(&self, changed: &Config) -> Result<(), String> {
         changed.problems().into_iter().next().map_or(Ok(()), Err)?;
         let own_name = |it: &Config| it.peers().ok().and_then(|peers| peers.name(peers.self_id).map(str::to_owned));

@@ -213,7 +213,9 @@ impl Monitor {
             let when = "a slave replaces it as soon as one is in sync";
             return Err(format!("the master of {} has damage on its disk: {when}", request.broker_set));
         }
-        if (request.mode, request.unclean) == (ElectMode::Designated, UncleanElection::Allowed)
+        let compares_logs = self.liveness.view(&request.broker_set).is_some_and(|it| it.in_sync_unknown);
+        if request.mode == ElectMode::Designated
+            && (request.unclean == UncleanElection::Allowed || compares_logs)
             && let Some(newer) = request.id.and_then(|id| self.liveness.newer_unelectable(now, &request.broker_set, id))
         {
             let cure = "mend its disk or restart it with `asyncLearner=false`, or stop it to accept the loss";
@@ -365,6 +367,20 @@ mod tests {
             monitor.election(0, request).is_ok()
         };
         assert_eq!([1, 2].map(may_lead), [false, true]);
+    }
+
+    #[test]
+    fn without_metadata_an_operator_does_not_pass_over_a_learners_newer_log() {
+        let mut monitor = Monitor::new(crate::liveness_settings(&crate::Config::default()));
+        let replicas = [1, 2].map(|id| (id, Replica::default())).into();
+        let set = BrokerSet { name: "a".into(), replicas, in_sync_unknown: true, ..BrokerSet::default() };
+        monitor.liveness.step(0, Input::View(Arc::new(set)), &mut Vec::new());
+        for heartbeat in [Heartbeat { is_learner: true, ..heartbeat(1, 900) }, heartbeat(2, 100)] {
+            monitor.liveness.step(0, Input::Heartbeat(heartbeat), &mut Vec::new());
+        }
+        let (broker_set, id, mode) = ("a".to_owned(), Some(2), ElectMode::Designated);
+        let request = ElectionRequest { broker_set, id, mode, promised: 0, unclean: UncleanElection::Forbidden };
+        assert!(monitor.election(0, request).is_err_and(|it| it.contains("replica 1 of a has a newer log")));
     }
 
     /// The change that adds replica 2 to the SyncStateSet may be committed already.

@@ -375,5 +375,5 @@ fn a_cut_message_that_cannot_be_sent_does_not_keep_the_others_back() {
     let line = format!("truncatedMessages -b {} -p {part} -s true", cluster.brokers[0].address);
     says(&cluster, &line, 3, "done on 1 of 2 messages");
     says(&cluster, "printMsg -t orders", 0, "BODY: cut");
-    says(&cluster, &line, 1, "messages that could not be sent: 1");
+    says(&cluster, &line, 1, "messages that could not be read or sent: 1");
 }

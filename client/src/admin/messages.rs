@@ -38,18 +38,20 @@ impl Admin {
     }
 
     /// BATON_TRUNCATED_MESSAGES (31021): returns messages of one such part, and where to go on. `from` is `None` at the
-    /// beginning, and the returned offset at the end.
+    /// beginning, and the returned offset at the end. A message whose body cannot be read is an error of its own.
     pub async fn truncated_messages(
         &self,
         broker: &str,
         part: &str,
         from: Option<i64>,
-    ) -> Result<(Vec<MessageView>, Option<i64>)> {
+    ) -> Result<(Vec<Result<MessageView>>, Option<i64>)> {
         let code = request::BATON_TRUNCATED_MESSAGES;
         let header = TruncatedMessagesRequest { part: Some(part.to_owned()), from_offset: from };
         let answer = self.succeed(broker, Command::request(code).with_header(&header)).await?;
         let next: TruncatedMessagesResponse = answer.header().map_err(|error| bad_header(error, broker, code))?;
-        Ok((decode(&answer, broker, code)?, next.next_offset))
+        let messages = MessageView::decode_each(&answer.body, "");
+        let messages = messages.map(|it| it.map_err(|error| unreadable(broker, code, error.to_string())));
+        Ok((messages.collect(), next.next_offset))
     }
 
     /// CONSUME_MESSAGE_DIRECTLY (309): has a consumer consume the message with this offset message id now.

@@ -46,6 +46,8 @@ fn a_damaged_record_is_named() {
     let error = MessageView::decode_all(&answer, "a").unwrap_err();
     assert_eq!(error.to_string(), "record 1 of the answer: body of 6 bytes at offset 42 does not match its checksum");
     assert_eq!(MessageView::decode_all(&answer[..good + 50], "a").unwrap_err().at, 1);
+    answer.extend(record(b"third", 0, ""));
+    assert_eq!(MessageView::decode_each(&answer, "a").map(|it| it.is_ok()).collect::<Vec<_>>(), [true, false, true]);
 }
 
 #[test]

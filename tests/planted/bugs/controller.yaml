@@ -598,3 +598,11 @@
     - file: controller/src/replicas/elect.rs
       sound: 'b.has_damage.cmp(&a.has_damage)'
       faulty: 'Ordering::Equal'
+
+- name: PlainElectionPassesOverLearner
+  what: without metadata `electMaster` cuts a learner's newer log, and counts as clean
+  test: monitor::tests::without_metadata_an_operator_does_not_pass_over_a_learners_newer_log
+  edits:
+    - file: controller/src/monitor.rs
+      sound: 'request.unclean == UncleanElection::Allowed || compares_logs'
+      faulty: 'request.unclean == UncleanElection::Allowed'

@@ -535,3 +535,11 @@
     - file: namesrv/src/route/register.rs
       sound: 'it.broker_set == broker_set'
       faulty: 'true'
+
+- name: LearnerAcknowledgesForMember
+  what: another set's learner acknowledges in a member's name
+  test: replica::master::tests::scripts::a_learner_acknowledges_for_no_member
+  edits:
+    - file: broker/ha/src/replica/master.rs
+      sound: 'it.kind != SlaveKind::Learner'
+      faulty: 'true'

@@ -59,8 +59,9 @@ async fn truncated(context: &Context, given: &Given) -> anyhow::Result<()> {
     context.show(MESSAGES.header())?;
     loop {
         let (messages, next) = context.admin.truncated_messages(broker, part, from).await?;
+        messages.iter().filter_map(|it| it.as_ref().err()).for_each(|error| tally.fail(error.to_string()));
         let mut sent = BTreeSet::new();
-        for it in &messages {
+        for it in messages.iter().flatten() {
             let state = match sends {
                 false => "cut",
                 // Its producer had sent it twice.
@@ -73,7 +74,7 @@ async fn truncated(context: &Context, given: &Given) -> anyhow::Result<()> {
             let (stored, body) = (seconds(it.store_timestamp, &zone), String::from_utf8_lossy(&it.body));
             context.show(MESSAGES.row(cells![it.topic, it.queue_id, it.msg_id(), stored, state, body]))?;
         }
-        if let Some(last) = messages.iter().rfind(|it| sent.contains(&it.msg_id())) {
+        if let Some(last) = messages.iter().flatten().rfind(|it| sent.contains(&it.msg_id())) {
             wait_found(context, last).await;
         }
         match next {
@@ -96,15 +97,19 @@ impl Tally {
     fn add(&mut self, message: &MessageView, state: anyhow::Result<&'static str>) -> &'static str {
         self.sent += usize::from(matches!(state, Ok("sent")));
         state.unwrap_or_else(|error| {
-            self.failed += 1;
-            self.first_failure.get_or_insert_with(|| format!("{}: {error:#}", message.msg_id()));
+            self.fail(format!("{}: {error:#}", message.msg_id()));
             "failed"
         })
     }
 
+    fn fail(&mut self, why: String) {
+        self.failed += 1;
+        self.first_failure.get_or_insert(why);
+    }
+
     fn result(self) -> anyhow::Result<()> {
         let Some(first) = self.first_failure else { return Ok(()) };
-        let failed = format!("messages that could not be sent: {}; the first is {first}", self.failed);
+        let failed = format!("messages that could not be read or sent: {}; the first is {first}", self.failed);
         match self.sent {
             0 => bail!(failed),
             sent => bail!(Partly { done: format!("{sent} of {} messages", sent + self.failed), failed }),

@@ -469,7 +469,9 @@ impl Master {
     }
 
     fn held(&self, id: BrokerId) -> Offset {
-        if id == self.config.me { self.own_end } else { self.slaves.get(&id).and_then(|it| it.ack).unwrap_or(0) }
+        // A learner is never elected. Its handshake names no set, so it may even be another set's with a member's id.
+        let slave = || self.slaves.get(&id).filter(|it| it.kind != SlaveKind::Learner);
+        if id == self.config.me { self.own_end } else { slave().and_then(|it| it.ack).unwrap_or(0) }
     }
 
     /// Proposes a change of the SyncStateSet if one is due, or a fence if an earlier proposal is in doubt.
