@@ -4,10 +4,11 @@
 //! Otherwise consumers would miss what arrives before they find a new topic, or a new broker set of it. So a new group
 //! reads the whole history of a young topic. Here it begins shortly before its first consumer came, unless it has
 //! progress on another broker set.
+//!
+//! The broker only guesses both. So the guesses apply only to young queues, of which RocketMQ would deliver everything.
 
 use crate::broker::Broker;
 use crate::rpc::{LongWork, computed, warm_beginning};
-use futures_util::future::join_all;
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
 use proto::body::TopicList;
@@ -24,8 +25,6 @@ use std::time::Duration;
 const DISCOVERY: Millis = if cfg!(test) { 50 } else { 120_000 };
 /// How long running consumers may take to find a new or restarted master.
 const RECONNECTION: Millis = 120_000;
-/// Other broker sets that are asked about a group at once, so that the timeouts of silent ones overlap.
-const ASKED_AT_ONCE: usize = 8;
 /// How long a group counts as new for other broker sets, which its consumers ask at about the same time. If this were
 /// longer than [`DISCOVERY`], the group could skip there what was sent after it began here.
 const NEW_FOR: Millis = 120_000;
@@ -53,32 +52,13 @@ impl NewGroups {
     }
 }
 
-/// What the other broker sets of a topic know about a group. Of several answers the greatest counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Elsewhere {
-    New,
-    Unanswered,
-    /// The group has progress there, so the topic has come to this broker set later.
-    Known,
-}
-
-impl Elsewhere {
-    /// Whether the group begins at the first message. Without an answer RocketMQ's rule decides: only if that is young.
-    pub fn keeps_history(self, is_young: impl FnOnce() -> bool) -> bool {
-        match self {
-            Elsewhere::New => false,
-            Elsewhere::Unanswered => is_young(),
-            Elsewhere::Known => true,
-        }
-    }
-}
-
 /// When this group's first consumer of the topic has connected: wall clock in ms. `None` unless the group has no offset
 /// there, and all its consumers want the last one.
 pub fn connected_at(broker: &Broker, group: &str, topic: &str) -> Option<i64> {
     let since = {
         let clients = broker.clients.lock();
-        clients.consumers(group).filter(|it| it.wants_last_offset())?.subscribed_since(topic)?
+        clients.consumers(group).filter(|it| it.wants_last_offset())?;
+        clients.first_subscribed(group, topic)?
     };
     let is_new = group_of(topic).is_none() && !broker.metadata.offsets().has(group, topic);
     let ago = monotonic_ms().saturating_sub(since);
@@ -86,7 +66,7 @@ pub fn connected_at(broker: &Broker, group: &str, topic: &str) -> Option<i64> {
 }
 
 /// Commits where the group begins in each queue of the topic. So it misses nothing if its consumers end before they
-/// have committed anything. A group with progress on another broker set begins at the first message.
+/// have committed anything. A group with progress on another broker set begins at the first message of young queues.
 pub async fn begin(broker: &Arc<Broker>, group: &str, topic: &str, connected: i64) {
     let queues = broker.metadata.settings().topics.config(topic).map_or(0, |it| it.read_queue_nums);
     let (reader, name) = (broker.clone(), topic.to_owned());
@@ -98,11 +78,11 @@ pub async fn begin(broker: &Arc<Broker>, group: &str, topic: &str, connected: i6
         (at, (0..queues).filter_map(stored).any(|it| it < at))
     };
     let Ok((at, has_older)) = computed(broker, LongWork::Offsets, None, look_back).await else { return };
-    let elsewhere = if has_older { ask_other_sets(broker, group, topic).await } else { Elsewhere::New };
-    let (reader, name) = (broker.clone(), topic.to_owned());
+    let at = if has_older && may_be_known_elsewhere(broker, group, topic).await { 0 } else { at };
+    let (reader, name, lately) = (broker.clone(), topic.to_owned(), wall_ms() - DISCOVERY as i64);
     let first = move |queue_id| {
-        let reads_all = elsewhere.keeps_history(|| warm_beginning(&reader, &name, queue_id).is_some());
-        reader.store.offset_by_time(&name, queue_id, if reads_all { 0 } else { at })
+        let is_young = warm_beginning(&reader, &name, queue_id).is_some();
+        reader.store.offset_by_time(&name, queue_id, if is_young { at } else { lately })
     };
     let offsets = move || -> Vec<i64> { (0..queues).map(first).collect() };
     let Ok(offsets) = computed(broker, LongWork::Offsets, None, offsets).await else { return };
@@ -136,44 +116,32 @@ fn wanted_from(broker: &Broker, topic: &str, queues: i32, connected: i64) -> i64
     outage.unwrap_or(connected).min(connected) - DISCOVERY as i64
 }
 
-/// Asks the other broker sets with this topic whether they know the group.
-pub async fn ask_other_sets(broker: &Broker, group: &str, topic: &str) -> Elsewhere {
+/// Asks the other broker sets with this topic. One that does not answer may know the group.
+pub async fn may_be_known_elsewhere(broker: &Broker, group: &str, topic: &str) -> bool {
     let Ok(Some(route)) = broker.routes.route(broker, topic).await else {
-        let is_alone = broker.live().nameservers().is_empty();
-        return if is_alone { Elsewhere::New } else { unanswered(group, topic, "no nameserver has a route") };
+        return !broker.live().nameservers().is_empty();
     };
     let is_other = |name: &str| *name != *broker.config.broker_name && alias::parse(name).is_none();
-    let others = route.broker_datas.iter().filter(|it| is_other(&it.broker_name));
-    let addresses: Vec<_> = others.filter_map(|it| it.broker_addrs.values().next()).collect();
-    let mut greatest = Elsewhere::New;
-    for some in addresses.chunks(ASKED_AT_ONCE) {
-        let answers = join_all(some.iter().map(|it| ask(broker, it, group, topic))).await;
-        greatest = answers.into_iter().fold(greatest, Elsewhere::max);
-        if greatest == Elsewhere::Known {
-            break;
+    for set in route.broker_datas.iter().filter(|it| is_other(&it.broker_name)) {
+        let Some((_, address)) = set.broker_addrs.first_key_value() else { return true };
+        let topics = topics_with_progress(broker, address, group).await.inspect_err(|why| {
+            let advice = "with access control, give all brokers the same `innerClientAuthenticationCredentials`";
+            let what = "cannot ask another broker set whether a group is new, so it reads all of a young topic";
+            UNANSWERED.log(|suppressed| tracing::warn!(group, topic, address, why, suppressed, advice, "{what}"));
+        });
+        if topics.ok().is_none_or(|it| it.topic_list.iter().any(|it| it == topic)) {
+            return true;
         }
     }
-    greatest
+    false
 }
 
-async fn ask(broker: &Broker, address: &str, group: &str, topic: &str) -> Elsewhere {
+async fn topics_with_progress(broker: &Broker, address: &str, group: &str) -> Result<TopicList, String> {
     let header = QueryTopicsByConsumerRequest { group: group.to_owned() };
     let question = Command::request(request::QUERY_TOPICS_BY_CONSUMER).with_header(&header);
-    let topics = match broker.peers.call(address, question.with_ext(WITHOUT_NEW, true), TIMEOUT).await {
+    match broker.peers.call(address, question.with_ext(WITHOUT_NEW, true), TIMEOUT).await {
         Ok(it) if it.code != response::SUCCESS => Err(format!("refused with code {}", it.code)),
-        Ok(it) => proto::json::from_request::<TopicList>(&it.body).map_err(|error| error.to_string()),
+        Ok(it) => proto::json::from_request(&it.body).map_err(|error| error.to_string()),
         Err(error) => Err(error.to_string()),
-    };
-    match topics {
-        Ok(it) if it.topic_list.iter().any(|it| it == topic) => Elsewhere::Known,
-        Ok(_) => Elsewhere::New,
-        Err(why) => unanswered(group, topic, &format!("{address}: {why}")),
     }
-}
-
-fn unanswered(group: &str, topic: &str, why: &str) -> Elsewhere {
-    let advice = "with access control, give all brokers the same `innerClientAuthenticationCredentials`";
-    let what = "cannot ask another broker set whether a group is new, so it reads all of a young topic";
-    UNANSWERED.log(|suppressed| tracing::warn!(group, topic, why, suppressed, advice, "{what}"));
-    Elsewhere::Unanswered
 }

@@ -5,11 +5,13 @@
 //! use these.
 
 mod consumers;
+mod departed;
 mod memberships;
 mod same_id;
 mod subscriptions;
 
 use consumers::Registration;
+use departed::Departed;
 use memberships::{Memberships, Side};
 use proto::Millis;
 use proto::body::{
@@ -34,6 +36,9 @@ const MOST_DOUBLES: usize = 16;
 
 /// Memberships that end at once. All heartbeats and pulls wait meanwhile.
 const MOST_EXPIRED: usize = 20_000;
+
+/// Topics of a leaving consumer that are remembered. Heartbeats and pulls wait for this, too.
+const MOST_REMEMBERED: usize = 32;
 
 /// Bytes of a producer group's name, as RocketMQ's clients allow them.
 const LONGEST_NAME: usize = 255;
@@ -65,6 +70,7 @@ pub struct ClientTable {
     consumers: BTreeMap<String, Consumers>,
     memberships: Memberships,
     subscribed: SubscribedBytes,
+    departed: Departed,
 }
 
 /// How much a heartbeat says.
@@ -186,7 +192,10 @@ impl ClientTable {
                 None
             }
             Side::Consumer => {
-                self.consumers.get_mut(group)?.members.remove(&connection);
+                let member = self.consumers.get_mut(group)?.members.remove(&connection);
+                for (topic, it) in member.iter().flat_map(|it| &it.subscriptions).take(MOST_REMEMBERED) {
+                    self.departed.add(group, topic, it.since);
+                }
                 self.rebalance(group)
             }
         }
@@ -213,6 +222,12 @@ impl ClientTable {
 
     pub fn consumers(&self, group: &str) -> Option<&Consumers> {
         self.consumers.get(group)
+    }
+
+    /// When the first consumer of a connected group subscribed to a topic, on the monotonic clock. It may have left.
+    pub fn first_subscribed(&self, group: &str, topic: &str) -> Option<Millis> {
+        let since = self.consumers.get(group)?.subscribed_since(topic)?;
+        Some(self.departed.since(group, topic).map_or(since, |it| it.min(since)))
     }
 
     pub fn groups_subscribed_to(&self, topic: &str) -> BTreeSet<String> {

@@ -605,7 +605,7 @@
   what: a new group reads days of history because another broker set does not answer
   test: rpc::tests::new_groups::without_an_answer_of_the_other_sets_a_new_group_reads_only_a_young_history
   edits:
-    - file: broker/src/new_groups.rs
+    - file: broker/src/rpc/pop/read.rs
       sound: 'is_young()'
       faulty: 'true'
 
@@ -616,3 +616,11 @@
     - file: broker/src/new_groups.rs
       sound: 'outage.unwrap_or(connected)'
       faulty: 'connected'
+
+- name: ReconnectionHidesFirstMessages
+  what: a consumer skips a new topic's first messages after it was cut off
+  test: rpc::tests::new_groups::a_consumer_that_connects_again_gets_what_came_since_its_first_connection
+  edits:
+    - file: broker/src/tables/clients.rs
+      sound: 'self.departed.add(group, topic, it.since)'
+      faulty: '()'

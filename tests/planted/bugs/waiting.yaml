@@ -385,7 +385,7 @@
   test: rpc::tests::new_groups::a_popping_group_with_progress_on_another_broker_set_skips_nothing
   edits:
     - file: broker/src/rpc/pop/read.rs
-      sound: 'ask_other_sets(broker, group, topic).await.keeps_history(is_young)'
+      sound: 'may_be_known_elsewhere(broker, group, topic).await'
       faulty: 'false'
 
 - name: TimersWithOneKeyCountAsOne

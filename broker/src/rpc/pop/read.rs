@@ -3,7 +3,7 @@
 use super::{Pop, PoppedTopic, is_end_of_turn};
 use crate::broker::Broker;
 use crate::consume::pull_decision::{PullDecision, decide};
-use crate::new_groups::ask_other_sets;
+use crate::new_groups::may_be_known_elsewhere;
 use crate::pop::queue::{PopOrder, ReadMessages};
 use crate::pop::table::{GroupQueue, Read};
 use crate::pop::with_handle;
@@ -238,15 +238,16 @@ impl Pop {
         self.header.init_mode == INIT_MODE_MAX && !topic.starts_with(RETRY_PREFIX)
     }
 
-    /// Lets a group begin at the first messages if the topic has come to this broker set after the group began
+    /// Lets a group begin at the first messages if a young topic has come to this broker set after the group began
     /// elsewhere. One offset is enough for that, because a queue without one counts as added later.
     async fn keep_history_of_new_set(&self, broker: &Broker) {
         let PoppedTopic { topic, group, queues } = &self.from;
         let is_new = || !broker.metadata.offsets().has(group, topic);
         let has_history = || (0..*queues).map(|it| bounds(broker, topic, it)).any(|(min, max)| max - min > 1);
         let is_young = || (0..*queues).all(|it| warm_beginning(broker, topic, it).is_some());
-        let would_skip = self.wants_last(topic) && is_new() && has_history();
-        if would_skip && ask_other_sets(broker, group, topic).await.keeps_history(is_young) {
+        let skips_young = !broker.live().init_pop_offset_by_check_msg_in_mem;
+        let would_skip = skips_young && self.wants_last(topic) && is_new() && has_history();
+        if would_skip && is_young() && may_be_known_elsewhere(broker, group, topic).await {
             let _beginning = broker.new_groups.lock();
             // Another replica may have become the master meanwhile.
             if is_new() && broker.pops.is_loaded(broker) {

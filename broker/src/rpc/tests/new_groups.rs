@@ -188,3 +188,14 @@ async fn a_consumer_that_returns_after_an_outage_gets_what_came_just_before_it()
     assert_eq!(first_offset(&broker, "last").await, 1);
     broker.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_consumer_that_connects_again_gets_what_came_since_its_first_connection() {
+    let broker = with_history(&[heartbeat("last", LAST)], |_| {}).await;
+    let leave = Command::request(request::UNREGISTER_CLIENT).with_ext("clientID", "last");
+    assert_eq!(broker.call(leave.with_ext("consumerGroup", "last")).await.code, response::SUCCESS);
+    tokio::time::sleep(LONG_AGO).await;
+    assert_eq!(broker.call(heartbeat("last", LAST)).await.code, response::SUCCESS);
+    assert_eq!(first_offset(&broker, "last").await, 1);
+    broker.stop().await;
+}
