@@ -5,7 +5,8 @@
 //! reads the whole history of a young topic. Here it begins shortly before its first consumer came, unless it has
 //! progress on another broker set.
 //!
-//! The broker only guesses both. So the guesses apply only to young queues, of which RocketMQ would deliver everything.
+//! The broker is certain only about consumers that are still connected. All else counts only for young queues, of which
+//! RocketMQ would deliver everything.
 
 use crate::broker::Broker;
 use crate::rpc::{LongWork, computed, warm_beginning};
@@ -52,34 +53,43 @@ impl NewGroups {
     }
 }
 
-/// When this group's first consumer of the topic has connected: wall clock in ms. `None` unless the group has no offset
-/// there, and all its consumers want the last one.
-pub fn connected_at(broker: &Broker, group: &str, topic: &str) -> Option<i64> {
-    let since = {
+/// When a new group has subscribed to a topic: wall clock in ms.
+#[derive(Clone, Copy, Debug)]
+pub struct SubscribedAt {
+    /// By its first consumer. That may have left, and an operator may have deleted the group since.
+    first: i64,
+    /// By the consumers that are still connected.
+    connected: i64,
+}
+
+/// `None` unless this group has no offset in the topic, and all its consumers want the last one.
+pub fn subscribed_at(broker: &Broker, group: &str, topic: &str) -> Option<SubscribedAt> {
+    let (connected, departed) = {
         let clients = broker.clients.lock();
-        clients.consumers(group).filter(|it| it.wants_last_offset())?;
-        clients.first_subscribed(group, topic)?
+        let consumers = clients.consumers(group).filter(|it| it.wants_last_offset())?;
+        (consumers.subscribed_since(topic)?, clients.departed_since(group, topic))
     };
+    let first = departed.unwrap_or(connected).min(connected);
     let is_new = group_of(topic).is_none() && !broker.metadata.offsets().has(group, topic);
-    let ago = monotonic_ms().saturating_sub(since);
-    is_new.then(|| wall_ms() - ago as i64)
+    let wall = |since| wall_ms() - monotonic_ms().saturating_sub(since) as i64;
+    is_new.then(|| SubscribedAt { first: wall(first), connected: wall(connected) })
 }
 
 /// Commits where the group begins in each queue of the topic. So it misses nothing if its consumers end before they
 /// have committed anything. A group with progress on another broker set begins at the first message of young queues.
-pub async fn begin(broker: &Arc<Broker>, group: &str, topic: &str, connected: i64) {
+pub async fn begin(broker: &Arc<Broker>, group: &str, topic: &str, subscribed: SubscribedAt) {
     let queues = broker.metadata.settings().topics.config(topic).map_or(0, |it| it.read_queue_nums);
     let (reader, name) = (broker.clone(), topic.to_owned());
     // This and the search below read old messages of each queue.
     let look_back = move || {
-        let at = wanted_from(&reader, &name, queues, connected);
+        let at = wanted_from(&reader, &name, queues, subscribed.first);
         let first = |queue_id| reader.store.queue_bounds(&name, queue_id).filter(|(min, max)| min < max);
         let stored = |queue_id| reader.store.store_time(&name, queue_id, first(queue_id)?.0);
         (at, (0..queues).filter_map(stored).any(|it| it < at))
     };
     let Ok((at, has_older)) = computed(broker, LongWork::Offsets, None, look_back).await else { return };
     let at = if has_older && may_be_known_elsewhere(broker, group, topic).await { 0 } else { at };
-    let (reader, name, lately) = (broker.clone(), topic.to_owned(), wall_ms() - DISCOVERY as i64);
+    let (reader, name, lately) = (broker.clone(), topic.to_owned(), subscribed.connected - DISCOVERY as i64);
     let first = move |queue_id| {
         let is_young = warm_beginning(&reader, &name, queue_id).is_some();
         reader.store.offset_by_time(&name, queue_id, if is_young { at } else { lately })

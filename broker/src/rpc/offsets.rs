@@ -43,7 +43,7 @@ async fn begin(broker: &Arc<Broker>, from: IpAddr, request: QueryConsumerOffsetR
     };
     let missing = || refuse(response::QUERY_NOT_FOUND, "Not found, maybe this group consumer boot first");
     let first = first.ok_or_else(missing)?;
-    if let Some(at) = new_groups::connected_at(broker, group, topic).filter(|_| broker.is_master()) {
+    if let Some(at) = new_groups::subscribed_at(broker, group, topic).filter(|_| broker.is_master()) {
         new_groups::begin(broker, group, topic, at).await;
     }
     // Another consumer of the group may have committed meanwhile.

@@ -17,6 +17,7 @@ use proto::Millis;
 use proto::body::{
     ClientConnectionInfo, ConsumerConnection, ConsumerData, ProducerConnection, ProducerInfo, ProducerTableInfo,
 };
+use proto::topic::group_of;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -193,7 +194,8 @@ impl ClientTable {
             }
             Side::Consumer => {
                 let member = self.consumers.get_mut(group)?.members.remove(&connection);
-                for (topic, it) in member.iter().flat_map(|it| &it.subscriptions).take(MOST_REMEMBERED) {
+                let subscriptions = member.iter().flat_map(|it| &it.subscriptions);
+                for (topic, it) in subscriptions.filter(|it| group_of(it.0).is_none()).take(MOST_REMEMBERED) {
                     self.departed.add(group, topic, it.since);
                 }
                 self.rebalance(group)
@@ -224,10 +226,9 @@ impl ClientTable {
         self.consumers.get(group)
     }
 
-    /// When the first consumer of a connected group subscribed to a topic, on the monotonic clock. It may have left.
-    pub fn first_subscribed(&self, group: &str, topic: &str) -> Option<Millis> {
-        let since = self.consumers.get(group)?.subscribed_since(topic)?;
-        Some(self.departed.since(group, topic).map_or(since, |it| it.min(since)))
+    /// Since when the consumers that have left a group subscribed to a topic, on the monotonic clock.
+    pub fn departed_since(&self, group: &str, topic: &str) -> Option<Millis> {
+        self.departed.since(group, topic)
     }
 
     pub fn groups_subscribed_to(&self, topic: &str) -> BTreeSet<String> {
