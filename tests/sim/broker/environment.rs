@@ -153,6 +153,7 @@ impl ReplicaEnvironment for SimulatedEnvironment<'_> {
         }
         if broker.is_full(ctx) {
             ctx.say(broker.node, format_args!("has no room to begin epoch {epoch}"));
+            ctx.truth(broker.set).cannot_lead(broker.index);
             return Err(Failure::Disk("no room".to_owned()));
         }
         let torn = broker.disk.end();

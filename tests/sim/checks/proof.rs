@@ -22,8 +22,8 @@ pub struct Proof {
     /// By controller and replica: when the last heartbeat arrived, in microseconds.
     heard: BTreeMap<(usize, BrokerId), u64>,
     timeouts: BTreeMap<BrokerId, Millis>,
-    /// Replicas that have reported that they cannot lead.
-    unable: BTreeSet<BrokerId>,
+    /// Brokers that have reported a stalled disk, or had no room to begin an epoch.
+    unable: BTreeSet<usize>,
     leads_since: BTreeMap<usize, u64>,
     /// The term and the number of the newest controller leader.
     leader: Option<(u64, usize)>,
@@ -58,9 +58,14 @@ impl GroundTruth {
             self.proof.brokers.insert(heartbeat.id, broker);
             self.proof.timeouts.insert(heartbeat.id, heartbeat.timeout);
             if heartbeat.disk_probe_age > Some(DISK_STALL_MS) {
-                self.proof.unable.insert(heartbeat.id);
+                self.cannot_lead(broker);
             }
         }
+    }
+
+    /// A winner may withdraw before any of its heartbeats has told of its disk.
+    pub fn cannot_lead(&mut self, broker: usize) {
+        self.proof.unable.insert(broker);
     }
 
     pub fn controller_leads(&mut self, controller: usize, term: u64, now: u64) {
@@ -126,10 +131,11 @@ impl GroundTruth {
 
     fn verify_change(&mut self, change: &RoleChange) {
         let Some(from) = change.from else { return };
+        let is_unable = self.proof.brokers.get(&from).is_some_and(|it| self.proof.unable.contains(it));
         let why = match change.cause {
             Cause::First | Cause::Designated { .. } | Cause::Switchover { .. } | Cause::Preferred { .. } => return,
             Cause::Cleaned | Cause::NoMaster => return,
-            Cause::DiskStalled { .. } if self.proof.unable.contains(&from) => return,
+            Cause::DiskStalled { .. } if is_unable => return,
             // Another process of this replica has registered.
             Cause::Restarted => match self.proof.brokers.get(&from).and_then(|it| self.proof.starts.get(it)) {
                 Some(1) => "it has had one process only",
