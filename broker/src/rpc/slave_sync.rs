@@ -161,10 +161,13 @@ fn by_topic(all: Vec<QueueEnd>) -> BTreeMap<String, BTreeMap<i32, i64>> {
 
 pub(super) fn consumer_offsets(broker: &Broker, command: &Command) -> Answer {
     broker.check_tables()?;
-    match command.ext.get(WITH_POPS) {
-        Some(_) => Ok(json(&broker.metadata.offsets().to_file())),
-        None => Ok(json(&broker.metadata.offsets().to_java())),
+    // Pulls wait for the table's lock, so the copy is encoded without it.
+    if command.ext.contains_key(WITH_POPS) {
+        let table = broker.metadata.offsets().to_file();
+        return Ok(json(&table));
     }
+    let table = broker.metadata.offsets().to_java();
+    Ok(json(&table))
 }
 
 pub(super) fn delay_offsets(broker: &Broker) -> Answer {

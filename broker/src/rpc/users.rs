@@ -145,8 +145,9 @@ fn refused(why: Refused) -> Command {
 fn told(broker: &Broker, user: &User, caller: Option<&User>) -> UserInfo {
     let info = user.info();
     let sees = caller.is_none_or(|it| it.kind == UserType::Super);
-    let secret = broker.config.credentials().ok().flatten().map(|it| it.1);
-    UserInfo { password: info.password.filter(|it| sees && Some(it) != secret.as_ref()), ..info }
+    let secret = broker.config.access.secret(broker.config.credentials().unwrap_or_default());
+    let is_secret = |password: &str| secret.iter().flat_map(|it| it.accepted()).any(|it| it == password);
+    UserInfo { password: info.password.filter(|it| sees && !is_secret(it)), ..info }
 }
 
 /// `copyUser` takes an answer without a body for a user that does not exist.
