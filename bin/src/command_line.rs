@@ -120,6 +120,7 @@ impl BrokerArgs {
     pub fn sources(&self) -> Result<Sources, Mistakes> {
         let mut sources = Sources::default();
         sources.variable("NAMESRV_ADDR", "namesrvAddr");
+        sources.variable("ROCKETMQ_ZONE", "brokerZone");
         self.server.add_to(&mut sources)?;
         if let Some(addresses) = &self.server.namesrv {
             sources.argument("namesrvAddr", addresses);

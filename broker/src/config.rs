@@ -100,7 +100,8 @@ pub struct Config {
     /// Among equally good replicas the controllers elect the one with the smallest number.
     pub broker_election_priority: i32,
     /// The rack or data centre of this broker. Among equal replicas the controllers elect one outside the dead master's
-    /// zone. Default: none.
+    /// zone. Clients with `ROCKETMQ_ZONE_MODE=true` see only the sets of their zone: for them, give all replicas of a
+    /// set the same one. Default: the environment's `ROCKETMQ_ZONE`.
     pub broker_zone: Option<String>,
     /// A slave also registers as a write-only broker, so that producers find a live replica when the master dies
     /// (FAILOVER.md).

@@ -252,7 +252,7 @@ fn registration(broker: &Broker) -> Option<Requests> {
         enable_acting_master: Some(config.acting_master_enabled()),
         compressed: Some(false),
         body_crc32: Some(0),
-        zone_name: None,
+        zone_name: config.broker_zone.clone(),
     };
     let settings = broker.metadata.settings();
     let (mut topics, broker_permission) = (settings.topics.configs(), broker.live().broker_permission);

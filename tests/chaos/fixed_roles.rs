@@ -347,3 +347,21 @@ fn monitoring_sees_a_refused_slave_during_its_attempts_too() {
         began.elapsed() > Duration::from_secs(3)
     });
 }
+
+#[test]
+fn clients_in_zone_mode_find_only_the_brokers_of_their_zone() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
+    cluster.nameservers[0].start();
+    let mut master = broker(&cluster, "master", &["brokerRole=ASYNC_MASTER", "brokerId=0", "brokerZone=north"]);
+    master.start();
+    assert_eq!(queries::create_topic(&master.address, "orders", 1).expect("an answer").code, queries::OK);
+    let finds = |zone: &str| {
+        let route = Command::request(proto::code::request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", "orders");
+        let route = route.with_ext("__ZONE_MODE", true).with_ext("__ZONE_NAME", zone);
+        let answer = wire::call(&cluster.nameservers[0].address, route, TIMEOUT).expect("an answer");
+        String::from_utf8_lossy(&answer.body).contains(&master.address)
+    };
+    wait_until("a client of its zone finds the master", TIMEOUT, || finds("north"));
+    assert!(!finds("south"));
+}

@@ -156,7 +156,7 @@ impl Nameserver {
             enable_acting_master: Some(false),
             compressed: Some(false),
             body_crc32: Some(0),
-            zone_name: None,
+            zone_name: config.broker_zone.clone(),
         };
         let timeout = Duration::from_millis(config.register_broker_timeout_mills);
         for command in requests(&header, alias.version, topics, LARGEST).commands {
