@@ -624,3 +624,11 @@
     - file: broker/src/tables/clients.rs
       sound: 'self.departed.add(group, topic, it.since)'
       faulty: '()'
+
+- name: QuotaQueueNeverEmpties
+  what: on a broker that lacks processors, modest clients wait for a quota that they have not used
+  test: remoting::server::turn::tests::a_slow_queue_delays_only_an_address_that_has_used_half_its_quota
+  edits:
+    - file: node/src/remoting/server/turn.rs
+      sound: 'self.0.guaranteed.is_exceeded()'
+      faulty: 'true'

@@ -26,6 +26,8 @@ const LONGEST: Duration = Duration::from_micros(500);
 const SHORTEST: Duration = Duration::from_micros(50);
 /// The clients behind a proxy connect at the same moment after a restart.
 const RECONNECT_BURST: Duration = Duration::from_secs(1);
+/// For so long an address saves its guaranteed half. Linux throttles containers in periods of this length.
+const GUARANTEED_BURST: Duration = Duration::from_millis(100);
 /// A connection is cheap if its recent turns have taken less processor time than this.
 const CHEAP_TURN: Duration = Duration::from_micros(250);
 /// A connection is new for so many turns.
@@ -43,6 +45,9 @@ struct Shared {
     ready: Arc<Semaphore>,
     waiting: AtomicU32,
     quota: Quota,
+    /// Half of `quota`, which needs no place in its queue. On a server that lacks processors each place costs a wait
+    /// for the scheduler. The queue would then never empty, however little the address uses.
+    guaranteed: Quota,
     /// The hard limits. Without them, enough connections that give up on `quota` would take all processors.
     cheap_turns: Quota,
     costly_turns: Quota,
@@ -70,6 +75,7 @@ impl AddressShare {
             ready,
             waiting: 0.into(),
             quota: quota(),
+            guaranteed: quota().with_burst(GUARANTEED_BURST),
             cheap_turns: twice(),
             costly_turns: quota(),
             first_turns: twice().with_burst(RECONNECT_BURST),
@@ -126,9 +132,20 @@ impl AddressShare {
     pub(crate) async fn replenished(&self) {
         self.0.long_work.drained().await;
         self.0.quota.renewed().await;
+        self.0.guaranteed.burst_renewed().await;
         self.0.http.renewed().await;
         self.0.handshakes.burst_renewed().await;
         self.0.first_turns.burst_renewed().await;
+    }
+
+    fn is_above_quota(&self) -> bool {
+        self.0.quota.is_exceeded() && self.0.guaranteed.is_exceeded()
+    }
+
+    fn charge(&self, usage: Usage, cost: Duration) {
+        self.0.quota.charge(cost);
+        self.0.guaranteed.charge(2 * cost);
+        self.hard_limit(usage).charge(cost);
     }
 
     fn hard_limit(&self, usage: Usage) -> &Quota {
@@ -220,7 +237,7 @@ impl Turn {
         self.permit = ready!(permit);
         self.began = Instant::now();
         self.handled = Handled::default();
-        self.length = match !self.is_exempt && self.address.quota().is_exceeded() {
+        self.length = match !self.is_exempt && self.address.is_above_quota() {
             true => SHORTEST,
             false => (LONGEST / self.address.0.waiting.load(Ordering::Relaxed).max(1)).max(SHORTEST),
         };
@@ -235,7 +252,7 @@ impl Turn {
     }
 
     fn poll_quota(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), CloseReason>> {
-        if self.delay.is_none() && self.address.quota().is_exceeded() {
+        if self.delay.is_none() && self.address.is_above_quota() {
             self.delay = Some(Box::pin(self.address.clone().next_turn(self.usage)));
         }
         if let Some(delay) = &mut self.delay {
@@ -288,8 +305,7 @@ impl Turn {
         let mut cost = Duration::ZERO;
         if let Some(began) = self.thread_time.filter(|_| !self.is_exempt) {
             cost = thread_time().saturating_sub(began);
-            self.address.quota().charge(cost);
-            self.address.hard_limit(self.usage).charge(cost);
+            self.address.charge(self.usage, cost);
         }
         self.usage = Usage { turns: self.usage.turns.saturating_add(1), average: (self.usage.average + cost) / 2 };
         self.quota_permit = None;
@@ -331,10 +347,21 @@ mod tests {
             turn.end();
             turn
         });
-        let _never_ends = address.quota().acquire_soon().await;
+        let _never_end = (address.0.quota.acquire().await, address.0.guaranteed.acquire().await);
         assert!(asker.poll_begin(cx).is_pending() && producer.poll_begin(cx).is_ready());
         // However long the queue is, the wait has a limit.
         std::future::poll_fn(|cx| asker.poll_begin(cx)).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_slow_queue_delays_only_an_address_that_has_used_half_its_quota() {
+        let address = AddressShare::new(&Arc::new(2.into()), 2, 0);
+        let _waits_for_a_processor = address.quota().acquire().await;
+        let begins_after = |ms| {
+            address.charge(Usage::default(), Duration::from_millis(ms));
+            Turn::new(address.clone()).poll_begin(&mut Context::from_waker(&noop_waker())).is_ready()
+        };
+        assert_eq!([5, 100].map(begins_after), [true, false]);
     }
 
     #[tokio::test]
