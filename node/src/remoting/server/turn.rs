@@ -232,9 +232,13 @@ impl Turn {
         if !self.is_waiting && !self.is_exempt {
             ready!(self.poll_quota(cx))?;
         }
-        let permit = self.ready.poll_acquire(cx);
+        let (has_waited, permit) = (self.is_waiting, self.ready.poll_acquire(cx));
         self.set_waiting(permit.is_pending());
         self.permit = ready!(permit);
+        // Hundreds of connections may have begun to wait while there still was quota.
+        if has_waited && !self.is_exempt && self.quota_permit.is_none() && self.address.is_above_quota() {
+            return self.poll_begin(cx);
+        }
         self.began = Instant::now();
         self.handled = Handled::default();
         self.length = match !self.is_exempt && self.address.is_above_quota() {
@@ -365,6 +369,17 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_connection_that_has_waited_for_its_turn_looks_at_the_quota_again() {
+        let cx = &mut Context::from_waker(std::task::Waker::noop());
+        let address = AddressShare::new(&Arc::new(2.into()), 1, 0);
+        let [mut first, mut second] = [0; 2].map(|_| Turn::new(address.clone()));
+        assert!(first.poll_begin(cx).is_ready() && second.poll_begin(cx).is_pending());
+        let _never_end = (address.0.quota.acquire().await, address.0.guaranteed.acquire().await);
+        first.end();
+        assert!(second.poll_begin(cx).is_pending());
+    }
+
+    #[tokio::test]
     async fn new_and_cheap_connections_pass_a_costly_one_that_waits_for_its_hard_limit() {
         let address = AddressShare::new(&Arc::new(2.into()), 2, 0);
         let _never_end = (address.0.quota.acquire().await, address.0.costly_turns.acquire().await);
@@ -384,7 +399,9 @@ mod tests {
         let work = address.long_work().reserve().await;
         assert!(tokio::time::timeout(Duration::from_millis(20), address.replenished()).await.is_err());
         drop(work);
-        for quota in [address.quota(), address.http(), address.handshakes(), &address.long_work()] {
+        for quota in
+            [address.quota(), address.http(), address.handshakes(), &address.long_work(), &address.0.guaranteed]
+        {
             let began = Instant::now();
             quota.charge(Duration::from_millis(10));
             address.replenished().await;
