@@ -247,6 +247,10 @@ async fn accept(socket: &TcpListener, serving: Serving, connections: &TaskTracke
 
 /// What an HTTP connection costs its quota at least. The listener and the kernel work for it, too.
 const HTTP_CONNECTION: Duration = Duration::from_millis(2);
+/// Bytes that the kernel takes beyond those under way. By default it copies 4 MiB for each peer that does not read, and
+/// no budget counts them.
+#[cfg(target_os = "linux")]
+const UNSENT_IN_KERNEL: u32 = 128 * 1024;
 /// How long a TLS handshake waits to begin. Clients give up after 3 s.
 const HANDSHAKE_WAIT: Duration = Duration::from_secs(1);
 
@@ -258,6 +262,10 @@ impl Serving {
     async fn connection(&self, stream: TcpStream, peer: SocketAddr, share: AddressShare) {
         if let Err(e) = stream.set_nodelay(true) {
             return debug!(%peer, error = %e, "connection lost");
+        }
+        #[cfg(target_os = "linux")]
+        if let Err(error) = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_IN_KERNEL) {
+            debug!(%peer, %error, "this kernel does not limit unsent bytes");
         }
         // A signature names the address that the peer has reached. That of the listener may be 0.0.0.0.
         let local = stream.local_addr().unwrap_or(self.local);

@@ -7,6 +7,7 @@ mod frames;
 mod graceful_close;
 mod idle;
 mod limits;
+mod output;
 mod output_budget;
 mod pending;
 pub mod server;

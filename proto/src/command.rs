@@ -178,17 +178,25 @@ impl Command {
     /// its place.
     pub fn encode(&self, out: &mut BytesMut) {
         let at = out.len();
-        out.put_u64(0);
-        json_header::encode(self, out);
-        let header = out.len() - at - 8;
-        out.extend_from_slice(&self.body);
-        let size = out.len() - at;
+        let size = self.encode_head(out);
         if size > MAX_FRAME && self.is_response() {
             out.truncate(at);
             return self.too_large(size).encode(out);
         }
+        out.extend_from_slice(&self.body);
+    }
+
+    /// Appends the frame up to its body, which has to follow. Returns the whole frame's size in bytes, which the caller
+    /// compares with [`MAX_FRAME`].
+    pub fn encode_head(&self, out: &mut BytesMut) -> usize {
+        let at = out.len();
+        out.put_u64(0);
+        json_header::encode(self, out);
+        let header = out.len() - at - 8;
+        let size = 8 + header + self.body.len();
         out[at..at + 4].copy_from_slice(&(size as u32 - 4).to_be_bytes());
         out[at + 4..at + 8].copy_from_slice(&(header as u32).to_be_bytes());
+        size
     }
 
     /// The error in place of a response that is too large. A peer would close the connection at such a response, and

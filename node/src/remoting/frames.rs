@@ -1,5 +1,6 @@
 //! Reads and writes remoting frames on a socket, many at a time and without blocking.
 
+use super::output::Output;
 use crate::socket::Socket;
 use bytes::{Buf, Bytes, BytesMut};
 use proto::{Command, Decoded, FrameError};
@@ -35,8 +36,7 @@ pub(super) struct Frames {
     largest: usize,
     /// TLS may still hold bytes that the socket did not take.
     unflushed: bool,
-    /// Encoded frames on their way out.
-    pub(super) output: BytesMut,
+    pub(super) output: Output,
 }
 
 /// Why a connection ends.
@@ -72,7 +72,7 @@ impl Frames {
             input,
             read: READ_FIRST,
             largest,
-            output: BytesMut::new(),
+            output: Output::default(),
             unflushed: false,
         }
     }
@@ -119,12 +119,12 @@ impl Frames {
             return;
         }
         let has_large_input = self.input_size > KEEP_ALWAYS.max(4 * self.input.len());
-        let has_large_output = self.output.is_empty() && self.output.try_reclaim(KEEP_ALWAYS + 1);
+        let has_large_output = self.output.is_empty() && self.output.buffer.try_reclaim(KEEP_ALWAYS + 1);
         if has_large_input {
             (self.input, self.input_size) = (BytesMut::from(&self.input[..]), 0);
         }
         if has_large_output {
-            self.output = BytesMut::new();
+            self.output = Output::default();
         }
         if has_large_input || has_large_output {
             self.large_buffers = LARGE_BUFFERS.try_acquire().ok();
@@ -154,7 +154,7 @@ impl Frames {
     /// Writes the output. True when nothing is left, false if the socket takes no more at present.
     pub(super) fn poll_write(&mut self, cx: &mut Context<'_>) -> Result<bool, CloseReason> {
         while !self.output.is_empty() {
-            match Pin::new(&mut self.stream).poll_write(cx, &self.output)? {
+            match Pin::new(&mut self.stream).poll_write(cx, self.output.chunk())? {
                 Poll::Ready(0) => return Err(io::Error::from(io::ErrorKind::WriteZero).into()),
                 Poll::Ready(written) => self.output.advance(written),
                 Poll::Pending => return Ok(false),
@@ -168,8 +168,8 @@ impl Frames {
             }
         }
         // `capacity` does not count what has been written.
-        if self.output.try_reclaim(KEEP + 1) {
-            self.output = BytesMut::new();
+        if self.output.buffer.try_reclaim(KEEP + 1) {
+            self.output = Output::default();
         }
         Ok(true)
     }
@@ -196,9 +196,9 @@ mod tests {
         input.extend_from_slice(&[0]);
         let mut frames = Frames::new(stream.into(), input, usize::MAX);
         drop(frames.next().unwrap().unwrap());
-        frames.output.reserve(KEEP / 2);
+        frames.output.buffer.reserve(KEEP / 2);
         frames.shrink();
-        assert!(!frames.input.try_reclaim(KEEP_ALWAYS) && !frames.output.try_reclaim(KEEP_ALWAYS));
+        assert!(!frames.input.try_reclaim(KEEP_ALWAYS) && !frames.output.buffer.try_reclaim(KEEP_ALWAYS));
         assert_eq!(frames.arrived(), 1);
     }
 
@@ -212,9 +212,9 @@ mod tests {
         drop(frames.next().unwrap().unwrap());
         assert!(!frames.input.try_reclaim(2 * KEEP));
 
-        frames.output.resize(8 << 20, 0);
+        frames.output.buffer.resize(8 << 20, 0);
         frames.output.advance(8 << 20);
         assert!(frames.poll_write(&mut Context::from_waker(std::task::Waker::noop())).unwrap());
-        assert!(!frames.output.try_reclaim(2 * KEEP), "nor does its answer");
+        assert!(!frames.output.buffer.try_reclaim(2 * KEEP), "nor does its answer");
     }
 }

@@ -126,7 +126,7 @@ impl Task {
     fn send(&mut self, cx: &mut Context<'_>) -> Result<(), CloseReason> {
         self.shared.outgoing.task.register(cx.waker());
         loop {
-            self.shared.outgoing.take(&mut self.frames.output);
+            self.shared.outgoing.take(&mut self.frames.output.buffer);
             if self.frames.output.is_empty() {
                 self.frames.poll_write(cx)?; // bytes that TLS may still hold
                 return Ok(());
@@ -184,7 +184,7 @@ impl Task {
     /// Drops the answer if the server asks without reading.
     fn answer(&mut self, opaque: i32, answer: Command) {
         if self.frames.output.len() < MAX_FRAME {
-            answer.answering(opaque).encode(&mut self.frames.output);
+            answer.answering(opaque).encode(&mut self.frames.output.buffer);
         }
     }
 }

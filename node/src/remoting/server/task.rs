@@ -314,6 +314,7 @@ impl Task {
         let before = self.frames.output.len();
         self.frames.poll_write(cx)?;
         let left = self.frames.output.len();
+        self.requests.count_output(before - left, left);
         if left < before {
             self.idle.touch();
             self.unread.iter_mut().for_each(Idle::touch);
@@ -322,10 +323,6 @@ impl Task {
             self.unread = None;
             self.share.hold(0);
             return Ok(());
-        }
-        if self.unread.is_none() && left >= OUTPUT_HIGH {
-            // Messages that nobody reads are not exempt.
-            self.requests.revoke_exemptions();
         }
         let unread = self.unread.get_or_insert_with(|| Idle::new(UNREAD_FOR));
         while let Poll::Ready(limit) = unread.poll(cx) {
@@ -448,14 +445,11 @@ impl Task {
         let answer = if has_room { answer } else { self.no_room(size) };
         let body = answer.body.len();
         self.requests.count_answer(self.handler.is_exempt(asked.code, Some(&answer)), body);
-        crate::task::copying(body, || answer.answering(asked.opaque).encode(&mut self.frames.output));
-        let size = self.frames.output.len() - at;
         // The peer would close the connection. That of a slave carries the requests of all its clients.
         let most = MAX_FRAME.min(body + MAX_LONG_HEADER);
-        if size > most {
-            self.frames.output.truncate(at);
+        if let Err(size) = self.frames.output.push(answer.answering(asked.opaque), most) {
             let why = format!("the answer has {size} bytes, and peers read {most} at most: ask for less");
-            Command::error(response::SYSTEM_ERROR, why).answering(asked.opaque).encode(&mut self.frames.output);
+            Command::error(response::SYSTEM_ERROR, why).answering(asked.opaque).encode(&mut self.frames.output.buffer);
         }
         self.share.hold_at_least(self.frames.output.len());
     }
@@ -495,7 +489,7 @@ impl Task {
         while self.may_write() {
             match self.outbound.poll_recv(cx) {
                 Poll::Ready(Some(request)) => {
-                    request.encode(&mut self.frames.output);
+                    request.encode(&mut self.frames.output.buffer);
                     self.share.hold_at_least(self.frames.output.len());
                 }
                 _ => break,

@@ -199,6 +199,8 @@ pub(super) struct Turn {
     thread_time: Option<Duration>,
     usage: Usage,
     handled: Handled,
+    /// Bytes that the socket has taken so far.
+    taken: usize,
     /// Whether at least half was exempt in the last turn that handled anything.
     is_exempt: bool,
     /// Ends when the quota allows the next turn.
@@ -220,6 +222,7 @@ impl Turn {
             thread_time: None,
             usage: Usage::default(),
             handled: Handled::default(),
+            taken: 0,
             is_exempt: false,
             delay: None,
             quota_permit: None,
@@ -285,8 +288,13 @@ impl Turn {
         self.handled.all += requests as u32;
     }
 
-    pub(super) fn revoke_exemptions(&mut self) {
-        self.handled.exempt = 0;
+    /// Notes how many bytes the socket has taken in this turn, and how many are left. Messages that nobody reads are
+    /// not exempt. So a peer may leave only as much waiting as it has taken before.
+    pub(super) fn count_output(&mut self, taken: usize, left: usize) {
+        if left > self.taken {
+            self.handled.exempt = 0;
+        }
+        self.taken = self.taken.saturating_add(taken);
     }
 
     /// Whether one more request may be handled in this turn. The first one always may.
@@ -429,5 +437,19 @@ mod tests {
         assert!(third.poll_begin(cx).is_ready());
         third.end();
         assert!(first.poll_begin(cx).is_ready());
+    }
+
+    #[tokio::test]
+    async fn large_answers_are_exempt_once_the_peer_has_read_as_much() {
+        let mut turn = Turn::new(AddressShare::new(&Arc::new(AtomicUsize::new(2)), 1, usize::MAX));
+        let is_exempt = |bytes: usize| {
+            turn.count_answer(true, bytes);
+            turn.count_output(100_000, bytes - 100_000);
+            turn.end();
+            turn.count_output(bytes - 100_000, 0);
+            turn.end();
+            turn.is_exempt
+        };
+        assert_eq!([100_000, 900_000, 900_000, 4 << 20, 4 << 20].map(is_exempt), [true, false, true, false, true]);
     }
 }
