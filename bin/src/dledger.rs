@@ -50,6 +50,7 @@ pub fn read(sources: &Sources, broker: &Loaded<broker::Config>) -> Option<Loaded
     let entry = |it: &DLedgerPeer| format!("{}-{}", it.id, it.address);
     let peers = group.peers.iter().map(entry).collect::<Vec<_>>().join(";");
     read.config = compose(read.config, &broker.config, peers, group.own.id);
+    read.config.dledger_brokers = group.peers.len();
     Some(read)
 }
 

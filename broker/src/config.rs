@@ -4,6 +4,7 @@
 //! [`Config::validate`] checks what no single field can say; [`Config::durability_in_words`] tells an operator what an
 //! acknowledgement is worth.
 
+mod acknowledgement;
 pub(crate) mod address;
 mod change;
 mod dledger;
@@ -13,7 +14,7 @@ mod problem;
 pub use dledger::{DLedgerGroup, DLedgerPeer};
 pub use problem::ConfigProblem;
 
-use ha::{Acknowledgement, FixedRole, HaConfig};
+use ha::{FixedRole, HaConfig};
 use node::properties::list;
 use proto::body::RequestMode;
 use serde::{Deserialize, Serialize};
@@ -145,9 +146,10 @@ pub struct Config {
     /// The master removes a replica from the SyncStateSet that has been behind without progress for this long. Unit:
     /// ms.
     pub ha_max_time_slave_not_catchup: u64,
-    /// This replica copies everything but never joins the SyncStateSet, so it never becomes master.
+    /// This replica copies everything but never joins the SyncStateSet, so it never becomes master. Needs controllers.
     pub async_learner: bool,
-    /// A new replica copies only the last file of the master's log. As master it lacks the older messages.
+    /// A new replica copies only the last file of the master's log. As master it lacks the older messages. Needs
+    /// controllers.
     pub sync_from_last_file: bool,
     /// Master and slave send a heartbeat on an idle replication connection at this interval. Unit: ms.
     pub ha_send_heartbeat_interval: u64,
@@ -184,8 +186,9 @@ pub struct Config {
     /// From `diskSpaceCleanForciblyRatio` on, the broker also deletes its oldest files that have not expired. Consumers
     /// lose what they have not read. On a full disk the oldest delayed messages and timers are lost, too.
     pub clean_file_forcibly_enable: bool,
-    /// The broker keeps at most this much of what was cut from the commit log (`truncated/`). It deletes the oldest
-    /// parts first, and the newest one only from `diskSpaceCleanForciblyRatio` on. Unit: bytes.
+    /// The broker keeps at most this much of what was cut from the commit log (`truncated/`). It keeps the newest
+    /// parts that fit. Below `diskSpaceCleanForciblyRatio` it also keeps the newest part if that is too large, and all
+    /// parts until it is in sync. Unit: bytes.
     pub max_truncated_bytes: u64,
     /// The size of a commit log file. An existing store keeps its size. Unit: bytes.
     pub mapped_file_size_commit_log: u64,
@@ -632,65 +635,6 @@ impl Config {
     /// How long a timer may wait, in seconds.
     pub fn longest_timer_s(&self) -> i64 {
         i64::try_from(self.timer_max_delay_sec).unwrap_or(i64::MAX)
-    }
-
-    /// Strict unless the file says otherwise, in controller mode and for a SYNC_MASTER. So a SYNC_MASTER without slaves
-    /// does not wait. An ASYNC_MASTER never waits. A DLedger group is always strict.
-    pub fn acknowledgement(&self) -> Acknowledgement {
-        if self.enable_dledger_commit_log {
-            return Acknowledgement::AllInSyncStateSet;
-        }
-        let waits = self.enable_controller_mode || self.fixed_role() == Some(FixedRole::SyncMaster);
-        let strict_by_default = waits && self.in_sync_replicas.is_none();
-        match self.all_ack_in_sync_state_set.unwrap_or(strict_by_default) {
-            true => Acknowledgement::AllInSyncStateSet,
-            false => Acknowledgement::InSyncReplicas(self.in_sync_replicas.unwrap_or(1)),
-        }
-    }
-
-    /// What an acknowledgement promises, for the log and the status page.
-    pub fn durability_in_words(&self) -> String {
-        let disk = match self.flush_disk_type {
-            FlushDiskType::SyncFlush => "on disk",
-            FlushDiskType::AsyncFlush => "in memory (on disk within about 500 ms)",
-        };
-        if let Some(group) = self.dledger_group() {
-            return format!(
-                "an acknowledged message is {disk} on every in-sync broker of this DLedger group, at least {} of {}; \
-                 writes are refused while fewer are in sync",
-                group.majority(),
-                group.peers.len()
-            );
-        }
-        match (self.fixed_role(), self.acknowledgement()) {
-            (None, _) => {}
-            (Some(FixedRole::Slave(_)), _) => return "this slave copies what its master has acknowledged".to_owned(),
-            (Some(FixedRole::SyncMaster), Acknowledgement::InSyncReplicas(copies)) => {
-                return format!(
-                    "an acknowledged message is {disk} on {copies} broker(s), this one included; if too few slaves \
-                     keep up, producers get SLAVE_NOT_AVAILABLE"
-                );
-            }
-            (Some(FixedRole::SyncMaster), Acknowledgement::AllInSyncStateSet) => {
-                return format!("an acknowledged message is {disk} on this broker and on each slave that keeps up");
-            }
-            (Some(FixedRole::AsyncMaster), _) => {
-                return format!("an acknowledged message is {disk} on this broker alone; slaves copy it afterwards");
-            }
-        }
-        let minimum = self.min_in_sync_replicas;
-        match self.acknowledgement() {
-            Acknowledgement::AllInSyncStateSet => format!(
-                "strict: an acknowledged message is {disk} on every member of the SyncStateSet and survives while one \
-                 member does; \
-                 writes are refused while the set has fewer than {minimum} member(s)"
-            ),
-            Acknowledgement::InSyncReplicas(copies) => format!(
-                "relaxed: an acknowledged message is {disk} on {copies} replica(s), under a valid lease; it \
-                 may be lost when those \
-                 fail together; writes are refused while the set has fewer than {minimum} member(s)"
-            ),
-        }
     }
 
     pub fn serves_light_queues(&self) -> bool {

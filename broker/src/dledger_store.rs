@@ -8,7 +8,7 @@
 use crate::config::Config;
 use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
-use store::dledger::OnDamage;
+use store::dledger::{KEPT_PREFIX, OnDamage};
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnreadLog {
@@ -23,6 +23,11 @@ pub enum UnreadLog {
          of `storePathDLedgerCommitLog` there"
     )]
     Elsewhere { found: String },
+    #[error(
+        "{found}: RocketMQ's DLedger has written there, but Baton has run on this store before. Do not just remove \
+         that folder: follow `RocketMQ ran again` in docs/DEPLOYMENT.md"
+    )]
+    SecondMove { found: String },
 }
 
 /// Returns the folder in which DLedger has messages that this broker has to carry over, if there is one.
@@ -42,16 +47,24 @@ pub fn find(config: &Config) -> Result<Option<PathBuf>, UnreadLog> {
 /// Carries the messages in `from` over into the commit log. Blocks for as long as a copy takes. Fails when `is_stopped`
 /// returns true.
 pub fn carry_over(config: &Config, from: &Path, is_stopped: &dyn Fn() -> bool) -> anyhow::Result<()> {
+    let ha = config.ha(config.listen_port)?;
+    // The group's controllers would elect by what they knew before RocketMQ ran, and not by the newest log.
+    anyhow::ensure!(!ha.promise_file.exists(), UnreadLog::SecondMove { found: from.display().to_string() });
     let has_others = config.dledger_group().is_some_and(|it| it.peers.len() > 1);
     let on_damage = if has_others { OnDamage::EndLog } else { OnDamage::Fill };
     let carried = store::dledger::convert(config.store(), from, on_damage, is_stopped)?;
-    ha::files::create_for_existing_log(&config.ha(config.listen_port)?, carried.epochs.clone())?;
+    ha::files::create_for_existing_log(&ha, carried.epochs.clone())?;
     let kept = carried.put_in_place()?;
     tracing::warn!(
         folder = %kept.display(),
         "the files of RocketMQ's DLedger are kept: delete them when the group serves all messages"
     );
     Ok(())
+}
+
+/// The folder with DLedger's files after they were carried over, until the operator deletes it.
+pub fn kept_folder(config: &Config) -> Option<PathBuf> {
+    entries(&config.root()).find(|it| it.file_name().to_string_lossy().starts_with(KEPT_PREFIX)).map(|it| it.path())
 }
 
 /// If a folder cannot be read, the store reports the error.
@@ -81,7 +94,10 @@ mod tests {
         std::fs::write(folder.join("index/00000000000000000000"), "x").expect("written");
         assert!(matches!(find(&group("n0")), Err(UnreadLog::Elsewhere { .. })));
         std::fs::write(folder.join("data/00000000000000000000"), "x").expect("written");
-        assert_eq!(find(&group("n0")), Ok(Some(folder)));
+        assert_eq!(find(&group("n0")), Ok(Some(folder.clone())));
+        std::fs::write(root.path().join("epochPromise"), "").expect("written");
+        let again = carry_over(&group("n0").named(), &folder, &|| false).expect_err("a second move").to_string();
+        assert!(again.contains("Baton has run on this store before"), "{again}");
         for other in [alone.clone(), group("n1")] {
             let why = find(&other).expect_err("messages of another broker").to_string();
             assert!(why.contains("this broker is not `n0` of a DLedger group"), "{why}");

@@ -118,6 +118,8 @@ pub fn route(broker: &Broker, connection: &Connection, command: &Command) -> Res
     if is_answered_here || (is_acting_master_request(command.code) && broker.is_acting_master()) {
         // Without its offset a group would begin at the end of its queues.
         broker.check_tables()?;
+        // The offsets of consumers belong to the master's log.
+        broker.check_log()?;
         return Ok(Route::Local);
     }
     let forward_header = forward_header(command)?;

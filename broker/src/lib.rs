@@ -37,6 +37,7 @@ mod routes;
 mod rpc;
 mod statistics;
 mod status;
+mod store_owner;
 mod tables;
 mod timers;
 mod transactions;
@@ -230,6 +231,10 @@ async fn open(
             store.shutdown()?;
             return Err(missing.into());
         }
+        if let Err(foreign) = store_owner::check(&config, store.max_offset() > 0) {
+            store.shutdown()?;
+            return Err(foreign);
+        }
         // Slaves ask for this setting, and need the size that is in force.
         let config = Config { mapped_file_size_commit_log: store.log_file_size(), ..config };
         let metadata = Metadata::open(&config, &config.root())?;
@@ -341,6 +346,7 @@ async fn run(
     tasks.spawn(background::every_second(broker.clone(), inner.clone()));
     tasks.spawn(retention::clean_up(broker.clone(), inner.clone()));
     tasks.spawn(repair::run(broker.clone(), client.clone(), inner.clone()));
+    tasks.spawn(store_owner::claim_when_proved(broker.clone(), inner.clone()));
     tasks.spawn(acting::run(broker.clone(), inner.clone()));
     let leaving = CancellationToken::new();
     let registration = tokio::spawn(registration::run(broker.clone(), client, namesrv_addr, leaving.clone()));

@@ -116,8 +116,8 @@ async fn repair_all(broker: &Arc<Broker>, client: &Client, logged: &mut BTreeSet
         if (copies == Copies::None && has_waited) || is_hopeless {
             skip_damage(broker, damage).await;
         } else if is_late && logged.insert(damage.offset) {
-            let advice = "start the other replicas, and look into this disk. Consumers wait for the message, for 10 \
-                          minutes if no replica is in sync";
+            let advice = "start the other replicas and the controllers, and look into this disk. Consumers wait for \
+                          the message, for 10 minutes if no replica is in sync";
             tracing::error!(%damage, advice, "the commit log is damaged, and no replica has answered with these bytes");
         }
     }

@@ -7,17 +7,19 @@
 //! | is almost full | when it has expired, or with `cleanFileForciblyEnable` | a message in it waits |
 //! | has refused a file | the same | a message in it waits, and `cleanFileForciblyEnable` is off |
 //!
+//! A master never deletes what a connected member of the SyncStateSet lacks.
 //! An open transaction keeps no file that is deleted forcibly, and none on a disk that has refused a file.
 //! Only the disk of the log counts for `cleanFileForciblyEnable`.
 
 use crate::background::stopped;
 use crate::broker::Broker;
 use crate::disk_space::{self, Space};
-use crate::{Config, delay, timers, transactions};
+use crate::{Config, delay, dledger_store, timers, transactions};
 use ha::HaStatus;
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
 use proto::Offset;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use store::{AgeOf, NewestTail, StoreError};
@@ -63,17 +65,22 @@ pub async fn clean_up(broker: Arc<Broker>, stop: CancellationToken) {
             tracing::warn!(advice, "the clock was set ahead: no message expires in the next hour");
         }
         was_doubtful = is_doubtful;
+        // Before the disk is measured, because an operator may delete that folder at any moment.
+        let old_log = dledger_store::kept_folder(&broker.config);
         let (mut space, mut fullest) = (disk_space::space(&folder), limit_sends(&broker));
         // A small disk or a quota may have no room for a whole file although it is far below all thresholds.
         if broker.store.lacks_room() {
             space.free = 0;
             fullest = space;
         }
-        limit_truncated(&broker, space).await;
+        if limit_truncated(&broker, space).await {
+            continue; // the disk may have enough room now
+        }
         let hour = jiff::Zoned::now().hour();
         let Some((free, age)) = cleaning(&broker.live(), Disks { log: space, fullest }, hour, is_doubtful) else {
             continue;
         };
+        let free = old_log.map_or(free, |folder| beside_old_log(free, &folder));
         let (cleaned, needed_from) = (broker.clone(), needed_by_others(&broker).await);
         match node::task::blocking(move || clean(&cleaned, wall_ms(), free, age, needed_from)).await {
             Ok(Ok(0)) => {}
@@ -126,12 +133,37 @@ fn cleaning(config: &Config, disks: Disks, hour: i8, is_doubtful: bool) -> Optio
     }
 }
 
-/// Deletes the oldest parts that were cut from the log if there is more than `maxTruncatedBytes` of them.
-async fn limit_truncated(broker: &Arc<Broker>, space: Space) {
+/// Forbids forced deletions while `folder` has the files of RocketMQ's DLedger, which double the store's size.
+fn beside_old_log(free: FreeSpace, folder: &Path) -> FreeSpace {
+    static WARNINGS: LogLimiter = LogLimiter::new();
+    if free == FreeSpace::Enough {
+        return free;
+    }
+    let (folder, advice) = (folder.display(), "delete this folder: until then no message goes before its time");
+    WARNINGS.log(|_| tracing::warn!(%folder, advice, "the disk is almost full, and still has the files of DLedger"));
+    FreeSpace::Scarce
+}
+
+/// Deletes the oldest parts that were cut from the log if there is more than `maxTruncatedBytes` of them. Returns
+/// whether any went.
+async fn limit_truncated(broker: &Arc<Broker>, space: Space) -> bool {
+    if is_catching_up(broker) && !space.is_almost_full(&broker.live()) {
+        return false;
+    }
     let (store, (most, newest)) = (broker.store.clone(), truncated_limit(&broker.live(), space));
-    if let Ok(Err(error)) = node::task::blocking(move || store.limit_truncated(most, newest)).await {
+    let deleted = node::task::blocking(move || store.limit_truncated(most, newest)).await;
+    if let Ok(Err(error)) = &deleted {
         tracing::warn!(%error, "what was cut from the commit log is not deleted");
     }
+    matches!(deleted, Ok(Ok(1..)))
+}
+
+/// Whether this slave has yet to join the SyncStateSet. Until then what it has cut or set aside is kept, while there is
+/// room: its master may die before the copy is complete.
+fn is_catching_up(broker: &Broker) -> bool {
+    let may_join = broker.config.has_controllers() && !broker.config.async_learner;
+    let role = broker.replication.state().borrow().clone();
+    may_join && !role.sync_state_set.contains(&role.broker_id)
 }
 
 /// How many bytes of cut parts may stay. On an almost full disk it is 1 % of the disk at most, because a log that was
@@ -147,7 +179,7 @@ fn truncated_limit(config: &Config, space: Space) -> (u64, NewestTail) {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FreeSpace {
     Enough,
-    /// Expired files are deleted even if another replica needs them.
+    /// Expired files are deleted even if a replica outside the SyncStateSet needs them.
     Scarce,
     /// The oldest files are deleted even if they have not expired (`cleanFileForciblyEnable`).
     Forced,
@@ -179,10 +211,14 @@ pub fn clean(
     age: AgeOf,
     needed_from: Offset,
 ) -> Result<usize, StoreError> {
+    let needed_by_members = acknowledged_by_members(&broker.replication.status());
     let needed_from = match free {
-        FreeSpace::Enough => needed_from,
-        FreeSpace::Scarce | FreeSpace::Forced => Offset::MAX,
+        FreeSpace::Enough => needed_from.min(needed_by_members),
+        FreeSpace::Scarce | FreeSpace::Forced => needed_by_members,
     };
+    // The log's files go even if a cut part cannot be deleted. Otherwise the log would fill the disk.
+    let keeps_truncated = free == FreeSpace::Enough && is_catching_up(broker);
+    let truncated = if keeps_truncated { Ok(()) } else { broker.store.expire_truncated(now_ms) };
     // At the end of time every file has expired.
     let now_ms = if free == FreeSpace::Forced { i64::MAX } else { now_ms };
     // Read first, because only messages in the queues are known to wait.
@@ -192,7 +228,7 @@ pub fn clean(
     let open_from = if needs_room { Offset::MAX } else { transactions::first_position(broker) };
     let waits_from = timers::first_position(broker).min(delay::first_position(broker)).min(open_from);
     let mut removed = broker.store.clean_expired_before(now_ms, needed_from.min(dispatched).min(waits_from), age)?;
-    if removed == 0 && broker.store.lacks_room() {
+    if removed == 0 && broker.store.lacks_room() && needed_by_members >= second_file(broker) {
         removed = release_first_file(broker, free, waits_from)?;
     } else if removed == 0 && broker.replication.has_full_disk() && waits_from < second_file(broker) {
         static WARNINGS: LogLimiter = LogLimiter::new();
@@ -206,7 +242,7 @@ pub fn clean(
     // A replica that is still copying cannot tell its master's live light queues from the expired ones.
     let light_queues = broker.config.max_lmq_consume_queue_num.saturating_mul(if broker.is_master() { 1 } else { 4 });
     broker.store.forget_topics(&is_used, light_queues)?;
-    Ok(removed)
+    truncated.map(|()| removed)
 }
 
 /// Where the log's second file begins.
@@ -224,7 +260,10 @@ fn release_first_file(broker: &Broker, free: FreeSpace, waits_from: Offset) -> R
         return Ok(0);
     }
     if free != FreeSpace::Forced {
-        let advice = "add disk space, or accept the loss of the oldest ones with cleanFileForciblyEnable=true";
+        let advice = match dledger_store::kept_folder(&broker.config) {
+            Some(_) => "delete the folder `carried-over-dledger-*` of the store",
+            None => "add disk space, or accept the loss of the oldest ones with cleanFileForciblyEnable=true",
+        };
         WARNINGS.log(|_| tracing::error!(advice, "the disk is full, and messages that wait keep the log"));
         return Ok(0);
     }
@@ -237,14 +276,43 @@ fn release_first_file(broker: &Broker, free: FreeSpace, waits_from: Offset) -> R
 }
 
 /// The offset up to which all connected slaves have been sent the log. It is -1 if one of them has not asked for bytes
-/// yet: it may need the oldest ones.
+/// yet, or if a member of the SyncStateSet is not connected: that one may need the oldest bytes.
 pub fn copied_to(status: &HaStatus) -> Offset {
+    if status.slaves.iter().filter(|it| it.in_sync).count() < status.in_sync_slaves {
+        return -1;
+    }
     status.slaves.iter().map(|it| it.transfer_offset).min().unwrap_or(Offset::MAX)
+}
+
+/// The offset up to which the connected members of the SyncStateSet have the log.
+///
+/// A member without a connection does not count here. Only the controllers can remove it, and their disk may be the
+/// full one.
+fn acknowledged_by_members(status: &HaStatus) -> Offset {
+    status.slaves.iter().filter(|it| it.in_sync).map(|it| it.ack_offset).min().unwrap_or(Offset::MAX)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_master_keeps_everything_for_a_member_that_is_not_connected_while_it_has_room() {
+        let slave = |in_sync, ack_offset| ha::SlaveStatus {
+            id: 2,
+            address: String::new(),
+            ack_offset,
+            in_sync,
+            transfer_offset: ack_offset + 5,
+            progress: Default::default(),
+        };
+        let kept = |in_sync_slaves| {
+            let status =
+                HaStatus { slaves: vec![slave(true, 70), slave(false, 20)], in_sync_slaves, ..Default::default() };
+            (copied_to(&status), acknowledged_by_members(&status))
+        };
+        assert_eq!([kept(1), kept(2)], [(25, 70), (-1, 70)]);
+    }
 
     #[test]
     fn a_log_that_was_set_aside_makes_room_on_an_almost_full_disk() {

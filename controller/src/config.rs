@@ -22,6 +22,9 @@ pub struct Config {
     /// Where to listen in place of all addresses, if the own entry is no address of this host; not a key.
     #[serde(skip)]
     pub fallback_ip: Option<std::net::IpAddr>,
+    /// How many brokers the DLedger group of this controller has, or 0 if it runs in no broker; not a key.
+    #[serde(skip)]
+    pub dledger_brokers: usize,
 
     // # The group
     /// All controllers of the group, each as `id-host:port`. Brokers and the other controllers connect to these
@@ -119,6 +122,7 @@ impl Default for Config {
         Config {
             file: None,
             fallback_ip: None,
+            dledger_brokers: 0,
             controller_d_leger_peers: String::new(),
             controller_d_leger_self_id: String::new(),
             controller_d_leger_group: "group1".into(),

@@ -213,6 +213,8 @@ pub struct Settings {
     /// Elections wait when a set's master has changed automatically this often within the window. 0 switches this off.
     pub flap_changes: usize,
     pub flap_window: Millis,
+    /// See [`crate::Config::dledger_brokers`].
+    pub dledger_brokers: usize,
     /// How long a replica must be preferred to the master before it takes over. `None`: it never does.
     pub preferred_delay: Option<Millis>,
 }

@@ -5,7 +5,7 @@ use baton_tests::cluster::{broker_config, free_port};
 use baton_tests::process::{Process, binary};
 use baton_tests::small_disk::on_small_disk;
 use baton_tests::wire::Connection;
-use baton_tests::{SECOND, TIMEOUT, one_at_a_time, queries, wait_for};
+use baton_tests::{SECOND, TIMEOUT, holds_within, one_at_a_time, queries, wait_for, wait_until};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -59,6 +59,33 @@ fn a_broker_that_may_clean_forcibly_takes_more_than_its_disk_holds() {
         wait_for("there is room", TIMEOUT, || (send(&mut connection).0 == queries::OK).then_some(()));
     }
     assert!(broker.output().contains("deleted the oldest messages"), "{}", broker.output());
+}
+
+#[test]
+fn no_message_is_deleted_forcibly_for_the_room_that_old_logs_take() {
+    let _turn = one_at_a_time();
+    let folder = tempfile::tempdir().expect("temporary folder");
+    let keys = ["cleanFileForciblyEnable=true", "diskSpaceCleanForciblyRatio=60", "cleanResourceInterval=20"];
+    let Some((mut broker, address)) = start_on_small_disk(folder.path(), &keys) else { return };
+    let inside = PathBuf::from(format!("/proc/{}/root{}/broker/store", broker.id(), folder.path().display()));
+    let mut connection = Connection::open(&address, SECOND).expect("connects");
+    (0..80).for_each(|_| assert_eq!(send(&mut connection).0, queries::OK));
+    assert_readable(&address, 80);
+
+    const OLD_LOG: usize = 20 << 20;
+    let (of_dledger, set_aside) =
+        (inside.join("carried-over-dledger-n0"), inside.join(format!("truncated/1-0-{OLD_LOG}")));
+    for it in [&of_dledger, &inside.join("truncated")] {
+        std::fs::create_dir_all(it).expect("the store is ours");
+    }
+    std::fs::write(of_dledger.join(format!("{:020}", 0)), vec![1; OLD_LOG]).expect("it fits");
+    broker.wait_for_output("still has the files of DLedger", TIMEOUT);
+    let has_deleted = || !inside.join(format!("commitlog/{:020}", 0)).exists();
+    assert!(!holds_within(SECOND, has_deleted));
+
+    std::fs::rename(&of_dledger, &set_aside).expect("the store is ours");
+    wait_until("the old log makes room", TIMEOUT, || !set_aside.exists());
+    assert!(!holds_within(SECOND, has_deleted));
 }
 
 /// Two files take two thirds of the disk, which is below `diskSpaceCleanForciblyRatio`.

@@ -48,6 +48,8 @@ fn a_slave_that_does_not_fit_its_master_says_what_to_change() {
         assert_refused(&unfit, says, meant);
     }
 
+    let owner = cluster.brokers[2].store().join("brokerSet");
+    wait_until("the slave has noted its set", TIMEOUT, || owner.exists());
     // The slave's log is shorter than that of the other master, which has other messages there.
     for _ in 0..50 {
         assert!(send(&other, "x".repeat(10_000)));
@@ -57,8 +59,12 @@ fn a_slave_that_does_not_fit_its_master_says_what_to_change() {
     let config = std::fs::read_to_string(&file).expect("its configuration");
     let wrong = config.replace(&format!("brokerName={BROKER_SET}"), &format!("brokerName={OTHER_SET}"));
     std::fs::write(&file, wrong).expect("its configuration");
+    assert_refused(&cluster.brokers[2], "this store was last used by", "brokerName");
+    // RocketMQ's stores lack this file.
+    std::fs::remove_file(&owner).expect("the store is ours");
     cluster.brokers[2].launch();
     cluster.brokers[2].process().wait_for_output("its log is no copy of the master's", TIMEOUT);
+    assert_lines(&cluster.brokers[2].output(), &cluster.brokers[2], &["brokerName", "namesrvAddr"]);
 
     std::fs::write(&file, config).expect("its configuration");
     assert!(cluster.brokers[2].stop().success());

@@ -91,6 +91,11 @@ fn a_slave_delivers_to_another_master_and_gives_the_progress_back() {
         let groups = wire::call(&slave, Command::request(ALL_GROUPS), TIMEOUT).expect("an answer");
         queries::knows_topic(&slave, "orders") && String::from_utf8_lossy(&groups.body).contains(queries::TEST_GROUP)
     });
+    assert!(send("early delayed", "DELAY\u{1}1\u{2}") && send("early timer", "TIMER_DELAY_MS\u{1}1000\u{2}"));
+    let early = BTreeSet::from(["early delayed", "early timer"].map(str::to_owned));
+    wait_until("the slave knows what the master has delivered", TIMEOUT, || {
+        bodies(&slave).is_superset(&early) && delivered(&slave) == Some(1)
+    });
     let delayed: BTreeSet<String> = (0..DELAYED).map(|it| format!("delayed {it}")).collect();
     for body in &delayed {
         assert!(send(body, &format!("DELAY\u{1}1\u{2}UNIQ_KEY\u{1}{body}\u{2}")));
@@ -111,7 +116,8 @@ fn a_slave_delivers_to_another_master_and_gives_the_progress_back() {
         let found: BTreeSet<_> = bodies(&slave).into_iter().chain(bodies(&other)).collect();
         found.is_superset(&delayed) && found.is_superset(&timers)
     });
-    wait_until("the slave knows that", TIMEOUT, || delivered(&slave) == Some(DELAYED));
+    wait_until("the slave knows that", TIMEOUT, || delivered(&slave) == Some(1 + DELAYED));
+    assert!(bodies(&other).is_disjoint(&early), "the slave goes on where its master was");
     assert_eq!(pop(&slave), 1, "the slave does not hand out again what is invisible");
     let mut consumer = wire::Connection::open(&slave, TIMEOUT).expect("connected");
     for outside in [-1, 1_000] {
@@ -128,7 +134,7 @@ fn a_slave_delivers_to_another_master_and_gives_the_progress_back() {
     });
 
     cluster.brokers[0].start();
-    assert_eq!(delivered(&master), Some(DELAYED), "the master does not deliver them again");
+    assert_eq!(delivered(&master), Some(1 + DELAYED), "the master does not deliver them again");
     assert_eq!(queries::committed_offset(&master, "readers", "orders", 0), Some(1));
     assert_eq!(pop(&master), 2);
     wait_until("clients find the master again", TIMEOUT, || {

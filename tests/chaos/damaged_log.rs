@@ -56,6 +56,31 @@ fn a_changed_message_is_read_as_it_was_sent_and_the_log_is_repaired() {
     assert_eq!(cluster.wait_whole().master_epoch, before.master_epoch, "three bad messages change no master");
 }
 
+/// The end of a file that was made shorter looks like sectors that the disk cannot read.
+#[test]
+fn sectors_that_the_disk_cannot_read_come_from_another_replica() {
+    const FILE_SIZE: u64 = 65_536;
+    let _turn = three_at_a_time();
+    let spec = ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() };
+    let mut cluster = Cluster::start(spec.broker_key(&format!("mappedFileSizeCommitLog={FILE_SIZE}")));
+    cluster.create_topic("orders", 1);
+    let load = Load::start(cluster.nameserver(), "orders", 1);
+    load.wait_progress(200);
+    let history = load.stop();
+    // Only a new process asks the disk for these messages.
+    let damaged = 1 - cluster.wait_master();
+    assert!(cluster.brokers[damaged].stop().success());
+    cluster.brokers[damaged].start();
+    cluster.wait_whole();
+    cluster.switch_to(damaged);
+    let first = cluster.brokers[damaged].commit_log().join(format!("{:020}", 0));
+    let file = OpenOptions::new().write(true).open(first).expect("the log's first file");
+    file.set_len(FILE_SIZE - 8_192).expect("the file is ours");
+    history.check(cluster.nameserver());
+    wait_until("the file is whole again", TIMEOUT, || file.metadata().is_ok_and(|it| it.len() == FILE_SIZE));
+    cluster.assert_one_log();
+}
+
 /// The slave cannot copy past the damage, so it never learns the master's new epoch.
 #[test]
 fn a_slave_that_was_away_for_an_epoch_repairs_a_message_near_its_end() {

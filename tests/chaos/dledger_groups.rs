@@ -3,7 +3,9 @@
 use baton_tests::cluster::{BROKER_SET, Node, free_broker_port, free_port};
 use baton_tests::process::binary;
 use baton_tests::queries::{self, OK, Replicas};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{
+    Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, http, three_at_a_time, wait_for, wait_until, wire,
+};
 use proto::Command;
 
 const FILES: [&str; 3] = [
@@ -303,4 +305,30 @@ fn a_former_master_keeps_the_messages_that_the_first_master_of_its_group_lacks()
     wait_until("the group serves all messages", TIMEOUT, || {
         queries::read_queue(&master, "orders", 0).is_some_and(|it| it.len() == 10)
     });
+}
+
+/// Logs without controllers are what a move from RocketMQ's DLedger begins with.
+#[test]
+fn a_broker_that_is_behind_and_an_empty_one_wait_for_the_third() {
+    let _turn = three_at_a_time();
+    let mut group = Group::start();
+    let load = group.load(&group.wait_whole().master_address);
+    load.wait_progress(20);
+    group.cluster.brokers[0].kill();
+    load.wait_progress(20);
+    let history = load.stop();
+    let brokers = &mut group.cluster.brokers;
+    brokers[1..].iter_mut().for_each(Node::kill);
+    for folder in [brokers[0].store().join("controller"), brokers[1].store(), brokers[2].store().join("controller")] {
+        std::fs::remove_dir_all(folder).expect("a folder");
+    }
+    brokers[..2].iter_mut().for_each(Node::start);
+    wait_until("both have promised the new epoch", TIMEOUT, || {
+        brokers[..2].iter().all(|it| it.output().contains("role=Unassigned epoch=100"))
+    });
+    let has_master = || group.replicas().is_some_and(|it| !it.in_sync.is_empty());
+    assert!(!holds_within(7 * SECOND, has_master), "other controllers elect after 5 s");
+    group.cluster.brokers[2].start();
+    group.wait_whole();
+    history.check(group.cluster.nameserver());
 }

@@ -1,9 +1,10 @@
 //! A master and its slave without controllers (`conf/2m-2s-sync`).
 
 use crate::damaged_log::{change, change_before_body, wait_places};
+use crate::left_behind::expiring_at_once;
 use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::http::metric;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, logs, queries, three_at_a_time, wait_until, wire};
 use proto::Command;
 use std::time::Duration;
 
@@ -140,17 +141,27 @@ fn a_slave_that_was_away_while_a_topic_was_deleted_and_created_again_has_only_it
     wait_until("the old one is gone", TIMEOUT, || on_slave(0).is_none_or(|it| it.is_empty()));
 }
 
-/// A stopped master and its running slave. Both have the returned number of messages, which is above 50.
-fn pair_with_stopped_master() -> (Cluster, i64) {
+/// Returns a master and its slave, which has acknowledged a message. Both have these keys.
+fn pair(keys: &[String]) -> Cluster {
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     cluster.brokers.push(broker(&cluster, "master", &["brokerRole=SYNC_MASTER", "brokerId=0", "inSyncReplicas=2"]));
     cluster.brokers.push(broker(&cluster, "slave", &["brokerRole=SLAVE", "brokerId=1"]));
     let master = cluster.brokers[0].address.clone();
-    cluster.brokers.iter_mut().for_each(Node::start);
+    for it in &mut cluster.brokers {
+        it.set_keys(&keys.iter().map(String::as_str).collect::<Vec<_>>());
+        it.start();
+    }
     assert_eq!(queries::create_topic(&master, "orders", 1).expect("an answer").code, queries::OK);
     assert_eq!(queries::create_group(&master, queries::TEST_GROUP).expect("an answer").code, queries::OK);
     wait_until("the slave counts", TIMEOUT, || send(&master, "probe") == Some(queries::OK));
+    cluster
+}
+
+/// A stopped master and its running slave. Both have the returned number of messages, which is above 50.
+fn pair_with_stopped_master() -> (Cluster, i64) {
+    let mut cluster = pair(&[]);
+    let master = cluster.brokers[0].address.clone();
     for i in 0..50 {
         assert_eq!(send(&master, &format!("message {i}")), Some(queries::OK));
     }
@@ -199,12 +210,17 @@ fn a_slave_with_another_log_than_its_master_serves_no_consumer() {
     std::fs::remove_dir_all(cluster.brokers[0].store()).expect("the store");
     cluster.brokers[0].start();
     cluster.brokers[1].process().wait_for_output("this slave copies nothing", TIMEOUT);
+    assert!(cluster.brokers[1].output().contains("follow `Exchange the roles`"));
     cluster.brokers[0].kill();
     let slave = &mut cluster.brokers[1];
     for _ in ["before its restart", "after it"] {
         let mut connection = wire::Connection::open(&slave.address, TIMEOUT).expect("it runs");
         let refused = queries::pull(&mut connection, "orders", 0, 0).err();
         assert!(format!("{refused:?}").contains("no copy of its master's"), "{refused:?}");
+        wait_until("it refuses a commit", TIMEOUT, || {
+            let answer = queries::commit_offset(&slave.address, queries::TEST_GROUP, "orders", 0, 1);
+            answer.is_ok_and(|it| it.remark.unwrap_or_default().contains("no copy of its master's"))
+        });
         assert!(slave.stop().success());
         slave.start();
     }
@@ -214,6 +230,67 @@ fn a_slave_with_another_log_than_its_master_serves_no_consumer() {
     wait_until("it serves its messages", TIMEOUT, || {
         queries::read_queue(&slave.address, "orders", 0).is_some_and(|it| !it.is_empty())
     });
+}
+
+/// Follows "Exchange the roles" in docs/DEPLOYMENT.md.
+#[test]
+fn an_exchange_of_roles_keeps_the_messages_and_the_progress_that_the_master_has_lost() {
+    let _turn = three_at_a_time();
+    let mut cluster = pair(&[]);
+    let [master, slave] = [0, 1].map(|it: usize| cluster.brokers[it].address.clone());
+    let fill = |count: i64, read: i64| {
+        (0..count).for_each(|_| _ = send(&master, "message"));
+        wait_until("the master has the progress", TIMEOUT, || {
+            let commit = queries::commit_offset(&master, queries::TEST_GROUP, "orders", 0, read);
+            commit.is_ok() && progress(&master) == Some(read)
+        });
+    };
+    fill(50, 3);
+    wait_until("the slave has it on disk", TIMEOUT, || {
+        let file = std::fs::read_to_string(cluster.brokers[1].store().join("config/consumerOffset.json"));
+        file.is_ok_and(|it| it.contains("orders@"))
+    });
+    cluster.brokers[0].kill();
+    std::fs::remove_dir_all(cluster.brokers[0].store()).expect("the store");
+    cluster.brokers[0].start();
+    cluster.brokers[1].process().wait_for_output("follow `Exchange the roles`", TIMEOUT);
+    assert_eq!(queries::create_topic(&master, "orders", 1).expect("an answer").code, queries::OK);
+    assert_eq!(queries::create_group(&master, queries::TEST_GROUP).expect("an answer").code, queries::OK);
+    fill(10, 10);
+
+    cluster.brokers.iter_mut().for_each(|it| assert!(it.stop().success()));
+    cluster.brokers[0].set_keys(&["brokerRole=SLAVE", "brokerId=1"]);
+    cluster.brokers[1].set_keys(&["brokerRole=SYNC_MASTER", "brokerId=0", "inSyncReplicas=2"]);
+    std::fs::remove_dir_all(cluster.brokers[0].store()).expect("the store");
+    cluster.brokers.iter_mut().rev().for_each(Node::start);
+    assert_eq!(progress(&slave), Some(3));
+    let mut consumer = wire::Connection::open(&slave, TIMEOUT).expect("connected");
+    assert!(queries::pull(&mut consumer, "orders", 0, 50).is_ok_and(|it| !it.0.is_empty()));
+    wait_until("messages have two copies again", TIMEOUT, || send(&slave, "probe") == Some(queries::OK));
+}
+
+fn progress(broker: &str) -> Option<i64> {
+    queries::committed_offset(broker, queries::TEST_GROUP, "orders", 0)
+}
+
+#[test]
+fn a_slave_below_its_masters_first_byte_says_what_to_do() {
+    let _turn = three_at_a_time();
+    let mut cluster = pair(&expiring_at_once().broker_keys);
+    let end = queries::log_end(&cluster.brokers[1].address).expect("an answer");
+    cluster.brokers[1].kill();
+    let (master, log) = (cluster.brokers[0].address.clone(), cluster.brokers[0].commit_log());
+    wait_until("the master has deleted what follows the slave's log", TIMEOUT, || {
+        send(&master, &"x".repeat(20_000));
+        logs::files(&log).first().is_some_and(|it| it.0 > end)
+    });
+    cluster.brokers[1].start();
+    cluster.brokers[1].process().wait_for_output("move its store directory (storePathRootDir) away", TIMEOUT);
+
+    cluster.brokers[1].kill();
+    std::fs::remove_dir_all(cluster.brokers[1].store()).expect("the store");
+    cluster.brokers[1].start();
+    wait_until("the slave counts again", TIMEOUT, || send(&master, "probe") == Some(queries::OK));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Replicas whose files expire at different times.
 
 use baton_tests::cluster::BROKER_SET;
+use baton_tests::java::text;
 use baton_tests::wire::{Connection, call};
 use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT};
 use baton_tests::{holds_within, logs, queries, three_at_a_time, wait_for, wait_until};
@@ -21,12 +22,18 @@ fn send(address: &str, topic: &str, body: Vec<u8>) -> i64 {
     })
 }
 
+#[track_caller]
+fn change(cluster: &Cluster, broker: &str, key: &str, value: &str) {
+    let changed = cluster.mqadmin_by_nameserver(&["updateBrokerConfig", "-b", broker, "-k", key, "-v", value]);
+    assert!(changed.status.success(), "{changed:?}");
+}
+
 /// Its master has deleted the bytes that follow its log (S9).
 #[test]
 fn a_replica_that_was_away_for_too_long_begins_anew_and_keeps_its_old_log() {
     let _turn = three_at_a_time();
-    let mut cluster = Cluster::start(expiring_at_once());
-    ["orders", "idle"].iter().for_each(|it| cluster.create_topic(it, 1));
+    let mut cluster = Cluster::start(expiring_at_once().broker_key("maxHaTransferByteInSecond=1000"));
+    ["orders", "idle", "long"].iter().for_each(|it| cluster.create_topic(it, 1));
     let master = cluster.wait_master();
     let (address, away) = (cluster.brokers[master].address.clone(), (master + 1) % 3);
     send(&address, "idle", b"before".to_vec());
@@ -40,20 +47,58 @@ fn a_replica_that_was_away_for_too_long_begins_anew_and_keeps_its_old_log() {
     });
     let last = send(&address, "orders", b"last".to_vec());
 
-    // With the usual time, the old log does not expire during the test.
-    let config = std::fs::read_to_string(cluster.brokers[away].config()).expect("its configuration");
-    std::fs::write(cluster.brokers[away].config(), config.replace("fileReservedTime=0", "")).expect("as above");
+    // A long log and a low rate keep the replica outside the set.
+    change(&cluster, &address, "fileReservedTime", "72");
+    (0..500).for_each(|_| _ = send(&address, "long", vec![b'x'; 50_000]));
+    change(&cluster, &address, "haFlowControlEnable", "true");
     cluster.brokers[away].start();
+    cluster.brokers[away].process().wait_for_output("this replica begins anew", TIMEOUT);
+    let old_log = cluster.brokers[away].store().join(format!("truncated/1-0-{end}"));
+    wait_until("the old log is set aside", TIMEOUT, || old_log.exists());
+    assert!(!holds_within(2 * SECOND, || !old_log.exists()), "it looks for expired files every 50 ms");
+    assert!(logs::read(&old_log, 0, end).windows(6).any(|it| it == b"before"), "the old log is kept");
+
+    change(&cluster, &cluster.brokers[away].address, "fileReservedTime", "72");
+    change(&cluster, &address, "haFlowControlEnable", "false");
+    cluster.wait_whole();
     cluster.switch_to(away);
     let returned = &cluster.brokers[away];
-    assert!(returned.output().contains("this replica begins anew"), "{}", returned.output());
-    let kept = logs::read(&returned.store().join(format!("truncated/1-0-{end}")), 0, end);
-    assert!(kept.windows(6).any(|it| it == b"before"), "the old log is kept");
-
     assert!(send(&returned.address, "idle", b"after".to_vec()) > 0, "the idle queue goes on with its numbers");
     let mut connection = Connection::open(&returned.address, 5 * SECOND).expect("it listens");
     let found = wait_for("its messages", TIMEOUT, || queries::pull(&mut connection, "orders", 0, last).ok());
     assert_eq!(found.0.first().map(|it| &it.body[..]), Some(&b"last"[..]));
+    let send_again = |expired: &str| {
+        let line = format!("truncatedMessages -b {} -p 1-0-{end} -s true -e {expired}", returned.address);
+        text(&cluster.mqadmin_by_nameserver(&line.split(' ').collect::<Vec<_>>()))
+    };
+    wait_until("mqadmin holds the old message back", TIMEOUT, || send_again("false").contains("older than the log"));
+    assert!(send_again("true").contains(" sent "));
+    change(&cluster, &returned.address, "fileReservedTime", "0");
+    wait_until("the old log expires", TIMEOUT, || !old_log.exists());
+}
+
+/// The master of a relaxed set confirms messages that a member lacks.
+#[test]
+fn a_master_keeps_what_a_member_of_its_set_lacks() {
+    let _turn = three_at_a_time();
+    let keys = [
+        "allAckInSyncStateSet=false",
+        "inSyncReplicas=1",
+        "haMaxTimeSlaveNotCatchup=600000",
+        "haHousekeepingInterval=600000",
+    ];
+    let spec = ClusterSpec { controllers: 1, brokers: 2, ..expiring_at_once() };
+    let mut cluster = Cluster::prepare(&keys.into_iter().fold(spec, ClusterSpec::broker_key));
+    cluster.start_in_order();
+    cluster.create_topic("orders", 1);
+    cluster.wait_whole();
+    cluster.brokers[1].pause();
+    (0..10).for_each(|_| _ = send(&cluster.brokers[0].address, "orders", vec![b'x'; 20_000]));
+    let log = cluster.brokers[0].commit_log();
+    let has_deleted = || logs::files(&log).first().is_some_and(|it| it.0 > 0);
+    assert!(!holds_within(SECOND, has_deleted), "it looks for expired files every 50 ms");
+    cluster.brokers[1].resume();
+    wait_until("the master deletes its first file", TIMEOUT, has_deleted);
 }
 
 /// Otherwise consumers would skip their backlog once this slave is the master.
@@ -70,8 +115,7 @@ fn a_slave_with_a_shorter_retention_keeps_what_its_master_has() {
     let first_file = |broker: usize| logs::files(&cluster.brokers[broker].commit_log()).first().map(|it| it.0);
     assert!(!holds_within(2 * SECOND, || first_file(1) != Some(0)), "it looks for expired files every 50 ms");
 
-    let change = ["updateBrokerConfig", "-b", &cluster.brokers[0].address, "-k", "fileReservedTime", "-v", "0"];
-    assert!(cluster.mqadmin_by_nameserver(&change).status.success());
+    change(&cluster, &cluster.brokers[0].address, "fileReservedTime", "0");
     wait_until("both delete their first file", TIMEOUT, || first_file(0).min(first_file(1)) > Some(0));
 }
 

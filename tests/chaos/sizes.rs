@@ -1,7 +1,9 @@
-//! Failover in broker sets of different sizes, and in one with a learner.
+//! Failover in broker sets of different sizes, in one with a learner, and across zones.
 
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
-use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, one_at_a_time, queries, wait_until};
+use baton_tests::{
+    Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, one_at_a_time, queries, three_at_a_time, wait_until,
+};
 
 #[test]
 fn a_set_of_any_size_fails_over_until_one_replica_is_left() {
@@ -74,4 +76,18 @@ fn a_learner_never_counts_and_never_becomes_master() {
     load.stop().check(cluster.nameserver());
     let ends = cluster.wait_equal_logs();
     assert_eq!(ends.len(), 3, "the learner has every message, too");
+}
+
+/// Otherwise the smaller id would win.
+#[test]
+fn a_replica_in_another_zone_succeeds_the_master() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, ..ClusterSpec::default() });
+    for (broker, zone) in cluster.brokers.iter().zip(["brokerZone=east", "brokerZone=east", "brokerZone=west"]) {
+        broker.set_keys(&[zone]);
+    }
+    cluster.start_in_order();
+    let before = cluster.wait_whole();
+    cluster.brokers[0].kill();
+    assert_eq!(cluster.wait_master_after(before.master_epoch).master_address, cluster.brokers[2].address);
 }

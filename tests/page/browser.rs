@@ -22,7 +22,7 @@ fn dump(address: &str) -> String {
 
 /// Returns the page as soon as it contains all of these texts.
 #[track_caller]
-fn page_with(address: &str, wanted: &[String]) -> String {
+pub fn page_with(address: &str, wanted: &[String]) -> String {
     let mut last = String::new();
     wait_for(&format!("the page at {address} shows {wanted:?}"), TIMEOUT, || {
         last = dump(address);
@@ -30,10 +30,19 @@ fn page_with(address: &str, wanted: &[String]) -> String {
     })
 }
 
+/// Whether the machine has a browser. Warns if it has none.
+pub fn is_installed() -> bool {
+    let exists = Path::new(CHROMIUM).exists();
+    if !exists {
+        loudly("SKIPPED: the status page was not looked at: no /usr/bin/chromium (apt-get install chromium)");
+    }
+    exists
+}
+
 #[test]
 fn the_page_shows_master_epoch_and_set_and_follows_a_kill() {
-    if !Path::new(CHROMIUM).exists() {
-        return loudly("SKIPPED: the status page was not looked at: no /usr/bin/chromium (apt-get install chromium)");
+    if !is_installed() {
+        return;
     }
     let _turn = one_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());

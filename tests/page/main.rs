@@ -3,6 +3,7 @@
 mod access_control;
 mod alerts;
 mod browser;
+mod catch_up;
 mod commands;
 mod metrics;
 mod mistakes;

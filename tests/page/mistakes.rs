@@ -1,13 +1,15 @@
 //! mqadmin does what an operator means, or says what it has left undone.
 
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
-use baton_tests::every_command::cut_messages;
+use baton_tests::every_command::{cut_messages, cut_with_properties};
 use baton_tests::java::text;
 use baton_tests::process::binary;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, queries, three_at_a_time, wait_until, wire};
 use proto::code::{request, response};
+use proto::topic::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use std::net::SocketAddrV4;
 use std::process::Command;
+use std::time::SystemTime;
 
 /// Starts one controller and two replicas, of which the first one is master.
 fn start() -> Cluster {
@@ -372,8 +374,62 @@ fn a_cut_message_that_cannot_be_sent_does_not_keep_the_others_back() {
     let _turn = three_at_a_time();
     let cluster = start();
     let part = cut_messages(&cluster.brokers[0].store(), &["deleted", "orders"]);
-    let line = format!("truncatedMessages -b {} -p {part} -s true", cluster.brokers[0].address);
+    let list = format!("truncatedMessages -b {}", cluster.brokers[0].address);
+    says(&cluster, &list, 0, &part);
+    says(&cluster, &format!("{list} -p {part}"), 0, "7F000001000100000000000000000002");
+    let line = format!("{list} -p {part} -s true");
     says(&cluster, &line, 3, "done on 1 of 2 messages");
     says(&cluster, "printMsg -t orders", 0, "BODY: cut");
     says(&cluster, &line, 1, "messages that could not be read or sent: 1");
+}
+
+#[test]
+fn what_was_cut_first_goes_when_there_is_too_much_of_it() {
+    let _turn = three_at_a_time();
+    let cluster =
+        start_with(ClusterSpec::default().broker_key("maxTruncatedBytes=1").broker_key("cleanResourceInterval=50"));
+    let store = cluster.brokers[0].store();
+    let older = store.join("truncated").join(cut_messages(&store, &["orders"]));
+    let aged = std::fs::File::open(&older).and_then(|it| it.set_modified(SystemTime::now() - 60 * SECOND));
+    aged.expect("the folder is ours");
+    let newer = cut_messages(&store, &["orders", "orders"]);
+    wait_until("the older part is deleted", TIMEOUT, || !older.exists());
+    says(&cluster, &format!("truncatedMessages -b {}", cluster.brokers[0].address), 0, &newer);
+}
+
+#[test]
+fn cut_messages_that_still_waited_wait_again_and_are_sent_once() {
+    let _turn = three_at_a_time();
+    let cluster = start();
+    let in_an_hour = node::clock::wall_ms() + 3_600_000;
+    let messages = [
+        (SCHEDULE_TOPIC, "DELAY=18|KEYS=waits".to_owned()),
+        (TIMER_TOPIC, format!("TIMER_DELAY_MS=1|TIMER_OUT_MS={in_an_hour}|KEYS=waits")),
+        (SCHEDULE_TOPIC, "DELAY=1".to_owned()),
+        (TIMER_TOPIC, "TIMER_DELAY_SEC=3600|TIMER_OUT_MS=1700003600000".to_owned()),
+        ("orders", "DELAY=18|UNIQ_KEY=reused|TAGS=first".to_owned()),
+        ("orders", "UNIQ_KEY=reused|TAGS=second".to_owned()),
+        (TIMER_TOPIC, "UNIQ_KEY=cancelled|TIMER_OUT_MS=1700003600000".to_owned()),
+        (TIMER_TOPIC, "UNIQ_KEY=cancelled|TIMER_OUT_MS=1700003600000|TIMER_DEL_UNIQKEY=cancelled".to_owned()),
+    ];
+    let messages = messages.map(|(topic, more)| (topic, more + "|REAL_TOPIC=orders|REAL_QID=0|"));
+    let part = cut_with_properties(&cluster.brokers[0].store(), messages);
+    let run = |line: &str| text(&cluster.mqadmin_by_nameserver(&line.split(' ').collect::<Vec<_>>()));
+    let send = format!("truncatedMessages -b {} -p {part} -s true", cluster.brokers[0].address);
+    let said = run(&send);
+    assert_eq!([" sent ", " recalled "].map(|it| said.matches(it).count()), [6, 2], "{said}");
+    wait_until("four are delivered", TIMEOUT, || run("printMsg -t orders").matches("BODY: cut").count() == 4);
+    assert!(!run("printMsg -t orders").contains("waits"));
+    assert_eq!(run(&send).matches(" stored ").count(), 6);
+}
+
+#[test]
+fn the_list_of_cut_parts_names_a_replica_that_is_down() {
+    let _turn = three_at_a_time();
+    let mut cluster = start();
+    cluster.brokers[1].kill();
+    wait_until("mqadmin names it", TIMEOUT, || {
+        let said = text(&cluster.mqadmin_by_nameserver(&["truncatedMessages", "-c", CLUSTER_NAME]));
+        said.contains(&format!("{} of {BROKER_SET} is down", cluster.brokers[1].address))
+    });
 }

@@ -202,11 +202,17 @@ fn says(cluster: &Cluster, line: &str) -> String {
 
 /// Puts a message for each topic where a broker keeps what it has cut from its log. Returns the part's name.
 pub fn cut_messages(store: &Path, topics: &[&str]) -> String {
+    cut_with_properties(store, topics.iter().map(|topic| (*topic, String::new())))
+}
+
+/// Like [`cut_messages`]. Each message has a topic and further properties, as `NAME=value|`.
+pub fn cut_with_properties<'a>(store: &Path, messages: impl IntoIterator<Item = (&'a str, String)>) -> String {
     let host = "127.0.0.1:1".parse().expect("an address");
     let mut records = Vec::new();
-    for (number, topic) in (1..).zip(topics) {
+    for (number, (topic, more)) in (1..).zip(messages) {
+        let id = if more.contains("UNIQ_KEY=") { String::new() } else { format!("UNIQ_KEY=7F0000010001{number:020}|") };
         let message = Message {
-            topic: (*topic).into(),
+            topic: topic.into(),
             queue_id: 0,
             flag: 0,
             sys_flag: 0,
@@ -216,7 +222,7 @@ pub fn cut_messages(store: &Path, topics: &[&str]) -> String {
             reconsume_times: 0,
             prepared_transaction_offset: 0,
             body: "cut".into(),
-            properties: format!("UNIQ_KEY\u{1}7F0000010001{number:020}\u{2}"),
+            properties: format!("{id}{more}").replace('=', "\u{1}").replace('|', "\u{2}"),
         };
         let mut record = Vec::new();
         message.encode_into(&mut record, 0, records.len() as i64, 1_700_000_000_000).expect("it fits");

@@ -35,7 +35,9 @@ fn a_master_and_its_slave_get_controllers_and_lose_no_message() {
     let of_page = blocks(DEPLOYMENT).into_iter().filter(|it| it.0 == HEADING);
     let steps: Vec<String> = of_page.map(|it| it.1.replace(CONTROLLERS, &cluster.controller_list())).collect();
     let [start, change, look] = &steps[..] else { panic!("the page has other commands: {steps:?}") };
-    let mut master = machine(&cluster, "master", "brokerRole=SYNC_MASTER\nbrokerId=0\ninSyncReplicas=2", start);
+    // RocketMQ writes the last key into the files that it rewrites.
+    let role = "brokerRole=SYNC_MASTER\nbrokerId=0\ninSyncReplicas=2\nallAckInSyncStateSet=false";
+    let mut master = machine(&cluster, "master", role, start);
     let mut slave = machine(&cluster, "slave", "brokerRole=SLAVE\nbrokerId=1", start);
     for topic in ["orders", "probes"] {
         wait_until("the master creates a topic", TIMEOUT, || {
@@ -64,6 +66,7 @@ fn a_master_and_its_slave_get_controllers_and_lose_no_message() {
     assert!(!said.contains("cut the log to where"), "the slave has begun its copy anew: {said}");
 
     // What the two have got for it.
+    assert!(master.terminal.types("mqbroker -c broker.conf -p").contains("allAckInSyncStateSet=true"));
     master.terminal.types("kill -9 $(cat broker.pid)");
     wait_until("the slave has taken over", TIMEOUT, || {
         cluster.replicas().is_some_and(|it| it.master_address == slave.address)

@@ -2,11 +2,13 @@
 
 use crate::terminal::Terminal;
 use crate::{DEPLOYMENT, blocks, is_in_sync};
+use admin::mqbench::quick_start;
 use baton_tests::cluster::free_broker_port;
 use baton_tests::one_at_a_time;
 use baton_tests::process::binary;
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::process::Command;
 
 /// The port that this test has for each port of the page and of the files.
 #[derive(Default)]
@@ -80,4 +82,33 @@ fn a_dledger_group_starts_on_one_machine_and_on_three() {
     };
     let mut machines: Vec<Terminal> = (0..3).map(machine).collect();
     machines[0].until(ports.read(look).trim(), |said| (1..=3).all(|id| is_in_sync(said, id)));
+}
+
+/// These are the commands behind `make fast-try` and `make down`.
+#[test]
+fn fast_try_leaves_a_dledger_group_running_until_it_is_stopped() {
+    let _turn = one_at_a_time();
+    let folder = tempfile::Builder::new().prefix("baton-fast-try-").tempdir().expect("temporary folder");
+    // A new folder would get the usual ports.
+    let ports = serde_json::to_vec(&quick_start::Ports::free().expect("free ports")).expect("JSON");
+    std::fs::write(folder.path().join("ports.json"), ports).expect("a file");
+    let _cluster = Down(folder.path());
+    let mut terminal = Terminal::open(folder.path(), "machine");
+    let advice = terminal.types("mqbench up --dir .. --form dledger");
+    let line = |with: &str| advice.lines().find(|it| it.contains(with)).unwrap_or_else(|| panic!("{with}: {advice}"));
+    terminal.types(line("export NAMESRV_ADDR"));
+    terminal.until(line("getSyncStateSet"), |said| (1..=3).all(|id| is_in_sync(said, id)));
+    terminal.until(line("sendMessage"), |said| said.contains("SEND_OK"));
+    terminal.until(line("consumeMessage"), |said| said.contains("BODY: hello"));
+    terminal.types("mqbench down --dir ..");
+    assert_eq!(quick_start::detached(folder.path()), []);
+}
+
+/// Stops the cluster of this folder, also if the test fails.
+struct Down<'a>(&'a Path);
+
+impl Drop for Down<'_> {
+    fn drop(&mut self) {
+        let _stopped = Command::new(binary("mqbench")).args(["down", "--dir"]).arg(self.0).output();
+    }
 }

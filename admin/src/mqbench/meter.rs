@@ -32,6 +32,7 @@ pub struct Second {
     pub errors: u64,
     pub p50_us: u64,
     pub p99_us: u64,
+    pub max_us: u64,
     pub last_error: Option<String>,
 }
 
@@ -75,7 +76,7 @@ impl Meter {
         let mut state = self.state.lock();
         let state = &mut *state;
         let (p50_us, p99_us) = (state.second.value_at_quantile(0.5), state.second.value_at_quantile(0.99));
-        let acked = state.second.len();
+        let (acked, max_us) = (state.second.len(), state.second.max());
         state.fold();
         Second {
             acked,
@@ -83,6 +84,7 @@ impl Meter {
             errors: state.errors,
             p50_us,
             p99_us,
+            max_us,
             last_error: state.last_error.take(),
         }
     }

@@ -167,7 +167,7 @@ fn resolve(host: &str, port: u16) -> Option<SocketAddr> {
     all.iter().find(|it| it.is_ipv4()).or(all.first()).copied()
 }
 
-pub(super) fn host_name() -> Option<String> {
+pub(crate) fn host_name() -> Option<String> {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").ok()?;
     Some(name.trim().to_owned()).filter(|it| !it.is_empty())
 }

@@ -108,11 +108,8 @@ impl Config {
             let alone = "`dLegerPeers` and the other keys of a DLedger group have no effect: set \
                          enableDLegerCommitLog=true";
             let alone = named.then(|| alone.to_owned());
-            let minimum = "`minInSyncReplicas` has no effect without controllers: `inSyncReplicas` says how many \
-                           copies a SYNC_MASTER waits for";
-            let minimum =
-                (self.min_in_sync_replicas > self.effective_min_in_sync_replicas()).then(|| minimum.to_owned());
-            return alone.into_iter().chain(unused("set enableControllerMode=true")).chain(minimum).collect();
+            let fixed = self.without_effect_in_fixed_role();
+            return alone.into_iter().chain(unused("set enableControllerMode=true")).chain(fixed).collect();
         }
         let defaults = Config::default();
         let own = (self.all_ack_in_sync_state_set, self.in_sync_replicas, self.min_in_sync_replicas);

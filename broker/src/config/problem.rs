@@ -340,7 +340,7 @@ impl Config {
 
     fn check_acknowledgement(&self) -> Result<(), ConfigProblem> {
         match self.acknowledgement() {
-            Acknowledgement::InSyncReplicas(want) if self.min_in_sync_replicas > want => {
+            Acknowledgement::InSyncReplicas(want) if self.effective_min_in_sync_replicas() > want => {
                 Err(ConfigProblem::MinAboveInSync { min: self.min_in_sync_replicas, want })
             }
             _ => Ok(()),

@@ -1,6 +1,7 @@
 //! Defaults, profiles, and what is refused.
 
 use super::*;
+use ha::Acknowledgement;
 
 fn controller_mode() -> Config {
     Config {
@@ -254,4 +255,16 @@ fn all_problems_are_told() {
         Config { broker_name: "a#b".into(), min_in_sync_replicas: 0, delete_when: "x".into(), ..controller_mode() };
     assert_eq!(config.problems().len(), 3, "{:?}", config.problems());
     assert!(config.problems().iter().all(|it| it.to_string().starts_with('`')));
+}
+
+#[test]
+fn keys_for_controllers_do_not_weaken_a_double_write_and_are_named() {
+    let two = Config { in_sync_replicas: Some(2), ..Config::default() };
+    assert!(two.remarks().concat().contains("set brokerRole=SYNC_MASTER"));
+    let double_write = Config { broker_role: BrokerRole::SyncMaster, ..two };
+    assert!(double_write.remarks().is_empty());
+    let strict = Config { all_ack_in_sync_state_set: Some(true), async_learner: true, ..double_write };
+    assert_eq!(strict.acknowledgement(), Acknowledgement::InSyncReplicas(2));
+    let remarks = strict.remarks().concat();
+    assert!(remarks.contains("`allAckInSyncStateSet`") && remarks.contains("`asyncLearner`"), "{remarks}");
 }

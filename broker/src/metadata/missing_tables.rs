@@ -1,5 +1,5 @@
-//! Refuses a store whose tables of topics or offsets are missing, or are in files of RocketMQ that this broker does not
-//! read.
+//! Refuses a store whose tables of topics, offsets or users are missing, or are in files of RocketMQ that this broker
+//! does not read.
 //!
 //! Such a store would seem to have no topics and no offsets. Consumers would begin again. If this replica became the
 //! master, the other replicas would forget their topics too.
@@ -11,6 +11,9 @@ pub const ROCKSDB_WAY_BACK: &str = "Topics, groups and offsets of such a store a
     RocketMQ's broker and run its `mqadmin rocksDBConfigToJson -p CONFIG -t topics -e CONFIG/topics.json`, where \
     CONFIG is `config` in storePathRootDir; then the same with `subscriptionGroups` and subscriptionGroup.json, and \
     with `consumerOffsets` and consumerOffset.json. Remove `storeType`; the queues are built anew from the commit log";
+
+/// An empty file beside `users.json`. Only the broker's account can read that one, so a backup may lack it.
+const HAS_USERS: &str = "hasUsers";
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MissingTables {
@@ -52,6 +55,19 @@ pub enum MissingTables {
          folder from a replica that was in sync. Only if none has it, take a backup or write {{}} into the file"
     )]
     Delays { path: String },
+    #[error(
+        "{path} is missing, and this store had users: a start would forget them and their policies, here and on every \
+         replica that follows this one. Only the broker's account can read the file, so a copy by another one lacks \
+         it. Copy it from a replica that was in sync. Only if none has it, take a backup or write {{}} into the file"
+    )]
+    Users { path: String },
+}
+
+/// Notes that the folder of the tables has users, if it has. After a failure the next call tries again.
+pub(super) fn note_users(folder: &Path) {
+    if folder.join("users.json").exists() && !folder.join(HAS_USERS).exists() {
+        let _noted = crate::json_file::write(&folder.join(HAS_USERS), b"");
+    }
 }
 
 /// Checks the store below `root` (`storePathRootDir`). The error says how to restore the tables.
@@ -82,8 +98,11 @@ pub fn check(root: &Path) -> Result<(), MissingTables> {
     if lmq.exists() {
         return Err(MissingTables::Lmq { found: lmq.display().to_string() });
     }
-    let Some(topic) = topic_with_messages(root) else { return Ok(()) };
     let missing = |name: &str| (lacks(name) && lacks(&format!("{name}.bak"))).then(|| config.join(name));
+    if let Some(path) = missing("users.json").filter(|_| !lacks(HAS_USERS)) {
+        return Err(MissingTables::Users { path: path.display().to_string() });
+    }
+    let Some(topic) = topic_with_messages(root) else { return Ok(()) };
     // A broker writes this file before it takes the first message of a topic.
     if let Some(path) = missing("topics.json") {
         return Err(MissingTables::Topics { path: path.display().to_string(), topic });

@@ -1,6 +1,7 @@
 //! The thread that owns topics and groups. It applies changes, writes the files, and publishes the result.
 
 use super::lost::LostTables;
+use super::missing_tables;
 use super::sync_protocol::{SyncBody, SyncVersion};
 use super::{Applied, Command, MetadataError, QUEUE, Replaced, UnsavedOffsets, timer_checkpoint};
 use crate::json_file::{FileError, JsonFile};
@@ -320,6 +321,7 @@ impl MetadataWriter {
         if touched.directory {
             self.directory_file.save(&settings.directory)?;
         }
+        missing_tables::note_users(&self.folder);
         // Last, so that a failure of another file leaves no deletion on disk.
         if touched.topics {
             self.topics_file.save(&settings.topics.to_file())?;

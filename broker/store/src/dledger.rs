@@ -14,7 +14,7 @@ pub use converter::OnDamage;
 use crate::blank::is_blank;
 use crate::durable::{At, Disk, NoObserver, unless_missing};
 use crate::lock_file::LockFile;
-use crate::log_folder::{ACCEPT, CARRIED_OVER, is_carried_over};
+use crate::log_folder::{ACCEPT, CARRIED_OVER, carried_over};
 use crate::mapped_file::{file_name, parse_file_name};
 use crate::{StoreConfig, StoreError};
 use converter::{Converter, FileEnd, HEADER, begins_entry};
@@ -30,17 +30,24 @@ use tracing::{info, warn};
 
 /// Holds the converted files until all are there. RocketMQ and the store ignore folders in that of the commit log.
 const CONVERTED: &str = "from-dledger";
+/// The name of DLedger's folder begins with this after the conversion.
+pub const KEPT_PREFIX: &str = "carried-over-";
+/// The cure for a damaged log. Until there is a master, this one may be the best that the group has.
+const COPY_ANEW: &str = "Wait until the others of its group have a master, and only then move the whole \
+    storePathRootDir away: this broker then copies all messages";
 /// Bytes in one read or write.
 const PART: usize = 1 << 20;
 /// Bytes that are searched for entries behind the first one that cannot be read: four of the largest usual messages.
 const LOOK_AHEAD: u64 = 16 << 20;
-/// How often the conversion logs its progress.
+/// How often the conversion logs its progress, after the first file.
 const PROGRESS: Duration = Duration::from_secs(5);
 
 /// A converted log that is not in its place yet. The store's folder is locked meanwhile.
 pub struct CarriedOver {
     /// Which term of DLedger's wrote which part of the log. Each epoch is the term + 1.
     pub epochs: Vec<EpochEntry>,
+    /// See [`carried_over`].
+    renumbered_to: Offset,
     config: StoreConfig,
     from: PathBuf,
     disk: Disk,
@@ -81,7 +88,7 @@ pub fn convert(
             check_rest(&converter, file, end)?;
             break;
         }
-        if logged.elapsed() >= PROGRESS {
+        if i == 0 || logged.elapsed() >= PROGRESS {
             logged = Instant::now();
             let done = (i as u64 + 1) * file.len;
             let seconds_left = began.elapsed().as_secs() * (bytes - done) / done.max(1);
@@ -89,24 +96,26 @@ pub fn convert(
         }
     }
     disk.sync_dir(&to).at(&to, "sync")?;
-    let Converter { epochs, messages, damaged, .. } = converter;
+    let Converter { epochs, renumbered_to, messages, damaged, .. } = converter;
     match on_damage {
         _ if damaged == 0 => {}
-        OnDamage::EndLog => warn!("DLedger's last message is damaged: it is copied from the other replicas"),
+        OnDamage::EndLog => {
+            warn!("DLedger's last message is damaged: only another broker that is elected can bring it back")
+        }
         OnDamage::Fill => warn!(damaged, "some messages of DLedger's are damaged, and are left out"),
     }
     info!(messages, seconds = began.elapsed().as_secs(), "all messages are carried over");
-    Ok(CarriedOver { epochs, config, from: from.to_owned(), disk, _lock: lock })
+    Ok(CarriedOver { epochs, renumbered_to, config, from: from.to_owned(), disk, _lock: lock })
 }
 
 impl CarriedOver {
     /// Puts the converted files in their place. Returns the folder that has DLedger's files from then on.
     pub fn put_in_place(self) -> Result<PathBuf, StoreError> {
-        let CarriedOver { config, from, disk, .. } = &self;
+        let CarriedOver { renumbered_to, config, from, disk, .. } = &self;
         let (log, converted) = (&config.commit_log, config.commit_log.join(CONVERTED));
         // From now on the next start knows that files in the log are no other messages.
         let accept = config.root.join(ACCEPT);
-        disk.replace(&accept, CARRIED_OVER.as_bytes()).at(&accept, "write")?;
+        disk.replace(&accept, format!("{CARRIED_OVER}{renumbered_to}").as_bytes()).at(&accept, "write")?;
         for file in data_files(&converted)? {
             let target = log.join(file_name(file.start));
             std::fs::rename(&file.path, &target).at(&target, "rename a converted file to")?;
@@ -117,7 +126,7 @@ impl CarriedOver {
         let index = config.root.join("index");
         unless_missing(disk.remove_dir_all(&index)).at(&index, "remove")?;
         let name = from.file_name().unwrap_or_default().to_string_lossy();
-        let kept = config.root.join(format!("carried-over-{name}"));
+        let kept = config.root.join(format!("{KEPT_PREFIX}{name}"));
         disk.rename(from, &kept).at(&kept, "rename DLedger's folder to")?;
         Ok(kept)
     }
@@ -138,6 +147,7 @@ fn data_files(folder: &Path) -> Result<Vec<DataFile>, StoreError> {
 }
 
 /// Checks that the converted files will fit: beside each other, to those of the commit log, and onto the disk.
+/// Removes those of an interrupted start first.
 fn check(config: &StoreConfig, files: &[DataFile], bytes: u64) -> Result<(), StoreError> {
     let (size, log) = (config.commit_log_file_size, &config.commit_log);
     if let Some(other) = files.iter().find(|it| it.len != size) {
@@ -149,19 +159,21 @@ fn check(config: &StoreConfig, files: &[DataFile], bytes: u64) -> Result<(), Sto
     }
     if let Some(pair) = files.windows(2).find(|it| it[0].start + size as Offset != it[1].start) {
         return Err(StoreError::Unusable(format!(
-            "{}: a file is missing before it. Move the whole storePathRootDir away: this broker then copies all \
-             messages from the others of its group",
+            "{}: a file is missing before it. {COPY_ANEW}",
             pair[1].path.display()
         )));
     }
     let first = files.first().map_or(Offset::MAX, |it| it.start);
     let plain = data_files(log)?;
     // An interrupted start may have left some of the converted files here.
-    if let Some(other) = plain.iter().find(|it| it.start >= first).filter(|_| !is_carried_over(&config.root)) {
+    if let Some(other) = plain.iter().find(|it| it.start >= first).filter(|_| carried_over(&config.root).is_none()) {
         return Err(StoreError::Unusable(format!(
             "{}: the commit log has messages here, and so has DLedger: move the one away that you do not need",
             other.path.display()
         )));
+    }
+    for left in plain.iter().filter(|it| it.start >= first) {
+        std::fs::remove_file(&left.path).at(&left.path, "remove what an interrupted start has left")?;
     }
     let space = rustix::fs::statvfs(log).map_err(std::io::Error::from).at(log, "look for free space")?;
     let free = space.f_bavail * space.f_frsize;
@@ -195,8 +207,7 @@ fn check_end(behind: &[DataFile], end: Offset) -> Result<(), StoreError> {
         File::open(&file.path).and_then(|mut it| it.read_exact(&mut header)).at(&file.path, "read")?;
         if begins_entry(&header, file.start) {
             return Err(StoreError::Unusable(format!(
-                "{}: DLedger's log is damaged at offset {end}, before this file. Move the whole storePathRootDir away: \
-                 this broker then copies all messages from the others of its group",
+                "{}: DLedger's log is damaged at offset {end}, before this file. {COPY_ANEW}",
                 file.path.display()
             )));
         }
@@ -213,9 +224,8 @@ fn check_rest(converter: &Converter, file: &DataFile, end: Offset) -> Result<(),
         return Ok(());
     }
     Err(StoreError::Unusable(format!(
-        "{}: DLedger's log is damaged at offset {end}, and messages follow. Move the whole storePathRootDir away when \
-         the others of its group have a master: this broker then copies all messages. If none has them, keep a copy, \
-         and give them up with `truncate -s {position}` and then `truncate -s {len}` of this file",
+        "{}: DLedger's log is damaged at offset {end}, and messages follow. {COPY_ANEW}. If none has them, keep a \
+         copy, and give them up with `truncate -s {position}` and then `truncate -s {len}` of this file",
         path.display()
     )))
 }

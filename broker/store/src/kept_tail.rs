@@ -13,7 +13,7 @@ use crate::durable::At;
 use crate::mapped_file::{MappedFile, PAGE, file_name, parse_file_name, pieces};
 use crate::retention::modified_ms;
 use crate::scan::{Step, Verify};
-use crate::{NewestTail, Shared, StoreError, TruncatedTail, filler, log_folder};
+use crate::{NewestTail, Shared, Store, StoreError, TruncatedTail, filler, log_folder};
 use proto::{Epoch, Offset, message};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
@@ -33,6 +33,34 @@ enum LogFiles {
     Leave,
     /// They stay in the log and change.
     Stay,
+}
+
+impl Store {
+    /// What [`Store::truncate`] has cut and kept.
+    pub fn truncated_tails(&self) -> Vec<TruncatedTail> {
+        self.shared.truncated_tails()
+    }
+
+    /// Whole records of such a tail from log offset `from` on, one after another, and where to go on reading. That is
+    /// the tail's end if none is left. The records have at most `max_bytes`, but there is at least one.
+    pub fn truncated_records(
+        &self,
+        tail: &TruncatedTail,
+        from: Offset,
+        max_bytes: usize,
+    ) -> Result<(Vec<u8>, Offset), StoreError> {
+        self.shared.read_tail(tail, from, max_bytes)
+    }
+
+    /// Deletes the tails that are older than `fileReservedTime`. `now_ms` is in milliseconds since 1970.
+    pub fn expire_truncated(&self, now_ms: i64) -> Result<(), StoreError> {
+        self.shared.expire_tails(now_ms)
+    }
+
+    /// Keeps the newest tails that fit into `most_bytes` together. Returns how many it has deleted.
+    pub fn limit_truncated(&self, most_bytes: u64, newest: NewestTail) -> Result<usize, StoreError> {
+        self.shared.limit_tails(most_bytes, newest)
+    }
 }
 
 impl Shared {
@@ -124,8 +152,8 @@ impl Shared {
         self.remove_tail(&path).at(&path, "remove")
     }
 
-    /// Deletes tails that were kept before `oldest`, in milliseconds since 1970.
-    pub fn expire_tails(&self, oldest: i64) -> Result<(), StoreError> {
+    pub fn expire_tails(&self, now_ms: i64) -> Result<(), StoreError> {
+        let oldest = now_ms.saturating_sub(self.reserved_ms());
         for tail in self.truncated_tails() {
             if modified_ms(&tail.path).is_some_and(|at| at <= oldest) {
                 info!(tail = %tail.path.display(), "deleting an expired tail that was cut from the commit log");
@@ -191,14 +219,15 @@ impl Shared {
         })
     }
 
-    /// Deletes the oldest tails, until the others have at most `most` bytes. Returns how many it has deleted.
     pub fn limit_tails(&self, most: u64, newest: NewestTail) -> Result<usize, StoreError> {
         let mut tails: Vec<_> = self.truncated_tails().into_iter().map(|it| (modified_ms(&it.path), it)).collect();
         tails.sort_by(|(one, _), (other, _)| other.cmp(one));
         let (mut sum, mut deleted) = (0_u64, 0);
         for (index, (_, tail)) in tails.iter().enumerate() {
-            sum = sum.saturating_add(tail.bytes());
-            if sum <= most || (index == 0 && newest == NewestTail::Stays) {
+            // A whole log that was set aside must not push out the small tail that was cut just before.
+            let fits = sum.saturating_add(tail.bytes()) <= most;
+            sum += if fits { tail.bytes() } else { 0 };
+            if fits || (index == 0 && newest == NewestTail::Stays) {
                 continue;
             }
             info!(tail = %tail.path.display(), most, "deleting what was cut from the log: there is too much of it");

@@ -386,26 +386,6 @@ impl Store {
         self.shared.truncate(to, epoch, truncate::StopAfter::Never)
     }
 
-    pub fn truncated_tails(&self) -> Vec<TruncatedTail> {
-        self.shared.truncated_tails()
-    }
-
-    /// Whole records of such a tail from log offset `from` on, one after another, and where to go on reading. That is
-    /// the tail's end if none is left. The records have at most `max_bytes`, but there is at least one.
-    pub fn truncated_records(
-        &self,
-        tail: &TruncatedTail,
-        from: Offset,
-        max_bytes: usize,
-    ) -> Result<(Vec<u8>, Offset), StoreError> {
-        self.shared.read_tail(tail, from, max_bytes)
-    }
-
-    /// Deletes the oldest of these tails, until the others have at most `most_bytes`. Returns how many it has deleted.
-    pub fn limit_truncated(&self, most_bytes: u64, newest: NewestTail) -> Result<usize, StoreError> {
-        self.shared.limit_tails(most_bytes, newest)
-    }
-
     // ---- positions
 
     pub fn max_offset(&self) -> Offset {

@@ -31,8 +31,8 @@ use std::path::{Path, PathBuf};
 pub const FOLDER: &str = "baton";
 const OF_ROOT: &str = "commitLogIdentity";
 pub(crate) const ACCEPT: &str = "acceptCommitLog";
-/// The content of that file if the log was carried over from RocketMQ's DLedger. Then nothing is lost.
-pub(crate) const CARRIED_OVER: &str = "carried over from DLedger";
+/// That file has this text and an offset if the log was carried over from RocketMQ's DLedger. Then nothing is lost.
+pub(crate) const CARRIED_OVER: &str = "carried over from DLedger, confirmed up to ";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -51,8 +51,8 @@ struct Found {
     traces: Option<String>,
     /// The log is accepted as it is. Queues and checkpoint belong to another one.
     is_accepted: bool,
-    /// The log is accepted because it was carried over from DLedger.
-    is_carried_over: bool,
+    /// The log is accepted because it was carried over from DLedger: see [`carried_over`].
+    carried_over: Option<Offset>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,7 +121,12 @@ impl LogFolder {
 
     /// Whether an operator has accepted that messages are lost.
     pub fn is_accepted_as_lost(&self) -> bool {
-        self.found.is_accepted && !self.found.is_carried_over
+        self.found.is_accepted && self.found.carried_over.is_none()
+    }
+
+    /// See [`carried_over`].
+    pub fn carried_over(&self) -> Option<Offset> {
+        self.found.carried_over
     }
 
     /// The size that the log's files were made with, if that is known.
@@ -161,7 +166,7 @@ fn check(root: &Path, log: &Path) -> Result<Found, StoreError> {
         log_has_files: !data_files(log)?.is_empty(),
         traces: traces(root)?,
         is_accepted: root.join(ACCEPT).exists(),
-        is_carried_over: is_carried_over(root),
+        carried_over: carried_over(root),
     };
     match check_identity(&found) {
         FolderCheck::Foreign(why) if !found.is_accepted => Err(StoreError::Unusable(format!(
@@ -191,9 +196,12 @@ fn refuse_new_store(root: &Path) -> Result<(), StoreError> {
     )))
 }
 
-/// Whether a log was carried over from DLedger, and the store was not opened since.
-pub(crate) fn is_carried_over(root: &Path) -> bool {
-    std::fs::read(root.join(ACCEPT)).is_ok_and(|it| it == CARRIED_OVER.as_bytes())
+/// `None` unless a log was carried over from DLedger, and the store was not opened since.
+///
+/// The queues have to be built up to this offset before anybody reads them. Until then they may have the messages of a
+/// deleted topic, and consumers would commit offsets that belong to those of the new one.
+pub(crate) fn carried_over(root: &Path) -> Option<Offset> {
+    std::fs::read_to_string(root.join(ACCEPT)).ok()?.strip_prefix(CARRIED_OVER)?.parse().ok()
 }
 
 fn new_id() -> String {

@@ -48,8 +48,8 @@ impl Shared {
     }
 
     /// Takes over a log to which checkpoint and queues do not belong, so this clears them. It keeps the ends of the
-    /// queues, because consumers have read up to there. Records older than `flushed_before_ms` are known to be on disk.
-    pub fn take_log_as_it_is(&self, flushed_before_ms: i64) -> Result<(), StoreError> {
+    /// queues, because consumers have read up to there. A log from DLedger is confirmed up to `carried_over`.
+    pub fn take_log_as_it_is(&self, carried_over: Option<Offset>) -> Result<(), StoreError> {
         // An unfinished truncation was meant for the other log, too.
         self.intent_done()?;
         let queues = self.queues.all();
@@ -60,7 +60,9 @@ impl Shared {
         }
         self.topics.change(|limits| limits.raise(&ends))?;
         queues.iter().try_for_each(|queue| queue.clear())?;
-        self.checkpoint.save(|it| *it = Checkpoint { physic_timestamp: flushed_before_ms, ..Checkpoint::default() })
+        // The converter has synced a log that it carried over.
+        let (physic_timestamp, confirm_offset) = carried_over.map_or((0, 0), |it| (node::clock::wall_ms(), it));
+        self.checkpoint.save(|it| *it = Checkpoint { physic_timestamp, confirm_offset, ..Checkpoint::default() })
     }
 
     /// Lowers the checkpoint to the log's end. Otherwise the next start after a crash would take newer bytes there for
@@ -175,7 +177,7 @@ impl Shared {
     fn first_to_verify(&self, saved: &Checkpoint, known: &Recovery) -> Offset {
         let min = self.log.min();
         // The checkpoint is lost or knows no queue. Only the whole log tells what belongs into the queues.
-        if (Checkpoint { physic_timestamp: 0, ..*saved }) == Checkpoint::default() {
+        if (Checkpoint { physic_timestamp: 0, confirm_offset: 0, ..*saved }) == Checkpoint::default() {
             return min;
         }
         let built = self.queues.all().iter().map(|queue| queue.max_physical()).max().unwrap_or(-1);

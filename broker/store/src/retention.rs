@@ -21,8 +21,6 @@ impl Shared {
     /// stays if it is the last, if it is not dispatched and on disk, or if it ends above `keep_from`.
     pub fn clean_expired(&self, now_ms: i64, keep_from: Offset, age: AgeOf) -> Result<usize, StoreError> {
         let mut removed = 0;
-        // Go on even if a kept tail cannot be deleted. Otherwise the log would fill the disk.
-        let tails = self.expire_tails(now_ms.saturating_sub(self.reserved_ms()));
         let mut log = Ok(true);
         while removed < BATCH && matches!(log, Ok(true)) {
             log = self.remove_first_if_expired(now_ms, keep_from, age);
@@ -31,7 +29,7 @@ impl Shared {
         if removed > 0 {
             removed += self.expire_queues()?;
         }
-        log.and(tails).map(|()| removed)
+        log.map(|_| removed)
     }
 
     /// Removes what the queues have of records before the log's beginning, and returns how many files went.
@@ -126,7 +124,7 @@ impl Shared {
         stored(file.start).is_none_or(|first| first <= next).then_some(next)
     }
 
-    fn reserved_ms(&self) -> i64 {
+    pub fn reserved_ms(&self) -> i64 {
         i64::try_from(self.reserved_hours.load(Ordering::Relaxed)).unwrap_or(i64::MAX).saturating_mul(3_600_000)
     }
 

@@ -167,9 +167,7 @@ impl Shared {
         }
         let mut is_lost = last == LastShutdown::LostFlushed || log_folder.is_accepted_as_lost();
         if log_folder.is_accepted() {
-            // The converter has synced a log that it carried over.
-            let flushed_before_ms = if log_folder.is_accepted_as_lost() { 0 } else { node::clock::wall_ms() };
-            shared.take_log_as_it_is(flushed_before_ms)?;
+            shared.take_log_as_it_is(log_folder.carried_over())?;
         } else if shared.detect_lost_checkpoint()? {
             (known.lost_unflushed, is_lost) = (true, true);
         }

@@ -239,6 +239,17 @@ impl MonitoredSet {
         (is_whole || (all && !self.has_unregistered && now >= quiet) || now >= late) && !self.awaits_unelectable(now)
     }
 
+    /// Whether the first controllers of a DLedger group have to wait for more of its brokers. Only a majority of the
+    /// logs has every acknowledged message. Raft's majority proves nothing: an empty broker's controller votes, too.
+    pub(super) fn lacks_majority_of_logs(&self, now: Millis, settings: &Settings) -> bool {
+        let has_promised = |it: &ReplicaStatus| it.promised >= Some(self.view.master_epoch);
+        let present =
+            || self.statuses.values().filter(|it| it.is_learner || (it.is_electable(now) && has_promised(it)));
+        self.view.sync_state_set.is_empty()
+            && present().count() < settings.dledger_brokers
+            && present().filter(|it| it.max_offset > 0).count() <= settings.dledger_brokers / 2
+    }
+
     /// Whether the last master is here with its whole SyncStateSet, and no member has had a role at a later epoch. Its
     /// successor would be one of them (S7). So it had none, and its log has every acknowledged message.
     fn has_last_members(&self, alive: &[Candidate]) -> bool {

@@ -356,6 +356,7 @@ impl MonitoredSet {
             Some(master) => self.failure_cause(now, leading_since, master)?,
             // The controllers do not know who was in sync, so the newest log wins. They wait for the logs.
             None if self.view.in_sync_unknown && !self.has_all_logs(now, leading_since) => return None,
+            None if self.view.in_sync_unknown && self.lacks_majority_of_logs(now, settings) => return None,
             None if self.view.in_sync_unknown => Cause::InSyncUnknown,
             None if self.view.master_epoch == 0 => return None,
             None => Cause::NoMaster,

@@ -32,6 +32,7 @@ impl Default for Table {
             indirect_check_wait: 0,
             flap_changes: 0,
             flap_window: 60_000,
+            dledger_brokers: 0,
             preferred_delay: None,
         };
         Table { liveness: Liveness::new(settings), now: 10_000, attempts: BTreeMap::new(), firewall: false }

@@ -168,6 +168,7 @@ pub fn settings(config: &Config) -> Settings {
         review_interval: config.scan_not_active_broker_interval.max(1),
         wall_ahead: wall_ms() - monotonic_ms() as i64,
         indirect_check_wait: config.witness_wait_mills,
+        dledger_brokers: config.dledger_brokers,
         flap_changes: config.max_automatic_master_changes,
         flap_window: config.automatic_master_changes_window_mills,
         preferred_delay: config.enable_preferred_master.then_some(config.preferred_master_delay_mills),

@@ -469,7 +469,7 @@ fn advice(set: &BrokerSet, now: &[ReplicaHealth], waiting: &ElectionDelay) -> St
     if set.in_sync_unknown {
         let awaited = match set.unclean_last {
             Some(id) => format!("Broker {id} has to be among them, because the others were not in sync"),
-            None => "Empty replicas wait for all others".to_owned(),
+            None => "Empty replicas wait for all others, and a DLedger group for most of its logs".to_owned(),
         };
         return format!(
             " The controllers compare the logs of all replicas that come within some seconds; the newest will lead, \

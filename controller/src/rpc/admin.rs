@@ -54,7 +54,8 @@ impl Service {
             }
             NotChanged::Unfit(_) => refuse(why.to_string()),
         })?;
-        let changed = Config { file: current.file.clone(), fallback_ip: current.fallback_ip, ..changed };
+        let (fallback_ip, dledger_brokers) = (current.fallback_ip, current.dledger_brokers);
+        let changed = Config { file: current.file.clone(), fallback_ip, dledger_brokers, ..changed };
         // The next start must not fail because of the file.
         current.check_change(&changed).map_err(refuse)?;
         settings.iter().for_each(|(key, value)| info!(key, value, "updateControllerConfig"));

@@ -6,6 +6,7 @@ mod cluster;
 mod failover;
 mod fill;
 mod restart;
+mod retention;
 mod sendfile;
 mod throughput;
 
@@ -31,6 +32,8 @@ pub enum Scenario {
     CatchUp,
     /// A broker with a large log starts again after SIGKILL
     Restart,
+    /// A master deletes the expired files of a large log, at half load
+    Retention,
     /// Throughput with controllers, of a DLedger group, and of masters with a slave
     Throughput,
     /// SIGKILL the master: with controllers, and in a DLedger group
@@ -42,6 +45,7 @@ impl Scenario {
         match self {
             Scenario::CatchUp => "catch-up",
             Scenario::Restart => "restart after kill -9",
+            Scenario::Retention => "retention",
             Scenario::Throughput => "throughput",
             Scenario::Failover => "failover",
         }
@@ -53,7 +57,7 @@ impl Scenario {
         let with_log = size / 10 * 11 + BESIDE_THE_LOG;
         match self {
             Scenario::CatchUp => 2 * with_log,
-            Scenario::Restart => with_log,
+            Scenario::Restart | Scenario::Retention => with_log,
             Scenario::Throughput | Scenario::Failover => 3 * BESIDE_THE_LOG,
         }
     }
@@ -115,6 +119,7 @@ async fn measure(
     match scenario {
         Scenario::CatchUp => catch_up::measure(place, figures).await,
         Scenario::Restart => restart::measure(place, figures).await,
+        Scenario::Retention => retention::measure(place, figures).await,
         Scenario::Throughput => throughput::measure(place, figures).await,
         Scenario::Failover => failover::measure(place, figures, interrupt).await,
     }

@@ -3,7 +3,9 @@
 use admin::mqbench::load::{self, Load};
 use admin::mqbench::meter::Meter;
 use admin::mqbench::report::millis;
+use admin::mqbench::topic;
 use anyhow::ensure;
+use client::Admin;
 use client::routing::Aliases;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,7 +18,7 @@ const INFLIGHT: usize = 64;
 /// The load runs for so long before each measurement, until caches and connections are warm.
 const WARM_UP: Duration = Duration::from_secs(1);
 /// The length of a measurement that waits for nothing else.
-const MEASURED: Duration = Duration::from_secs(3);
+pub const MEASURED: Duration = Duration::from_secs(3);
 
 /// What the producers have seen in a period.
 #[derive(Clone, Copy, Debug)]
@@ -24,6 +26,7 @@ pub struct Seen {
     /// Acknowledged messages per second.
     pub per_second: f64,
     pub p99_ms: f64,
+    pub longest_ms: f64,
 }
 
 /// Sends until it is dropped.
@@ -57,6 +60,14 @@ impl SteadyLoad {
         load
     }
 
+    /// Sends half as many messages as the cluster accepts, to a topic of its own.
+    pub async fn at_half_speed(admin: &Admin, namesrv: &[String]) -> anyhow::Result<SteadyLoad> {
+        const TOPIC: &str = "half-load";
+        topic::ensure(admin, TOPIC, PRODUCERS).await?;
+        let full = full_speed(namesrv, TOPIC, Aliases::Ignored).await?;
+        Ok(SteadyLoad::start(namesrv, TOPIC, Some(full.per_second / 2.0), Aliases::Ignored).await)
+    }
+
     /// Measures while `work` lasts. Fails if no message is acknowledged meanwhile.
     pub async fn during<T>(&self, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<(T, Seen)> {
         self.meter.second(); // what came before does not count
@@ -66,7 +77,8 @@ impl SteadyLoad {
         let error = seen.last_error.unwrap_or_default();
         ensure!(seen.acked > 0, "no message was acknowledged: {error}");
         let per_second = (seen.acked as f64 / took.as_secs_f64()).round();
-        Ok((done, Seen { per_second, p99_ms: millis(Duration::from_micros(seen.p99_us)) }))
+        let [p99_ms, longest_ms] = [seen.p99_us, seen.max_us].map(|it| millis(Duration::from_micros(it)));
+        Ok((done, Seen { per_second, p99_ms, longest_ms }))
     }
 
     /// Measures for some seconds.

@@ -606,3 +606,11 @@
     - file: controller/src/monitor.rs
       sound: 'request.unclean == UncleanElection::Allowed || compares_logs'
       faulty: 'request.unclean == UncleanElection::Allowed'
+
+- name: EmptyBrokerMakesMajority
+  what: a DLedger group elects a log that is behind, with the vote of an empty broker
+  test: dledger_groups::a_broker_that_is_behind_and_an_empty_one_wait_for_the_third
+  edits:
+    - file: controller/src/liveness/lost_metadata.rs
+      sound: "present().count() < settings.dledger_brokers"
+      faulty: "false"

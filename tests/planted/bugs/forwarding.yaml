@@ -119,3 +119,11 @@
     - file: node/src/remoting/server/task.rs
       sound: 'it.request.one_way'
       faulty: 'false'
+
+- name: SlaveTakesOffsetsOfOtherLog
+  what: a slave with another log stores offsets that belong to the master's
+  test: fixed_roles::a_slave_with_another_log_than_its_master_serves_no_consumer
+  edits:
+    - file: broker/src/forward.rs
+      sound: "broker.check_log()?"
+      faulty: "()"

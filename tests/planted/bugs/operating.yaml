@@ -632,3 +632,59 @@
     - file: node/src/remoting/server/turn.rs
       sound: 'self.0.guaranteed.is_exceeded()'
       faulty: 'true'
+
+- name: CutTimersAreNotSentAgain
+  what: truncatedMessages skips delayed messages and timers
+  test: mistakes::cut_messages_that_still_waited_wait_again_and_are_sent_once
+  edits:
+    - file: admin/src/mqadmin/commands/truncated_messages.rs
+      sound: "is_system_topic(destination(message).0)"
+      faulty: "is_system_topic(&message.topic)"
+
+- name: StoppedBrokersStoreIsTaken
+  what: a broker with a fixed role starts on the store of another set
+  test: roles::a_slave_that_does_not_fit_its_master_says_what_to_change
+  edits:
+    - file: broker/src/lib.rs
+      sound: "store_owner::check(&config, store.max_offset() > 0)"
+      faulty: "store_owner::check(&config, false)"
+
+- name: MissingUsersAreNoUsers
+  what: a store that has lost users.json starts without users
+  test: rpc::tests::access_control::nobody_copies_the_users_of_a_single_broker
+  edits:
+    - file: broker/src/metadata/missing_tables.rs
+      sound: "!lacks(HAS_USERS)"
+      faulty: "false"
+
+- name: SameIdCountsAsStored
+  what: truncatedMessages takes another message with the same id for the cut one
+  test: mistakes::cut_messages_that_still_waited_wait_again_and_are_sent_once
+  edits:
+    - file: admin/src/mqadmin/commands/truncated_messages.rs
+      sound: "hasher.finish()"
+      faulty: "hasher.finish() & 0"
+
+- name: RecalledTimerIsSentAgain
+  what: truncatedMessages delivers a timer that was recalled
+  test: mistakes::cut_messages_that_still_waited_wait_again_and_are_sent_once
+  edits:
+    - file: admin/src/mqadmin/commands/truncated_messages.rs
+      sound: "is_recalled(it, &recalls)"
+      faulty: "false"
+
+- name: ExpiredLogIsSentAgain
+  what: truncatedMessages repeats a whole log that has only expired
+  test: left_behind::a_replica_that_was_away_for_too_long_begins_anew_and_keeps_its_old_log
+  edits:
+    - file: admin/src/mqadmin/commands/truncated_messages.rs
+      sound: "message.physical_offset >= log_start"
+      faulty: "true"
+
+- name: UnreadAnswersBelowOneMibAreFree
+  what: answers that nobody reads escape the quota, and large ones that are read do not
+  test: remoting::server::turn::tests::large_answers_are_exempt_once_the_peer_has_read_as_much
+  edits:
+    - file: node/src/remoting/server/turn.rs
+      sound: "left > self.taken"
+      faulty: "left >= 1 << 20"

@@ -197,8 +197,8 @@
   what: tails that were cut from the log stay for ever
   test: tests::truncating::tails_that_were_cut_expire_like_messages
   edits:
-    - file: broker/store/src/retention.rs
-      sound: self.expire_tails(now_ms.saturating_sub(self.reserved_ms()))
+    - file: broker/store/src/kept_tail.rs
+      sound: self.shared.expire_tails(now_ms)
       faulty: Ok::<(), StoreError>(())
 
 - name: BlankSlotsHideEntryFromCut
@@ -543,3 +543,27 @@
     - file: broker/ha/src/replica/master.rs
       sound: 'it.kind != SlaveKind::Learner'
       faulty: 'true'
+
+- name: StrictKeyEndsDoubleWrite
+  what: with allAckInSyncStateSet a SYNC_MASTER ignores inSyncReplicas
+  test: config::tests::keys_for_controllers_do_not_weaken_a_double_write_and_are_named
+  edits:
+    - file: broker/src/config/acknowledgement.rs
+      sound: "!counts_copies"
+      faulty: "true"
+
+- name: OvertakenSlaveIsServed
+  what: a Java slave that was ahead appends the master's log to other messages
+  test: fixed_roles::a_slave_that_was_ahead_gets_nothing_until_it_is_emptied
+  edits:
+    - file: broker/ha/src/links/master/admit.rs
+      sound: "!was_longer"
+      faulty: "true"
+
+- name: OnePacketForEachConfirmation
+  what: a replica never catches up with fast producers whose confirmations are slow
+  test: links::catch_up::tests::a_replica_gains_on_producers_that_send_more_than_a_packet_between_two_pauses
+  edits:
+    - file: broker/ha/src/links/catch_up.rs
+      sound: "self.owed == 0"
+      faulty: "true"

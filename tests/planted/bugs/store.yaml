@@ -495,3 +495,51 @@
     - file: broker/store/src/read.rs
       sound: 'it.is_written() && it.offset < self.log.min()'
       faulty: 'it.offset < self.log.min()'
+
+- name: ForcedAfterRoomWasMade
+  what: messages are deleted forcibly although an old log has just made room
+  test: disk_full::no_message_is_deleted_forcibly_for_the_room_that_old_logs_take
+  edits:
+    - file: broker/src/retention.rs
+      sound: "matches!(deleted, Ok(Ok(1..)))"
+      faulty: "false"
+
+- name: ForcedBesideDLedgersFiles
+  what: messages are deleted forcibly because DLedger's kept files fill the disk
+  test: disk_full::no_message_is_deleted_forcibly_for_the_room_that_old_logs_take
+  edits:
+    - file: broker/src/retention.rs
+      sound: "beside_old_log(free, &folder)"
+      faulty: "(beside_old_log(free, &folder), free).1"
+
+- name: OldLogExpiresBeforeSync
+  what: a replica that begins anew deletes its old log before it is in sync
+  test: left_behind::a_replica_that_was_away_for_too_long_begins_anew_and_keeps_its_old_log
+  edits:
+    - file: broker/src/retention.rs
+      sound: "free == FreeSpace::Enough && is_catching_up(broker)"
+      faulty: "false"
+
+- name: MasterDeletesWhatMemberLacks
+  what: a master deletes what it has sent to a member that has not got it
+  test: left_behind::a_master_keeps_what_a_member_of_its_set_lacks
+  edits:
+    - file: broker/src/retention.rs
+      sound: "needed_from.min(needed_by_members)"
+      faulty: "needed_from"
+
+- name: SecondMoveTrustsOldControllers
+  what: DLedger's log is carried over under the controllers of an earlier move
+  test: dledger_store::tests::messages_of_dledger_are_carried_over_by_their_own_broker_only
+  edits:
+    - file: broker/src/dledger_store.rs
+      sound: "!ha.promise_file.exists()"
+      faulty: "true"
+
+- name: DeletedTopicIsServedAfterMove
+  what: consumers read a deleted topic while the queues of DLedger's log are built
+  test: dledger::tests::a_topic_that_was_created_again_never_shows_its_old_messages
+  edits:
+    - file: broker/store/src/recovery.rs
+      sound: "(node::clock::wall_ms(), it)"
+      faulty: "(node::clock::wall_ms(), it & 0)"

@@ -387,8 +387,8 @@ impl StoreRun {
     }
 
     fn expire(&mut self) {
-        let removed = self.store().clean_expired(i64::MAX / 2);
-        // Tails that were cut expire, too.
+        let tails = self.store().expire_truncated(i64::MAX / 2);
+        let removed = self.store().clean_expired(i64::MAX / 2).and_then(|count| tails.map(|()| count));
         self.model.tails.clear();
         let min = self.store().min_offset();
         self.model.min = self.model.min.max(min);

@@ -190,24 +190,24 @@ async fn update_brokers(context: &Context, given: &Given) -> anyhow::Result<()> 
         note(&format!("the other replicas of this broker set keep their {key}; -c CLUSTER instead of -b changes all"));
     }
     if !given.has("b") && given.boolean("a") != Some(false) {
-        note_replicas_that_are_down(context, given).await;
+        note_replicas_that_are_down(context, given, &format!("keeps its {}", given.required("k"))).await;
     }
     Ok(())
 }
 
-async fn note_replicas_that_are_down(context: &Context, given: &Given) {
-    let key = given.required("k");
+/// Names the replicas that a command for the whole cluster has not reached. `effect` says what that means for each.
+pub(super) async fn note_replicas_that_are_down(context: &Context, given: &Given, effect: &str) {
     let running = match Servers::Replicas.find(context, given).await {
         Ok(found) => found.servers,
-        Err(why) => return note(&format!("a replica that is down keeps its {key}; cannot look for one: {why}")),
+        Err(why) => return note(&format!("a replica that is down {effect}; cannot look for one: {why}")),
     };
     let sets: Vec<&[Server]> = running.chunk_by(|one, other| one.broker_set == other.broker_set).collect();
     for (set, down) in sets.iter().zip(join_all(sets.iter().map(|it| replicas_that_are_down(context, it))).await) {
         let set = &set[0].broker_set;
         match down.map(|it| it.join(", ")) {
             Ok(down) if down.is_empty() => {}
-            Ok(down) => note(&format!("{down} of {set} is down and keeps its {key}; repeat this when it is back")),
-            Err(why) => note(&format!("a replica of {set} that is down keeps its {key}; cannot look for one: {why}")),
+            Ok(down) => note(&format!("{down} of {set} is down and {effect}; repeat this when it is back")),
+            Err(why) => note(&format!("a replica of {set} that is down {effect}; cannot look for one: {why}")),
         }
     }
 }
@@ -217,15 +217,19 @@ async fn replicas_that_are_down(context: &Context, running: &[Server]) -> anyhow
     let Server { address, broker_set, .. } = &running[0];
     let config = context.admin.broker_config(address).await?;
     let value = |key: &str| config.lines().find_map(|it| it.strip_prefix(key)?.strip_prefix('=')).unwrap_or_default();
-    if value("enableControllerMode") != "true" {
+    let controllers = if value("enableDLegerCommitLog") == "true" {
+        value("dLegerPeers").split(';').filter_map(|it| Some(it.split_once('-')?.1)).collect::<Vec<_>>().join(";")
+    } else if value("enableControllerMode") == "true" {
+        value("controllerAddr").to_owned()
+    } else {
         return Ok(Vec::new());
-    }
+    };
     // A broker names these controllers, so they get signatures only if brokers do.
     let admin = match context.credentials {
         Some(_) => context.admin.clone(),
         None => Admin::new(AdminOptions { tls: context.tls.clone(), ..AdminOptions::default() }),
     };
-    let leader = admin.controller_leader(value("controllerAddr")).await?;
+    let leader = admin.controller_leader(&controllers).await?;
     let sets = admin.sync_state_data(&leader, std::slice::from_ref(broker_set)).await?.replicas_info_table;
     let all = sets.into_values().flat_map(|it| it.in_sync_replicas.into_iter().chain(it.not_in_sync_replicas));
     let (reached, others): (Vec<_>, Vec<_>) =

@@ -62,11 +62,13 @@ pub struct CongestionWindow {
     bytes: usize,
     /// The end of the master's log after the last packet.
     log_end: Offset,
+    /// So many bytes have to follow before producers go first again.
+    owed: usize,
 }
 
 impl CongestionWindow {
     pub fn new(log_end: Offset) -> CongestionWindow {
-        CongestionWindow { bytes: PACKET as usize, log_end }
+        CongestionWindow { bytes: PACKET as usize, log_end, owed: 0 }
     }
 
     pub fn bytes(&self) -> usize {
@@ -78,11 +80,18 @@ impl CongestionWindow {
         (log_end - std::mem::replace(&mut self.log_end, log_end)).max(0) as usize
     }
 
-    /// Call this after each packet. `waited` is how long a request has waited for a thread since then.
+    /// Notes a packet of so many bytes. Returns whether producers go first now.
+    pub fn yields_after(&mut self, bytes: usize) -> bool {
+        self.owed = self.owed.saturating_sub(bytes);
+        self.owed == 0
+    }
+
+    /// Call this whenever producers go first. `waited` is how long a request has just waited for a thread.
     pub fn adapt(&mut self, waited: Duration, produced: usize) {
         let bytes = if waited > LONG_WAIT { self.bytes / 2 } else { self.bytes + WINDOW_STEP };
         // Copy twice as much as producers send. Otherwise the replica would never catch up with them.
         self.bytes = bytes.max(2 * produced).clamp(SMALLEST_WINDOW, PACKET as usize);
+        self.owed = (2 * produced).min(FAR_BEHIND as usize);
     }
 }
 
@@ -162,6 +171,16 @@ impl ProgressMeter {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_replica_gains_on_producers_that_send_more_than_a_packet_between_two_pauses() {
+        let packets = |produced: u64| {
+            let mut window = CongestionWindow::new(0);
+            window.adapt(2 * LONG_WAIT, produced as usize);
+            (1..100).find(|_| window.yields_after(window.bytes()))
+        };
+        assert_eq!([0, PACKET / 2, 3 * PACKET].map(packets), [1, 1, 6].map(Some));
+    }
 
     const MB: i64 = 1_000_000;
 

@@ -43,7 +43,6 @@ use tracing::{debug, info, warn};
 /// Longest time from the connection to the end of the handshake. A Baton slave takes milliseconds.
 const HANDSHAKE: Duration = Duration::from_secs(2);
 /// Longest wait for clients' requests and then for the producers' messages, both together, after a packet of old bytes.
-/// Whole packets then make 50 MB/s under any load.
 const LONGEST_PRODUCER_WAIT: Duration = Duration::from_millis(20);
 
 /// The connections of one master epoch. [`Listener::close`] cancels all of them and waits for their end.
@@ -55,6 +54,8 @@ struct LinkSet {
     handshakes: Mutex<Handshakes>,
     /// The ids under which slaves were admitted without a signature.
     unsigned_ids: Mutex<BTreeSet<BrokerId>>,
+    /// With fixed roles: where the log of each slave ends that was longer than this one.
+    longer_logs: Mutex<BTreeMap<BrokerId, Offset>>,
     cancel: CancellationToken,
     tasks: TaskTracker,
 }
@@ -90,9 +91,10 @@ impl Listener {
     }
 
     pub(crate) fn open(&self, epoch: Epoch, history: Arc<EpochHistory>) {
-        let (links, handshakes, unsigned_ids) = Default::default();
+        let (links, handshakes, unsigned_ids, longer_logs) = Default::default();
         let (cancel, tasks) = (CancellationToken::new(), TaskTracker::new());
-        *self.open.lock() = Some(Arc::new(LinkSet { epoch, history, links, handshakes, unsigned_ids, cancel, tasks }));
+        *self.open.lock() =
+            Some(Arc::new(LinkSet { epoch, history, links, handshakes, unsigned_ids, longer_logs, cancel, tasks }));
     }
 
     pub(crate) fn link(&self, link: LinkId) -> Option<LinkHandle> {
@@ -231,7 +233,7 @@ impl SlaveLink {
         }
         let (first_ack, request) = oneshot::channel();
         tokio::select! {
-            ended = self.read_acks(reader, buf, first_ack) => ended,
+            ended = self.read_acks(slave.slave, reader, buf, first_ack) => ended,
             ended = self.send(writer, request, &slave) => ended,
         }
     }
@@ -286,6 +288,7 @@ impl SlaveLink {
     /// Reads acknowledgements, and passes on the last of those that have arrived together.
     async fn read_acks(
         &self,
+        slave: BrokerId,
         mut reader: OwnedReadHalf,
         mut buf: BytesMut,
         first: oneshot::Sender<Offset>,
@@ -304,6 +307,9 @@ impl SlaveLink {
             }
             if let Some(offset) = last {
                 let max_offset = self.shared.store.max_offset();
+                if first.is_some() && self.protocol() == HaProtocol::WithoutEpochs {
+                    self.check_log_end(slave, offset, max_offset)?;
+                }
                 let ack = ReplicaEvent::Ack { epoch: self.set.epoch, link: self.id, offset, max_offset };
                 let _stopping = self.events.send(ack).await;
                 anyhow::ensure!(offset <= max_offset, "acknowledged {offset}, the log ends at {max_offset}");
@@ -348,7 +354,11 @@ impl SlaveLink {
                     checked?;
                     if producers_first {
                         let pause_ms = limiter.pause_after(monotonic_ms(), body.len(), limit);
-                        self.let_producers_go_first(pause_ms, &mut window).await;
+                        if window.yields_after(body.len()) {
+                            self.let_producers_go_first(pause_ms, &mut window).await;
+                        } else if pause_ms > 0 {
+                            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+                        }
                     }
                 }
                 Next::Heartbeat(header) => writer.write_all(&protocol.encode_transfer(&header)).await?,
@@ -373,8 +383,8 @@ impl SlaveLink {
         required.as_ref().is_some_and(|set| set.others.contains_key(&slave) || published.enough(set.committed).is_err())
     }
 
-    /// Pauses, and then waits until the messages that producers have sent by now are confirmed. So at most one packet
-    /// of old bytes delays a message, on this thread and in the network. Adapts the next packet to how long clients
+    /// Pauses, and then waits until the messages that producers have sent by now are confirmed. So few packets
+    /// of old bytes delay a message, on this thread and in the network. Adapts the next packet to how long clients
     /// wait.
     async fn let_producers_go_first(&self, mut pause_ms: Millis, window: &mut CongestionWindow) {
         let store = &self.shared.store;

@@ -48,16 +48,13 @@ const ENDED: &str = "see the master's log: it may say why it does not serve this
 const OUT_OF_RANGE: &str = "this replica cannot catch up: its log ends where the master has no bytes any more. Stop \
                             this broker, move its store directory (storePathRootDir) away and start it again: it \
                             copies everything anew";
-const AHEAD: &str = "this slave copies nothing: it has messages that its master has lost. The master may have taken \
-                     new ones since, so let consumers read those first. To keep this slave's, exchange the roles: \
-                     stop both brokers, exchange `brokerRole` and `brokerId` in their files, and move the old \
-                     master's storePathRootDir away. To give them up, stop this broker, move its storePathRootDir \
-                     away and start it again: it copies everything anew";
+const AHEAD: &str = "this slave copies nothing: it has messages that its master has lost. To keep them, follow \
+                     `Exchange the roles` in docs/DEPLOYMENT.md. To give them up, stop this broker, move its \
+                     storePathRootDir away and start it again: it copies everything anew";
 const OTHER_LOG: &str = "this slave copies nothing: its log is no copy of the master's. Check `brokerName` and \
                          `namesrvAddr` in both files. If they are right, each has messages that the other lacks, and \
                          only one log can stay. To keep the master's, move the storePathRootDir of this broker away \
-                         and start it again. If you exchange their roles instead, you lose what the master has \
-                         taken since, so let consumers read that first";
+                         and start it again. To keep this one, follow `Exchange the roles` in docs/DEPLOYMENT.md";
 const OTHER_LOG_BEFORE_EPOCHS: &str = "this replica copies nothing: it has other messages than its master from the \
     time of fixed roles, and only one log can stay. To keep the master's, empty this store. To keep this one, follow \
     `To go back` in docs/DEPLOYMENT.md with this broker as master, and move the present master's store away";
@@ -461,8 +458,9 @@ impl SlaveEnvironment for Connection<'_> {
             }
             Trouble::OtherLog { at } => {
                 let text = if self.link.roles.controllers().is_some() { OTHER_LOG_BEFORE_EPOCHS } else { OTHER_LOG };
+                let text = with_origins(text, &self.link.shared.config.origins);
                 error!(master, at, "{text}");
-                self.link.publish_trouble(text.to_owned());
+                self.link.publish_trouble(text);
             }
         }
     }

@@ -89,6 +89,21 @@ async fn a_double_write_tells_whether_a_slave_has_the_message() {
     master.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slave_that_was_ahead_gets_nothing_until_it_is_emptied() {
+    const END_OF_SLAVE: Offset = 200;
+    let folder = tempfile::tempdir().unwrap();
+    let master = Broker::fixed(FixedRole::AsyncMaster, None, folder.path()).await.unwrap();
+    for when in ["its log is longer", "the master has overtaken it"] {
+        let mut slave = TcpStream::connect(master.replication.ha_address()).await.unwrap();
+        slave.write_all(&END_OF_SLAVE.to_be_bytes()).await.unwrap();
+        assert!(slave.read_u8().await.is_err(), "{when}");
+        master.send(&"x".repeat(END_OF_SLAVE as usize)).1.await;
+    }
+    JavaSlave::connect(&master).await.copy(master.store.max_offset()).await;
+    master.stop().await;
+}
+
 /// What a nameserver and a master's listen port answer to a slave.
 #[derive(Default)]
 struct Answers {

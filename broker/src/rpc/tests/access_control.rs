@@ -99,7 +99,8 @@ async fn users_do_what_their_policies_allow_and_strangers_nothing() {
 async fn nobody_copies_the_users_of_a_single_broker() {
     let root = tempfile::tempdir().expect("temp dir");
     let start = async |stop: &CancellationToken| {
-        let config = Config { authentication_enabled: true, ..config(root.path()) };
+        let init_authentication_user = r#"{"username":"root","password":"root-secret"}"#.into();
+        let config = Config { authentication_enabled: true, init_authentication_user, ..config(root.path()) };
         crate::start(config, stop.clone()).await
     };
     let stop = CancellationToken::new();
@@ -120,6 +121,11 @@ async fn nobody_copies_the_users_of_a_single_broker() {
     }
     let why = start(&CancellationToken::new()).await.err().expect("damaged").to_string();
     assert!(why.contains("users.json") && why.contains("password can not be blank"), "{why}");
+    for file in ["users.json", "users.json.bak"] {
+        fs::remove_file(root.path().join("config").join(file)).expect("removed");
+    }
+    let why = start(&CancellationToken::new()).await.err().expect("missing").to_string();
+    assert!(why.contains("users.json is missing, and this store had users"), "{why}");
 }
 
 /// A consumer sends a message back by its place in the log. The group then gets a copy, whatever its topic was.

@@ -14,7 +14,9 @@
 //! Properties that are as long as possible take no more bytes. Such a record stays as it is. The bytes behind it and
 //! the next header together have room for a filler.
 
+use crate::append::QueueOffsets;
 use crate::filler::Filler;
+use crate::queue_table::has_queue_offset;
 use proto::ha::EpochEntry;
 use proto::message::{BLANK_SIZE, MAGIC_V2, MIN_SIZE, Record, RecordCheck, check, encode_blank};
 use proto::properties::{MAX_BYTES, VALUE_END};
@@ -66,6 +68,9 @@ pub(super) struct Converter {
     record: Vec<u8>,
     /// Which term wrote which part, as epochs.
     pub epochs: Vec<EpochEntry>,
+    queues: QueueOffsets,
+    /// The end of the last record that begins its queue again, because RocketMQ had deleted the topic. 0 without one.
+    pub renumbered_to: Offset,
     pub messages: u64,
     /// Entries without an intact record.
     pub damaged: u64,
@@ -73,8 +78,20 @@ pub(super) struct Converter {
 
 impl Converter {
     pub fn new(first: Offset, on_damage: OnDamage) -> Converter {
-        let (next_index, has_new_term, has_gap, record, epochs) = Default::default();
-        Converter { first, on_damage, next_index, has_new_term, has_gap, record, epochs, messages: 0, damaged: 0 }
+        let (next_index, has_new_term, has_gap, record, epochs, queues, renumbered_to) = Default::default();
+        Converter {
+            first,
+            on_damage,
+            next_index,
+            has_new_term,
+            has_gap,
+            record,
+            epochs,
+            queues,
+            renumbered_to,
+            messages: 0,
+            damaged: 0,
+        }
     }
 
     /// Converts the file that begins at `start` and has `size` bytes. What it does not write is unused.
@@ -174,7 +191,17 @@ impl Converter {
             self.has_gap = !layout.lengthen(&mut self.record);
         }
         self.messages += 1;
+        self.follow_queue();
         out.write_all(&self.record)
+    }
+
+    /// Notes the place of the converted record in its queue.
+    fn follow_queue(&mut self) {
+        let Some(record) = Record::decode(&self.record).ok().filter(has_queue_offset) else { return };
+        if record.queue_offset == 0 && self.queues.get(record.topic, record.queue_id) > 0 {
+            self.renumbered_to = record.physical_offset + record.size as Offset;
+        }
+        self.queues.follow(&record);
     }
 }
 

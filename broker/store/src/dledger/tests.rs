@@ -3,7 +3,7 @@
 use super::*;
 use crate::Store;
 use crate::scan::{Step, Verify, step};
-use crate::tests::{FILE_SIZE, bodies, config, master, message};
+use crate::tests::{FILE_SIZE, bodies, config, master, message, replicated};
 use proto::message::Message;
 use std::collections::BTreeMap;
 
@@ -23,6 +23,10 @@ fn end_of_file(room: usize) -> Vec<u8> {
 
 /// Writes the log of `dledger-n0`. The message at each index has this number as its queue offset.
 fn write_log(root: &Path, messages: &[(i64, Message)]) {
+    write_numbered(root, messages, |index| index);
+}
+
+fn write_numbered(root: &Path, messages: &[(i64, Message)], queue_offset: impl Fn(i64) -> i64) {
     let (mut files, mut at, size) = (BTreeMap::new(), 0, FILE_SIZE as usize);
     let mut put = |at: usize, bytes: &[u8]| {
         let file = files.entry(at - at % size).or_insert_with(|| vec![0; size]);
@@ -34,7 +38,7 @@ fn write_log(root: &Path, messages: &[(i64, Message)]) {
             put(at, &end_of_file(room));
             at += room;
         }
-        put(at, &entry(at as Offset, index, *term, message, index));
+        put(at, &entry(at as Offset, index, *term, message, queue_offset(index)));
         at += needed;
     }
     let data = root.join("dledger-n0/data");
@@ -69,6 +73,18 @@ fn messages_of_dledger_are_served_and_their_queues_go_on() {
     drop(store);
     let (store, recovery) = Store::open(config(root.path())).unwrap();
     assert_eq!((bodies(&store, "T", 0), recovery.lost_flushed), (bodies_of(61), false));
+}
+
+#[test]
+fn a_topic_that_was_created_again_never_shows_its_old_messages() {
+    let root = tempfile::tempdir().unwrap();
+    let all: Vec<_> = (0..60).map(|i| (1, message("T", 0, format!("m{i}")))).collect();
+    write_numbered(root.path(), &all, |index| index % 40);
+    let carried = convert(replicated(root.path()), &root.path().join("dledger-n0"), OnDamage::EndLog, &|| false);
+    carried.unwrap().put_in_place().unwrap();
+    let (store, recovery) = Store::open(replicated(root.path())).unwrap();
+    assert_eq!(bodies(&store, "T", 0), ["m40"], "the rest waits for the group's master");
+    assert!(!recovery.lost_flushed);
 }
 
 /// Messages beside those of DLedger may be newer or older than these: nobody but the operator can tell.

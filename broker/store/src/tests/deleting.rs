@@ -284,26 +284,6 @@ fn an_expired_file_that_cannot_be_deleted_stays_part_of_the_log() {
 }
 
 #[test]
-fn the_log_s_expired_files_go_even_if_a_cut_tail_cannot_be_deleted() {
-    struct KeepsTails;
-    impl DiskObserver for KeepsTails {
-        fn before(&self, access: DiskAccess, path: &Path) -> std::io::Result<()> {
-            let of_tail = path.parent().is_some_and(|folder| folder.ends_with("truncated"));
-            if access == DiskAccess::Remove && of_tail { Err(rustix::io::Errno::IO.into()) } else { Ok(()) }
-        }
-    }
-    let dir = tempfile::tempdir().unwrap();
-    let store = master_by_hand(config(dir.path()), Arc::new(KeepsTails));
-    let ends: Vec<_> = (0..60).map(|_| store.append(&[message("T", 0, [b'x'; 300])]).unwrap().end).collect();
-    store.run_task(BackgroundTask::Dispatch);
-    store.run_task(BackgroundTask::Flush);
-    store.close_writes("deposed");
-    store.truncate(ends[50], 1).unwrap();
-    assert!(store.clean_expired(i64::MAX / 2).unwrap_err().to_string().contains("truncated"));
-    assert!(store.min_offset() > 0);
-}
-
-#[test]
 fn a_deletion_that_the_disk_has_no_room_for_leaves_the_topic_as_it_is() {
     struct Full(AtomicBool);
     impl DiskObserver for Full {

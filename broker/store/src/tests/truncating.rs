@@ -380,9 +380,9 @@ fn tails_that_were_cut_expire_like_messages() {
     assert!(store.truncated_tails().contains(&kept));
     std::fs::create_dir(dir.path().join("truncated/-1-0-500")).unwrap();
     let now = node::clock::wall_ms();
-    store.clean_expired(now + 71 * 3_600_000).unwrap();
+    store.expire_truncated(now + 71 * 3_600_000).unwrap();
     assert_eq!(store.truncated_tails().len(), 3);
-    store.clean_expired(now + 73 * 3_600_000).unwrap();
+    store.expire_truncated(now + 73 * 3_600_000).unwrap();
     assert_eq!(std::fs::read_dir(dir.path().join("truncated")).unwrap().count(), 0);
 }
 
@@ -399,8 +399,8 @@ fn the_oldest_tails_go_when_there_are_too_many_bytes_of_them() {
     let epochs = || store.truncated_tails().iter().map(|it| it.epoch).collect::<Vec<_>>();
     assert_eq!(store.limit_truncated(5000, NewestTail::Stays).unwrap(), 0);
     assert_eq!((store.limit_truncated(1100, NewestTail::Stays).unwrap(), epochs()), (1, vec![2, 3]));
-    assert_eq!((store.limit_truncated(600, NewestTail::Stays).unwrap(), epochs()), (1, vec![3]), "the newest stays");
-    assert_eq!((store.limit_truncated(600, NewestTail::Goes).unwrap(), epochs()), (1, vec![]));
+    assert_eq!((store.limit_truncated(600, NewestTail::Stays).unwrap(), epochs()), (0, vec![2, 3]), "the newest stays");
+    assert_eq!((store.limit_truncated(600, NewestTail::Goes).unwrap(), epochs()), (1, vec![2]), "a small one fits");
 }
 
 #[test]

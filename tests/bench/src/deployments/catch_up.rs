@@ -3,15 +3,12 @@
 use super::cluster::{Cluster, Form};
 use super::fill::fill;
 use super::{GIB, Place, Scenario, mb_per_second, sendfile};
-use crate::steady_load::{self, PRODUCERS, SteadyLoad};
+use crate::steady_load::SteadyLoad;
 use crate::table::Figures;
 use admin::mqbench::report::millis;
-use admin::mqbench::topic;
 use anyhow::ensure;
-use client::routing::Aliases;
 use std::time::{Duration, Instant};
 
-const TOPIC: &str = "deployments-load";
 /// The numbers of the two brokers.
 const MASTER: usize = 0;
 const REPLICA: usize = 1;
@@ -58,10 +55,7 @@ pub(super) async fn measure(place: &Place<'_>, figures: &mut Figures) -> anyhow:
 }
 
 async fn at_half_load(cluster: &mut Cluster, master: &str, figures: &mut Figures) -> anyhow::Result<()> {
-    topic::ensure(&cluster.admin, TOPIC, PRODUCERS).await?;
-    let namesrv = cluster.namesrv();
-    let full = steady_load::full_speed(&namesrv, TOPIC, Aliases::Ignored).await?;
-    let load = SteadyLoad::start(&namesrv, TOPIC, Some(full.per_second / 2.0), Aliases::Ignored).await;
+    let load = SteadyLoad::at_half_speed(&cluster.admin, &cluster.namesrv()).await?;
     let alone = load.measure().await?;
     let end = cluster.log_end(master).await?;
     let (copied, beside) = load.during(copy(cluster, end, UNDER_LOAD)).await?;

@@ -11,7 +11,7 @@ use proto::ha::{
     decode_signature, encode_challenge, encode_signature,
 };
 use proto::signature::SignaturePurpose;
-use proto::{BrokerId, Decoded};
+use proto::{BrokerId, Decoded, Offset};
 use std::collections::BTreeSet;
 use tokio::io::AsyncWriteExt;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -110,6 +110,23 @@ impl SlaveLink {
         );
         ids.insert(id);
         Ok(())
+    }
+
+    /// Fails for a slave whose log is longer than this one, or was so and has not changed. RocketMQ's slaves compare no
+    /// bytes. They would append this log to other messages as soon as it is long enough.
+    pub(super) fn check_log_end(&self, slave: BrokerId, end: Offset, own_end: Offset) -> anyhow::Result<()> {
+        let mut longer_logs = self.set.longer_logs.lock();
+        let was_longer = longer_logs.remove(&slave) == Some(end);
+        if end <= own_end && !was_longer {
+            return Ok(());
+        }
+        longer_logs.insert(slave, end);
+        let why = anyhow::anyhow!(
+            "its log ends at {end}, with messages that this master lacks. To keep them, follow `Exchange the roles` \
+             in docs/DEPLOYMENT.md. To give them up, move the slave's `storePathRootDir` away"
+        );
+        self.log_refused(&why);
+        Err(why)
     }
 
     fn log_refused(&self, why: &anyhow::Error) {

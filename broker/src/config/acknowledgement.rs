@@ -1,0 +1,88 @@
+//! What the keys of a broker's file make an acknowledgement worth.
+
+use super::{Config, FlushDiskType};
+use ha::{Acknowledgement, FixedRole};
+
+impl Config {
+    /// Strict unless the file says otherwise, in controller mode and for a SYNC_MASTER. So a SYNC_MASTER without slaves
+    /// does not wait. An ASYNC_MASTER never waits. A DLedger group is always strict.
+    pub fn acknowledgement(&self) -> Acknowledgement {
+        if self.enable_dledger_commit_log {
+            return Acknowledgement::AllInSyncStateSet;
+        }
+        let waits = self.enable_controller_mode || self.fixed_role() == Some(FixedRole::SyncMaster);
+        let strict_by_default = waits && self.in_sync_replicas.is_none();
+        // With fixed roles the SyncStateSet has no minimum, so a strict master would acknowledge alone.
+        let counts_copies = !self.enable_controller_mode && self.wants_second_copy();
+        match self.all_ack_in_sync_state_set.unwrap_or(strict_by_default) && !counts_copies {
+            true => Acknowledgement::AllInSyncStateSet,
+            false => Acknowledgement::InSyncReplicas(self.in_sync_replicas.unwrap_or(1)),
+        }
+    }
+
+    /// What an acknowledgement promises, for the log and the status page.
+    pub fn durability_in_words(&self) -> String {
+        let disk = match self.flush_disk_type {
+            FlushDiskType::SyncFlush => "on disk",
+            FlushDiskType::AsyncFlush => "in memory (on disk within about 500 ms)",
+        };
+        if let Some(group) = self.dledger_group() {
+            return format!(
+                "an acknowledged message is {disk} on every in-sync broker of this DLedger group, at least {} of {}; \
+                 writes are refused while fewer are in sync",
+                group.majority(),
+                group.peers.len()
+            );
+        }
+        match (self.fixed_role(), self.acknowledgement()) {
+            (None, _) => {}
+            (Some(FixedRole::Slave(_)), _) => return "this slave copies what its master has acknowledged".to_owned(),
+            (Some(FixedRole::SyncMaster), Acknowledgement::InSyncReplicas(copies)) => {
+                return format!(
+                    "an acknowledged message is {disk} on {copies} broker(s), this one included; if too few slaves \
+                     keep up, producers get SLAVE_NOT_AVAILABLE"
+                );
+            }
+            (Some(FixedRole::SyncMaster), Acknowledgement::AllInSyncStateSet) => {
+                return format!("an acknowledged message is {disk} on this broker and on each slave that keeps up");
+            }
+            (Some(FixedRole::AsyncMaster), _) => {
+                return format!("an acknowledged message is {disk} on this broker alone; slaves copy it afterwards");
+            }
+        }
+        let minimum = self.min_in_sync_replicas;
+        match self.acknowledgement() {
+            Acknowledgement::AllInSyncStateSet => format!(
+                "strict: an acknowledged message is {disk} on every member of the SyncStateSet and survives while one \
+                 member does; \
+                 writes are refused while the set has fewer than {minimum} member(s)"
+            ),
+            Acknowledgement::InSyncReplicas(copies) => format!(
+                "relaxed: an acknowledged message is {disk} on {copies} replica(s), under a valid lease; it \
+                 may be lost when those \
+                 fail together; writes are refused while the set has fewer than {minimum} member(s)"
+            ),
+        }
+    }
+
+    /// Names the keys of replication that a broker with a fixed role does not obey.
+    pub(super) fn without_effect_in_fixed_role(&self) -> Vec<String> {
+        let Some(role) = self.fixed_role() else { return Vec::new() };
+        let copies = "`inSyncReplicas` says how many copies a SYNC_MASTER waits for";
+        let never_waits = role == FixedRole::AsyncMaster;
+        let is_overridden = self.all_ack_in_sync_state_set == Some(true) && (never_waits || self.wants_second_copy());
+        let keys = [
+            ("minInSyncReplicas", self.min_in_sync_replicas > 1, copies),
+            ("allAckInSyncStateSet", is_overridden, copies),
+            ("inSyncReplicas", never_waits && self.wants_second_copy(), "set brokerRole=SYNC_MASTER"),
+            ("asyncLearner", self.async_learner, "a SYNC_MASTER counts each slave that keeps up"),
+            ("syncFromLastFile", self.sync_from_last_file, "the master decides where a new slave begins"),
+        ];
+        let remark = |key, why| format!("`{key}` has no effect in this fixed role: {why}");
+        keys.into_iter().filter_map(|(key, is_set, why)| is_set.then(|| remark(key, why))).collect()
+    }
+
+    fn wants_second_copy(&self) -> bool {
+        self.in_sync_replicas.is_some_and(|it| it > 1)
+    }
+}
