@@ -688,3 +688,11 @@
     - file: node/src/remoting/server/turn.rs
       sound: "left > self.taken"
       faulty: "left >= 1 << 20"
+
+- name: EachPieceWaitsForQuota
+  what: each piece of a large answer waits for its address's quota
+  test: remoting::server::turn::tests::an_answer_that_has_begun_needs_no_further_quota
+  edits:
+    - file: node/src/remoting/server/task.rs
+      sound: "self.unread.is_some()"
+      faulty: "false"

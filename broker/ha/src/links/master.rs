@@ -26,7 +26,7 @@ use proto::ha::{HaProtocol, MAX_TRANSFER_BODY, MasterHandshake, SlaveHandshake, 
 use proto::{BrokerId, Decoded, Epoch, Millis, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IoSlice;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -54,8 +54,8 @@ struct LinkSet {
     handshakes: Mutex<Handshakes>,
     /// The ids under which slaves were admitted without a signature.
     unsigned_ids: Mutex<BTreeSet<BrokerId>>,
-    /// With fixed roles: where the log of each slave ends that was longer than this one.
-    longer_logs: Mutex<BTreeMap<BrokerId, Offset>>,
+    /// With fixed roles: the host and the log's end of each slave whose log was longer than this one.
+    longer_logs: Mutex<BTreeMap<BrokerId, (IpAddr, Offset)>>,
     cancel: CancellationToken,
     tasks: TaskTracker,
 }

@@ -48,7 +48,8 @@ const ENDED: &str = "see the master's log: it may say why it does not serve this
 const OUT_OF_RANGE: &str = "this replica cannot catch up: its log ends where the master has no bytes any more. Stop \
                             this broker, move its store directory (storePathRootDir) away and start it again: it \
                             copies everything anew";
-const AHEAD: &str = "this slave copies nothing: it has messages that its master has lost. To keep them, follow \
+const AHEAD: &str = "this slave copies nothing: it has messages that its master has lost. If the master runs on a \
+                     wrong folder, correct that: this slave tries again by itself. To keep them otherwise, follow \
                      `Exchange the roles` in docs/DEPLOYMENT.md. To give them up, stop this broker, move its \
                      storePathRootDir away and start it again: it copies everything anew";
 const OTHER_LOG: &str = "this slave copies nothing: its log is no copy of the master's. Check `brokerName` and \

@@ -234,7 +234,8 @@ impl Task {
             self.requests.begin_at_once();
         } else if self.requests.poll_begin(cx)?.is_pending() {
             self.collect_later(cx);
-            return Ok(());
+            // The socket takes a large answer in dozens of pieces. Each would otherwise wait for the quota.
+            return if self.unread.is_some() { self.send(cx) } else { Ok(()) };
         }
         let turn = self.take_turn(cx);
         self.frames.shrink();

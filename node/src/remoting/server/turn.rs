@@ -345,7 +345,13 @@ impl Drop for Turn {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::remoting::server::serve;
+    use crate::remoting::{Connection, Handler, Limits, Reply};
+    use futures_util::future::join_all;
     use futures_util::task::noop_waker;
+    use proto::Command;
+    use tokio::io::AsyncReadExt;
+    use tokio::net::{TcpListener, TcpStream};
 
     #[tokio::test]
     async fn above_the_quota_only_connections_that_move_messages_go_on() {
@@ -451,5 +457,44 @@ mod tests {
             turn.is_exempt
         };
         assert_eq!([100_000, 900_000, 900_000, 4 << 20, 4 << 20].map(is_exempt), [true, false, true, false, true]);
+    }
+
+    const LARGE: usize = 8 << 20;
+
+    struct AnswersAtLength;
+
+    impl Handler for AnswersAtLength {
+        fn handle(&self, _: &Arc<Connection>, _: Command) -> Reply {
+            Reply::Now(Command::response(0).with_body(vec![0; LARGE]))
+        }
+
+        fn closed(&self, _: &Arc<Connection>) {}
+    }
+
+    #[tokio::test]
+    async fn an_answer_that_has_begun_needs_no_further_quota() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (stream, peer) = listener.accept().await.unwrap();
+        let (address, limits) = (AddressShare::new(&Arc::new(2.into()), 1, usize::MAX), Limits::default());
+        let (long_work, stop, graceful_stop, mut input) = Default::default();
+        let (connection, outbound) =
+            Connection::new((peer, peer), peer, limits.output.clone(), long_work, stop, graceful_stop);
+        Command::request(1).encode(&mut input);
+        tokio::spawn(serve(
+            stream.into(),
+            input,
+            connection,
+            outbound,
+            Arc::new(AnswersAtLength),
+            limits,
+            address.clone(),
+        ));
+        client.read_u8().await.unwrap();
+
+        let Shared { quota, guaranteed, cheap_turns, costly_turns, first_turns, .. } = &*address.0;
+        let _never_end =
+            join_all([quota, guaranteed, cheap_turns, costly_turns, first_turns].map(Quota::acquire)).await;
+        client.read_exact(&mut vec![0; LARGE]).await.unwrap();
     }
 }

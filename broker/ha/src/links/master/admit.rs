@@ -116,11 +116,14 @@ impl SlaveLink {
     /// bytes. They would append this log to other messages as soon as it is long enough.
     pub(super) fn check_log_end(&self, slave: BrokerId, end: Offset, own_end: Offset) -> anyhow::Result<()> {
         let mut longer_logs = self.set.longer_logs.lock();
-        let was_longer = longer_logs.remove(&slave) == Some(end);
+        // A slave may get another id with each connection.
+        let log = (self.peer.ip(), end);
+        let was_longer = longer_logs.values().any(|it| *it == log);
         if end <= own_end && !was_longer {
+            longer_logs.remove(&slave);
             return Ok(());
         }
-        longer_logs.insert(slave, end);
+        longer_logs.insert(slave, log);
         let why = anyhow::anyhow!(
             "its log ends at {end}, with messages that this master lacks. To keep them, follow `Exchange the roles` \
              in docs/DEPLOYMENT.md. To give them up, move the slave's `storePathRootDir` away"
