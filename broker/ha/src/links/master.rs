@@ -24,9 +24,9 @@ use node::clock::monotonic_ms;
 use parking_lot::Mutex;
 use proto::ha::{HaProtocol, MAX_TRANSFER_BODY, MasterHandshake, SlaveHandshake, SlavePacket};
 use proto::{BrokerId, Decoded, Epoch, Millis, Offset};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::IoSlice;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -54,8 +54,8 @@ struct LinkSet {
     handshakes: Mutex<Handshakes>,
     /// The ids under which slaves were admitted without a signature.
     unsigned_ids: Mutex<BTreeSet<BrokerId>>,
-    /// With fixed roles: the host and the log's end of each slave whose log was longer than this one.
-    longer_logs: Mutex<BTreeMap<BrokerId, (IpAddr, Offset)>>,
+    /// The newest first.
+    longer_logs: Mutex<VecDeque<admit::LongerLog>>,
     cancel: CancellationToken,
     tasks: TaskTracker,
 }

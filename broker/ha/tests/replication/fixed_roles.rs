@@ -99,8 +99,9 @@ async fn a_slave_that_was_ahead_gets_nothing_until_it_is_emptied() {
         slave.write_all(&END_OF_SLAVE.to_be_bytes()).await.unwrap();
         assert!(slave.read_u8().await.is_err(), "{when}");
         master.send(&"x".repeat(END_OF_SLAVE as usize)).1.await;
+        // An empty one gets the same id.
+        JavaSlave::connect(&master).await.copy(master.store.max_offset()).await;
     }
-    JavaSlave::connect(&master).await.copy(master.store.max_offset()).await;
     master.stop().await;
 }
 

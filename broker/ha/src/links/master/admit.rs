@@ -13,6 +13,7 @@ use proto::ha::{
 use proto::signature::SignaturePurpose;
 use proto::{BrokerId, Decoded, Offset};
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use tokio::io::AsyncWriteExt;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tracing::warn;
@@ -22,6 +23,13 @@ const MOST_UNLISTED_IDS: usize = 32;
 
 /// Limits the warnings, because unknown peers can connect as often as they like.
 static REFUSED: LogLimiter = LogLimiter::new();
+
+/// A slave with a fixed role whose log was longer than the master's.
+pub(super) struct LongerLog {
+    slave: BrokerId,
+    host: IpAddr,
+    end: Offset,
+}
 
 impl SlaveLink {
     /// Reads the slave's handshake. Fails if the slave does not prove that it belongs to this set.
@@ -116,14 +124,16 @@ impl SlaveLink {
     /// bytes. They would append this log to other messages as soon as it is long enough.
     pub(super) fn check_log_end(&self, slave: BrokerId, end: Offset, own_end: Offset) -> anyhow::Result<()> {
         let mut longer_logs = self.set.longer_logs.lock();
-        // A slave may get another id with each connection.
-        let log = (self.peer.ip(), end);
-        let was_longer = longer_logs.values().any(|it| *it == log);
-        if end <= own_end && !was_longer {
-            longer_logs.remove(&slave);
-            return Ok(());
+        // A slave may return with another id, or from another address.
+        let host = self.peer.ip();
+        let was_longer = longer_logs.iter().any(|it| it.end == end && (it.slave == slave || it.host == host));
+        if !was_longer {
+            if end <= own_end {
+                return Ok(());
+            }
+            longer_logs.push_front(LongerLog { slave, host, end });
+            longer_logs.truncate(MOST_IDS);
         }
-        longer_logs.insert(slave, log);
         let why = anyhow::anyhow!(
             "its log ends at {end}, with messages that this master lacks. To keep them, follow `Exchange the roles` \
              in docs/DEPLOYMENT.md. To give them up, move the slave's `storePathRootDir` away"
