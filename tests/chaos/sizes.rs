@@ -2,7 +2,8 @@
 
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
 use baton_tests::{
-    Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, one_at_a_time, queries, three_at_a_time, wait_until,
+    Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, http, one_at_a_time, queries, three_at_a_time,
+    wait_until, wire,
 };
 
 #[test]
@@ -88,6 +89,13 @@ fn a_replica_in_another_zone_succeeds_the_master() {
     }
     cluster.start_in_order();
     let before = cluster.wait_whole();
+    cluster.create_topic("orders", 1);
+    wire::call(&before.master_address, queries::send_request("orders", 0, "order"), TIMEOUT).expect("an answer");
+    let end = queries::log_end(&before.master_address).expect("an answer");
+    wait_until("heartbeats have told the controller that the logs are equal", TIMEOUT, || {
+        let status = http::get(&cluster.controllers[0].address, "/status.json");
+        status.is_some_and(|it| it.1.matches(&format!("\"maxOffset\":{end}")).count() == 3)
+    });
     cluster.brokers[0].kill();
     assert_eq!(cluster.wait_master_after(before.master_epoch).master_address, cluster.brokers[2].address);
 }

@@ -42,6 +42,8 @@ pub(super) const TRUNCATED: Command = Command {
     action: Action::Run(
         &[
             request::BATON_TRUNCATED_MESSAGES,
+            request::GET_BROKER_CONFIG,
+            request::CONTROLLER_GET_SYNC_STATE_DATA,
             request::GET_BROKER_RUNTIME_INFO,
             request::QUERY_MESSAGE,
             request::SEND_MESSAGE_V2,
