@@ -79,7 +79,7 @@ impl Config {
             ("syncFromLastFile", self.sync_from_last_file, "the master decides where a new slave begins"),
         ];
         let remark = |key, why| format!("`{key}` has no effect in this fixed role: {why}");
-        keys.into_iter().filter_map(|(key, is_set, why)| is_set.then(|| remark(key, why))).collect()
+        keys.into_iter().filter(|(_, is_set, _)| *is_set).map(|(key, _, why)| remark(key, why)).collect()
     }
 
     fn wants_second_copy(&self) -> bool {
