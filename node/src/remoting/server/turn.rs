@@ -476,6 +476,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (stream, peer) = listener.accept().await.unwrap();
+        socket2::SockRef::from(&stream).set_send_buffer_size(LARGE / 64).unwrap();
         let (address, limits) = (AddressShare::new(&Arc::new(2.into()), 1, usize::MAX), Limits::default());
         let (long_work, stop, graceful_stop, mut input) = Default::default();
         let (connection, outbound) =
