@@ -10,7 +10,8 @@ use std::path::Path;
 pub const ROCKSDB_WAY_BACK: &str = "Topics, groups and offsets of such a store are in RocksDB. To keep them, stop \
     RocketMQ's broker and run its `mqadmin rocksDBConfigToJson -p CONFIG -t topics -e CONFIG/topics.json`, where \
     CONFIG is `config` in storePathRootDir; then the same with `subscriptionGroups` and subscriptionGroup.json, and \
-    with `consumerOffsets` and consumerOffset.json. Remove `storeType`; the queues are built anew from the commit log";
+    with `consumerOffsets` and consumerOffset.json. Remove `storeType`; the queues are built anew from the commit log. \
+    One whose messages have all expired begins at 0 again, so let consumers connect before producers";
 
 /// An empty file beside `users.json`. Only the broker's account can read that one, so a backup may lack it.
 const HAS_USERS: &str = "hasUsers";

@@ -6,6 +6,7 @@ use crate::broker::Broker;
 use crate::retention::{self, FreeSpace};
 use node::clock::wall_ms;
 use proto::Command;
+use proto::code::request;
 use std::sync::Arc;
 use store::AgeOf;
 
@@ -13,8 +14,9 @@ use store::AgeOf;
 /// RocketMQ has a request for each of the three.
 pub(super) async fn clean(broker: Arc<Broker>, code: i32) -> Command {
     let (cleaned, needed_from) = (broker.clone(), retention::needed_by_others(&broker).await);
+    let age = if code == request::DELETE_EXPIRED_COMMITLOG { AgeOf::FileUnlessMissing } else { AgeOf::File };
     let clean = move || {
-        let cleaned = retention::clean(&cleaned, wall_ms(), FreeSpace::Enough, AgeOf::File, needed_from);
+        let cleaned = retention::clean(&cleaned, wall_ms(), FreeSpace::Enough, age, needed_from);
         let files = cleaned.map_err(unreadable)?;
         tracing::info!(files, code, "an operator had expired files deleted");
         Ok(success())

@@ -71,6 +71,8 @@ pub enum FlushDiskType {
 pub enum AgeOf {
     /// When the file was last written.
     File,
+    /// Likewise, and a file that is missing has expired. Only an operator knows that it is not just being moved.
+    FileUnlessMissing,
     /// When its messages were stored, if that is earlier. A new replica has only just written what it copied.
     Messages,
 }

@@ -3,7 +3,7 @@
 use crate::append::QueueOffsets;
 use crate::disk_reader::DiskReader;
 use crate::durable::At;
-use crate::mapped_file::file_name;
+use crate::mapped_file::{MappedFile, file_name};
 use crate::queue_table::has_queue_offset;
 use crate::scan::{Step, Verify, may_lack_queue_offset};
 use crate::{Recovery, Shared, StoreError, host_boot};
@@ -19,7 +19,7 @@ pub(crate) struct LogEnd {
     pub at: Offset,
     pub why: Option<String>,
     /// A record behind the end belongs to this log only if it was not stored earlier, in milliseconds since 1970.
-    not_before: i64,
+    pub not_before: i64,
 }
 
 /// What was cut behind the log's end.
@@ -103,13 +103,27 @@ impl Shared {
                 Step::Partial => Some("record longer than its file".to_owned()),
                 Step::Invalid(why) => Some(why),
             };
-            // With a master the log is cut here, and the rest is copied from it. Without one the messages behind the
-            // damage would be lost, too.
-            let next = if self.config.has_master { None } else { self.end_of_damage(&file, at, Offset::MAX, stored) };
-            let Some(next) = next else { return Ok(LogEnd { at, why, not_before: stored }) };
-            self.replace_with_filler(&file, at..next, why.as_deref().unwrap_or("zeroes where a record should begin"))?;
+            let end = LogEnd { at, why, not_before: stored };
+            let Some(next) = self.resume_behind(&file, &end, verify)? else { return Ok(end) };
             at = next;
         }
+    }
+
+    /// Returns where verification goes on after it has found no record at `end`, or `None` if the log ends there. A
+    /// filler replaces what is skipped.
+    pub fn resume_behind(&self, file: &MappedFile, end: &LogEnd, verify: Verify) -> Result<Option<Offset>, StoreError> {
+        let (at, stored) = (end.at, end.not_before);
+        // With a master the log is cut here, and the rest is copied from it. Without one the messages behind the
+        // damage would be lost, too.
+        let next = if self.config.has_master { None } else { self.end_of_damage(file, at, Offset::MAX, stored) };
+        let again = DiskReader::default().step(file, at, file.size(), verify);
+        let has_disk_recovered = matches!(again, Step::Record(_) | Step::NextFile(_));
+        if has_disk_recovered {
+            return Ok(Some(at));
+        }
+        let Some(next) = next else { return Ok(None) };
+        self.replace_with_filler(file, at..next, end.why.as_deref().unwrap_or("zeroes where a record should begin"))?;
+        Ok(Some(next))
     }
 
     /// Cuts the log at `end`, so that the bytes after it can never become records again.

@@ -5,7 +5,7 @@
 //! - from the checkpoint's `dispatched`, if the queues match it: everything below is known to be complete. After a
 //!   clean stop the queues are not even read (`queues_at_stop`);
 //! - from the beginning, if the queues do not match it, or if there is no checkpoint;
-//! - from the newest file that RocketMQ's timestamps or the queues confirm, if the checkpoint has no `dispatched`
+//! - from the newest file that RocketMQ's timestamps and the queues confirm, if the checkpoint has no `dispatched`
 //!   inside the log. Then RocketMQ has written the checkpoint, or a part of the log is gone.
 
 use crate::checkpoint::{Checkpoint, Verified, weighted_sum};
@@ -172,8 +172,8 @@ impl Shared {
         Ok(weighted_sum(&self.queues.all()))
     }
 
-    /// The start of the newest file that is complete by RocketMQ's rules. After a crash the checkpoint's timestamps
-    /// decide, otherwise the entries of the queues.
+    /// The start of the newest file that the queues reach, and after a crash the checkpoint's timestamps, too. These
+    /// alone prove nothing: the queues may have been deleted, or be in RocketMQ's RocksDB.
     fn first_to_verify(&self, saved: &Checkpoint, known: &Recovery) -> Offset {
         let min = self.log.min();
         // The checkpoint is lost or knows no queue. Only the whole log tells what belongs into the queues.
@@ -182,10 +182,10 @@ impl Shared {
         }
         let built = self.queues.all().iter().map(|queue| queue.max_physical()).max().unwrap_or(-1);
         let vouched = |file: &MappedFile| match examine(file, file.start, Verify::Whole) {
-            Step::Record(first) if known.unclean => {
-                first.store_timestamp > 0 && first.store_timestamp <= saved.min_timestamp()
+            Step::Record(first) => {
+                let was_flushed = !known.unclean || (1..=saved.min_timestamp()).contains(&first.store_timestamp);
+                was_flushed && first.physical_offset <= built
             }
-            Step::Record(first) => first.physical_offset <= built,
             _ => false,
         };
         self.log.files().iter().rev().find(|file| vouched(file)).map_or(min, |file| file.start.max(min))
@@ -328,6 +328,10 @@ impl Shared {
         // would take hours, and not fill it.
         let has_all = begin <= self.log.min() || saved.verified.is_some_and(|it| it.dispatched == begin);
         let mut on_gap = if has_all { OnGap::Fill } else { OnGap::Report };
+        // The next start goes by the queues' ends, so it would begin later than this one.
+        if self.log.files().last().is_some_and(|last| begin < last.start) {
+            self.forget_flush_of_queues()?;
+        }
         loop {
             match self.dispatch_round(&mut d, limit, on_gap)? {
                 Round::Progress => {}
@@ -337,6 +341,7 @@ impl Shared {
                         offset = d.position,
                         "a consume queue lacks entries; rebuilding from the start of the commit log"
                     );
+                    self.forget_flush_of_queues()?;
                     on_gap = OnGap::Fill;
                     d.rewind(self.log.min());
                 }
@@ -348,6 +353,13 @@ impl Shared {
                 Round::Stuck(_) => return Ok(()),
             }
         }
+    }
+
+    /// Call this before queues are built anew. After a crash RocketMQ's checkpoint would vouch for half-built ones.
+    fn forget_flush_of_queues(&self) -> Result<(), StoreError> {
+        let saved = self.checkpoint.saved();
+        let vouches = saved.verified.is_none() && saved.logics_timestamp > 0;
+        if vouches { self.checkpoint.save(|it| it.logics_timestamp = 0) } else { Ok(()) }
     }
 
     /// Where the log begins, or where an empty log ends, if no file's name tells it ([`LOG_START`]). Otherwise 0.

@@ -4,17 +4,25 @@ use crate::consume_queue::ConsumeQueue;
 use crate::durable::At;
 use crate::mapped_file::MappedFile;
 use crate::{AgeOf, QueueEnd, Shared, StoreError};
+use node::log_limiter::LogLimiter;
 use proto::message::store_timestamp;
 use proto::{Offset, light_queue};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
-use tracing::info;
+use tracing::{info, warn};
 
 /// Most log files that one call deletes, as RocketMQ's `deleteFileBatchMax`. Deleting many files of 1 GiB in a row
 /// stalls a disk.
 const BATCH: usize = 10;
+
+fn warn_of_missing(file: &Path) {
+    static WARNINGS: LogLimiter = LogLimiter::new();
+    let advice = "put it back or link it; to give up its messages, run `mqadmin deleteExpiredCommitLog` on a master, \
+                  and restart a slave";
+    WARNINGS.log(|_| warn!(file = %file.display(), advice, "a commit log file is missing, and still takes its room"));
+}
 
 impl Shared {
     /// Deletes the log's first files if they are older than `fileReservedTime`, and returns how many files went. A file
@@ -80,8 +88,13 @@ impl Shared {
         let safe = self.dispatched_offset().min(self.log.flushed()).min(keep_from);
         // An operator may have deleted the file to make room, which it keeps while it is mapped. If the last file is
         // missing too, the folder may only have been moved.
-        let is_deleted = || first.path.try_exists().is_ok_and(|it| !it) && last.path.exists();
-        if first.end() > safe || !(self.is_expired(first, now_ms, age) || is_deleted()) {
+        let is_missing = first.path.try_exists().is_ok_and(|it| !it) && !first.path.is_symlink() && last.path.exists();
+        let is_given_up = is_missing && age == AgeOf::FileUnlessMissing;
+        let age = if is_missing { AgeOf::Messages } else { age };
+        if first.end() > safe || !(is_given_up || self.is_expired(first, now_ms, age)) {
+            if is_missing {
+                warn_of_missing(&first.path);
+            }
             return Ok(false);
         }
         // On a full disk this may fail. It is repeated when the deletion has made room.
@@ -109,7 +122,7 @@ impl Shared {
 
     fn is_expired(&self, file: &MappedFile, now_ms: i64, age: AgeOf) -> bool {
         let stored = match age {
-            AgeOf::File => None,
+            AgeOf::File | AgeOf::FileUnlessMissing => None,
             AgeOf::Messages => self.stored_until(file),
         };
         let at = stored.into_iter().chain(modified_ms(&file.path)).min();

@@ -372,7 +372,7 @@
   test: tests::appending::files_that_an_operator_has_deleted_give_their_room_back
   edits:
     - file: broker/store/src/retention.rs
-      sound: 'is_deleted()'
+      sound: '!first.path.is_symlink()'
       faulty: 'false'
 
 - name: OneRefusalDeletesTheWholeLog
@@ -543,3 +543,35 @@
     - file: broker/store/src/recovery.rs
       sound: "(node::clock::wall_ms(), it)"
       faulty: "(node::clock::wall_ms(), it & 0)"
+
+- name: TimestampsVouchForMissingQueues
+  what: after a killed Java broker without queue files, consumers get only the newest log file
+  test: tests::recovering::all_queues_are_built_for_a_killed_java_broker_that_had_no_queue_files
+  edits:
+    - file: broker/store/src/recovery.rs
+      sound: "first.physical_offset <= built"
+      faulty: "known.unclean || first.physical_offset <= built"
+
+- name: HalfBuiltQueuesAreTrusted
+  what: RocketMQ's checkpoint vouches for queues that a killed start had begun to build
+  test: tests::recovering::queues_that_a_killed_start_had_begun_to_build_are_not_trusted
+  edits:
+    - file: broker/store/src/recovery.rs
+      sound: "saved.logics_timestamp > 0"
+      faulty: "false"
+
+- name: PassingReadErrorGetsFiller
+  what: a read error of a moment makes recovery overwrite intact messages
+  test: tests::recovering::a_record_that_the_disk_reads_at_the_second_attempt_gets_no_filler
+  edits:
+    - file: broker/store/src/log_end.rs
+      sound: "matches!(again, Step::Record(_) | Step::NextFile(_))"
+      faulty: "false"
+
+- name: MovedFilesExpire
+  what: unread messages expire while an operator moves their files to another disk
+  test: tests::appending::files_that_an_operator_has_deleted_give_their_room_back
+  edits:
+    - file: broker/store/src/retention.rs
+      sound: "age == AgeOf::FileUnlessMissing"
+      faulty: "true"

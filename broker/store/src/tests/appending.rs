@@ -407,13 +407,14 @@ fn files_that_an_operator_has_deleted_give_their_room_back() {
     }
     wait_dispatched(&store);
     store.shared.flush();
-    let clean = || store.clean_expired_before(node::clock::wall_ms(), i64::MAX, AgeOf::File).unwrap();
+    let clean = |age| store.clean_expired_before(node::clock::wall_ms(), i64::MAX, age).unwrap();
     let (log, moved) = (dir.path().join("commitlog"), dir.path().join("moved"));
     std::fs::rename(&log, &moved).unwrap();
-    assert_eq!(clean(), 0, "the folder may come back");
+    assert_eq!(clean(AgeOf::FileUnlessMissing), 0, "the folder may come back");
     std::fs::rename(&moved, &log).unwrap();
     std::fs::remove_file(&store.shared.log.files()[0].path).unwrap();
-    clean();
+    assert_eq!(clean(AgeOf::Messages), 0, "the file may be on its way to another disk");
+    clean(AgeOf::FileUnlessMissing);
     assert_eq!(store.min_offset(), FILE_SIZE as i64);
 }
 

@@ -418,6 +418,51 @@ fn a_queue_that_was_lost_with_the_checkpoint_is_built_again() {
     assert_eq!((bodies(&store, "U", 0), seen(&store)), (vec!["alone".to_owned()], halves(0..45)));
 }
 
+/// Leaves a log of several files. Only the first has a message of the topic `U`.
+fn as_killed_java_without_queues(root: &Path) {
+    let store = master(config(root));
+    store.append(&[message("U", 0, "alone")]).unwrap();
+    fill(&store, 0..45);
+    wait_dispatched(&store);
+    store.shutdown().unwrap();
+    drop(store);
+    let flushed_at = (node::clock::wall_ms() + 10_000).to_be_bytes();
+    fs::write(root.join("checkpoint"), [&flushed_at[..], &flushed_at, &[0; 4080]].concat()).unwrap();
+    fs::write(root.join("abort"), "").unwrap();
+    fs::remove_dir_all(root.join("consumequeue")).unwrap();
+}
+
+#[test]
+fn all_queues_are_built_for_a_killed_java_broker_that_had_no_queue_files() {
+    let dir = tempfile::tempdir().unwrap();
+    as_killed_java_without_queues(dir.path());
+    let store = Store::open(replicated(dir.path())).unwrap().0;
+    store.set_confirm_offset(store.max_offset());
+    assert_eq!((seen(&store), bodies(&store, "U", 0)), (halves(0..45), vec!["alone".to_owned()]));
+}
+
+#[test]
+fn queues_that_a_killed_start_had_begun_to_build_are_not_trusted() {
+    let dir = tempfile::tempdir().unwrap();
+    as_killed_java_without_queues(dir.path());
+    drop(Store::open_without_threads(config(dir.path()), Arc::new(durable::NoObserver)).unwrap());
+    // The host loses power before this queue is on disk.
+    fs::remove_dir_all(dir.path().join("consumequeue/U")).unwrap();
+    let store = Store::open(config(dir.path())).unwrap().0;
+    assert_eq!(bodies(&store, "U", 0), ["alone"]);
+}
+
+#[test]
+fn a_record_that_the_disk_reads_at_the_second_attempt_gets_no_filler() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = master(config(dir.path()));
+    fill(&store, 0..4);
+    let end = log_end::LogEnd { at: 0, why: Some("the disk cannot read it".into()), not_before: 0 };
+    let file = store.shared.log.find(0).unwrap();
+    assert_eq!(store.shared.resume_behind(&file, &end, scan::Verify::Whole).unwrap(), Some(0));
+    assert_eq!(seen(&store), halves(0..4));
+}
+
 /// S7: unflushed data of a dead process is lost only if the host has restarted. Each start reports it until the
 /// controllers know it.
 #[test]
