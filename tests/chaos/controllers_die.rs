@@ -100,6 +100,29 @@ fn brokers_whose_files_name_one_controller_outlive_it_and_their_master() {
     cluster.wait_master_after(before.master_epoch);
 }
 
+#[test]
+fn running_brokers_fail_over_under_controllers_that_were_added() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::prepare(&ClusterSpec::default());
+    let first = cluster.controllers[0].address.clone();
+    cluster.controllers[0].set_keys(&[&format!("controllerDLegerPeers=n0-{first}")]);
+    cluster.controllers[1..].iter().for_each(|it| it.set_keys(&["controllerJoin=true"]));
+    cluster.brokers.iter().for_each(|it| it.set_keys(&[&format!("controllerAddr={first}")]));
+    // A controller has booted only when it was added.
+    cluster.nodes_mut().for_each(|it| it.launch());
+    let (before, master) = (cluster.wait_whole(), cluster.wait_master());
+    for (id, added) in cluster.controllers.iter().enumerate().skip(1) {
+        let run = cluster.mqadmin(&["addController", "--id", &format!("n{id}"), "--address", &added.address]);
+        assert!(run.status.success(), "{run:?}");
+        wait_until("the brokers name it", TIMEOUT, || {
+            cluster.brokers.iter().all(|it| it.output().contains(&added.address))
+        });
+    }
+    cluster.controllers[0].kill();
+    cluster.brokers[master].kill();
+    cluster.wait_master_after(before.master_epoch);
+}
+
 /// They go on, because each can take the state from the others while these run.
 #[test]
 fn controllers_whose_stores_are_deleted_say_so() {

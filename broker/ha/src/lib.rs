@@ -141,6 +141,16 @@ pub enum Acknowledgement {
     InSyncReplicas(usize),
 }
 
+impl Acknowledgement {
+    /// Size of the smallest SyncStateSet that can acknowledge a message, given `minInSyncReplicas`.
+    pub(crate) fn smallest_set(self, minimum: usize) -> usize {
+        match self {
+            Acknowledgement::AllInSyncStateSet => minimum,
+            Acknowledgement::InSyncReplicas(copies) => copies.max(minimum),
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Role {
     /// The replica has not registered yet, or knows no master. It accepts no writes.

@@ -27,6 +27,7 @@ use published::{Published, WriteGate};
 use role::{BrokerSetView, ControllerAnswer, ControllerRequest, Promise, RoleConfig, RoleMachine};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
+use store::StoreError;
 use sync_state_set::ProposalOutcome;
 use tokio::sync::oneshot;
 use tracing::{error, info, warn};
@@ -43,6 +44,8 @@ pub trait ReplicaEnvironment {
     fn log_end(&self) -> Offset;
     /// The end of the log, or with SYNC_FLUSH the end of what is on disk (S11).
     fn own_end(&self) -> Offset;
+    /// Whether the log was set aside, and is shorter than it was then.
+    fn lacks_lost_bytes(&self) -> bool;
     fn confirm_offset(&self) -> Offset;
     /// Lets consumers see everything below `offset`.
     fn confirm(&mut self, offset: Offset);
@@ -54,7 +57,7 @@ pub trait ReplicaEnvironment {
     /// Cuts the log's tail to whole records and adds the epoch to the history (S2). Returns where the epoch starts.
     /// Both changes are durable when this returns.
     fn begin_epoch(&mut self, epoch: Epoch) -> Result<Offset, Failure>;
-    /// Checks whether a [`Failure::Disk`] is over.
+    /// Checks whether the disk takes writes again.
     fn check_disk(&mut self) -> Result<(), Failure>;
 
     /// Ends all replication connections, to slaves and to a master. Afterwards the replica accepts none of their bytes
@@ -87,6 +90,22 @@ pub enum Failure {
     Disk(String),
     /// The log is damaged, and stays so while the process runs.
     Log(String),
+}
+
+impl From<StoreError> for Failure {
+    fn from(error: StoreError) -> Failure {
+        match error {
+            StoreError::Io { .. } => Failure::Disk(error.to_string()),
+            StoreError::Unusable(_) | StoreError::NotContiguous { .. } => Failure::Log(error.to_string()),
+        }
+    }
+}
+
+/// Fails while the log lacks what this replica has acknowledged before it set its log aside (S7).
+fn check_complete(env: &impl ReplicaEnvironment) -> Result<(), Failure> {
+    let why = "it has set its log aside, and has not copied all of it again. Start another replica. If none is left, \
+               restart this one, and do what `mqadmin explain` says";
+    if env.lacks_lost_bytes() { Err(Failure::Disk(why.to_owned())) } else { Ok(()) }
 }
 
 /// What a proposal of a SyncStateSet is for.
@@ -491,6 +510,7 @@ impl Replica {
             role::Output::DropLinks => env.close_links().await,
             role::Output::PersistPromise(promise) => env.save_promise(promise)?,
             role::Output::StartEpoch(epoch) => {
+                check_complete(env)?;
                 self.epoch_start = env.begin_epoch(epoch)?;
                 self.recover();
             }
@@ -576,7 +596,10 @@ impl Replica {
         let now = env.now();
         let Some(promotion_failure) = self.promotion_failure.as_mut().filter(|it| now >= it.check_at) else { return };
         promotion_failure.check_at = now + CHECK_DISK_MS;
-        if matches!(promotion_failure.failure, Failure::Disk(_)) && env.check_disk().is_ok() {
+        if matches!(promotion_failure.failure, Failure::Disk(_))
+            && check_complete(env).is_ok()
+            && env.check_disk().is_ok()
+        {
             self.recover();
         }
     }

@@ -63,7 +63,7 @@ impl RoleRequests {
             task::spawn(end.clone().run_until_cancelled_owned(note_service(it.shared.clone())));
             it.spawn(it.clone().identify(controllers.clone(), promised));
             it.spawn(end.clone().run_until_cancelled_owned(controllers.clone().look_up()));
-            it.spawn(end.clone().run_until_cancelled_owned(controllers.clone().watch_other_groups()));
+            it.spawn(end.clone().run_until_cancelled_owned(controllers.clone().watch_groups()));
             it.spawn(end.run_until_cancelled_owned(it.clone().heartbeat_loops(controllers.clone())));
         }
         it

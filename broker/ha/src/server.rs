@@ -23,7 +23,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use store::{Store, StoreError};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -132,6 +131,10 @@ impl ReplicaEnvironment for Server {
         self.shared.own_end()
     }
 
+    fn lacks_lost_bytes(&self) -> bool {
+        self.shared.store.lacks_lost_bytes()
+    }
+
     fn confirm_offset(&self) -> Offset {
         self.shared.store.confirm_offset()
     }
@@ -159,11 +162,7 @@ impl ReplicaEnvironment for Server {
             // repeat it.
             return Ok(self.shared.store.max_offset());
         }
-        check_complete(&self.shared.store)?;
-        let end = self.shared.store.seal_tail().map_err(|e| match e {
-            StoreError::Io { .. } => Failure::Disk(e.to_string()),
-            StoreError::Unusable(_) | StoreError::NotContiguous { .. } => Failure::Log(e.to_string()),
-        })?;
+        let end = self.shared.store.seal_tail()?;
         let history = self.shared.epochs.current().begin(epoch, end).map_err(|e| Failure::Log(e.to_string()))?;
         let start = history.last().map_or(0, |it| it.start);
         self.shared.write_epochs(|| self.shared.epochs.save(history)).map_err(|e| Failure::Disk(e.to_string()))?;
@@ -171,7 +170,6 @@ impl ReplicaEnvironment for Server {
     }
 
     fn check_disk(&mut self) -> Result<(), Failure> {
-        check_complete(&self.shared.store)?;
         self.shared.write_epochs(|| self.shared.epochs.check_disk()).map_err(|e| Failure::Disk(e.to_string()))
     }
 
@@ -236,13 +234,6 @@ impl ReplicaEnvironment for Server {
     fn alarm(&mut self, text: &str) {
         error!("{text}");
     }
-}
-
-/// Fails while the log lacks what this replica has acknowledged before it set its log aside (S7).
-fn check_complete(store: &Store) -> Result<(), Failure> {
-    let why = "it has set its log aside, and has not copied all of it again. Start another replica. If none is left, \
-               restart this one, and do what `mqadmin explain` says";
-    if store.lacks_lost_bytes() { Err(Failure::Disk(why.to_owned())) } else { Ok(()) }
 }
 
 /// Logs how a slave that is far behind catches up.

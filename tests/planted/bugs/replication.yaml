@@ -287,8 +287,8 @@
   what: a former member that has set its log aside is elected with a part of it (S7)
   test: a_replica_that_has_set_its_log_aside_does_not_lead_before_it_has_copied_it_again
   edits:
-    - file: broker/ha/src/server.rs
-      sound: 'store.lacks_lost_bytes()'
+    - file: broker/ha/src/replica.rs
+      sound: 'env.lacks_lost_bytes()'
       faulty: 'false'
 
 - name: EmptyStoreWithOldIdIsInSync
@@ -567,3 +567,27 @@
     - file: broker/ha/src/links/catch_up.rs
       sound: "self.owed == 0"
       faulty: "true"
+
+- name: NeededCopyLeavesForMetadata
+  what: a relaxed master removes the slave that every send needs, because it gets no topics
+  test: replica::master::tests::scripts::a_member_without_metadata_stays_if_sends_need_its_copy
+  edits:
+    - file: broker/ha/src/lib.rs
+      sound: "copies.max(minimum)"
+      faulty: "copies.min(1).max(minimum)"
+
+- name: ReplacedControllersAreIgnored
+  what: a broker ignores the controllers that have replaced those of its file
+  test: controllers::addresses::tests::a_controller_that_replaces_one_of_the_file_counts
+  edits:
+    - file: broker/ha/src/controllers/addresses.rs
+      sound: "self.had_all_members"
+      faulty: "false"
+
+- name: AddedControllersStayUnknown
+  what: running brokers have no failover when only controllers are left that were added
+  test: controllers_die::running_brokers_fail_over_under_controllers_that_were_added
+  edits:
+    - file: broker/ha/src/controllers/leader.rs
+      sound: "own.shares_member(&group)"
+      faulty: "false"

@@ -15,7 +15,6 @@ use proto::header::BrokerHeartbeatResponse;
 use proto::{BrokerId, Epoch, Millis, Offset};
 use std::collections::BTreeSet;
 use std::task::{Context, Poll, Waker};
-use store::StoreError;
 
 pub(super) struct SimulatedEnvironment<'a> {
     broker: &'a mut Broker,
@@ -108,6 +107,10 @@ impl ReplicaEnvironment for SimulatedEnvironment<'_> {
         self.broker.own_end(self.ctx)
     }
 
+    fn lacks_lost_bytes(&self) -> bool {
+        self.broker.disk.store().lacks_lost_bytes()
+    }
+
     fn confirm_offset(&self) -> Offset {
         self.broker.disk.confirm
     }
@@ -157,10 +160,7 @@ impl ReplicaEnvironment for SimulatedEnvironment<'_> {
             return Err(Failure::Disk("no room".to_owned()));
         }
         let torn = broker.disk.end();
-        let sealed = broker.disk.seal().map_err(|e| match e {
-            StoreError::Io { .. } => Failure::Disk(e.to_string()),
-            StoreError::Unusable(_) | StoreError::NotContiguous { .. } => Failure::Log(e.to_string()),
-        })?;
+        let sealed = broker.disk.seal()?;
         let end = if ctx.is(Mutant::KeepsTornTail) { torn } else { sealed };
         ctx.truth(broker.set).promised(broker.index, epoch);
         match broker.disk.epochs.begin(epoch, end) {

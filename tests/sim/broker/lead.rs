@@ -11,7 +11,7 @@ use ha::replica::ReplicaEvent;
 use ha::replica::epochs::EpochHistory;
 use ha::replica::master::LinkId;
 use ha::{CatchUpProgress, SlaveStatus};
-use proto::ha::{MasterHandshake, SlaveHandshake, SlaveKind};
+use proto::ha::{SlaveHandshake, SlaveKind};
 use proto::header::HoldWritesRequest;
 use proto::{BrokerId, Epoch, Millis, Offset};
 use std::collections::{BTreeMap, BTreeSet};
@@ -152,8 +152,7 @@ impl Broker {
         let Some(link) = links.of.get_mut(&conn) else { return };
         link.slave = Some(slave_handshake);
         let link = link.number;
-        let (epoch, entries) = (links.epoch, links.history.entries().to_vec());
-        let handshake = MasterHandshake { max_offset: end, last_epoch: links.history.last_epoch(), entries };
+        let (epoch, handshake) = (links.epoch, links.history.handshake(end));
         self.event(ctx, ReplicaEvent::LinkUp { epoch, link, slave: slave_handshake.slave, kind: slave_handshake.kind });
         let whole = ctx.is(Mutant::TakesJavaSlavesForWhole) && slave_handshake.kind == SlaveKind::Java;
         if whole || ctx.is(Mutant::CountsConnectionsAsCopies) {

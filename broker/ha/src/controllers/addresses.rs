@@ -30,12 +30,14 @@ struct Known {
     configured: Vec<String>,
     /// The group's members, as a controller with a leader has named them.
     members: BTreeSet<String>,
+    /// Whether `configured` once had all members by their own names. Then any other name is another controller.
+    had_all_members: bool,
 }
 
 impl Known {
     /// The members may know each other by other names than the file, so they count only if the file lacks some.
     fn in_use(&self) -> Vec<String> {
-        let lacks_some = self.members.len() > self.configured.len();
+        let lacks_some = self.had_all_members || self.members.len() > self.configured.len();
         let others = self.members.iter().filter(|it| lacks_some && !self.configured.contains(it));
         self.configured.iter().chain(others).cloned().collect()
     }
@@ -44,7 +46,7 @@ impl Known {
 impl Addresses {
     pub(super) fn new(configured: Vec<String>) -> Addresses {
         let in_use = watch::Sender::new(configured.clone());
-        Addresses { known: Mutex::new(Known { configured, members: BTreeSet::new() }), in_use }
+        Addresses { known: Mutex::new(Known { configured, members: BTreeSet::new(), had_all_members: false }), in_use }
     }
 
     pub(super) fn current(&self) -> Vec<String> {
@@ -84,7 +86,11 @@ impl Addresses {
     /// Returns whether other addresses are in use afterwards.
     fn change(&self, change: impl FnOnce(&mut Known)) -> bool {
         let mut known = self.known.lock();
+        let before = known.configured.clone();
         change(&mut known);
+        let has_all = !known.members.is_empty() && known.members.iter().all(|it| known.configured.contains(it));
+        // A lookup replaces the members' names with addresses.
+        known.had_all_members = has_all || known.had_all_members && known.configured == before;
         let wanted = known.in_use();
         self.in_use.send_if_modified(|it| std::mem::replace(it, wanted.clone()) != wanted)
     }
@@ -119,6 +125,14 @@ mod tests {
         assert_eq!(addresses.current(), ["a:1", "other-name:1", "[::1]:1", "b:1", "c:1"]);
         addresses.on_members("n0:a:1;n1:b:1;");
         assert_eq!(addresses.current(), ["a:1", "other-name:1"]);
+    }
+
+    #[test]
+    fn a_controller_that_replaces_one_of_the_file_counts() {
+        let addresses = Addresses::new(vec!["a:1".to_owned(), "b:1".to_owned()]);
+        addresses.on_members("n0:a:1;n1:b:1;");
+        addresses.on_members("n0:a:1;n2:c:1;");
+        assert_eq!(addresses.current(), ["a:1", "b:1", "c:1"]);
     }
 
     #[tokio::test]

@@ -21,8 +21,11 @@ impl Group {
 
     /// A group that was restored or founded anew at one of the same addresses counts as the same.
     pub(super) fn differs_from(&self, other: &Group) -> bool {
-        let shares_member = self.members().any(|own| other.members().any(|it| it == own));
-        !shares_member && !self.has(&other.address) && !other.has(&self.address)
+        !self.shares_member(other) && !self.has(&other.address) && !other.has(&self.address)
+    }
+
+    pub(super) fn shares_member(&self, other: &Group) -> bool {
+        self.members().any(|own| other.members().any(|it| it == own))
     }
 
     /// The error for the operator.

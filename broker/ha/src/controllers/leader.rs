@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tracing::{error, info};
 
-/// Time between two questions to the addresses that the own group does not name as members.
+/// Time between two questions to the leader, and to the addresses that the own group does not name as members.
 const WATCH_PERIOD: Duration = Duration::from_secs(2);
 
 /// What a controller says about its leader.
@@ -74,11 +74,12 @@ impl Controllers {
         Ok(found.address)
     }
 
-    /// Keeps noting which addresses belong to another group. Only two groups that lead at the same time prove that.
-    /// One that appears while the own one is down may be its successor, from a backup.
-    pub(crate) async fn watch_other_groups(self: Arc<Self>) {
+    /// Keeps noting which addresses belong to the own group, and which to another. Only two groups that lead at the
+    /// same time prove that. One that appears while the own one is down may be its successor, from a backup.
+    pub(crate) async fn watch_groups(self: Arc<Self>) {
         loop {
             tokio::time::sleep(WATCH_PERIOD).await;
+            self.learn_members().await;
             let mut unknown = self.addresses.current();
             unknown.retain(|address| self.group.lock().as_ref().is_some_and(|it| !it.has(address)));
             let answers = join_all(unknown.iter().map(|it| self.who_leads(it))).await;
@@ -94,6 +95,16 @@ impl Controllers {
             }
             *self.other_groups.lock() = others;
             *self.group.lock() = Some(own);
+        }
+    }
+
+    /// Asks the known leader for its members. When it dies, those that were added meanwhile may be the only ones left.
+    async fn learn_members(&self) {
+        let Some(leader) = self.leader.lock().clone() else { return };
+        let Ok(NamedLeader { group, is_own_word: true, .. }) = self.who_leads(&leader).await else { return };
+        // Another group may have got the leader's address.
+        if self.group.lock().as_ref().is_some_and(|own| own.shares_member(&group)) {
+            self.addresses.on_members(&group.peers);
         }
     }
 

@@ -22,7 +22,7 @@ use bytes::{Buf, BytesMut};
 use handshakes::{Handshakes, Origin};
 use node::clock::monotonic_ms;
 use parking_lot::Mutex;
-use proto::ha::{HaProtocol, MAX_TRANSFER_BODY, MasterHandshake, SlaveHandshake, SlavePacket};
+use proto::ha::{HaProtocol, MAX_TRANSFER_BODY, SlaveHandshake, SlavePacket};
 use proto::{BrokerId, Decoded, Epoch, Millis, Offset};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::IoSlice;
@@ -278,10 +278,7 @@ impl SlaveLink {
 
     fn handshake(&self) -> Vec<u8> {
         let mut out = Vec::new();
-        let history = &self.set.history;
-        let max_offset = self.shared.store.max_offset();
-        MasterHandshake { max_offset, last_epoch: history.last_epoch(), entries: history.entries().to_vec() }
-            .encode(&mut out);
+        self.set.history.handshake(self.shared.store.max_offset()).encode(&mut out);
         out
     }
 
@@ -378,9 +375,12 @@ impl SlaveLink {
 
     /// Whether producers wait for this replica: it is in the SyncStateSet, or the set is too small to take messages.
     fn producers_wait_for(&self, slave: BrokerId) -> bool {
-        let published = &self.shared.published;
-        let required = published.required_replicas.borrow();
-        required.as_ref().is_some_and(|set| set.others.contains_key(&slave) || published.enough(set.committed).is_err())
+        let config = &self.shared.config;
+        let needed = config.acknowledgement.smallest_set(config.min_in_sync_replicas);
+        // With fixed roles producers get SLAVE_NOT_AVAILABLE at once.
+        let is_too_small = |members| config.fixed_role.is_none() && members < needed;
+        let required = self.shared.published.required_replicas.borrow();
+        required.as_ref().is_some_and(|set| set.others.contains_key(&slave) || is_too_small(set.committed))
     }
 
     /// Pauses, and then waits until the messages that producers have sent by now are confirmed. So few packets

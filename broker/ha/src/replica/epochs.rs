@@ -12,7 +12,7 @@
 //! Without the second entry the bytes of N+1 would pass as bytes of N. An old master that has other bytes of N would
 //! then keep them (KIP-279's double failover).
 
-use proto::ha::EpochEntry;
+use proto::ha::{EpochEntry, MasterHandshake};
 use proto::{Epoch, Offset};
 
 /// Entries whose epochs grow and whose start offsets never fall. The last epoch has no end yet.
@@ -62,6 +62,11 @@ impl EpochHistory {
 
     pub fn last(&self) -> Option<EpochEntry> {
         self.0.last().copied()
+    }
+
+    /// What a master with this history tells a slave that connects.
+    pub fn handshake(&self, max_offset: Offset) -> MasterHandshake {
+        MasterHandshake { max_offset, last_epoch: self.last_epoch(), entries: self.entries().to_vec() }
     }
 
     /// The newest epoch in the log, for elections. −1 if there is none, as in RocketMQ.

@@ -537,7 +537,8 @@ impl Master {
     /// topics, and would stop all messages.
     fn enough_stay(&self, now: Millis) -> bool {
         let stays = |id: &&BrokerId| !self.is_lost(now, **id) && !self.lacks_metadata(now, **id);
-        self.in_sync.committed().iter().filter(stays).count() >= self.config.min_in_sync_replicas
+        let needed = self.config.acknowledgement.smallest_set(self.config.min_in_sync_replicas);
+        self.in_sync.committed().iter().filter(stays).count() >= needed
     }
 
     /// Whether a member is disconnected or does not keep up with the log.

@@ -18,6 +18,9 @@ impl ReplicaEnvironment for Idle {
     fn own_end(&self) -> Offset {
         0
     }
+    fn lacks_lost_bytes(&self) -> bool {
+        false
+    }
     fn confirm_offset(&self) -> Offset {
         0
     }
