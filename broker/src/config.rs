@@ -158,7 +158,8 @@ pub struct Config {
     /// A replication packet holds at most this much of the log. A slave that is further behind gets larger ones. Unit:
     /// bytes.
     pub ha_transfer_batch_size: usize,
-    /// The master sends at most `maxHaTransferByteInSecond` to each replica that is far behind.
+    /// The master sends at most `maxHaTransferByteInSecond` to each replica that is far behind,
+    /// unless sends wait for it.
     pub ha_flow_control_enable: bool,
     /// Each replica that is more than 16 MiB behind copies at most this much of the log in a second, if
     /// `haFlowControlEnable=true`. It never catches up with producers that send more. Unit: bytes.
@@ -294,7 +295,7 @@ pub struct Config {
     /// expressions for the original topics. Push consumers get all their retries either way.
     pub filter_support_retry: bool,
     /// `mqadmin resetOffsetByTime` changes the offsets on the broker, and running consumers follow at once. With
-    /// `false` the consumers change them, after 10 s. Groups that broadcast always do.
+    /// `false` the consumers change them, after 10 s. Broadcasting consumers always do, so they must be connected.
     pub use_server_side_reset_offset: bool,
     /// The broker writes consumer offsets to disk at this interval. Unit: ms.
     pub flush_consumer_offset_interval: u64,

@@ -381,7 +381,7 @@ fn pass_on(broker: &Broker, policy: &CheckPolicy, due: &Due, batch: &mut Batch) 
     };
     let message = Record::decode(&record).map_err(|error| error.to_string());
     let message = message.and_then(|half| prepared(&half).map_err(|error| error.to_string()));
-    let passed = message.map_err(InternalAppendError::Illegal).and_then(|it| send_to_other_master(broker, it));
+    let passed = message.map_err(InternalAppendError::Illegal).and_then(|it| send_to_other_master(broker, it, None));
     let mut open = broker.transactions.open.lock();
     match passed {
         Ok(()) => _ = open.close(due.half_offset),

@@ -35,6 +35,11 @@ pub fn retry_topic(group: &str, topic: &str, version: RetryVersion) -> String {
     format!("{RETRY_PREFIX}{group}{separator}{topic}")
 }
 
+/// The inverse of [`retry_topic`]: the topic that `group` has popped. `None` if `retry` is no such topic of the group.
+pub fn popped_topic<'a>(group: &str, retry: &'a str) -> Option<&'a str> {
+    retry.strip_prefix(RETRY_PREFIX)?.strip_prefix(group)?.strip_prefix(['_', '+'])
+}
+
 /// The kind of topic from which a message was popped, as handles and info texts name it.
 pub fn mark(topic: &str) -> &'static str {
     match topic.strip_prefix(RETRY_PREFIX) {

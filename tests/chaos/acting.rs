@@ -16,7 +16,8 @@ const TIMERS: i64 = 5;
 
 /// Returns a broker of a set with this name and these keys.
 fn broker(cluster: &Cluster, name: &str, set: &str, keys: &[&str]) -> Node {
-    let all = ["enableSlaveActingMaster=true", "enableRemoteEscape=true", "messageDelayLevel=5s"];
+    let all =
+        ["enableSlaveActingMaster=true", "enableRemoteEscape=true", "enableRetryTopicV2=true", "messageDelayLevel=5s"];
     cluster.prepare_broker(name, set, &[keys, &all[..]].concat())
 }
 
@@ -33,19 +34,24 @@ fn delivered(broker: &str) -> Option<i64> {
     table["offsetTable"]["1"].as_i64()
 }
 
-/// Pops one message for an hour, and returns its queue offset.
-fn pop(broker: &str) -> i64 {
+/// Waits for a message, and pops it for `invisible_time` milliseconds.
+fn pop_for(broker: &str, invisible_time: i64) -> record::Record {
     let header = PopMessageRequest {
         consumer_group: "poppers".into(),
         topic: "orders".into(),
         max_msg_nums: 1,
-        invisible_time: 3_600_000,
+        invisible_time,
         ..Default::default()
     };
-    let offset = wait_for("a message is popped", TIMEOUT, || {
+    wait_for("a message is popped", TIMEOUT, || {
         let answer = wire::call(broker, Command::request(request::POP_MESSAGE).with_header(&header), TIMEOUT).ok()?;
-        Some(record::decode_all(&answer.body).ok()?.first()?.queue_offset)
-    });
+        record::decode_all(&answer.body).ok()?.pop()
+    })
+}
+
+/// Pops one message for an hour, and returns its queue offset.
+fn pop(broker: &str) -> i64 {
+    let offset = pop_for(broker, 3_600_000).queue_offset;
     wait_until("the broker has noted the pop", TIMEOUT, || popped(broker) > Some(offset));
     offset
 }
@@ -57,9 +63,13 @@ fn popped(broker: &str) -> Option<i64> {
     table["popTable"]["orders@poppers"]["0"]["next"].as_i64()
 }
 
-#[test]
-fn a_slave_delivers_to_another_master_and_gives_the_progress_back() {
-    let _turn = three_at_a_time();
+fn has_settings(slave: &str) -> bool {
+    let groups = wire::call(slave, Command::request(ALL_GROUPS), TIMEOUT).expect("an answer");
+    queries::knows_topic(slave, "orders") && String::from_utf8_lossy(&groups.body).contains(queries::TEST_GROUP)
+}
+
+/// Starts a master, its slave, and the master of another set. Both sets have the topic and the groups.
+fn two_sets() -> Cluster {
     let nameserver_keys = vec!["supportActingMaster=true".to_owned()];
     let spec = ClusterSpec { controllers: 0, brokers: 0, nameserver_keys, ..ClusterSpec::default() };
     let mut cluster = Cluster::prepare(&spec);
@@ -67,18 +77,48 @@ fn a_slave_delivers_to_another_master_and_gives_the_progress_back() {
     for (name, set, keys) in [
         ("master", BROKER_SET, &["brokerRole=SYNC_MASTER", "brokerId=0", "inSyncReplicas=2"][..]),
         ("slave", BROKER_SET, &["brokerRole=SLAVE", "brokerId=1"][..]),
-        ("other", "broker-b", &["brokerRole=ASYNC_MASTER", "brokerId=0"][..]),
+        ("other", "broker-b", &["brokerRole=ASYNC_MASTER", "autoCreateSubscriptionGroup=false"][..]),
     ] {
         cluster.brokers.push(broker(&cluster, name, set, keys));
         cluster.brokers.last_mut().expect("just added").start();
     }
-    let [master, slave, other] = [0, 1, 2].map(|it: usize| cluster.brokers[it].address.clone());
-    for address in [&master, &other] {
+    for address in [0, 2].map(|it: usize| &cluster.brokers[it].address) {
         assert_eq!(queries::create_topic(address, "orders", 1).expect("an answer").code, queries::OK);
         for group in ["readers", "poppers", queries::TEST_GROUP] {
             assert_eq!(queries::create_group(address, group).expect("an answer").code, queries::OK);
         }
     }
+    cluster
+}
+
+#[test]
+fn popped_messages_go_only_to_a_master_that_has_their_topic() {
+    let _turn = three_at_a_time();
+    let mut cluster = two_sets();
+    let mut unrelated = broker(&cluster, "unrelated", "broker-c", &["brokerRole=ASYNC_MASTER"]);
+    unrelated.start();
+    let [master, slave, other] = [0, 1, 2].map(|it: usize| cluster.brokers[it].address.clone());
+    for body in ["first", "second"] {
+        let request = queries::send_request("orders", 0, body.to_owned());
+        wait_until("the slave counts", TIMEOUT, || {
+            wire::call(&master, request.clone(), TIMEOUT).is_ok_and(|it| it.code == queries::OK)
+        });
+    }
+    wait_until("the slave has the topic and the groups", TIMEOUT, || has_settings(&slave));
+    cluster.brokers[0].kill();
+    // The masters that take them would take turns.
+    for _ in 0..2 {
+        let popped = pop_for(&slave, 1_000);
+        assert_eq!(pop_for(&other, 3_600_000).body, popped.body);
+    }
+    assert!(!queries::knows_topic(&unrelated.address, "%RETRY%poppers+orders"));
+}
+
+#[test]
+fn a_slave_delivers_to_another_master_and_gives_the_progress_back() {
+    let _turn = three_at_a_time();
+    let mut cluster = two_sets();
+    let [master, slave, other] = [0, 1, 2].map(|it: usize| cluster.brokers[it].address.clone());
     let send = |body: &str, properties: &str| {
         let request = queries::send_request("orders", 0, body.to_owned()).with_ext("i", properties);
         wire::call(&master, request, TIMEOUT).is_ok_and(|it| it.code == queries::OK)
@@ -87,10 +127,7 @@ fn a_slave_delivers_to_another_master_and_gives_the_progress_back() {
     assert!(send("second", "") && send("third", ""));
     assert_eq!(pop(&master), 0);
     wait_until("the slave knows of the pop", TIMEOUT, || popped(&slave) == Some(1));
-    wait_until("the slave has the topic and the groups", TIMEOUT, || {
-        let groups = wire::call(&slave, Command::request(ALL_GROUPS), TIMEOUT).expect("an answer");
-        queries::knows_topic(&slave, "orders") && String::from_utf8_lossy(&groups.body).contains(queries::TEST_GROUP)
-    });
+    wait_until("the slave has the topic and the groups", TIMEOUT, || has_settings(&slave));
     assert!(send("early delayed", "DELAY\u{1}1\u{2}") && send("early timer", "TIMER_DELAY_MS\u{1}1000\u{2}"));
     let early = BTreeSet::from(["early delayed", "early timer"].map(str::to_owned));
     wait_until("the slave knows what the master has delivered", TIMEOUT, || {

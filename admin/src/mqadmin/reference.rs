@@ -20,6 +20,7 @@ RocketMQ 5.5.0, with the same output. Baton's own commands and options say so.
   `deleteUser -c` and `deleteTopic -c` succeed without that set, and user and topic return with it. Check `clusterList`
   first, and repeat the command when the set is back. `listUser -c` and `listAcl -c` print a note if masters differ.
 - Lags and searches also lack a broker set whose replicas are all down, without a note.
+- Reset a group that broadcasts while all its members are connected. Otherwise only some of them are moved.
 - A reset or a skip does not move the retry topic of a group that pops. Name `%RETRY%GROUP_TOPIC` in a second command.
   With `enableRetryTopicV2=true` its name is `%RETRY%GROUP+TOPIC`.
 - The track of a message says `CONSUMED` if the group's offset has passed it. So it also says that of a popped message

@@ -9,6 +9,7 @@ use proto::body::TopicRouteData;
 use proto::code::{request, response};
 use proto::header::SendMessageRequest;
 use proto::message::{Message, sys_flag};
+use proto::pop::popped_topic;
 use proto::topic::{AUTO_CREATE_TOPIC_KEY_TOPIC, perm};
 use proto::{Command, MASTER_ID, properties};
 use std::collections::BTreeMap;
@@ -38,16 +39,25 @@ pub struct OtherMasters {
 }
 
 /// Appends a message that is due. A slave that acts for its master sends it to another master, and returns `None`.
-pub fn append_or_send(broker: &Broker, message: Message) -> Result<Option<InternalAppend>, InternalAppendError> {
+/// `popped_by` names the group if the message is for the retry topic of a pop.
+pub fn append_or_send(
+    broker: &Broker,
+    message: Message,
+    popped_by: Option<&str>,
+) -> Result<Option<InternalAppend>, InternalAppendError> {
     match broker.is_acting_master() {
-        true => send_to_other_master(broker, as_sent(message)).map(|()| None),
+        true => send_to_other_master(broker, as_sent(message), popped_by).map(|()| None),
         false => broker.put(message).map(Some),
     }
 }
 
 /// Sends a message to another master, and blocks the thread until that one has it.
-pub fn send_to_other_master(broker: &Broker, message: Message) -> Result<(), InternalAppendError> {
-    let sending = send(broker, message);
+pub fn send_to_other_master(
+    broker: &Broker,
+    message: Message,
+    popped_by: Option<&str>,
+) -> Result<(), InternalAppendError> {
+    let sending = send(broker, message, popped_by);
     tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(sending))
 }
 
@@ -60,14 +70,16 @@ fn as_sent(message: Message) -> Message {
     Message { properties, sys_flag: message.sys_flag & !sys_flag::TRANSACTION_MASK, ..message }
 }
 
-async fn send(broker: &Broker, message: Message) -> Result<(), InternalAppendError> {
-    let masters = masters(broker, &message.topic).await?;
+async fn send(broker: &Broker, message: Message, popped_by: Option<&str>) -> Result<(), InternalAppendError> {
+    // Consumers pop a retry topic only on brokers that have the topic itself.
+    let topic = popped_by.and_then(|group| popped_topic(group, &message.topic)).unwrap_or(&message.topic);
+    let masters = masters(broker, topic).await?;
     let turn = broker.other_masters.turn.fetch_add(1, Ordering::Relaxed);
     let Some(master) = masters.get(turn % masters.len().max(1)) else {
-        let why = format!("no other broker set takes messages of the topic {}", message.topic);
+        let why = format!("no other broker set takes messages of the topic {topic}");
         return Err(InternalAppendError::NotNow(why));
     };
-    let answer = broker.peers.call(master, command(broker, &message), TIMEOUT).await;
+    let answer = broker.peers.call(master, command(broker, &message, popped_by), TIMEOUT).await;
     let failed = match answer {
         Ok(answer) => match answer.code {
             // Only a master that nobody replaces says that it has no slave. After FLUSH_SLAVE_TIMEOUT a successor may
@@ -78,12 +90,14 @@ async fn send(broker: &Broker, message: Message) -> Result<(), InternalAppendErr
         },
         Err(error) => error.to_string(),
     };
-    broker.other_masters.known.lock().remove(&message.topic);
+    broker.other_masters.known.lock().remove(topic);
     Err(InternalAppendError::NotNow(failed))
 }
 
-fn command(broker: &Broker, message: &Message) -> Command {
-    let group = properties::get(&message.properties, properties::PRODUCER_GROUP).map(str::to_owned);
+fn command(broker: &Broker, message: &Message, popped_by: Option<&str>) -> Command {
+    // The other master needs the group to tell it from the topic in the name of a retry topic.
+    let group =
+        popped_by.or_else(|| properties::get(&message.properties, properties::PRODUCER_GROUP)).map(str::to_owned);
     let own_group = || format!("InnerProducerGroup_{}_{}", broker.config.broker_name, broker.config.broker_id);
     let header = SendMessageRequest {
         producer_group: group.unwrap_or_else(own_group),
@@ -98,7 +112,7 @@ fn command(broker: &Broker, message: &Message) -> Command {
         properties: Some(message.properties.clone()),
         reconsume_times: Some(message.reconsume_times),
         unit_mode: Some(false),
-        // The other master would take a pop's retry topic for that of another group, and make a dead letter.
+        // RocketMQ's master would take a pop's retry topic for that of another group, and make a dead letter.
         max_reconsume_times: Some(i32::MAX),
         batch: Some(false),
         broker_name: None,
@@ -107,7 +121,7 @@ fn command(broker: &Broker, message: &Message) -> Command {
 }
 
 /// The addresses of other masters that take messages of this topic.
-async fn masters(broker: &Broker, topic: &Arc<str>) -> Result<Arc<[String]>, InternalAppendError> {
+async fn masters(broker: &Broker, topic: &str) -> Result<Arc<[String]>, InternalAppendError> {
     let known = broker.other_masters.known.lock().get(topic).cloned();
     if let Some((_, masters)) = known.filter(|it| it.0.elapsed() < FRESH) {
         return Ok(masters);
@@ -119,7 +133,7 @@ async fn masters(broker: &Broker, topic: &Arc<str>) -> Result<Arc<[String]>, Int
     if known.len() >= MOST {
         known.clear();
     }
-    known.insert(topic.clone(), (Instant::now(), masters.clone()));
+    known.insert(topic.into(), (Instant::now(), masters.clone()));
     Ok(masters)
 }
 

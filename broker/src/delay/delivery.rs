@@ -43,7 +43,7 @@ pub fn deliver(broker: &Broker, waiting: &Record<'_>) -> Result<Option<InternalA
         Ok(message) => message,
         Err(error) => return skip(error.to_string()),
     };
-    match append_or_send(broker, in_present_queue(broker, message)) {
+    match append_or_send(broker, in_present_queue(broker, message), None) {
         Ok(put) => Ok(put),
         Err(InternalAppendError::Illegal(why)) => skip(why),
         Err(not_now) => Err(not_now),

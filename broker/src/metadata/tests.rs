@@ -259,3 +259,20 @@ async fn damaged_tables_are_taken_from_the_master_and_never_given_away() {
     assert!(!older.is_lost() && older.is_from_backup(), "the controllers hear of it");
     assert!(older.settings().topics.get("T").is_some(), "the backup has the last change");
 }
+
+#[tokio::test]
+async fn users_that_a_promotion_creates_are_on_disk() {
+    let (old, folder) = (Replica::new(), tempfile::tempdir().expect("temp dir"));
+    let init_authentication_user = r#"{"username":"root","password":"secret"}"#.into();
+    let config = Config { authentication_enabled: true, init_authentication_user, ..Config::default() };
+    let new = Replica { metadata: Metadata::open(&config, folder.path()).expect("opened"), folder };
+    let is_saved =
+        || std::fs::read_to_string(new.folder.path().join("config/users.json")).is_ok_and(|it| it.contains("root"));
+    old.metadata.become_master(1).await.expect("running");
+    new.metadata.follow(1).await.expect("running");
+    new.sync(&old, NOTHING).await.expect("everything");
+    assert!(!is_saved(), "a slave has the users of its master");
+    new.metadata.become_master(2).await.expect("running");
+    new.metadata.change(put("T")).await.expect("written after the promotion");
+    assert!(is_saved());
+}

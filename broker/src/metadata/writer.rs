@@ -229,8 +229,8 @@ impl MetadataWriter {
         offsets: &Mutex<OffsetTable>,
         versions: &watch::Sender<SyncVersion>,
     ) -> SyncVersion {
-        let (next, _) = self.with_system_settings(epoch);
-        let touched = self.owned.become_master(epoch, next, wall_ms());
+        let (next, created) = self.with_system_settings(epoch);
+        let touched = self.owned.become_master(epoch, next, wall_ms()).and(created);
         self.publish(published, versions, offsets);
         let version = *versions.borrow();
         if let Err(error) = self.save(&published.load_full(), touched) {

@@ -148,7 +148,7 @@ async fn ensure_topic(
         false => retry_topics(broker, group, topic).swap_remove(0),
     };
     if !broker.is_master() {
-        // Another master takes the copy if it has the topic.
+        // The master that takes the copy creates the retry topic.
         return Ok(Some((retry, 0)));
     }
     let known = {
@@ -184,7 +184,7 @@ fn copy(broker: &Broker, due: &DueMessage, retry: RetryQueue) -> Result<Option<I
     broker.pops.copies.lock().spend(record.as_deref().map_or(0, <[u8]>::len));
     let record = record.as_deref().and_then(|it| Record::decode(it).ok());
     let Some(message) = record.map(|it| retried(&it, due, retry, queue_id, broker.store_host)) else { return Ok(None) };
-    match append_or_send(broker, message) {
+    match append_or_send(broker, message, Some(&due.queue.group)) {
         Ok(put) => Ok(put),
         Err(InternalAppendError::Illegal(why)) => {
             let offset = due.offset;

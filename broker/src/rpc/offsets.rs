@@ -46,7 +46,8 @@ async fn begin(broker: &Arc<Broker>, from: IpAddr, request: QueryConsumerOffsetR
     if let Some(at) = new_groups::subscribed_at(broker, group, topic).filter(|_| broker.is_master()) {
         new_groups::begin(broker, group, topic, at).await;
     }
-    // Another consumer of the group may have committed meanwhile.
+    // Another consumer of the group may have committed meanwhile, or be half way through the queues.
+    let _beginning = broker.new_groups.lock();
     let offset = broker.metadata.offsets().get(group, topic, *queue_id).unwrap_or(first);
     Ok(success().with_header(&OffsetResponse { offset }))
 }

@@ -5,6 +5,7 @@
 //! sends of its connection wait too.
 
 mod message;
+mod pop_retry;
 
 use super::clients::may_create;
 use super::{check_set, header, not_master, refuse, topic_missing, with_send_fields};
@@ -38,6 +39,8 @@ struct Send {
     /// The topic that the message goes to: the header's, or a dead-letter topic.
     topic: String,
     dead_letter: bool,
+    /// See [`pop_retry`].
+    is_pop_retry: bool,
 }
 
 /// What has to exist before the message can be appended.
@@ -103,13 +106,19 @@ impl Send {
             let address = &broker.address;
             return Err(refuse(response::NO_PERMISSION, format!("the broker[{address}] sending message is forbidden")));
         }
-        topic::validate_topic(&send.topic).map_err(|error| refuse(response::INVALID_PARAMETER, error.to_string()))?;
+        let is_pop_retry = pop_retry::is_pop_retry(broker, &send)?;
+        // With `enableRetryTopicV2` the retry topic of a pop has a `+` in its name.
+        if let Err(error) = topic::validate_topic(&send.topic)
+            && !is_pop_retry
+        {
+            return Err(refuse(response::INVALID_PARAMETER, error.to_string()));
+        }
         if !topic::is_send_allowed(&send.topic) {
             let remark = format!("Sending message to topic[{}] is forbidden.", send.topic);
             return Err(refuse(response::NO_PERMISSION, remark));
         }
         let topic = send.topic.clone();
-        Send { request, header: send, topic, dead_letter: false }.routed(broker)
+        Send { request, header: send, topic, dead_letter: false, is_pop_retry }.routed(broker)
     }
 
     fn body(&self) -> &bytes::Bytes {
@@ -121,6 +130,9 @@ impl Send {
         let Some(group) = self.header.topic.strip_prefix(topic::RETRY_PREFIX) else { return Ok(self) };
         if self.header.batch == Some(true) {
             return Err(refuse(response::MESSAGE_ILLEGAL, "batch request does not support retry group"));
+        }
+        if self.is_pop_retry {
+            return Ok(self);
         }
         let settings = broker.metadata.settings();
         let known = settings.groups.get(group);
@@ -154,7 +166,8 @@ impl Send {
         // With an old route a producer of another cluster may come here, and its consumers never do. Where the topic
         // exists, the name does not count: Java's asynchronous retry keeps that of the set which it has tried first.
         check_set(broker, header.broker_name.as_deref().unwrap_or_default(), response::SERVICE_NOT_AVAILABLE)?;
-        match topic::group_of(&self.topic) {
+        let group = if self.is_pop_retry { Some(&*header.producer_group) } else { topic::group_of(&self.topic) };
+        match group {
             Some(group) => {
                 let may_be_new = broker.live().auto_create_subscription_group && topic::validate_group(group).is_ok();
                 if may_be_new && settings.groups.get(group).is_none() {

@@ -264,6 +264,8 @@ async fn resume_check(broker: &Broker, request: &ResumeCheckHalfMessageRequest) 
         let record = record_to_copy(broker, at)?;
         let record = record.as_deref().and_then(|it| Record::decode(it).ok());
         let record = record.filter(|it| it.topic == TRANS_CHECK_MAX_TIME_TOPIC).ok_or_else(missing)?;
+        // A damaged body would get a new, valid checksum.
+        broker.store.intact_record_at(at).map_err(|error| failed(error.to_string()))?.ok_or_else(missing)?;
         (resumed(&record), given_up_at(&record))
     };
     let replaced = claim_replaced(broker, half_offset).await.map_err(|why| failed(why.into()))?;

@@ -696,3 +696,11 @@
     - file: node/src/remoting/server/task.rs
       sound: "self.unread.is_some()"
       faulty: "false"
+
+- name: PromotionSavesNoUsers
+  what: users that a promotion creates are lost at the next restart
+  test: metadata::tests::users_that_a_promotion_creates_are_on_disk
+  edits:
+    - file: broker/src/metadata/writer.rs
+      sound: "self.owned.become_master(epoch, next, wall_ms()).and(created)"
+      faulty: "self.owned.become_master(epoch, next, wall_ms())"

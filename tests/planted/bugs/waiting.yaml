@@ -508,3 +508,27 @@
     - file: broker/src/timers/schedule.rs
       sound: 'std::mem::take(&mut self.ended).only_recalls()'
       faulty: 'std::mem::take(&mut self.ended)'
+
+- name: PopRetryEscapesToAnySet
+  what: an acting slave sends a popped message to a set where nobody pops its topic
+  test: acting::popped_messages_go_only_to_a_master_that_has_their_topic
+  edits:
+    - file: broker/src/acting/other_masters.rs
+      sound: "popped_topic(group, &message.topic)"
+      faulty: "None"
+
+- name: PopRetryTopicIsTakenForGroup
+  what: a master that creates no groups refuses the popped messages of an acting slave
+  test: acting::popped_messages_go_only_to_a_master_that_has_their_topic
+  edits:
+    - file: broker/src/rpc/send/pop_retry.rs
+      sound: "group_of(retry).is_some_and(is_group)"
+      faulty: "true"
+
+- name: PopRetryOfOtherVersionIsTaken
+  what: a master takes a popped message into a retry topic that its pops do not read
+  test: rpc::tests::pop::a_popped_message_of_another_set_is_taken_only_where_its_group_will_find_it
+  edits:
+    - file: broker/src/rpc/send/pop_retry.rs
+      sound: "retry_topics(broker, group, popped).contains(retry)"
+      faulty: "true"

@@ -174,5 +174,6 @@ impl Pop {
 /// Whether the group has not finished all messages of a light queue. This costs less than to pop it in vain.
 fn has_unfinished(broker: &Broker, queue: &str, group: &str) -> bool {
     let Some((_, end)) = broker.store.queue_bounds(queue, light_queue::QUEUE_ID) else { return false };
-    broker.metadata.offsets().get(group, queue, light_queue::QUEUE_ID).is_none_or(|it| it < end)
+    // A pop moves an offset back that is beyond the end.
+    broker.metadata.offsets().get(group, queue, light_queue::QUEUE_ID) != Some(end)
 }

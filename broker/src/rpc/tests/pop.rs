@@ -596,3 +596,20 @@ async fn messages_that_exceed_the_budget_for_copies_come_again_later() {
     }
     broker.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_popped_message_of_another_set_is_taken_only_where_its_group_will_find_it() {
+    let broker = Fixture::start().await;
+    assert_eq!(broker.send("T", 0, "creates the topic").await.code, response::SUCCESS);
+    for (topic, code) in [
+        ("%RETRY%CG_T", response::SUCCESS),
+        ("%RETRY%CG_deleted", response::TOPIC_NOT_EXIST),
+        ("%RETRY%CG+T", response::TOPIC_NOT_EXIST),
+        ("%RETRY%CG+%RETRY%CG_T", response::INVALID_PARAMETER),
+    ] {
+        let header = SendMessageRequest { producer_group: "CG".into(), topic: topic.into(), ..Default::default() };
+        let send = Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("again");
+        assert_eq!(broker.call(send).await.code, code, "{topic}");
+    }
+    broker.stop().await;
+}
