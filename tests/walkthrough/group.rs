@@ -14,8 +14,8 @@ use std::time::Duration;
 const LIST: &str = "mqadmin listControllers -a \"$CONTROLLERS\"";
 /// What `force-new-cluster` and `restore` ask a person to type.
 const SENTENCE: &str = "<<< 'the other controllers are gone'";
-const START_BROKER: &str = "mqbroker -c broker.conf >> broker.log 2>&1 & echo $! > broker.pid";
-const STOP_BROKER: &str = "kill $(cat broker.pid); wait $(cat broker.pid)";
+pub const START_BROKER: &str = "mqbroker -c broker.conf >> broker.log 2>&1 & echo $! > broker.pid";
+pub const STOP_BROKER: &str = "kill $(cat broker.pid); wait $(cat broker.pid)";
 
 /// The cluster of the README. Machine `i` has the controller `n{i}`.
 struct Scene {
@@ -59,7 +59,7 @@ fn brokers_can_be_led_to_new_controllers_at_other_addresses() {
 }
 
 /// Returns the commands that a text quotes with their options.
-fn steps(text: &str) -> impl Iterator<Item = &str> {
+pub fn steps(text: &str) -> impl Iterator<Item = &str> {
     let quoted = text.lines().filter(|it| !it.starts_with("```")).flat_map(|it| it.split('`').skip(1).step_by(2));
     quoted.filter(|it| it.starts_with("mq") && it.contains(" -"))
 }

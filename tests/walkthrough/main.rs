@@ -7,6 +7,7 @@ mod forms;
 mod group;
 mod moves;
 mod one_machine;
+mod procedures;
 mod security;
 mod terminal;
 

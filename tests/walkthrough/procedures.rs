@@ -1,0 +1,117 @@
+//! Follows those procedures of docs/DEPLOYMENT.md whose steps are sentences, on the cluster of the README.
+
+use crate::group::{START_BROKER, STOP_BROKER, steps};
+use crate::terminal::Terminal;
+use crate::{DEPLOYMENT, IN_SYNC, Pages, cluster, is_in_sync, machine_of};
+use baton_tests::one_at_a_time;
+
+struct Scene {
+    pages: Pages,
+    machines: Vec<Terminal>,
+}
+
+#[test]
+fn the_procedures_can_be_followed_as_they_stand() {
+    let _turn = one_at_a_time();
+    let folder = tempfile::Builder::new().prefix("baton-procedures-").tempdir().expect("temporary folder");
+    let mut pages = Pages::new();
+    let mut scene = Scene { machines: cluster(&mut pages, folder.path()), pages };
+    scene.machines[0].until(IN_SYNC, |said| (1..=3).all(|id| is_in_sync(said, id)));
+    scene.change_keys();
+    scene.allow_a_removed_replica();
+    scene.write_a_lost_identity();
+    scene.accept_a_lost_log();
+    scene.restore_a_backup();
+    scene.remove_a_nameserver();
+    let left: Vec<_> = steps(procedures()).filter(|it| !scene.pages.typed.iter().any(|typed| typed == it)).collect();
+    assert!(left.is_empty(), "the page has more commands in its text than this test types: {left:?}");
+}
+
+fn procedures() -> &'static str {
+    DEPLOYMENT.split("\n## ").find(|it| it.starts_with("Procedures\n")).expect("the heading")
+}
+
+impl Scene {
+    /// Returns the first text in backticks that has these words.
+    fn quoted(&mut self, words: &str) -> String {
+        let mut all = procedures().lines().flat_map(|it| it.split('`').skip(1).step_by(2));
+        let found = all.find(|it| it.contains(words)).unwrap_or_else(|| panic!("the page does not quote `{words}`"));
+        self.pages.typed.push(found.to_owned());
+        found.replace("CLUSTER", "baton")
+    }
+
+    /// Stops a replica, types `lines` on its machine, and starts it. Returns its machine when it is in sync again.
+    fn while_stopped(&mut self, id: i64, lines: &str) -> usize {
+        assert!(START_BROKER.starts_with(&self.quoted("mqbroker -c")));
+        let at = machine_of(&self.machines[0].types(IN_SYNC), id);
+        let machine = &mut self.machines[at];
+        machine.types(STOP_BROKER);
+        machine.until(IN_SYNC, |said| !is_in_sync(said, id));
+        machine.types(&format!("{lines}\n{START_BROKER}"));
+        machine.until(IN_SYNC, |said| (1..=3).all(|id| is_in_sync(said, id)));
+        at
+    }
+
+    fn change_keys(&mut self) {
+        let full_disk = self.quoted("diskSpaceWarningLevelRatio=");
+        let change = self.quoted("-k KEY").replace("KEY -v VALUE", &full_disk.replace('=', " -v "));
+        for command in [change, self.quoted("-k fileReservedTime")] {
+            self.machines[0].types(&command);
+        }
+        for machine in &mut self.machines {
+            let file = machine.types("cat broker.conf");
+            assert!(file.contains(&full_disk) && file.contains("fileReservedTime=168"), "{file}");
+        }
+    }
+
+    fn allow_a_removed_replica(&mut self) {
+        let add = self.quoted("addBroker -a");
+        self.while_stopped(1, &format!("{}\n{add}", add.replace("addBroker", "removeBroker")));
+    }
+
+    fn write_a_lost_identity(&mut self) {
+        let identity = self.quoted("#ID").replace("BROKERNAME", "broker-a").replace("ID", "2");
+        self.while_stopped(2, &format!("rm broker/brokerIdentity\necho '{identity}' > broker/brokerIdentity"));
+    }
+
+    fn accept_a_lost_log(&mut self) {
+        let (marker, status) = (self.quoted("acceptCommitLog"), self.quoted("haStatus"));
+        let at = self.while_stopped(3, &format!("rm -r broker/commitlog\ntouch broker/{marker}"));
+        self.machines[0].until(&status, |said| said.contains(&format!("127.0.0.{}:", at + 1)));
+    }
+
+    /// All three stores are lost. The backup is of the replica that has copied its log again.
+    fn restore_a_backup(&mut self) {
+        let (copy, explain) = (self.quoted("cp -a"), self.quoted("mqadmin explain"));
+        let at = self.while_stopped(3, &format!("{copy} broker backup"));
+        for machine in &mut self.machines {
+            machine.types("kill -9 $(cat broker.pid); wait $(cat broker.pid) || true\nrm -r broker");
+        }
+        let machine = &mut self.machines[at];
+        machine.types(&format!("mv backup broker\n{START_BROKER}"));
+        let explain = format!("{explain} -a \"$CONTROLLERS\" -b broker-a");
+        let advice = |said: &str| said.split('`').find(|it| it.contains("--unclean")).map(str::to_owned);
+        let said = machine.until(&explain, |said| advice(said).is_some());
+        machine.types(&advice(&said).expect("as above").replace("CONTROLLERS", "\"$CONTROLLERS\""));
+        machine.until("mqadmin consumeMessage -t orders", |said| said.contains("BODY: first message"));
+        for other in (0..3).filter(|it| *it != at) {
+            self.machines[other].types(START_BROKER);
+        }
+        self.machines[0].until(IN_SYNC, |said| (3..=5).all(|id| is_in_sync(said, id)));
+        for id in [1, 2] {
+            self.machines[0].types(&format!("mqadmin removeBroker -a \"$CONTROLLERS\" -b broker-a -i {id}"));
+        }
+        let cut = self.quoted("truncatedMessages -c");
+        self.machines[0].types(&cut);
+    }
+
+    fn remove_a_nameserver(&mut self) {
+        let removed = self.pages.here("10.0.0.3:9876");
+        let list = format!("command mqadmin clusterList -n {removed} || true");
+        self.machines[0].until(&list, |said| said.matches("broker-a ").count() == 3);
+        for machine in &mut self.machines {
+            machine.types(&format!("sed -i 's/;{removed}//' broker.conf\nkill -HUP $(cat broker.pid)"));
+        }
+        self.machines[0].until(&list, |said| !said.contains("broker-a "));
+    }
+}
