@@ -40,7 +40,7 @@ fn read_all(cluster: &Cluster, topic: &str, queue: i32) -> Vec<Record> {
 
 #[test]
 fn a_send_to_a_slave_is_stored_once_as_the_clients() {
-    let _turn = one_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let mut connection = open(&cluster.brokers[a_slave(&cluster)]);
@@ -56,7 +56,7 @@ fn a_send_to_a_slave_is_stored_once_as_the_clients() {
 /// The master would close the connection at such a frame, and with it end the sends of all the slave's clients.
 #[test]
 fn a_slave_refuses_what_would_not_fit_a_frame_when_it_is_passed_on() {
-    let _turn = one_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 1);
     let large = queries::send_request("orders", 0, vec![0; MAX_FRAME - 1_000]);
@@ -261,7 +261,7 @@ fn two_elections_in_a_row_lose_and_repeat_nothing_that_waits() {
 /// The master must get every form of request as the client sent it.
 #[test]
 fn batches_old_names_and_one_way_sends_are_passed_on_as_they_are() {
-    let _turn = one_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 3);
     let mut connection = open(&cluster.brokers[a_slave(&cluster)]);
@@ -380,7 +380,7 @@ fn a_slave_that_is_cut_off_says_that_it_does_not_know() {
 
 #[test]
 fn what_a_client_asked_before_it_went_away_is_not_appended_when_a_master_comes() {
-    let _turn = one_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default().broker_key("forwardHoldMillis=60000"));
     cluster.create_topic("orders", 1);
     let slave = without_master(&mut cluster);
@@ -407,7 +407,7 @@ fn what_a_client_asked_before_it_went_away_is_not_appended_when_a_master_comes()
 
 #[test]
 fn what_was_passed_on_once_is_not_passed_on_again() {
-    let _turn = one_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 1);
     let epoch = cluster.wait_whole().master_epoch;
@@ -466,7 +466,7 @@ fn without_a_master_an_old_client_gets_the_slaves_copy_of_its_offset() {
 /// Consumers' requests are forwarded, too: committed offsets, locks, and the ends of queues.
 #[test]
 fn a_slave_asks_the_master_about_progress_locks_and_ends() {
-    let _turn = one_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 1);
     let (master, slave) = (cluster.wait_master(), a_slave(&cluster));

@@ -2,13 +2,12 @@
 
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
 use baton_tests::{
-    Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, http, one_at_a_time, queries, three_at_a_time,
-    wait_until, wire,
+    Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, http, queries, three_at_a_time, wait_until, wire,
 };
 
 #[test]
 fn a_set_of_any_size_fails_over_until_one_replica_is_left() {
-    let _turn = one_at_a_time();
+    let _turn = three_at_a_time();
     for replicas in [1, 2, 3, 5] {
         println!("a set of {replicas}");
         let mut cluster = Cluster::start(ClusterSpec { brokers: replicas, ..ClusterSpec::default() });
@@ -39,7 +38,7 @@ fn a_set_of_any_size_fails_over_until_one_replica_is_left() {
 /// The learner starts first, and is the only replica that always lives.
 #[test]
 fn a_learner_never_counts_and_never_becomes_master() {
-    let _turn = one_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec::default());
     let config = std::fs::read_to_string(cluster.brokers[0].config()).expect("its configuration");
     std::fs::write(cluster.brokers[0].config(), format!("{config}asyncLearner=true\n")).expect("its configuration");

@@ -43,7 +43,7 @@ fn cut(signed: &Request, code: i32, name: &str) -> Request {
 
 #[test]
 fn an_overheard_heartbeat_of_rocketmqs_becomes_nothing_else() {
-    let _turn = one_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = Cluster::start(with_the_secret());
     let before = cluster.wait_whole();
     let leader = &cluster.controllers[cluster.wait_leader()].address;
@@ -162,7 +162,7 @@ fn a_slave_forwards_few_large_requests_that_wait() {
 
 #[test]
 fn a_signed_request_cannot_be_passed_on_to_a_process_that_it_was_not_meant_for() {
-    let _turn = one_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = Cluster::start(with_the_secret());
     write_tools(cluster.folder());
     let target = &cluster.controllers[0].address;
@@ -206,7 +206,7 @@ fn received(mut stream: TcpStream) -> Vec<u8> {
 
 #[test]
 fn nobody_acknowledges_in_the_name_of_a_slave_without_the_secret() {
-    let _turn = one_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(with_the_secret());
     cluster.create_topic("orders", 2);
     let load = Load::start(cluster.nameserver(), "orders", 2);
@@ -232,7 +232,7 @@ fn nobody_acknowledges_in_the_name_of_a_slave_without_the_secret() {
 
 #[test]
 fn a_program_at_the_address_of_a_dead_master_erases_no_messages() {
-    let _turn = one_at_a_time();
+    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, ..with_the_secret() });
     cluster.create_topic("orders", 1);
     let load = Load::start(cluster.nameserver(), "orders", 1);
@@ -257,7 +257,7 @@ fn a_program_at_the_address_of_a_dead_master_erases_no_messages() {
 
 #[test]
 fn without_a_secret_a_slave_comes_from_where_the_controllers_know_it() {
-    let _turn = one_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec::default());
     let before = cluster.wait_whole();
     let port = cluster.brokers[cluster.wait_master()].replication_address();
@@ -287,7 +287,7 @@ fn silent_connections_to_the_replication_port_end_and_keep_no_slave_out() {
 
 #[test]
 fn a_nameserver_with_the_secret_believes_its_brokers_only() {
-    let _turn = one_at_a_time();
+    let _turn = three_at_a_time();
     let cluster = Cluster::start(with_the_secret());
     cluster.create_topic("orders", 2);
     let nameserver = cluster.nameserver();
@@ -318,7 +318,7 @@ fn a_nameserver_with_the_secret_believes_its_brokers_only() {
 /// Only the test itself reaches processes on its own network.
 #[test]
 fn a_start_that_others_can_reach_without_a_secret_says_what_is_open() {
-    let _turn = one_at_a_time();
+    let _turn = three_at_a_time();
     let each_warns = |times: usize, spec: ClusterSpec| {
         let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, brokers: 1, ..spec });
         cluster.launch_all();

@@ -11,7 +11,13 @@ use std::time::Duration;
 const VERSION: &str = "5.5.0";
 
 /// The JVMs of the tests run for seconds, and share few cores. These options save processor time at their start.
-const QUICK_START: [&str; 3] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"];
+const QUICK_START: [&str; 5] = [
+    "-XX:TieredStopAtLevel=1",
+    "-XX:+UseSerialGC",
+    "-XX:-UsePerfData",
+    "-XX:+UnlockDiagnosticVMOptions",
+    "-XX:-BytecodeVerificationRemote",
+];
 
 /// What RocketMQ's servers need from a JDK 17, with little memory. With TLS each start would search for RSA keys, which
 /// takes a random number of seconds.

@@ -60,13 +60,14 @@ pub fn three_at_a_time() -> MutexGuard<'static, ()> {
 
 /// Calls `ask` until it returns an answer. Returns `None` after `within`.
 pub fn ask_within<T>(within: Duration, mut ask: impl FnMut() -> Option<T>) -> Option<T> {
-    let deadline = Instant::now() + within;
+    let began = Instant::now();
     loop {
         let answer = ask();
-        if answer.is_some() || Instant::now() >= deadline {
+        if answer.is_some() || began.elapsed() >= within {
             return answer;
         }
-        std::thread::sleep(Duration::from_millis(10));
+        // Questions take processor time from the servers. So a long wait asks less often, and lasts 5 % longer at most.
+        std::thread::sleep((began.elapsed() / 20).clamp(Duration::from_millis(10), Duration::from_millis(100)));
     }
 }
 

@@ -39,6 +39,8 @@ public class AccessControl {
             messages.forEach(it -> consumed.add(new String(it.getBody())));
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
         });
+        consumer.setPollNameServerInterval(500);
+        consumer.setHeartbeatBrokerInterval(1000);
         consumer.start();
         await(consumed, MESSAGES);
 
@@ -54,6 +56,7 @@ public class AccessControl {
         DefaultMQProducer producer = new DefaultMQProducer(group, hook);
         producer.setInstanceName(group);
         producer.setNamesrvAddr(nameservers);
+        producer.setPollNameServerInterval(500);
         producer.start();
         return producer;
     }
