@@ -53,10 +53,25 @@ impl RouteTable {
         Some(TopicRouteData {
             broker_datas,
             filter_server_table: filter_servers.collect(),
-            queue_datas: queues.iter().filter(|it| is_shown(&it.broker_name)).cloned().collect(),
+            queue_datas: queues
+                .iter()
+                .filter(|it| is_shown(&it.broker_name))
+                .map(|it| self.shown(it, queues))
+                .collect(),
             topic_queue_mapping_by_broker: self.mappings.get(topic).filter(|it| !it.is_empty()).cloned(),
             ..Default::default()
         })
+    }
+
+    /// The queues of one broker set as a route has them. An alias is another way to write to its set, so it is writable
+    /// only while the set is. The slave behind it knows neither its master's `brokerPermission` nor `wipeWritePerm`.
+    fn shown(&self, queues: &QueueData, of_topic: &Queues) -> QueueData {
+        let behind_alias = self.sets.get(&queues.broker_name).and_then(|it| it.alias_of.as_ref());
+        // Such a set is read-only just because it has no master, and that is when producers need its aliases.
+        let has_acting_master = |it: &BrokerSet| it.enable_acting_master && !it.addresses.contains_key(&MASTER_ID);
+        let behind_alias = behind_alias.filter(|it| !self.sets.get(*it).is_some_and(has_acting_master));
+        let withheld = behind_alias.and_then(|it| of_topic.get(it)).map_or(0, |it| !it.perm & PERM_WRITE);
+        QueueData { perm: queues.perm & !withheld, ..queues.clone() }
     }
 
     /// The route of a retry topic that does not exist yet: every broker set, with one queue each.
@@ -191,9 +206,8 @@ impl RouteTable {
     }
 
     /// WIPE_WRITE_PERM_OF_BROKER: returns how many topics the set has. The change lasts until the set registers with a
-    /// new version. It includes the set's aliases, which are other ways to write to it.
+    /// new version. Routes apply it to the set's aliases, too.
     pub(crate) fn wipe_write_permission(&mut self, broker_set: &str) -> i32 {
-        self.each_queue_of(&self.aliases_of(broker_set), |it| it.perm &= !PERM_WRITE);
         self.each_queue_of(&[broker_set.to_owned()].into(), |it| it.perm &= !PERM_WRITE)
     }
 

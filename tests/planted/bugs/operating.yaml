@@ -704,3 +704,11 @@
     - file: broker/src/metadata/writer.rs
       sound: "self.owned.become_master(epoch, next, wall_ms()).and(created)"
       faulty: "self.owned.become_master(epoch, next, wall_ms())"
+
+- name: AliasOfReadOnlySetTakesSends
+  what: producers go on sending through the aliases of a set that an operator has made read-only
+  test: route::tests::scripts::an_alias_is_writable_only_while_its_set_is
+  edits:
+    - file: namesrv/src/route/lookup.rs
+      sound: queues.perm & !withheld
+      faulty: queues.perm
