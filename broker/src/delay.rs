@@ -144,7 +144,8 @@ async fn scan_levels(broker: &Broker, mastership: &mut Mastership) -> Duration {
         offsets.delivered(level, offset);
         mastership.delivered.insert(level);
     }
-    if batch.failed { RETRY } else { batch.wait.map_or(SCAN_INTERVAL, |it| it.min(SCAN_INTERVAL)) }
+    let longest = if batch.failed { RETRY } else { SCAN_INTERVAL };
+    batch.wait.map_or(longest, |it| it.min(longest))
 }
 
 /// Appends the due messages of one level, in the order of its queue.

@@ -35,6 +35,7 @@ use proto::topic::TIMER_TOPIC;
 use proto::{Epoch, Offset, properties};
 use schedule::{Progress, Schedule};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -236,26 +237,40 @@ fn pause(broker: &Broker, reading: &Reading) -> Duration {
     due.unwrap_or(longest).min(longest)
 }
 
-/// Reads a part of the queue. Returns whether it came to where the queue ended when the call began.
+/// Reads a part of the queue's new entries, and a part of those that are to be read again. Returns whether none are
+/// left of those that were there when the call began.
 async fn read_on(broker: &Arc<Broker>, reading: &mut Reading) -> Result<bool, TimerError> {
     let (min, end) = broker.store.queue_bounds(TIMER_TOPIC, 0).unwrap_or_default();
-    let from = broker.timers.schedule.lock().next(min);
-    let entries = broker.store.entries(TIMER_TOPIC, 0, from, BATCH as i64)?;
-    let to = from + entries.len() as i64;
-    let is_end = entries.is_empty() || to >= end;
-    let mut arrived = Counts::default();
-    if !entries.is_empty() {
-        let (reader, uncounted) = (broker.clone(), reading.uncounted);
-        // Old messages come from the disk.
-        let read = node::task::blocking(move || read(&reader, from, &entries, uncounted)).await;
-        let Ok(read) = read else { return Err(TimerError::Deposed) };
-        let (ranks, counts) = read?;
-        (reading.uncounted, arrived) = (uncounted.max(to), counts);
+    let (again, next) = {
         let mut schedule = broker.timers.schedule.lock();
-        ranks.iter().for_each(|it| schedule.on_entry(*it));
+        (schedule.again(min), schedule.next(min))
+    };
+    let has_new = read_part(broker, reading, next..end).await?;
+    let has_old = read_part(broker, reading, again).await?;
+    publish(broker, &Counts::default(), &Counts::default());
+    Ok(has_new && has_old)
+}
+
+/// Gives the first entries of these places to the schedule. Returns whether none are left.
+async fn read_part(broker: &Arc<Broker>, reading: &mut Reading, places: Range<i64>) -> Result<bool, TimerError> {
+    if places.is_empty() {
+        return Ok(true);
+    }
+    let from = places.start;
+    let entries = broker.store.entries(TIMER_TOPIC, 0, from, (places.end - from).min(BATCH as i64))?;
+    let to = from + entries.len() as i64;
+    let (reader, uncounted) = (broker.clone(), reading.uncounted);
+    // Old messages come from the disk.
+    let read = node::task::blocking(move || read(&reader, from, &entries, uncounted)).await;
+    let Ok(read) = read else { return Err(TimerError::Deposed) };
+    let (ranks, arrived) = read?;
+    reading.uncounted = uncounted.max(to);
+    {
+        let mut schedule = broker.timers.schedule.lock();
+        ranks.into_iter().zip(from..).for_each(|it| schedule.on_entry(it));
     }
     publish(broker, &arrived, &Counts::default());
-    Ok(is_end)
+    Ok(to == from || to >= places.end)
 }
 
 /// The ranks of these entries, and the number of timers from the queue offset `uncounted` on.

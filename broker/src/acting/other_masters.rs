@@ -70,9 +70,14 @@ fn as_sent(message: Message) -> Message {
     Message { properties, sys_flag: message.sys_flag & !sys_flag::TRANSACTION_MASK, ..message }
 }
 
+/// The topic that a master needs for this message. Consumers pop a retry topic only on brokers that have the topic
+/// itself.
+fn needed_topic<'a>(message: &'a Message, popped_by: Option<&str>) -> &'a str {
+    popped_by.and_then(|group| popped_topic(group, &message.topic)).unwrap_or(&message.topic)
+}
+
 async fn send(broker: &Broker, message: Message, popped_by: Option<&str>) -> Result<(), InternalAppendError> {
-    // Consumers pop a retry topic only on brokers that have the topic itself.
-    let topic = popped_by.and_then(|group| popped_topic(group, &message.topic)).unwrap_or(&message.topic);
+    let topic = needed_topic(&message, popped_by);
     let masters = masters(broker, topic).await?;
     let turn = broker.other_masters.turn.fetch_add(1, Ordering::Relaxed);
     let Some(master) = masters.get(turn % masters.len().max(1)) else {
@@ -173,6 +178,12 @@ mod tests {
             ..TopicRouteData::default()
         };
         assert_eq!(writable(route, "own"), ["master of fine"]);
+    }
+
+    #[test]
+    fn a_popped_message_needs_a_master_with_the_topic_that_was_popped() {
+        let retry = message("%RETRY%g+orders", "");
+        assert_eq!([Some("g"), None].map(|it| needed_topic(&retry, it)), ["orders", "%RETRY%g+orders"]);
     }
 
     #[test]

@@ -11,7 +11,7 @@
 //! those.
 //!
 //! Only the timers that are due next are in memory. When most of them are delivered, the queue is read again from
-//! `first_open` on.
+//! `first_open` on. That may take minutes, so new timers and recalls are read meanwhile.
 
 mod ended;
 
@@ -21,6 +21,7 @@ use ended::Ended;
 use proto::timer::{TimerKind, TimerRank};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::ops::Range;
 
 /// Timers in memory. They take 16 MiB.
 const MOST: usize = if cfg!(test) { 8 } else { 1 << 20 };
@@ -69,10 +70,10 @@ pub enum NotRecalled {
 #[derive(Debug)]
 pub struct Schedule {
     progress: Progress,
-    /// The next place of the queue to read.
+    /// The first place of the queue that no master has read.
     next: i64,
-    /// Below this queue offset the queue was read before. What was due up to `known` is in `near`, or delivered.
-    known_to: i64,
+    /// Places that are still to be read again. What was due there up to `known` is in `near`, or delivered.
+    again: Range<i64>,
     known: RankedOffset,
     /// The same as `known` for recalls. A predecessor has read some whose timers still wait.
     known_recalls: RankedOffset,
@@ -91,7 +92,7 @@ pub struct Schedule {
 impl Default for Schedule {
     /// A schedule of a queue that is not read yet. Nothing of it is due.
     fn default() -> Schedule {
-        Schedule { known_to: i64::MAX, ..Schedule::new(Progress::default()) }
+        Schedule { again: 0..i64::MAX, ..Schedule::new(Progress::default()) }
     }
 }
 
@@ -101,8 +102,8 @@ impl Schedule {
         let needed_from = progress.delivered.0.due() - PRECISION_MS + 1;
         Schedule {
             progress,
-            next: progress.first_open,
-            known_to: progress.read_to,
+            next: progress.read_to,
+            again: progress.first_open..progress.read_to,
             known: progress.delivered,
             known_recalls: (TimerRank::before(needed_from), i64::MAX),
             near: BinaryHeap::new(),
@@ -121,26 +122,33 @@ impl Schedule {
 
     // ---- reading the queue
 
-    /// The next place of the queue to read. `min` is the queue's first one.
-    pub fn next(&mut self, min: i64) -> i64 {
-        if let Some(horizon) = self.horizon
-            && self.next >= self.known_to
-            && self.near.len() < MOST / 4
-        {
-            (self.known_to, self.known, self.known_recalls) = (self.next, horizon, horizon);
-            (self.next, self.horizon) = (self.progress.first_open, None);
-        }
-        self.next = self.next.max(min);
-        self.next
+    /// The first place of the queue that no master has read. `min` is the queue's first one.
+    pub fn next(&self, min: i64) -> i64 {
+        self.next.max(min)
     }
 
-    /// Takes the timer at the next place.
-    pub fn on_entry(&mut self, rank: TimerRank) {
-        let ranked = (rank, self.next);
-        self.next += 1;
+    /// The places that are to be read again, for timers that are not in memory. `min` is the queue's first one.
+    pub fn again(&mut self, min: i64) -> Range<i64> {
+        if let Some(horizon) = self.horizon
+            && self.again.is_empty()
+            && self.near.len() < MOST / 4
+        {
+            (self.known, self.known_recalls) = (horizon, horizon);
+            (self.again, self.horizon) = (self.progress.first_open..self.next, None);
+        }
+        (self.again.start, self.next) = (self.again.start.max(min), self.next.max(min));
+        self.again.clone()
+    }
+
+    /// Takes the timer at [`Schedule::next`], or at the first place of [`Schedule::again`].
+    pub fn on_entry(&mut self, ranked: RankedOffset) {
+        let (rank, offset) = ranked;
+        let was_read = offset < self.next;
+        let cursor = if was_read { &mut self.again.start } else { &mut self.next };
+        *cursor = offset + 1;
         let is_recall = rank.kind() == TimerKind::Recall;
         let known = if is_recall { self.known_recalls } else { self.known };
-        let is_known = (ranked.1 < self.known_to && ranked <= known) || (!is_recall && self.is_delivered(ranked));
+        let is_known = (was_read && ranked <= known) || (!is_recall && self.is_delivered(ranked));
         if is_known || self.horizon.is_some_and(|it| ranked > it) {
             return;
         }
@@ -160,7 +168,7 @@ impl Schedule {
 
     /// Up to this place all waiting timers are in `near`. `None` if all are there.
     fn complete_to(&self) -> Option<RankedOffset> {
-        let read_before = (self.next < self.known_to).then_some(self.known);
+        let read_before = (!self.again.is_empty()).then_some(self.known);
         read_before.into_iter().chain(self.horizon).min()
     }
 
@@ -215,7 +223,7 @@ impl Schedule {
 
     /// The time before which every timer is delivered, at most `now`. `None` if the queue is not read yet.
     pub fn delivered_before(&self, now: i64) -> Option<i64> {
-        (self.known_to < i64::MAX).then(|| self.first_waiting_due().map_or(now, |it| it.min(now)))
+        (self.again.end < i64::MAX).then(|| self.first_waiting_due().map_or(now, |it| it.min(now)))
     }
 
     /// No timer that still waits is due before this time. `None` if none waits.
@@ -253,13 +261,9 @@ impl Schedule {
         let is_late =
             self.near.peek().is_some_and(|it| it.0 <= delivered) || self.complete_to().is_some_and(|it| it < delivered);
         if !is_late && self.under_way.is_none() {
-            self.progress.read_to = self.read_to();
+            self.progress.read_to = self.next;
         }
         self.progress
-    }
-
-    fn read_to(&self) -> i64 {
-        if self.known_to == i64::MAX { self.progress.read_to } else { self.next.max(self.known_to) }
     }
 
     /// Whether a successor can do without the timer at this place. It needs a recall as long as the recalled timer may
@@ -288,7 +292,7 @@ impl Schedule {
         // A timer that a wrong clock has stored would not age, and would keep the whole log behind it.
         let is_misdated = stored > now.saturating_add(MISDATED_MS);
         let has_stayed = |ms: i64| stored.saturating_add(ms) <= now || is_misdated;
-        let is_far_back = self.read_to() - ranked.1 > longest && has_stayed(SHORTEST_STAY_MS);
+        let is_far_back = self.next - ranked.1 > longest && has_stayed(SHORTEST_STAY_MS);
         ranked.0.due() > now.saturating_add(SOON_MS) && (has_stayed(reserved_ms) || is_far_back)
     }
 }

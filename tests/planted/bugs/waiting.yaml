@@ -511,7 +511,7 @@
 
 - name: PopRetryEscapesToAnySet
   what: an acting slave sends a popped message to a set where nobody pops its topic
-  test: acting::popped_messages_go_only_to_a_master_that_has_their_topic
+  test: acting::other_masters::tests::a_popped_message_needs_a_master_with_the_topic_that_was_popped
   edits:
     - file: broker/src/acting/other_masters.rs
       sound: "popped_topic(group, &message.topic)"
@@ -532,3 +532,12 @@
     - file: broker/src/rpc/send/pop_retry.rs
       sound: "retry_topics(broker, group, popped).contains(retry)"
       faulty: "true"
+
+- name: RereadHidesNewTimers
+  what: new timers and recalls are not seen while more than a million timers are read again
+  test: timers::schedule::tests::new_timers_and_recalls_do_not_wait_while_the_queue_is_read_again
+  edits:
+    - file: broker/src/timers/schedule.rs
+      after: pub fn next(&self
+      sound: self.next.max(min)
+      faulty: 'if self.again.is_empty() { self.next.max(min) } else { i64::MAX }'

@@ -48,10 +48,16 @@ impl Run {
         self.queue.push((TimerRank::new(due - early, TimerKind::Recall), timer));
     }
 
+    /// Reads the new places, and at most `old` of those that are to be read again. Returns whether there were such.
+    fn read_some(&mut self, old: usize) -> bool {
+        let (again, new) = (self.schedule.again(0), self.schedule.next(0)..self.queue.len() as i64);
+        let has_old = !again.is_empty();
+        new.chain(again.take(old)).for_each(|at| self.schedule.on_entry((self.queue[at as usize].0, at)));
+        has_old
+    }
+
     fn read(&mut self) {
-        while let Some((rank, _)) = self.queue.get(self.schedule.next(0) as usize) {
-            self.schedule.on_entry(*rank);
-        }
+        while self.read_some(3) {}
     }
 
     /// Delivers what is due, `most` timers at a time.
@@ -141,6 +147,22 @@ fn more_timers_than_fit_the_memory_are_all_delivered() {
         run.deliver(3);
     }
     assert_eq!(run.delivered, last.into_iter().rev().collect::<Vec<_>>());
+}
+
+#[test]
+fn new_timers_and_recalls_do_not_wait_while_the_queue_is_read_again() {
+    let mut run = Run::new();
+    (1..=20).for_each(|at| _ = run.send(at * TICK));
+    run.read();
+    run.now += 3 * TICK;
+    let due = run.schedule.take_due(run.now, 10);
+    run.schedule.delivered(due[2]);
+    assert!(run.read_some(1), "few timers are left in memory");
+    run.recall(3, 0);
+    run.send(TICK / 2);
+    run.read_some(1);
+    let due = run.schedule.take_due(run.now + TICK, 10);
+    assert_eq!(due.iter().map(|it| it.1).collect::<Vec<_>>(), [21, 20, 3], "the new timer, the recall, its timer");
 }
 
 #[test]
@@ -257,7 +279,7 @@ fn a_producer_recalls_a_timer_until_its_delivery_begins() {
     let mut schedule = Schedule::default();
     assert_eq!(schedule.recall("T+early", TICK), Ok(()), "the new master has not read the queue yet");
     schedule.begin(Progress::default());
-    schedule.on_entry(TimerRank::new(TICK, TimerKind::Timer));
+    schedule.on_entry((TimerRank::new(TICK, TimerKind::Timer), 0));
     assert_eq!(schedule.ended.why(&id("early", TICK)), Some(TimerKind::Recall));
     assert_eq!(schedule.take_due(TICK, 1).len(), 1);
     assert_eq!(schedule.recall("late", TICK), Err(NotRecalled::TooLate));
