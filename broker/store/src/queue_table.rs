@@ -103,7 +103,10 @@ impl QueueTable {
         let mut names = Vec::new();
         for entry in std::fs::read_dir(dir).at(dir, "list")? {
             let entry = entry.at(dir, "list")?;
-            if let (true, Ok(name)) = (entry.file_type().at(dir, "list")?.is_dir(), entry.file_name().into_string()) {
+            let kind = entry.file_type().at(dir, "list")?;
+            // An operator may have moved a topic to another disk, and left a link.
+            let is_folder = kind.is_dir() || (kind.is_symlink() && entry.path().is_dir());
+            if let (true, Ok(name)) = (is_folder, entry.file_name().into_string()) {
                 names.push(name);
             }
         }

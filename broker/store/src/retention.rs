@@ -88,8 +88,9 @@ impl Shared {
         let safe = self.dispatched_offset().min(self.log.flushed()).min(keep_from);
         // An operator may have deleted the file to make room, which it keeps while it is mapped. If the last file is
         // missing too, the folder may only have been moved.
-        let is_missing = first.path.try_exists().is_ok_and(|it| !it) && !first.path.is_symlink() && last.path.exists();
-        let is_given_up = is_missing && age == AgeOf::FileUnlessMissing;
+        let is_missing = first.path.try_exists().is_ok_and(|it| !it) && last.path.exists();
+        // A link may lead to a disk that is not mounted at present.
+        let is_given_up = is_missing && !first.path.is_symlink() && age == AgeOf::FileUnlessMissing;
         let age = if is_missing { AgeOf::Messages } else { age };
         if first.end() > safe || !(is_given_up || self.is_expired(first, now_ms, age)) {
             if is_missing {

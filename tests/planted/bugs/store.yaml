@@ -575,3 +575,19 @@
     - file: broker/store/src/retention.rs
       sound: "age == AgeOf::FileUnlessMissing"
       faulty: "true"
+
+- name: IndexSkipsFileBehindDamage
+  what: a damaged header keeps the rest of its log file out of the index
+  test: tests::damaged::an_index_that_is_built_anew_has_the_messages_behind_a_damaged_header
+  edits:
+    - file: broker/store/src/index/build.rs
+      sound: intact.flatten().unwrap_or(next_file)
+      faulty: next_file
+
+- name: LinkedTopicIsOverlooked
+  what: each start builds all queues anew if a topic's folder is a link
+  test: tests::restarting::a_start_finds_the_queues_of_a_topic_whose_folder_is_a_link
+  edits:
+    - file: broker/store/src/queue_table.rs
+      sound: kind.is_symlink()
+      faulty: 'false'

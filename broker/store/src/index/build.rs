@@ -5,6 +5,7 @@
 
 use super::layout::{Entry, FIRST, Key, key_hash, keys};
 use super::{Builder, Index, IndexFile, Trust};
+use crate::disk_reader::DiskReader;
 use crate::dispatch::Next;
 use crate::durable::At;
 use crate::{Shared, StoreError};
@@ -159,8 +160,10 @@ impl Shared {
                 return batch;
             }
             if !readable || until == next_file {
-                warn!(from, to = next_file, "the index skips a part of the commit log that cannot be read");
-                batch.end = next_file;
+                // A search would wait for seconds at each page that the disk cannot read.
+                let intact = readable.then(|| DiskReader::default().next_intact(&slice.file, from, next_file));
+                batch.end = intact.flatten().unwrap_or(next_file);
+                warn!(from, to = batch.end, "the index skips a part of the commit log that cannot be read");
                 return batch;
             }
             if slice.len < bytes {

@@ -416,6 +416,13 @@ fn files_that_an_operator_has_deleted_give_their_room_back() {
     assert_eq!(clean(AgeOf::Messages), 0, "the file may be on its way to another disk");
     clean(AgeOf::FileUnlessMissing);
     assert_eq!(store.min_offset(), FILE_SIZE as i64);
+
+    let second = store.shared.log.files()[0].path.clone();
+    std::fs::remove_file(&second).and_then(|()| std::os::unix::fs::symlink(&moved, &second)).unwrap();
+    assert_eq!(clean(AgeOf::FileUnlessMissing), 0, "the link's disk may come back");
+    let next_week = node::clock::wall_ms() + 7 * 86_400_000;
+    store.clean_expired_before(next_week, i64::MAX, AgeOf::File).unwrap();
+    assert!(store.min_offset() > FILE_SIZE as i64, "its messages expire all the same");
 }
 
 /// The clock of a host may show 1970 until the host has asked for the time.

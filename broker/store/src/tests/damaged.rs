@@ -68,6 +68,22 @@ fn a_broker_alone_loses_only_the_message_that_is_damaged() {
     }
 }
 
+#[test]
+fn an_index_that_is_built_anew_has_the_messages_behind_a_damaged_header() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = master(config(dir.path()));
+    let keyed = |i| Message { properties: format!("KEYS\u{1}k{i}\u{2}"), ..message("T", 0, "body") };
+    let offsets: Vec<_> = (0..3).map(|i| store.append(&[keyed(i)]).unwrap().offsets[0]).collect();
+    wait_dispatched(&store);
+    store.shutdown().unwrap();
+    drop(store);
+    overwrite(dir.path(), offsets[1], &[0xFF; 8]);
+    std::fs::remove_dir_all(dir.path().join("index")).unwrap();
+    let store = master(config(dir.path()));
+    let is_found = |key| !store.query("T", key, 1, 1 << 20, 0..=i64::MAX).unwrap().messages.is_empty();
+    wait("both intact messages are found", || is_found("k0") && is_found("k2"));
+}
+
 /// The lost message leaves a gap in its queue. The whole log may have terabytes.
 #[test]
 fn a_start_that_passes_damage_does_not_read_the_whole_log() {

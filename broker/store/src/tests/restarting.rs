@@ -58,6 +58,19 @@ fn a_start_opens_and_syncs_no_queue_after_a_clean_stop_and_syncs_all_after_a_cra
     }
 }
 
+#[test]
+fn a_start_finds_the_queues_of_a_topic_whose_folder_is_a_link() {
+    let (dir, other_disk) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    filled(dir.path()).shutdown().unwrap();
+    let (link, moved) = (dir.path().join("consumequeue/T"), other_disk.path().join("T"));
+    std::fs::rename(&link, &moved).and_then(|()| std::os::unix::fs::symlink(&moved, &link)).unwrap();
+    let disk = Arc::new(Synced::default());
+    let store = master_by_hand(config(dir.path()), disk.clone());
+    store.run_task(BackgroundTask::Checkpoint);
+    assert_eq!(store.queue_bounds("T", 1), Some((0, 1)));
+    assert!(!disk.0.lock().iter().any(|it| it.starts_with(&link)), "the queues were built again");
+}
+
 /// A slave hears late that a topic was deleted, and builds the queue of the new topic again. The checkpoint says the
 /// same before and after that.
 #[test]
