@@ -4,6 +4,7 @@
 //! They are confirmed like any producer's message (S3). Only then may the caller give up the original.
 
 use crate::broker::Broker;
+use crate::config::FlushDiskType;
 use ha::{Ack, Refusal, WritePermit};
 use proto::Offset;
 use proto::message::Message;
@@ -22,6 +23,13 @@ pub enum InternalAppendError {
     /// Nothing was appended, and the append can never succeed.
     #[error("{0}")]
     Illegal(String),
+}
+
+/// Whether this disk has an append, as far as `flushDiskType` asks for it.
+pub enum Flushed {
+    Yes,
+    Timeout,
+    Failed(String),
 }
 
 /// An append that may not be confirmed yet.
@@ -85,9 +93,34 @@ impl Broker {
         Ok(InternalAppend { permit, end: appended.end })
     }
 
-    /// Waits until this append and everything before it is confirmed, for at most `slaveTimeout`.
+    /// Waits until this append and everything before it is confirmed, for at most `slaveTimeout`. With a fixed role the
+    /// disk may take `syncFlushTimeout` more.
     pub async fn confirmed(&self, put: InternalAppend) -> Ack {
-        self.replication.acknowledged(put.permit, put.end).await
+        let ack = self.replication.acknowledged(put.permit, put.end).await;
+        if self.config.has_controllers() || matches!(ack, Ack::Timeout | Ack::Deposed) {
+            return ack;
+        }
+        match self.flushed(put.end).await {
+            Flushed::Yes => ack,
+            Flushed::Timeout => Ack::Timeout,
+            Flushed::Failed(why) => {
+                tracing::error!(why, "cannot flush the commit log");
+                Ack::Timeout
+            }
+        }
+    }
+
+    /// S11: waits until this disk has the log up to `end`, if `flushDiskType` asks for it.
+    pub async fn flushed(&self, end: Offset) -> Flushed {
+        if self.config.flush_disk_type == FlushDiskType::AsyncFlush {
+            return Flushed::Yes;
+        }
+        let limit = Duration::from_millis(self.config.sync_flush_timeout);
+        match tokio::time::timeout(limit, self.store.wait_flushed(end)).await {
+            Ok(Ok(())) => Flushed::Yes,
+            Ok(Err(error)) => Flushed::Failed(error.to_string()),
+            Err(_) => Flushed::Timeout,
+        }
     }
 
     /// Like [`Broker::confirmed`], for all that the log has now.

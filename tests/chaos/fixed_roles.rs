@@ -4,6 +4,7 @@ use crate::damaged_log::{change, change_before_body, wait_places};
 use crate::left_behind::expiring_at_once;
 use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::http::metric;
+use baton_tests::interposed::Disk;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, logs, queries, three_at_a_time, wait_until, wire};
 use proto::Command;
 use std::time::Duration;
@@ -67,6 +68,22 @@ fn a_slave_has_each_acknowledged_message_and_serves_readers_while_its_master_is_
     wait_until("the slave follows again", TIMEOUT, || send(&master, "after the restart") == Some(queries::OK));
     assert!(cluster.brokers[1].stop().success());
     wait_until("the slave is missed", TIMEOUT, || send(&master, "alone") == Some(SLAVE_NOT_AVAILABLE));
+}
+
+#[test]
+fn a_master_that_waits_for_no_slave_waits_for_a_hanging_disk_only_as_long_as_its_file_says() {
+    const FLUSH_DISK_TIMEOUT: i32 = 10;
+    let _turn = three_at_a_time();
+    let cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
+    let keys = ["brokerRole=ASYNC_MASTER", "brokerId=0", "flushDiskType=SYNC_FLUSH", "syncFlushTimeout=100"];
+    let mut master = broker(&cluster, "master", &keys);
+    master.set_keys(&["namesrvAddr="]);
+    master.interpose();
+    master.start();
+    assert_eq!(queries::create_topic(&master.address, "orders", 1).expect("an answer").code, queries::OK);
+    wait_until("the disk keeps up", TIMEOUT, || send(&master.address, "flushed") == Some(queries::OK));
+    master.interposed().set_disk(Disk::Slow(2 * TIMEOUT));
+    assert_eq!(send(&master.address, "not flushed"), Some(FLUSH_DISK_TIMEOUT));
 }
 
 #[test]

@@ -72,12 +72,16 @@ pub fn run(command: Offline) -> anyhow::Result<()> {
         }
         Tool::ForceNewCluster { dir, confirm } => {
             print_line(&format!("{}: {}", dir.display(), offline::describe(engine_of(&dir), &dir)?))?;
-            let what = "This makes it the only controller of its group. What only the others knew is forgotten. \
-                        Masters are elected from these SyncStateSets: if one is out of date, acknowledged messages \
-                        may be lost. No other controller of the old group may ever run again.";
-            agree(what, confirm)?;
+            let (elections, next) = match Redb.has_written(&dir) {
+                true => (ELECTIONS_OF_DLEDGER, NEXT_STEPS_OF_DLEDGER),
+                false => (ELECTIONS, NEXT_STEPS),
+            };
+            let what = format!(
+                "This makes it the only controller of its group. What only the others knew is forgotten. {elections} \
+                 No other controller of the old group may ever run again."
+            );
+            agree(&what, confirm)?;
             let told = offline::force_new_cluster(engine_of(&dir), &dir)?;
-            let next = if Redb.has_written(&dir) { NEXT_STEPS_OF_DLEDGER } else { NEXT_STEPS };
             print_line(&format!("done: {told}\n{next}"))
         }
     }
@@ -87,6 +91,12 @@ pub fn run(command: Offline) -> anyhow::Result<()> {
 pub fn engine_of(directory: &Path) -> &'static dyn Engine {
     if Redb.has_written(directory) { &Redb } else { &RocksDb }
 }
+
+/// Who becomes master after `force-new-cluster`.
+const ELECTIONS: &str =
+    "Masters are elected from these SyncStateSets: if one is out of date, acknowledged messages may be lost.";
+const ELECTIONS_OF_DLEDGER: &str = "This is a DLedger group's directory, so these SyncStateSets are forgotten too. In \
+    each set the newest log of a running replica wins: start all that are left, or acknowledged messages may be lost.";
 
 /// What the operator has to do after `restore` or `force-new-cluster`.
 const NEXT_STEPS: &str = "Next: start it; wipe the other controllers' directories, set controllerJoin=true in their \

@@ -314,7 +314,7 @@ impl Replication {
     }
 
     /// Waits until everything below `end` may be acknowledged, until `slaveTimeout` has passed, or until the mastership
-    /// ends.
+    /// ends. A master with a fixed role may wait for no slave, and then not for its own disk either (S11).
     pub fn acknowledged(&self, permit: WritePermit, end: Offset) -> impl Future<Output = Ack> + Send + 'static + use<> {
         let config = &self.shared.config;
         let at_once = match (config.fixed_role, config.acknowledgement) {
@@ -330,20 +330,13 @@ impl Replication {
             Some(ack) => AckState::Known(ack),
             None => self.shared.published.pending_acks.add(permit.mastership_id, end),
         };
-        let shared = self.shared.clone();
+        let timeout = Duration::from_millis(config.slave_timeout_ms);
         async move {
-            if at_once.is_some()
-                && shared.config.sync_flush
-                && let Err(e) = shared.store.wait_flushed(end).await
-            {
-                error!(%e, "cannot flush the commit log");
-                return Ack::Timeout;
-            }
             let receiver = match standing {
                 AckState::Known(ack) => return ack,
                 AckState::Waits(receiver) => receiver,
             };
-            match tokio::time::timeout(Duration::from_millis(shared.config.slave_timeout_ms), receiver).await {
+            match tokio::time::timeout(timeout, receiver).await {
                 Ok(ack) => ack.unwrap_or(Ack::Deposed),
                 Err(_) => Ack::Timeout,
             }
@@ -433,6 +426,14 @@ impl Replication {
     /// Whether this slave keeps messages that its master lacks. Their queue offsets stand for other messages there.
     pub fn has_other_log(&self) -> bool {
         self.shared.other_log.is_set()
+    }
+
+    /// Whether all of this slave's messages are from the time of fixed roles, and have not matched its master's yet.
+    /// Such a log stays if it differs, and an operator decides (S9).
+    pub fn may_keep_other_log(&self) -> bool {
+        let (store, history) = (&self.shared.store, self.shared.epochs.current());
+        let is_before_epochs = history.entries().first().is_none_or(|it| store.max_offset() <= it.start);
+        is_before_epochs && store.max_offset() > store.min_offset().max(0) && !self.log_matched_master()
     }
 
     /// Tells the controllers whether this replica would refuse sends for lack of room. They then prefer another master.

@@ -8,6 +8,7 @@ use proto::{Command, Epoch, MASTER_ID};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// First pause after a failed attempt. It is short, because a master that was just elected or restarted soon listens.
@@ -90,23 +91,26 @@ pub(super) async fn maintain(
             };
             match opened {
                 Ok(connection) => {
-                    pause = FIRST_PAUSE;
+                    let since = Instant::now();
                     link.send_replace(Some(MasterConnection { epoch: at.epoch, connection: connection.clone() }));
-                    tokio::select! {
+                    let has_changed = tokio::select! {
                         biased;
-                        () = changes(&mut role, &at) => {}
-                        () = connection.closed() => {}
-                    }
+                        () = changes(&mut role, &at) => true,
+                        () = connection.closed() => false,
+                    };
                     link.send_replace(None);
-                }
-                Err(error) => {
-                    tracing::debug!(%error, epoch = at.epoch, "no connection to the master yet");
-                    tokio::select! {
-                        biased;
-                        () = changes(&mut role, &at) => pause = FIRST_PAUSE,
-                        () = tokio::time::sleep(pause) => pause = (pause * 2).min(LONGEST_PAUSE),
+                    // A proxy in front of a dead master accepts each connection, and closes it at once.
+                    if has_changed || since.elapsed() > LONGEST_PAUSE {
+                        pause = FIRST_PAUSE;
+                        continue;
                     }
                 }
+                Err(error) => tracing::debug!(%error, epoch = at.epoch, "no connection to the master yet"),
+            }
+            tokio::select! {
+                biased;
+                () = changes(&mut role, &at) => pause = FIRST_PAUSE,
+                () = tokio::time::sleep(pause) => pause = (pause * 2).min(LONGEST_PAUSE),
             }
         }
     };

@@ -214,6 +214,10 @@ async fn poll(
         let remark = format!("tables of epoch {}, want {}", version.master_epoch, following.epoch);
         return Err(SyncError::Refused { code: response::SERVICE_NOT_AVAILABLE, remark });
     }
+    // If an operator keeps this log, it needs its own topics and offsets.
+    if broker.replication.may_keep_other_log() {
+        return Err(SyncError::NoCopy);
+    }
     let read = move || parse(&packing.unpack(packed).map_err(|error| SyncError::Unreadable(error.to_string()))?);
     let mut body: SyncBody =
         node::task::computing(read).await.map_err(|it| SyncError::Unreadable(it.to_string()))??;

@@ -118,6 +118,7 @@ pub(super) fn get(broker: &Broker, command: &Command) -> Answer {
 }
 
 pub(super) fn all(broker: &Broker, command: &Command) -> Answer {
+    broker.check_tables()?;
     let request: GetAllSubscriptionGroupRequest = header(command)?;
     let settings = broker.metadata.settings();
     let total = settings.groups.count();

@@ -10,8 +10,8 @@ mod pop_retry;
 use super::clients::may_create;
 use super::{check_set, header, not_master, refuse, topic_missing, with_send_fields};
 use crate::broker::Broker;
-use crate::config::FlushDiskType;
 use crate::forward::{self, ClientRequest, Idempotency, OrderGuard};
+use crate::internal_append::Flushed;
 use crate::tables::creations::Kind;
 use crate::tables::{Change, groups, topics};
 use ::ha::{Ack, Refusal, WritePermit};
@@ -19,16 +19,15 @@ use message::Encoded;
 pub(super) use message::too_long;
 use node::clock::monotonic_ms;
 use node::remoting::{Connection, Reply};
+use proto::Command;
 use proto::body::TopicConfig;
 use proto::code::{request, response};
 use proto::header::{SendMessageRequest, SendMessageResponse};
 use proto::message::offset_message_id;
 use proto::topic::{self, perm};
-use proto::{Command, Offset};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 use store::{Appended, PutError};
 
 /// A send that has passed its first checks.
@@ -242,7 +241,7 @@ impl Send {
         let acknowledged = broker.replication.acknowledged(permit, appended.end);
         let broker = broker.clone();
         Reply::Later(Box::pin(async move {
-            match outcome(flushed(&broker, appended.end), acknowledged).await {
+            match outcome(broker.flushed(appended.end), acknowledged).await {
                 // Java's consumers send a failed message to their retry topic if the broker has not taken it back. They
                 // take this status for success, although a successor may cut the message.
                 Some((_, Copied::Timeout)) if self.header.topic.starts_with(topic::RETRY_PREFIX) => {
@@ -347,25 +346,6 @@ fn success_answer(broker: &Broker, encoded: &Encoded, appended: &Appended) -> Co
         recall_handle: encoded.recall_handle.clone(),
     };
     with_send_fields(broker, Command::response(response::SUCCESS).with_header(&header))
-}
-
-enum Flushed {
-    Yes,
-    Timeout,
-    Failed(String),
-}
-
-/// S11: waits until this disk has the log up to `end`, if `flushDiskType` asks for it.
-async fn flushed(broker: &Broker, end: Offset) -> Flushed {
-    if broker.config.flush_disk_type == FlushDiskType::AsyncFlush {
-        return Flushed::Yes;
-    }
-    let limit = Duration::from_millis(broker.config.sync_flush_timeout);
-    match tokio::time::timeout(limit, broker.store.wait_flushed(end)).await {
-        Ok(Ok(())) => Flushed::Yes,
-        Ok(Err(error)) => Flushed::Failed(error.to_string()),
-        Err(_) => Flushed::Timeout,
-    }
 }
 
 /// Whether the required replicas have the message. After a timeout that is unknown.

@@ -264,6 +264,7 @@ pub(super) fn get(broker: &Broker, command: &Command) -> Answer {
 /// Answers the whole table, or with `topicSeq` a page of it. If the table has changed since the last page, the first
 /// page comes again.
 pub(super) fn all(broker: &Broker, command: &Command) -> Answer {
+    broker.check_tables()?;
     let request: GetAllTopicConfigRequest = header(command)?;
     let settings = broker.metadata.settings();
     let version = settings.topics.version;

@@ -100,7 +100,7 @@ pub enum Refusal {
         "BrokerId: {id} of broker-set: {broker_set} is in use by the live broker at {address}. If this store is a \
          copy or has no messages, start this broker on an empty store directory. If new controllers have given the id \
          away, keep this store: stop that broker, run `mqadmin cleanBrokerMetadata` for the set, and start that one \
-         last and empty. If that broker is gone for good, restart this one"
+         last and empty. If that broker is gone for good and this store is no copy, restart this one"
     )]
     IdInUse { broker_set: String, id: BrokerId, address: String },
     #[error(

@@ -591,3 +591,19 @@
     - file: broker/ha/src/controllers/leader.rs
       sound: "own.shares_member(&group)"
       faulty: "false"
+
+- name: OtherLogTakesMastersTables
+  what: a slave whose log an operator may still choose takes the topics and deletions of another log
+  test: metadata::sync::tests::a_slave_keeps_its_tables_until_its_log_from_the_time_of_fixed_roles_has_matched
+  edits:
+    - file: broker/src/metadata/sync.rs
+      sound: broker.replication.may_keep_other_log()
+      faulty: 'false'
+
+- name: FixedSlaveWaitsForDeletedBytes
+  what: a slave with a fixed role waits without a word for bytes that RocketMQ's master has deleted
+  test: replica::slave::tests::scripts::a_slave_of_a_fixed_master_cuts_nothing_and_names_what_it_cannot_copy
+  edits:
+    - file: broker/ha/src/replica/slave.rs
+      sound: self.master_end > self.next_offset
+      faulty: 'false'

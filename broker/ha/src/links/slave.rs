@@ -220,7 +220,10 @@ impl MasterLink {
     }
 
     async fn ask_oldest(&self) -> Option<Offset> {
-        let (controllers, master) = (self.roles.controllers()?.clone(), self.master.clone());
+        let (controllers, master) = match &self.roles {
+            RoleSource::Fixed(roles) => return self.ask_log(roles).await.ok().map(|it| it.min),
+            RoleSource::Controllers(controllers) => (controllers.clone(), self.master.clone()),
+        };
         self.runtime.spawn(async move { controllers.oldest_offset(&master).await }).await.ok()?
     }
 

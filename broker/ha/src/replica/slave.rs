@@ -472,8 +472,13 @@ impl Slave {
         // Behind `next_offset` this log may still differ from the master's.
         out.push(Output::Confirm(header.confirm_offset.min(self.next_offset)));
         // The master may also hold its bytes back for a while, so only its answer proves that they are deleted.
-        let lacks_bytes = tells_next_offset && self.master_end.max(header.confirm_offset) > self.next_offset;
-        if lacks_bytes && self.config.peer == Peer::Java && now >= self.may_ask_at {
+        let lacks_bytes = match self.config.peer {
+            Peer::Baton => false,
+            Peer::Java => self.master_end.max(header.confirm_offset) > self.next_offset,
+            // Its packets have no confirm offset.
+            Peer::Fixed => self.master_end > self.next_offset,
+        };
+        if header.body_size == 0 && !self.facts.is_empty() && lacks_bytes && now >= self.may_ask_at {
             self.may_ask_at = now + self.config.heartbeat_ms;
             out.push(Output::AskOldest);
         }

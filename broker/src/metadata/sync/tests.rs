@@ -219,6 +219,34 @@ async fn baton_master(listener: TcpListener, version: SyncVersion, body: SyncBod
     }
 }
 
+/// A set's first master may be elected after this replica has joined. An operator may then choose this log.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slave_keeps_its_tables_until_its_log_from_the_time_of_fixed_roles_has_matched() {
+    let (root, stop) = (tempfile::tempdir().expect("temp dir"), CancellationToken::new());
+    let (broker, client) = (slave(root.path(), &stop).await, Client::new(ClientOptions::default()));
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = listener.local_addr().expect("bound").to_string();
+    let master = MasterAddress { id: 1, address, ha_address: None, boot_id: None };
+    let end = send(&broker.store, "T");
+    let deleted_topics = [("T".to_owned(), end)].into();
+    let body = SyncBody { topics: Some(Default::default()), deleted_topics, log_end: Some(end), ..SyncBody::default() };
+    let master_ends =
+        tokio::spawn(baton_master(listener, SyncVersion { master_epoch: 1, settings: 1, offsets: 0 }, body));
+    let following = FollowedMaster { own: 2, master, epoch: 1 };
+    let deleted = async |first_epoch_at: Option<Offset>| {
+        let history = EpochHistory::from_entries(first_epoch_at.map(|start| EpochEntry { epoch: 1, start }));
+        broker.replication.set_epochs(history.expect("one entry at most"));
+        let polled = poll(&broker, &client, &following, &mut Synced::nothing()).await;
+        (polled.is_ok(), broker.store.deleted_topics().len())
+    };
+    assert_eq!([deleted(None).await, deleted(Some(end)).await], [(false, 0); 2]);
+    assert_eq!(deleted(Some(0)).await, (true, 1), "an epoch has written this log");
+    master_ends.abort();
+    broker.replication.shutdown().await;
+    stop.cancel();
+    broker.store.shutdown().expect("a clean end");
+}
+
 /// As the next master it would take a delayed message for delivered, whose copy it lacks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slave_takes_no_progress_that_is_ahead_of_its_log() {
