@@ -9,6 +9,8 @@ use proto::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+/// The attribute of a group that names the parent of the lite topics that it reads.
+pub const BOUND_TO: &str = "lite.bind.topic";
 /// A client reads nothing any more when it has been silent for so long.
 const LIFETIME_MS: Millis = 180_000;
 /// How often silent clients are looked for.
@@ -84,6 +86,12 @@ impl LiteSubscriptions {
         let Some(subscribed) = self.clients.get_mut(client) else { return Vec::new() };
         subscribed.renewed = now;
         subscribed.queues.iter().cloned().collect()
+    }
+
+    /// The light queues that any client reads.
+    pub fn all_queues(&mut self, now: Millis) -> BTreeSet<Arc<str>> {
+        self.expire(now);
+        self.clients.values().flat_map(|it| it.queues.iter().cloned()).collect()
     }
 
     fn expire(&mut self, now: Millis) {

@@ -14,11 +14,12 @@
 use crate::background::stopped;
 use crate::broker::Broker;
 use crate::disk_space::{self, Space};
+use crate::lite_topics::BOUND_TO;
 use crate::{Config, delay, dledger_store, timers, transactions};
 use ha::HaStatus;
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
-use proto::Offset;
+use proto::{Offset, light_queue};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -236,6 +237,9 @@ pub fn clean(
                       docs/DEPLOYMENT.md";
         WARNINGS.log(|_| tracing::warn!(advice, "a delayed message or open transaction keeps the oldest log file"));
     }
+    if removed > 0 {
+        forget_expired_lite_topics(broker);
+    }
     let mut used = broker.metadata.offsets().topics();
     used.append(&mut broker.clients.lock().subscribed_topics());
     let is_used = |topic: &str| used.contains(topic) || broker.metadata.settings().topics.get(topic).is_some();
@@ -243,6 +247,24 @@ pub fn clean(
     let light_queues = broker.config.max_lmq_consume_queue_num.saturating_mul(if broker.is_master() { 1 } else { 4 });
     broker.store.forget_topics(&is_used, light_queues)?;
     truncated.map(|()| removed)
+}
+
+/// Removes the offsets of lite topics that have neither messages nor readers. Applications have one for each session,
+/// so the table would fill up. A group without an offset begins with a lite topic's oldest message, and misses none.
+fn forget_expired_lite_topics(broker: &Broker) {
+    // A new master's queues may look empty until it serves pops.
+    if !broker.is_master() || !broker.pops.is_loaded(broker) {
+        return;
+    }
+    let (settings, read) = (broker.metadata.settings().clone(), broker.lite_topics.lock().all_queues(monotonic_ms()));
+    let is_empty = |queue: &str| broker.store.queue_bounds(queue, light_queue::QUEUE_ID).is_none_or(|it| it.0 >= it.1);
+    let mut expired = broker.metadata.offsets().topics();
+    expired.retain(|it| light_queue::is_light(it) && !read.contains(it.as_str()) && is_empty(it));
+    if !expired.is_empty() {
+        let parent = |group: &str| settings.groups.get(group)?.attributes.get(BOUND_TO);
+        let pops = |queue: &str, group: &str| parent(group).is_some_and(|it| light_queue::is_of_parent(queue, it));
+        broker.metadata.offsets().remove(|queue, group| expired.contains(queue) && pops(queue, group));
+    }
 }
 
 /// Where the log's second file begins.

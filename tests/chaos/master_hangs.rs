@@ -26,7 +26,10 @@ fn a_resumed_master_acknowledges_only_what_its_successor_stores() {
 
     cluster.brokers[old].pause();
     for i in 0..REQUESTS {
-        faithful.send(queries::send_request("orders", 2, format!("late {i}"))).expect("the kernel takes it");
+        // Old versions of rocketmq-spring ask for no wait by mistake.
+        let properties = format!("WAIT\u{1}{}\u{2}", i % 2 == 1);
+        let request = queries::send_request("orders", 2, format!("late {i}")).with_ext("i", properties);
+        faithful.send(request).expect("the kernel takes it");
     }
     let after = cluster.wait_master_after(before.master_epoch);
     assert_ne!(after.master_id, before.master_id);

@@ -233,8 +233,9 @@ impl Send {
         broker.statistics.put(encoded.messages.first().map_or(topic, |it| &it.topic), messages, bytes);
         broker.metrics.put(topic, messages, bytes);
         let answer = success_answer(broker, &encoded, &appended);
-        if !encoded.waits {
-            // The producer does not wait for disk and replicas (`waitStoreMsgOK=false`).
+        // With controllers a successor might cut this message (S9). And many producers set `waitStoreMsgOK=false`
+        // without knowing it: rocketmq-spring does so by default up to version 2.2.1.
+        if !encoded.waits && !broker.config.has_controllers() {
             return Reply::Now(answer);
         }
         drop(encoded);

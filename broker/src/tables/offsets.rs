@@ -346,7 +346,8 @@ impl OffsetTable {
         self.remove(|_, of_group| of_group == group);
     }
 
-    fn remove(&mut self, gone: impl Fn(&str, &str) -> bool) {
+    /// Removes the offsets for whose topic and group `gone` is true. Slaves get the whole table afterwards.
+    pub fn remove(&mut self, gone: impl Fn(&str, &str) -> bool) {
         let before = self.table.len();
         let stays = |key: &str| !key.split_once(SEPARATOR).is_some_and(|(topic, group)| gone(topic, group));
         self.table.retain(|key, _| stays(key));

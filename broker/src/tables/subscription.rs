@@ -17,15 +17,20 @@ pub enum TagFilter {
     Codes(Arc<[i32]>),
 }
 
+/// As `String#trim`, which leaves the white space of other scripts. A tag may end with such a character.
+fn java_trim(text: &str) -> &str {
+    text.trim_matches(|it| it <= ' ')
+}
+
 impl TagFilter {
     /// An empty expression or `*` wants everything. `None` if the expression has `||` but no tag.
     pub fn parse(expression: &str) -> Option<TagFilter> {
-        let expression = expression.trim();
+        let expression = java_trim(expression);
         if expression.is_empty() || expression == ALL {
             return Some(TagFilter::All);
         }
         let mut codes: Vec<i32> =
-            expression.split("||").map(str::trim).filter(|it| !it.is_empty()).map(java_hash).collect();
+            expression.split("||").map(java_trim).filter(|it| !it.is_empty()).map(java_hash).collect();
         codes.sort_unstable();
         codes.dedup();
         (!codes.is_empty()).then(|| TagFilter::Codes(codes.into()))
@@ -77,6 +82,7 @@ mod tests {
         assert_eq!(TagFilter::parse(" * "), Some(TagFilter::All));
         assert_eq!(TagFilter::parse(""), Some(TagFilter::All));
         assert_eq!(TagFilter::parse(" || "), None);
+        assert_eq!(TagFilter::parse("A\u{3000} "), Some(TagFilter::Codes([java_hash("A\u{3000}")].into())));
     }
 
     #[test]

@@ -607,3 +607,12 @@
     - file: broker/ha/src/replica/slave.rs
       sound: self.master_end > self.next_offset
       faulty: 'false'
+
+- name: DeposedMasterAnswersAtOnce
+  what: a deposed master acknowledges messages with waitStoreMsgOK=false, and then cuts them
+  test: master_hangs::a_resumed_master_acknowledges_only_what_its_successor_stores
+  edits:
+    - file: broker/src/rpc/send.rs
+      after: rocketmq-spring does so
+      sound: '!broker.config.has_controllers()'
+      faulty: 'true'

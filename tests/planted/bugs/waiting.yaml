@@ -541,3 +541,11 @@
       after: pub fn next(&self
       sound: self.next.max(min)
       faulty: 'if self.again.is_empty() { self.next.max(min) } else { i64::MAX }'
+
+- name: LiteOffsetsStayForEver
+  what: the offsets of expired lite topics fill the table of consumer offsets
+  test: rpc::tests::light_queues::the_offset_of_a_lite_topic_goes_with_its_last_message_and_reader
+  edits:
+    - file: broker/src/retention.rs
+      sound: expired.contains(queue)
+      faulty: 'false'

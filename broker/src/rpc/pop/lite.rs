@@ -7,7 +7,7 @@ use super::Pop;
 use super::check::check;
 use super::read::Popped;
 use crate::broker::Broker;
-use crate::lite_topics::{LiteClient, MOST_OF_CLIENT, TooManyLiteTopics};
+use crate::lite_topics::{BOUND_TO, LiteClient, MOST_OF_CLIENT, TooManyLiteTopics};
 use crate::pop::table::GroupQueue;
 use crate::pop::waiting_pops::ANY_QUEUE;
 use crate::rpc::clients::LONGEST_ID;
@@ -23,8 +23,6 @@ use proto::{Command, light_queue};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The attribute of a group that names the parent of the lite topics that it reads.
-const BOUND_TO: &str = "lite.bind.topic";
 /// Subscriptions in one request. Each copies all that its client reads.
 const MOST_IN_REQUEST: usize = 1_000;
 

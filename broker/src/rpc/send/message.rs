@@ -29,7 +29,7 @@ pub(super) struct Encoded {
     pub unique_key: Option<String>,
     /// With this the producer can recall a timer.
     pub recall_handle: Option<String>,
-    /// Whether the producer waits for flush and replicas.
+    /// Whether the producer asks to wait for flush and replicas (`waitStoreMsgOK`).
     pub waits: bool,
 }
 

@@ -118,12 +118,8 @@ async fn a_deletion_that_is_finished_late_leaves_what_a_light_queue_has_got_sinc
     broker.stop().await;
 }
 
-/// A consumer that keeps its offset itself would otherwise skip the next messages.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_expired_light_queue_goes_on_with_its_numbers() {
-    let serve = |it: &mut Config| (it.enable_lmq, it.enable_multi_dispatch, it.file_reserved_time) = (true, true, 1);
-    let broker = Fixture::start_with(serve).await;
-    assert_eq!(broker.call(send("T", 0, "old", NAMED)).await.code, response::SUCCESS);
+/// Fills the log's first file, and lets it expire.
+async fn expire_first_file(broker: &Fixture) {
     for _ in 0..2 {
         assert_eq!(broker.send("T", 1, &"x".repeat(600_000)).await.code, response::SUCCESS);
     }
@@ -135,6 +131,15 @@ async fn an_expired_light_queue_goes_on_with_its_numbers() {
         }
     };
     tokio::time::timeout(DEADLINE, expired).await.expect("the first file is deleted");
+}
+
+/// A consumer that keeps its offset itself would otherwise skip the next messages.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_expired_light_queue_goes_on_with_its_numbers() {
+    let serve = |it: &mut Config| (it.enable_lmq, it.enable_multi_dispatch, it.file_reserved_time) = (true, true, 1);
+    let broker = Fixture::start_with(serve).await;
+    assert_eq!(broker.call(send("T", 0, "old", NAMED)).await.code, response::SUCCESS);
+    expire_first_file(&broker).await;
     assert_eq!(broker.call(send("T", 0, "new", NAMED)).await.code, response::SUCCESS);
     assert_eq!(bodies(&broker.call(pull("%LMQ%a", 1, "*", DEADLINE)).await), ["new"]);
     broker.stop().await;
@@ -197,13 +202,7 @@ impl LiteReader<'_> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_gets_the_messages_of_its_lite_topics_in_order() {
-    const LONG: i64 = 600_000;
-    let broker = Fixture::start_with(|it| {
-        (it.enable_lmq, it.enable_multi_dispatch, it.init_pop_offset_by_check_msg_in_mem) = (true, true, false);
-    })
-    .await;
+async fn create_parent(broker: &Fixture) {
     let parent = CreateTopicRequest {
         topic: "L".into(),
         read_queue_nums: 1,
@@ -213,11 +212,47 @@ async fn a_client_gets_the_messages_of_its_lite_topics_in_order() {
         ..Default::default()
     };
     assert_eq!(broker.ask(request::UPDATE_AND_CREATE_TOPIC, &parent).await.code, response::SUCCESS);
-    let group = |attribute: &str, value: &str| {
-        let attributes = [(format!("+{attribute}"), value.to_owned())].into();
-        let group = SubscriptionGroupConfig { group_name: "LG".into(), attributes, ..Default::default() };
-        Command::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(proto::json::to_vec(&group))
+}
+
+/// The request that gives the reader's group an attribute.
+fn group(attribute: &str, value: &str) -> Command {
+    let attributes = [(format!("+{attribute}"), value.to_owned())].into();
+    let group = SubscriptionGroupConfig { group_name: "LG".into(), attributes, ..Default::default() };
+    Command::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(proto::json::to_vec(&group))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_offset_of_a_lite_topic_goes_with_its_last_message_and_reader() {
+    let serve = |it: &mut Config| (it.enable_lmq, it.enable_multi_dispatch, it.file_reserved_time) = (true, true, 1);
+    let broker = Fixture::start_with(serve).await;
+    create_parent(&broker).await;
+    assert_eq!(broker.call(group("lite.bind.topic", "L")).await.code, response::SUCCESS);
+    let reader = LiteReader { broker: &broker };
+    let pass_one_message = async |name: &str| {
+        assert_eq!(reader.subscribe(LiteAction::PartialAdd, &[name]).await, response::SUCCESS);
+        let named = format!("__LITE_TOPIC\u{1}{name}\u{2}");
+        assert_eq!(broker.call(send("L", 0, "message", &named)).await.code, response::SUCCESS);
+        assert_eq!(reader.finish(&reader.pop(600_000).await).await, [(name.to_owned(), "message".to_owned())]);
     };
+    pass_one_message("ended").await;
+    pass_one_message("read").await;
+    assert_eq!(reader.subscribe(LiteAction::PartialRemove, &["ended"]).await, response::SUCCESS);
+    expire_first_file(&broker).await;
+    let offsets = broker.call(Command::request(request::GET_ALL_CONSUMER_OFFSET)).await;
+    let has_offset = |name: &str| String::from_utf8_lossy(&offsets.body).contains(&format!("$L${name}@LG"));
+    assert_eq!(["ended", "read"].map(has_offset), [false, true]);
+    pass_one_message("ended").await;
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_gets_the_messages_of_its_lite_topics_in_order() {
+    const LONG: i64 = 600_000;
+    let broker = Fixture::start_with(|it| {
+        (it.enable_lmq, it.enable_multi_dispatch, it.init_pop_offset_by_check_msg_in_mem) = (true, true, false);
+    })
+    .await;
+    create_parent(&broker).await;
     let exclusive = broker.call(group("lite.sub.model", "Exclusive")).await;
     assert_eq!(exclusive.code, response::INVALID_PARAMETER);
     let reader = LiteReader { broker: &broker };
