@@ -100,7 +100,7 @@ impl MasterSettings {
 
     /// The addresses in the master's `controllerAddr`, or in the `dLegerPeers` of its DLedger group.
     pub(crate) fn controllers(&self) -> Vec<&str> {
-        let list = |key| self.get(key).unwrap_or_default().split(';').map(str::trim).filter(|it| !it.is_empty());
+        let list = |key| node::properties::list(self.get(key).unwrap_or_default());
         match self.get("enableDLegerCommitLog") {
             Some("true") => list("dLegerPeers").filter_map(|it| Some(it.split_once('-')?.1)).collect(),
             _ => list("controllerAddr").collect(),
@@ -177,7 +177,7 @@ mod tests {
     fn the_controllers_of_a_dledger_master_are_its_peers() {
         for (is_dledger, expected) in [(true, ["a-1:1", "b:1"]), (false, ["c:1", "d:1"])] {
             let text =
-                format!("controllerAddr=c:1;d:1\ndLegerPeers=n0-a-1:1;n1-b:1\nenableDLegerCommitLog={is_dledger}");
+                format!("controllerAddr=c:1, d:1\ndLegerPeers=n0-a-1:1;n1-b:1\nenableDLegerCommitLog={is_dledger}");
             assert_eq!(MasterSettings { address: "m:1".into(), text, is_forbidden: false }.controllers(), expected);
         }
     }

@@ -371,6 +371,7 @@ impl Config {
             ("maxTransferCountOnMessageInMemory", self.max_transfer_count_on_message_in_memory as i64, 1, "at least 1"),
             ("haSendHeartbeatInterval", self.ha_send_heartbeat_interval as i64, 1, "milliseconds, at least 1"),
             ("haHousekeepingInterval", self.ha_housekeeping_interval as i64, 1, "milliseconds, at least 1"),
+            ("haMaxTimeSlaveNotCatchup", self.ha_max_time_slave_not_catchup as i64, 1, "milliseconds, at least 1"),
             ("forwardHoldMillis", self.forward_hold_millis as i64, 0, "milliseconds, 0 to refuse at once"),
             ("forwardHoldCount", self.forward_hold_count as i64, 1, "at least 1"),
             ("forwardHoldBytes", self.forward_hold_bytes as i64, request, "bytes, at least 16777216 (one request)"),

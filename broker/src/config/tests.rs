@@ -117,6 +117,7 @@ fn each_mistake_names_the_key_and_the_cure() {
         (Config { mapped_file_size_commit_log: 1, ..base() }, "mappedFileSizeCommitLog=1"),
         (Config { ha_housekeeping_interval: 0, ..base() }, "haHousekeepingInterval=0"),
         (Config { max_transfer_count_on_message_in_memory: 0, ..base() }, "maxTransferCountOnMessageInMemory=0"),
+        (Config { ha_max_time_slave_not_catchup: 0, ..base() }, "haMaxTimeSlaveNotCatchup=0"),
         (Config { slave_timeout: 0, ..base() }, "slaveTimeout=0"),
         (Config { enable_controller_mode: false, broker_role: BrokerRole::Slave, ..base() }, "brokerRole=SLAVE"),
         (Config { enable_controller_mode: false, broker_id: 1, ..base() }, "brokerRole=ASYNC_MASTER"),
