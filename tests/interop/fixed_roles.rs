@@ -151,6 +151,9 @@ fn our_master_takes_back_the_offsets_that_a_java_slave_has_kept() {
     wait_until("the slave has the topic and the offset", JAVA_TIMEOUT, || {
         queries::knows_topic(&slave, "orders") && queries::committed_offset(&slave, "readers", "orders", 0) == Some(3)
     });
+    // The returning master asks the same, and waits 3 s. A JVM on a busy machine needs longer for its first answer.
+    let end = queries::log_end(&master).expect("an answer");
+    wait_until("the slave has the messages", JAVA_TIMEOUT, || queries::log_end(&slave) == Some(end));
     // RocketMQ's slave copies the groups after the offsets, and takes offsets of known groups only.
     wait_until("the slave knows the group", JAVA_TIMEOUT, || commit(&slave, 3));
 

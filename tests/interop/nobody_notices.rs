@@ -15,6 +15,8 @@ const CONSUMERS: [&str; 3] = ["push", "orderly", "lite"];
 const CONSUMED: &str = "sync";
 /// Messages a second and thread. There are few, because the JVMs and the cluster share two cores.
 const RATE: u32 = 100;
+/// Sends that the `async` producer has under way at most, as in Producers.java.
+const ASYNC_IN_FLIGHT: u64 = 64;
 
 /// What happens to the brokers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,8 +112,8 @@ fn live_through(java: &Java, cluster: &mut Cluster, fault: Fault) -> Told {
 /// Strikes a new cluster, and checks that nothing is lost and no send fails.
 ///
 /// `unrepeated` sends may fail if a selector chose their queue, because Java's client never repeats those. If a
-/// connection breaks, one send of each other mode may fail, too: Java's client may wait out its three seconds on the
-/// closed connection (docs/FAILOVER.md).
+/// connection breaks, one send of each other mode may fail, too, or the asynchronous ones that are under way. Java's
+/// client may wait out its three seconds on the closed connection (docs/FAILOVER.md).
 ///
 /// A JVM that gets no processor notices a closed connection late, and then more sends wait in this way. So failed sends
 /// count only if a second cluster has them, too. A loss counts at once.
@@ -121,7 +123,12 @@ pub fn nobody_notices(java: &Java, start: impl Fn() -> Cluster, fault: Fault, un
         let mut cluster = start();
         let told = live_through(java, &mut cluster, fault);
         nothing_is_lost(&cluster, &told);
-        let may_fail = |mode| if mode == "ordered" { unrepeated } else { u64::from(unrepeated > 0) };
+        let may_fail = |mode| match mode {
+            _ if unrepeated == 0 => 0,
+            "ordered" => unrepeated,
+            "async" => ASYNC_IN_FLIGHT,
+            _ => 1,
+        };
         let mode = PRODUCERS.into_iter().find(|it| told.periods[*it].failed > may_fail(*it))?;
         Some(format!("{mode}: {:?}", told.periods[mode]))
     };

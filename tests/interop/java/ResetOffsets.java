@@ -20,6 +20,8 @@ public class ResetOffsets {
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer("moved");
         consumer.setNamesrvAddr(args[0]);
         consumer.setPollNameServerInterval(500);
+        // The first request loads the client's classes, which takes more than the default 3 s on a busy machine.
+        consumer.setMqClientApiTimeout(30_000);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.subscribe(args[1], "*");
         consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
