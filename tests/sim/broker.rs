@@ -265,7 +265,7 @@ impl Broker {
         }
     }
 
-    /// Whether the disk is too full for a new epoch history. The promise is overwritten in place, so it needs no space.
+    /// Whether the disk is too full for a new epoch history.
     pub fn is_full(&self, ctx: &SimContext) -> bool {
         ctx.now < self.disk.full_until
     }

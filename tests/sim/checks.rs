@@ -22,6 +22,7 @@
 //!           moves::may_move,                   during the change no lease counts, and none is granted
 //!           controller/requests.rs
 //! S11, S12  verify_flush, verify_confirm       what counts is on disk, consumers see whole messages
+//! S12       readers::on_readable               no queue offset is given twice
 //! S13       readers::serves, offset_told       a new master has the acknowledged topics and offsets
 //! S14       world/end.rs: verify_healing       a set has a master in time, and is whole in time
 //! the end   verify_the_end,                    every acknowledged message is there, and was consumed
@@ -48,7 +49,7 @@ pub use uses::Uses;
 use crate::broker::Broker;
 use crate::faults::Profile;
 use crate::packet::SetId;
-use crate::records::{Entry, Records};
+use crate::records::Records;
 use bytes::Agreement;
 use controller::replicas::BrokerSet;
 use proto::{BrokerId, Epoch, Offset};
@@ -140,8 +141,6 @@ pub struct GroundTruth {
     promised: Vec<Epoch>,
     /// The confirmed records, on which all replicas have to agree.
     confirmed: Records,
-    /// The confirmed messages of the topic that consumers read, in the order of its queue.
-    queue: Vec<Entry>,
     queues: queues::Queues,
     waiting: waiting::Waiting,
     pops: pops::Pops,
@@ -167,7 +166,7 @@ pub struct GroundTruth {
     removed: BTreeSet<BrokerId>,
     /// Replicas whose disks are lost.
     pub gone: BTreeSet<BrokerId>,
-    pub readers: readers::Readers,
+    readers: readers::Readers,
     proof: proof::Proof,
     proof_of_death: bool,
     pub java: java::JavaTerms,
@@ -193,7 +192,6 @@ impl GroundTruth {
             lives: vec![0; brokers],
             promised: vec![0; brokers],
             confirmed: Records::default(),
-            queue: Vec::new(),
             queues: queues::Queues::default(),
             waiting: waiting::Waiting::default(),
             pops: pops::Pops::default(),

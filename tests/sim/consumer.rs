@@ -1,9 +1,11 @@
-//! A consumer of a set's only queue. It reads from the master, and now and then from a slave. It commits its offset and
-//! sometimes starts again from there. Now and then it creates a topic, as an operator would. It pops another topic.
+//! A consumer of a set's queues, which it reads in turn: from the master, and now and then from a slave. It commits its
+//! offsets and sometimes starts again from there. Now and then it creates a topic, as an operator would. It pops
+//! another topic.
 
 use crate::ctx::{NodeId, SimContext, Timer};
 use crate::packet::{Packet, SetId};
 use crate::popper::Popper;
+use crate::records::QUEUES;
 
 const TIMEOUT_US: u64 = 1_000_000;
 const COMMIT_US: u64 = 400_000;
@@ -11,17 +13,25 @@ const CREATE_US: u64 = 1_500_000;
 /// The average pause between two topics is at least this many pauses of a client.
 const CREATE_PAUSES: u64 = 60;
 
+/// How far the consumer is in one queue.
+#[derive(Clone, Copy, Debug, Default)]
+struct Progress {
+    /// The queue offset at which the consumer continues. `None`: it first asks the master for its group's offset.
+    position: Option<i64>,
+    commit_at: u64,
+}
+
 #[derive(Debug)]
 pub struct Consumer {
     node: NodeId,
     set: SetId,
     /// The broker that the consumer takes for the master, counted from the set's first.
     guess: usize,
-    /// The queue offset at which the consumer continues. `None`: it first asks the master for its group's offset.
-    position: Option<i64>,
+    queues: [Progress; QUEUES],
+    /// The queue that it has asked about last.
+    turn: usize,
     /// When the consumer asked, and whether it asked the broker that it takes for the master.
     asked: Option<(u64, bool)>,
-    commit_at: u64,
     create_at: u64,
     topics: u32,
     popper: Popper,
@@ -29,8 +39,8 @@ pub struct Consumer {
 
 impl Consumer {
     pub fn new(node: NodeId, set: SetId) -> Consumer {
-        let popper = Popper::new(node, set);
-        Consumer { node, set, guess: 0, position: None, asked: None, commit_at: 0, create_at: 0, topics: 0, popper }
+        let (queues, popper) = (Default::default(), Popper::new(node, set));
+        Consumer { node, set, guess: 0, queues, turn: 0, asked: None, create_at: 0, topics: 0, popper }
     }
 
     pub fn on_timer(&mut self, ctx: &mut SimContext) {
@@ -50,21 +60,23 @@ impl Consumer {
     }
 
     fn ask(&mut self, ctx: &mut SimContext) {
-        let now = ctx.now;
+        self.turn = (self.turn + 1) % QUEUES;
+        let (now, queue) = (ctx.now, self.turn);
+        let progress = &mut self.queues[queue];
         if ctx.rng.chance(2) {
-            self.position = None;
+            progress.position = None;
         }
         let brokers = ctx.profile.brokers_of(self.set);
         let count = brokers.len();
         let elsewhere = if ctx.rng.chance(100) { ctx.rng.below(count as u64) as usize } else { 0 };
         let master = ctx.broker(brokers.start + self.guess % count);
         let reader = ctx.broker(brokers.start + (self.guess + elsewhere) % count);
-        self.asked = Some((now, self.position.is_none() || reader == master));
-        let Some(at) = self.position else { return ctx.datagram(self.node, master, Packet::Query) };
-        ctx.datagram(self.node, reader, Packet::Pull { at });
-        if now >= self.commit_at {
-            self.commit_at = now + COMMIT_US;
-            ctx.datagram(self.node, master, Packet::Commit { offset: at });
+        self.asked = Some((now, progress.position.is_none() || reader == master));
+        let Some(at) = progress.position else { return ctx.datagram(self.node, master, Packet::Query { queue }) };
+        ctx.datagram(self.node, reader, Packet::Pull { queue, at });
+        if now >= progress.commit_at {
+            progress.commit_at = now + COMMIT_US;
+            ctx.datagram(self.node, master, Packet::Commit { queue, offset: at });
         }
         if now >= self.create_at {
             self.create_at = now + ctx.rng.below(2 * CREATE_US.max(CREATE_PAUSES * ctx.profile.client_pause_us));
@@ -75,17 +87,17 @@ impl Consumer {
 
     pub fn on_packet(&mut self, ctx: &mut SimContext, from: NodeId, packet: Packet) {
         let master = match packet {
-            Packet::Pulled { at, messages, next, moved, master } if self.position == Some(at) => {
+            Packet::Pulled { queue, at, messages, next, moved, master } if self.queues[queue].position == Some(at) => {
                 let truth = ctx.truth(self.set);
                 match moved {
-                    true => truth.consumer_moved(at, next),
-                    false => truth.consumed(at, next, &messages),
+                    true => truth.consumer_moved(queue, at, next),
+                    false => truth.consumed(queue, at, next, &messages),
                 }
-                self.position = Some(next);
+                self.queues[queue].position = Some(next);
                 master
             }
-            Packet::Committed { offset, known: true, master } if self.position.is_none() => {
-                self.position = Some(offset.unwrap_or(0));
+            Packet::Committed { queue, offset, known: true, master } if self.queues[queue].position.is_none() => {
+                self.queues[queue].position = Some(offset.unwrap_or(0));
                 master
             }
             Packet::Committed { master, .. } => master,

@@ -1,7 +1,8 @@
 //! Simulated disks: what survives the end of a process, and what survives a loss of power.
 
 use crate::packet::SetId;
-use crate::records::{Authors, Entry, Records, Topic, Written};
+use crate::records::{Authors, Entry, QUEUES, Records, Topic, Written, queue_of};
+use crate::schedule::Promises;
 use crate::storage;
 use controller::raft::{Batch, Disk, MemoryDisk, Stored, disk::Durability};
 use ha::replica::epochs::EpochHistory;
@@ -25,8 +26,6 @@ pub const LOG_FILE: u64 = 64 * 1024;
 pub const QUEUE_FILE: u64 = 20 * 1_000;
 /// How many of the log's last bytes are read again when a process starts.
 const READ_ANEW: Offset = 16 * 1024;
-/// The queue that each topic uses.
-pub const QUEUE: i32 = 0;
 /// Time between two probes of a disk. A real broker probes each second, and its disk counts as stalled after two. The
 /// probes write files, so here both times are three times as long.
 const PROBE_MS: Millis = 3_000;
@@ -76,6 +75,8 @@ pub struct StoreDisk {
     writes: Option<Epoch>,
     /// Until this microsecond of true time the disk has no room for a new file.
     pub full_until: u64,
+    /// The same for a promise.
+    pub refuses_promises_until: u64,
     /// The host has restarted or the store is an older copy, and no registration has reported that yet (S7).
     pub has_unreported_loss: bool,
     /// For a planted bug: the bytes of a cut that was not durable. They return at the next start.
@@ -232,6 +233,16 @@ impl StoreDisk {
         self.on_disk = self.on_disk.max(self.flushed);
     }
 
+    /// Leaves no room until this microsecond of true time.
+    pub fn fill(&mut self, promises: Promises, until: u64) {
+        self.full_until = until;
+        self.refuses_promises_until = if promises == Promises::Refused { until } else { 0 };
+    }
+
+    pub fn make_room(&mut self) {
+        (self.full_until, self.refuses_promises_until) = (0, 0);
+    }
+
     pub fn set_room(&self, now: u64) {
         self.is_full.0.store(now < self.full_until, Ordering::Relaxed);
     }
@@ -243,7 +254,7 @@ impl StoreDisk {
         let host = ([10, 0, 0, set.0 as u8], 10911).into();
         let message = Message {
             topic: Topic::Read.name().into(),
-            queue_id: QUEUE,
+            queue_id: queue_of(message) as i32,
             flag: 0,
             sys_flag: 0,
             born_timestamp: 1,
@@ -339,13 +350,13 @@ impl StoreDisk {
 
     // ---- readers
 
-    /// Returns the end of the set's queue as consumers see it.
-    pub fn queue_end(&self) -> i64 {
-        self.store().queue_bounds(Topic::Read.name(), QUEUE).map_or(0, |it| it.1)
+    /// Returns the end of a queue of [`Topic::Read`] as consumers see it.
+    pub fn queue_end(&self, queue: usize) -> i64 {
+        self.store().queue_bounds(Topic::Read.name(), queue as i32).map_or(0, |it| it.1)
     }
 
-    pub fn get(&self, at: i64) -> GetResult {
-        self.store().get(Topic::Read.name(), QUEUE, at, MOST, usize::MAX, &|_| true)
+    pub fn get(&self, queue: usize, at: i64) -> GetResult {
+        self.store().get(Topic::Read.name(), queue as i32, at, MOST, usize::MAX, &|_| true)
     }
 
     /// Returns the offset of the first byte in the log.
@@ -356,13 +367,15 @@ impl StoreDisk {
     /// Returns the messages that consumers see in a topic, each with its offset in the log.
     pub fn shown(&self, topic: Topic) -> BTreeMap<u32, Offset> {
         let Some(store) = &self.store else { return BTreeMap::new() };
-        let (mut at, end) = store.queue_bounds(topic.name(), QUEUE).unwrap_or_default();
         let mut shown = BTreeMap::new();
-        while at < end {
-            let entries = store.entries(topic.name(), QUEUE, at, end - at).unwrap_or_default();
-            let offsets = entries.iter().filter(|it| !it.is_pre_blank()).map(|it| it.offset);
-            shown.extend(offsets.filter_map(|it| Some((self.records.at(it)?.message()?, it))));
-            at += entries.len().max(1) as i64;
+        for queue in 0..QUEUES as i32 {
+            let (mut at, end) = store.queue_bounds(topic.name(), queue).unwrap_or_default();
+            while at < end {
+                let entries = store.entries(topic.name(), queue, at, end - at).unwrap_or_default();
+                let offsets = entries.iter().filter(|it| !it.is_pre_blank()).map(|it| it.offset);
+                shown.extend(offsets.filter_map(|it| Some((self.records.at(it)?.message()?, it))));
+                at += entries.len().max(1) as i64;
+            }
         }
         shown
     }

@@ -4,7 +4,7 @@ use crate::ctx::Point;
 use crate::faults::{Kind, Profile, Theme};
 use crate::packet::SetId;
 use crate::rng::Rng;
-use crate::schedule::{Act, Direction, Group, Meanwhile, Order, POINTS, Partition, Target, Timed};
+use crate::schedule::{Act, Direction, Group, Meanwhile, Order, POINTS, Partition, Promises, Target, Timed};
 
 /// When the first act may strike, in microseconds. The set has a master by then.
 const FIRST_US: u64 = 2_000_000;
@@ -34,7 +34,8 @@ pub fn acts(profile: &Profile, rng: &mut Rng) -> Vec<Timed> {
     if draw.rng.chance(FULL_DISKS) {
         for _ in 0..draw.rng.between(1, 4) {
             let at = draw.rng.between(FIRST_US, profile.faults_until);
-            acts.push(Timed { at, act: Act::Fill { who: draw.some_broker(), lasts: draw.duration() } });
+            let who = draw.some_broker();
+            acts.push(Timed { at, act: draw.fill(who) });
         }
     }
     if profile.remade > 0 {
@@ -164,6 +165,10 @@ impl Draw<'_> {
     fn remount(&mut self, who: Target) -> Act {
         let meanwhile = self.rng.pick(&[Meanwhile::NoStore, Meanwhile::NoLog, Meanwhile::SameStore]);
         Act::Remount { who, meanwhile, lasts: self.duration() }
+    }
+
+    fn fill(&mut self, who: Target) -> Act {
+        Act::Fill { who, promises: self.rng.pick(&[Promises::Written, Promises::Refused]), lasts: self.duration() }
     }
 
     fn power_off_broker(&mut self) -> Act {
@@ -345,7 +350,8 @@ impl Draw<'_> {
             12 => {
                 // After an election the winner is not `it`, but one of the set.
                 let set = Target::Set(self.some_set());
-                Act::Fill { who: self.rng.pick(&[Target::It, set]), lasts: self.duration() }
+                let who = self.rng.pick(&[Target::It, set]);
+                self.fill(who)
             }
             13 => self.remount(Target::It),
             _ => self.isolate(Target::It),

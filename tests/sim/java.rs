@@ -188,9 +188,9 @@ impl Process {
             (Packet::Notify(view), _) if view.master.is_some() => self.change_role(host, *view),
             (Packet::Send(it), Role::Master(master)) => master.on_send(host, from, it.message),
             (Packet::Send(it), _) => host.answer(from, it.message, Sent::Refused),
-            (Packet::Pull { at }, Role::Master(it)) => it.on_pull(host, from, at),
-            (Packet::Commit { offset }, Role::Master(it)) => it.on_commit(offset),
-            (Packet::Query, Role::Master(it)) => it.on_query(host, from),
+            (Packet::Pull { queue, at }, Role::Master(it)) => it.on_pull(host, from, queue, at),
+            (Packet::Commit { queue, offset }, Role::Master(it)) => it.on_commit(queue, offset),
+            (Packet::Query { queue }, Role::Master(it)) => it.on_query(host, from, queue),
             _ => {}
         }
         self.propose(host);

@@ -69,6 +69,9 @@ pub enum Mutant {
     ShowsPoppedTooSoon,
     OverlooksFrozenClock,
     DesignatesAtOnce,
+    OverlooksRefusedPromise,
+    HidesQueueEnds,
+    ForgetsQueueOfDelayed,
 }
 
 impl Mutant {
@@ -107,6 +110,7 @@ const fn late(mutant: Mutant, from: &'static str, what: &'static str) -> Planted
 pub const ALL: &[Planted] = &[
     soon(Mutant::ResumesMastership, "S2", "a restarted master resumes its old epoch"),
     soon(Mutant::ForgetsPromises, "S2", "a slave does not keep its promise on disk"),
+    late(Mutant::OverlooksRefusedPromise, "S2", "a slave takes a promise for written that its disk has refused"),
     soon(Mutant::KeepsOldLink, "S2", "a slave goes on copying from the old master"),
     soon(Mutant::KeepsServingWhenDeposed, "S2", "a deposed master goes on"),
     soon(Mutant::AcksByCommittedSetOnly, "S3, rmq#5663", "a proposed member does not count"),
@@ -153,6 +157,7 @@ pub const ALL: &[Planted] = &[
     late(Mutant::HidesDeletedTopics, "S13", "a slave does not hear that a topic was deleted"),
     late(Mutant::ExpiresUncopiedFiles, "S14", "a master deletes expired files that a slave has yet to copy"),
     soon(Mutant::CountsDelaysTooSoon, "delay", "a delayed message counts as delivered when it is stored"),
+    soon(Mutant::ForgetsQueueOfDelayed, "delay", "a delayed message is delivered to the first queue"),
     late(Mutant::TakesLostForNotAppended, "forward", "a forwarded send without an answer is sent again at once"),
     late(Mutant::ForgetsOpenTransactions, "transaction", "a new master does not know which transactions are open"),
     late(Mutant::TakesUnknownForCommitted, "transaction", "a producer that does not know yet is taken to commit"),
@@ -183,6 +188,8 @@ pub const TOLD: &[Mutant] = &[
     Mutant::BeginsLostSetsAnew,
     // An operator's choice replaces a relaxed master that still has its lease.
     Mutant::DesignatesAtOnce,
+    // A replica whose log begins behind the last message of a queue does not learn where that queue ends.
+    Mutant::HidesQueueEnds,
 ];
 
 /// Returns the bug with this name in [`Mutant`].

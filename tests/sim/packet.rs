@@ -104,9 +104,11 @@ pub enum Packet {
     Kept(Popped),
     /// A consumer asks for messages from the queue offset `at` on.
     Pull {
+        queue: usize,
         at: i64,
     },
     Pulled {
+        queue: usize,
         at: i64,
         messages: Vec<Entry>,
         /// The queue offset at which the consumer continues.
@@ -117,11 +119,15 @@ pub enum Packet {
     },
     /// A consumer group commits its offset. `Query` asks for the committed one.
     Commit {
+        queue: usize,
         offset: i64,
     },
-    Query,
+    Query {
+        queue: usize,
+    },
     /// `known`: the broker knows whether the group has an offset.
     Committed {
+        queue: usize,
         offset: Option<i64>,
         known: bool,
         master: bool,
@@ -178,8 +184,9 @@ pub enum TransactionState {
 #[derive(Clone, Debug)]
 pub struct Popped {
     pub message: u32,
-    /// The topic from which it was popped, and its offset there.
+    /// The topic from which it was popped, its queue, and its offset there.
     pub topic: String,
+    pub queue_id: i32,
     pub queue_offset: i64,
     /// Its offset in the log.
     pub position: Offset,

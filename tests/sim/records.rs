@@ -35,6 +35,16 @@ pub const POP_GROUP: &str = "pops";
 /// The message number of records that the broker itself makes, such as the end of a transaction.
 pub const NO_MESSAGE: u32 = 0;
 
+/// How many queues the topics have that producers send to.
+pub const QUEUES: usize = 3;
+
+/// Returns the queue to which a message is sent. The last queue is mostly idle, so all of its messages may expire.
+pub fn queue_of(message: u32) -> usize {
+    let in_use = if (1_500..1_800).contains(&(message % 6_000)) { QUEUES } else { QUEUES - 1 };
+    // A prime, because a message's number also tells its producer and its kind of timer.
+    (message % 7) as usize % in_use
+}
+
 const TOPICS: [Topic; 8] = [
     Topic::Read,
     Topic::Remade,
@@ -72,6 +82,7 @@ pub struct Written {
     /// The epoch of the master that appended the record.
     pub epoch: Epoch,
     pub topic: Topic,
+    pub queue: usize,
     /// When the master has stored the record: its wall clock in ms.
     pub stored: i64,
     /// When a timer is due, by that clock.
@@ -132,9 +143,9 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Returns the message's queue offset if it belongs to this topic.
-    pub fn queue_offset_in(&self, topic: Topic) -> Option<i64> {
-        self.written.filter(|it| it.0.topic == topic).map(|it| it.1)
+    /// Returns the message's queue offset if it belongs to this queue of [`Topic::Read`].
+    pub fn queue_offset_in(&self, queue: usize) -> Option<i64> {
+        self.written.filter(|it| (it.0.topic, it.0.queue) == (Topic::Read, queue)).map(|it| it.1)
     }
 
     pub fn message(&self) -> Option<u32> {
@@ -155,7 +166,8 @@ impl Entry {
         let epoch = authors.epoch(from, checksum, writes);
         let due = (topic == Topic::Timer).then(|| proto::properties::get(it.properties, TIMER_OUT_MS)?.parse().ok());
         let is_moved = due.is_some() && proto::properties::get(it.properties, TIMER_ROLL_TIMES).is_some();
-        let written = Written { message, epoch, topic, stored: it.store_timestamp, due: due.flatten(), is_moved };
+        let (queue, stored) = (usize::try_from(it.queue_id).ok()?, it.store_timestamp);
+        let written = Written { message, epoch, topic, queue, stored, due: due.flatten(), is_moved };
         Some(Entry { from, to: from + it.size as Offset, written: Some((written, queue_offset)), checksum })
     }
 
@@ -235,9 +247,9 @@ impl Records {
         self.end.min(other.end) >= to && self.between(from, to) == other.between(from, to)
     }
 
-    /// Returns the end of the queue that consumers read, as it was at this offset of the log.
-    pub fn queue_end_below(&self, offset: Offset) -> i64 {
-        let last = self.until(offset).iter().rev().find_map(|it| it.queue_offset_in(Topic::Read));
+    /// Returns the end of a queue that consumers read, as it was at this offset of the log.
+    pub fn queue_end_below(&self, queue: usize, offset: Offset) -> i64 {
+        let last = self.until(offset).iter().rev().find_map(|it| it.queue_offset_in(queue));
         last.map_or(0, |it| it + 1)
     }
 

@@ -108,6 +108,24 @@ fn an_election_whose_winner_cannot_begin_shuts_out_nobody() {
     assert!(with > 2 * without, "{with} messages are acknowledged at least, {without} without the rule");
 }
 
+/// The master dies while a slave cannot write a promise. The slave takes its role when its disk has room again.
+#[test]
+fn a_slave_that_cannot_write_its_promise_copies_nothing_until_it_can() {
+    let trace = "3000 ms: fill a.slave for 3000 ms refusing promises; 3100 ms: kill a.master for 500 ms";
+    let (with, without) = compare(trace, Mutant::OverlooksRefusedPromise);
+    assert!(with.iter().all(|it| it.uses.refused_promises > 1), "the slave tries again");
+    assert!(broken(&without).contains(&"S2"), "{:?}", broken(&without));
+}
+
+/// The replica's log begins behind the last message of an idle queue. The replica leads when the next one comes.
+#[test]
+fn a_queue_whose_messages_have_all_expired_goes_on_where_it_ended() {
+    let trace = "calm at 14000 ms; 2000 ms: designate B1; 4000 ms: wipe B3 for 2000 ms; 5990 ms: expire a
+        6000 ms: cut R1 > a for 8000 ms; 7500 ms: designate B3";
+    let (_, without) = compare_under(2, trace, Mutant::HidesQueueEnds);
+    assert!(broken(&without).contains(&"S12"), "{:?}", broken(&without));
+}
+
 /// The slave was away. It has compared its history, and has not asked for bytes yet.
 #[test]
 fn files_that_a_slave_needs_stay_from_the_moment_when_it_connects() {
@@ -124,14 +142,6 @@ fn a_replica_that_misses_deleted_files_begins_anew() {
     let report = play(&trace.parse().expect("a schedule"), None, TraceMode::Full);
     assert!(report.violation.is_none(), "{:?}", report.violation);
     assert!(report.trace.iter().any(|it| it.contains("LeftBehind")), "{}", report.trace.join("\n"));
-}
-
-/// RocketMQ's broker is elected while the confirm offset lies inside a message, which it cuts. Its slaves took that for
-/// the loss of a confirmed message, and waited for ten minutes.
-#[test]
-fn a_message_that_was_confirmed_in_part_keeps_no_slave_from_a_master_of_rocketmqs() {
-    let violation = play(&Schedule::drawn(5719), None, TraceMode::Nothing).violation;
-    assert!(violation.is_none(), "{violation:?}");
 }
 
 /// The slave hears of the deletion when the master has stopped waiting for it. Then both delete the old messages.

@@ -123,6 +123,7 @@ pub enum Act {
     /// Fills the disk: there is no room for another file, but the log's last file can still be written.
     Fill {
         who: Target,
+        promises: Promises,
         lasts: u64,
     },
     /// Lets the files of the commit log expire that nobody needs any more.
@@ -152,6 +153,14 @@ pub enum Meanwhile {
     NoLog,
     /// Its store, which is later restored from a backup.
     SameStore,
+}
+
+/// What a full disk does with a broker's promise, which is overwritten in place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Promises {
+    Written,
+    /// The write or its sync fails, as on a file system that copies on write.
+    Refused,
 }
 
 /// An order of an operator.

@@ -616,3 +616,11 @@
       after: rocketmq-spring does so
       sound: '!broker.config.has_controllers()'
       faulty: 'true'
+
+- name: PartOfMessageCountsAsConfirmed
+  what: a slave of RocketMQ's master takes a part of a message for a confirmed one, and waits for ten minutes
+  test: slave_session::a_message_that_was_confirmed_in_part_keeps_no_slave_from_a_master_of_rocketmqs
+  edits:
+    - file: broker/ha/src/links/slave_session.rs
+      sound: env.store().dispatched_offset()
+      faulty: env.store().confirm_offset()

@@ -7,10 +7,9 @@ mod producers;
 use super::Broker;
 use super::service::Requester;
 use crate::ctx::{NodeId, SimContext};
-use crate::disk::QUEUE;
 use crate::mutants::Mutant;
 use crate::packet::{HalfMessage, Packet, Popped, Sending, Sent, TransactionState};
-use crate::records::{Topic, Written};
+use crate::records::{QUEUES, Topic, Written, queue_of};
 use proto::code::{request, response};
 use proto::header::{
     CreateTopicRequest, DeleteTopicRequest, OffsetResponse, PullMessageRequest, PullMessageResponse,
@@ -20,7 +19,7 @@ use proto::message::parse_offset_message_id;
 use proto::topic::AUTO_CREATE_TOPIC_KEY_TOPIC;
 use proto::{Command, Epoch, properties};
 
-/// The consumer group that reads the set's queue.
+/// The consumer group that reads the set's queues.
 const GROUP: &str = "g";
 /// The longest body of a message, in bytes.
 const BODY: u64 = 250;
@@ -35,9 +34,9 @@ pub const LEVELS: u64 = 3;
 #[derive(Clone, Debug)]
 pub(super) enum Asked {
     Send(Sending),
-    Pull { at: i64 },
-    Commit,
-    Query,
+    Pull { queue: usize, at: i64 },
+    Commit { queue: usize, offset: i64 },
+    Query { queue: usize },
     Create(u32),
     Delete,
     Heartbeat,
@@ -59,8 +58,8 @@ struct Asking {
 }
 
 impl Asked {
-    fn command(&self, ctx: &mut SimContext, commit: i64, asking: &Asking) -> Command {
-        let (consumer_group, topic, queue_id) = (GROUP.to_owned(), Topic::Read.name().to_owned(), QUEUE);
+    fn command(&self, ctx: &mut SimContext, asking: &Asking) -> Command {
+        let (consumer_group, topic) = (GROUP.to_owned(), Topic::Read.name().to_owned());
         match *self {
             Asked::Send(sending) => {
                 let Sending { message, topic: target, .. } = sending;
@@ -71,38 +70,40 @@ impl Asked {
                     properties::push(&mut own, properties::DELAY, &ctx.rng.between(1, LEVELS).to_string());
                 }
                 producers::mark(&mut own, ctx, sending, asking);
+                let forgets_queue = target == Topic::Delayed && ctx.is(Mutant::ForgetsQueueOfDelayed);
                 let has_own_topic = matches!(target, Topic::Remade | Topic::Popped);
                 let header = SendMessageRequest {
                     producer_group: producers::group(asking.client),
                     topic: if has_own_topic { target.name().to_owned() } else { topic },
                     default_topic: AUTO_CREATE_TOPIC_KEY_TOPIC.to_owned(),
-                    default_topic_queue_nums: 1,
-                    queue_id,
+                    default_topic_queue_nums: QUEUES as i32,
+                    queue_id: if forgets_queue { 0 } else { queue_of(message) as i32 },
                     born_timestamp: i64::from(message),
                     properties: Some(own),
                     ..SendMessageRequest::default()
                 };
                 Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body)
             }
-            Asked::Pull { at } => Command::request(request::PULL_MESSAGE).with_header(&PullMessageRequest {
+            Asked::Pull { queue, at } => Command::request(request::PULL_MESSAGE).with_header(&PullMessageRequest {
                 consumer_group,
                 topic,
-                queue_id,
+                queue_id: queue as i32,
                 queue_offset: at,
                 max_msg_nums: 32,
                 sys_flag: pull_sys_flag::SUBSCRIPTION,
                 subscription: Some("*".to_owned()),
                 ..PullMessageRequest::default()
             }),
-            Asked::Commit => {
-                let header = UpdateConsumerOffsetRequest { consumer_group, topic, queue_id, commit_offset: commit };
+            Asked::Commit { queue, offset: commit_offset } => {
+                let queue_id = queue as i32;
+                let header = UpdateConsumerOffsetRequest { consumer_group, topic, queue_id, commit_offset };
                 Command::request(request::UPDATE_CONSUMER_OFFSET).with_header(&header)
             }
-            Asked::Query => {
+            Asked::Query { queue } => {
                 let header = QueryConsumerOffsetRequest {
                     consumer_group,
                     topic,
-                    queue_id,
+                    queue_id: queue as i32,
                     ..QueryConsumerOffsetRequest::default()
                 };
                 Command::request(request::QUERY_CONSUMER_OFFSET).with_header(&header)
@@ -132,20 +133,18 @@ impl Asked {
 impl Broker {
     /// Passes a client's request to the service.
     pub(super) fn on_client(&mut self, ctx: &mut SimContext, client: NodeId, packet: &Packet) {
-        let (asked, commit) = match packet {
-            Packet::Send(sending) => (Asked::Send(*sending), 0),
-            Packet::Pull { at } => (Asked::Pull { at: *at }, 0),
-            Packet::Commit { offset } => (Asked::Commit, *offset),
-            Packet::Query => (Asked::Query, 0),
-            Packet::Create { topic } => (Asked::Create(*topic), 0),
-            Packet::Delete => (Asked::Delete, 0),
-            Packet::Heartbeat => (Asked::Heartbeat, 0),
-            Packet::End { half, state, answers } => (Asked::End { half: *half, state: *state, answers: *answers }, 0),
-            Packet::Recall { message, handle } => (Asked::Recall { message: *message, handle: handle.clone() }, 0),
-            Packet::Pop => (Asked::Pop, 0),
-            Packet::AckOrKeep { popped, keep_ms } => {
-                (Asked::AckOrKeep { popped: popped.clone(), keep_ms: *keep_ms }, 0)
-            }
+        let asked = match *packet {
+            Packet::Send(sending) => Asked::Send(sending),
+            Packet::Pull { queue, at } => Asked::Pull { queue, at },
+            Packet::Commit { queue, offset } => Asked::Commit { queue, offset },
+            Packet::Query { queue } => Asked::Query { queue },
+            Packet::Create { topic } => Asked::Create(topic),
+            Packet::Delete => Asked::Delete,
+            Packet::Heartbeat => Asked::Heartbeat,
+            Packet::End { half, state, answers } => Asked::End { half, state, answers },
+            Packet::Recall { message, ref handle } => Asked::Recall { message, handle: handle.clone() },
+            Packet::Pop => Asked::Pop,
+            Packet::AckOrKeep { ref popped, keep_ms } => Asked::AckOrKeep { popped: popped.clone(), keep_ms },
             _ => return,
         };
         if ctx.is(Mutant::ShowsUnconfirmed) && matches!(asked, Asked::Pull { .. }) {
@@ -161,7 +160,7 @@ impl Broker {
         let Some(asked) = self.mistaken(ctx, asked) else { return };
         let epoch = self.leads();
         let asking = Asking { client, broker: self.node, master: epoch.is_some() };
-        let command = asked.command(ctx, commit, &asking);
+        let command = asked.command(ctx, &asking);
         if let Some(it) = &mut self.process {
             it.service.ask(client, asked, epoch, command);
         }
@@ -243,7 +242,7 @@ impl Broker {
                 let waits = producers::waits(message, topic, answer).map(Box::new);
                 Some(Packet::Sent { message, result, waits })
             }
-            Asked::Pull { at } => {
+            Asked::Pull { queue, at } => {
                 let header: PullMessageResponse = answer.header().unwrap_or_default();
                 let messages = match answer.code {
                     response::SUCCESS => self.disk.entries(&answer.body),
@@ -252,15 +251,15 @@ impl Broker {
                 let moved = answer.code == response::PULL_OFFSET_MOVED;
                 let known = matches!(answer.code, response::SUCCESS | response::PULL_NOT_FOUND) || moved;
                 let next = if known { header.next_begin_offset } else { at };
-                Some(Packet::Pulled { at, messages, next, moved, master })
+                Some(Packet::Pulled { queue, at, messages, next, moved, master })
             }
-            Asked::Query => {
+            Asked::Query { queue } => {
                 let offset = answer.header::<OffsetResponse>().ok().map(|it| it.offset);
                 let known = matches!(answer.code, response::SUCCESS | response::QUERY_NOT_FOUND);
                 if master && self.offsets_are_corrected() {
-                    ctx.truth(self.set).offset_told(self.index, offset.unwrap_or(0), self.disk.queue_end());
+                    ctx.truth(self.set).offset_told(self.index, offset.unwrap_or(0), self.disk.queue_end(queue));
                 }
-                Some(Packet::Committed { offset, known, master })
+                Some(Packet::Committed { queue, offset, known, master })
             }
             Asked::Create(topic) => {
                 if let (response::SUCCESS, Some(epoch)) = (answer.code, self.leads()) {
@@ -285,7 +284,7 @@ impl Broker {
             }
             Asked::Pop => Some(Packet::Popped(self.popped(ctx, epoch, answer))),
             Asked::AckOrKeep { popped, keep_ms } => self.acked_or_kept(ctx, popped, keep_ms, epoch, answer),
-            Asked::Commit | Asked::Heartbeat | Asked::End { .. } => None,
+            Asked::Commit { .. } | Asked::Heartbeat | Asked::End { .. } => None,
         }
     }
 

@@ -16,9 +16,16 @@ use proto::{BrokerId, Epoch, Millis, Offset};
 use std::collections::BTreeSet;
 use std::task::{Context, Poll, Waker};
 
+/// Of 1,000 promises that a disk refuses, the next process finds so many nevertheless.
+const ONLY_SYNC_FAILS: u64 = 300;
+
 pub(super) struct SimulatedEnvironment<'a> {
     broker: &'a mut Broker,
     ctx: &'a mut SimContext,
+}
+
+fn no_room() -> Failure {
+    Failure::Disk("no room".to_owned())
 }
 
 /// Runs a future that never waits.
@@ -140,6 +147,14 @@ impl ReplicaEnvironment for SimulatedEnvironment<'_> {
         if ctx.burns() {
             return Ok(());
         }
+        if ctx.now < broker.disk.refuses_promises_until {
+            ctx.say(broker.node, format_args!("cannot write its promise of epoch {}", promise.epoch));
+            ctx.truth(broker.set).uses.refused_promises += 1;
+            if ctx.rng.chance(ONLY_SYNC_FAILS) {
+                broker.disk.promise = Some(promise);
+            }
+            return if ctx.is(Mutant::OverlooksRefusedPromise) { Ok(()) } else { Err(no_room()) };
+        }
         ctx.say(broker.node, format_args!("promises epoch {} to {:?}", promise.epoch, promise.master));
         ctx.truth(broker.set).promised(broker.index, promise.epoch);
         ctx.reaches(Point::Promise, broker.node);
@@ -157,7 +172,7 @@ impl ReplicaEnvironment for SimulatedEnvironment<'_> {
         if broker.is_full(ctx) {
             ctx.say(broker.node, format_args!("has no room to begin epoch {epoch}"));
             ctx.truth(broker.set).cannot_lead(broker.index);
-            return Err(Failure::Disk("no room".to_owned()));
+            return Err(no_room());
         }
         let torn = broker.disk.end();
         let sealed = broker.disk.seal()?;
@@ -173,7 +188,7 @@ impl ReplicaEnvironment for SimulatedEnvironment<'_> {
     }
 
     fn check_disk(&mut self) -> Result<(), Failure> {
-        if self.broker.is_full(self.ctx) { Err(Failure::Disk("no room".to_owned())) } else { Ok(()) }
+        if self.broker.is_full(self.ctx) { Err(no_room()) } else { Ok(()) }
     }
 
     async fn close_links(&mut self) {

@@ -3,7 +3,7 @@
 use super::{Broker, clients};
 use crate::ctx::SimContext;
 use crate::mutants::Mutant;
-use crate::records::{POP_GROUP, Topic};
+use crate::records::{POP_GROUP, QUEUES, Topic};
 use proto::topic::TRANSACTION_GROUP;
 
 impl Broker {
@@ -13,7 +13,7 @@ impl Broker {
         let Some(it) = &self.process else { return };
         let queue = |topic: Topic, queue_id| self.disk.store().queue_bounds(topic.name(), queue_id).unwrap_or((0, 0));
         let (leads, mut offsets) = (it.leads(), it.service.embedded.offsets());
-        let (popped, halves, timers) = (queue(Topic::Popped, 0), queue(Topic::Half, 0), queue(Topic::Timer, 0));
+        let (halves, timers) = (queue(Topic::Half, 0), queue(Topic::Timer, 0));
         match mutant {
             Mutant::CountsDelaysTooSoon if leads => {
                 (1..=clients::LEVELS as i32).for_each(|level| {
@@ -27,10 +27,14 @@ impl Broker {
                 offsets.change_timers(|it| (it.read_to, it.first_open) = (timers.1, Some(timers.1)));
             }
             Mutant::ForgetsWhatIsPopped if !leads => {
-                offsets.commit(POP_GROUP, Topic::Popped.name(), 0, popped.1);
+                for id in 0..QUEUES as i32 {
+                    offsets.commit(POP_GROUP, Topic::Popped.name(), id, queue(Topic::Popped, id).1);
+                }
             }
             Mutant::ForgetsAcknowledgedPops if !leads => {
-                offsets.commit(POP_GROUP, Topic::Popped.name(), 0, popped.0);
+                for id in 0..QUEUES as i32 {
+                    offsets.commit(POP_GROUP, Topic::Popped.name(), id, queue(Topic::Popped, id).0);
+                }
             }
             _ => {}
         }

@@ -248,6 +248,9 @@ impl Broker {
             if ctx.is(Mutant::HidesDeletedTopics) {
                 hide_deletion(&mut it.remade, &mut command);
             }
+            if ctx.is(Mutant::HidesQueueEnds) {
+                hide_queue_ends(&mut command);
+            }
             return end.answer(command);
         }
         let peer = it.replicas.remove(&conn).unwrap_or_else(|| Peer::new(0));
@@ -271,5 +274,13 @@ fn hide_deletion(known: &mut Option<TopicConfig>, answer: &mut Command) {
         (None, Some(it)) => drop(topics.topic_config_table.insert(name.to_owned(), it.clone())),
         (None, None) => {}
     }
+    answer.body = proto::json::to_vec(&body).into();
+}
+
+/// For a planted bug: takes the ends of the queues out of an answer with the master's tables.
+fn hide_queue_ends(answer: &mut Command) {
+    let body = proto::json::from_slice::<SyncBody>(&answer.body);
+    let Some(mut body) = body.ok().filter(|it| !it.queue_ends.is_empty()) else { return };
+    body.queue_ends.clear();
     answer.body = proto::json::to_vec(&body).into();
 }

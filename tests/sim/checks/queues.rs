@@ -1,10 +1,10 @@
-//! What is confirmed, by topic. A message that was sent once is stored once, even if a slave has passed it on. A
-//! deleted topic has none of its old messages.
+//! What is confirmed, by topic. A message that was sent once is stored once, even if a slave has passed it on. It
+//! reaches the queue that its producer chose. A deleted topic has none of its old messages.
 
 use super::GroundTruth;
 use crate::broker::Broker;
 use crate::packet::Sending;
-use crate::records::{Entry, NO_MESSAGE, Topic};
+use crate::records::{Entry, NO_MESSAGE, Topic, queue_of};
 use proto::Offset;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,8 +54,12 @@ impl GroundTruth {
             let why = format!("message {message} was sent once, and is stored at {} for the second time", entry.from);
             return self.fail("once", why);
         }
+        let (queue, chosen) = (written.queue, queue_of(message));
+        if matches!(topic, Topic::Read | Topic::Remade | Topic::Popped) && queue != chosen {
+            return self.fail("order", format!("message {message} was sent to queue {chosen}, and is in {queue}"));
+        }
         match topic {
-            Topic::Read => self.queue.push(entry),
+            Topic::Read => self.on_readable(queue, entry),
             Topic::Remade => {
                 self.queues.to_remade.entry(message).and_modify(|it| it.at = entry.from);
             }
@@ -67,7 +71,7 @@ impl GroundTruth {
 
     /// After a master of RocketMQ's the log may lack what was confirmed.
     pub(super) fn forget_queues(&mut self) {
-        self.queue.clear();
+        self.readers.forget_messages();
         self.queues = Queues::default();
         (self.waiting, self.pops) = Default::default();
     }
@@ -142,8 +146,11 @@ impl GroundTruth {
         if !self.readers_are_promised() {
             return 0;
         }
-        let unread = self.queue.partition_point(|it| it.queue_offset_in(Topic::Read) < Some(self.readers.read_to));
-        let unread = self.queue.get(unread).map(|it| it.from);
-        self.waiting.needed().chain(self.pops.needed()).chain(unread).min().unwrap_or(self.confirmed.end())
+        self.waiting
+            .needed()
+            .chain(self.pops.needed())
+            .chain(self.readers.needed())
+            .min()
+            .unwrap_or(self.confirmed.end())
     }
 }

@@ -2,15 +2,32 @@
 //! message, and a new master has the acknowledged topics and offsets (S13).
 
 use super::GroundTruth;
-use crate::records::{Entry, Topic, count_before};
+use crate::records::{Entry, QUEUES, count_before, queue_of};
 use proto::{Epoch, Offset};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A queue of the topic that consumers read.
+#[derive(Default)]
+struct ReadQueue {
+    /// Its confirmed messages, in order.
+    confirmed: Vec<Entry>,
+    /// The queue offset up to which they have been read.
+    read_to: i64,
+}
+
+impl ReadQueue {
+    /// Returns the confirmed messages between two queue offsets. A master may leave offsets out that its predecessor
+    /// had given to messages without an acknowledgement.
+    fn between(&self, from: i64, to: i64) -> &[Entry] {
+        let at = |offset: i64| count_before(&self.confirmed, |it| it.written.map(|it| it.1) < Some(offset));
+        &self.confirmed[at(from)..at(to.max(from))]
+    }
+}
 
 /// What a set's consumer and its operator have seen.
 #[derive(Default)]
 pub struct Readers {
-    /// The queue offset up to which messages have been read.
-    pub read_to: i64,
+    queues: [ReadQueue; QUEUES],
     /// Topics whose creation was acknowledged, with the first epoch in which it was.
     topics: BTreeMap<u32, Epoch>,
 }
@@ -19,6 +36,16 @@ impl Readers {
     /// After a master of RocketMQ's the next master may lack these topics.
     pub fn forget_topics(&mut self) {
         self.topics.clear();
+    }
+
+    /// After a master of RocketMQ's the log may lack what was confirmed.
+    pub(super) fn forget_messages(&mut self) {
+        self.queues.iter_mut().for_each(|it| it.confirmed.clear());
+    }
+
+    /// Returns where the first unread message of each queue is in the log.
+    pub(super) fn needed(&self) -> impl Iterator<Item = Offset> {
+        self.queues.iter().filter_map(|it| Some(it.between(it.read_to, i64::MAX).first()?.from))
     }
 }
 
@@ -74,40 +101,51 @@ impl GroundTruth {
         self.strict && !self.java.has_led()
     }
 
-    /// Returns the confirmed messages between two queue offsets. A master may leave offsets out that its predecessor
-    /// had given to messages without an acknowledgement.
-    fn queue_between(&self, from: i64, to: i64) -> &[Entry] {
-        let at = |offset: i64| count_before(&self.queue, |it| it.queue_offset_in(Topic::Read) < Some(offset));
-        &self.queue[at(from)..at(to.max(from))]
+    /// S12: a queue goes on where it ended, also if all of its messages have expired.
+    pub(super) fn on_readable(&mut self, queue: usize, entry: Entry) {
+        let confirmed = &mut self.readers.queues[queue].confirmed;
+        let (last, offset) = (confirmed.last().and_then(|it| it.queue_offset_in(queue)), entry.queue_offset_in(queue));
+        confirmed.push(entry);
+        if let Some((last, offset)) = last.zip(offset).filter(|it| it.1 <= it.0 && self.readers_are_promised()) {
+            self.fail("S12", format!("queue {queue} goes on with offset {offset}, and had {last} before"));
+        }
     }
 
     /// S3: consumers read what was confirmed between these offsets, and skip nothing.
-    pub fn consumed(&mut self, at: i64, next: i64, messages: &[Entry]) {
+    pub fn consumed(&mut self, queue: usize, at: i64, next: i64, messages: &[Entry]) {
         if !self.readers_are_promised() {
             return;
         }
-        let read_to = self.readers.read_to;
-        if !self.queue_between(read_to, at).is_empty() {
-            return self.fail("S13", format!("a consumer goes on at {at}, nobody has read above {read_to}"));
+        let it = &mut self.readers.queues[queue];
+        let read_to = it.read_to;
+        if !it.between(read_to, at).is_empty() {
+            let why = format!("a consumer goes on at {at} of queue {queue}, nobody has read above {read_to}");
+            return self.fail("S13", why);
         }
-        if self.queue_between(at, next) != messages {
+        if it.between(at, next) != messages {
             let message = messages.first().and_then(Entry::message);
-            return self
-                .fail("S3", format!("a consumer reads message {message:?} at {at}, which is not what is confirmed"));
+            let why = format!("a consumer reads message {message:?} at {at} of queue {queue}, which is not confirmed");
+            return self.fail("S3", why);
         }
-        self.readers.read_to = read_to.max(next);
+        it.read_to = read_to.max(next);
     }
 
     /// S3: a queue never becomes shorter than what consumers have read. Its beginning may expire.
-    pub fn consumer_moved(&mut self, from: i64, to: i64) {
-        if self.readers_are_promised() && (to < from || to > self.readers.read_to) {
-            self.fail("S3", format!("a consumer at {from} is told to go on at {to}"));
+    pub fn consumer_moved(&mut self, queue: usize, from: i64, to: i64) {
+        if self.readers_are_promised() && (to < from || to > self.readers.queues[queue].read_to) {
+            self.fail("S3", format!("a consumer at {from} of queue {queue} is told to go on at {to}"));
         }
     }
 
-    /// How many messages of the consumer's queue are confirmed.
-    pub fn confirmed_messages(&self) -> usize {
-        self.queue.len()
+    /// Whether the consumer has read each queue up to this end.
+    pub fn has_read(&self, end_of: impl Fn(usize) -> i64) -> bool {
+        self.readers.queues.iter().enumerate().all(|(queue, it)| it.read_to >= end_of(queue))
+    }
+
+    /// Returns a number that grows with each message that is confirmed for the consumer, pulled or popped.
+    pub fn progress_of_consumer(&self) -> u64 {
+        let of_queues = self.readers.queues.iter().map(|it| it.confirmed.len() as u64 + it.read_to as u64);
+        of_queues.sum::<u64>() + self.uses.popped
     }
 
     /// The set's consumer has received every acknowledged message. `now` is the master's wall clock in ms.
@@ -115,12 +153,13 @@ impl GroundTruth {
         if !self.readers_are_promised() {
             return;
         }
-        let read = self.readers.read_to;
-        let given: BTreeSet<u32> = self.queue_between(0, read).iter().filter_map(Entry::message).collect();
+        let read = self.readers.queues.iter().flat_map(|it| it.between(0, it.read_to));
+        let given: BTreeSet<u32> = read.filter_map(Entry::message).collect();
         let is_for_others = |it: &u32| self.is_for_others(*it);
         if let Some(missed) = self.acknowledged.iter().find(|it| !given.contains(it) && !is_for_others(it)) {
-            let end = self.queue.len();
-            let why = format!("message {missed} was acknowledged and no consumer has got it: read is {read} of {end}");
+            let queue = queue_of(*missed);
+            let read_to = self.readers.queues[queue].read_to;
+            let why = format!("message {missed} was acknowledged, and queue {queue} was read to {read_to} without it");
             return self.fail("delivery", why);
         }
         self.verify_waiting(now);

@@ -1,4 +1,4 @@
-//! How often the clients of a run have used what the broker does for them.
+//! Counts what happened in a run: what clients have used, and a fault that strikes only at the right moment.
 
 use std::fmt::{self, Display};
 use std::ops::Add;
@@ -14,6 +14,8 @@ pub struct Uses {
     pub popped: u64,
     /// Those of them that an earlier pop had handed out.
     pub popped_again: u64,
+    /// Writes of a promise that a disk has refused.
+    pub refused_promises: u64,
 }
 
 impl Add for Uses {
@@ -27,17 +29,19 @@ impl Add for Uses {
             recalled: self.recalled + it.recalled,
             popped: self.popped + it.popped,
             popped_again: self.popped_again + it.popped_again,
+            refused_promises: self.refused_promises + it.refused_promises,
         }
     }
 }
 
 impl Display for Uses {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Uses { committed, rolled_back, timers, recalled, popped, popped_again } = self;
+        let Uses { committed, rolled_back, timers, recalled, popped, popped_again, refused_promises } = self;
         write!(
             f,
             "{committed} transactions committed and {rolled_back} rolled back, {timers} timers delivered and \
-             {recalled} recalled, {popped} messages popped, {popped_again} of them again"
+             {recalled} recalled, {popped} messages popped, {popped_again} of them again, \
+             {refused_promises} promises refused by disks"
         )
     }
 }

@@ -6,6 +6,7 @@ use super::Host;
 use crate::ctx::{NodeId, Point};
 use crate::net::ConnId;
 use crate::packet::{Packet, Request, Sent};
+use crate::records::QUEUES;
 use ha::replica::role::BrokerSetView;
 use proto::ha::{EpochEntry, MasterHandshake, SlaveHandshake, SlaveKind, TransferHeader};
 use proto::{BrokerId, Epoch, Millis, Offset};
@@ -57,7 +58,7 @@ pub struct Leading {
     /// Until then sends are refused, because the consume queues have to catch up first.
     open_at: Millis,
     waiting: Vec<Waiting>,
-    committed: Option<i64>,
+    committed: [Option<i64>; QUEUES],
 }
 
 impl Leading {
@@ -75,7 +76,7 @@ impl Leading {
             check_at: now + FIRST_CHECK_MS,
             open_at: now + host.ctx.rng.below(300),
             waiting: Vec::new(),
-            committed: None,
+            committed: [None; QUEUES],
         }
     }
 
@@ -278,22 +279,23 @@ impl Leading {
         }
     }
 
-    pub fn on_pull(&self, host: &mut Host<'_>, from: NodeId, at: i64) {
+    pub fn on_pull(&self, host: &mut Host<'_>, from: NodeId, queue: usize, at: i64) {
         self.visible(host);
         host.disk.run_task(BackgroundTask::Dispatch);
-        let (found, end) = (host.disk.get(at), host.disk.queue_end());
+        let (found, end) = (host.disk.get(queue, at), host.disk.queue_end(queue));
         let body: Vec<u8> = found.messages.iter().flat_map(|it| it.to_vec()).collect();
         let (messages, moved) = (host.disk.entries(&body), at > end);
         let next = if moved { end } else { found.next_begin_offset.max(at) };
-        host.ctx.datagram(host.node, from, Packet::Pulled { at, messages, next, moved, master: true });
+        host.ctx.datagram(host.node, from, Packet::Pulled { queue, at, messages, next, moved, master: true });
     }
 
-    pub fn on_commit(&mut self, offset: i64) {
-        self.committed = Some(offset);
+    pub fn on_commit(&mut self, queue: usize, offset: i64) {
+        self.committed[queue] = Some(offset);
     }
 
-    pub fn on_query(&self, host: &mut Host<'_>, from: NodeId) {
-        host.ctx.datagram(host.node, from, Packet::Committed { offset: self.committed, known: true, master: true });
+    pub fn on_query(&self, host: &mut Host<'_>, from: NodeId, queue: usize) {
+        let offset = self.committed[queue];
+        host.ctx.datagram(host.node, from, Packet::Committed { queue, offset, known: true, master: true });
     }
 }
 

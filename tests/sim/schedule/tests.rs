@@ -23,6 +23,7 @@ seed 17; network 3; calm at 9000 ms; without loss; without slow packets
 3004 ms: remove leader
 3004 ms: wipe B3 for 40 ms
 3004 ms: fill B3 for 40 ms
+3004 ms: fill B3 for 40 ms refusing promises
 3004 ms: unmount B3 for 40 ms
 3004 ms: unmount the log of B3 for 40 ms
 3004 ms: restore B3 after 40 ms

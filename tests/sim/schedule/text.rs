@@ -1,6 +1,6 @@
 //! Reads and writes schedules as text: each act on a line of its own, or all on one line with `;` between them.
 
-use super::{Act, Direction, Group, Meanwhile, Order, Partition, Schedule, Setting, Target, Timed, Trouble};
+use super::{Act, Direction, Group, Meanwhile, Order, Partition, Promises, Schedule, Setting, Target, Timed, Trouble};
 use crate::ctx::Point;
 use crate::packet::SetId;
 use std::collections::BTreeSet;
@@ -188,7 +188,10 @@ impl Display for Act {
                 Meanwhile::SameStore => write!(f, "restore {who} after {}", Ms(*lasts)),
             },
             Act::Expire { who } => write!(f, "expire {who}"),
-            Act::Fill { who, lasts } => write!(f, "fill {who} for {}", Ms(*lasts)),
+            Act::Fill { who, promises, lasts } => match promises {
+                Promises::Written => write!(f, "fill {who} for {}", Ms(*lasts)),
+                Promises::Refused => write!(f, "fill {who} for {} refusing promises", Ms(*lasts)),
+            },
             Act::Jump { who, by_ms } => write!(f, "jump {who} by {by_ms} ms"),
             Act::Order(order) => write!(f, "{order}"),
             Act::Ambush { point, wait, act } => {
@@ -232,6 +235,7 @@ const FORMS: &str = "`kill B1 for 40 ms`, `crash B1 after 7 outputs for 40 ms`, 
                      `pause B1 for 40 ms`, `freeze B1 for 400 ms`, \
                      `cut B1 <> all-C1, B1 > C1 for 40 ms healing over 20 ms`, \
                      `break B1 and controllers`, `wipe B1 for 40 ms`, `fill B1 for 40 ms`, \
+                     `fill B1 for 40 ms refusing promises`, \
                      `unmount B1 for 40 ms`, `unmount the log of B1 for 40 ms`, `restore B1 after 40 ms`, \
                      `expire B1`, `jump C1 by -3600000 ms`, `switch a`, `elect a`, `designate B1`, `clean a`, \
                      `delete a`, `transfer C1`, `add C4`, `remove C1`, or `at the next proposal, after 0.3 ms: …`";
@@ -273,7 +277,12 @@ impl FromStr for Act {
             }
             "break" => parts(" and ").and_then(|(a, b)| Ok(Act::Break { a: a.parse()?, b: b.parse()? })),
             "wipe" => parts(" for ").and_then(|(who, back)| Ok(Act::Wipe { who: who.parse()?, back: time(back)? })),
-            "fill" => parts(" for ").and_then(|(who, it)| Ok(Act::Fill { who: who.parse()?, lasts: time(it)? })),
+            "fill" => {
+                let (who, rest) = parts(" for ")?;
+                let refusing = rest.strip_suffix(" refusing promises").map(|it| (it, Promises::Refused));
+                let (lasts, promises) = refusing.unwrap_or((rest, Promises::Written));
+                Ok(Act::Fill { who: who.parse()?, promises, lasts: time(lasts)? })
+            }
             "unmount" => parts(" for ").and_then(|(who, lasts)| match who.strip_prefix("the log of ") {
                 Some(who) => remount(who, Meanwhile::NoLog, lasts),
                 None => remount(who, Meanwhile::NoStore, lasts),

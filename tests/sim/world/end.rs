@@ -8,6 +8,7 @@ use crate::checks::GroundTruth;
 use crate::ctx::{Event, NodeId};
 use crate::faults::{Fault, FinalFault};
 use crate::packet::SetId;
+use crate::records::QUEUES;
 
 /// Microseconds after the last fault until a message is acknowledged, and until all replicas are members.
 const ELECTED_WITHIN_US: u64 = 20_000_000;
@@ -16,8 +17,9 @@ const RAFT_ELECTION_TIMEOUTS: u64 = 6;
 const HEALED_WITHIN_US: u64 = 60_000_000;
 /// After the clients have stopped, a consumer that lacks messages receives some within so many microseconds.
 const READ_WITHIN_US: u64 = 10_000_000;
-/// Or within so many of its usual pauses. It asks after four of them at most, and may have to try every replica.
-const READ_WITHIN_PAUSES: u64 = 40;
+/// Or within so many of its usual pauses. It asks after four of them at most, and may have to try every replica for
+/// every queue.
+const READ_WITHIN_PAUSES: u64 = 40 * QUEUES as u64;
 const LOOK_US: u64 = 250_000;
 /// A set with RocketMQ's brokers has so many times as long to be whole, because their polls, timeouts and pauses are
 /// long.
@@ -41,7 +43,7 @@ impl World {
                 self.ctx.heal(from, to);
             }
         }
-        self.brokers.iter_mut().for_each(|it| it.disk.full_until = 0);
+        self.brokers.iter_mut().for_each(|it| it.disk.make_room());
         for node in (0..self.ctx.profile.controllers + self.brokers.len()).map(NodeId) {
             self.go_on(node);
             self.start(node);
@@ -87,8 +89,7 @@ impl World {
     /// Whether the consumers have read everything, or have received nothing new for a while. The while begins anew when
     /// a waiting message is delivered, because its consumer needs time to ask for it.
     fn reading_is_over(&mut self, since: u64) -> bool {
-        let progress = |it: &GroundTruth| it.readers.read_to as u64 + it.uses.popped + it.confirmed_messages() as u64;
-        let so_far = self.ctx.truths.iter().map(progress).sum();
+        let so_far = self.ctx.truths.iter().map(GroundTruth::progress_of_consumer).sum();
         if self.read.0 != so_far {
             self.read = (so_far, self.ctx.now);
         }
@@ -103,8 +104,8 @@ impl World {
             return true;
         }
         let Some(master) = self.master(set).map(|it| &self.brokers[it]) else { return false };
-        let end = master.disk.records.queue_end_below(master.disk.confirm);
-        truth.readers.read_to >= end && !truth.waits(self.ctx.wall(master.node))
+        let end_of = |queue| master.disk.records.queue_end_below(queue, master.disk.confirm);
+        truth.has_read(end_of) && !truth.waits(self.ctx.wall(master.node))
     }
 
     fn verify_the_end(&mut self) {

@@ -116,10 +116,10 @@ impl World {
             Act::Remount { who, meanwhile, lasts } => {
                 self.each(who, node_id, |world, node| world.unmount(node, meanwhile, lasts));
             }
-            Act::Fill { who, lasts } => self.each(who, node_id, |world, node| {
+            Act::Fill { who, promises, lasts } => self.each(who, node_id, |world, node| {
                 if let Some(index) = world.broker_index(node) {
                     world.ctx.say(node, format_args!("its disk is full"));
-                    world.brokers[index].disk.full_until = world.ctx.now + lasts;
+                    world.brokers[index].disk.fill(promises, world.ctx.now + lasts);
                 }
             }),
             Act::Expire { who } => self.each(who, node_id, World::expire),

@@ -79,20 +79,7 @@ impl Broker {
     async fn open(config: HaConfig, root: &Path) -> Result<Broker, HaError> {
         let replicated = config.fixed_role.is_none();
         let has_master = !config.fixed_role.is_some_and(FixedRole::is_master);
-        let files = StoreConfig {
-            root: root.into(),
-            commit_log: root.join("commitlog"),
-            commit_log_file_size: 256 * 1024,
-            consume_queue_file_size: 20 * 1000,
-            flush: FlushDiskType::AsyncFlush,
-            file_reserved_hours: 72,
-            delay_levels: store::DelayLevels::default(),
-            index: None,
-            light_queues: false,
-            replicated,
-            has_master,
-            has_id: false,
-        };
+        let files = StoreConfig { replicated, has_master, ..store_config(root) };
         let store = Store::open(files).unwrap().0;
         let client = Client::new(ClientOptions::default());
         let replication = Replication::start(config, store.clone(), client, CancellationToken::new()).await?;
@@ -146,6 +133,23 @@ async fn confirm_metadata(replication: Weak<Replication>, complete: Arc<AtomicBo
     }
 }
 
+pub fn store_config(root: &Path) -> StoreConfig {
+    StoreConfig {
+        root: root.into(),
+        commit_log: root.join("commitlog"),
+        commit_log_file_size: 256 * 1024,
+        consume_queue_file_size: 20 * 1000,
+        flush: FlushDiskType::AsyncFlush,
+        file_reserved_hours: 72,
+        delay_levels: store::DelayLevels::default(),
+        index: None,
+        light_queues: false,
+        replicated: true,
+        has_master: true,
+        has_id: false,
+    }
+}
+
 fn ha_config(controllers: Vec<String>, root: &Path) -> HaConfig {
     let name = root.file_name().unwrap().to_string_lossy().into_owned();
     HaConfig {
@@ -185,7 +189,7 @@ fn ha_config(controllers: Vec<String>, root: &Path) -> HaConfig {
     }
 }
 
-fn message(body: &str) -> Message {
+pub fn message(body: &str) -> Message {
     Message {
         topic: "t".into(),
         queue_id: 0,

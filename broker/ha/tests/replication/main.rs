@@ -4,6 +4,7 @@
 mod cluster;
 mod fixed_roles;
 mod identity;
+mod slave_session;
 
 use cluster::*;
 use ha::{Ack, MaximalSet};

@@ -34,8 +34,8 @@ pub fn pop(shows_too_soon: bool) -> Command {
 }
 
 pub fn ack_or_keep(popped: &Popped, keep_ms: Option<i64>) -> Command {
-    let Popped { topic, queue_offset: offset, handle, .. } = popped.clone();
-    let (consumer_group, queue_id) = (POP_GROUP.to_owned(), 0);
+    let Popped { topic, queue_id, queue_offset: offset, handle, .. } = popped.clone();
+    let consumer_group = POP_GROUP.to_owned();
     match keep_ms {
         None => {
             let header = AckMessageRequest { consumer_group, topic, queue_id, extra_info: handle, offset };
@@ -58,13 +58,13 @@ pub fn ack_or_keep(popped: &Popped, keep_ms: Option<i64>) -> Command {
 /// Reads a popped message as a client does. A message from a retry topic comes with its
 /// handle. For others the client makes one from the answer.
 fn popped(record: &Record<'_>, answer: &PopMessageResponse, broker_set: &str) -> Option<Popped> {
-    let at = record.queue_offset;
+    let (queue_id, at) = (record.queue_id, record.queue_offset);
     let receipt = ReceiptHandle { pop_time: answer.pop_time, invisible_ms: answer.invisible_time, revive_queue_id: 0 };
-    let own = || receipt.text(at, Topic::Popped.name(), broker_set, 0, at);
+    let own = || receipt.text(at, Topic::Popped.name(), broker_set, queue_id, at);
     let handle = properties::get(record.properties, properties::POP_CK).map_or_else(own, str::to_owned);
     let topic = marked_topic(POP_GROUP, Topic::Popped.name(), handle.split(' ').nth(4)?)?;
     let message = u32::from_be_bytes(*record.body.first_chunk()?);
-    Some(Popped { message, topic, queue_offset: at, position: record.physical_offset, handle })
+    Some(Popped { message, topic, queue_id, queue_offset: at, position: record.physical_offset, handle })
 }
 
 impl Broker {
@@ -118,7 +118,8 @@ impl Broker {
             invisible_ms: it.invisible_time,
             revive_queue_id: it.revive_queue_id,
         };
-        let handle = receipt.text(popped.queue_offset, &popped.topic, self.set.name(), 0, popped.queue_offset);
+        let at = popped.queue_offset;
+        let handle = receipt.text(at, &popped.topic, self.set.name(), popped.queue_id, at);
         Some(Packet::Kept(Popped { handle, ..popped }))
     }
 }
