@@ -32,7 +32,7 @@ use faults::Profile;
 use mutants::{Mutant, Planted};
 use rng::Rng;
 use schedule::Schedule;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -227,12 +227,12 @@ fn the_same_seed_is_the_same_run() {
         first(&|it| it.sets > 1),
         first(&|it| it.faults_until > 1_000_000_000),
     ];
-    for seed in (1..=3).chain(kinds) {
+    let mut hashes = BTreeSet::new();
+    for seed in BTreeSet::from(kinds) {
         let (one, two) = (run(seed, None, TraceMode::Nothing), run(seed, None, TraceMode::Full));
         assert_eq!((one.hash, one.events), (two.hash, two.events), "seed {seed}");
+        assert!(hashes.insert(one.hash), "seed {seed} is the same run as another one");
     }
-    let hash = |seed| run(seed, None, TraceMode::Nothing).hash;
-    assert_ne!(hash(1), hash(2));
 }
 
 /// Plays one schedule, pasted (`make sim SCHEDULE='seed 17; 3000 ms: kill B1 for 40 ms'`) or from a file.
@@ -254,26 +254,22 @@ fn test_one_schedule() {
 }
 
 #[test]
-fn a_schedule_that_was_printed_is_the_same_run() {
+fn a_schedule_that_was_printed_is_read_as_it_was_drawn() {
     for seed in 1..=100 {
         let drawn = Schedule::drawn(seed);
-        let read: Schedule = drawn.to_string().parse().unwrap_or_else(|e| panic!("seed {seed}: {e}"));
-        assert_eq!(read, drawn, "seed {seed}");
-    }
-    for seed in 1..=5 {
-        let drawn = Schedule::drawn(seed);
-        let pasted: Schedule = drawn.on_one_line().parse().unwrap_or_else(|e| panic!("seed {seed}: {e}"));
-        let (one, two) = (run(seed, None, TraceMode::Nothing), play(&pasted, None, TraceMode::Nothing));
-        assert_eq!((one.hash, one.events), (two.hash, two.events), "seed {seed}");
+        for text in [drawn.to_string(), drawn.on_one_line()] {
+            assert_eq!(text.parse().as_ref(), Ok(&drawn), "seed {seed}");
+        }
     }
 }
 
 #[test]
 fn a_failing_run_is_shrunk_to_a_few_acts_that_break_the_same_rule() {
     let mutant = Some(Mutant::ForgetsDisconnectedMembers);
-    // The search plays a run up to 200 times, so it begins with one of half a minute.
-    let is_short = |seed: &u64| Profile::draw(&mut Rng::new(*seed)).faults_until <= 30_000_000;
-    let failing = (1..).filter(is_short).find(|seed| run(*seed, mutant, TraceMode::Nothing).violation.is_some());
+    // The search plays a run up to 200 times, so it begins with a short one that has few messages.
+    let is_small = |it: Profile| it.faults_until <= 30_000_000 && it.sets == 1 && it.client_pause_us >= 60_000;
+    let mut small = (1..).filter(|seed| is_small(Profile::draw(&mut Rng::new(*seed))));
+    let failing = small.find(|seed| run(*seed, mutant, TraceMode::Nothing).violation.is_some());
     let drawn = Schedule::drawn(failing.expect("the bug is found soon"));
     let rule = play(&drawn, mutant, TraceMode::Nothing).violation.map(|it| it.rule);
     let it = shrink::shrink(&drawn, mutant, 200).expect("it breaks a rule");

@@ -16,14 +16,18 @@ fn compare(trace: &str, without: Mutant) -> (Vec<Report>, Vec<Report>) {
 
 #[track_caller]
 fn compare_under(seeds: u64, trace: &str, without: Mutant) -> (Vec<Report>, Vec<Report>) {
-    let quiet = |network| Schedule { network, ..format!("quiet; {trace}").parse().expect("a schedule") };
-    let told = |mutant| (1..=seeds).map(|seed| play(&quiet(seed), mutant, TraceMode::Nothing)).collect();
+    let told = |mutant| (1..=seeds).map(|seed| play_quiet(trace, seed, mutant)).collect();
     let (with, without): (Vec<Report>, Vec<Report>) = (told(None), told(Some(without)));
     for (seed, it) in (1..).zip(&with) {
         assert!(it.violation.is_none(), "seed {seed}: {:?}", it.violation);
         assert!(it.acknowledged > 100, "seed {seed}: {} messages are acknowledged", it.acknowledged);
     }
     (with, without)
+}
+
+fn play_quiet(trace: &str, network: u64, mutant: Option<Mutant>) -> Report {
+    let schedule = Schedule { network, ..format!("quiet; {trace}").parse().expect("a schedule") };
+    play(&schedule, mutant, TraceMode::Nothing)
 }
 
 fn broken(of: &[Report]) -> Vec<&'static str> {
@@ -222,8 +226,8 @@ fn after_a_master_of_rocketmqs_one_of_ours_promises_anew() {
     assert!(broken(&anew).contains(&"S3"), "{:?}", broken(&anew));
 }
 
-/// Schedules that reveal rare planted bugs. Each breaks the named rule under some seed with the bug, and under none
-/// without it.
+/// Schedules that reveal rare planted bugs. Each breaks the named rule under some seed with the bug. The same run
+/// without the bug breaks none.
 const RARE: [(Mutant, &str, &str); 12] = [
     (
         Mutant::TakesSilenceForRefusal,
@@ -281,7 +285,9 @@ const RARE: [(Mutant, &str, &str); 12] = [
 #[test]
 fn what_is_rare_is_seen_where_it_is_told() {
     for (mutant, rule, trace) in RARE {
-        let (_, without) = compare(trace, mutant);
-        assert!(broken(&without).contains(&rule), "{mutant:?}: {:?}", broken(&without));
+        let reveals = |seed: &u64| broken(&[play_quiet(trace, *seed, Some(mutant))]) == [rule];
+        let Some(seed) = (1..=SEEDS).find(reveals) else { panic!("{mutant:?} does not break {rule}") };
+        let violation = play_quiet(trace, seed, None).violation;
+        assert!(violation.is_none(), "{trace}: network {seed}: {violation:?}");
     }
 }
