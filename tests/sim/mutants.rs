@@ -157,7 +157,7 @@ pub const ALL: &[Planted] = &[
     late(Mutant::HidesDeletedTopics, "S13", "a slave does not hear that a topic was deleted"),
     late(Mutant::ExpiresUncopiedFiles, "S14", "a master deletes expired files that a slave has yet to copy"),
     soon(Mutant::CountsDelaysTooSoon, "delay", "a delayed message counts as delivered when it is stored"),
-    soon(Mutant::ForgetsQueueOfDelayed, "delay", "a delayed message is delivered to the first queue"),
+    soon(Mutant::ForgetsQueueOfDelayed, "delay", "a delayed message loses the number of its queue on its way"),
     late(Mutant::TakesLostForNotAppended, "forward", "a forwarded send without an answer is sent again at once"),
     late(Mutant::ForgetsOpenTransactions, "transaction", "a new master does not know which transactions are open"),
     late(Mutant::TakesUnknownForCommitted, "transaction", "a producer that does not know yet is taken to commit"),

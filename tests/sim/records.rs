@@ -6,6 +6,7 @@ use proto::topic::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_
 use proto::{Epoch, Offset};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 use store::LogSlice;
 
@@ -37,10 +38,14 @@ pub const NO_MESSAGE: u32 = 0;
 
 /// How many queues the topics have that producers send to.
 pub const QUEUES: usize = 3;
+/// The last queue is mostly idle, so all of its messages may expire. It is in use for these message numbers of each
+/// period.
+const LAST_QUEUE_USED: Range<u32> = 1_500..1_800;
+const LAST_QUEUE_PERIOD: u32 = 6_000;
 
-/// Returns the queue to which a message is sent. The last queue is mostly idle, so all of its messages may expire.
+/// Returns the queue to which a message is sent.
 pub fn queue_of(message: u32) -> usize {
-    let in_use = if (1_500..1_800).contains(&(message % 6_000)) { QUEUES } else { QUEUES - 1 };
+    let in_use = if LAST_QUEUE_USED.contains(&(message % LAST_QUEUE_PERIOD)) { QUEUES } else { QUEUES - 1 };
     // A prime, because a message's number also tells its producer and its kind of timer.
     (message % 7) as usize % in_use
 }

@@ -122,6 +122,7 @@ fn a_slave_that_cannot_write_its_promise_copies_nothing_until_it_can() {
 }
 
 /// The replica's log begins behind the last message of an idle queue. The replica leads when the next one comes.
+/// The queue is in use after some 3 s and 11 s (`records::LAST_QUEUE_USED`).
 #[test]
 fn a_queue_whose_messages_have_all_expired_goes_on_where_it_ended() {
     let trace = "calm at 14000 ms; 2000 ms: designate B1; 4000 ms: wipe B3 for 2000 ms; 5990 ms: expire a
@@ -287,7 +288,8 @@ fn what_is_rare_is_seen_where_it_is_told() {
     for (mutant, rule, trace) in RARE {
         let reveals = |seed: &u64| broken(&[play_quiet(trace, *seed, Some(mutant))]) == [rule];
         let Some(seed) = (1..=SEEDS).find(reveals) else { panic!("{mutant:?} does not break {rule}") };
-        let violation = play_quiet(trace, seed, None).violation;
+        let Report { violation, acknowledged, .. } = play_quiet(trace, seed, None);
         assert!(violation.is_none(), "{trace}: network {seed}: {violation:?}");
+        assert!(acknowledged > 100, "{trace}: network {seed}: {acknowledged} messages are acknowledged");
     }
 }

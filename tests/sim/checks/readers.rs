@@ -106,7 +106,10 @@ impl GroundTruth {
         let confirmed = &mut self.readers.queues[queue].confirmed;
         let (last, offset) = (confirmed.last().and_then(|it| it.queue_offset_in(queue)), entry.queue_offset_in(queue));
         confirmed.push(entry);
-        if let Some((last, offset)) = last.zip(offset).filter(|it| it.1 <= it.0 && self.readers_are_promised()) {
+        if let (Some(last), Some(offset)) = (last, offset)
+            && offset <= last
+            && self.readers_are_promised()
+        {
             self.fail("S12", format!("queue {queue} goes on with offset {offset}, and had {last} before"));
         }
     }
@@ -130,9 +133,10 @@ impl GroundTruth {
         it.read_to = read_to.max(next);
     }
 
-    /// S3: a queue never becomes shorter than what consumers have read. Its beginning may expire.
+    /// S3: a queue never becomes shorter than what consumers have read. What they have read may expire.
     pub fn consumer_moved(&mut self, queue: usize, from: i64, to: i64) {
-        if self.readers_are_promised() && (to < from || to > self.readers.queues[queue].read_to) {
+        let it = &self.readers.queues[queue];
+        if self.readers_are_promised() && (to < from || !it.between(it.read_to, to).is_empty()) {
             self.fail("S3", format!("a consumer at {from} of queue {queue} is told to go on at {to}"));
         }
     }

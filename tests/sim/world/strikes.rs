@@ -118,7 +118,7 @@ impl World {
             }
             Act::Fill { who, promises, lasts } => self.each(who, node_id, |world, node| {
                 if let Some(index) = world.broker_index(node) {
-                    world.ctx.say(node, format_args!("its disk is full"));
+                    world.ctx.say(node, format_args!("its disk is full (promises: {promises:?})"));
                     world.brokers[index].disk.fill(promises, world.ctx.now + lasts);
                 }
             }),
