@@ -38,7 +38,7 @@ pub(super) fn wait_places(node: &Node, state: &str, places: f64) {
 #[test]
 fn a_changed_message_is_read_as_it_was_sent_and_the_log_is_repaired() {
     let _turn = three_at_a_time();
-    let mut cluster = Cluster::start(ClusterSpec::default());
+    let mut cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 2);
     let load = Load::start(cluster.nameserver(), "orders", 2);
     load.wait_progress(200);
@@ -85,7 +85,7 @@ fn sectors_that_the_disk_cannot_read_come_from_another_replica() {
 #[test]
 fn a_slave_that_was_away_for_an_epoch_repairs_a_message_near_its_end() {
     let _turn = three_at_a_time();
-    let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::default() });
+    let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::one_controller() });
     cluster.create_topic("orders", 1);
     cluster.wait_whole();
     let master = cluster.wait_master();

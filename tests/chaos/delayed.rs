@@ -11,7 +11,7 @@ use std::time::Duration;
 const PROMPT: Duration = Duration::from_secs(5);
 
 fn cluster(levels: &str) -> Cluster {
-    let cluster = Cluster::start(ClusterSpec::default().broker_key(&format!("messageDelayLevel={levels}")));
+    let cluster = Cluster::start(ClusterSpec::one_controller().broker_key(&format!("messageDelayLevel={levels}")));
     cluster.create_topic("orders", 1);
     cluster
 }

@@ -41,7 +41,7 @@ fn read_all(cluster: &Cluster, topic: &str, queue: i32) -> Vec<Record> {
 #[test]
 fn a_send_to_a_slave_is_stored_once_as_the_clients() {
     let _turn = three_at_a_time();
-    let cluster = Cluster::start(ClusterSpec::default());
+    let cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 2);
     let mut connection = open(&cluster.brokers[a_slave(&cluster)]);
     let answer = connection.call(queries::send_request("orders", 1, "hello"), TIMEOUT).expect("an answer");
@@ -57,7 +57,7 @@ fn a_send_to_a_slave_is_stored_once_as_the_clients() {
 #[test]
 fn a_slave_refuses_what_would_not_fit_a_frame_when_it_is_passed_on() {
     let _turn = three_at_a_time();
-    let cluster = Cluster::start(ClusterSpec::default());
+    let cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 1);
     let large = queries::send_request("orders", 0, vec![0; MAX_FRAME - 1_000]);
     let answer = open(&cluster.brokers[a_slave(&cluster)]).call(large, TIMEOUT).expect("an answer");
@@ -68,7 +68,7 @@ fn a_slave_refuses_what_would_not_fit_a_frame_when_it_is_passed_on() {
 #[test]
 fn a_client_that_stays_with_one_replica_sees_no_failed_send_in_switchovers() {
     let _turn = one_at_a_time();
-    let cluster = Cluster::start(ClusterSpec::default());
+    let cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 3);
     let address = cluster.brokers[cluster.wait_master()].address.clone();
     let load = Load::faithful(&address, "orders", 3);
@@ -408,7 +408,7 @@ fn what_a_client_asked_before_it_went_away_is_not_appended_when_a_master_comes()
 #[test]
 fn what_was_passed_on_once_is_not_passed_on_again() {
     let _turn = three_at_a_time();
-    let cluster = Cluster::start(ClusterSpec::default());
+    let cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 1);
     let epoch = cluster.wait_whole().master_epoch;
     let forwarded = |epoch: i32| {
@@ -439,7 +439,7 @@ fn what_was_passed_on_once_is_not_passed_on_again() {
 #[test]
 fn without_a_master_an_old_client_gets_the_slaves_copy_of_its_offset() {
     let _turn = three_at_a_time();
-    let mut cluster = Cluster::start(ClusterSpec::default().broker_key("flushConsumerOffsetInterval=100"));
+    let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key("flushConsumerOffsetInterval=100"));
     cluster.create_topic("orders", 1);
     cluster.create_group("readers");
     let (master, slave) = (&cluster.brokers[cluster.wait_master()].address, a_slave(&cluster));
@@ -467,7 +467,7 @@ fn without_a_master_an_old_client_gets_the_slaves_copy_of_its_offset() {
 #[test]
 fn a_slave_asks_the_master_about_progress_locks_and_ends() {
     let _turn = three_at_a_time();
-    let cluster = Cluster::start(ClusterSpec::default());
+    let cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 1);
     let (master, slave) = (cluster.wait_master(), a_slave(&cluster));
     let (master, slave) = (&cluster.brokers[master].address, &cluster.brokers[slave].address);

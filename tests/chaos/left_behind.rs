@@ -11,7 +11,7 @@ pub fn expiring_at_once() -> ClusterSpec {
     let hours = (0..24).map(|it| format!("{it:02}")).collect::<Vec<_>>().join(";");
     ["mappedFileSizeCommitLog=65536", "fileReservedTime=0", "cleanResourceInterval=50", &format!("deleteWhen={hours}")]
         .into_iter()
-        .fold(ClusterSpec::default(), ClusterSpec::broker_key)
+        .fold(ClusterSpec::one_controller(), ClusterSpec::broker_key)
 }
 
 /// Sends a message until it is acknowledged, and returns its queue offset.

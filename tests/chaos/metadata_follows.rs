@@ -8,7 +8,7 @@ use std::time::Duration;
 #[test]
 fn a_topic_created_just_before_the_kill_is_on_the_successor() {
     let _turn = three_at_a_time();
-    let mut cluster = Cluster::start(ClusterSpec::default());
+    let mut cluster = Cluster::start(ClusterSpec::one_controller());
     for round in 0..3 {
         let before = cluster.wait_whole();
         let master = cluster.wait_master();
@@ -38,7 +38,7 @@ fn a_topic_created_just_before_the_kill_is_on_the_successor() {
 fn a_set_below_its_minimum_creates_no_topic_and_says_truly_what_it_did() {
     const SYSTEM_ERROR: i32 = 1;
     let _turn = three_at_a_time();
-    let mut cluster = Cluster::start(ClusterSpec::default().broker_key("minInSyncReplicas=2"));
+    let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key("minInSyncReplicas=2"));
     cluster.create_topic("orders", 1);
     let master = cluster.wait_master();
     let address = cluster.brokers[master].address.clone();
@@ -70,7 +70,7 @@ fn a_set_below_its_minimum_creates_no_topic_and_says_truly_what_it_did() {
 #[test]
 fn a_master_that_dies_while_a_topic_is_deleted_leaves_the_same_messages_everywhere() {
     let _turn = three_at_a_time();
-    let mut cluster = Cluster::start(ClusterSpec::default());
+    let mut cluster = Cluster::start(ClusterSpec::one_controller());
     for round in 0..6 {
         let topic = format!("deleted-in-round-{round}");
         let before = cluster.wait_whole();
@@ -108,7 +108,7 @@ fn a_master_that_dies_while_a_topic_is_deleted_leaves_the_same_messages_everywhe
 #[test]
 fn offsets_committed_shortly_before_the_kill_are_kept() {
     let _turn = three_at_a_time();
-    let mut cluster = Cluster::start(ClusterSpec::default());
+    let mut cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 2);
     let master = cluster.wait_master();
     let address = cluster.brokers[master].address.clone();
@@ -140,7 +140,7 @@ fn offsets_committed_shortly_before_the_kill_are_kept() {
 #[test]
 fn a_deletion_that_is_finished_late_keeps_the_messages_of_later_masters() {
     let _turn = three_at_a_time();
-    let mut cluster = Cluster::start(ClusterSpec { brokers: 1, ..ClusterSpec::default() });
+    let mut cluster = Cluster::start(ClusterSpec { brokers: 1, ..ClusterSpec::one_controller() });
     cluster.create_topic("orders", 1);
     let address = cluster.brokers[0].address.clone();
     let send = |body: &'static str| {

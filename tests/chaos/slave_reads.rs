@@ -30,7 +30,7 @@ fn number(answer: &Command, field: &str) -> i64 {
 #[test]
 fn a_restarted_old_master_serves_what_it_has_and_moves_nobody() {
     let _turn = three_at_a_time();
-    let mut cluster = Cluster::start(ClusterSpec::default());
+    let mut cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 1);
     cluster.create_group("readers");
     for i in 0..50 {
@@ -63,7 +63,7 @@ fn a_restarted_old_master_serves_what_it_has_and_moves_nobody() {
 #[test]
 fn a_slave_lets_the_master_say_who_is_in_a_group() {
     let _turn = three_at_a_time();
-    let cluster = Cluster::start(ClusterSpec::default());
+    let cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 1);
     let master = cluster.wait_master();
     let subscriptions = [serde_json::json!({ "topic": "orders", "subString": "*" })];
@@ -87,7 +87,7 @@ fn a_slave_lets_the_master_say_who_is_in_a_group() {
 #[test]
 fn readers_are_spread_over_the_replicas_that_keep_up() {
     let _turn = three_at_a_time();
-    let spec = ClusterSpec::default().broker_key("slaveReadEnable=true").broker_key("slaveReadSpread=true");
+    let spec = ClusterSpec::one_controller().broker_key("slaveReadEnable=true").broker_key("slaveReadSpread=true");
     let mut cluster = Cluster::start(spec);
     cluster.create_topic("orders", QUEUES);
     cluster.create_group("readers");

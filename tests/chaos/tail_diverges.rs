@@ -14,7 +14,7 @@ const BODY: usize = 256 * 1024;
 fn an_old_masters_diverged_tail_is_cut_at_the_right_byte_and_kept() {
     let _turn = three_at_a_time();
     // The master must not remove the stopped slaves from the set. Alone in the set it could acknowledge the tail.
-    let spec = ClusterSpec::default()
+    let spec = ClusterSpec::one_controller()
         .broker_key("haMaxTimeSlaveNotCatchup=120000")
         .broker_key("haHousekeepingInterval=120000");
     let mut cluster = Cluster::start(spec);

@@ -7,7 +7,7 @@ use baton_tests::small_disk::on_small_disk;
 use baton_tests::wire::call;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_for, wait_until};
 use proto::Command;
-use proto::properties::{self, TIMER_DELIVER_MS, UNIQ_KEY};
+use proto::properties::{self, TIMER_DELAY_MS, TIMER_DELIVER_MS, UNIQ_KEY};
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -18,7 +18,7 @@ fn now_ms() -> i64 {
 }
 
 fn cluster() -> Cluster {
-    let cluster = Cluster::start(ClusterSpec::default().broker_key("recallMessageEnable=true"));
+    let cluster = Cluster::start(ClusterSpec::one_controller().broker_key("recallMessageEnable=true"));
     cluster.create_topic("orders", 1);
     cluster
 }
@@ -29,10 +29,16 @@ fn timer(topic: &str, body: &str, due: i64) -> Command {
     queries::send_request(topic, 0, body.to_owned()).with_ext("i", properties)
 }
 
+/// A message that is due after this delay. It waits in any case, whereas a time may have passed when it arrives.
+fn delayed_timer(body: &str, delay_ms: i64) -> Command {
+    let properties = properties::build([(UNIQ_KEY, body), (TIMER_DELAY_MS, &delay_ms.to_string())]);
+    queries::send_request("orders", 0, body.to_owned()).with_ext("i", properties)
+}
+
 /// Sends a timer to this replica. Returns the handle to recall it.
-fn send(cluster: &Cluster, replica: usize, body: &str, due: i64) -> String {
+fn send(cluster: &Cluster, replica: usize, timer: &Command) -> String {
     wait_for("a timer is acknowledged", TIMEOUT, || {
-        let answer = call(&cluster.brokers[replica].address, timer("orders", body, due), PROMPT).ok()?;
+        let answer = call(&cluster.brokers[replica].address, timer.clone(), PROMPT).ok()?;
         answer.ext.get("recallHandle").filter(|_| answer.code == queries::OK).cloned()
     })
 }
@@ -63,7 +69,8 @@ fn timers_and_recalls_outlive_their_master() {
     let slave = (master + 1) % cluster.brokers.len();
     let due = now_ms() + 8000;
     let mut wanted: BTreeMap<_, _> = (0..100).map(|at| (format!("message {at}"), due + at)).collect();
-    let handles: Vec<_> = wanted.iter().map(|(body, due)| send(&cluster, slave, body, *due)).collect();
+    let handles: Vec<_> =
+        wanted.iter().map(|(body, due)| send(&cluster, slave, &timer("orders", body, *due))).collect();
     for handle in &handles[..10] {
         let recall = Command::request(370).with_ext("topic", "orders").with_ext("recallHandle", handle);
         let answer = call(&cluster.brokers[slave].address, recall, PROMPT).expect("an answer");
@@ -86,7 +93,7 @@ fn a_failover_among_timers_goes_on_where_the_old_master_was() {
     let mut send_some = |cluster: &Cluster, from: usize, after_ms: i64| {
         for at in from..from + 200 {
             let (body, due) = (format!("message {at}"), now_ms() + after_ms);
-            send(cluster, master, &body, due);
+            send(cluster, master, &delayed_timer(&body, after_ms));
             wanted.insert(body, due);
         }
         wanted.clone()

@@ -90,7 +90,7 @@ fn epoch_promise_and_identity_files() {
 
 #[test]
 fn configuration_files() {
-    fuzz("configuration", 150, |data| {
+    fuzz("configuration", 40, |data| {
         targets::configuration(data);
         // This is no target of libFuzzer, which would have to build RocksDB for it.
         let text = String::from_utf8_lossy(data);

@@ -1,7 +1,7 @@
 //! Clients that reach a broker at another address than its neighbours do, as behind a published port.
 
 use baton_tests::cluster::BROKER_SET;
-use baton_tests::java::{JAVA_TIMEOUT, Java};
+use baton_tests::java::{JAVA_TIMEOUT, Java, again_if};
 use baton_tests::relay::relay;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until};
 use std::net::TcpListener;
@@ -34,9 +34,12 @@ fn clients_outside_use_the_published_port() {
     assert!(ours > 0);
 
     let Some(java) = Java::find() else { return };
-    let mut application = java.start("FirstMessage.java", &[&cluster.nameserver_list()]);
-    application.wait_for_end(JAVA_TIMEOUT);
-    let output = application.output();
+    let run = || {
+        let mut application = java.start("FirstMessage.java", &[&cluster.nameserver_list()]);
+        application.wait_for_end(JAVA_TIMEOUT);
+        application.output()
+    };
+    let output = again_if(|it: &String| it.contains("sendDefaultImpl call timeout"), run);
     assert!(output.contains("SEND_OK") && output.contains("received: hello from Java"), "{output}");
     assert!(relayed.load(Ordering::Relaxed) > ours);
 }

@@ -98,7 +98,7 @@ fn javas_and_our_mqadmin_agree_on_consumers() {
 fn java_consumers_with_the_same_client_id_share_the_queues() {
     let _turn = three_at_a_time();
     let (Some(one), Some(other)) = (Java::find(), Java::find()) else { return };
-    let cluster = Cluster::start(ClusterSpec { brokers: 1, ..ClusterSpec::default() });
+    let cluster = Cluster::start(ClusterSpec { brokers: 1, ..ClusterSpec::one_controller() });
     cluster.create_topic("orders", 2);
     let mut consumers = [one, other].map(|mut java| {
         java.set("rocketmq.client.name=1");

@@ -9,7 +9,7 @@ use std::path::Path;
 fn java_consumers_get_what_matches_their_expression_before_and_after_a_failover() {
     let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
-    let mut cluster = Cluster::start(ClusterSpec::default().broker_key("enablePropertyFilter=true"));
+    let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key("enablePropertyFilter=true"));
     cluster.create_topic("orders", 2);
     let before = cluster.wait_whole();
     let mut application = java.start_told("SqlFilters.java", &[&cluster.nameserver_list(), "orders", "200"]);
@@ -30,7 +30,7 @@ fn java_consumers_get_what_matches_their_expression_before_and_after_a_failover(
 fn a_java_consumer_is_told_which_key_allows_its_expression() {
     let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
-    let cluster = Cluster::start(ClusterSpec { brokers: 1, ..ClusterSpec::default() });
+    let cluster = Cluster::start(ClusterSpec { brokers: 1, ..ClusterSpec::one_controller() });
     cluster.create_topic("orders", 2);
     let mut application = java.start_told("SqlFilters.java", &[&cluster.nameserver_list(), "orders", "1"]);
     application.wait_for_output("REFUSED", JAVA_TIMEOUT);

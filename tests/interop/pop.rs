@@ -39,7 +39,7 @@ fn find_java() -> Option<Java> {
 fn a_java_consumer_pops_every_message_although_the_master_dies() {
     let _turn = three_at_a_time();
     let Some(java) = find_java() else { return };
-    let mut cluster = Cluster::start(ClusterSpec::default());
+    let mut cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 2);
     let before = cluster.wait_whole();
     queries::create_group(&before.master_address, GROUP).expect("an answer");
@@ -91,7 +91,7 @@ fn a_java_consumer_pops_the_same_from_rocketmqs_servers() {
 fn a_new_master_knows_what_is_popped_and_takes_the_old_handles() {
     const ORDERED: &str = "ordered";
     let _turn = three_at_a_time();
-    let mut cluster = Cluster::start(ClusterSpec::default());
+    let mut cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 1);
     let before = cluster.wait_whole();
     let old = &before.master_address;

@@ -38,7 +38,7 @@ fn finds(broker: &Node, key: &str) -> bool {
 fn a_java_client_finds_its_messages_after_a_failover_and_without_the_index_files() {
     let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
-    let mut cluster = Cluster::start(ClusterSpec::default());
+    let mut cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 2);
     let before = cluster.wait_whole();
     let mut application = start(&java, &cluster);

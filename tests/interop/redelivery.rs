@@ -14,7 +14,7 @@ const COUNT: &str = "20";
 
 /// Each level is one or two seconds. With RocketMQ's levels the third attempt alone would come after half a minute.
 fn cluster() -> Cluster {
-    let cluster = Cluster::start(ClusterSpec::default().broker_key("messageDelayLevel=1s 2s 1s 1s 1s 1s"));
+    let cluster = Cluster::start(ClusterSpec::one_controller().broker_key("messageDelayLevel=1s 2s 1s 1s 1s 1s"));
     cluster.create_topic("orders", 2);
     cluster
 }

@@ -26,7 +26,7 @@ fn ask(application: &mut Process, answered: usize) -> usize {
 fn java_requests_are_answered_before_and_after_the_master_dies() {
     let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
-    let mut cluster = Cluster::start(ClusterSpec::default().broker_key("enableFailoverAlias=true"));
+    let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key("enableFailoverAlias=true"));
     cluster.create_topic("questions", 2);
     let before = cluster.wait_whole();
     let mut application = start(&java, &cluster);
@@ -42,7 +42,7 @@ fn java_requests_are_answered_before_and_after_the_master_dies() {
 fn java_requests_are_answered_through_a_slave_after_a_planned_change() {
     let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
-    let cluster = Cluster::start(ClusterSpec::default());
+    let cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("questions", 2);
     let mut application = start(&java, &cluster);
     let before = ask(&mut application, 20);

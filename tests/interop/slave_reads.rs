@@ -31,7 +31,7 @@ fn send(cluster: &Cluster, numbers: Range<i32>) {
 fn a_java_push_consumer_reads_from_every_replica_and_outlives_a_slave() {
     let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
-    let spec = ClusterSpec::default().broker_key("slaveReadEnable=true").broker_key("slaveReadSpread=true");
+    let spec = ClusterSpec::one_controller().broker_key("slaveReadEnable=true").broker_key("slaveReadSpread=true");
     let mut cluster = Cluster::start(spec);
     cluster.create_topic("orders", QUEUES);
     cluster.wait_whole();

@@ -36,7 +36,7 @@ fn outlive(java: &Java, cluster: &mut Cluster, count: usize, after_s: &str, earl
 fn timers_outlive_their_master_and_come_at_their_time() {
     let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
-    let mut cluster = Cluster::start(ClusterSpec::default().broker_key(RECALLS));
+    let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key(RECALLS));
     let again = outlive(&java, &mut cluster, 20, "15", "0");
     println!("{again} of 60 timers were delivered twice");
 }

@@ -44,7 +44,7 @@ fn the_trace_of_java_clients_is_found_before_and_after_the_master_dies() {
     let _turn = three_at_a_time();
     let (Some(java), Some(application)) = (Java::find(), Java::find()) else { return };
     let mut tools =
-        Tools::start_all_of(Cluster::prepare(&ClusterSpec::default().broker_key("traceTopicEnable=true")), java);
+        Tools::start_all_of(Cluster::prepare(&ClusterSpec::one_controller().broker_key("traceTopicEnable=true")), java);
     tools.cluster.create_topic("orders", 2);
     let mut application = application.start_told("Trace.java", &[&tools.cluster.nameserver_list(), "orders"]);
     application.wait_for_output("READY", JAVA_TIMEOUT);
@@ -64,7 +64,7 @@ fn the_trace_of_java_clients_is_found_before_and_after_the_master_dies() {
 fn java_clients_trace_their_messages_without_a_trace_topic_too() {
     let _turn = three_at_a_time();
     let (Some(java), Some(application)) = (Java::find(), Java::find()) else { return };
-    let alone = ClusterSpec { brokers: 1, ..ClusterSpec::default() };
+    let alone = ClusterSpec { brokers: 1, ..ClusterSpec::one_controller() };
     let tools = Tools::start_all_of(Cluster::prepare(&alone.broker_key("autoCreateTopicEnable=true")), java);
     tools.cluster.create_topic("orders", 2);
     let missing = tools.ours_refuses("queryMsgTraceById -i 7F");

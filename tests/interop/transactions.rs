@@ -33,7 +33,7 @@ fn wait_seen(mut application: Process, count: usize) {
 fn a_java_producer_commits_rolls_back_and_is_asked() {
     let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
-    let cluster = Cluster::start(spec(ClusterSpec::default()));
+    let cluster = Cluster::start(spec(ClusterSpec::one_controller()));
     cluster.create_topic("orders", 2);
     wait_seen(start(&java, &cluster, "decide"), 40);
 }
@@ -43,7 +43,7 @@ fn a_java_producer_commits_rolls_back_and_is_asked() {
 fn a_transaction_outlives_a_master_that_dies_between_prepare_and_commit() {
     let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
-    let mut cluster = Cluster::start(spec(ClusterSpec::default()));
+    let mut cluster = Cluster::start(spec(ClusterSpec::one_controller()));
     cluster.create_topic("orders", 2);
     let before = cluster.wait_whole();
     let mut application = start(&java, &cluster, "outlive");
@@ -59,7 +59,7 @@ fn a_transaction_outlives_a_master_that_dies_between_prepare_and_commit() {
 #[test]
 fn a_slave_passes_a_commit_on() {
     let _turn = three_at_a_time();
-    let cluster = Cluster::start(spec(ClusterSpec::default()));
+    let cluster = Cluster::start(spec(ClusterSpec::one_controller()));
     cluster.create_topic("orders", 1);
     cluster.wait_whole();
     let master = cluster.wait_master();

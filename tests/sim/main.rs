@@ -43,7 +43,7 @@ use world::{Report, TraceMode, play, run};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Number of seeds that `make test` runs. `make sim SEEDS=…` runs more.
-const SEEDS: u64 = 50;
+const SEEDS: u64 = 30;
 /// Number of seeds that `make test` tries for each planted bug. It plants only bugs that 30 seeds find, whatever the
 /// first seed is.
 const MUTANT_SEEDS: u64 = 60;

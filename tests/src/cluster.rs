@@ -64,6 +64,12 @@ impl Default for ClusterSpec {
 }
 
 impl ClusterSpec {
+    /// For tests of what brokers do, in which no controller fails. Three idle controllers take as much processor time as
+    /// three brokers.
+    pub fn one_controller() -> ClusterSpec {
+        ClusterSpec { controllers: 1, ..ClusterSpec::default() }
+    }
+
     pub fn of(form: ControllerForm) -> ClusterSpec {
         let one = ClusterSpec::default();
         let nameservers = if form == ControllerForm::InNameservers { one.controllers } else { one.nameservers };

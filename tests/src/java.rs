@@ -131,11 +131,16 @@ impl Java {
         text(&self.run_mqadmin(nameservers, arguments))
     }
 
+    /// Runs the tool again if its first question, to the nameserver, has timed out. It has changed nothing then.
     fn run_mqadmin(&self, nameservers: &str, arguments: &[&str]) -> Output {
         let mut command = self.command();
         command.arg("-cp").arg(format!("{}/*", self.libraries.display()));
         command.arg("org.apache.rocketmq.tools.command.MQAdminStartup").args(arguments).args(["-n", nameservers]);
-        command.output().expect("java runs")
+        let began_too_slowly = |run: &Output| {
+            let errors = String::from_utf8_lossy(&run.stderr);
+            errors.contains("RemotingTimeoutException") && errors.contains("getBrokerClusterInfo")
+        };
+        again_if(began_too_slowly, || command.output().expect("java runs"))
     }
 
     /// Makes `broker` run RocketMQ's broker from the next start on, with the same configuration and store.
@@ -180,6 +185,12 @@ impl Java {
         command.current_dir(home).env("ROCKETMQ_HOME", home).env_remove("NAMESRV_ADDR");
         command
     }
+}
+
+/// Runs a program up to three times. RocketMQ's clients load classes during their first request, and on a busy machine
+/// that can take longer than the request's timeout. `began_too_slowly` recognizes such a run.
+pub fn again_if<T>(began_too_slowly: impl Fn(&T) -> bool, mut run: impl FnMut() -> T) -> T {
+    (0..2).map(|_| run()).find(|it| !began_too_slowly(it)).unwrap_or_else(run)
 }
 
 /// Creates the folders that RocketMQ reads and that JVMs write to.
