@@ -129,8 +129,8 @@ fn our_master_takes_back_the_offsets_that_a_java_slave_has_kept() {
     let mut cluster = Cluster::prepare(&spec);
     cluster.nameservers[0].start();
     for (name, keys) in [("master", MASTER), ("slave", SLAVE)] {
-        // With timers RocketMQ reads its whole timer wheel whenever it is asked for its log's end. That takes seconds on
-        // a busy machine.
+        // With timers RocketMQ reads its whole timer wheel whenever it is asked for its log's end. That takes seconds
+        // on a busy machine.
         let more = ["enableSlaveActingMaster=true", "timerWheelEnable=false"];
         let mut node = broker(&cluster, name, &[&keys[..], &more].concat());
         if name == "slave" {

@@ -9,12 +9,12 @@ use proto::ha::{EpochEntry, MasterHandshake};
 use proto::{Millis, Offset};
 use store::Store;
 
-struct Surroundings<'a> {
+struct TestEnvironment<'a> {
     store: &'a Store,
     history: EpochHistory,
 }
 
-impl SlaveEnvironment for Surroundings<'_> {
+impl SlaveEnvironment for TestEnvironment<'_> {
     fn now(&self) -> Millis {
         0
     }
@@ -53,7 +53,7 @@ async fn a_message_that_was_confirmed_in_part_keeps_no_slave_from_a_master_of_ro
 
     // The master leads epoch 3. Its history leaves that out, because epoch 2 has no bytes.
     let entries = vec![EpochEntry { epoch: 1, start: 0 }, EpochEntry { epoch: 2, start: whole }];
-    let mut env = Surroundings { store: &store, history: EpochHistory::from_entries([entries[0]]).unwrap() };
+    let mut env = TestEnvironment { store: &store, history: EpochHistory::from_entries([entries[0]]).unwrap() };
     let mut handshake = Vec::new();
     MasterHandshake { max_offset: whole, last_epoch: 2, entries }.encode(&mut handshake);
     let mut session = SlaveSession::new(SlaveConfig {
