@@ -64,8 +64,8 @@ impl Default for ClusterSpec {
 }
 
 impl ClusterSpec {
-    /// For tests of what brokers do, in which no controller fails. Three idle controllers take as much processor time
-    /// as three brokers.
+    /// For tests of what brokers do, in which no controller fails. Idle controllers take almost as much processor time
+    /// as brokers.
     pub fn one_controller() -> ClusterSpec {
         ClusterSpec { controllers: 1, ..ClusterSpec::default() }
     }
