@@ -40,6 +40,14 @@
       sound: file.try_lock()
       faulty: Ok::<(), TryLockError>(())
 
+- name: UnsyncedPromiseIsTrusted
+  what: a restarted slave acts on a promise that only the page cache has (S2)
+  test: files::promise_file::tests::a_start_writes_the_newest_promise_again_and_keeps_the_one_before
+  edits:
+    - file: broker/ha/src/files/promise_file.rs
+      sound: opened.write(sequence, promise)
+      faulty: '{ opened.sequence = sequence; Ok(()) }'
+
 - name: EpochFolderIsBlamedOnDamage
   what: a folder in place of the epoch file is reported as a damaged file
   test: files::epoch_file::tests::a_mistyped_path_is_answered_with_its_key_first

@@ -24,6 +24,7 @@ pub(crate) struct PromiseFile {
 }
 
 impl PromiseFile {
+    /// Locks the file, and returns the newest promise in it. That promise is durable when this returns.
     pub(crate) fn open(path: PathBuf) -> Result<(PromiseFile, Option<Promise>), HaError> {
         let advice = "the epoch this replica has promised is unknown; move its whole store directory away to let it \
             copy everything anew";
@@ -40,14 +41,20 @@ impl PromiseFile {
             }
             TryLockError::Error(e) => durable_file::failed(&path, &e),
         })?;
-        let (sequence, promise) = newest.map_or((0, None), |(sequence, promise)| (sequence, Some(promise)));
-        Ok((PromiseFile { path, file, sequence }, promise))
+        let mut opened = PromiseFile { path, file, sequence: 0 };
+        // If the previous process could not sync the promise, only the page cache has it. Linux marks such a page as
+        // clean, so a sync alone would write nothing.
+        newest.map_or(Ok(()), |(sequence, promise)| opened.write(sequence, promise))?;
+        Ok((opened, newest.map(|(_, promise)| promise)))
     }
 
     /// Writes the promise to disk. It is durable when this returns.
     pub(crate) fn save(&mut self, promise: Promise) -> Result<(), HaError> {
         // After an error the next try writes to the same slot, because the other one has the last promise.
-        let sequence = self.sequence + 1;
+        self.write(self.sequence + 1, promise)
+    }
+
+    fn write(&mut self, sequence: u64, promise: Promise) -> Result<(), HaError> {
         let at = (sequence % 2) * SLOT as u64;
         let write = self.file.write_all_at(&encode(sequence, promise), at).and_then(|()| self.file.sync_data());
         write.map_err(|e| durable_file::failed(&self.path, &e))?;
@@ -97,6 +104,7 @@ fn decode(slot: &[u8]) -> Option<(u64, Promise)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::UNIX_EPOCH;
 
     #[test]
     fn the_newest_promise_is_loaded_and_a_torn_slot_leaves_the_one_before() {
@@ -132,6 +140,18 @@ mod tests {
         let text = std::fs::read_to_string(&path).unwrap();
         let kept: Vec<_> = text.as_bytes().chunks(SLOT).filter_map(decode).map(|it| it.1.epoch).collect();
         assert_eq!(kept, [6, 4], "if the last write is torn, the one before counts");
+    }
+
+    #[test]
+    fn a_start_writes_the_newest_promise_again_and_keeps_the_one_before() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, promise) = (folder.path().join("promise"), |epoch| Promise { epoch, master: Some(1) });
+        let slots = [encode(2, promise(5)), encode(1, promise(4))].concat();
+        std::fs::write(&path, &slots).unwrap();
+        File::open(&path).unwrap().set_modified(UNIX_EPOCH).unwrap();
+        assert_eq!(PromiseFile::open(path.clone()).unwrap().1, Some(promise(5)));
+        assert!(path.metadata().unwrap().modified().unwrap() > UNIX_EPOCH, "the file was not written");
+        assert_eq!(std::fs::read(&path).unwrap(), slots);
     }
 
     #[test]
