@@ -319,6 +319,7 @@ fn without_master(cluster: &mut Cluster) -> usize {
     let (master, slave) = (cluster.wait_master(), a_slave(cluster));
     let leader = cluster.wait_leader();
     let others: Vec<_> = (0..cluster.controllers.len()).filter(|it| *it != leader).collect();
+    assert!(!others.is_empty(), "a single controller would elect another master");
     others.iter().for_each(|it| cluster.controllers[*it].kill());
     cluster.brokers[master].kill();
     slave
@@ -439,7 +440,7 @@ fn what_was_passed_on_once_is_not_passed_on_again() {
 #[test]
 fn without_a_master_an_old_client_gets_the_slaves_copy_of_its_offset() {
     let _turn = three_at_a_time();
-    let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key("flushConsumerOffsetInterval=100"));
+    let mut cluster = Cluster::start(ClusterSpec::default().broker_key("flushConsumerOffsetInterval=100"));
     cluster.create_topic("orders", 1);
     cluster.create_group("readers");
     let (master, slave) = (&cluster.brokers[cluster.wait_master()].address, a_slave(&cluster));
