@@ -72,6 +72,16 @@ impl Terminal {
         said
     }
 
+    /// Prints the last lines of the logs that commands have written into this folder.
+    fn print_logs(&self) {
+        let files = std::fs::read_dir(&self.folder).into_iter().flatten().flatten().map(|it| it.path());
+        for log in files.filter(|it| it.extension().is_some_and(|it| it == "log")) {
+            let text = std::fs::read_to_string(&log).unwrap_or_default();
+            let lines: Vec<&str> = text.lines().collect();
+            println!("---- {}, its last lines:\n{}", log.display(), lines[lines.len().saturating_sub(20)..].join("\n"));
+        }
+    }
+
     /// Makes RocketMQ's client available in this folder, as if it had been fetched there.
     pub fn has_java(&mut self, java: &Java) {
         let link = |to: &Path, name: &str| std::os::unix::fs::symlink(to, self.folder.join(name)).expect("a link");
@@ -80,5 +90,13 @@ impl Terminal {
         link(Path::new(env!("CARGO_MANIFEST_DIR")), "tests");
         // The client writes its logs to the user's home, which a JVM does not take from HOME.
         self.types("export JAVA_TOOL_OPTIONS=-Duser.home=$PWD");
+    }
+}
+
+impl Drop for Terminal {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.print_logs();
+        }
     }
 }
