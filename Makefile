@@ -11,6 +11,11 @@ DIR ?= $(TARGET)/quick-start
 # What `make demo` and `make up` start: `controllers` and brokers, or the brokers of a `dledger` group.
 FORM ?= controllers
 CLIPPY := cargo clippy --workspace --all-targets -- -D warnings
+TEST_CRATES := cargo test --workspace --exclude baton-sim --exclude baton-tests
+SIMULATE := cargo test -p baton-sim --config tests/sim/optimized.toml
+# The test programs of the package baton-tests.
+LONG_SUITES := chaos interop
+SHORT_SUITES := $(filter-out $(LONG_SUITES) model sim,$(patsubst tests/%/main.rs,%,$(wildcard tests/*/main.rs)))
 # The targets of `make fuzz`.
 FUZZ_TARGETS := remoting headers ha_packets records log files configuration
 
@@ -33,7 +38,7 @@ programs test: BUILT := debug
 build bench: BUILT := release
 
 .PHONY: bench chaos fuzz failover model help build programs test interop-long lint demo up down sim mutants tools
-.PHONY: fast-try regressions on-linux lint-tools waiting-tests computing-tests
+.PHONY: fast-try regressions on-linux lint-tools long-suites other-tests
 
 help:
 	@echo "make demo    build, run a cluster of 3 controllers and 3 brokers, kill its master under load, show what became of every message"
@@ -68,26 +73,30 @@ bench: tools
 programs: tools
 	cargo build --workspace --exclude baton-bench --bins
 
-# The tests of real processes mostly wait. So the simulation and clippy run beside them, and print their lines at the end.
+# The long suites mostly wait. So everything else is built and run beside them, and prints its lines at the end.
 test: on-linux lint-tools
 	cargo fmt --all --check
-	cargo build --workspace --exclude baton-bench --bins
-	cargo build -p baton-preload
-	cargo test --workspace --exclude baton-sim --no-run
-	@$(MAKE) --no-print-directory -j2 waiting-tests computing-tests; status=$$?; cat "$(TARGET)/computing-tests.log"; \
-		[ $$status = 0 ] || sh tests/failures.sh "$(TARGET)/waiting-tests.log" "$(TARGET)/computing-tests.log"; exit $$status
+	cargo build -p baton -p baton-controller -p baton-preload -p baton-tests --lib --bins --tests
+	@$(MAKE) --no-print-directory -j2 long-suites other-tests; status=$$?; cat "$(TARGET)/other-tests.log"; \
+		[ $$status = 0 ] || sh tests/failures.sh "$(TARGET)/long-suites.log" "$(TARGET)/other-tests.log"; exit $$status
+
+# The tests' clusters mostly wait, so three of them fit on two cores (`three_at_a_time`).
+long-suites other-tests: export RUST_TEST_THREADS = $(shell echo $$(( $$(nproc) > 3 ? $$(nproc) : 3 )))
 
 # Without MAKEFLAGS, cargo does not take the two jobs of make for its own limit.
-# The tests' clusters mostly wait, so three of them fit on two cores (`three_at_a_time`).
-waiting-tests:
-	MAKEFLAGS= RUST_TEST_THREADS=$$(( $$(nproc) > 3 ? $$(nproc) : 3 )) BATON_FUZZ_MINUTES=0.1 bash -o pipefail -c \
-		'cargo test --workspace --exclude baton-sim --no-fail-fast 2>&1 | tee "$(TARGET)/waiting-tests.log"'
+long-suites:
+	MAKEFLAGS= bash -o pipefail -c \
+		'cargo test -p baton-tests $(LONG_SUITES:%=--test %) --no-fail-fast 2>&1 | tee "$(TARGET)/long-suites.log"'
 
-# These must not delay the processes under test. With a still lower priority they would hardly advance on a busy machine.
-computing-tests:
-	@echo "The simulation, the model check and clippy write to $(TARGET)/computing-tests.log."
-	@MAKEFLAGS= nice -n 10 sh -c 'cargo test --profile sim -p baton-sim --no-fail-fast; status=$$?; $(CLIPPY) && exit $$status' \
-		>"$(TARGET)/computing-tests.log" 2>&1
+# What only computes must not delay the processes under test. With a still lower priority it would hardly advance on a
+# busy machine. The short suites come first: they are built, so they do not keep cargo's lock from the long ones.
+other-tests:
+	@echo "The short suites, the crates' tests, the simulation and clippy write to $(TARGET)/other-tests.log."
+	@exec >"$(TARGET)/other-tests.log" 2>&1; unset MAKEFLAGS; status=0; \
+		BATON_FUZZ_MINUTES=0.1 cargo test -p baton-tests --lib $(SHORT_SUITES:%=--test %) --no-fail-fast || status=1; \
+		nice -n 10 $(SIMULATE) --no-fail-fast || status=1; \
+		nice -n 10 $(TEST_CRATES) --no-run && $(TEST_CRATES) --no-fail-fast || status=1; \
+		nice -n 10 $(CLIPPY) && exit $$status
 
 interop-long: programs
 	cargo test -p baton-tests --test interop -- --ignored --skip failover_figures --nocapture
@@ -121,23 +130,23 @@ fuzz: tools
 
 # Takes minutes. `make test` checks only the smaller bounds.
 model: tools
-	BATON_MODEL_DEEP=1 cargo test --profile sim -p baton-sim --test model -- --nocapture
+	BATON_MODEL_DEEP=1 $(SIMULATE) --test model -- --nocapture
 
 # A seed takes about two seconds of one core. For a seed that breaks a rule it prints every event.
 sim: tools
 ifdef SCHEDULE
 	@BATON_SIM_SCHEDULE="$$SCHEDULE" BATON_SIM_MUTANT=$(MUTANT) \
-		cargo test --profile sim -p baton-sim --test sim test_one_schedule -- --nocapture
+		$(SIMULATE) --test sim test_one_schedule -- --nocapture
 else
 	BATON_SIM_SEEDS=$(or $(SEEDS),1000) BATON_SIM_SEED=$(or $(SEED),1) \
-		cargo test --profile sim -p baton-sim --test sim no_seed -- --nocapture
+		$(SIMULATE) --test sim no_seed -- --nocapture
 endif
 
 # Prints the table even if a bug was missed, because then it is needed most.
 mutants: tools
 	@rm -f $(TARGET)/mutants.txt; \
 		BATON_SIM_MUTANT_SEEDS=$(or $(SEEDS),1000) BATON_SIM_SEED=$(or $(SEED),1) BATON_SIM_MUTANT=$(MUTANT) \
-		BATON_SIM_TABLE=$(TARGET)/mutants.txt cargo test --profile sim -p baton-sim --test sim planted -- --nocapture >&2; \
+		BATON_SIM_TABLE=$(TARGET)/mutants.txt $(SIMULATE) --test sim planted -- --nocapture >&2; \
 		status=$$?; [ ! -f $(TARGET)/mutants.txt ] || cat $(TARGET)/mutants.txt; exit $$status
 
 regressions: tools

@@ -1,13 +1,12 @@
 //! Compiles RocksDB's C++ into one static library, from the sources that the crate `librocksdb-sys` brings.
 //!
 //! That crate's own build script compiles 343 files one by one, and each reads the same headers anew: 25 minutes on
-//! two cores. This one compiles some twenty files that include the others and leaves out what a Raft log never calls:
-//! less than four minutes. Only functions that no program calls refer to what is left out. The linker drops them.
+//! two cores. This one compiles eight files that include the others and leaves out what a Raft log never calls:
+//! some three minutes. Only functions that no program calls refer to what is left out. The linker drops them.
 //!
 //! The library is kept in the user's cache folder: all profiles and all checkouts share it.
 
 use anyhow::{Context, bail, ensure};
-use std::collections::BTreeMap;
 use std::env;
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -18,8 +17,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 const LIBRARY: &str = "librocksdb.a";
 
-/// Bytes of C++ in one compilation unit: few enough that eight cores have work to the end.
-const UNIT_BYTES: u64 = 700_000;
+/// Bytes of C++ in one compilation unit. Each unit spends some 12 s on the headers, but larger ones need more memory.
+const UNIT_BYTES: u64 = 1_090_000;
 
 /// Files and folders that the controller's log does not need.
 const LEFT_OUT: &[&str] = &[
@@ -136,28 +135,20 @@ fn cache_folder(crate_folder: &Path, compiler: &cc::Build, sources: &[&str]) -> 
     Ok(home.join("baton").join(format!("rocksdb-{:016x}", made_of.finish())))
 }
 
-/// Files that include the sources of one folder each, up to [`UNIT_BYTES`]. The longest come first, so that all cores
-/// end together.
+/// Writes files that include the sources, some [`UNIT_BYTES`] of them each.
 fn write_units(crate_folder: &Path, sources: &[&str]) -> anyhow::Result<Vec<PathBuf>> {
     let out = PathBuf::from(env::var("OUT_DIR")?);
-    let mut folders = BTreeMap::<&str, Vec<&str>>::new();
-    for source in sources {
-        let folder = if *source == C_INTERFACE { source } else { source.split('/').next().unwrap_or_default() };
-        folders.entry(folder).or_default().push(source);
-    }
-    let mut units = Vec::new();
-    for files in folders.values() {
-        let (mut text, mut size) = (String::new(), 0);
-        for (i, file) in files.iter().enumerate() {
-            text += &format!("#include \"{file}\"\n");
-            size += fs::metadata(crate_folder.join("rocksdb").join(file))?.len();
-            if size > UNIT_BYTES || i + 1 == files.len() {
-                units.push((std::mem::take(&mut size), std::mem::take(&mut text)));
-            }
+    let include = |file: &str| format!("#include \"{file}\"\n");
+    let (mut units, mut size) = (Vec::<String>::new(), 0);
+    for file in sources.iter().filter(|it| **it != C_INTERFACE) {
+        match units.get_mut((size / UNIT_BYTES) as usize) {
+            Some(unit) => unit.push_str(&include(file)),
+            None => units.push(include(file)),
         }
+        size += fs::metadata(crate_folder.join("rocksdb").join(file))?.len();
     }
-    units.sort_by_key(|(size, _)| std::cmp::Reverse(*size));
-    let write = |(i, (_, text)): (usize, (u64, String))| {
+    units.push(include(C_INTERFACE));
+    let write = |(i, text): (usize, String)| {
         let path = out.join(format!("unit{i}.cc"));
         fs::write(&path, text).with_context(|| format!("{}: cannot write", path.display()))?;
         Ok(path)
