@@ -173,6 +173,16 @@ fn empty_brokers_with_ids_from_other_controllers_do_not_take_the_places_of_the_r
     history.check(cluster.nameserver());
 }
 
+/// Whether bytes wait in an established connection to this local port. The kernel lists the local address, the state
+/// and both queues in the columns 1, 3 and 4.
+fn has_unread_bytes(port: u16) -> bool {
+    let sockets = ["tcp", "tcp6"].map(|it| std::fs::read_to_string(format!("/proc/net/{it}")).unwrap_or_default());
+    sockets.concat().lines().any(|line| {
+        let columns: Vec<&str> = line.split_whitespace().collect();
+        columns[1].ends_with(&format!(":{port:04X}")) && columns[3] == "01" && !columns[4].ends_with(":00000000")
+    })
+}
+
 /// Both sets have the master 1 at one address, and the same epoch. Only the controllers know which process is meant.
 #[test]
 fn a_slave_does_not_follow_an_empty_master_from_other_controllers() {
@@ -196,6 +206,8 @@ fn a_slave_does_not_follow_an_empty_master_from_other_controllers() {
     cluster.controllers.iter_mut().for_each(|it| it.launch());
     cluster.brokers[1 - master].launch();
     cluster.brokers[1 - master].process().wait_for_output("this replica is a slave", TIMEOUT);
+    let port = cluster.brokers[master].replication_address().port();
+    wait_until("the slave has sent its handshake", TIMEOUT, || has_unread_bytes(port));
     cluster.brokers[master].resume();
     cluster.brokers[master].process().wait_for_output("the controllers refuse this replica", TIMEOUT);
     mount(&mut cluster.brokers[master]);

@@ -126,6 +126,10 @@
     - file: broker/store/src/readable.rs
       sound: index != record.queue_offset
       faulty: 'true'
+    # The second walk would find the message in its queue.
+    - file: broker/store/src/readable.rs
+      sound: 'self.verify_records(file, self.record_before(file, from, is_queued), from..to)'
+      faulty: 'Err(from)'
 
 - name: FullQueueDiskKeepsExpiredFiles
   what: a full disk keeps its expired queue files if the log is on another disk (S14)

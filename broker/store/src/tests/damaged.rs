@@ -202,15 +202,17 @@ fn a_record_in_a_body_does_not_make_the_rest_of_that_body_look_damaged() {
 /// While damage waits for its repair, no slave copies the log or joins the SyncStateSet.
 #[test]
 fn a_message_that_enters_its_queue_during_the_check_for_a_slave_is_no_damage() {
+    /// Few checks meet the moment, above all on a busy machine.
+    const RACES: usize = 600;
     struct SlowWrites;
     impl DiskObserver for SlowWrites {
         fn wrote(&self, _: &Path, _: std::ops::Range<u64>) {
-            std::thread::sleep(Duration::from_millis(2));
+            std::thread::sleep(Duration::from_micros(300));
         }
     }
     let dir = tempfile::tempdir().unwrap();
     let store = master_by_hand(config(dir.path()), Arc::new(SlowWrites));
-    for i in 0..COUNT {
+    for i in 0..RACES {
         let at = store.append(&[message("T", 0, body(i))]).unwrap().offsets[0];
         std::thread::scope(|scope| {
             let dispatch = scope.spawn(|| store.run_task(BackgroundTask::Dispatch));
@@ -219,7 +221,7 @@ fn a_message_that_enters_its_queue_during_the_check_for_a_slave_is_no_damage() {
             }
         });
     }
-    assert_eq!((store.damages(), bodies(&store, "T", 0).len()), (Vec::new(), COUNT));
+    assert_eq!((store.damages(), bodies(&store, "T", 0).len()), (Vec::new(), RACES));
 }
 
 /// The log is intact, and has the message between its neighbours.
