@@ -15,7 +15,10 @@ TEST_CRATES := cargo test --workspace --exclude baton-sim --exclude baton-tests
 SIMULATE := cargo test -p baton-sim --config tests/sim/optimized.toml
 # The test programs of the package baton-tests.
 LONG_SUITES := chaos interop
-SHORT_SUITES := $(filter-out $(LONG_SUITES) model sim,$(patsubst tests/%/main.rs,%,$(wildcard tests/*/main.rs)))
+SHORT_SUITES := $(filter-out $(LONG_SUITES),$(shell awk -F'"' '/^\[\[test/ { getline; print $$2 }' tests/Cargo.toml))
+LOGS := $(TARGET)/test-logs
+# What only computes must not delay the processes under test. With a still lower priority it would hardly advance.
+BESIDE := MAKEFLAGS= nice -n 10
 # The targets of `make fuzz`.
 FUZZ_TARGETS := remoting headers ha_packets records log files configuration
 
@@ -38,7 +41,7 @@ programs test: BUILT := debug
 build bench: BUILT := release
 
 .PHONY: bench chaos fuzz failover model help build programs test interop-long lint demo up down sim mutants tools
-.PHONY: fast-try regressions on-linux lint-tools long-suites other-tests
+.PHONY: fast-try regressions on-linux lint-tools long-suites short-suites simulation-build simulation crates
 
 help:
 	@echo "make demo    build, run a cluster of 3 controllers and 3 brokers, kill its master under load, show what became of every message"
@@ -77,26 +80,33 @@ programs: tools
 test: on-linux lint-tools
 	cargo fmt --all --check
 	cargo build -p baton -p baton-controller -p baton-preload -p baton-tests --lib --bins --tests
-	@$(MAKE) --no-print-directory -j2 long-suites other-tests; status=$$?; cat "$(TARGET)/other-tests.log"; \
-		[ $$status = 0 ] || sh tests/failures.sh "$(TARGET)/long-suites.log" "$(TARGET)/other-tests.log"; exit $$status
+	@rm -rf "$(LOGS)" && mkdir "$(LOGS)" && echo "Only the long suites print here at once. The others write to $(LOGS)."
+	@$(MAKE) --no-print-directory -j4 -k long-suites short-suites simulation crates; status=$$?; \
+		(cd "$(LOGS)" && cat simulation.log short-suites.log crates.log); \
+		[ $$status = 0 ] || sh tests/failures.sh "$(LOGS)"/*.log; exit $$status
 
 # The tests' clusters mostly wait, so three of them fit on two cores (`three_at_a_time`).
-long-suites other-tests: export RUST_TEST_THREADS = $(shell echo $$(( $$(nproc) > 3 ? $$(nproc) : 3 )))
+long-suites short-suites crates: export RUST_TEST_THREADS = $(shell echo $$(( $$(nproc) > 3 ? $$(nproc) : 3 )))
 
-# Without MAKEFLAGS, cargo does not take the two jobs of make for its own limit.
+# Without MAKEFLAGS, cargo does not take the jobs of make for its own limit.
 long-suites:
 	MAKEFLAGS= bash -o pipefail -c \
-		'cargo test -p baton-tests $(LONG_SUITES:%=--test %) --no-fail-fast 2>&1 | tee "$(TARGET)/long-suites.log"'
+		'cargo test -p baton-tests $(LONG_SUITES:%=--test %) --no-fail-fast 2>&1 | tee "$(LOGS)/$@.log"'
 
-# What only computes must not delay the processes under test. With a still lower priority it would hardly advance on a
-# busy machine. The short suites come first: they are built, so they do not keep cargo's lock from the long ones.
-other-tests:
-	@echo "The short suites, the crates' tests, the simulation and clippy write to $(TARGET)/other-tests.log."
-	@exec >"$(TARGET)/other-tests.log" 2>&1; unset MAKEFLAGS; status=0; \
-		BATON_FUZZ_MINUTES=0.1 cargo test -p baton-tests --lib $(SHORT_SUITES:%=--test %) --no-fail-fast || status=1; \
-		nice -n 10 $(SIMULATE) --no-fail-fast || status=1; \
-		nice -n 10 $(TEST_CRATES) --no-run && $(TEST_CRATES) --no-fail-fast || status=1; \
-		nice -n 10 $(CLIPPY) && exit $$status
+short-suites:
+	@MAKEFLAGS= BATON_FUZZ_MINUTES=0.1 cargo test -p baton-tests --lib $(SHORT_SUITES:%=--test %) --no-fail-fast \
+		>"$(LOGS)/$@.log" 2>&1
+
+# Cargo holds its lock for minutes here. The suites need it for a second, so they get a head start.
+simulation-build:
+	@sleep 10; $(BESIDE) $(SIMULATE) --no-run >"$(LOGS)/simulation.log" 2>&1
+
+simulation: simulation-build
+	@$(BESIDE) $(SIMULATE) --no-fail-fast >>"$(LOGS)/$@.log" 2>&1
+
+crates: simulation-build
+	@exec >"$(LOGS)/$@.log" 2>&1; $(BESIDE) $(TEST_CRATES) --no-run && MAKEFLAGS= $(TEST_CRATES) --no-fail-fast; \
+		status=$$?; $(BESIDE) $(CLIPPY) && exit $$status
 
 interop-long: programs
 	cargo test -p baton-tests --test interop -- --ignored --skip failover_figures --nocapture
@@ -132,7 +142,7 @@ fuzz: tools
 model: tools
 	BATON_MODEL_DEEP=1 $(SIMULATE) --test model -- --nocapture
 
-# A seed takes about two seconds of one core. For a seed that breaks a rule it prints every event.
+# A seed takes one to two seconds of one core. For a seed that breaks a rule it prints every event.
 sim: tools
 ifdef SCHEDULE
 	@BATON_SIM_SCHEDULE="$$SCHEDULE" BATON_SIM_MUTANT=$(MUTANT) \

@@ -7,9 +7,9 @@ set -eu
 target=$1 profile=$2
 # `VecDeque::pop_front_if` needs Rust 1.93.
 OLDEST_RUST=93
-# MiB of memory for each part of RocksDB that is being compiled, and the number of parts. g++ 12 takes up to 1,230 MiB,
+# MiB of memory for each part of RocksDB that is being compiled, and the number of parts. g++ 12 takes some 1,250 MiB,
 # but not for all parts at the same moment.
-PART_MIB=800 PARTS=21
+PART_MIB=1000 PARTS=8
 
 fail() {
     printf '%s\n' "$1" >&2

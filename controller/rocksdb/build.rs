@@ -2,7 +2,7 @@
 //!
 //! That crate's own build script compiles 343 files one by one, and each reads the same headers anew: 25 minutes on
 //! two cores. This one compiles eight files that include the others and leaves out what a Raft log never calls:
-//! some three minutes. Only functions that no program calls refer to what is left out. The linker drops them.
+//! less than four minutes. Only functions that no program calls refer to what is left out. The linker drops them.
 //!
 //! The library is kept in the user's cache folder: all profiles and all checkouts share it.
 

@@ -38,7 +38,8 @@ pub use load::Load;
 /// Tests may run a cluster while they hold a slot.
 static SLOTS: [Mutex<()>; 3] = [const { Mutex::new(()) }; 3];
 
-/// Waits until no other test of this program has a cluster. Tests that measure times need this on two cores.
+/// Waits until no other test of this program has a cluster. Tests that measure times need this on two cores. Their
+/// limits must still allow for one more busy program: `make test` runs two at a time.
 pub fn one_at_a_time() -> [MutexGuard<'static, ()>; 3] {
     // A test that fails poisons the lock, which does not affect the next one.
     SLOTS.each_ref().map(|slot| slot.lock().unwrap_or_else(PoisonError::into_inner))

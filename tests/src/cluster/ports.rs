@@ -5,7 +5,7 @@ use std::net::{TcpListener, UdpSocket};
 use std::sync::{Mutex, PoisonError};
 
 /// So many of its newest ports a test program keeps from other test programs. Its running tests have far fewer.
-const CLAIMS: usize = 200;
+const CLAIMS: usize = 400;
 
 /// Returns a free port below the kernel's range for outgoing connections. So it is still free when a killed process
 /// returns, and refuses connections until then.

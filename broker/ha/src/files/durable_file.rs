@@ -4,6 +4,11 @@ use crate::HaError;
 use node::atomic_file::{self, Readers};
 use std::path::Path;
 
+/// The advice for an unreadable file of epochs or promises.
+pub(crate) const REPAIR_OR_COPY: &str = "check the disk and the file's permissions. If the file itself is damaged and \
+    another replica has every message, move the whole store away, with the files at `storePathEpochFile`. This replica \
+    then copies everything anew";
+
 /// The content of a file. A file that was never written means a new replica. A file that is unreadable must stop the
 /// process.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -26,12 +26,15 @@ pub(crate) struct EpochFile {
 
 impl EpochFile {
     pub(crate) fn open(path: PathBuf) -> Result<EpochFile, HaError> {
-        let advice = "if storePathEpochFile names the wrong file, correct it; else move the whole store \
-            directory away, to copy everything anew from the master. An older copy of this file does not fit the log";
+        let advice = format!(
+            "if storePathEpochFile names the wrong file, correct it; else {}. An older copy of this file does not fit \
+             the log",
+            durable_file::REPAIR_OR_COPY
+        );
         if path.is_dir() {
             return Err(durable_file::failed(&path, &"is a folder: storePathEpochFile names a file"));
         }
-        let history = load(&path).or_stop(&path, advice)?.unwrap_or_default();
+        let history = load(&path).or_stop(&path, &advice)?.unwrap_or_default();
         Ok(EpochFile { path, current: ArcSwap::from_pointee(history) })
     }
 

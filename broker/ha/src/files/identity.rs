@@ -14,6 +14,10 @@ use crate::files::durable_file::{self, Loaded};
 use proto::BrokerId;
 use std::path::{Path, PathBuf};
 
+/// The advice for a file that holds no identity.
+const RESTORE_OR_COPY: &str =
+    "restore the file, or move the store directory away to join as a new replica if another one has every message";
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Identity {
     /// Neither file exists. The replica asks for the next id.
@@ -41,8 +45,7 @@ impl IdentityFile {
     }
 
     pub(crate) fn load(&self) -> Result<Identity, HaError> {
-        let advice = "restore the file, or move the store directory away to join as a new replica";
-        if let Some(text) = durable_file::read_text(&self.path).or_stop(&self.path, advice)? {
+        if let Some(text) = durable_file::read_text(&self.path).or_stop(&self.path, RESTORE_OR_COPY)? {
             return self.parse_identity(&text).map(Identity::Known);
         }
         match durable_file::read_text(&self.temp) {
@@ -88,9 +91,7 @@ impl IdentityFile {
         let id = fields.get(2).and_then(|it| it.parse().ok()).filter(|id| *id >= 1);
         let (Some(id), true) = (id, fields.len() == parts) else {
             return Err(HaError::Identity(format!(
-                "{}: `{}` is no identity (want cluster#brokerName#id with an id from 1); restore the file, or move \
-                 the store directory away \
-                 to join as a new replica",
+                "{}: `{}` is no identity (want cluster#brokerName#id with an id from 1); {RESTORE_OR_COPY}",
                 path.display(),
                 text.trim_end()
             )));

@@ -9,7 +9,7 @@
 //! ```
 
 use crate::HaError;
-use crate::files::durable_file::{self, Loaded};
+use crate::files::durable_file::{self, Loaded, REPAIR_OR_COPY};
 use crate::replica::role::Promise;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::os::unix::fs::FileExt;
@@ -26,13 +26,12 @@ pub(crate) struct PromiseFile {
 impl PromiseFile {
     /// Locks the file, and returns the newest promise in it. That promise is durable when this returns.
     pub(crate) fn open(path: PathBuf) -> Result<(PromiseFile, Option<Promise>), HaError> {
-        let advice = "the epoch this replica has promised is unknown; move its whole store directory away to let it \
-            copy everything anew";
-        let newest = load(&path).or_stop(&path, advice)?;
+        let advice = format!("the epoch that this replica has promised is unknown, so {REPAIR_OR_COPY}");
+        let newest = load(&path).or_stop(&path, &advice)?;
         if newest.is_none() && !path.exists() {
             durable_file::replace(&path, &[b' '; 2 * SLOT])?;
         }
-        let file = OpenOptions::new().write(true).open(&path).map_err(|e| durable_file::failed(&path, &e))?;
+        let file = OpenOptions::new().write(true).open(&path).map_err(|e| cannot_write(&path, &e))?;
         // Two replicas with one promise would each act upon the other's epochs.
         file.try_lock().map_err(|e| match e {
             TryLockError::WouldBlock => {
@@ -57,10 +56,15 @@ impl PromiseFile {
     fn write(&mut self, sequence: u64, promise: Promise) -> Result<(), HaError> {
         let at = (sequence % 2) * SLOT as u64;
         let write = self.file.write_all_at(&encode(sequence, promise), at).and_then(|()| self.file.sync_data());
-        write.map_err(|e| durable_file::failed(&self.path, &e))?;
+        write.map_err(|e| cannot_write(&self.path, &e))?;
         self.sequence = sequence;
         Ok(())
     }
+}
+
+fn cannot_write(path: &Path, error: &std::io::Error) -> HaError {
+    let cure = "make room on this disk, or repair it or the file's permissions; do not delete the file";
+    durable_file::failed(path, &format_args!("cannot write: {error}; {cure}"))
 }
 
 fn load(path: &Path) -> Loaded<(u64, Promise)> {
@@ -134,7 +138,7 @@ mod tests {
         let promise = |epoch| Promise { epoch, master: Some(1) };
         file.save(promise(4)).unwrap();
         let works = std::mem::replace(&mut file.file, File::open(&path).unwrap());
-        file.save(promise(5)).unwrap_err();
+        assert!(file.save(promise(5)).unwrap_err().to_string().ends_with("do not delete the file"));
         file.file = works;
         file.save(promise(6)).unwrap();
         let text = std::fs::read_to_string(&path).unwrap();
