@@ -162,7 +162,8 @@ pub async fn whole(cluster: &QuickStart, processes: &mut [Process]) -> anyhow::R
     }
 }
 
-async fn in_sync(admin: &Admin, controllers: &str, broker_set: &str) -> Option<usize> {
+/// Returns the size of a SyncStateSet. `None` if the controllers do not answer, or do not know the set.
+pub async fn in_sync(admin: &Admin, controllers: &str, broker_set: &str) -> Option<usize> {
     let leader = admin.controller_leader(controllers).await.ok()?;
     let answer = admin.sync_state_data(&leader, &[broker_set.to_owned()]).await.ok()?;
     answer.replicas_info_table.get(broker_set).map(|it| it.in_sync_replicas.len())

@@ -3,6 +3,7 @@
 
 mod catch_up;
 mod cluster;
+mod conversion;
 mod failover;
 mod fill;
 mod restart;
@@ -38,6 +39,8 @@ pub enum Scenario {
     Throughput,
     /// SIGKILL the master: with controllers, and in a DLedger group
     Failover,
+    /// A master and its slave get controllers, under load
+    Conversion,
 }
 
 impl Scenario {
@@ -48,6 +51,7 @@ impl Scenario {
             Scenario::Retention => "retention",
             Scenario::Throughput => "throughput",
             Scenario::Failover => "failover",
+            Scenario::Conversion => "conversion",
         }
     }
 
@@ -58,7 +62,7 @@ impl Scenario {
         match self {
             Scenario::CatchUp => 2 * with_log,
             Scenario::Restart | Scenario::Retention => with_log,
-            Scenario::Throughput | Scenario::Failover => 3 * BESIDE_THE_LOG,
+            Scenario::Throughput | Scenario::Failover | Scenario::Conversion => 3 * BESIDE_THE_LOG,
         }
     }
 }
@@ -122,6 +126,7 @@ async fn measure(
         Scenario::Retention => retention::measure(place, figures).await,
         Scenario::Throughput => throughput::measure(place, figures).await,
         Scenario::Failover => failover::measure(place, figures, interrupt).await,
+        Scenario::Conversion => conversion::measure(place, figures).await,
     }
 }
 

@@ -15,6 +15,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 const SIZE: usize = 1024;
 pub const PRODUCERS: u32 = 4;
 const INFLIGHT: usize = 64;
+pub const SEND_TIMEOUT: Duration = Duration::from_secs(3);
 /// The load runs for so long before each measurement, until caches and connections are warm.
 const WARM_UP: Duration = Duration::from_secs(1);
 /// The length of a measurement that waits for nothing else.
@@ -27,6 +28,8 @@ pub struct Seen {
     pub per_second: f64,
     pub p99_ms: f64,
     pub longest_ms: f64,
+    /// Sends that have failed since the load began.
+    pub failed: u64,
 }
 
 /// Sends until it is dropped.
@@ -48,7 +51,7 @@ impl SteadyLoad {
             producers: PRODUCERS,
             inflight: INFLIGHT,
             rate,
-            send_timeout: Duration::from_secs(3),
+            send_timeout: SEND_TIMEOUT,
             queues: Vec::new(),
             aliases,
         };
@@ -78,7 +81,7 @@ impl SteadyLoad {
         ensure!(seen.acked > 0, "no message was acknowledged: {error}");
         let per_second = (seen.acked as f64 / took.as_secs_f64()).round();
         let [p99_ms, longest_ms] = [seen.p99_us, seen.max_us].map(|it| millis(Duration::from_micros(it)));
-        Ok((done, Seen { per_second, p99_ms, longest_ms }))
+        Ok((done, Seen { per_second, p99_ms, longest_ms, failed: seen.errors }))
     }
 
     /// Measures for some seconds.

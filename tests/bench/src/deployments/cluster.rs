@@ -2,9 +2,11 @@
 
 use super::Place;
 use crate::figures::until;
-use admin::mqbench::quick_start::{self, Lifetime, Node, Ports, Process, QuickStart, REPLICAS};
+use admin::mqbench::demo;
+use admin::mqbench::quick_start::{self, Lifetime, Node, Ports, Process, QuickStart, REPLICAS, Supervision};
 use anyhow::{Context, ensure};
 use client::{Admin, AdminOptions};
+use rustix::process::Signal;
 use std::fs::File;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -37,13 +39,15 @@ pub(super) enum Form {
     AsyncPair,
     /// Their files. The master waits for its slave.
     SyncPair,
+    /// The same, under supervisors. Three controllers run, which the brokers do not know yet.
+    PairBesideControllers,
 }
 
 impl Form {
     fn files(self) -> quick_start::Form {
         match self {
             Form::DLedger => quick_start::Form::DLedger,
-            Form::Controllers | Form::AsyncPair | Form::SyncPair => quick_start::Form::Controllers,
+            _ => quick_start::Form::Controllers,
         }
     }
 
@@ -52,7 +56,7 @@ impl Form {
         match self {
             Form::Controllers | Form::DLedger => None,
             Form::AsyncPair => Some(ASYNC_PAIR),
-            Form::SyncPair => Some(SYNC_PAIR),
+            Form::SyncPair | Form::PairBesideControllers => Some(SYNC_PAIR),
         }
     }
 }
@@ -70,7 +74,8 @@ impl Cluster {
     /// Starts the first `brokers` brokers, and what they need. [`Cluster::whole`] waits for them.
     pub(super) fn start(place: &Place<'_>, form: Form, brokers: usize) -> anyhow::Result<Cluster> {
         let folder = place.new_folder()?;
-        let files = QuickStart::lay_out(folder.path(), place.programs, Ports::free()?, form.files())?;
+        let mut files = QuickStart::lay_out(folder.path(), place.programs, Ports::free()?, form.files())?;
+        files.supervision = Supervision::supervised(form == Form::PairBesideControllers);
         for index in 0..REPLICAS {
             let text = form.pair().and_then(|it| it.get(index).copied());
             write_conf(&files, index, text)?;
@@ -81,7 +86,7 @@ impl Cluster {
         for node in form.files().nodes() {
             let is_needed = match node {
                 Node::Namesrv => true,
-                Node::Controller(_) => form == Form::Controllers,
+                Node::Controller(_) => matches!(form, Form::Controllers | Form::PairBesideControllers),
                 Node::Broker(index) => index < brokers,
             };
             if is_needed {
@@ -120,6 +125,24 @@ impl Cluster {
     pub(super) fn start_broker(&mut self, index: usize) -> anyhow::Result<String> {
         self.processes.push(self.files.start(Node::Broker(index), Lifetime::WithUs)?);
         Ok(self.files.ports.broker_addresses()[index].clone())
+    }
+
+    /// Restarts a broker of [`Form::PairBesideControllers`] in controller mode, and waits until it is in sync. Call this
+    /// for one broker after the other.
+    pub(super) async fn give_controllers(&self, index: usize) -> anyhow::Result<()> {
+        let (node, controllers) = (Node::Broker(index), self.files.ports.controller_addresses().join(";"));
+        let path = self.files.conf_file(node);
+        let text = std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
+        let kept = text.lines().filter(|it| !it.starts_with("inSyncReplicas")).collect::<Vec<_>>().join("\n");
+        let text =
+            format!("{kept}\nenableControllerMode=true\nenableFailoverAlias=true\ncontrollerAddr={controllers}\n");
+        std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
+        let supervisor = self.processes.iter().find(|it| it.node == node).context("the broker does not run")?;
+        quick_start::signal(supervisor.pid(), Signal::USR2)?;
+        until("the broker is in the SyncStateSet", async || {
+            demo::in_sync(&self.admin, &controllers, self.files.form.broker_set()).await == Some(index + 1)
+        })
+        .await
     }
 
     /// Kills a broker, and waits until its process has ended.
