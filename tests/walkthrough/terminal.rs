@@ -17,10 +17,10 @@ mqadmin() {
     done
     return 1
 }
-# RocketMQ's producer gives up after 3 s, which a JVM on a busy machine may need to load its classes; it then hangs.
+# RocketMQ's producer gives up after 3 s, which a JVM on a busy machine may need to load its classes.
 java() {
     for try in 1 2 3; do
-        if timeout 35 java "$@" < /dev/null; then return 0; fi
+        if timeout 55 java "$@" < /dev/null; then return 0; fi
     done
     return 1
 }

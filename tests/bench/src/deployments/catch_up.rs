@@ -7,6 +7,7 @@ use crate::steady_load::SteadyLoad;
 use crate::table::Figures;
 use admin::mqbench::report::millis;
 use anyhow::ensure;
+use std::fs::File;
 use std::time::{Duration, Instant};
 
 /// The numbers of the two brokers.
@@ -24,12 +25,16 @@ struct Copied {
     /// From the start of its process.
     first_byte: Duration,
     mb_per_second: f64,
+    /// When the measurement began, and how many bytes the replica had by then.
+    first: (Instant, u64),
 }
 
 /// The speed of sendfile in MB/s.
 struct Sent {
     thrown_away: f64,
     into_file: f64,
+    /// Until the file is synced.
+    onto_disk: f64,
 }
 
 pub(super) async fn measure(place: &Place<'_>, figures: &mut Figures) -> anyhow::Result<()> {
@@ -37,19 +42,20 @@ pub(super) async fn measure(place: &Place<'_>, figures: &mut Figures) -> anyhow:
     let master = cluster.whole().await?;
     let end = fill(&cluster, &master, place.size).await?;
     cluster.rest(&master).await?;
-    let (sent, copied) = if place.round.is_multiple_of(2) {
-        (send(&cluster, end).await?, copy_and_remove(&mut cluster, end).await?)
-    } else {
-        let copied = copy_and_remove(&mut cluster, end).await?;
-        (send(&cluster, end).await?, copied)
-    };
+    // A virtual machine gets new memory from its host slowly. So each copy follows one that has just freed as much.
+    send(&cluster, end).await?;
+    let sent = send(&cluster, end).await?;
+    let (copied, onto_disk) = copy_and_remove(&mut cluster, end).await?;
     let mut add = |name, unit, value| figures.add(Scenario::CatchUp, name, unit, value);
     add("commit log", "GiB", end as f64 / GIB as f64);
     add("sendfile over loopback", "MB/s", sent.thrown_away);
     add("sendfile over loopback into a file", "MB/s", sent.into_file);
+    add("sendfile over loopback onto the disk", "MB/s", sent.onto_disk);
     add("empty replica copies", "MB/s", copied.mb_per_second);
+    add("empty replica copies onto the disk, with its queues", "MB/s", onto_disk);
     add("empty replica, share of sendfile", "%", copied.mb_per_second / sent.thrown_away * 100.0);
     add("empty replica, share of sendfile into a file", "%", copied.mb_per_second / sent.into_file * 100.0);
+    add("empty replica, share of sendfile onto the disk", "%", onto_disk / sent.onto_disk * 100.0);
     add("replica started → first byte", "ms", millis(copied.first_byte));
     at_half_load(&mut cluster, &master, figures).await
 }
@@ -73,18 +79,27 @@ async fn at_half_load(cluster: &mut Cluster, master: &str, figures: &mut Figures
 async fn send(cluster: &Cluster, end: u64) -> anyhow::Result<Sent> {
     let (log, file) = (cluster.store(MASTER).join("commitlog"), cluster.store(REPLICA).with_extension("copy"));
     let thrown_away = sendfile::measure(log.clone(), end, None).await?;
+    let began = Instant::now();
     let into_file = sendfile::measure(log, end, Some(file.clone())).await?;
+    let written = File::open(&file)?;
+    tokio::task::spawn_blocking(move || written.sync_data()).await??;
+    let onto_disk = mb_per_second(end, began.elapsed());
     std::fs::remove_file(file)?;
-    Ok(Sent { thrown_away, into_file })
+    Ok(Sent { thrown_away, into_file, onto_disk })
 }
 
 /// Has a replica copy the whole log. Removes it, and returns when the master does not wait for it any more.
-async fn copy_and_remove(cluster: &mut Cluster, end: u64) -> anyhow::Result<Copied> {
+///
+/// Also returns its MB/s until log and queues are on the disk.
+async fn copy_and_remove(cluster: &mut Cluster, end: u64) -> anyhow::Result<(Copied, f64)> {
     let copied = copy(cluster, end, Duration::MAX).await?;
+    cluster.rest(&cluster.ports().broker_addresses()[REPLICA]).await?;
+    let (at, from) = copied.first;
+    let onto_disk = mb_per_second(end - from, at.elapsed());
     cluster.kill_broker(REPLICA);
     std::fs::remove_dir_all(cluster.store(REPLICA))?;
     cluster.whole().await?;
-    Ok(copied)
+    Ok((copied, onto_disk))
 }
 
 /// Starts an empty replica. Observes it until it has the log up to `end`, or for `longest` after its first byte.
@@ -104,7 +119,8 @@ async fn copy(cluster: &mut Cluster, end: u64, longest: Duration) -> anyhow::Res
             let (at, from) = *first.get_or_insert((now, has));
             ensure!(from < end, "the replica had copied everything before it answered: measure more with --size");
             if has >= end || now - at > longest {
-                return Ok(Copied { first_byte: at - began, mb_per_second: mb_per_second(has - from, now - at) });
+                let mb_per_second = mb_per_second(has - from, now - at);
+                return Ok(Copied { first_byte: at - began, mb_per_second, first: (at, from) });
             }
         }
         ensure!(now - last.0 < TIMEOUT, "the replica has copied nothing for {} s", TIMEOUT.as_secs());
