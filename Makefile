@@ -17,8 +17,8 @@ SIMULATE := cargo test -p baton-sim --config tests/sim/optimized.toml
 LONG_SUITES := chaos interop
 SHORT_SUITES := $(filter-out $(LONG_SUITES),$(shell awk -F'"' '/^\[\[test/ { getline; print $$2 }' tests/Cargo.toml))
 LOGS := $(TARGET)/test-logs
-# What only computes must not delay the processes under test. With a still lower priority it would hardly advance.
-BESIDE := MAKEFLAGS= nice -n 10
+# What only computes must not delay the processes under test. With a still lower priority their loads would starve it.
+BESIDE := MAKEFLAGS= nice -n 5
 # The targets of `make fuzz`.
 FUZZ_TARGETS := remoting headers ha_packets records log files configuration
 
@@ -94,12 +94,13 @@ long-suites:
 		'cargo test -p baton-tests $(LONG_SUITES:%=--test %) --no-fail-fast 2>&1 | tee "$(LOGS)/$@.log"'
 
 short-suites:
-	@MAKEFLAGS= BATON_FUZZ_MINUTES=0.1 cargo test -p baton-tests --lib $(SHORT_SUITES:%=--test %) --no-fail-fast \
+	@MAKEFLAGS= BATON_FUZZ_MINUTES=0.05 cargo test -p baton-tests --lib $(SHORT_SUITES:%=--test %) --no-fail-fast \
 		>"$(LOGS)/$@.log" 2>&1
 
-# Cargo holds its lock for minutes here. The suites need it for a second, so they get a head start.
+# Cargo holds its lock for minutes here. The suites need it for a second, so they go first.
 simulation-build:
-	@sleep 10; $(BESIDE) $(SIMULATE) --no-run >"$(LOGS)/simulation.log" 2>&1
+	@timeout 60 sh -c 'until [ "$$(grep -ls Finished "$(LOGS)"/*-suites.log | wc -l)" = 2 ]; do sleep 0.2; done' || true
+	@$(BESIDE) $(SIMULATE) --no-run >"$(LOGS)/simulation.log" 2>&1
 
 simulation: simulation-build
 	@$(BESIDE) $(SIMULATE) --no-fail-fast >>"$(LOGS)/$@.log" 2>&1

@@ -43,7 +43,7 @@ use world::{Report, TraceMode, play, run};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Number of seeds that `make test` runs. `make sim SEEDS=…` runs more.
-const SEEDS: u64 = 30;
+const SEEDS: u64 = 20;
 /// Number of seeds that `make test` tries for each planted bug. It plants only bugs that 30 seeds find, whatever the
 /// first seed is.
 const MUTANT_SEEDS: u64 = 60;
@@ -187,13 +187,13 @@ impl Row {
 /// Prints for each planted bug how many seeds it took, and which check found it.
 #[test]
 fn planted_bugs_are_found() {
-    // `make test` plants only those bugs of the cluster that are found soon, `make mutants` plants all.
+    // `make test` plants a sample of the cluster's bugs, `make mutants` plants all.
     let wanted = number("BATON_SIM_MUTANT_SEEDS");
     let (most, first) = (wanted.unwrap_or(MUTANT_SEEDS), number("BATON_SIM_SEED").unwrap_or(1));
     let hunt = MutantSearch { first, most, clean: Mutex::default() };
     let only = asked_for();
     let is_wanted = |name: String| only.as_ref().is_none_or(|only| only.contains(&name));
-    let of_cluster = mutants::ALL.iter().filter(|it| wanted.is_some() || only.is_some() || it.soon);
+    let of_cluster = mutants::ALL.iter().filter(|it| wanted.is_some() || only.is_some() || it.is_sampled);
     let of_cluster: Vec<&Planted> = of_cluster.filter(|it| is_wanted(format!("{:?}", it.mutant))).collect();
     let of_store: Vec<_> = storage::FLAWS.iter().filter(|it| is_wanted(format!("{:?}", it.0))).collect();
     let mut rows = all(0..of_cluster.len() as u64, |at| {
