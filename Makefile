@@ -155,10 +155,10 @@ endif
 
 # Prints the table even if a bug was missed, because then it is needed most.
 mutants: tools
-	@rm -f $(TARGET)/mutants.txt; \
+	@table="$$(mkdir -p "$(TARGET)" && cd "$(TARGET)" && pwd)/mutants.txt"; rm -f "$$table"; \
 		BATON_SIM_MUTANT_SEEDS=$(or $(SEEDS),1000) BATON_SIM_SEED=$(or $(SEED),1) BATON_SIM_MUTANT=$(MUTANT) \
-		BATON_SIM_TABLE=$(TARGET)/mutants.txt $(SIMULATE) --test sim planted -- --nocapture >&2; \
-		status=$$?; [ ! -f $(TARGET)/mutants.txt ] || cat $(TARGET)/mutants.txt; exit $$status
+		BATON_SIM_TABLE="$$table" $(SIMULATE) --test sim planted -- --nocapture >&2; \
+		status=$$?; [ ! -f "$$table" ] || cat "$$table"; exit $$status
 
 regressions: tools
 	BATON_BUGS=$(BUG) cargo test --workspace --exclude baton-sim --test planted -- --ignored --nocapture

@@ -75,6 +75,7 @@ fn an_index_that_is_built_anew_has_the_messages_behind_a_damaged_header() {
     let keyed = |i| Message { properties: format!("KEYS\u{1}k{i}\u{2}"), ..message("T", 0, "body") };
     let offsets: Vec<_> = (0..3).map(|i| store.append(&[keyed(i)]).unwrap().offsets[0]).collect();
     wait_dispatched(&store);
+    wait("the first index is built", || dir.path().join("index").exists());
     store.shutdown().unwrap();
     drop(store);
     overwrite(dir.path(), offsets[1], &[0xFF; 8]);

@@ -2,12 +2,12 @@
 
 use super::cluster::{Cluster, Form};
 use super::fill::fill;
-use super::{GIB, Place, Scenario, mb_per_second, sendfile};
+use super::sendfile::{self, Sink};
+use super::{GIB, Place, Scenario, mb_per_second};
 use crate::steady_load::SteadyLoad;
 use crate::table::Figures;
 use admin::mqbench::report::millis;
 use anyhow::ensure;
-use std::fs::File;
 use std::time::{Duration, Instant};
 
 /// The numbers of the two brokers.
@@ -42,8 +42,6 @@ pub(super) async fn measure(place: &Place<'_>, figures: &mut Figures) -> anyhow:
     let master = cluster.whole().await?;
     let end = fill(&cluster, &master, place.size).await?;
     cluster.rest(&master).await?;
-    // A virtual machine gets new memory from its host slowly. So each copy follows one that has just freed as much.
-    send(&cluster, end).await?;
     let sent = send(&cluster, end).await?;
     let (copied, onto_disk) = copy_and_remove(&mut cluster, end).await?;
     let mut add = |name, unit, value| figures.add(Scenario::CatchUp, name, unit, value);
@@ -72,19 +70,23 @@ async fn at_half_load(cluster: &mut Cluster, master: &str, figures: &mut Figures
     add("half load, growth of p99", "times", beside.p99_ms / alone.p99_ms);
     // Less than 100 if producers get too little of the processors. After a short stall they make up for it.
     add("half load, sends while a replica copies", "%", beside.per_second / alone.per_second * 100.0);
+    add("half load, failed", "sends", beside.failed as f64);
     add("half load, empty replica copies", "MB/s", copied.mb_per_second);
     Ok(())
 }
 
 async fn send(cluster: &Cluster, end: u64) -> anyhow::Result<Sent> {
     let (log, file) = (cluster.store(MASTER).join("commitlog"), cluster.store(REPLICA).with_extension("copy"));
-    let thrown_away = sendfile::measure(log.clone(), end, None).await?;
-    let began = Instant::now();
-    let into_file = sendfile::measure(log, end, Some(file.clone())).await?;
-    let written = File::open(&file)?;
-    tokio::task::spawn_blocking(move || written.sync_data()).await??;
-    let onto_disk = mb_per_second(end, began.elapsed());
-    std::fs::remove_file(file)?;
+    let copy = async |sink| {
+        let speed = sendfile::measure(log.clone(), end, sink).await?;
+        std::fs::remove_file(&file)?;
+        anyhow::Ok(speed)
+    };
+    let thrown_away = sendfile::measure(log.clone(), end, Sink::Nothing).await?;
+    // A virtual machine gets new memory from its host slowly. So each copy follows one that has just freed as much.
+    copy(Sink::File(file.clone())).await?;
+    let into_file = copy(Sink::File(file.clone())).await?;
+    let onto_disk = copy(Sink::SyncedFile(file.clone())).await?;
     Ok(Sent { thrown_away, into_file, onto_disk })
 }
 

@@ -127,8 +127,8 @@ impl Cluster {
         Ok(self.files.ports.broker_addresses()[index].clone())
     }
 
-    /// Restarts a broker of [`Form::PairBesideControllers`] in controller mode, and waits until it is in sync. Call this
-    /// for one broker after the other.
+    /// Restarts a broker of [`Form::PairBesideControllers`] in controller mode, and waits until it is in sync. Call
+    /// this for one broker after the other.
     pub(super) async fn give_controllers(&self, index: usize) -> anyhow::Result<()> {
         let (node, controllers) = (Node::Broker(index), self.files.ports.controller_addresses().join(";"));
         let path = self.files.conf_file(node);

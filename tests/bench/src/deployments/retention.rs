@@ -29,6 +29,7 @@ pub(super) async fn measure(place: &Place<'_>, figures: &mut Figures) -> anyhow:
     add("half load, p99 of sends around the deletion", "ms", during.p99_ms);
     add("half load, longest send", "ms", before.longest_ms);
     add("half load, longest send around the deletion", "ms", during.longest_ms);
+    add("half load, failed", "sends", during.failed as f64);
     Ok(())
 }
 

@@ -6,23 +6,33 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
 /// Bytes in one call of sendfile.
 const CHUNK: u64 = 16 << 20;
 /// Bytes in one read, as in a Baton slave.
 const READ: usize = 1 << 20;
+/// The pause between two syncs of the received file.
+const SYNC_PAUSE: Duration = Duration::from_millis(50);
 
-/// Sends the log up to `end`. The receiver writes it into the file `to`, or throws it away. Returns MB/s.
-pub(super) async fn measure(log: PathBuf, end: u64, to: Option<PathBuf>) -> anyhow::Result<f64> {
+/// What the receiver does with the bytes.
+pub(super) enum Sink {
+    Nothing,
+    File(PathBuf),
+    /// It syncs the file while it writes, as a replica does, and at the end.
+    SyncedFile(PathBuf),
+}
+
+/// Sends the log up to `end`. Returns MB/s.
+pub(super) async fn measure(log: PathBuf, end: u64, to: Sink) -> anyhow::Result<f64> {
     let stop = CancellationToken::new();
     // Ends the transfer even if this future is dropped.
     let _guard = stop.clone().drop_guard();
-    tokio::task::spawn_blocking(move || transfer(&log, end, to.as_deref(), &stop)).await?
+    tokio::task::spawn_blocking(move || transfer(&log, end, &to, &stop)).await?
 }
 
-fn transfer(log: &Path, end: u64, to: Option<&Path>, stop: &CancellationToken) -> anyhow::Result<f64> {
+fn transfer(log: &Path, end: u64, to: &Sink, stop: &CancellationToken) -> anyhow::Result<f64> {
     let files = files(log, end)?;
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let sender = TcpStream::connect(listener.local_addr()?)?;
@@ -30,7 +40,11 @@ fn transfer(log: &Path, end: u64, to: Option<&Path>, stop: &CancellationToken) -
     let began = Instant::now();
     let bytes = std::thread::scope(|scope| {
         let sending = scope.spawn(|| send(sender, &files, stop));
-        let received = receive(receiver, to);
+        let received = match to {
+            Sink::Nothing => receive(receiver, std::io::sink()),
+            Sink::File(path) => receive(receiver, File::create(path)?),
+            Sink::SyncedFile(path) => receive_and_sync(receiver, &File::create(path)?),
+        };
         let sent = sending.join().unwrap_or_else(|_| Err(anyhow!("the sender has failed")));
         // A receiver that fails makes the sender fail, too.
         let bytes = received?;
@@ -68,9 +82,20 @@ fn send(to: TcpStream, files: &[(PathBuf, u64)], stop: &CancellationToken) -> an
     Ok(())
 }
 
+fn receive_and_sync(from: TcpStream, to: &File) -> anyhow::Result<u64> {
+    std::thread::scope(|scope| {
+        let receiving = scope.spawn(|| receive(from, to));
+        while !receiving.is_finished() {
+            std::thread::sleep(SYNC_PAUSE);
+            to.sync_data()?;
+        }
+        to.sync_data()?;
+        receiving.join().unwrap_or_else(|_| Err(anyhow!("the receiver has failed")))
+    })
+}
+
 /// Returns how many bytes have arrived.
-fn receive(mut from: TcpStream, to: Option<&Path>) -> anyhow::Result<u64> {
-    let mut file = to.map(File::create).transpose()?;
+fn receive(mut from: TcpStream, mut to: impl Write) -> anyhow::Result<u64> {
     let (mut buffer, mut bytes) = (vec![0; READ], 0);
     loop {
         let count = from.read(&mut buffer)?;
@@ -78,9 +103,7 @@ fn receive(mut from: TcpStream, to: Option<&Path>) -> anyhow::Result<u64> {
             return Ok(bytes);
         }
         bytes += count as u64;
-        if let Some(file) = &mut file {
-            file.write_all(&buffer[..count])?;
-        }
+        to.write_all(&buffer[..count])?;
     }
 }
 
@@ -96,8 +119,12 @@ mod tests {
         for (name, text) in [("00", "first"), ("05", "second"), ("11", "allocated ahead")] {
             std::fs::write(log.join(name), text).unwrap();
         }
-        assert!(measure(log.clone(), 9, Some(copy.clone())).await.unwrap() >= 0.0);
-        assert_eq!(std::fs::read_to_string(copy).unwrap(), "firstseco");
-        assert!(measure(log, 1000, None).await.is_err(), "the log is shorter");
+        for (sink, end, text) in
+            [(Sink::File(copy.clone()), 9, "firstseco"), (Sink::SyncedFile(copy.clone()), 6, "firsts")]
+        {
+            measure(log.clone(), end, sink).await.unwrap();
+            assert_eq!(std::fs::read_to_string(&copy).unwrap(), text);
+        }
+        assert!(measure(log, 1000, Sink::Nothing).await.is_err(), "the log is shorter");
     }
 }
