@@ -99,8 +99,8 @@ const ELECTIONS_OF_DLEDGER: &str = "This is a DLedger group's directory, so thes
     each set the newest log of a running replica wins: start all that are left, or acknowledged messages may be lost.";
 
 /// What the operator has to do after `restore` or `force-new-cluster`.
-const NEXT_STEPS: &str = "Next: start it; wipe the other controllers' directories, set controllerJoin=true in their \
-    files, start them, and run `mqadmin addController -a CONTROLLERS --id ID --address ADDRESS` for each";
+const NEXT_STEPS: &str = "Next: start it; set controllerJoin=true in the other controllers' files, wipe their \
+    directories, start them, and run `mqadmin addController -a CONTROLLERS --id ID --address ADDRESS` for each";
 const NEXT_STEPS_OF_DLEDGER: &str = "Next: start this broker; set controllerJoin=true in the other brokers' files, \
     start them without their folders `controller`, and run `mqadmin addController -a THIS_ONE --id ID --address \
     ADDRESS` for each, with the addresses in dLegerPeers. Until then no dead master is replaced";

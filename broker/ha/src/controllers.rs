@@ -143,11 +143,11 @@ enum RequestError {
     )]
     TwoMasters { elected: String, other: String },
     #[error(
-        "this broker has messages from before it had controllers, and no master of its set answers whether it has \
-         them too. Start that master. If it is gone for good, stop the other replicas, and run `mqadmin \
-         cleanBrokerMetadata` for the set. Start them with empty stores when this one is master. In a DLedger group \
-         that has run with fixed roles since, stop all brokers instead, and delete the folder `controller` in each \
-         store. Then start the last master first"
+        "this broker has messages from before it had controllers, and no master of its set answers whether it has them \
+         too. Start that master. If it is gone for good, stop the other replicas, and run `mqadmin \
+         cleanBrokerMetadata` for the set. Start them with empty stores when this one is master. What only they have \
+         is lost: if one has a newer log, let it lead instead. In a DLedger group that has run with fixed roles since, \
+         stop all brokers instead, and delete the folder `controller` in each store. Then start the last master first"
     )]
     LogsNotCompared,
 }

@@ -44,7 +44,8 @@ pub enum MasterMismatch {
     /// Copied records would lie across the borders of this log's files.
     #[error(
         "this broker's commit log has files of {own} bytes, and the master at {master} has files of {masters}: set \
-         `mappedFileSizeCommitLog={masters}`. A store keeps its size, so move `storePathRootDir` away if it exists"
+         `mappedFileSizeCommitLog={masters}`. A store keeps its size, so move `storePathRootDir` away if it exists. \
+         What only this broker has is lost then: if the master lacks messages, let this broker be master instead"
     )]
     FileSize { master: String, own: u64, masters: u64 },
 }

@@ -509,13 +509,15 @@ impl Drop for Replication {
 
 const EPOCHS_ARE_MISSING: &str = "is missing or empty, although this store has run with controllers. Its log would \
     count as the oldest one, and be cut. Correct `storePathEpochFile`, or move the store directory away if another \
-    replica has every message. Only if this replica has the newest log, write two lines with 0 into the file. Stop \
-    all others, and start them with empty stores when this one is master: otherwise it cuts its whole log";
+    replica has every message. Only if this replica has the newest log: first stop all replicas and their \
+    supervisors, or it cuts its whole log. Then write two lines with 0 into the file, and start this replica. When it \
+    is master, start the others with empty stores. A DLedger group also needs `Two of three brokers are lost` in \
+    docs/DEPLOYMENT.md";
 const LOG_IS_NEWER: &str = "this commit log is newer than the rest of the store. It would count as an old one, and be \
     cut. If another replica has every message, empty this store and its log. Otherwise follow `If only the commit log \
     is left` in docs/DEPLOYMENT.md";
-const STORE_IS_NEW: &str = "it has the epochs of a commit log, but the store is new. Is storePathRootDir right, and \
-    is its disk mounted? If the store is lost, delete this file and `epochPromise` beside it";
+const STORE_IS_NEW: &str = "it has the epochs of a commit log, but the store is new. Is storePathRootDir right, and is \
+    its disk mounted? If the store is lost, first delete `epochPromise` beside this file, and then this file";
 
 /// Loads the promise, and removes epochs that begin beyond the log's end from the history. The promise file is written
 /// first, because a removed epoch may be the promised one.

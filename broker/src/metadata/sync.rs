@@ -78,7 +78,8 @@ pub(crate) enum SyncError {
     /// Copied records would lie across the borders of this log's files. Nothing behind the first border could be read.
     #[error(
         "this replica's commit log has files of {own} bytes, the master's have {masters}: stop this broker, set \
-         `mappedFileSizeCommitLog={masters}`, move its store directory away, and start it"
+         `mappedFileSizeCommitLog={masters}`, move its store directory away, and start it. What only this broker has \
+         is lost then: if the master lacks messages, let this broker be master instead"
     )]
     OtherFileSize { own: u64, masters: u64 },
 }

@@ -339,8 +339,9 @@ impl CommitLog {
 
 /// What is wrong with a file of `len` bytes.
 fn wrong_size(len: u64, file_size: u64, made_with: Option<u64>) -> String {
-    const COPY: &str = "copy it from another replica or a backup, or move the store away to copy everything from the \
-                        master. Without these, move it and all older files away, which gives up their messages";
+    const COPY: &str = "copy it from another replica or a backup. Only if another broker is master and has every \
+                        message, move the store away to copy everything from it. Without these, move it and all older \
+                        files away, which gives up their messages";
     match made_with {
         Some(made_with) if made_with != file_size => {
             format!("the store was made with mappedFileSizeCommitLog={made_with}, now it is {file_size}; set it back")

@@ -148,7 +148,8 @@ impl Shared {
                 if end.at == self.log.min() && (near.is_some() || self.checkpoint.saved().flushed() > end.at) {
                     return Err(StoreError::Unusable(format!(
                         "{}: commit log {name} is damaged at its very start ({why}) and intact at {next}; restore it \
-                         from another replica, or move the store away to copy everything from the master",
+                         from another replica. Only if another broker is master and has every message, move the store \
+                         away to copy everything from it",
                         self.log.dir.display()
                     )));
                 }

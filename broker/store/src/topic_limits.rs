@@ -163,7 +163,8 @@ impl TopicLimitsFile {
             bytes => serde_json::from_slice(&bytes.at(&path, "read")?).map_err(|error| {
                 StoreError::Unusable(format!(
                     "{}: {error}; it tells where the numbers of queues go on whose messages are deleted: copy it from \
-                     a backup of this replica, or move the store away to copy everything from the master",
+                     a backup of this replica. Only if another broker is master and has every message, move the store \
+                     away to copy everything from it",
                     path.display()
                 ))
             })?,

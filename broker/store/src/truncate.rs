@@ -215,8 +215,8 @@ impl Shared {
         };
         let (to, dispatched_at) = parse_intent(&text).ok_or_else(|| {
             StoreError::Unusable(format!(
-                "{}: `{}` is no offset; a truncation was under way, and where it cut is \
-                lost; move the store away to copy everything from the master",
+                "{}: `{}` is no offset; a truncation was under way, and where it cut is lost. Only if another broker \
+                is master and has every message, move the store away to copy everything from it",
                 path.display(),
                 text.trim()
             ))
