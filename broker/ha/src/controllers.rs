@@ -133,7 +133,9 @@ enum RequestError {
         "the controllers of `controllerAddr` have elected this broker, but the set has a master at {0} with other \
          controllers. This broker does not lead. Otherwise the set would have two masters. Stop all replicas that use \
          these controllers, and run `mqadmin cleanBrokerMetadata` for the set there. Give all brokers the same \
-         `controllerAddr`. Start the stopped ones last, with empty stores"
+         `controllerAddr`. Only if that master has every message, start the stopped ones last, with empty stores. \
+         Otherwise keep their stores, and let consumers read what only that master has. Then stop it and its \
+         supervisor, start the others, and start it last and empty"
     )]
     SecondMaster(String),
     #[error(

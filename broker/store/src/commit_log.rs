@@ -399,9 +399,10 @@ fn load_files(
             && before.end() != start
         {
             return Err(StoreError::Unusable(format!(
-                "{}: a commit log file is missing before it (the one before ends at {}); copy it from another \
-                 replica or a backup, or move a slave's store away to copy everything. Without these, move the {} \
-                 earlier file(s) away to give up the oldest messages, or this and later files to give up the newest",
+                "{}: a commit log file is missing before it (the one before ends at {}); copy it from another replica \
+                 or a backup. Only if another broker is master and has every message, move the store away to copy \
+                 everything from it. Without these, move the {} earlier file(s) away to give up the oldest messages, \
+                 or this and later files to give up the newest",
                 path.display(),
                 before.end(),
                 files.len()

@@ -102,9 +102,9 @@ impl Identity {
         let names_founders = self.peers.len() > 1 && names_most(&found.peers);
         if found.joined_as.is_none() && !names_most(&known) && !names_founders {
             bail!(
-                "{path} was written by a group of controllers {}, but controllerDLegerPeers names {}: write these \
-                 ids there (addresses may change). If the file is right and the others have a leader, empty only this \
-                 controllerStorePath, and set controllerJoin=true",
+                "{path} was written by a group of controllers {}, but controllerDLegerPeers names {}: write these ids \
+                 there (addresses may change). If the file is right and the others have a leader, set \
+                 controllerJoin=true, and empty only this controllerStorePath",
                 known.join(", "),
                 self.peers.join(", ")
             );

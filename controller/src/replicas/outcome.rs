@@ -99,9 +99,9 @@ pub enum Refusal {
     #[error(
         "BrokerId: {id} of broker-set: {broker_set} is in use by the live broker at {address}. If this store is a copy \
          or has no messages, start this broker on an empty store directory. If new controllers have given the id away, \
-         keep this store. Let consumers read what only that broker has, because it will be lost. Then stop that broker \
-         and its supervisor, run `mqadmin cleanBrokerMetadata` for the set, and start that one last and empty. If that \
-         broker is gone for good and this store is no copy, restart this one"
+         keep this store. Let consumers read what only that broker has, because it will be lost. Then stop all brokers \
+         that were not refused, and their supervisors. Run `mqadmin cleanBrokerMetadata` for the set, and start those \
+         last and empty. If that broker is gone for good and this store is no copy, restart this one"
     )]
     IdInUse { broker_set: String, id: BrokerId, address: String },
     #[error(

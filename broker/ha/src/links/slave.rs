@@ -46,16 +46,18 @@ const UNREACHABLE: &str = "start the master if it is down. Else open its address
                            brokerIP2, Baton's masters name brokerIP1, and RocketMQ's an address of their host";
 const ENDED: &str = "see the master's log: it may say why it does not serve this replica";
 const OUT_OF_RANGE: &str = "this replica cannot catch up: its log ends where the master has no bytes any more. Stop \
-                            this broker, move its store directory (storePathRootDir) away and start it again: it \
-                            copies everything anew";
+                            this broker, move its store directory (storePathRootDir) away, with a separate \
+                            storePathCommitLog, and start it again: it copies everything anew";
 const AHEAD: &str = "this slave copies nothing: it has messages that its master has lost. If the master runs on a \
                      wrong folder, correct that: this slave tries again by itself. To keep them otherwise, follow \
                      `Exchange the roles` in docs/DEPLOYMENT.md. To give them up, stop this broker, move its \
-                     storePathRootDir away and start it again: it copies everything anew";
+                     storePathRootDir away, with a separate storePathCommitLog, and start it again: it copies \
+                     everything anew";
 const OTHER_LOG: &str = "this slave copies nothing: its log is no copy of the master's. Check `brokerName` and \
                          `namesrvAddr` in both files. If they are right, each has messages that the other lacks, and \
-                         only one log can stay. To keep the master's, move the storePathRootDir of this broker away \
-                         and start it again. To keep this one, follow `Exchange the roles` in docs/DEPLOYMENT.md";
+                         only one log can stay. To keep the master's, move the storePathRootDir of this broker away, \
+                         with a separate storePathCommitLog, and start it again. To keep this one, follow `Exchange \
+                         the roles` in docs/DEPLOYMENT.md";
 const OTHER_LOG_BEFORE_EPOCHS: &str = "this replica copies nothing: it has other messages than its master from the \
     time of fixed roles, and only one log can stay. To keep the master's, empty this store. To keep this one, follow \
     `To go back` in docs/DEPLOYMENT.md with this broker as master, and move the present master's store away";

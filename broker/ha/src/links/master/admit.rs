@@ -135,8 +135,9 @@ impl SlaveLink {
             longer_logs.truncate(MOST_IDS);
         }
         let why = anyhow::anyhow!(
-            "its log ends at {end}, with messages that this master lacks. To keep them, follow `Exchange the roles` \
-             in docs/DEPLOYMENT.md. To give them up, move the slave's `storePathRootDir` away"
+            "its log ends at {end}, with messages that this master lacks. To keep them, follow `Exchange the roles` in \
+             docs/DEPLOYMENT.md. To give them up, move the slave's `storePathRootDir` away, with a separate \
+             `storePathCommitLog`"
         );
         self.log_refused(&why);
         Err(why)
