@@ -26,8 +26,10 @@ pub enum MissingTables {
     RocksDb { found: String, file: &'static str },
     #[error(
         "{found}: RocketMQ kept topics, groups and offsets of this store there, with `configManagerVersion=v2`. So the \
-         JSON files beside it are missing or out of date. Start this broker with an empty store as a slave of \
-         RocketMQ's: it copies messages and tables. If RocketMQ ran last without that key, move this folder away"
+         JSON files beside it are missing or out of date. Keep this store, and run RocketMQ's broker on it. Start this \
+         broker with another, empty store as its slave: it copies the tables, but perhaps only the last file of the \
+         log. Older messages are lost when it becomes master, so let consumers read them first, and wait for delayed \
+         ones. If RocketMQ ran last without that key, move this folder away"
     )]
     Version2 { found: String },
     #[error(

@@ -35,6 +35,9 @@ pub const KEPT_PREFIX: &str = "carried-over-";
 /// The cure for a damaged log. Until there is a master, this one may be the best that the group has.
 const COPY_ANEW: &str = "Wait until the others of its group have a master, and only then move the whole \
     storePathRootDir away: this broker then copies all messages";
+/// The advice for a gap in the log of a group's only broker.
+const GIVE_UP: &str = "If none has the messages, restore a backup. Without one, move this file and all later ones \
+    away, which gives up their messages";
 /// Bytes in one read or write.
 const PART: usize = 1 << 20;
 /// Bytes that are searched for entries behind the first one that cannot be read: four of the largest usual messages.
@@ -159,7 +162,7 @@ fn check(config: &StoreConfig, files: &[DataFile], bytes: u64) -> Result<(), Sto
     }
     if let Some(pair) = files.windows(2).find(|it| it[0].start + size as Offset != it[1].start) {
         return Err(StoreError::Unusable(format!(
-            "{}: a file is missing before it. {COPY_ANEW}",
+            "{}: a file is missing before it. {COPY_ANEW}. {GIVE_UP}",
             pair[1].path.display()
         )));
     }
@@ -207,7 +210,7 @@ fn check_end(behind: &[DataFile], end: Offset) -> Result<(), StoreError> {
         File::open(&file.path).and_then(|mut it| it.read_exact(&mut header)).at(&file.path, "read")?;
         if begins_entry(&header, file.start) {
             return Err(StoreError::Unusable(format!(
-                "{}: DLedger's log is damaged at offset {end}, before this file. {COPY_ANEW}",
+                "{}: DLedger's log is damaged at offset {end}, before this file. {COPY_ANEW}. {GIVE_UP}",
                 file.path.display()
             )));
         }

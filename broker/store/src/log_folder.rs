@@ -171,8 +171,9 @@ fn check(root: &Path, log: &Path) -> Result<Found, StoreError> {
     match check_identity(&found) {
         FolderCheck::Foreign(why) if !found.is_accepted => Err(StoreError::Unusable(format!(
             "{}: {why}; the store in {} was written with another one. Is storePathCommitLog right, and is its disk \
-             mounted? If the log is lost, or this one is to take its place, make an empty file {}: the broker then \
-             starts once with what it finds, and reports to the controllers that messages are lost here",
+             mounted? If you have moved the store away to copy everything anew, move this log away, too. If the log is \
+             lost, or this one is to take its place, make an empty file {}: the broker then starts once with what it \
+             finds, and reports to the controllers that messages are lost here",
             log.display(),
             root.display(),
             root.join(ACCEPT).display()
