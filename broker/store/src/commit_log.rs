@@ -339,9 +339,10 @@ impl CommitLog {
 
 /// What is wrong with a file of `len` bytes.
 fn wrong_size(len: u64, file_size: u64, made_with: Option<u64>) -> String {
-    const COPY: &str = "copy it from another replica or a backup. Only if another broker is master and has every \
-                        message, move the store away to copy everything from it. Without these, move it and all older \
-                        files away, which gives up their messages";
+    const COPY: &str = "keep a copy of it, and replace it from a replica that is in sync, or from a backup that also \
+                        has the next file. Any other copy may lack messages. Only if another broker is master and has \
+                        every message, move the store away to copy everything from it. Without these, move this file \
+                        and all older files away, which gives up their messages";
     match made_with {
         Some(made_with) if made_with != file_size => {
             format!("the store was made with mappedFileSizeCommitLog={made_with}, now it is {file_size}; set it back")
@@ -399,10 +400,11 @@ fn load_files(
             && before.end() != start
         {
             return Err(StoreError::Unusable(format!(
-                "{}: a commit log file is missing before it (the one before ends at {}); copy it from another replica \
-                 or a backup. Only if another broker is master and has every message, move the store away to copy \
-                 everything from it. Without these, move the {} earlier file(s) away to give up the oldest messages, \
-                 or this and later files to give up the newest",
+                "{}: a commit log file is missing before it (the one before ends at {}); copy it from a replica that \
+                 is in sync, or from a backup that also has the next file. Any other copy may lack messages. Only if \
+                 another broker is master and has every message, move the store away to copy everything from it. \
+                 Without these, move the {} earlier file(s) away to give up the oldest messages, or this and later \
+                 files to give up the newest",
                 path.display(),
                 before.end(),
                 files.len()

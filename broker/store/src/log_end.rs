@@ -147,9 +147,10 @@ impl Shared {
                 // A power failure may leave a young log without its first page.
                 if end.at == self.log.min() && (near.is_some() || self.checkpoint.saved().flushed() > end.at) {
                     return Err(StoreError::Unusable(format!(
-                        "{}: commit log {name} is damaged at its very start ({why}) and intact at {next}; restore it \
-                         from another replica. Only if another broker is master and has every message, move the store \
-                         away to copy everything from it",
+                        "{}: commit log {name} is damaged at its very start ({why}) and intact at {next}; keep a copy \
+                         of it, and restore it from a replica that is in sync. Any other copy may lack messages. Only \
+                         if another broker is master and has every message, move the store away to copy everything \
+                         from it",
                         self.log.dir.display()
                     )));
                 }
