@@ -19,7 +19,8 @@ pub enum UnreadLog {
     )]
     OtherForm { found: String, id: String },
     #[error(
-        "{found}: RocketMQ's DLedger has messages, but no file of them is here. Move the files that are in the folder \
+        "{found}: RocketMQ's DLedger has messages, but no file of them is here. First stop this broker and whatever \
+         restarts it: a start with only some of the files loses later messages. Move the files that are in the folder \
          of `storePathDLedgerCommitLog` there"
     )]
     Elsewhere { found: String },

@@ -150,7 +150,7 @@ impl Shared {
                         "{}: commit log {name} is damaged at its very start ({why}) and intact at {next}; keep a copy \
                          of it, and restore it from a replica that is in sync. Any other copy may lack messages. Only \
                          if another broker is master and has every message, move the store away to copy everything \
-                         from it",
+                         from it. Without these, move this file away, which gives up its messages",
                         self.log.dir.display()
                     )));
                 }
