@@ -510,9 +510,10 @@ impl Drop for Replication {
 const EPOCHS_ARE_MISSING: &str = "is missing or empty, although this store has run with controllers. Its log would \
     count as the oldest one, and be cut. Correct `storePathEpochFile`, or move the store directory away if another \
     replica has every message. Only if this replica has the newest log: first stop all replicas and their supervisors, \
-    or it cuts its whole log. Then write two lines with 0 into the file. In a DLedger group, go on with step 2 of `Two \
-    of three brokers are lost` in docs/DEPLOYMENT.md. Otherwise start this replica, and when it is master (`mqadmin \
-    explain` says how), the others with empty stores";
+    or it cuts its whole log. Then write two lines with 0 into the file. In a DLedger group, move the other stores \
+    away, because their older logs could win. Then go on with step 2 of `Two of three brokers are lost` in \
+    docs/DEPLOYMENT.md. Otherwise start this replica, and when it is master (`mqadmin explain` says how), the others \
+    with empty stores";
 const LOG_IS_NEWER: &str = "this commit log is newer than the rest of the store. It would count as an old one, and be \
     cut. If another replica has every message, empty this store and its log. Otherwise follow `If only the commit log \
     is left` in docs/DEPLOYMENT.md";
