@@ -98,6 +98,7 @@ short-suites:
 		>"$(LOGS)/$@.log" 2>&1
 
 # Cargo holds its lock for minutes here. The suites need it for a second, so they go first.
+# The wait checks nothing: if it times out, the run is only slower.
 simulation-build:
 	@timeout 60 sh -c 'until [ "$$(grep -ls Finished "$(LOGS)"/*-suites.log | wc -l)" = 2 ]; do sleep 0.2; done' || true
 	@$(BESIDE) $(SIMULATE) --no-run >"$(LOGS)/simulation.log" 2>&1
