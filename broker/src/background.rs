@@ -96,9 +96,7 @@ async fn apply_role(broker: &Arc<Broker>, state: &RoleState, stop: &Cancellation
     tracing::info!(role = ?state.role, epoch, broker_id = state.broker_id, "serving in this role");
     if state.role == Role::Master && broker.metadata.is_lost() {
         let why = "elected without topics, groups or offsets: they were damaged here, and no other replica could be \
-                   master. Copy the files of `config` from another replica of the set, remove \
-                   `config/settingsLost`, and start this one again. Take a backup only if no replica has them: all \
-                   replicas forget the topics and groups that it lacks";
+                   master. Follow `A table is damaged or missing` in docs/RECOVERY.md";
         broker.failed.send_replace(Some(why));
         return;
     }

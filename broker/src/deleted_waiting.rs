@@ -16,7 +16,7 @@ pub fn warn(broker: &Broker) {
     };
     let at_most = if is_member && broker.config.has_controllers() { count(broker) } else { 0 };
     if at_most > 0 {
-        let advice = "restart this replica with an empty store while another one is master";
+        let advice = "follow `Copy a replica anew` in docs/RECOVERY.md";
         let what = "this replica lacks the log files of delayed messages, timers or open transactions. As master it \
                     skips them for its whole set";
         WARNINGS.log(|_| tracing::warn!(at_most, advice, "{what}"));

@@ -15,7 +15,8 @@ pub enum UnreadLog {
     #[error(
         "{found}: RocketMQ's DLedger has messages there, and this broker is not `{id}` of a DLedger group. To keep \
          them, start all brokers of the group once with `enableDLegerCommitLog=true` and their old `dLegerGroup`, \
-         `dLegerPeers` and `dLegerSelfId`. To begin without them, move the whole `storePathRootDir` away"
+         `dLegerPeers` and `dLegerSelfId`. To begin a new set without them, give its brokers other folders as \
+         `storePathRootDir`"
     )]
     OtherForm { found: String, id: String },
     #[error(

@@ -13,28 +13,13 @@ pub enum FileError {
     #[error("{path}: cannot {what}: {why}")]
     Io { path: String, what: &'static str, why: String },
     #[error(
-        "{path}: {why}, and there is no readable backup beside it; restore the file from a backup or another replica, \
-         or write {{}} into it to start without what it held. {}",
-        consequence_of_emptying(.path)
+        "{path}: {why}, and there is no readable backup beside it; follow `A table is damaged or missing` in \
+         docs/RECOVERY.md"
     )]
     Unreadable { path: String, why: String },
     /// An account of access control 1.0 cannot become a user.
     #[error("`migrateAuthFromV1Enabled=true`: {0}")]
     Accounts(#[from] auth::PlainAclError),
-}
-
-/// What an operator has to expect who empties the file at `path`.
-fn consequence_of_emptying(path: &str) -> &'static str {
-    match path.rsplit('/').next() {
-        Some("topics.json") => {
-            "No messages are lost: create each topic again with `mqadmin updateTopic`, with as many queues as before"
-        }
-        Some("consumerOffset.json") => {
-            "Groups may then repeat or skip messages: run `mqadmin resetOffsetByTime` before they start"
-        }
-        Some("delayOffset.json") => "The broker then delivers all stored delayed messages and retries again",
-        _ => "No messages are lost: create its entries again with `mqadmin`",
-    }
 }
 
 /// Where a table was read.

@@ -140,7 +140,11 @@ fn beside_old_log(free: FreeSpace, folder: &Path) -> FreeSpace {
     if free == FreeSpace::Enough {
         return free;
     }
-    let (folder, advice) = (folder.display(), "delete this folder: until then no message goes before its time");
+    let (folder, advice) = (
+        folder.display(),
+        "delete this folder if the group serves all messages: until then none \
+                                               goes before its time",
+    );
     WARNINGS.log(|_| tracing::warn!(%folder, advice, "the disk is almost full, and still has the files of DLedger"));
     FreeSpace::Scarce
 }
@@ -283,7 +287,7 @@ fn release_first_file(broker: &Broker, free: FreeSpace, waits_from: Offset) -> R
     }
     if free != FreeSpace::Forced {
         let advice = match dledger_store::kept_folder(&broker.config) {
-            Some(_) => "delete the folder `carried-over-dledger-*` of the store",
+            Some(_) => "delete the folder `carried-over-dledger-*` if the group serves all messages",
             None => "add disk space, or accept the loss of the oldest ones with cleanFileForciblyEnable=true",
         };
         WARNINGS.log(|_| tracing::error!(advice, "the disk is full, and messages that wait keep the log"));

@@ -58,7 +58,7 @@ fn a_log_whose_epoch_file_was_deleted_is_refused() {
     assert_names(&refusal_of(broker, "mqbroker"), &["epochFileCheckpoint", "is missing"]);
     // A wrong `storePathEpochFile` hides this file too.
     std::fs::remove_file(broker.store().join("epochPromise")).expect("the file");
-    assert_names(&refusal_of(broker, "mqbroker"), &["storePathEpochFile", "two lines with 0"]);
+    assert_names(&refusal_of(broker, "mqbroker"), &["storePathEpochFile", "Choose the log that stays"]);
     std::fs::write(broker.store().join("epochFileCheckpoint"), "0\n0\n").expect("room for a file");
     broker.start();
     cluster.wait_whole();

@@ -3,6 +3,7 @@
 use baton_tests::cluster::{BROKER_SET, Node, free_broker_port, free_port};
 use baton_tests::process::binary;
 use baton_tests::queries::{self, OK, Replicas};
+use baton_tests::recovery::Rest;
 use baton_tests::{
     Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, http, three_at_a_time, wait_for, wait_until, wire,
 };
@@ -291,20 +292,39 @@ fn a_former_master_keeps_the_messages_that_the_first_master_of_its_group_lacks()
     wait_until("the others have a master", TIMEOUT, || group.replicas().is_some_and(|it| it.in_sync.len() == 2));
     let brokers = &mut group.cluster.brokers;
     brokers[0].launch();
-    brokers[0].process().wait_for_output("delete the folder `controller`", TIMEOUT);
+    brokers[0].process().wait_for_output("follow `Choose the log that stays`", TIMEOUT);
     // The broker does not wait for its own controller.
     wait_until("that folder exists", TIMEOUT, || brokers[0].store().join("controller").exists());
 
-    // The operator follows that advice.
-    brokers.iter_mut().for_each(Node::kill);
-    for folder in [brokers[0].store().join("controller"), brokers[1].store(), brokers[2].store()] {
-        std::fs::remove_dir_all(folder).expect("a folder");
-    }
-    brokers.iter_mut().for_each(Node::start);
+    group.cluster.keep_only_log_of(0, Rest::Stays);
+    group.cluster.brokers.iter_mut().for_each(Node::start);
     let master = group.wait_whole().master_address;
     wait_until("the group serves all messages", TIMEOUT, || {
         queries::read_queue(&master, "orders", 0).is_some_and(|it| it.len() == 10)
     });
+}
+
+/// The other brokers have older logs, with epochs. Those would win against a log without any.
+#[test]
+fn the_log_of_the_last_master_leads_its_group_when_the_rest_of_its_store_is_lost() {
+    let _turn = three_at_a_time();
+    let mut group = Group::start();
+    let master = group.wait_whole().master_address;
+    let (load, master) = (group.load(&master), group.broker_at(&master));
+    let (behind, lost) = ((master + 1) % 3, (master + 2) % 3);
+    group.cluster.brokers[behind].kill();
+    load.wait_progress(50);
+    let history = load.stop();
+    group.cluster.brokers[lost].kill();
+
+    group.cluster.keep_only_log_of(master, Rest::IsTakenFrom(behind));
+    [master, behind, lost].into_iter().for_each(|it| group.cluster.brokers[it].start());
+    let whole = group.wait_whole();
+    assert_eq!(group.broker_at(&whole.master_address), master);
+    wait_until("the nameserver names the master", TIMEOUT, || {
+        queries::master_address(group.cluster.nameserver(), "orders", BROKER_SET).is_some()
+    });
+    history.check(group.cluster.nameserver());
 }
 
 /// Logs without controllers are what a move from RocketMQ's DLedger begins with.

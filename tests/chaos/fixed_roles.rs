@@ -5,6 +5,7 @@ use crate::left_behind::expiring_at_once;
 use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::http::metric;
 use baton_tests::interposed::Disk;
+use baton_tests::recovery::Rest;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, logs, queries, three_at_a_time, wait_until, wire};
 use proto::Command;
 use std::time::Duration;
@@ -227,7 +228,7 @@ fn a_slave_with_another_log_than_its_master_serves_no_consumer() {
     std::fs::remove_dir_all(cluster.brokers[0].store()).expect("the store");
     cluster.brokers[0].start();
     cluster.brokers[1].process().wait_for_output("this slave copies nothing", TIMEOUT);
-    assert!(cluster.brokers[1].output().contains("follow `Exchange the roles`"));
+    assert!(cluster.brokers[1].output().contains("follow `Choose the log that stays`"));
     cluster.brokers[0].kill();
     let slave = &mut cluster.brokers[1];
     for _ in ["before its restart", "after it"] {
@@ -249,7 +250,7 @@ fn a_slave_with_another_log_than_its_master_serves_no_consumer() {
     });
 }
 
-/// Follows "Exchange the roles" in docs/DEPLOYMENT.md.
+/// Follows "Let one log lead" in docs/RECOVERY.md.
 #[test]
 fn an_exchange_of_roles_keeps_the_messages_and_the_progress_that_the_master_has_lost() {
     let _turn = three_at_a_time();
@@ -270,7 +271,7 @@ fn an_exchange_of_roles_keeps_the_messages_and_the_progress_that_the_master_has_
     cluster.brokers[0].kill();
     std::fs::remove_dir_all(cluster.brokers[0].store()).expect("the store");
     cluster.brokers[0].start();
-    cluster.brokers[1].process().wait_for_output("follow `Exchange the roles`", TIMEOUT);
+    cluster.brokers[1].process().wait_for_output("follow `Choose the log that stays`", TIMEOUT);
     assert_eq!(queries::create_topic(&master, "orders", 1).expect("an answer").code, queries::OK);
     assert_eq!(queries::create_group(&master, queries::TEST_GROUP).expect("an answer").code, queries::OK);
     fill(10, 10);
@@ -278,7 +279,7 @@ fn an_exchange_of_roles_keeps_the_messages_and_the_progress_that_the_master_has_
     cluster.brokers.iter_mut().for_each(|it| assert!(it.stop().success()));
     cluster.brokers[0].set_keys(&["brokerRole=SLAVE", "brokerId=1"]);
     cluster.brokers[1].set_keys(&["brokerRole=SYNC_MASTER", "brokerId=0", "inSyncReplicas=2"]);
-    std::fs::remove_dir_all(cluster.brokers[0].store()).expect("the store");
+    cluster.keep_only_log_of(1, Rest::Stays);
     cluster.brokers.iter_mut().rev().for_each(Node::start);
     assert_eq!(progress(&slave), Some(3));
     let mut consumer = wire::Connection::open(&slave, TIMEOUT).expect("connected");
@@ -302,7 +303,7 @@ fn a_slave_below_its_masters_first_byte_says_what_to_do() {
         logs::files(&log).first().is_some_and(|it| it.0 > end)
     });
     cluster.brokers[1].start();
-    cluster.brokers[1].process().wait_for_output("move its store directory (storePathRootDir) away", TIMEOUT);
+    cluster.brokers[1].process().wait_for_output("follow `Copy a replica anew`", TIMEOUT);
 
     cluster.brokers[1].kill();
     std::fs::remove_dir_all(cluster.brokers[1].store()).expect("the store");

@@ -2,6 +2,7 @@
 
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Node};
 use baton_tests::queries::Replicas;
+use baton_tests::recovery::Rest;
 use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, holds_within, queries, three_at_a_time, wait_until, wire};
 use proto::Command;
 use proto::code::{request, response};
@@ -147,7 +148,7 @@ fn controllers_that_get_their_old_disks_back_learn_that_the_set_has_gone_on() {
 #[test]
 fn empty_brokers_with_ids_from_other_controllers_do_not_take_the_places_of_the_replicas() {
     // The id belongs to another store, or is in use by a live one.
-    const REFUSAL: &str = "`mqadmin cleanBrokerMetadata` for the set";
+    const REFUSAL: &str = "follow `Choose the log that stays`";
     let _turn = three_at_a_time();
     let (mut cluster, load, _) = cluster_with_a_past();
     let history = load.stop();
@@ -241,7 +242,7 @@ fn the_brokers_of_a_cleaned_set_return_with_every_message() {
     cluster.assert_one_log();
 }
 
-/// Both histories are at epoch 1, and the master of both has the id 1. The way back is that of docs/CONTROLLER.md.
+/// Both histories are at epoch 1, and the master of both has the id 1. The old replica keeps running.
 #[test]
 fn an_empty_broker_that_new_controllers_have_elected_takes_no_old_replica() {
     let _turn = three_at_a_time();
@@ -300,11 +301,8 @@ fn a_running_slave_does_not_follow_an_empty_broker_that_new_controllers_have_ele
     cluster.brokers[1 - empty].resume();
     cluster.brokers[1 - empty].process().wait_for_output("Its messages would be lost in the other history", TIMEOUT);
 
-    cluster.brokers[empty].kill();
-    std::fs::remove_dir_all(cluster.brokers[empty].store()).expect("a killed broker's store");
-    wait_until("the controllers forget the set", TIMEOUT, || {
-        cluster.mqadmin(&["cleanBrokerMetadata", "-c", CLUSTER_NAME, "-bn", BROKER_SET]).status.success()
-    });
+    cluster.keep_only_log_of(1 - empty, Rest::Stays);
+    cluster.brokers[1 - empty].start();
     assert_eq!(cluster.wait_master(), 1 - empty);
     cluster.brokers[empty].start();
     cluster.wait_whole();

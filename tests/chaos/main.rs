@@ -27,6 +27,7 @@ mod others_die;
 mod partition;
 mod planned_change;
 mod preferred;
+mod recovery;
 mod restored_store;
 mod role_switch;
 mod scenarios;

@@ -1,6 +1,6 @@
 //! A replica starts on a backup of its store, or has lost its store.
 
-use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Node};
+use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT};
 use baton_tests::{holds_within, logs, queries, three_at_a_time, wait_until};
 use std::process::Command;
@@ -41,41 +41,6 @@ fn the_last_member_does_not_lead_with_a_backup_while_another_replica_has_more() 
     std::fs::remove_dir_all(&store).expect("the store");
     std::fs::rename(&backup, &store).expect("the backup");
     start_last_member_first(&mut cluster, master);
-    cluster.wait_whole();
-    history.check(cluster.nameserver());
-}
-
-/// The steps of docs/DEPLOYMENT.md if only the commit log is left.
-#[test]
-fn a_log_that_has_outlived_its_store_is_refused_until_an_operator_lets_it_lead() {
-    let _turn = three_at_a_time();
-    let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
-    cluster.create_topic("orders", 1);
-    let master = cluster.wait_master();
-    assert!(cluster.brokers[1 - master].stop().success());
-    let load = Load::start(cluster.nameserver(), "orders", 1);
-    load.wait_progress(20);
-    let history = load.stop();
-    assert!(cluster.brokers[master].stop().success());
-    let (store, other) = (cluster.brokers[master].store(), cluster.brokers[1 - master].store());
-    let keep_only_log_and = |then: &str| {
-        let lose = "find . -mindepth 1 -maxdepth 1 ! -name commitlog -exec rm -r {} +";
-        let script = format!("{lose} && cp -r \"$0/config\" . && touch acceptCommitLog && {then}");
-        let status = Command::new("sh").args(["-c", &script]).arg(&other).current_dir(&store).status();
-        assert!(status.expect("sh runs").success());
-    };
-    keep_only_log_and("true");
-    cluster.brokers[master].launch();
-    cluster.brokers[master].process().wait_for_output("commitlog/baton/bootIds", TIMEOUT);
-    cluster.brokers[master].kill();
-
-    let forget = ["cleanBrokerMetadata", "-c", CLUSTER_NAME, "-bn", BROKER_SET];
-    wait_until("the controllers forget the set", TIMEOUT, || cluster.mqadmin(&forget).status.success());
-    keep_only_log_and("rm commitlog/baton/bootIds");
-    cluster.brokers[master].start();
-    assert_eq!(cluster.wait_master(), master);
-    std::fs::remove_dir_all(&other).expect("the store");
-    cluster.brokers[1 - master].start();
     cluster.wait_whole();
     history.check(cluster.nameserver());
 }

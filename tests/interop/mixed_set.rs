@@ -84,7 +84,7 @@ fn a_slave_that_a_java_master_has_left_behind_names_the_cure() {
     cluster.brokers[JAVA].start();
     cluster.switch_to(JAVA);
 
-    const CURE: &str = "move its store directory (storePathRootDir) away";
+    const CURE: &str = "follow `Copy a replica anew`";
     cluster.brokers[2].start();
     wait_until("the replica logs an ERROR", JAVA_TIMEOUT, || {
         cluster.brokers[2].output().lines().any(|it| it.contains("ERROR") && it.contains(CURE))

@@ -23,6 +23,7 @@ pub mod process;
 pub mod queries;
 pub mod readers;
 pub mod record;
+pub mod recovery;
 pub mod relay;
 pub mod small_disk;
 pub mod supervised;

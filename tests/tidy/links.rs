@@ -47,6 +47,30 @@ fn every_page_is_reached_from_the_readme() {
     assert_none(lost.map(|it| format!("{}: no link leads there from README.md", name(&it))).collect());
 }
 
+/// Error texts name procedures as "`Heading` in docs/PAGE.md".
+#[test]
+fn procedures_that_errors_name_exist() {
+    let (mut findings, mut named) = (Vec::new(), 0);
+    for path in files(root(), ".rs").into_iter().filter(|it| !it.starts_with(root().join("tests"))) {
+        // A string continues behind a backslash, without the indentation of its next line.
+        let text: String = read(&path).split("\\\n").map(str::trim_start).collect();
+        for (at, mark) in text.match_indices("` in docs/") {
+            let heading = text[..at].rsplit('`').next().unwrap_or_default();
+            let page = text[at + mark.len()..].split(".md").next().unwrap_or_default();
+            let page_text = read(&root().join(format!("docs/{page}.md")));
+            let is_command = heading.starts_with("mq") && page_text.contains(heading);
+            if !is_command
+                && ![format!("# {heading}\n"), format!("**{heading}")].iter().any(|it| page_text.contains(it))
+            {
+                findings.push(format!("{}: docs/{page}.md has no `{heading}`", name(&path)));
+            }
+            named += 1;
+        }
+    }
+    assert!(named > 0, "errors name their procedures in another way now");
+    assert_none(findings);
+}
+
 #[test]
 fn every_test_that_is_named_as_proof_exists() {
     let mut findings = Vec::new();

@@ -3,7 +3,7 @@
 use crate::group::{START_BROKER, STOP_BROKER, steps};
 use crate::terminal::Terminal;
 use crate::{DEPLOYMENT, IN_SYNC, Pages, cluster, is_in_sync, machine_of};
-use baton_tests::one_at_a_time;
+use baton_tests::{one_at_a_time, recovery};
 
 struct Scene {
     pages: Pages,
@@ -70,13 +70,14 @@ impl Scene {
     }
 
     fn write_a_lost_identity(&mut self) {
-        let identity = self.quoted("#ID").replace("BROKERNAME", "broker-a").replace("ID", "2");
-        self.while_stopped(2, &format!("rm broker/brokerIdentity\necho '{identity}' > broker/brokerIdentity"));
+        let write = recovery::block("The identity is damaged or missing", 0);
+        let names = "STORE=broker CLUSTER=baton BROKER_NAME=broker-a ID=2";
+        self.while_stopped(2, &format!("rm broker/brokerIdentity\n{names}\n{write}"));
     }
 
     fn accept_a_lost_log(&mut self) {
-        let (marker, status) = (self.quoted("acceptCommitLog"), self.quoted("haStatus"));
-        let at = self.while_stopped(3, &format!("rm -r broker/commitlog\ntouch broker/{marker}"));
+        let (confirm, status) = (recovery::block("The commit log is lost", 0), self.quoted("haStatus"));
+        let at = self.while_stopped(3, &format!("rm -r broker/commitlog\nSTORE=broker\n{confirm}"));
         self.machines[0].until(&status, |said| said.contains(&format!("127.0.0.{}:", at + 1)));
     }
 

@@ -131,11 +131,9 @@ enum RequestError {
     MasterElsewhere(String),
     #[error(
         "the controllers of `controllerAddr` have elected this broker, but the set has a master at {0} with other \
-         controllers. This broker does not lead. Otherwise the set would have two masters. Stop all replicas that use \
-         these controllers, and run `mqadmin cleanBrokerMetadata` for the set there. Give all brokers the same \
-         `controllerAddr`. Only if that master has every message, start the stopped ones last, with empty stores. \
-         Otherwise keep their stores, and let consumers read what only that master has. Then stop it and its \
-         supervisor, start the others, and start it last and empty"
+         controllers. This broker does not lead. Otherwise the set would have two masters. Write the same \
+         `controllerAddr` into the files of all its brokers, and follow `Choose the log that stays` in \
+         docs/RECOVERY.md"
     )]
     SecondMaster(String),
     #[error(
@@ -146,10 +144,8 @@ enum RequestError {
     TwoMasters { elected: String, other: String },
     #[error(
         "this broker has messages from before it had controllers, and no master of its set answers whether it has them \
-         too. Start that master. If it is gone for good, stop the other replicas, and run `mqadmin \
-         cleanBrokerMetadata` for the set. Start them with empty stores when this one is master. What only they have \
-         is lost: if one has a newer log, let it lead instead. In a DLedger group that has run with fixed roles since, \
-         stop all brokers instead, and delete the folder `controller` in each store. Then start the last master first"
+         too. Start that master. If it is gone for good, or if this is a DLedger group that has run with fixed roles, \
+         follow `Choose the log that stays` in docs/RECOVERY.md"
     )]
     LogsNotCompared,
 }
@@ -330,8 +326,8 @@ impl Controllers {
         match self.oldest_offset(master).await {
             Some(oldest) if oldest < begin => Err(HaError::Identity(format!(
                 "this broker's log begins at {begin}, and that of its master at {oldest}. After a failover the older \
-                 messages would be missing. Empty this broker's store, so that it copies the whole log. If nobody \
-                 needs these messages, start it once with `syncFromLastFile=true`"
+                 messages would be missing. To copy the whole log, follow `Copy a replica anew` in docs/RECOVERY.md. \
+                 If nobody needs these messages, start it once with `syncFromLastFile=true`"
             ))),
             Some(_) => Ok(LogCheck::Passed),
             None => Ok(LogCheck::Unanswered),

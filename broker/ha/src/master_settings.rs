@@ -32,7 +32,7 @@ pub enum MasterMismatch {
     Cluster { master: String, own: String, masters: String },
     #[error(
         "the master at {master} sends its slaves to {other}, which is a broker of {name}: correct `brokerIP2` in the \
-         master's file. If this slave has copied from there, also move its storePathRootDir away"
+         master's file. If this slave has copied from there, follow `Choose the log that stays` in docs/RECOVERY.md"
     )]
     HaAddress { master: String, other: String, name: String },
     /// RocketMQ's masters add a slave to the SyncStateSet by its log alone.
@@ -44,8 +44,8 @@ pub enum MasterMismatch {
     /// Copied records would lie across the borders of this log's files.
     #[error(
         "this broker's commit log has files of {own} bytes, and the master at {master} has files of {masters}: set \
-         `mappedFileSizeCommitLog={masters}`. A store keeps its size, so move `storePathRootDir` away if it exists. \
-         What only this broker has is lost then: if the master lacks messages, let this broker be master instead"
+         `mappedFileSizeCommitLog={masters}`. A store keeps its size, so this one cannot copy that master: follow \
+         `Choose the log that stays` in docs/RECOVERY.md"
     )]
     FileSize { master: String, own: u64, masters: u64 },
 }

@@ -157,15 +157,9 @@ pub(crate) async fn check_log(shared: &Shared, client: &Client, master: &str) ->
         _ => {}
     }
     let name = &shared.config.broker_name;
-    let forget = match shared.config.preferred_id {
-        // The controllers of a DLedger group stop with its brokers, and are in their stores.
-        Some(_) => "stop all brokers of the group, and delete the folder `controller` in this broker's store",
-        None => "stop the other brokers of the set, and let the controllers forget it (`mqadmin cleanBrokerMetadata`)",
-    };
     Err(HaError::Identity(format!(
         "the master of `brokerName={name}` at {master} has another log, and as its slave this broker would lose its \
-         messages. To keep them, {forget}. Start this broker, and then the others with empty stores. What only they \
-         have is lost, so let consumers read it first. To give this broker's messages up, empty its store"
+         messages. Only one log can stay: follow `Choose the log that stays` in docs/RECOVERY.md"
     )))
 }
 

@@ -508,17 +508,12 @@ impl Drop for Replication {
 }
 
 const EPOCHS_ARE_MISSING: &str = "is missing or empty, although this store has run with controllers. Its log would \
-    count as the oldest one, and be cut. Correct `storePathEpochFile`, or move the store directory away if another \
-    replica has every message. Only if this replica has the newest log: first stop all replicas and their supervisors, \
-    or it cuts its whole log. Then write two lines with 0 into the file. In a DLedger group, move the other stores \
-    away, because their older logs could win. Then go on with step 2 of `Two of three brokers are lost` in \
-    docs/DEPLOYMENT.md. Otherwise start this replica, and when it is master (`mqadmin explain` says how), the others \
-    with empty stores";
+    count as the oldest one, and be cut. Check `storePathEpochFile`, and whether its disk is mounted. If the file is \
+    lost, follow `Choose the log that stays` in docs/RECOVERY.md";
 const LOG_IS_NEWER: &str = "this commit log is newer than the rest of the store. It would count as an old one, and be \
-    cut. If another replica has every message, empty this store and its log. Otherwise follow `If only the commit log \
-    is left` in docs/DEPLOYMENT.md";
+    cut. Check `storePathRootDir`. If it is right, follow `Choose the log that stays` in docs/RECOVERY.md";
 const STORE_IS_NEW: &str = "it has the epochs of a commit log, but the store is new. Is storePathRootDir right, and is \
-    its disk mounted? If the store is lost, first delete `epochPromise` beside this file, and then this file";
+    its disk mounted? If the store is lost, follow `Choose the log that stays` in docs/RECOVERY.md";
 
 /// Loads the promise, and removes epochs that begin beyond the log's end from the history. The promise file is written
 /// first, because a removed epoch may be the promised one.

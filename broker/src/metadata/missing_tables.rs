@@ -40,28 +40,24 @@ pub enum MissingTables {
     Lmq { found: String },
     #[error(
         "{path} is missing, and the store has messages of topic `{topic}`: a start would forget all topics, here and \
-         on every replica that follows this one. Copy the whole folder from a replica that was in sync. Only if none \
-         has it, take a backup or write {{}} into the file: all replicas forget the topics that it lacks. Create \
-         those again with `mqadmin updateTopic`, with as many queues as before. The folder `consumequeue` has their \
-         names, and their messages are still there"
+         on every replica that follows this one. Follow `A table is damaged or missing` in docs/RECOVERY.md"
     )]
     Topics { path: String, topic: String },
     #[error(
         "{path} is missing, and the store has messages of topic `{topic}`: a start would forget its consumer groups or \
-         their offsets, here and on every replica that follows this one. Copy the whole folder from a replica that \
-         was in sync. Only if none has it, take a backup or write {{}} into the file: groups may then skip or repeat \
-         messages"
+         their offsets, here and on every replica that follows this one. Follow `A table is damaged or missing` in \
+         docs/RECOVERY.md"
     )]
     Groups { path: String, topic: String },
     #[error(
-        "{path} is missing: a start would deliver all delayed messages and timers in the log again. Copy the whole \
-         folder from a replica that was in sync. Only if none has it, take a backup or write {{}} into the file"
+        "{path} is missing: a start would deliver all delayed messages and timers in the log again. Follow `A table is \
+         damaged or missing` in docs/RECOVERY.md"
     )]
     Delays { path: String },
     #[error(
         "{path} is missing, and this store had users: a start would forget them and their policies, here and on every \
          replica that follows this one. Only the broker's account can read the file, so a copy by another one lacks \
-         it. Copy it from a replica that was in sync. Only if none has it, take a backup or write {{}} into the file"
+         it. Follow `A table is damaged or missing` in docs/RECOVERY.md"
     )]
     Users { path: String },
 }
@@ -152,7 +148,7 @@ mod tests {
         has_queue("orders");
         let why = check(root.path()).expect_err("topics.json is missing").to_string();
         assert!(
-            why.contains("config/topics.json is missing") && why.contains("`orders`") && why.contains("{}"),
+            why.contains("config/topics.json is missing") && why.contains("`orders`") && why.contains("RECOVERY.md"),
             "{why}"
         );
         std::fs::create_dir_all(root.path().join("config")).expect("created");

@@ -77,9 +77,9 @@ pub(crate) enum SyncError {
     NoCopy,
     /// Copied records would lie across the borders of this log's files. Nothing behind the first border could be read.
     #[error(
-        "this replica's commit log has files of {own} bytes, the master's have {masters}: stop this broker, set \
-         `mappedFileSizeCommitLog={masters}`, move its store directory away, and start it. What only this broker has \
-         is lost then: if the master lacks messages, let this broker be master instead"
+        "this replica's commit log has files of {own} bytes, the master's have {masters}: it needs \
+         `mappedFileSizeCommitLog={masters}`, and a store keeps its size. Follow `Choose the log that stays` in \
+         docs/RECOVERY.md"
     )]
     OtherFileSize { own: u64, masters: u64 },
 }
@@ -393,7 +393,7 @@ fn log_undone_deletions(store: &Store, masters: &SyncBody) {
             && table.topic_config_table.contains_key(&topic)
             && !masters.deleted_topics.contains_key(&topic)
         {
-            let advice = "to keep them, restart this replica with an empty store before it becomes the master";
+            let advice = "to keep them, follow `Copy a replica anew` in docs/RECOVERY.md";
             tracing::error!(topic, advice, "the master serves messages that this replica has deleted with their topic");
         }
     }

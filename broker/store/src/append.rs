@@ -4,6 +4,7 @@
 //! map. The gate is checked under the same lock. So once it is closed, no append is under way (S2).
 
 use crate::durable::lacks_descriptor;
+use crate::mapped_file::WriteBy;
 use crate::queue_table::has_queue_offset;
 use crate::topic_limits::TopicLimits;
 use crate::{Appended, PutError, Shared, StoreConfig, StoreError};
@@ -231,7 +232,11 @@ impl Shared {
                 source,
             })?;
             let (part, later) = rest.split_at(rest.len().min(file.size() - at));
-            file.write(at, part);
+            match self.is_far_behind() {
+                // A page fault of the map would have the kernel zero the pages ahead, which the next packet overwrites.
+                true => file.write_by(WriteBy::SystemCall, at, part),
+                false => file.write(at, part),
+            }
             self.log.prepare_next(&file, at + part.len());
             max += part.len() as i64;
             self.copied_to.store(max, Ordering::Release);
@@ -241,6 +246,11 @@ impl Shared {
         drop(writer);
         self.on_grown();
         Ok(max)
+    }
+
+    /// See [`crate::Store::set_far_behind`].
+    pub fn is_far_behind(&self) -> bool {
+        self.is_far_behind.load(Ordering::Relaxed)
     }
 
     /// Notes that the disk gave no file for `size` bytes. The disk probe then fails until it does, so the controllers
@@ -254,7 +264,7 @@ impl Shared {
 
     /// Wakes the threads that process new bytes of the log.
     fn on_grown(&self) {
-        if self.config.flush == crate::FlushDiskType::SyncFlush {
+        if self.config.flush == crate::FlushDiskType::SyncFlush || self.has_backlog_to_flush() {
             self.flush_wake.wake();
         }
         // With replication only confirmed messages are dispatched, so the confirm offset wakes the dispatcher.

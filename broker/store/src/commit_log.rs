@@ -24,6 +24,9 @@ use tracing::warn;
 /// use the disk, wait for one step only.
 const FLUSH_STEP: Offset = 32 << 20;
 
+/// The advice for a file of the log that the store cannot start with.
+pub(crate) const REPAIR_FILE: &str = "follow `A file of the log is damaged or missing` in docs/RECOVERY.md";
+
 pub(crate) struct CommitLog {
     pub dir: PathBuf,
     pub file_size: u64,
@@ -339,18 +342,16 @@ impl CommitLog {
 
 /// What is wrong with a file of `len` bytes.
 fn wrong_size(len: u64, file_size: u64, made_with: Option<u64>) -> String {
-    const COPY: &str = "keep a copy of it, and replace it from a replica that is in sync, or from a backup that also \
-                        has the next file. Any other copy may lack messages. Only if another broker is master and has \
-                        every message, move the store away to copy everything from it. Without these, move this file \
-                        and all older files away, which gives up their messages";
     match made_with {
         Some(made_with) if made_with != file_size => {
             format!("the store was made with mappedFileSizeCommitLog={made_with}, now it is {file_size}; set it back")
         }
-        Some(_) => format!("{len} bytes, and it had {file_size}: something has changed the file's length; {COPY}"),
+        Some(_) => {
+            format!("{len} bytes, and it had {file_size}: something has changed the file's length; {REPAIR_FILE}")
+        }
         None => format!(
             "{len} bytes, mappedFileSizeCommitLog is {file_size}: set it to the size the store was made with; if \
-             that is right, something has changed the file's length: {COPY}"
+             that is right, something has changed the file's length: {REPAIR_FILE}"
         ),
     }
 }
@@ -400,14 +401,9 @@ fn load_files(
             && before.end() != start
         {
             return Err(StoreError::Unusable(format!(
-                "{}: a commit log file is missing before it (the one before ends at {}); copy it from a replica that \
-                 is in sync, or from a backup that also has the next file. Any other copy may lack messages. Only if \
-                 another broker is master and has every message, move the store away to copy everything from it. \
-                 Without these, move the {} earlier file(s) away to give up the oldest messages, or this and later \
-                 files to give up the newest",
+                "{}: a commit log file is missing before it (the one before ends at {}); {REPAIR_FILE}",
                 path.display(),
-                before.end(),
-                files.len()
+                before.end()
             )));
         }
         files.push(Arc::new(MappedFile::open(&path, start, disk).at(&path, "map")?));

@@ -125,9 +125,8 @@ impl ConsumeQueue {
             // A crash during a cut leaves the last file short. The cut would have removed what the file lacks.
             if len > file_size || start % (per_file * SIZE as i64) != 0 {
                 return Err(StoreError::Unusable(format!(
-                    "{}: {len} bytes, mappedFileSizeConsumeQueue is {file_size}; set it to the size the store was \
-                     made with, or delete the \
-                     consumequeue directory to have it rebuilt from the commit log",
+                    "{}: {len} bytes, mappedFileSizeConsumeQueue is {file_size}; set it to the size the store was made \
+                     with, or follow `Build the queues again` in docs/RECOVERY.md",
                     path.display()
                 )));
             }

@@ -140,8 +140,7 @@ impl Damages {
             wrong_entries.pop_first();
         }
         if wrong_entries.insert((damage.offset, damage.size)) {
-            let advice = "to have all queues built again, stop the broker and delete the folder `consumequeue`. If it \
-                          has other replicas, wait until one is in sync";
+            let advice = "follow `Build the queues again` in docs/RECOVERY.md";
             warn!(%damage, advice, "an entry of a queue is wrong, and consumers search the log for its message");
         }
     }

@@ -5,6 +5,7 @@ use crate::consume_queue::{ConsumeQueue, Staged};
 use crate::damage::DamageKind;
 use crate::disk_reader::DiskReader;
 use crate::durable::lacks_descriptor;
+use crate::mapped_file::MappedFile;
 use crate::queue_table::has_queue_offset;
 use crate::scan::{Step, Verify};
 use crate::{DelayLevels, Shared, StoreError};
@@ -106,11 +107,13 @@ impl Shared {
     fn try_round(&self, d: &mut Dispatcher, limit: Offset, on_gap: OnGap) -> Result<Round, StoreError> {
         let (begin, mut at) = (d.position, d.position.max(self.log.min()));
         let (mut outcome, mut reader) = (Round::Progress, DiskReader::default());
+        let mut current: Option<Arc<MappedFile>> = None;
         while at < limit && at - begin < ROUND_BYTES {
-            let Some(file) = self.log.find(at) else { break };
+            current = current.filter(|it| at < it.end()).or_else(|| self.log.find(at));
+            let Some(file) = &current else { break };
             let readable = (limit - at) as usize;
             let step = match self.may_be_on_disk_only(at) {
-                true => reader.step(&file, at, readable, Verify::Layout),
+                true => reader.step(file, at, readable, Verify::Layout),
                 false => file.step(at, readable, Verify::Layout),
             };
             match step {

@@ -32,12 +32,8 @@ use tracing::{info, warn};
 const CONVERTED: &str = "from-dledger";
 /// The name of DLedger's folder begins with this after the conversion.
 pub const KEPT_PREFIX: &str = "carried-over-";
-/// The cure for a damaged log. Until there is a master, this one may be the best that the group has.
-const COPY_ANEW: &str = "Wait until the others of its group have a master, and only then move the whole \
-    storePathRootDir away: this broker then copies all messages";
-/// The advice for a gap in the log of a group's only broker.
-const GIVE_UP: &str = "If none has the messages, restore a backup. Without one, move this file and all later ones \
-    away, which gives up their messages";
+/// The cure for a damaged log.
+const REPAIR: &str = "Follow `DLedger's log is damaged` in docs/RECOVERY.md";
 /// Bytes in one read or write.
 const PART: usize = 1 << 20;
 /// Bytes that are searched for entries behind the first one that cannot be read: four of the largest usual messages.
@@ -161,17 +157,15 @@ fn check(config: &StoreConfig, files: &[DataFile], bytes: u64) -> Result<(), Sto
         )));
     }
     if let Some(pair) = files.windows(2).find(|it| it[0].start + size as Offset != it[1].start) {
-        return Err(StoreError::Unusable(format!(
-            "{}: a file is missing before it. {COPY_ANEW}. {GIVE_UP}",
-            pair[1].path.display()
-        )));
+        return Err(StoreError::Unusable(format!("{}: a file is missing before it. {REPAIR}", pair[1].path.display())));
     }
     let first = files.first().map_or(Offset::MAX, |it| it.start);
     let plain = data_files(log)?;
     // An interrupted start may have left some of the converted files here.
     if let Some(other) = plain.iter().find(|it| it.start >= first).filter(|_| carried_over(&config.root).is_none()) {
         return Err(StoreError::Unusable(format!(
-            "{}: the commit log has messages here, and so has DLedger: move the one away that you do not need",
+            "{}: the commit log has messages here, and so has DLedger: this store has run with and without DLedger, \
+             and only one of its logs can be opened. Follow `A store has two logs` in docs/RECOVERY.md",
             other.path.display()
         )));
     }
@@ -210,7 +204,7 @@ fn check_end(behind: &[DataFile], end: Offset) -> Result<(), StoreError> {
         File::open(&file.path).and_then(|mut it| it.read_exact(&mut header)).at(&file.path, "read")?;
         if begins_entry(&header, file.start) {
             return Err(StoreError::Unusable(format!(
-                "{}: DLedger's log is damaged at offset {end}, before this file. {COPY_ANEW}. {GIVE_UP}",
+                "{}: DLedger's log is damaged at offset {end}, before this file. {REPAIR}",
                 file.path.display()
             )));
         }
@@ -227,8 +221,8 @@ fn check_rest(converter: &Converter, file: &DataFile, end: Offset) -> Result<(),
         return Ok(());
     }
     Err(StoreError::Unusable(format!(
-        "{}: DLedger's log is damaged at offset {end}, and messages follow. {COPY_ANEW}. If none has them, keep a \
-         copy, and give them up with `truncate -s {position}` and then `truncate -s {len}` of this file",
+        "{}: DLedger's log is damaged at offset {end}, and messages follow. That is byte {position} of this file's \
+         {len}. {REPAIR}",
         path.display()
     )))
 }

@@ -24,6 +24,8 @@ const ASYNC_FLUSH_INTERVAL: Duration = Duration::from_millis(450);
 /// kernel locks the pages of a flush until the disk takes them. An append to one of them would wait, and all producers
 /// with it.
 const SETTLING: Duration = Duration::from_millis(50);
+/// See [`Shared::has_backlog_to_flush`].
+const BACKLOG_BYTES: Offset = 16 << 20;
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 /// While the log grows by so many bytes between two checkpoints, the next one follows at once. A start after a crash
 /// verifies and writes again all that is behind the last one.
@@ -73,7 +75,7 @@ impl Shared {
                 // Nothing to flush. With asynchronous flush appends do not wake this thread, so look again soon.
                 last = Instant::now();
                 std::thread::park_timeout(ASYNC_FLUSH_INTERVAL);
-            } else if is_awaited {
+            } else if is_awaited || self.has_backlog_to_flush() {
                 self.flush();
                 last = Instant::now();
             } else if last.elapsed() >= ASYNC_FLUSH_INTERVAL {
@@ -84,6 +86,12 @@ impl Shared {
                 std::thread::park_timeout(ASYNC_FLUSH_INTERVAL.saturating_sub(last.elapsed()));
             }
         }
+    }
+
+    /// Whether a replica that is far behind should flush now. If it waited for the interval, its disk would be idle
+    /// for a part of the copy, and have to make up for that afterwards.
+    pub fn has_backlog_to_flush(&self) -> bool {
+        self.is_far_behind() && self.log.max() - self.log.flushed() >= BACKLOG_BYTES
     }
 
     /// Flushes the log. A failure ends the store's service: the kernel may have dropped the pages, and a second flush

@@ -1,6 +1,7 @@
 //! Finds the log's end when a process starts: after the last whole record (S12). Everything behind it is cut.
 
 use crate::append::QueueOffsets;
+use crate::commit_log::REPAIR_FILE;
 use crate::disk_reader::DiskReader;
 use crate::durable::At;
 use crate::mapped_file::{MappedFile, file_name};
@@ -147,10 +148,8 @@ impl Shared {
                 // A power failure may leave a young log without its first page.
                 if end.at == self.log.min() && (near.is_some() || self.checkpoint.saved().flushed() > end.at) {
                     return Err(StoreError::Unusable(format!(
-                        "{}: commit log {name} is damaged at its very start ({why}) and intact at {next}; keep a copy \
-                         of it, and restore it from a replica that is in sync. Any other copy may lack messages. Only \
-                         if another broker is master and has every message, move the store away to copy everything \
-                         from it. Without these, move this file away, which gives up its messages",
+                        "{}: commit log {name} is damaged at its very start ({why}) and intact at {next}; \
+                         {REPAIR_FILE}",
                         self.log.dir.display()
                     )));
                 }

@@ -34,6 +34,10 @@ pub(crate) const ACCEPT: &str = "acceptCommitLog";
 /// That file has this text and an offset if the log was carried over from RocketMQ's DLedger. Then nothing is lost.
 pub(crate) const CARRIED_OVER: &str = "carried over from DLedger, confirmed up to ";
 
+/// The advice for a store that cannot start, while its log may be the best of its set.
+pub(crate) const CHOOSE_LOG: &str = "follow `Choose the log that stays` in docs/RECOVERY.md";
+const ACCEPT_LOSS: &str = "follow `The commit log is lost` in docs/RECOVERY.md";
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Identity {
@@ -171,12 +175,10 @@ fn check(root: &Path, log: &Path) -> Result<Found, StoreError> {
     match check_identity(&found) {
         FolderCheck::Foreign(why) if !found.is_accepted => Err(StoreError::Unusable(format!(
             "{}: {why}; the store in {} was written with another one. Is storePathCommitLog right, and is its disk \
-             mounted? If you have moved the store away to copy everything anew, move this log away, too. If the log is \
-             lost, or this one is to take its place, make an empty file {}: the broker then starts once with what it \
-             finds, and reports to the controllers that messages are lost here",
+             mounted? If so, {advice}",
             log.display(),
             root.display(),
-            root.join(ACCEPT).display()
+            advice = if found.log_has_files { CHOOSE_LOG } else { ACCEPT_LOSS }
         ))),
         _ => Ok(found),
     }
@@ -190,10 +192,8 @@ fn refuse_new_store(root: &Path) -> Result<(), StoreError> {
     }
     Err(StoreError::Unusable(format!(
         "{}: this store is new, but the file of storePathBrokerIdentity has an id. Is storePathRootDir right, and is \
-         its disk mounted? If the store is lost, make an empty file {}: the broker then starts, and reports to the \
-         controllers that messages are lost here",
-        root.display(),
-        root.join(ACCEPT).display()
+         its disk mounted? If the store is lost, {ACCEPT_LOSS}",
+        root.display()
     )))
 }
 

@@ -32,6 +32,13 @@ const CHECKED: usize = 1 << 20;
 /// From so many bytes on, one system call is quicker than a copy into the map, which faults in and zeroes each page.
 const LARGE_WRITE: usize = 128 << 10;
 
+/// How bytes get into a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WriteBy {
+    Map,
+    SystemCall,
+}
+
 pub(crate) struct MappedFile {
     /// Physical offset of the first byte, which is also the file's name.
     pub start: i64,
@@ -119,6 +126,11 @@ impl MappedFile {
 
     /// Copies bytes into the file. The caller holds the append lock and has not published the range to readers yet.
     pub fn write(&self, at: usize, bytes: &[u8]) {
+        self.write_by(if bytes.len() < LARGE_WRITE { WriteBy::Map } else { WriteBy::SystemCall }, at, bytes);
+    }
+
+    /// Like [`MappedFile::write`], for a caller that knows better than the length of `bytes` which way is quicker.
+    pub fn write_by(&self, way: WriteBy, at: usize, bytes: &[u8]) {
         assert!(
             self.ready.load(Ordering::Acquire),
             "{} is written before its blocks and name are there",
@@ -130,7 +142,7 @@ impl MappedFile {
             self.path.display()
         );
         // If the disk has failed, the map still takes the bytes, and the next flush reports the error.
-        if bytes.len() < LARGE_WRITE || self.file.write_all_at(bytes, at as u64).is_err() {
+        if way == WriteBy::Map || self.file.write_all_at(bytes, at as u64).is_err() {
             let copy = |to: usize, part: &[u8]| {
                 // SAFETY: the range is inside the map (checked above), and the map is writable for the life of `self`.
                 // Readers only get ranges below the published log end, so there is no reference to this range, and

@@ -231,5 +231,5 @@ pub(crate) fn has_queue_offset(record: &Record<'_>) -> bool {
 
 /// Whether the topic can be a directory's name.
 fn is_directory_name(topic: &str) -> bool {
-    !matches!(topic, "" | "." | "..") && !topic.contains(['/', '\0']) && topic.len() <= 255
+    !matches!(topic, "" | "." | "..") && !topic.bytes().any(|it| matches!(it, b'/' | 0)) && topic.len() <= 255
 }

@@ -236,8 +236,7 @@ impl Shared {
     fn report_lost_queue(&self, queue: &ConsumeQueue, offset: i64, source: io::Error) -> StoreError {
         let folder = queue.dir().display();
         if !lacks_descriptor(&source) && self.damages.note_lost_queue() {
-            let advice = "stop this broker and delete the folder: the next start builds the queue again. If it has \
-                          other replicas, wait until one is in sync";
+            let advice = "follow `Build the queues again` in docs/RECOVERY.md";
             error!(%folder, offset, error = %source, advice, "a consume queue cannot be read, and its consumers wait");
         }
         StoreError::Io { path: folder.to_string(), what: "read", source }

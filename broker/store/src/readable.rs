@@ -19,7 +19,7 @@ use crate::{LogSlice, Shared, StoreError, filler};
 use proto::message::{MIN_SIZE, Record, store_timestamp};
 use proto::queue_entry::QueueEntry;
 use proto::{Millis, Offset};
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// How many of the log's newest bytes count as in memory. Any machine that runs a broker keeps that many there.
@@ -33,19 +33,16 @@ pub(crate) struct Aging {
     since: Millis,
 }
 
-/// For each topic and queue id, the entries that were read last, and the index of the first. A walk through the log
+/// For each queue id and topic, the entries that were read last, and the index of the first. A walk through the log
 /// would otherwise need a system call for each record.
 #[derive(Default)]
-struct EntryCache(HashMap<String, HashMap<i32, (i64, Vec<QueueEntry>)>>);
+struct EntryCache<'a>(BTreeMap<(i32, &'a str), (i64, Vec<QueueEntry>)>);
 
-impl EntryCache {
+impl<'a> EntryCache<'a> {
     /// Whether the queue that the record names has it, at the place that it names.
-    fn has(&mut self, queues: &QueueTable, record: &Record<'_>) -> bool {
-        let of_topic = match self.0.get_mut(record.topic) {
-            Some(it) => it,
-            None => self.0.entry(record.topic.to_owned()).or_default(),
-        };
-        let ((first, entries), index) = (of_topic.entry(record.queue_id).or_default(), record.queue_offset);
+    fn has(&mut self, queues: &QueueTable, record: &Record<'a>) -> bool {
+        let (first, entries) = self.0.entry((record.queue_id, record.topic)).or_default();
+        let index = record.queue_offset;
         if !(*first..*first + entries.len() as i64).contains(&index) {
             // With many queues, each has few records in a packet.
             let count = (4 * entries.len() as i64).clamp(16, 1024);

@@ -201,7 +201,10 @@ impl Shared {
         if lost {
             let advice = match self.config.has_master {
                 true => "this replica leaves the SyncStateSet until it has copied that from the master",
-                false => "look into the disk. If these messages matter, take them from a slave or from a backup",
+                false => {
+                    "look into the disk. If a slave has these messages, follow `Choose the log that stays` in \
+                          docs/RECOVERY.md"
+                }
             };
             let log = self.log.dir.display();
             warn!(end, %log, advice, "the log ends before something that was on disk or confirmed");

@@ -52,6 +52,8 @@ pub(crate) struct Shared {
     /// The log's end after the last bytes that this replica has copied from a master, or at its promotion. Below it a
     /// queue may still get entries with lower queue offsets than its next message.
     pub copied_to: AtomicI64,
+    /// See [`crate::Store::set_far_behind`].
+    pub is_far_behind: AtomicBool,
     /// Up to where the log had acknowledged bytes that this process has cut. 0 if it has cut none.
     lost_until: AtomicI64,
     /// Copy of the dispatcher's position that is read without its lock.
@@ -136,6 +138,7 @@ impl Shared {
             confirm: AtomicI64::new(0),
             topics: TopicLimitsFile::open(&root, disk.clone())?,
             copied_to: AtomicI64::new(0),
+            is_far_behind: AtomicBool::new(false),
             lost_until: AtomicI64::new(0),
             dispatched: AtomicI64::new(0),
             grown: Mutex::default(),

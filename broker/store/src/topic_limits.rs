@@ -162,9 +162,8 @@ impl TopicLimitsFile {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => TopicLimits::default(),
             bytes => serde_json::from_slice(&bytes.at(&path, "read")?).map_err(|error| {
                 StoreError::Unusable(format!(
-                    "{}: {error}; it tells where the numbers of queues go on whose messages are deleted: copy it from \
-                     a backup of this replica. Only if another broker is master and has every message, move the store \
-                     away to copy everything from it",
+                    "{}: {error}; it tells where the numbers of queues go on whose messages are deleted. Follow \
+                     `Choose the log that stays` in docs/RECOVERY.md",
                     path.display()
                 ))
             })?,

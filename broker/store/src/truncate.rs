@@ -215,8 +215,8 @@ impl Shared {
         };
         let (to, dispatched_at) = parse_intent(&text).ok_or_else(|| {
             StoreError::Unusable(format!(
-                "{}: `{}` is no offset; a truncation was under way, and where it cut is lost. Only if another broker \
-                is master and has every message, move the store away to copy everything from it",
+                "{}: `{}` is no offset; a truncation was under way, and where it cut is lost. The end of this log may \
+                be no part of the set's: follow `Copy a replica anew` in docs/RECOVERY.md",
                 path.display(),
                 text.trim()
             ))
@@ -355,6 +355,7 @@ impl Shared {
         {
             warn!(file = %last.path.display(), %error, "the commit log's last file cannot be written yet");
         }
+        self.is_far_behind.store(false, Ordering::Relaxed);
         self.writer.lock().gate = AppendGate::Open(epoch);
     }
 

@@ -103,8 +103,8 @@ impl Identity {
         if found.joined_as.is_none() && !names_most(&known) && !names_founders {
             bail!(
                 "{path} was written by a group of controllers {}, but controllerDLegerPeers names {}: write these ids \
-                 there (addresses may change). If the file is right and the others have a leader, set \
-                 controllerJoin=true, and empty only this controllerStorePath",
+                 there (addresses may change). If the file is right, set controllerJoin=true, and follow `One disk is \
+                 lost` in docs/CONTROLLER.md",
                 known.join(", "),
                 self.peers.join(", ")
             );
@@ -113,9 +113,8 @@ impl Identity {
         ensure!(
             found.joined_as.is_some() || new <= self.peers.len() / 2,
             "{path} was written by a group of controllers {}, but the file names {}: the new ones could begin a second \
-             group. If they are brokers and have run, let consumers read their messages first. Stop them, and start \
-             this one with its earlier list. Start them with empty stores and controllerJoin=true, and add each with \
-             `mqadmin addController`. Then change this list",
+             group. Start this one with its earlier list, and add the others with `mqadmin addController`. If they are \
+             brokers and have run already, follow `Choose the log that stays` in docs/RECOVERY.md",
             known.join(", "),
             self.peers.join(", ")
         );
@@ -266,8 +265,7 @@ impl DataDirectory {
 
     fn damaged(&self, what: &str, why: impl std::fmt::Display) -> anyhow::Error {
         anyhow::anyhow!(
-            "{}: {what} is damaged ({why}); if the other controllers are healthy, move this directory away and start \
-             again: the state is copied from them",
+            "{}: {what} is damaged ({why}); follow `One disk is lost` in docs/CONTROLLER.md",
             self.path.display()
         )
     }
@@ -317,8 +315,8 @@ fn has_database(engine: &dyn Engine, path: &Path) -> anyhow::Result<bool> {
     ensure!(
         !MARKERS.iter().any(is_foreign),
         "{} was written by another program: the brokers of a DLedger group and mqcontroller store their state in \
-         different formats. If the other controllers are healthy, move this directory away and start again: the \
-         state is copied from them",
+         different formats. Check controllerStorePath. To copy the state from the others, follow `One disk is lost` in \
+         docs/CONTROLLER.md",
         path.display()
     );
     Ok(engine.has_written(path))
@@ -340,8 +338,7 @@ fn explain(path: &Path, error: DatabaseError) -> anyhow::Error {
              of its own, and runs once ({why})"
         ),
         DatabaseError::Failed(why) => anyhow::anyhow!(
-            "{path} cannot be opened ({why}); if the other controllers are healthy, move this directory away and \
-             start again: the state is copied from them"
+            "{path} cannot be opened ({why}); if it is damaged, follow `One disk is lost` in docs/CONTROLLER.md"
         ),
     }
 }

@@ -38,8 +38,7 @@ impl Log {
         ensure!(
             stored.hard_state.term <= LARGEST_TERM,
             "raft log: the term is {}, which no elections lead to: a program that is no controller has raised it. \
-             Stop all controllers, run `mqcontroller force-new-cluster` for the directory of one, and let the others \
-             join it with empty directories",
+             Follow `Two of three disks are lost` in docs/CONTROLLER.md",
             stored.hard_state.term
         );
         Log::load_any_term(stored)

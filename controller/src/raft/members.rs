@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// What has happened to a controller that forgot what it had promised, and what an operator can do.
-pub(super) const DISK_IS_LOST: &str = "its disk was lost or exchanged, and with it what it had promised. Empty its \
-    controllerStorePath and start it: it joins as a new member";
+pub(super) const DISK_IS_LOST: &str = "its disk was lost or exchanged, and with it what it had promised. It has to \
+    join as a new member: follow `One disk is lost` in docs/CONTROLLER.md";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -84,8 +84,9 @@ pub enum MemberRefusal {
     #[error("controller {name} was heard with its former disk a moment ago; stop the other process if it still runs")]
     StillHeard { name: String },
     #[error(
-        "controller {0} (Raft id {1}) is not a member any more: to bring it back, empty its controllerStorePath and \
-         start it. If it was removed, also run `mqadmin addController -a CONTROLLERS --id {0} --address ITS_ADDRESS`"
+        "controller {0} (Raft id {1}) is not a member any more: to bring it back, follow `One disk is lost` in \
+         docs/CONTROLLER.md. If it was removed, also run `mqadmin addController -a CONTROLLERS --id {0} --address \
+         ITS_ADDRESS`"
     )]
     Gone(String, u64),
 }

@@ -19,9 +19,7 @@ const PERIOD: Duration = Duration::from_secs(2);
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the controllers at {0} lead another group of this name, and with two groups acknowledged messages may be lost. \
-     If this controller has ever run since its restore or force-new-cluster, stop them at once, and see \"Two \
-     groups\" in docs/CONTROLLER.md. If it has not, keep their group: move this controller's controllerStorePath \
-     away, and start it with controllerJoin=true"
+     Follow `Two groups` in docs/CONTROLLER.md at once"
 )]
 pub(crate) struct SecondGroup(String);
 
@@ -61,7 +59,7 @@ impl SecondGroupCheck {
         while raft.members().voters() <= self.others.len() {
             tokio::time::sleep(PERIOD).await;
             if let Err(SecondGroup(addresses)) = self.run().await {
-                let advice = "stop them at once, and see \"Two groups\" in docs/CONTROLLER.md";
+                let advice = "stop them at once, and follow `Two groups` in docs/CONTROLLER.md";
                 ERRORS
                     .log(|_| tracing::error!(addresses, advice, "other controllers lead a second group of this name"));
             }

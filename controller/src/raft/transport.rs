@@ -500,8 +500,8 @@ impl Inbox {
         is_ours?;
         if is_of_this_group && envelope.to != self.identity.raft_id() {
             return Err(Status::permission_denied(format!(
-                "the controller here has the Raft id {}, not {}: its disk was exchanged, or an address is wrong. If \
-                 it was removed and added again, empty its controllerStorePath",
+                "the controller here has the Raft id {}, not {}: its disk was exchanged, or an address is wrong. If it \
+                 was removed and added again, follow `One disk is lost` in docs/CONTROLLER.md",
                 self.identity.raft_id(),
                 envelope.to
             )));

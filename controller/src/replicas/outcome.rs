@@ -97,11 +97,9 @@ pub enum Refusal {
     #[error("Fail to apply brokerId: {id} in broker-set: {broker_set}")]
     IdTaken { broker_set: String, id: BrokerId },
     #[error(
-        "BrokerId: {id} of broker-set: {broker_set} is in use by the live broker at {address}. If this store is a copy \
-         or has no messages, start this broker on an empty store directory. If new controllers have given the id away, \
-         keep this store. Let consumers read what only that broker has, because it will be lost. Then stop all brokers \
-         that were not refused, and their supervisors. Run `mqadmin cleanBrokerMetadata` for the set, and start those \
-         last and empty. If that broker is gone for good and this store is no copy, restart this one"
+        "BrokerId: {id} of broker-set: {broker_set} is in use by the live broker at {address}. Either this store is a \
+         copy, or new controllers have given its id away: follow `Choose the log that stays` in docs/RECOVERY.md. If \
+         that broker is gone for good and this store is no copy, restart this one"
     )]
     IdInUse { broker_set: String, id: BrokerId, address: String },
     #[error(
@@ -122,11 +120,8 @@ pub enum Refusal {
     #[error(
         "this replica has promised epoch {promised} of {broker_set}, of which these controllers know nothing: they \
          have elected a master of their own and are at epoch {current}. Its messages would be lost in the other \
-         history. First check storePathRootDir, the id in brokerIdentity, and controllerStorePath. If the present \
-         master has these messages too, or if they do not count, empty this store, with the files at \
-         storePathEpochFile. Otherwise let consumers read what that master has, because it will be lost. Then stop the \
-         brokers that were not refused, and move their stores away. Start all refused ones, and run `mqadmin \
-         cleanBrokerMetadata` for the set"
+         history. First check storePathRootDir, the id in brokerIdentity, and controllerStorePath. If they are right, \
+         follow `Choose the log that stays` in docs/RECOVERY.md"
     )]
     OtherHistory { broker_set: String, promised: Epoch, current: Epoch },
     #[error("Broker-set: {0} hasn't been registered in controller")]

@@ -5,9 +5,8 @@ use node::atomic_file::{self, Readers};
 use std::path::Path;
 
 /// The advice for an unreadable file of epochs or promises.
-pub(crate) const REPAIR_OR_COPY: &str = "check the disk and the file's permissions. If the file itself is damaged and \
-    another replica has every message, move the whole store away, with the files at `storePathEpochFile`. This replica \
-    then copies everything anew. Without such a replica, follow `If only the commit log is left` in docs/DEPLOYMENT.md";
+pub(crate) const REPAIR_OR_COPY: &str = "check the disk and the file's permissions. If the file itself is damaged, \
+    follow `Choose the log that stays` in docs/RECOVERY.md";
 
 /// The content of a file. A file that was never written means a new replica. A file that is unreadable must stop the
 /// process.

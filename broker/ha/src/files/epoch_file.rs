@@ -161,7 +161,7 @@ mod tests {
         let path = folder.path().join("epochFileCheckpoint");
         std::fs::write(&path, "1\n5\n7-7000\n").unwrap();
         let err = EpochFile::open(path).err().unwrap().to_string();
-        assert!(err.contains("checksum 5") && err.contains("move the whole store"), "{err}");
+        assert!(err.contains("checksum 5") && err.contains("Choose the log that stays"), "{err}");
     }
 
     #[test]

@@ -15,8 +15,7 @@ use proto::BrokerId;
 use std::path::{Path, PathBuf};
 
 /// The advice for a file that holds no identity.
-const RESTORE_OR_COPY: &str = "restore this replica's own file, or move the store directory away to join as a new \
-    replica if another one has every message";
+const RESTORE_OR_COPY: &str = "follow `The identity is damaged or missing` in docs/RECOVERY.md";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Identity {

@@ -45,24 +45,17 @@ const UNREACHABLE: &str = "start the master if it is down. Else open its address
                            name another one: it is brokerIP2 with haListenPort in the master's file. Without \
                            brokerIP2, Baton's masters name brokerIP1, and RocketMQ's an address of their host";
 const ENDED: &str = "see the master's log: it may say why it does not serve this replica";
-const OUT_OF_RANGE: &str = "this replica cannot catch up: its log ends where the master has no bytes any more. Stop \
-                            this broker, move its store directory (storePathRootDir) away, with a separate \
-                            storePathCommitLog, and start it again: it copies the master's log anew. The master has \
-                            none of the moved messages, so keep them while they are needed";
+const OUT_OF_RANGE: &str = "this replica cannot catch up: its log ends where the master has no bytes any more. It has \
+                            to copy the master's log into an empty store: follow `Copy a replica anew` in \
+                            docs/RECOVERY.md";
 const AHEAD: &str = "this slave copies nothing: it has messages that its master has lost. If the master runs on a \
-                     wrong folder, correct that: this slave tries again by itself. To keep them otherwise, follow \
-                     `Exchange the roles` in docs/DEPLOYMENT.md. To give them up, stop this broker, move its \
-                     storePathRootDir away, with a separate storePathCommitLog, and start it again: it copies \
-                     everything anew";
+                     wrong folder, correct that: this slave tries again by itself. Otherwise only one log can stay: \
+                     follow `Choose the log that stays` in docs/RECOVERY.md";
 const OTHER_LOG: &str = "this slave copies nothing: its log is no copy of the master's. Check `brokerName` and \
                          `namesrvAddr` in both files. If they are right, each has messages that the other lacks, and \
-                         only one log can stay. To keep the master's, move the storePathRootDir of this broker away, \
-                         with a separate storePathCommitLog, and start it again. To keep this one, follow `Exchange \
-                         the roles` in docs/DEPLOYMENT.md";
+                         only one log can stay: follow `Choose the log that stays` in docs/RECOVERY.md";
 const OTHER_LOG_BEFORE_EPOCHS: &str = "this replica copies nothing: it has other messages than its master from the \
-    time of fixed roles, and only one log can stay. To keep the master's, empty this store. To keep this one, stop the \
-    producers and let consumers read what only the master has, because it will be lost. Then follow `To go back` in \
-    docs/DEPLOYMENT.md without waiting for the replicas. Move the other stores away, and start this broker as master";
+    time of fixed roles, and only one log can stay: follow `Choose the log that stays` in docs/RECOVERY.md";
 /// How many of the last bytes are compared with the master's. They contain some messages, whose timestamps and ids no
 /// other log has.
 pub(crate) const COMPARED_BYTES: usize = 4096;

@@ -142,11 +142,9 @@ impl SlaveSession {
                 buf.advance(compared);
                 self.step(env, if same { Input::Same(compared) } else { Input::Different })?;
             } else if body > 0 {
+                env.store().set_far_behind(self.core.behind() > FAR_BEHIND);
                 env.append(self.core.next_offset(), &buf[..body])?;
                 env.store().forget_copied_loss()?;
-                if self.core.behind() > FAR_BEHIND {
-                    env.store().defer_index();
-                }
                 buf.advance(body);
                 self.step(env, Input::Appended(body))?;
             } else {

@@ -98,7 +98,7 @@ fn two_logs_are_not_mixed() {
     write_log(root.path(), &[(1, message("T", 0, "m0"))]);
     let refused = convert(config(root.path()), &root.path().join("dledger-n0"), OnDamage::EndLog, &|| false);
     let refused = refused.err().unwrap().to_string();
-    assert!(refused.contains("move the one away that you do not need"), "{refused}");
+    assert!(refused.contains("A store has two logs"), "{refused}");
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn damage_in_the_last_file_is_not_taken_for_the_end() {
         let file = File::options().write(true).open(from.join("data").join(file_name(0))).unwrap();
         file.write_all_at(&[7], byte as u64).unwrap();
         let error = || convert(config(root.path()), &from, OnDamage::EndLog, &|| false).err().map(|it| it.to_string());
-        assert_eq!(error().map(|it| it.contains(&format!("`truncate -s {size}`"))), is_refused.then_some(true));
+        assert_eq!(error().map(|it| it.contains(&format!("That is byte {size} of"))), is_refused.then_some(true));
         file.set_len(size as u64).and_then(|()| file.set_len(FILE_SIZE)).unwrap();
         assert_eq!(error(), None, "the advice helps");
     }

@@ -36,10 +36,14 @@ struct Batch {
 }
 
 impl crate::Store {
-    /// Lets the index thread pause once. A replica that is far behind copies first, because only its log protects
-    /// messages.
-    pub fn defer_index(&self) {
-        if let Some(index) = &self.shared.index {
+    /// Says whether this replica lacks many megabytes of its master's log. Call it before each
+    /// [`crate::Store::append_replicated`].
+    ///
+    /// Such a replica copies first, because only its log protects messages. Its index thread pauses, and its flushes
+    /// follow each other without an interval.
+    pub fn set_far_behind(&self, is_far_behind: bool) {
+        self.shared.is_far_behind.store(is_far_behind, Ordering::Relaxed);
+        if is_far_behind && let Some(index) = &self.shared.index {
             index.is_deferred.store(true, Ordering::Relaxed);
         }
     }

@@ -38,7 +38,7 @@ fn a_log_that_is_missing_is_not_taken_for_a_new_one_and_nothing_is_lost_when_it_
         for other in [dir.path().join("mistyped"), empty] {
             let why = refused(StoreConfig { commit_log: other.clone(), ..replicated(dir.path()) });
             assert!(why.contains("storePathCommitLog") && why.contains(&*other.to_string_lossy()), "{why}");
-            assert!(why.contains("acceptCommitLog"), "{why}");
+            assert!(why.contains("docs/RECOVERY.md"), "{why}");
         }
         assert!(!dir.path().join("mistyped").exists());
         for file in fs::read_dir(&log).unwrap().map(|it| it.unwrap().path()).filter(|it| it.is_file()) {

@@ -616,7 +616,7 @@ fn a_new_store_of_a_replica_with_an_id_is_a_loss_until_it_is_reported() {
     let try_open = || Store::open(StoreConfig { has_id: true, ..replicated(dir.path()) });
     for _ in 0..2 {
         let error = try_open().err().unwrap().to_string();
-        assert!(error.contains("Is storePathRootDir right") && error.contains("acceptCommitLog"), "{error}");
+        assert!(error.contains("Is storePathRootDir right") && error.contains("The commit log is lost"), "{error}");
     }
     // An operator has emptied the store by hand, but not wholly.
     std::fs::write(dir.path().join("checkpoint"), "").unwrap();

@@ -109,7 +109,7 @@ fn a_damaged_directory_and_one_in_use_are_refused_with_advice() {
         std::fs::write(dir.path().join(engine.marker()), "MANIFEST-999999\n").expect("writes");
         let damaged =
             DataDirectory::open(engine, dir.path(), &identity).err().map(|it| it.to_string()).unwrap_or_default();
-        assert!(damaged.contains("move this directory away"), "{damaged}");
+        assert!(damaged.contains("One disk is lost"), "{damaged}");
     }
 }
 
@@ -123,7 +123,7 @@ fn a_term_beyond_reason_is_named_at_the_start_and_left_behind_by_a_new_group() {
         disk.write(&Batch { hard_state: Some(&hard_state), ..Default::default() }).expect("writes");
         let refused = log::Log::load(disk.load().expect("loads")).err().expect("is refused").to_string();
         assert!(
-            refused.contains("the term is 18446744073709551615") && refused.contains("force-new-cluster"),
+            refused.contains("the term is 18446744073709551615") && refused.contains("Two of three disks are lost"),
             "{refused}"
         );
         drop(disk);

@@ -223,8 +223,8 @@ impl<D: Disk> Driver<D> {
             return self.give_up(why);
         }
         let by = self.members.get(by).map_or("", |it| &it.name);
-        let advice = "if that controller was away while the others began with empty directories, do not follow its \
-                      words: stop it, empty its controllerStorePath and start it";
+        let advice = "if that controller was away while the others began with empty directories, ignore its advice, \
+                      and follow `One disk is lost` in docs/CONTROLLER.md for it";
         ERRORS.log(|_| error!(by, its_words = why, advice, "a controller refuses this one, which goes on without it"));
         Ok(())
     }

@@ -135,9 +135,8 @@ impl SlaveLink {
             longer_logs.truncate(MOST_IDS);
         }
         let why = anyhow::anyhow!(
-            "its log ends at {end}, with messages that this master lacks. To keep them, follow `Exchange the roles` in \
-             docs/DEPLOYMENT.md. To give them up, move the slave's `storePathRootDir` away, with a separate \
-             `storePathCommitLog`"
+            "its log ends at {end}, with messages that this master lacks. Only one log can stay: follow `Choose the \
+             log that stays` in docs/RECOVERY.md"
         );
         self.log_refused(&why);
         Err(why)
