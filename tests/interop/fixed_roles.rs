@@ -121,6 +121,7 @@ fn a_java_pair_gets_our_program_and_controllers_with_one_restart() {
 
 /// RocketMQ's slave acts for our master while that is away (`enableSlaveActingMaster`).
 #[test]
+#[ignore = "starts more of RocketMQ's brokers: make interop-long"]
 fn our_master_takes_back_the_offsets_that_a_java_slave_has_kept() {
     let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };

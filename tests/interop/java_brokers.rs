@@ -89,6 +89,7 @@ fn a_java_set_grows_shrinks_and_outlives_its_master_and_our_leader() {
 }
 
 #[test]
+#[ignore = "starts more of RocketMQ's brokers: make interop-long"]
 fn a_java_set_lives_through_a_rolling_restart_of_our_controllers() {
     let _turn = one_at_a_time();
     let Some(java) = Java::find() else { return };

@@ -25,6 +25,7 @@ fn masters_of_both_kinds_replicate_much_to_slaves_of_both_kinds() {
 
 /// Its first epoch begins in the middle of its log.
 #[test]
+#[ignore = "starts more of RocketMQ's brokers: make interop-long"]
 fn an_empty_slave_joins_a_java_master_that_had_messages_before_it_had_controllers() {
     let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };

@@ -95,6 +95,7 @@ fn a_failed_message_of_a_java_consumer_outlives_the_master() {
 /// The store changes between RocketMQ's and Baton's broker, with the delayed messages and `delayOffset.json`. The next
 /// broker delivers what is due later, and nothing a second time.
 #[test]
+#[ignore = "starts more of RocketMQ's brokers: make interop-long"]
 fn delayed_messages_change_hands_with_the_store() {
     let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };

@@ -3,6 +3,7 @@
 use crate::group::{START_BROKER, STOP_BROKER, steps};
 use crate::terminal::Terminal;
 use crate::{DEPLOYMENT, IN_SYNC, Pages, cluster, is_in_sync, machine_of};
+use baton_tests::cluster::{free_broker_port, free_port};
 use baton_tests::{one_at_a_time, recovery};
 
 struct Scene {
@@ -21,6 +22,7 @@ fn the_procedures_can_be_followed_as_they_stand() {
     scene.allow_a_removed_replica();
     scene.write_a_lost_identity();
     scene.accept_a_lost_log();
+    scene.read_an_old_store();
     scene.restore_a_backup();
     scene.remove_a_nameserver();
     let left: Vec<_> = steps(procedures()).filter(|it| !scene.pages.typed.iter().any(|typed| typed == it)).collect();
@@ -79,6 +81,20 @@ impl Scene {
         let (confirm, status) = (recovery::block("The commit log is lost", 0), self.quoted("haStatus"));
         let at = self.while_stopped(3, &format!("rm -r broker/commitlog\nSTORE=broker\n{confirm}"));
         self.machines[0].until(&status, |said| said.contains(&format!("127.0.0.{}:", at + 1)));
+    }
+
+    /// The replica goes on with its store, as if it had copied it anew.
+    fn read_an_old_store(&mut self) {
+        let at = self.while_stopped(1, "cp -a --sparse=always broker old");
+        let (machine, nameserver) = (&mut self.machines[at], free_port().to_string());
+        let start = recovery::block("Read a store that was moved away", 0).replace("19876", &nameserver);
+        // Servers under test listen on loopback only.
+        let start = start.replace("listenPort", "bindAddress=127.0.0.1 listenPort");
+        machine.types(&format!("STORE=old BROKER_NAME=broker-a\n{}", recovery::block("Let one log lead", 1)));
+        machine.types(&start.replace("20911", &free_broker_port().to_string()));
+        let read = format!("mqadmin printMsg -n 127.0.0.1:{nameserver} -t orders");
+        machine.until(&read, |said| said.contains("first message"));
+        machine.types("kill $(cat old.pid); wait $(cat old.pid)");
     }
 
     /// All three stores are lost. The backup is of the replica that has copied its log again.

@@ -9,6 +9,7 @@ use crate::mapped_file::MappedFile;
 use crate::queue_table::has_queue_offset;
 use crate::scan::{Step, Verify};
 use crate::{DelayLevels, Shared, StoreError};
+use node::time_slice::BatchScheduling;
 use proto::message::{MIN_SIZE, Record, sys_flag};
 use proto::queue_entry::QueueEntry;
 use proto::timer::TimerRank;
@@ -278,7 +279,9 @@ impl Shared {
     /// The dispatch thread: sleeps until the log or the confirm offset moves.
     pub fn run_dispatch(&self) {
         self.dispatch_wake.register_thread();
+        let mut batch = BatchScheduling::default();
         while !self.is_stopped() {
+            batch.set(self.is_far_behind());
             if !self.has_to_dispatch() {
                 std::thread::park_timeout(IDLE);
             } else if self.dispatch_once() == Next::Pause {

@@ -55,6 +55,7 @@ use proto::message::Message;
 use proto::queue_entry::QueueEntry;
 use proto::{Epoch, Offset};
 use shared::Shared;
+use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -186,6 +187,16 @@ pub struct LogSlice {
     file: Arc<MappedFile>,
     at: usize,
     len: usize,
+}
+
+impl LogSlice {
+    /// Hands the file's pages to the socket with `sendfile`, except for the first `skip` bytes. Returns how many bytes
+    /// the socket has taken. Fails if the socket does, or if this system or file system has no `sendfile`.
+    ///
+    /// The socket reads the pages after this call has returned. So the bytes must not be cut or written later.
+    pub fn send_to(&self, socket: impl AsFd, skip: usize) -> std::io::Result<usize> {
+        self.file.send_to(socket.as_fd(), self.at + skip.min(self.len)..self.at + self.len)
+    }
 }
 
 impl std::ops::Deref for LogSlice {

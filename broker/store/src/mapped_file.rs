@@ -18,6 +18,7 @@ use rustix::io::Errno;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::ops::Range;
+use std::os::fd::BorrowedFd;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -171,6 +172,17 @@ impl MappedFile {
     /// the process with SIGBUS.
     pub fn populate(&self, range: Range<usize>) -> io::Result<()> {
         if is_unreadable(&self.map, range) { Err(Errno::IO.into()) } else { Ok(()) }
+    }
+
+    /// See [`crate::LogSlice::send_to`].
+    #[cfg(target_os = "linux")]
+    pub fn send_to(&self, socket: BorrowedFd<'_>, range: Range<usize>) -> io::Result<usize> {
+        Ok(rustix::fs::sendfile(socket, &self.file, Some(&mut (range.start as u64)), range.len())?)
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    pub fn send_to(&self, _: BorrowedFd<'_>, _: Range<usize>) -> io::Result<usize> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 
     /// Replaces bytes below the log's end, to repair damage. This writes to the file, not to the map: a page that the

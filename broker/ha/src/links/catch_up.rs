@@ -15,7 +15,7 @@ const PACKET: u64 = (MAX_TRANSFER_BODY / 4) as u64;
 /// Bytes in a packet if the limit is very low.
 const SMALLEST_PACKET: u64 = 4096;
 /// Bytes in a packet while producers send, however busy the machine is.
-const SMALLEST_WINDOW: usize = 128 << 10;
+const SMALLEST_WINDOW: usize = 64 << 10;
 /// How much the window grows with each packet.
 const WINDOW_STEP: usize = 16 << 10;
 /// If a request waits longer than this for a thread, the processors are busy, or appends wait for the disk. On an idle

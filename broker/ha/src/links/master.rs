@@ -1,8 +1,8 @@
 //! The HA listener, and one connection for each slave, which sends the log and reads acknowledgements.
 //!
-//! The log's bytes go from the map to the socket without a copy. The store wakes the connection when the log has grown.
-//! While this replica is not the master, it closes connections on arrival, so that a slave tries again within
-//! milliseconds.
+//! New bytes go from the map to the socket, and old ones with `sendfile`. The store wakes the connection when the log
+//! has grown. While this replica is not the master, it closes connections on arrival, so that a slave tries again
+//! within milliseconds.
 //!
 //! Anybody can connect, so the listener and the handshakes have a thread of their own. Only admitted slaves reach the
 //! replication thread, for which every send waits.
@@ -21,6 +21,7 @@ use anyhow::Context;
 use bytes::{Buf, BytesMut};
 use handshakes::{Handshakes, Origin};
 use node::clock::monotonic_ms;
+use node::time_slice::preemptible;
 use parking_lot::Mutex;
 use proto::ha::{HaProtocol, MAX_TRANSFER_BODY, SlaveHandshake, SlavePacket};
 use proto::{BrokerId, Decoded, Epoch, Millis, Offset};
@@ -30,8 +31,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use store::Store;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use store::{LogSlice, Store};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
@@ -344,9 +345,17 @@ impl SlaveLink {
             ahead.check(store, transfer.offset(), most).await?;
             match transfer.next(monotonic_ms(), store, most)? {
                 Next::Bytes(header, body) => {
+                    // The socket reads the pages of `sendfile` later, so no cut should zero them. Only an unclean
+                    // election cuts confirmed bytes, and the slave then cuts them too.
+                    let is_final = transfer.offset() + FAR_BEHIND <= header.confirm_offset;
                     let header = protocol.encode_transfer(&header);
-                    let next = ahead.check(store, transfer.offset(), most);
-                    let (checked, written) = tokio::join!(next, write_packet(&mut writer, &header, &body));
+                    let writing = async {
+                        match is_final {
+                            true => write_from_file(&mut writer, &header, &body).await,
+                            false => write_packet(&mut writer, &header, &body).await,
+                        }
+                    };
+                    let (checked, written) = tokio::join!(ahead.check(store, transfer.offset(), most), writing);
                     written?;
                     checked?;
                     if producers_first {
@@ -428,11 +437,25 @@ impl ReadAhead {
         let is_checked = self.checked.0 == from && self.checked.1 >= size;
         if !is_checked && store.may_be_on_disk_only(from) {
             let (store, next) = (store.clone(), self.next_message);
-            self.next_message = tokio::task::spawn_blocking(move || store.check_for_slave(next, from, size)).await??;
+            let check = move || preemptible(|| store.check_for_slave(next, from, size));
+            self.next_message = tokio::task::spawn_blocking(check).await??;
             self.checked = (from, size);
         }
         Ok(())
     }
+}
+
+/// Like [`write_packet`], but the kernel does not copy the body.
+async fn write_from_file(writer: &mut OwnedWriteHalf, header: &[u8], body: &LogSlice) -> std::io::Result<()> {
+    writer.write_all(header).await?;
+    let (socket, mut sent): (&TcpStream, _) = (writer.as_ref(), 0);
+    while sent < body.len()
+        && let Ok(count @ 1..) = socket.async_io(Interest::WRITABLE, || body.send_to(socket, sent)).await
+    {
+        sent += count;
+    }
+    // Some file systems have no `sendfile`. If the socket has failed instead, this fails too.
+    writer.write_all(&body[sent..]).await
 }
 
 async fn write_packet(writer: &mut OwnedWriteHalf, header: &[u8], body: &[u8]) -> std::io::Result<()> {

@@ -17,6 +17,7 @@ use anyhow::Context;
 use bytes::BytesMut;
 use node::access::Secret;
 use node::properties::with_origins;
+use node::time_slice::BatchScheduling;
 use proto::ha::{
     CHALLENGE_PACKET_SIZE, Challenge, SIGNATURE_PACKET_SIZE, SIGNING_PREFACE, SignedHandshake, decode_challenge,
     decode_signature, encode_challenge, encode_signature,
@@ -109,6 +110,7 @@ impl MasterLink {
             }
             pause = next;
             self.shared.copying_from.store(None);
+            self.shared.store.set_far_behind(false);
             tokio::time::sleep(Duration::from_millis(pause)).await;
         }
     }
@@ -269,7 +271,10 @@ impl MasterLink {
             let checked = slave.on_master_log(&mut connection, log);
             connection.deliver(checked).await?;
         }
+        let mut batch = BatchScheduling::default();
         loop {
+            // No producer waits for this replica yet, but some may wait for another broker on this host.
+            batch.set(slave.is_far_behind());
             tokio::select! {
                 read = connection.stream.read_buf(&mut buf) => {
                     anyhow::ensure!(read? > 0, "closed by the master");

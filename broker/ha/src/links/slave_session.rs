@@ -91,6 +91,11 @@ impl SlaveSession {
         self.core.in_transfer()
     }
 
+    /// Whether this log lacks more than [`FAR_BEHIND`] bytes of the master's.
+    pub fn is_far_behind(&self) -> bool {
+        self.core.behind() > FAR_BEHIND
+    }
+
     /// Whether the last bytes of both logs were compared, and are the same.
     pub fn has_compared(&self) -> bool {
         self.core.in_transfer() && self.core.to_compare() == 0
@@ -142,7 +147,7 @@ impl SlaveSession {
                 buf.advance(compared);
                 self.step(env, if same { Input::Same(compared) } else { Input::Different })?;
             } else if body > 0 {
-                env.store().set_far_behind(self.core.behind() > FAR_BEHIND);
+                env.store().set_far_behind(self.is_far_behind());
                 env.append(self.core.next_offset(), &buf[..body])?;
                 env.store().forget_copied_loss()?;
                 buf.advance(body);

@@ -264,9 +264,11 @@ impl Slave {
         (self.facts.max - self.next_offset) as usize
     }
 
-    /// How many confirmed bytes this log lacks, by the master's last packet.
+    /// How many confirmed bytes this log lacks, by the master's last packet. The packets of a master with a fixed role
+    /// do not tell, so its log's end at the start of the connection counts.
     pub fn behind(&self) -> Offset {
-        (self.masters_confirm - self.facts.max).max(0)
+        let wanted = if self.config.peer == Peer::Fixed { self.master_end } else { self.masters_confirm };
+        (wanted - self.facts.max).max(0)
     }
 
     pub fn in_transfer(&self) -> bool {
