@@ -17,7 +17,7 @@ const SMALLEST_PACKET: u64 = 4096;
 /// Bytes in a packet while producers send, however busy the machine is.
 const SMALLEST_WINDOW: usize = 64 << 10;
 /// How much the window grows with each packet.
-const WINDOW_STEP: usize = 16 << 10;
+const WINDOW_STEP: usize = 4 << 10;
 /// If a request waits longer than this for a thread, the processors are busy, or appends wait for the disk. On an idle
 /// machine it waits for some 0.1 ms.
 const LONG_WAIT: Duration = Duration::from_millis(1);
@@ -233,7 +233,7 @@ mod tests {
         assert_eq!(window.bytes(), SMALLEST_WINDOW);
         window.adapt(2 * LONG_WAIT, 150_000);
         assert_eq!(window.bytes(), 300_000);
-        (0..100).for_each(|_| window.adapt(Duration::ZERO, 0));
+        (0..200).for_each(|_| window.adapt(Duration::ZERO, 0));
         assert_eq!(window.bytes(), whole);
     }
 
