@@ -1,4 +1,4 @@
-//! Follows the procedures of docs/RECOVERY.md. The commands are read from the page, so that tests run what operators do.
+//! Follows the procedures of docs/RECOVERY.md. The commands come from the page, so tests run what operators do.
 
 use crate::cluster::{BROKER_SET, CLUSTER_NAME, Cluster, Node};
 use crate::process::binary;
