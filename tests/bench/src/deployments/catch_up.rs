@@ -87,6 +87,9 @@ async fn send(cluster: &Cluster, end: u64) -> anyhow::Result<Sent> {
     copy(Sink::File(file.clone())).await?;
     let into_file = copy(Sink::File(file.clone())).await?;
     let onto_disk = copy(Sink::SyncedFile(file.clone())).await?;
+    // The replica follows the same kind of copy. The deletion of a synced file takes so long that the host takes the
+    // memory back.
+    copy(Sink::File(file.clone())).await?;
     Ok(Sent { thrown_away, into_file, onto_disk })
 }
 
