@@ -79,7 +79,7 @@ pub enum AdminError {
     NoController { address: String },
     #[error(
         "no controller at {addresses} knows a leader; check that a majority of them runs. If most are lost for good, \
-         see `mqcontroller force-new-cluster` in docs/CONTROLLER.md"
+         follow `Two of three disks are lost` in docs/CONTROLLER.md"
     )]
     NoLeader { addresses: String },
     #[error(

@@ -113,8 +113,8 @@ impl Identity {
         ensure!(
             found.joined_as.is_some() || new <= self.peers.len() / 2,
             "{path} was written by a group of controllers {}, but the file names {}: the new ones could begin a second \
-             group. Start this one with its earlier list, and add the others with `mqadmin addController`. If they are \
-             brokers and have run already, follow `Choose the log that stays` in docs/RECOVERY.md",
+             group. Stop them first. If they have never run, start this one with its earlier list, and follow `Change \
+             the group` in docs/CONTROLLER.md. Otherwise follow `Two groups` in docs/CONTROLLER.md",
             known.join(", "),
             self.peers.join(", ")
         );
