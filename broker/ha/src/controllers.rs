@@ -131,9 +131,8 @@ enum RequestError {
     MasterElsewhere(String),
     #[error(
         "the controllers of `controllerAddr` have elected this broker, but the set has a master at {0} with other \
-         controllers. This broker does not lead. Otherwise the set would have two masters. Write the same \
-         `controllerAddr` into the files of all its brokers, and follow `Choose the log that stays` in \
-         docs/RECOVERY.md"
+         controllers. This broker does not lead. Otherwise the set would have two masters. Stop this broker, and leave \
+         that master running. Then follow `Choose the log that stays` in docs/RECOVERY.md"
     )]
     SecondMaster(String),
     #[error(
