@@ -153,7 +153,7 @@ fn a_second_broker_with_a_taken_name_and_id_never_joins() {
     std::fs::write(impostor.store().join("acceptCommitLog"), "").expect("room for a file");
     impostor.launch();
     let real_address = &cluster.brokers[0].address;
-    let message = format!("is in use by the live broker at {real_address}. If this store is a copy");
+    let message = format!("is in use by the live broker at {real_address}. Either this store is a copy");
     impostor.process().wait_for_output(&message, TIMEOUT);
     let now = cluster.wait_whole();
     assert_eq!(

@@ -41,4 +41,6 @@ fn a_new_replica_keeps_to_the_limit_and_its_time_left_is_shown_everywhere() {
     assert!(cluster.mqadmin_by_nameserver(&lift).status.success());
     cluster.wait_whole();
     cluster.brokers[0].process().wait_for_output("the slave has caught up", TIMEOUT);
+    // The oldest of these bytes came by `sendfile`.
+    cluster.assert_one_log();
 }
