@@ -50,8 +50,8 @@ const OUT_OF_RANGE: &str = "this replica cannot catch up: its log ends where the
                             to copy the master's log into an empty store: follow `Copy a replica anew` in \
                             docs/RECOVERY.md";
 const AHEAD: &str = "this slave copies nothing: it has messages that its master has lost. If the master runs on a \
-                     wrong folder, correct that: this slave tries again by itself. Otherwise only one log can stay: \
-                     follow `Choose the log that stays` in docs/RECOVERY.md";
+                     wrong folder, follow `Before you touch a file` in docs/RECOVERY.md. Otherwise only one log can \
+                     stay: follow `Choose the log that stays` in docs/RECOVERY.md";
 const OTHER_LOG: &str = "this slave copies nothing: its log is no copy of the master's. Check `brokerName` and \
                          `namesrvAddr` in both files. If they are right, each has messages that the other lacks, and \
                          only one log can stay: follow `Choose the log that stays` in docs/RECOVERY.md";
