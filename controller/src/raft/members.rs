@@ -306,10 +306,10 @@ mod tests {
             without n1, 1 of 2 voters would be heard, and 2 are needed: bring the silent ones back first
             done
             done
-            controller n1 (h1:9878) had another data directory when it was last heard: its disk was lost or exchanged, and with it what it had promised. Empty its controllerStorePath and start it: it joins as a new member
+            controller n1 (h1:9878) had another data directory when it was last heard: its disk was lost or exchanged, and with it what it had promised. It has to join as a new member: follow `One disk is lost` in docs/CONTROLLER.md
             controller n7 is not a member yet: run `mqadmin addController -a CONTROLLERS --id n7 --address ITS_ADDRESS`
             done
-            controller n1 (Raft id 2) is not a member any more: to bring it back, empty its controllerStorePath and start it. If it was removed, also run `mqadmin addController -a CONTROLLERS --id n1 --address ITS_ADDRESS`
+            controller n1 (Raft id 2) is not a member any more: to bring it back, follow `One disk is lost` in docs/CONTROLLER.md. If it was removed, also run `mqadmin addController -a CONTROLLERS --id n1 --address ITS_ADDRESS`
         "]]
         .assert_eq(&told);
     }

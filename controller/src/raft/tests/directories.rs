@@ -48,7 +48,7 @@ fn a_directory_of_another_controller_is_refused_by_name() {
         expect_test::expect![[r#"
             DIR belongs to controller n0 of group g, not to n1 of group g: set controllerStorePath to this controller's own directory, or correct controllerDLegerSelfId and controllerDLegerGroup
             DIR belongs to controller n0 of group g, not to n0 of group other: set controllerStorePath to this controller's own directory, or correct controllerDLegerSelfId and controllerDLegerGroup
-            DIR was written by a group of controllers n0, n1, n2, but controllerDLegerPeers names n0: write these ids there (addresses may change). If the file is right and the others have a leader, set controllerJoin=true, and empty only this controllerStorePath
+            DIR was written by a group of controllers n0, n1, n2, but controllerDLegerPeers names n0: write these ids there (addresses may change). If the file is right, set controllerJoin=true, and follow `One disk is lost` in docs/CONTROLLER.md
             opened
         "#]]
         .assert_eq(&(told.join("\n") + "\n"));
