@@ -33,6 +33,15 @@ fn wait_said(node: &Node, text: &str) {
     wait_until(text, TIMEOUT, || node.output().contains(text));
 }
 
+#[track_caller]
+fn wait_explained_by_own_disk(cluster: &Cluster, slave: usize) {
+    let who = format!("({}) says", cluster.brokers[slave].address);
+    wait_until("explain names the slave's own disk", TIMEOUT, || {
+        let said = cluster.mqadmin_says(&["explain", "-b", BROKER_SET]);
+        said.lines().any(|it| it.contains(&who) && it.contains("check this replica's own disk"))
+    });
+}
+
 /// The kernel may have dropped what it could not write. Only a new process knows what is on the disk (S11, S14).
 #[test]
 fn a_master_whose_disk_fails_is_replaced_and_is_not_believed_before_it_starts_anew() {
@@ -62,6 +71,7 @@ fn a_slave_whose_disk_fails_leaves_the_set_and_returns_when_it_starts_anew() {
     cluster.brokers[slave].interposed().set_disk(Disk::Fails);
     wait_until("the set goes on without it", TIMEOUT, || cluster.replicas().is_some_and(|it| it.in_sync.len() == 2));
     load.wait_progress(50);
+    wait_explained_by_own_disk(&cluster, slave);
     cluster.brokers[slave].kill();
     cluster.brokers[slave].interposed().set_disk(Disk::Works);
     cluster.brokers[slave].start();
@@ -83,6 +93,21 @@ fn a_full_disk_of_master_or_slave_loses_nothing_and_heals() {
         cluster.wait_whole();
         load.wait_progress(50);
     }
+    verify(&cluster, load);
+}
+
+/// The slave's log has room for the new master's bytes. Only the entry of the new epoch needs another file.
+#[test]
+fn a_slave_that_cannot_write_a_new_epoch_names_its_own_disk() {
+    let _turn = three_at_a_time();
+    let (mut cluster, load, _) = loaded();
+    let old = cluster.wait_master();
+    let slave = (old + 1) % 3;
+    cluster.brokers[slave].interposed().set_disk(Disk::Full);
+    cluster.brokers[old].kill();
+    cluster.brokers[old].start();
+    wait_explained_by_own_disk(&cluster, slave);
+    cluster.brokers[slave].interposed().set_disk(Disk::Works);
     verify(&cluster, load);
 }
 

@@ -180,6 +180,7 @@ impl ReplicaEnvironment for Server {
             let _aborted = link.await;
         }
         self.shared.copying_from.store(None);
+        self.shared.store.set_far_behind(false);
         self.shared.trouble.store(None);
     }
 

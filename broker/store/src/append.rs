@@ -152,6 +152,20 @@ fn encode(config: &StoreConfig, messages: &[Message]) -> Result<Encoded, PutErro
     Ok(encoded)
 }
 
+impl crate::Store {
+    /// Says whether this replica lacks many megabytes of its master's log. Call it before each
+    /// [`crate::Store::append_replicated`].
+    ///
+    /// Such a replica copies first, because only its log protects messages. Its index thread pauses, and its flushes
+    /// follow each other without an interval.
+    pub fn set_far_behind(&self, is_far_behind: bool) {
+        self.shared.is_far_behind.store(is_far_behind, Ordering::Relaxed);
+        if is_far_behind {
+            self.shared.defer_index();
+        }
+    }
+}
+
 impl Shared {
     /// Appends messages without a gap between them. With `only`, fails if the store does not take appends of that
     /// epoch.

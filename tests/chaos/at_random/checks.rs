@@ -26,10 +26,10 @@ impl Chaos {
         self.attempt(Chaos::verify_logs);
         self.attempt(Chaos::verify_old_files);
         self.attempt(Chaos::verify_errors);
-        let elections = self.cluster.replicas().map_or(0, |it| it.master_epoch);
+        let epoch = self.cluster.replicas().map_or(0, |it| it.master_epoch);
         let still = histories.iter().map(|it| it.stood_still()).max().unwrap_or_default();
         let summary = format!(
-            "seed {seed}, {took:.0?}, {elections} elections, {} of ours lost of {}, no acknowledgement for {still:.1?} \
+            "seed {seed}, {took:.0?}, last epoch {epoch}, {} of ours lost of {}, no acknowledgement for {still:.1?} \
              in all",
             ours.lost, ours.acknowledged
         );

@@ -624,3 +624,11 @@
     - file: broker/ha/src/links/slave_session.rs
       sound: env.store().dispatched_offset()
       faulty: env.store().confirm_offset()
+
+- name: SlaveBlamesMasterForOwnDisk
+  what: a slave that cannot write a new epoch sends the operator to its master's log
+  test: disks::a_slave_that_cannot_write_a_new_epoch_names_its_own_disk
+  edits:
+    - file: broker/ha/src/links/slave.rs
+      sound: ended.is::<StoreError>() || ended.is::<HaError>()
+      faulty: 'false'

@@ -12,7 +12,7 @@ use crate::replica::epochs::EpochHistory;
 use crate::replica::slave::{FIRST_RETRY_MS, MasterLog, Peer, SlaveConfig};
 use crate::role_source::{FixedRoles, RoleSource};
 use crate::shared::Shared;
-use crate::{MasterAddress, MasterMismatch};
+use crate::{HaError, MasterAddress, MasterMismatch};
 use anyhow::Context;
 use bytes::BytesMut;
 use node::access::Secret;
@@ -46,6 +46,8 @@ const UNREACHABLE: &str = "start the master if it is down. Else open its address
                            name another one: it is brokerIP2 with haListenPort in the master's file. Without \
                            brokerIP2, Baton's masters name brokerIP1, and RocketMQ's an address of their host";
 const ENDED: &str = "see the master's log: it may say why it does not serve this replica";
+const OWN_DISK: &str = "check this replica's own disk, and the errors in its log. Free some room if the disk is full. \
+                        If the log says `store failed`, restart the broker when the disk works again";
 const OUT_OF_RANGE: &str = "this replica cannot catch up: its log ends where the master has no bytes any more. It has \
                             to copy the master's log into an empty store: follow `Copy a replica anew` in \
                             docs/RECOVERY.md";
@@ -89,7 +91,8 @@ impl MasterLink {
             let (ended, advice) = match self.connect().await {
                 Ok(stream) => {
                     let Err(ended) = self.copy(&mut slave, stream).await;
-                    (ended, ENDED)
+                    let is_own_disk = ended.is::<StoreError>() || ended.is::<HaError>();
+                    (ended, if is_own_disk { OWN_DISK } else { ENDED })
                 }
                 Err(e) => (e, UNREACHABLE),
             };

@@ -35,21 +35,14 @@ struct Batch {
     end: Offset,
 }
 
-impl crate::Store {
-    /// Says whether this replica lacks many megabytes of its master's log. Call it before each
-    /// [`crate::Store::append_replicated`].
-    ///
-    /// Such a replica copies first, because only its log protects messages. Its index thread pauses, and its flushes
-    /// follow each other without an interval.
-    pub fn set_far_behind(&self, is_far_behind: bool) {
-        self.shared.is_far_behind.store(is_far_behind, Ordering::Relaxed);
-        if is_far_behind && let Some(index) = &self.shared.index {
+impl Shared {
+    /// Lets the index thread pause before its next round.
+    pub fn defer_index(&self) {
+        if let Some(index) = &self.index {
             index.is_deferred.store(true, Ordering::Relaxed);
         }
     }
-}
 
-impl Shared {
     /// Says that the log was cut at `to`, where a record began. The index thread follows when it can, so that a cut
     /// does not wait for it.
     pub fn cut_index(&self, to: Offset) {
