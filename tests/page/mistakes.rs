@@ -53,6 +53,18 @@ fn has_no_note(cluster: &Cluster, line: &str) {
     assert!(!said.contains("note:"), "{line}: {said}");
 }
 
+/// After a recovery, the messages that are not shown would look like lost ones.
+#[test]
+fn consume_message_says_that_it_stops_at_its_default_count() {
+    let _turn = three_at_a_time();
+    let cluster = start();
+    ends(&cluster, "checkMsgSendRT -t orders -a 100", 0);
+    has_no_note(&cluster, "consumeMessage -t orders");
+    ends(&cluster, "checkMsgSendRT -t orders -a 100", 0);
+    says(&cluster, "consumeMessage -t orders", 0, "stops at 128 messages");
+    has_no_note(&cluster, "consumeMessage -t orders -c 128");
+}
+
 #[test]
 fn a_change_of_configuration_reaches_the_slaves() {
     let _turn = three_at_a_time();

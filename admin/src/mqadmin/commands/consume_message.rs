@@ -4,7 +4,7 @@ use super::queue_reader::{Pulled, QueueReader, text_of_message, text_of_queue};
 use super::topic_route::readable_queues;
 use crate::mqadmin::command::{Action, Command};
 use crate::mqadmin::options::{Given, Opt, refused};
-use crate::mqadmin::{Context, print};
+use crate::mqadmin::{Context, note, print};
 use anyhow::ensure;
 use client::{Admin, MessageQueue, Subscription};
 use proto::body::TopicRouteData;
@@ -101,6 +101,9 @@ async fn consume(context: &Context, given: &Given) -> anyhow::Result<()> {
         let (span, notice) = cut_to_count(span, reader.max, reader.queue.queue_id, &mut left);
         print(&notice)?;
         read(&reader, span).await?;
+    }
+    if left <= 0 && !given.has("c") {
+        note(&format!("consumeMessage stops at {DEFAULT_COUNT} messages: -c raises that, and printMsg prints all"));
     }
     Ok(())
 }
