@@ -150,7 +150,7 @@ impl Scene {
         }
         self.wait_whole();
         assert!(self.replicas().master_epoch > before.master_epoch, "no epoch is used twice");
-        let [cut] = self.steps_below("All disks are lost, and there is no backup");
+        let [cut] = self.steps_below("Finish a recovery");
         self.machines[0].types(&cut.replace("CLUSTER", "baton"));
     }
 
