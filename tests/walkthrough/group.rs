@@ -150,7 +150,8 @@ impl Scene {
         }
         self.wait_whole();
         assert!(self.replicas().master_epoch > before.master_epoch, "no epoch is used twice");
-        let [cut] = self.steps_below("Finish a recovery");
+        let [status, cut] = self.steps_below("Finish a recovery");
+        self.machines[0].until(&status.replace("CLUSTER", "baton"), |said| said.contains("#InSyncSlaveNum\t2"));
         self.machines[0].types(&cut.replace("CLUSTER", "baton"));
     }
 
