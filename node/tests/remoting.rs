@@ -159,6 +159,16 @@ async fn read_to_end(stream: &mut TcpStream) -> Vec<u8> {
     bytes
 }
 
+async fn next_command(stream: &mut TcpStream, input: &mut BytesMut) -> Command {
+    loop {
+        if let Some(command) = Command::decode(input).unwrap() {
+            return command;
+        }
+        let read = tokio::time::timeout(LONG, stream.read_buf(input)).await.expect("the server sends a frame");
+        assert_ne!(read.unwrap(), 0, "the server has closed the connection");
+    }
+}
+
 #[tokio::test]
 async fn pipelined_requests_are_handled_in_order_and_answered_each() {
     let server = Server::start(Limits::default()).await;
@@ -200,6 +210,22 @@ async fn a_goodbye_answers_what_was_asked_and_sends_others_away() {
     assert_eq!(slow.await.unwrap().body, "1");
     tokio::time::timeout(LONG, connection.closed()).await.expect("closed when all is answered");
     assert_eq!(*server.handler.seen.lock(), ["1", "3"]);
+}
+
+#[tokio::test]
+async fn a_stopping_server_keeps_the_connection_of_a_paused_client_and_sends_it_away() {
+    let server = Server::start(Limits::default()).await;
+    let (mut stream, mut input, mut frame) = (server.raw().await, BytesMut::new(), BytesMut::new());
+    numbered(ECHO, 1).encode(&mut frame);
+    stream.write_all(&frame).await.unwrap();
+    assert_eq!(next_command(&mut stream, &mut input).await.body, "1");
+    server.graceful_stop.cancel();
+
+    assert!(!next_command(&mut stream, &mut input).await.is_response(), "the ping");
+    stream.write_all(&frame).await.unwrap();
+    assert_eq!(next_command(&mut stream, &mut input).await.code, GO_AWAY);
+    // A client that never answers does not keep the server from stopping.
+    read_to_end(&mut stream).await;
 }
 
 #[tokio::test]

@@ -26,12 +26,14 @@ impl Connection {
         self.stream.local_addr()
     }
 
-    /// Whether the peer has closed the connection, and nothing is left to read. Does not wait.
-    pub fn is_closed(&self) -> Result<bool> {
+    /// Whether the peer has closed the connection. Does not wait, and keeps what has arrived for the next read.
+    pub fn is_closed(&mut self) -> Result<bool> {
+        let mut arrived = Vec::new();
         self.stream.set_nonblocking(true)?;
-        let peeked = self.stream.peek(&mut [0]);
+        let read = self.stream.read_to_end(&mut arrived);
         self.stream.set_nonblocking(false)?;
-        Ok(peeked.map_or_else(|error| error.kind() != ErrorKind::WouldBlock, |size| size == 0))
+        self.buf.extend_from_slice(&arrived);
+        Ok(!read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock))
     }
 
     /// Sends a request without waiting. Returns the opaque that the answer will carry.

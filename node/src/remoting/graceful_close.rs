@@ -1,51 +1,98 @@
 //! Closes a connection whose server stops, without leaving a request unanswered.
 //!
 //! Once the server begins to stop, it answers new requests with GO_AWAY. Clients then connect anew and ask again.
-//! Earlier requests are answered as usual. The connection closes when nothing is left to answer and no request has come
-//! for a moment. Peers that do not know GO_AWAY are served until then.
+//! Earlier requests are answered as usual. The connection closes when nothing is left to answer and the peer is quiet.
+//! Peers that do not know GO_AWAY are served until then.
+//!
+//! A quiet peer may only be paused, for example by its garbage collector. It would then write to the closed connection,
+//! and Java's client fails such a send. So the server first waits for a round trip, as in RFC 9113, section 6.8.
 
-use super::idle::Idle;
+use super::Connection;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use proto::Command;
-use proto::code::response;
+use proto::code::{request, response};
+use proto::header::GetConsumerRunningInfoRequest;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-/// The connection closes after this time without a request. A client that was told to go away has left by then.
-const QUIET: Duration = Duration::from_millis(50);
+/// The time without a request or an answer before the ping, and again after it.
+const QUIET: Duration = Duration::from_millis(25);
+/// Longest wait for the answer to a ping. Clients that have left wait for the next process meanwhile, for 3 s at most.
+const PING_TIMEOUT: Duration = Duration::from_secs(1);
+/// A connection without traffic for so long gets no ping. Its peer's host may be gone, and would delay the stop.
+const UNUSED: Duration = Duration::from_secs(5);
 /// `MQVersion.V5_3_1`. Only newer peers know GO_AWAY.
 const LAST_WITHOUT: i32 = 475;
 
 pub(super) struct GracefulClose {
-    said: Pin<Box<WaitForCancellationFutureOwned>>,
-    /// Runs since the graceful stop began.
-    quiet: Option<Idle>,
+    graceful_stop: Pin<Box<WaitForCancellationFutureOwned>>,
+    is_stopping: bool,
+    /// By the version in the peer's last request.
+    knows_go_away: bool,
+    /// Runs while nothing is left to answer. Each request ends it.
+    quiet: Option<BoxFuture<'static, ()>>,
 }
 
 impl GracefulClose {
     pub(super) fn new(graceful_stop: CancellationToken) -> GracefulClose {
-        GracefulClose { said: Box::pin(graceful_stop.cancelled_owned()), quiet: None }
+        let graceful_stop = Box::pin(graceful_stop.cancelled_owned());
+        GracefulClose { graceful_stop, is_stopping: false, knows_go_away: false, quiet: None }
     }
 
     /// GO_AWAY, if the graceful stop has begun and the request is not to be served. One-way requests are still served,
     /// because their senders would not repeat them.
     pub(super) fn answer(&mut self, request: &Command) -> Option<Command> {
-        let quiet = self.quiet.as_mut()?;
-        quiet.touch();
-        let told = request.version > LAST_WITHOUT && !request.is_one_way();
+        self.quiet = None;
+        self.knows_go_away = request.version > LAST_WITHOUT;
+        let told = self.is_stopping && self.knows_go_away && !request.is_one_way();
         told.then(|| Command::error(response::GO_AWAY, "please go away"))
     }
 
     /// Checks whether the graceful stop has begun. If not, the task wakes when it does.
     pub(super) fn listen(&mut self, cx: &mut Context<'_>) {
-        if self.quiet.is_none() && self.said.as_mut().poll(cx).is_ready() {
-            self.quiet = Some(Idle::new(QUIET));
-        }
+        self.is_stopping = self.is_stopping || self.graceful_stop.as_mut().poll(cx).is_ready();
     }
 
-    /// Ready each time no request has come for [`QUIET`] since the graceful stop began.
-    pub(super) fn poll_quiet(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        self.quiet.as_mut().map_or(Poll::Pending, |it| it.poll(cx).map(drop))
+    /// Ready each time the peer has been quiet during the graceful stop. Call this only while all answers are written,
+    /// because a peer that waits for one is quiet, too. `last_traffic` is the time of the last read or write.
+    pub(super) fn poll_quiet(
+        &mut self,
+        cx: &mut Context<'_>,
+        connection: &Arc<Connection>,
+        last_traffic: Instant,
+    ) -> Poll<()> {
+        if !self.is_stopping {
+            return Poll::Pending;
+        }
+        let quiet = self.quiet.get_or_insert_with(|| match self.knows_go_away && last_traffic.elapsed() < UNUSED {
+            true => wait_with_ping(connection.clone()).boxed(),
+            false => sleep(2 * QUIET).boxed(),
+        });
+        ready!(quiet.poll_unpin(cx));
+        self.quiet = None;
+        Poll::Ready(())
     }
+}
+
+/// Waits until the peer has had the processor time to send another request.
+async fn wait_with_ping(connection: Arc<Connection>) {
+    sleep(QUIET).await;
+    let sent = Instant::now();
+    if connection.call(ping(), PING_TIMEOUT).await.is_ok() {
+        // The peer's other threads may be as late as the one that has answered.
+        sleep(QUIET + sent.elapsed()).await;
+    }
+}
+
+/// Remoting has no ping, so this asks about a group that cannot exist. Any answer will do. Java's client answers in the
+/// thread pool that also handles GO_AWAY, and logs nothing.
+fn ping() -> Command {
+    let (consumer_group, client_id) = ("<ping>".to_owned(), "<ping>".to_owned());
+    let header = GetConsumerRunningInfoRequest { consumer_group, client_id, jstack_enable: None };
+    Command::request(request::GET_CONSUMER_RUNNING_INFO).with_header(&header)
 }

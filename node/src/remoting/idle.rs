@@ -21,6 +21,11 @@ impl Idle {
         self.last = Instant::now();
     }
 
+    /// The time of the last [`Idle::touch`].
+    pub(super) fn since(&self) -> Instant {
+        self.last
+    }
+
     /// Ready when there has been no [`Idle::touch`] for the limit.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Duration> {
         while self.timer.as_mut().poll(cx).is_ready() {

@@ -231,8 +231,14 @@ public class Producers {
         synchronized void failed(Throwable why) {
             failed++;
             if (firstFailure == null) {
-                firstFailure = String.valueOf(why).lines().findFirst().orElse("");
+                firstFailure = describe(why);
             }
+        }
+
+        /** The client reports a closed connection and a reconnect that failed alike. Only the cause differs. */
+        static String describe(Throwable why) {
+            String line = String.valueOf(why).lines().findFirst().orElse("");
+            return why.getCause() == null ? line : line + ", caused by " + describe(why.getCause());
         }
 
         /** A gap that has not ended yet counts as well. */

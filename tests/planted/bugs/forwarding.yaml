@@ -24,6 +24,14 @@
       sound: self.slots.lock().retain(|_, slot| !matches!(slot, Slot::Open(it) if Arc::ptr_eq(it, connection)))
       faulty: connection.close()
 
+- name: PausedClientCountsAsGone
+  what: a stopping server closes the connection of a paused client, whose next send fails
+  test: a_stopping_server_keeps_the_connection_of_a_paused_client_and_sends_it_away
+  edits:
+    - file: node/src/remoting/graceful_close.rs
+      sound: last_traffic.elapsed() < UNUSED
+      faulty: 'false'
+
 - name: RefusedOffsetSkipsTheBacklog
   what: an old client begins at the end of a queue after its offset was refused
   test: rpc::tests::consumers::after_a_refused_offset_a_client_is_not_told_the_end_of_the_queue

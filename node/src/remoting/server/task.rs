@@ -274,9 +274,10 @@ impl Task {
             let retry = self.retry.get_or_insert_with(|| Idle::new(RETRY_READING));
             while retry.poll(cx).is_ready() {}
         }
-        while self.graceful_close.poll_quiet(cx).is_ready() {
+        let is_all_answered = self.unanswered() == 0 && self.frames.output.is_empty();
+        while is_all_answered && self.graceful_close.poll_quiet(cx, &self.connection, self.idle.since()).is_ready() {
             // The silence may have been this process's own: without a processor it notices no request.
-            if self.unanswered() == 0 && self.frames.output.is_empty() && !self.frames.has_unread() {
+            if !self.frames.has_unread() {
                 return Err(CloseReason::Closed);
             }
         }
