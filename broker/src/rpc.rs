@@ -179,9 +179,10 @@ impl Rpc {
                 if let Err(refused) = users::check_forwarded(&self.broker, &command) {
                     return Reply::Now(refused);
                 }
-                match ClientRequest::new(&self.broker, connection, pop::forwarded(command), None) {
+                let code = command.code;
+                match ClientRequest::new(&self.broker, connection, pop::forwarded::with_short_wait(command), None) {
                     Ok(origin) => refused_query::with_copy(&self.broker, origin, |it| {
-                        forward::forward(&self.broker, it, idempotency)
+                        pop::forwarded::until_stop(&self.broker, code, forward::forward(&self.broker, it, idempotency))
                     }),
                     Err(refused) => Reply::Now(refused),
                 }

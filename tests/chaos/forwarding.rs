@@ -9,8 +9,10 @@ use baton_tests::{
 };
 use proto::Command;
 use proto::batch::{self, BatchMessage};
-use proto::code::request::QUERY_CONSUMER_OFFSET;
+use proto::code::request::{POP_MESSAGE, QUERY_CONSUMER_OFFSET};
+use proto::code::response::POLLING_TIMEOUT;
 use proto::command::{Language, MAX_FRAME};
+use proto::header::PopMessageRequest;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -62,6 +64,32 @@ fn a_slave_refuses_what_would_not_fit_a_frame_when_it_is_passed_on() {
     let large = queries::send_request("orders", 0, vec![0; MAX_FRAME - 1_000]);
     let answer = open(&cluster.brokers[a_slave(&cluster)]).call(large, TIMEOUT).expect("an answer");
     assert!(answer.remark.as_ref().is_some_and(|it| it.contains("too large to pass on")), "{answer:?}");
+}
+
+/// Java's client would wait for the whole time-out of a pop that has no answer.
+#[test]
+fn a_stopping_slave_answers_the_pops_that_wait_on_its_master() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::start(ClusterSpec::one_controller());
+    cluster.create_topic("orders", 1);
+    cluster.create_group(queries::TEST_GROUP);
+    let slave = a_slave(&cluster);
+    let mut connection = open(&cluster.brokers[slave]);
+    let pop = |poll_time| {
+        let (consumer_group, topic) = (queries::TEST_GROUP.into(), "orders".into());
+        let header = PopMessageRequest { consumer_group, topic, poll_time, ..Default::default() };
+        Command::request(POP_MESSAGE).with_header(&PopMessageRequest {
+            max_msg_nums: 1,
+            invisible_time: 5000,
+            ..header
+        })
+    };
+    connection.send(pop(15_000)).expect("sent");
+    // The slave reads requests in order, so any answer shows that it has the waiting pop.
+    connection.send(pop(0)).expect("sent");
+    assert_eq!(connection.receive(TIMEOUT).expect("an answer").code, POLLING_TIMEOUT);
+    cluster.brokers[slave].stop();
+    assert_eq!(connection.receive(TIMEOUT).expect("an answer to the waiting pop").code, POLLING_TIMEOUT);
 }
 
 /// A Java client behaves like this between two updates of its route: it uses one replica while the masters change.

@@ -10,10 +10,10 @@
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use store::Grown;
 use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
 type Queue = (Arc<str>, i32);
 
@@ -35,7 +35,7 @@ pub struct PullSource {
 #[derive(Default)]
 pub struct LongPolling {
     table: Arc<Mutex<WaitingPulls>>,
-    closed: AtomicBool,
+    closed: CancellationToken,
 }
 
 /// The offset that the queue has to pass, and the pull's own number.
@@ -140,12 +140,17 @@ impl LongPolling {
 
     /// Answers all waiting pulls when the broker stops. Later pulls do not wait.
     pub fn close(&self) {
-        self.closed.store(true, Ordering::Release);
+        self.closed.cancel();
         self.wake_all();
     }
 
     pub fn is_closed(&self) -> bool {
-        self.closed.load(Ordering::Acquire)
+        self.closed.is_cancelled()
+    }
+
+    /// Returns when the broker has called [`LongPolling::close`].
+    pub async fn closed(&self) {
+        self.closed.cancelled().await;
     }
 
     pub fn count(&self) -> usize {

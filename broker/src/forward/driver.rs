@@ -104,7 +104,7 @@ struct Driver {
     answer_ms: Millis,
 }
 
-/// Runs the driver until stopped. Requests that still wait are then refused.
+/// Runs the driver until stopped. Requests that still wait then end with their connections.
 pub async fn run(broker: Arc<Broker>, client: Client, local: Local, stop: CancellationToken) {
     let Some(mut receiver) = broker.forward.take_entries() else { return };
     let (link, links) = watch::channel(None);

@@ -1,8 +1,9 @@
 //! Handles POP_MESSAGE (200050): hands messages to a consumer, and waits while there are none. Begin with [`pop`].
 //! `read` takes the messages from the queues, `receipts` has the consumer's acknowledgements, `peek` the requests that
-//! take nothing, and `lite` those about lite topics.
+//! take nothing, `lite` those about lite topics, and `forwarded` those that a slave passes on.
 
 mod check;
+pub(super) mod forwarded;
 mod lite;
 mod peek;
 mod read;
@@ -25,7 +26,7 @@ use check::{PoppedTopic, check, check_set_of_pop, filter};
 use node::clock::wall_ms;
 use node::remoting::{Connection, Reply};
 use proto::Command;
-use proto::code::{request, response};
+use proto::code::response;
 use proto::header::{PopMessageRequest, PopMessageResponse};
 use proto::pop::{MOST_MESSAGES, ORDER_REVIVE_QUEUE};
 use read::Popped;
@@ -44,8 +45,6 @@ const CLIENTS_MARGIN_MS: i64 = 10_000;
 const SHORTEST_MS: i64 = 1_000;
 /// The answer leaves the broker so much before the client's time is up.
 const ANSWER_EARLIER_MS: i64 = 50;
-/// How long a pop may wait that another replica has passed on. That replica waits for answers for some seconds only.
-const LONGEST_FORWARDED_MS: i64 = 3_000;
 /// Queues that a request looks at before others get their turn. A topic may have 65,536.
 const QUEUES_PER_TURN: usize = 64;
 
@@ -111,16 +110,9 @@ fn deadline(born_time: Option<i64>, poll_time: i64) -> Instant {
     Instant::now() + long_polling::limit(left.saturating_sub(ANSWER_EARLIER_MS))
 }
 
-/// A request that another replica passes on waits only briefly. Its client asks again.
-pub(super) fn forwarded(mut command: Command) -> Command {
-    if matches!(command.code, request::POP_MESSAGE | request::POP_LITE_MESSAGE | request::NOTIFICATION) {
-        let number = |name: &str| command.ext.get(name).and_then(|it| it.parse::<i64>().ok());
-        if let Some(poll_time) = number("pollTime") {
-            let shorter = poll_time.min(age(number("bornTime"), poll_time).max(0).saturating_add(LONGEST_FORWARDED_MS));
-            command.ext.insert("pollTime".to_owned(), shorter.to_string());
-        }
-    }
-    command
+/// Clients read the header of this answer, too.
+fn no_message(code: i32, header: &PopMessageResponse) -> Command {
+    refuse(code, "NO_MESSAGE_IN_QUEUE").with_header(header)
 }
 
 impl Pop {
@@ -216,9 +208,8 @@ impl Pop {
         answer.with_header(&header).with_body(popped.body)
     }
 
-    /// Clients read the header of this answer, too.
     fn nothing(&self, code: i32) -> Command {
-        refuse(code, "NO_MESSAGE_IN_QUEUE").with_header(&self.response())
+        no_message(code, &self.response())
     }
 
     fn response(&self) -> PopMessageResponse {

@@ -32,6 +32,14 @@
       sound: last_traffic.elapsed() < UNUSED
       faulty: 'false'
 
+- name: StoppingSlaveDropsWaitingPops
+  what: a pop that waits on the master gets no answer when its slave stops
+  test: forwarding::a_stopping_slave_answers_the_pops_that_wait_on_its_master
+  edits:
+    - file: broker/src/rpc/pop/forwarded.rs
+      sound: tokio::time::timeout(STOP_GRACE, answer)
+      faulty: tokio::time::timeout(100 * STOP_GRACE, answer)
+
 - name: RefusedOffsetSkipsTheBacklog
   what: an old client begins at the end of a queue after its offset was refused
   test: rpc::tests::consumers::after_a_refused_offset_a_client_is_not_told_the_end_of_the_queue

@@ -69,14 +69,14 @@ async fn wait(broker: &Broker, from: &PoppedTopic, queue_id: i32, order: &PopOrd
 
 /// What the consumer is told.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum PollResult {
+pub(super) enum PollResult {
     HasMessages,
     Nothing,
     /// Too many requests wait already.
     Full,
 }
 
-fn answer(result: PollResult) -> Command {
+pub(super) fn answer(result: PollResult) -> Command {
     let (has_msg, is_full) = (result == PollResult::HasMessages, result == PollResult::Full);
     success().with_header(&NotificationResponse { has_msg, polling_full: Some(is_full) })
 }

@@ -1,0 +1,53 @@
+//! Pops and notifications that a slave passes on, and that wait for messages on the master.
+
+use super::peek::{self, PollResult};
+use super::{age, no_message};
+use crate::broker::Broker;
+use node::remoting::Reply;
+use proto::Command;
+use proto::code::{request, response};
+use proto::header::PopMessageResponse;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long such a request may wait on the master. The slave waits for answers for some seconds only.
+const LONGEST_WAIT_MS: i64 = 3_000;
+/// How long a stopping slave still waits for the master's answer, which may be under way with messages.
+const STOP_GRACE: Duration = Duration::from_millis(100);
+
+fn may_wait(code: i32) -> bool {
+    matches!(code, request::POP_MESSAGE | request::POP_LITE_MESSAGE | request::NOTIFICATION)
+}
+
+/// Lets the request wait only briefly. Its client asks again. Other requests stay as they are.
+pub(in crate::rpc) fn with_short_wait(mut command: Command) -> Command {
+    let number = |name: &str| command.ext.get(name).and_then(|it| it.parse::<i64>().ok());
+    if may_wait(command.code)
+        && let Some(poll_time) = number("pollTime")
+    {
+        let shorter = poll_time.min(age(number("bornTime"), poll_time).max(0).saturating_add(LONGEST_WAIT_MS));
+        command.ext.insert("pollTime".to_owned(), shorter.to_string());
+    }
+    command
+}
+
+/// Answers the request `code` without messages when this broker stops, as a master does. It would otherwise delay the
+/// stop, and get no answer. Replies to other requests stay as they are.
+pub(in crate::rpc) fn until_stop(broker: &Arc<Broker>, code: i32, reply: Reply) -> Reply {
+    let mut answer = match reply {
+        Reply::Later(answer) if may_wait(code) => answer,
+        other => return other,
+    };
+    let broker = broker.clone();
+    Reply::Later(Box::pin(async move {
+        tokio::select! {
+            biased;
+            answer = &mut answer => return answer,
+            () = broker.long_polling.closed() => {}
+        }
+        tokio::time::timeout(STOP_GRACE, answer).await.unwrap_or_else(|_| match code {
+            request::NOTIFICATION => peek::answer(PollResult::Nothing),
+            _ => no_message(response::POLLING_TIMEOUT, &PopMessageResponse::default()),
+        })
+    }))
+}
