@@ -117,7 +117,7 @@ impl Supervisor {
     }
 
     fn forward_signal(&mut self, child: &mut ChildProcess, (told, with): (StopRequest, Signal)) {
-        info!(signal = ?with, "passed on to the broker");
+        info!(request = ?told, signal = ?with, "passed on to the broker");
         if told == StopRequest::Stop {
             self.sockets = None;
         }

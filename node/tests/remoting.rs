@@ -5,6 +5,7 @@ use node::listener::{Limits, Listener};
 use node::remoting::{CallError, Client, ClientOptions, Connection, Handler, OutputBudget, Reply};
 use parking_lot::Mutex;
 use proto::Command;
+use proto::code::request::{BROKER_HEARTBEAT, GET_CONSUMER_RUNNING_INFO};
 use proto::code::response::GO_AWAY;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -221,7 +222,9 @@ async fn a_stopping_server_keeps_the_connection_of_a_paused_client_and_sends_it_
     assert_eq!(next_command(&mut stream, &mut input).await.body, "1");
     server.graceful_stop.cancel();
 
-    assert!(!next_command(&mut stream, &mut input).await.is_response(), "the ping");
+    for ping in [GET_CONSUMER_RUNNING_INFO, BROKER_HEARTBEAT] {
+        assert_eq!(next_command(&mut stream, &mut input).await.code, ping);
+    }
     stream.write_all(&frame).await.unwrap();
     assert_eq!(next_command(&mut stream, &mut input).await.code, GO_AWAY);
     // A client that never answers does not keep the server from stopping.

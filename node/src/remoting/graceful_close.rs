@@ -8,6 +8,7 @@
 //! and Java's client fails such a send. So the server first waits for a round trip, as in RFC 9113, section 6.8.
 
 use super::Connection;
+use crate::log_limiter::LogLimiter;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use proto::Command;
@@ -19,15 +20,23 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
+use tracing::info;
 
 /// The time without a request or an answer before the ping, and again after it.
 const QUIET: Duration = Duration::from_millis(25);
-/// Longest wait for the answer to a ping. Clients that have left wait for the next process meanwhile, for 3 s at most.
-const PING_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the server waits for the answer to its first ping. Then it tries another request.
+const FIRST_PING_TIMEOUT: Duration = Duration::from_millis(100);
+/// How long it waits for the answer to that one. Clients that have left wait for the next process meanwhile.
+const PING_TIMEOUT: Duration = Duration::from_millis(800);
+/// A peer that has answered late gets as much more time, up to this limit.
+const LONGEST_LAG: Duration = Duration::from_millis(200);
 /// A connection without traffic for so long gets no ping. Its peer's host may be gone, and would delay the stop.
 const UNUSED: Duration = Duration::from_secs(5);
 /// `MQVersion.V5_3_1`. Only newer peers know GO_AWAY.
 const LAST_WITHOUT: i32 = 475;
+
+/// All clients of a lost host cause this log line at once.
+static SILENT: LogLimiter = LogLimiter::new();
 
 pub(super) struct GracefulClose {
     graceful_stop: Pin<Box<WaitForCancellationFutureOwned>>,
@@ -83,16 +92,22 @@ impl GracefulClose {
 async fn wait_with_ping(connection: Arc<Connection>) {
     sleep(QUIET).await;
     let sent = Instant::now();
-    if connection.call(ping(), PING_TIMEOUT).await.is_ok() {
+    if ping(&connection).await {
         // The peer's other threads may be as late as the one that has answered.
-        sleep(QUIET + sent.elapsed()).await;
+        sleep(QUIET + sent.elapsed().min(LONGEST_LAG)).await;
+    } else {
+        let peer = connection.peer;
+        SILENT.log(|suppressed| info!(%peer, suppressed, "a client has delayed the stop: it has answered no ping"));
     }
 }
 
-/// Remoting has no ping, so this asks about a group that cannot exist. Any answer will do. Java's client answers in the
-/// thread pool that also handles GO_AWAY, and logs nothing.
-fn ping() -> Command {
+/// Whether the peer answers in time. Remoting has no ping, so any answer to a request without an effect will do.
+async fn ping(connection: &Connection) -> bool {
+    // Java's client answers a question about a group that cannot exist, and logs nothing. RocketMQ's proxy ignores it.
     let (consumer_group, client_id) = ("<ping>".to_owned(), "<ping>".to_owned());
     let header = GetConsumerRunningInfoRequest { consumer_group, client_id, jstack_enable: None };
-    Command::request(request::GET_CONSUMER_RUNNING_INFO).with_header(&header)
+    let question = Command::request(request::GET_CONSUMER_RUNNING_INFO).with_header(&header);
+    // Both answer that they do not know this request, but they log an error.
+    let unknown = Command::request(request::BROKER_HEARTBEAT);
+    connection.call(question, FIRST_PING_TIMEOUT).await.is_ok() || connection.call(unknown, PING_TIMEOUT).await.is_ok()
 }
