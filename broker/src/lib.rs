@@ -77,7 +77,7 @@ pub const PORT_TAKEN: &str =
     "another broker may be running, here or two ports higher (its VIP port); choose another `listenPort`";
 /// How long a master that is told to end waits for another replica to take over.
 const HAND_OVER: Duration = Duration::from_secs(2);
-/// How long peers have to disconnect after that. Clients that know GO_AWAY take milliseconds.
+/// How long peers have to disconnect after that. Clients that know GO_AWAY take milliseconds, unless they are paused.
 const GRACEFUL_CLOSE: Duration = Duration::from_secs(1);
 
 /// A started broker.

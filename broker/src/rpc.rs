@@ -179,8 +179,9 @@ impl Rpc {
                 if let Err(refused) = users::check_forwarded(&self.broker, &command) {
                     return Reply::Now(refused);
                 }
+                let command = pop::forwarded::with_short_wait(&self.broker.long_polling, command);
                 let code = command.code;
-                match ClientRequest::new(&self.broker, connection, pop::forwarded::with_short_wait(command), None) {
+                match ClientRequest::new(&self.broker, connection, command, None) {
                     Ok(origin) => refused_query::with_copy(&self.broker, origin, |it| {
                         pop::forwarded::until_stop(&self.broker, code, forward::forward(&self.broker, it, idempotency))
                     }),

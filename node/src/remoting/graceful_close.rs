@@ -28,7 +28,7 @@ const QUIET: Duration = Duration::from_millis(25);
 const FIRST_PING_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long it waits for the answer to that one. Clients that have left wait for the next process meanwhile.
 const PING_TIMEOUT: Duration = Duration::from_millis(800);
-/// A peer that has answered late gets as much more time, up to this limit.
+/// The quiet time after a ping is longer by the ping's round trip, up to this limit.
 const LONGEST_LAG: Duration = Duration::from_millis(200);
 /// A connection without traffic for so long gets no ping. Its peer's host may be gone, and would delay the stop.
 const UNUSED: Duration = Duration::from_secs(5);
@@ -110,4 +110,24 @@ async fn ping(connection: &Connection) -> bool {
     // Both answer that they do not know this request, but they log an error.
     let unknown = Command::request(request::BROKER_HEARTBEAT);
     connection.call(question, FIRST_PING_TIMEOUT).await.is_ok() || connection.call(unknown, PING_TIMEOUT).await.is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_peer_that_knows_go_away_and_uses_its_connection_gets_a_ping() {
+        for (version, unused_for, wanted) in [
+            (proto::VERSION, Duration::ZERO, true),
+            (proto::VERSION, UNUSED, false),
+            (LAST_WITHOUT, Duration::ZERO, false),
+        ] {
+            let (connection, pushed) = Connection::detached(([127, 0, 0, 1], 1).into());
+            let mut close = GracefulClose { is_stopping: true, ..GracefulClose::new(CancellationToken::new()) };
+            close.answer(&Command { version, ..Command::request(request::SEND_MESSAGE) });
+            std::future::poll_fn(|cx| close.poll_quiet(cx, &connection, Instant::now() - unused_for)).await;
+            assert_eq!(!pushed.is_empty(), wanted, "version {version}, unused for {unused_for:?}");
+        }
+    }
 }

@@ -3,6 +3,7 @@
 use super::peek::{self, PollResult};
 use super::{age, no_message};
 use crate::broker::Broker;
+use crate::consume::long_polling::LongPolling;
 use node::remoting::Reply;
 use proto::Command;
 use proto::code::{request, response};
@@ -20,19 +21,22 @@ fn may_wait(code: i32) -> bool {
 }
 
 /// Lets the request wait only briefly. Its client asks again. Other requests stay as they are.
-pub(in crate::rpc) fn with_short_wait(mut command: Command) -> Command {
+///
+/// Once the broker stops, the request does not wait at all: it would take messages after [`until_stop`] has answered.
+pub(in crate::rpc) fn with_short_wait(polling: &LongPolling, mut command: Command) -> Command {
     let number = |name: &str| command.ext.get(name).and_then(|it| it.parse::<i64>().ok());
     if may_wait(command.code)
         && let Some(poll_time) = number("pollTime")
     {
-        let shorter = poll_time.min(age(number("bornTime"), poll_time).max(0).saturating_add(LONGEST_WAIT_MS));
+        let longest = age(number("bornTime"), poll_time).max(0).saturating_add(LONGEST_WAIT_MS);
+        let shorter = if polling.is_closed() { 0 } else { poll_time.min(longest) };
         command.ext.insert("pollTime".to_owned(), shorter.to_string());
     }
     command
 }
 
-/// Answers the request `code` without messages when this broker stops, as a master does. It would otherwise delay the
-/// stop, and get no answer. Replies to other requests stay as they are.
+/// Answers the request `code` without messages when this broker stops, as a master does. The request would otherwise
+/// delay the stop, and get no answer. Replies to other requests stay as they are.
 pub(in crate::rpc) fn until_stop(broker: &Arc<Broker>, code: i32, reply: Reply) -> Reply {
     let mut answer = match reply {
         Reply::Later(answer) if may_wait(code) => answer,
@@ -50,4 +54,19 @@ pub(in crate::rpc) fn until_stop(broker: &Arc<Broker>, code: i32, reply: Reply) 
             _ => no_message(response::POLLING_TIMEOUT, &PopMessageResponse::default()),
         })
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_forwarded_pop_waits_briefly_and_not_at_all_once_the_slave_stops() {
+        let polling = LongPolling::default();
+        let forwarded =
+            || with_short_wait(&polling, Command::request(request::POP_MESSAGE).with_ext("pollTime", 15_000));
+        assert_eq!(forwarded().ext["pollTime"], "3000");
+        polling.close();
+        assert_eq!(forwarded().ext["pollTime"], "0");
+    }
 }
