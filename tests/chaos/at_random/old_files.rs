@@ -34,8 +34,9 @@ impl Chaos {
     /// again.
     pub fn expire_files(&mut self) {
         let mut expired = 0;
-        for broker in &self.cluster.brokers {
-            let files = logs::files(&broker.commit_log());
+        // Another fault of this round may have wiped a broker's store.
+        for log in self.cluster.brokers.iter().map(|it| it.commit_log()).filter(|it| it.exists()) {
+            let files = logs::files(&log);
             let old = files.windows(2).filter(|it| it[1].0 <= self.old_files).take(AT_ONCE);
             for (_, path) in old.map(|it| &it[0]) {
                 // The broker may delete the file at this moment.
