@@ -32,7 +32,7 @@ const PING_TIMEOUT: Duration = Duration::from_millis(800);
 const LONGEST_LAG: Duration = Duration::from_millis(200);
 /// A connection without traffic for so long gets no ping. Its peer's host may be gone, and would delay the stop.
 const UNUSED: Duration = Duration::from_secs(5);
-/// `MQVersion.V5_3_1`. Only newer peers know GO_AWAY.
+/// `MQVersion.V5_3_1`. RocketMQ's servers send GO_AWAY only to newer peers.
 const LAST_WITHOUT: i32 = 475;
 
 /// All clients of a lost host cause this log line at once.
