@@ -6,6 +6,7 @@
 
 mod access_control;
 mod acting;
+mod address_check;
 mod alias;
 mod background;
 mod broker;
@@ -348,6 +349,7 @@ async fn run(
     tasks.spawn(repair::run(broker.clone(), client.clone(), inner.clone()));
     tasks.spawn(store_owner::claim_when_proved(broker.clone(), inner.clone()));
     tasks.spawn(acting::run(broker.clone(), inner.clone()));
+    tasks.spawn(address_check::run(broker.clone(), client.clone(), inner.clone()));
     let leaving = CancellationToken::new();
     let registration = tokio::spawn(registration::run(broker.clone(), client, namesrv_addr, leaving.clone()));
 

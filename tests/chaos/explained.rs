@@ -1,7 +1,7 @@
 //! What `mqadmin explain` and `mqadmin history` say after a failover, and of a replica that copies nothing.
 
 use baton_tests::cluster::BROKER_SET;
-use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, three_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, queries, three_at_a_time, wait_for, wait_until, wire};
 
 #[test]
 fn mqadmin_explains_why_the_master_changed() {
@@ -99,6 +99,51 @@ fn a_replica_with_a_wrong_address_is_elected_last() {
     assert!(!cluster.mqadmin_says(&["switchover", "-b", BROKER_SET, "--dry-run"]).contains(wrong));
     cluster.brokers[master].kill();
     assert!(!cluster.wait_master_after(before.master_epoch).master_address.contains(wrong));
+}
+
+const OTHER_BROKER: &str = "another broker answers at this replica's address";
+
+/// A copied file keeps `brokerIP1`. The controllers can connect there, but clients and slaves reach the other replica.
+#[test]
+fn a_replica_with_the_address_of_another_one_is_elected_last() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, ..ClusterSpec::default() });
+    let copied = format!("brokerIP1={}", cluster.brokers[2].address);
+    cluster.brokers[1].set_keys(&[&copied, "brokerElectionPriority=1"]);
+    cluster.nameservers[0].start();
+    cluster.controllers[0].start();
+    // The owner of the address starts last, so the first question gets no answer.
+    for broker in 0..3 {
+        cluster.brokers[broker].start();
+        wait_until("the replica is in sync", TIMEOUT, || cluster.wait_replicas().in_sync.len() > broker);
+    }
+    cluster.create_topic("orders", 1);
+    cluster.brokers[1].process().wait_for_output(OTHER_BROKER, TIMEOUT);
+    wait_until("the controllers know of it", TIMEOUT, || {
+        cluster.mqadmin_says(&["explain", "-b", BROKER_SET]).contains("not reachable at its address")
+    });
+    cluster.brokers[0].kill();
+    let owner = &mut cluster.brokers[2];
+    wait_until("the owner of the address acknowledges", TIMEOUT, || {
+        let request = queries::send_request("orders", 0, "after the failover".to_owned());
+        wire::call(&owner.address, request, TIMEOUT).is_ok_and(|it| it.code == queries::OK)
+    });
+    assert!(!owner.process().output().contains(OTHER_BROKER));
+}
+
+#[test]
+fn a_replica_that_would_send_its_slaves_to_another_broker_names_the_key() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
+    let file = std::fs::read_to_string(cluster.brokers[0].config()).expect("readable");
+    let ports: Vec<_> = file.lines().filter(|it| it.contains("istenPort=")).collect();
+    cluster.brokers[1].set_keys(&ports);
+    cluster.brokers[1].set_keys(&["bindAddress=127.0.0.2", "brokerIP1=127.0.0.2"]);
+    cluster.nameservers[0].start();
+    cluster.controllers[0].start();
+    cluster.brokers[0].start();
+    cluster.brokers[1].launch();
+    cluster.brokers[1].process().wait_for_output("set `brokerIP2` to an address of this host", TIMEOUT);
 }
 
 /// `enableElectUncleanMaster` would also cost other sets their messages, whose last member is only restarting.

@@ -109,6 +109,8 @@ pub(crate) struct Heartbeat {
     /// Whether a disk has reached `diskSpaceWarningLevelRatio`, so that the replica refuses sends.
     pub is_full: bool,
     pub lacks_nameserver: bool,
+    /// Whether another broker answers at an address that the replica publishes.
+    pub has_wrong_address: bool,
     pub min_offset: Offset,
 }
 
@@ -601,6 +603,7 @@ impl Controllers {
             has_damage: heartbeat.has_damage.then_some(true),
             is_full: heartbeat.is_full.then_some(true),
             lacks_nameserver: heartbeat.lacks_nameserver.then_some(true),
+            has_wrong_address: heartbeat.has_wrong_address.then_some(true),
             min_offset: Some(heartbeat.min_offset),
             broker_zone: self.config.zone.clone(),
             async_learner: self.config.async_learner.then_some(true),

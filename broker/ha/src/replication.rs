@@ -446,6 +446,11 @@ impl Replication {
         self.shared.lacks_nameserver.store(lacks_nameserver, Ordering::Relaxed);
     }
 
+    /// Tells the controllers whether another broker answers at this replica's address. They then prefer another master.
+    pub fn report_wrong_address(&self, is_wrong: bool) {
+        self.shared.has_wrong_address.store(is_wrong, Ordering::Relaxed);
+    }
+
     /// What [`Self::report_full_disk`] has last reported.
     pub fn has_full_disk(&self) -> bool {
         self.shared.is_full.load(Ordering::Relaxed)

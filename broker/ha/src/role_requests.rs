@@ -250,6 +250,7 @@ fn current_heartbeat(shared: &Shared) -> Heartbeat {
         has_damage: store.has_lasting_damage() && !cannot_lead && store.disk_write_age_ms() <= STALLED_MS,
         min_offset: store.min_offset().max(0),
         lacks_nameserver: shared.lacks_nameserver.load(Ordering::Relaxed),
+        has_wrong_address: shared.has_wrong_address.load(Ordering::Relaxed),
         is_full: shared.is_full.load(Ordering::Relaxed),
     }
 }

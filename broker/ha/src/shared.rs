@@ -32,6 +32,8 @@ pub(crate) struct Shared {
     pub is_full: AtomicBool,
     /// Whether no nameserver registers the replica, so that clients would not find it.
     pub lacks_nameserver: AtomicBool,
+    /// Whether another broker answers at an address that the replica publishes.
+    pub has_wrong_address: AtomicBool,
     /// Bytes per second that a replica far behind may copy.
     pub copy_limit: AtomicU64,
     /// When the runtime that serves clients last ran a task, on the monotonic clock.
@@ -67,6 +69,7 @@ impl Shared {
             fits_set,
             is_full: AtomicBool::new(false),
             lacks_nameserver: AtomicBool::new(false),
+            has_wrong_address: AtomicBool::new(false),
             copy_limit,
             served_at,
             replicated_at: AtomicU64::new(monotonic_ms()),

@@ -203,7 +203,8 @@ impl MonitoredSet {
 
     /// See [`Candidate::is_unreachable`]. A controller that reaches no replica may only be in another network.
     pub(super) fn is_unreachable(&self, now: Millis, status: &ReplicaStatus) -> bool {
-        status.was_tried_in_vain(now) && self.statuses.values().any(|it| it.has_reached(&it.address))
+        status.has_wrong_address
+            || (status.was_tried_in_vain(now) && self.statuses.values().any(|it| it.has_reached(&it.address)))
     }
 
     /// The live replicas without learners, which an election must not choose or wait for.

@@ -47,6 +47,8 @@ pub struct Heartbeat {
     pub is_full: bool,
     /// Whether no nameserver registers the replica, so that clients would not find it.
     pub lacks_nameserver: bool,
+    /// Whether another broker answers at an address that the replica publishes.
+    pub has_wrong_address: bool,
     /// Where the log begins, if the replica reports it.
     pub min_offset: Option<i64>,
     /// `brokerZone`, if the replica reports it.
@@ -127,6 +129,7 @@ pub struct ReplicaStatus {
     pub(super) has_damage: bool,
     pub(super) is_full: bool,
     pub(super) lacks_nameserver: bool,
+    pub(super) has_wrong_address: bool,
     pub(super) min_offset: Option<i64>,
     pub(super) profile: Profile,
     pub(super) probe: ProbeState,
@@ -166,6 +169,7 @@ impl ReplicaStatus {
             has_damage: false,
             is_full: false,
             lacks_nameserver: false,
+            has_wrong_address: false,
             min_offset: None,
             profile: Profile::Relaxed,
             probe: ProbeState::Wanted { at: now, backoff: PROBE_FIRST },
@@ -205,6 +209,7 @@ impl ReplicaStatus {
             has_damage: heartbeat.has_damage,
             is_full: heartbeat.is_full,
             lacks_nameserver: heartbeat.lacks_nameserver,
+            has_wrong_address: heartbeat.has_wrong_address,
             min_offset: heartbeat.min_offset,
             profile: heartbeat.profile,
             probe: ProbeState::Idle,

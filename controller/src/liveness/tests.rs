@@ -423,6 +423,7 @@ impl goldenscript::Runner for Table {
                 has_damage: *damage == Some(true),
                 is_full: false,
                 lacks_nameserver: false,
+                has_wrong_address: false,
                 min_offset: None,
                 zone: zone.clone(),
                 is_learner: *learner == Some(true),

@@ -398,6 +398,7 @@ mod tests {
             has_damage: false,
             is_full: false,
             lacks_nameserver: false,
+            has_wrong_address: false,
             min_offset: None,
             zone: None,
             is_learner: false,

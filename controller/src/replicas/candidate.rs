@@ -30,6 +30,7 @@ pub struct Candidate {
     #[serde(default)]
     pub lacks_nameserver: bool,
     /// Whether the leader can connect to other replicas, and never could to this one. Clients probably cannot either.
+    /// Also true if the replica reports that another broker answers at its address.
     #[serde(default)]
     pub is_unreachable: bool,
     /// Whether its log begins later than the master's. Consumers may still need the older messages.

@@ -273,7 +273,7 @@ fn result_text(report: &CandidateReport, from: Option<BrokerId>) -> &'static str
         CandidateResult::Damaged => "it cannot read some of its messages",
         CandidateResult::DiskFull => "its disk has reached diskSpaceWarningLevelRatio",
         CandidateResult::NoNameserver => "no nameserver registers it",
-        CandidateResult::Unreachable => "the leader cannot connect to its address",
+        CandidateResult::Unreachable => "it is not reachable at its address",
         CandidateResult::LacksFiles => "it lacks the oldest log files",
         CandidateResult::OlderEpoch => "its log ends in an older epoch",
         CandidateResult::ShorterLog => "its log is shorter",
@@ -436,7 +436,7 @@ fn health_text(state: HealthState) -> String {
         HealthState::DiskFull => "alive but without room for sends (diskSpaceWarningLevelRatio)".to_owned(),
         HealthState::Damaged => "alive but cannot read some of its messages (its log names the cure)".to_owned(),
         HealthState::NoNameserver => "alive but registered with no nameserver (see its log)".to_owned(),
-        HealthState::Unreachable => "alive but not reachable at its address (see its `brokerIP1`)".to_owned(),
+        HealthState::Unreachable => "alive but not reachable at its address (see its log and `brokerIP1`)".to_owned(),
         HealthState::Learner => "alive but never elected (asyncLearner=true)".to_owned(),
         HealthState::Presumed => "presumed alive but not connected to the leader".to_owned(),
         HealthState::DiskStalled { probe_age_ms } if probe_age_ms >= FAILED_DISK_AGE => {

@@ -107,7 +107,7 @@ impl BrokerSet {
                 Some("is registered with no nameserver, so clients would not find it: see its `namesrvAddr` and log")
             }
             Some(it) if it.is_unreachable && master.is_some_and(|it| !it.is_unreachable) => {
-                Some("accepts no connection from the leader at its address: see its `brokerIP1`, port and firewall")
+                Some("is not reachable at its address: see its log, `brokerIP1`, port and firewall")
             }
             Some(_) if self.drained.contains(&id) => Some("is drained: `mqadmin undrain` it first"),
             Some(_) => None,

@@ -200,6 +200,7 @@ pub fn decode_heartbeat(
         has_damage: it.has_damage == Some(true),
         is_full: it.is_full == Some(true),
         lacks_nameserver: it.lacks_nameserver == Some(true),
+        has_wrong_address: it.has_wrong_address == Some(true),
         min_offset: it.min_offset,
         zone: it.broker_zone.filter(|it| !it.is_empty()),
         is_learner: it.async_learner == Some(true),

@@ -175,6 +175,8 @@ header! {
         is_full: Option<bool> = "diskFull",
         /// Baton: true while no nameserver registers this replica.
         lacks_nameserver: Option<bool> = "noNameserver",
+        /// Baton: true if another broker answers at an address that this replica publishes.
+        has_wrong_address: Option<bool> = "wrongAddress",
         /// Baton: where this replica's log begins.
         min_offset: Option<i64> = "minOffset",
         /// Baton: `brokerZone` of this replica. Among equal replicas the controllers prefer one in another zone than

@@ -527,6 +527,14 @@
       sound: 'has_old_log || self.erased_epoch.is_none()'
       faulty: 'true'
 
+- name: ReplicaWithCopiedAddressIsElected
+  what: a replica with the brokerIP1 of another one becomes master, and no send succeeds
+  test: explained::a_replica_with_the_address_of_another_one_is_elected_last
+  edits:
+    - file: controller/src/liveness/reconcile.rs
+      sound: self.is_unreachable(now, it)
+      faulty: '!it.has_wrong_address && self.is_unreachable(now, it)'
+
 - name: HiddenReplicaIsElected
   what: a replica with a wrong namesrvAddr becomes master, and clients find none
   test: explained::a_replica_that_no_nameserver_registers_is_elected_last

@@ -182,6 +182,7 @@ impl SimulatedReplica {
             has_damage: None,
             is_full: None,
             lacks_nameserver: None,
+            has_wrong_address: None,
             min_offset: Some(0),
             broker_zone: None,
             async_learner: None,
