@@ -11,6 +11,7 @@ use proto::body::KvTable;
 use proto::code::request;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
@@ -18,6 +19,8 @@ use tracing::{error, info};
 /// Pause between two questions at one address. The other broker may start later, and a name may get a new address.
 const INTERVAL: Duration = Duration::from_secs(2);
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// The key of the address that nameservers and clients are told.
+const CLIENTS_KEY: &str = "brokerIP1";
 
 /// Who answers at an address.
 enum Responder {
@@ -38,7 +41,7 @@ pub(crate) async fn run(broker: Arc<Broker>, client: Client, stop: CancellationT
 /// Asks at each address until this process answers there. A wrong address stays wrong while the other broker is down.
 async fn check(broker: &Broker, client: &Client) {
     let second = broker.config.address_on_ha_host(broker.store_host.port()).filter(|it| *it != broker.address);
-    let mut unconfirmed = vec![("brokerIP1", broker.address.clone())];
+    let mut unconfirmed = vec![(CLIENTS_KEY, broker.address.clone())];
     unconfirmed.extend(second.map(|it| ("brokerIP2", it)));
     let mut wrong = BTreeSet::new();
     while !unconfirmed.is_empty() {
@@ -56,10 +59,13 @@ async fn check(broker: &Broker, client: &Client) {
                     }
                     unconfirmed.push((key, address));
                 }
-                Responder::Refusing if !wrong.contains(key) => {}
+                Responder::Refusing if !wrong.contains(key) => {
+                    info!(key, address, "this replica cannot check its address: access control there refuses it");
+                }
                 Responder::Refusing | Responder::Unknown => unconfirmed.push((key, address)),
             }
             broker.replication.report_wrong_address(!wrong.is_empty());
+            broker.is_address_taken.store(wrong.contains(CLIENTS_KEY), Ordering::Relaxed);
         }
         tokio::time::sleep(INTERVAL).await;
     }

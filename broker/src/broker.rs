@@ -119,6 +119,8 @@ pub struct Broker {
     pub metrics: Metrics,
     /// Whether a nameserver has registered this process. Until then no client finds it.
     pub announced: AtomicBool,
+    /// Whether another broker answers at [`Broker::address`].
+    pub is_address_taken: AtomicBool,
     /// The nameservers that have answered the last registration.
     pub reached_nameservers: Mutex<BTreeSet<String>>,
     /// Changes when the broker should register before the next period.
@@ -235,6 +237,7 @@ impl Broker {
             other_masters: OtherMasters::default(),
             timers: Timers::default(),
             announced: AtomicBool::new(false),
+            is_address_taken: AtomicBool::new(false),
             reached_nameservers: Mutex::default(),
             registration: watch::Sender::new(0),
             connections: Mutex::default(),

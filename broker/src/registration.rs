@@ -156,7 +156,8 @@ async fn keep_registered(broker: Arc<Broker>, client: Client, nameserver: String
         }
     }
     broker.reached_nameservers.lock().remove(&nameserver);
-    if registered {
+    // A nameserver unregisters by address, and would remove the broker that owns it.
+    if registered && !broker.is_address_taken.load(Ordering::Relaxed) {
         unregister(&broker, &client, &nameserver).await;
     }
 }
@@ -231,13 +232,15 @@ async fn register(
     Ok((Answer::Registered, connection))
 }
 
-/// The requests that register this replica; `None` while it has no role.
+/// The requests that register this replica; `None` without a role, and for a slave with another broker's address.
 fn registration(broker: &Broker) -> Option<Requests> {
     let id = {
         let role = broker.role.borrow();
         match role.role {
             Role::Unassigned => return None,
             Role::Master => MASTER_ID,
+            // A nameserver lists an address once. It would drop the owner of this one, which may be the master.
+            Role::Slave { .. } if broker.is_address_taken.load(Ordering::Relaxed) => return None,
             Role::Slave { .. } => role.broker_id,
         }
     };

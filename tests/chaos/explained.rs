@@ -116,6 +116,7 @@ fn a_replica_with_the_address_of_another_one_is_elected_last() {
     for broker in 0..3 {
         cluster.brokers[broker].start();
         wait_until("the replica is in sync", TIMEOUT, || cluster.wait_replicas().in_sync.len() > broker);
+        cluster.brokers[broker].process().wait_for_output("registered: clients find this broker", TIMEOUT);
     }
     cluster.create_topic("orders", 1);
     cluster.brokers[1].process().wait_for_output(OTHER_BROKER, TIMEOUT);
@@ -129,6 +130,18 @@ fn a_replica_with_the_address_of_another_one_is_elected_last() {
         wire::call(&owner.address, request, TIMEOUT).is_ok_and(|it| it.code == queries::OK)
     });
     assert!(!owner.process().output().contains(OTHER_BROKER));
+
+    // A restart of the nameserver makes both replicas register again, the owner first.
+    let owner = Some(owner.address.clone());
+    let routed = |cluster: &Cluster| queries::master_address(cluster.nameserver(), "orders", BROKER_SET);
+    cluster.brokers[1].pause();
+    cluster.nameservers[0].kill();
+    cluster.nameservers[0].start();
+    wait_until("clients find the master", TIMEOUT, || routed(&cluster) == owner);
+    cluster.brokers[1].resume();
+    cluster.brokers[1].process().wait_for_output("connection lost, registering again", TIMEOUT);
+    cluster.brokers[1].stop();
+    assert_eq!(routed(&cluster), owner);
 }
 
 #[test]

@@ -100,12 +100,12 @@ impl Config {
         }
     }
 
-    /// The clients' `port` on the host of `brokerIP2`. `None` without that key, or if it names a published port: other
+    /// The clients' `port` on the host of `brokerIP2`. `None` without that key, or behind a published port: other
     /// ports of that host may belong to other brokers.
     pub(crate) fn address_on_ha_host(&self, port: u16) -> Option<String> {
         let host = Host::parse(self.broker_ip2.as_deref()?)?;
         let clients = self.broker_ip1.as_deref().and_then(Host::parse);
-        let is_published = host.port.is_some() || clients.is_some_and(|it| it.name == host.name && it.port.is_some());
+        let is_published = host.port.is_some() || clients.is_some_and(|it| it.port.is_some());
         (!is_published).then(|| host.with_port(port))
     }
 

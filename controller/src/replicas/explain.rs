@@ -30,7 +30,7 @@ pub enum HealthState {
     Damaged,
     /// It is alive, but no nameserver registers it.
     NoNameserver,
-    /// It is alive, but the leader cannot connect to the address that it gives to clients.
+    /// It is alive, but the leader cannot connect to its address, or another broker answers there.
     Unreachable,
     /// It is alive, and must not become master (`asyncLearner`).
     Learner,

@@ -535,6 +535,14 @@
       sound: self.is_unreachable(now, it)
       faulty: '!it.has_wrong_address && self.is_unreachable(now, it)'
 
+- name: CopiedAddressRemovesMasterFromRoutes
+  what: a slave with the brokerIP1 of its master takes the master's place in the routes
+  test: explained::a_replica_with_the_address_of_another_one_is_elected_last
+  edits:
+    - file: broker/src/address_check.rs
+      sound: wrong.contains(CLIENTS_KEY)
+      faulty: 'false'
+
 - name: HiddenReplicaIsElected
   what: a replica with a wrong namesrvAddr becomes master, and clients find none
   test: explained::a_replica_that_no_nameserver_registers_is_elected_last
