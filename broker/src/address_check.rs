@@ -4,7 +4,9 @@
 //! the other broker accepts their connections. So the replica asks at its own addresses, and reports in its heartbeats.
 
 use crate::broker::Broker;
-use node::remoting::Client;
+use futures_util::future::join_all;
+use node::remoting::{CallError, Client};
+use parking_lot::Mutex;
 use proto::Command;
 use proto::acl::is_refusal;
 use proto::body::KvTable;
@@ -18,65 +20,82 @@ use tracing::{error, info};
 
 /// Pause between two questions at one address. The other broker may start later, and a name may get a new address.
 const INTERVAL: Duration = Duration::from_secs(2);
+/// Each refusal doubles the pause up to this one, because the refusing broker logs a warning.
+const LONGEST_INTERVAL: Duration = Duration::from_secs(86_400);
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// The key of the address that nameservers and clients are told.
-const CLIENTS_KEY: &str = "brokerIP1";
+const CLIENTS_KEY: Key = "brokerIP1";
+
+/// The configuration key that an address comes from.
+type Key = &'static str;
 
 /// Who answers at an address.
 enum Responder {
     ThisProcess,
     OtherBroker,
-    /// Access control refuses the question, and would log each further one.
+    /// TLS or access control refuses the question.
     Refusing,
     /// There is no usable answer. That proves nothing: a host behind NAT may not reach its own public address.
     Unknown,
 }
 
 pub(crate) async fn run(broker: Arc<Broker>, client: Client, stop: CancellationToken) {
-    if broker.config.has_controllers() {
-        stop.run_until_cancelled(check(&broker, &client)).await;
+    if !broker.config.has_controllers() {
+        return;
+    }
+    let second = broker.config.address_on_ha_host(broker.store_host.port()).filter(|it| *it != broker.address);
+    let addresses = [(CLIENTS_KEY, broker.address.clone())].into_iter().chain(second.map(|it| ("brokerIP2", it)));
+    let wrong = Mutex::default();
+    let checks = addresses.map(|(key, address)| check(&broker, &client, key, address, &wrong));
+    stop.run_until_cancelled(join_all(checks)).await;
+}
+
+/// Asks at one address until this process answers there. Its key stays in `wrong` while the other broker is down.
+async fn check(broker: &Broker, client: &Client, key: Key, address: String, wrong: &Mutex<BTreeSet<Key>>) {
+    let mut pause = INTERVAL;
+    loop {
+        match responder(broker, client, &address).await {
+            Responder::ThisProcess => break,
+            Responder::OtherBroker => {
+                if wrong.lock().insert(key) {
+                    let advice = format!("set `{key}` to an address of this host, and restart this broker");
+                    error!(address, advice, "another broker answers at this replica's address");
+                    report(broker, &wrong.lock());
+                }
+                pause = INTERVAL;
+            }
+            Responder::Refusing => pause = (pause * 2).min(LONGEST_INTERVAL),
+            Responder::Unknown => {}
+        }
+        tokio::time::sleep(pause).await;
+    }
+    if wrong.lock().remove(key) {
+        info!(key, address, "this replica's address leads to it now");
+        report(broker, &wrong.lock());
     }
 }
 
-/// Asks at each address until this process answers there. A wrong address stays wrong while the other broker is down.
-async fn check(broker: &Broker, client: &Client) {
-    let second = broker.config.address_on_ha_host(broker.store_host.port()).filter(|it| *it != broker.address);
-    let mut unconfirmed = vec![(CLIENTS_KEY, broker.address.clone())];
-    unconfirmed.extend(second.map(|it| ("brokerIP2", it)));
-    let mut wrong = BTreeSet::new();
-    while !unconfirmed.is_empty() {
-        for (key, address) in std::mem::take(&mut unconfirmed) {
-            match responder(broker, client, &address).await {
-                Responder::ThisProcess => {
-                    if wrong.remove(key) {
-                        info!(key, address, "this replica's address leads to it now");
-                    }
-                }
-                Responder::OtherBroker => {
-                    if wrong.insert(key) {
-                        let advice = format!("set `{key}` to an address of this host, and restart this broker");
-                        error!(address, advice, "another broker answers at this replica's address");
-                    }
-                    unconfirmed.push((key, address));
-                }
-                Responder::Refusing if !wrong.contains(key) => {
-                    info!(key, address, "this replica cannot check its address: access control there refuses it");
-                }
-                Responder::Refusing | Responder::Unknown => unconfirmed.push((key, address)),
-            }
-            broker.replication.report_wrong_address(!wrong.is_empty());
-            broker.is_address_taken.store(wrong.contains(CLIENTS_KEY), Ordering::Relaxed);
-        }
-        tokio::time::sleep(INTERVAL).await;
+/// Tells the heartbeats and the registration which keys are `wrong`.
+fn report(broker: &Broker, wrong: &BTreeSet<Key>) {
+    broker.replication.report_wrong_address(!wrong.is_empty());
+    let is_taken = wrong.contains(CLIENTS_KEY);
+    if broker.is_address_taken.swap(is_taken, Ordering::Relaxed) != is_taken {
+        broker.register_soon();
     }
 }
 
 /// Tells processes apart by `bootTimestamp` of GET_BROKER_RUNTIME_INFO (28), which RocketMQ's brokers answer, too.
 async fn responder(broker: &Broker, client: &Client, address: &str) -> Responder {
+    // Without this, a host that is down would look like a failed handshake.
+    if !matches!(tokio::time::timeout(TIMEOUT, node::resolver::connect(address)).await, Ok(Ok(_))) {
+        return Responder::Unknown;
+    }
     // An open connection would keep leading to a name's former address.
     let client = client.with_own_connections();
-    let Ok(answer) = client.call(address, Command::request(request::GET_BROKER_RUNTIME_INFO), TIMEOUT).await else {
-        return Responder::Unknown;
+    let answer = match client.call(address, Command::request(request::GET_BROKER_RUNTIME_INFO), TIMEOUT).await {
+        Ok(answer) => answer,
+        Err(CallError::Connect { .. }) => return Responder::Refusing,
+        Err(_) => return Responder::Unknown,
     };
     let figures: KvTable = proto::json::from_slice(&answer.body).unwrap_or_default();
     match figures.table.get("bootTimestamp") {

@@ -166,7 +166,8 @@ async fn keep_registered(broker: Arc<Broker>, client: Client, nameserver: String
 async fn report_to_controllers(broker: Arc<Broker>, stop: CancellationToken) {
     let mut failing_since = None;
     while stop.run_until_cancelled(tokio::time::sleep(RETRY)).await.is_some() {
-        if !broker.reached_nameservers.lock().is_empty() {
+        // A wrong address is reported as such. The nameservers are not its cause.
+        if !broker.reached_nameservers.lock().is_empty() || broker.is_address_taken.load(Ordering::Relaxed) {
             failing_since = None;
         } else if broker.role.borrow().role != Role::Unassigned {
             failing_since.get_or_insert_with(Instant::now);

@@ -110,6 +110,9 @@ fn readiness(broker: &Broker) -> Result<String, String> {
 /// A broker is ready only when a nameserver has registered it, because clients find it there. It stays ready if the
 /// nameservers fail later.
 fn found(broker: &Broker, role: String) -> Result<String, String> {
+    if broker.is_address_taken.load(Ordering::Relaxed) {
+        return Err(format!("{role}, but another broker answers at {}: correct `brokerIP1`", broker.address));
+    }
     let nameservers = broker.live().nameservers();
     if nameservers.is_empty() || broker.announced.load(Ordering::Acquire) {
         return Ok(role);

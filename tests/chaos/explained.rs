@@ -1,7 +1,7 @@
 //! What `mqadmin explain` and `mqadmin history` say after a failover, and of a replica that copies nothing.
 
 use baton_tests::cluster::BROKER_SET;
-use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, queries, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, http, queries, three_at_a_time, wait_for, wait_until, wire};
 
 #[test]
 fn mqadmin_explains_why_the_master_changed() {
@@ -123,6 +123,8 @@ fn a_replica_with_the_address_of_another_one_is_elected_last() {
     wait_until("the controllers know of it", TIMEOUT, || {
         cluster.mqadmin_says(&["explain", "-b", BROKER_SET]).contains("not reachable at its address")
     });
+    let (status, why) = http::get(&cluster.brokers[1].address, "/health/ready").expect("an answer");
+    assert!(status == 503 && why.contains("correct `brokerIP1`"), "{status}: {why}");
     cluster.brokers[0].kill();
     let owner = &mut cluster.brokers[2];
     wait_until("the owner of the address acknowledges", TIMEOUT, || {

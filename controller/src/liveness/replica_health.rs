@@ -41,7 +41,6 @@ impl Liveness {
             _ if status.is_learner && status.is_fresh(now, None) => HealthState::Learner,
             _ if status.is_electable(now) && status.is_full => HealthState::DiskFull,
             _ if status.is_electable(now) && status.has_damage => HealthState::Damaged,
-            _ if status.is_electable(now) && status.has_wrong_address => HealthState::Unreachable,
             _ if status.is_electable(now) && status.lacks_nameserver => HealthState::NoNameserver,
             _ if status.is_electable(now) => HealthState::Alive,
             _ if status.is_fresh(now, self.leading_since) => HealthState::Presumed,

@@ -539,8 +539,13 @@
   what: a slave with the brokerIP1 of its master takes the master's place in the routes
   test: explained::a_replica_with_the_address_of_another_one_is_elected_last
   edits:
-    - file: broker/src/address_check.rs
-      sound: wrong.contains(CLIENTS_KEY)
+    - file: broker/src/registration.rs
+      after: 'Role::Slave { .. } if '
+      sound: broker.is_address_taken.load(Ordering::Relaxed)
+      faulty: 'false'
+    - file: broker/src/registration.rs
+      after: if registered && !
+      sound: broker.is_address_taken.load(Ordering::Relaxed)
       faulty: 'false'
 
 - name: HiddenReplicaIsElected
