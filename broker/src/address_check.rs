@@ -21,7 +21,7 @@ use tracing::{error, info};
 /// Pause between two questions at one address. The other broker may start later, and a name may get a new address.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// Each refusal doubles the pause up to this one, because the refusing broker logs a warning.
-const LONGEST_INTERVAL: Duration = Duration::from_secs(86_400);
+const LONGEST_INTERVAL: Duration = Duration::from_secs(3_600);
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// The key of the address that nameservers and clients are told.
 const CLIENTS_KEY: Key = "brokerIP1";
@@ -35,6 +35,9 @@ enum Responder {
     OtherBroker,
     /// TLS or access control refuses the question.
     Refusing,
+    /// The name has no address. An earlier answer may have come from its former one, and Kubernetes publishes the new
+    /// one only when this replica is ready.
+    Unresolved,
     /// There is no usable answer. That proves nothing: a host behind NAT may not reach its own public address.
     Unknown,
 }
@@ -52,10 +55,17 @@ pub(crate) async fn run(broker: Arc<Broker>, client: Client, stop: CancellationT
 
 /// Asks at one address until this process answers there. Its key stays in `wrong` while the other broker is down.
 async fn check(broker: &Broker, client: &Client, key: Key, address: String, wrong: &Mutex<BTreeSet<Key>>) {
+    let clear = || {
+        if wrong.lock().remove(key) {
+            info!(key, address, "this replica's address no longer leads to another broker");
+            report(broker, &wrong.lock());
+        }
+    };
     let mut pause = INTERVAL;
     loop {
         match responder(broker, client, &address).await {
-            Responder::ThisProcess => break,
+            Responder::ThisProcess => return clear(),
+            Responder::Unresolved => clear(),
             Responder::OtherBroker => {
                 if wrong.lock().insert(key) {
                     let advice = format!("set `{key}` to an address of this host, and restart this broker");
@@ -68,10 +78,6 @@ async fn check(broker: &Broker, client: &Client, key: Key, address: String, wron
             Responder::Unknown => {}
         }
         tokio::time::sleep(pause).await;
-    }
-    if wrong.lock().remove(key) {
-        info!(key, address, "this replica's address leads to it now");
-        report(broker, &wrong.lock());
     }
 }
 
@@ -86,6 +92,9 @@ fn report(broker: &Broker, wrong: &BTreeSet<Key>) {
 
 /// Tells processes apart by `bootTimestamp` of GET_BROKER_RUNTIME_INFO (28), which RocketMQ's brokers answer, too.
 async fn responder(broker: &Broker, client: &Client, address: &str) -> Responder {
+    if node::resolver::resolve(address).await.is_err() {
+        return Responder::Unresolved;
+    }
     // Without this, a host that is down would look like a failed handshake.
     if !matches!(tokio::time::timeout(TIMEOUT, node::resolver::connect(address)).await, Ok(Ok(_))) {
         return Responder::Unknown;

@@ -25,6 +25,7 @@ use proto::topic::SELF_TEST_TOPIC;
 use proto::{Command, MASTER_ID, Millis};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -80,6 +81,9 @@ struct Nameserver {
 
 impl Nameserver {
     fn wanted(&mut self) -> WantedAlias {
+        if self.broker.is_address_taken.load(Ordering::Relaxed) {
+            return WantedAlias::Nothing;
+        }
         let (now, role) = (monotonic_ms(), self.broker.role.borrow());
         let is_cut_off = matches!(role.role, Role::Slave { .. }) && !self.broker.forward.reaches_master();
         self.cut_off_since = is_cut_off.then(|| self.cut_off_since.unwrap_or(now));
