@@ -41,7 +41,7 @@ programs test: BUILT := debug
 build bench: BUILT := release
 
 .PHONY: bench chaos fuzz failover model help build programs test interop-long lint demo up down sim mutants tools
-.PHONY: fast-try regressions on-linux lint-tools long-suites short-suites simulation-build simulation crates
+.PHONY: fast-try regressions on-linux lint-tools long-suites short-suites simulation-build crates-build simulation crates
 
 help:
 	@echo "make demo    build, run a cluster of 3 controllers and 3 brokers, kill its master under load, show what became of every message"
@@ -103,11 +103,15 @@ simulation-build:
 	@timeout 60 sh -c 'until [ "$$(grep -ls Finished "$(LOGS)"/*-suites.log | wc -l)" = 2 ]; do sleep 0.2; done' || true
 	@$(BESIDE) $(SIMULATE) --no-run >"$(LOGS)/simulation.log" 2>&1
 
-simulation: simulation-build
+crates-build: simulation-build
+	@$(BESIDE) $(TEST_CRATES) --no-run >"$(LOGS)/crates.log" 2>&1
+
+# The crates' tests and clippy often leave a core idle, so the simulation runs beside them.
+simulation: crates-build
 	@$(BESIDE) $(SIMULATE) --no-fail-fast >>"$(LOGS)/$@.log" 2>&1
 
-crates: simulation-build
-	@exec >"$(LOGS)/$@.log" 2>&1; $(BESIDE) $(TEST_CRATES) --no-run && MAKEFLAGS= $(TEST_CRATES) --no-fail-fast; \
+crates: crates-build
+	@exec >>"$(LOGS)/$@.log" 2>&1; MAKEFLAGS= $(TEST_CRATES) --no-fail-fast; \
 		status=$$?; $(BESIDE) $(CLIPPY) && exit $$status
 
 interop-long: programs
