@@ -3,7 +3,9 @@
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Node};
 use baton_tests::queries::Replicas;
 use baton_tests::recovery::Rest;
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, holds_within, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{
+    Cluster, ClusterSpec, Load, TIMEOUT, holds_within, queries, three_at_a_time, wait_for, wait_until, wire,
+};
 use proto::Command;
 use proto::code::{request, response};
 use std::time::{Duration, Instant};
@@ -383,6 +385,36 @@ fn a_broker_whose_file_names_two_groups_of_controllers_registers_with_one_at_mos
     cluster.controllers[0].kill();
     cluster.brokers[0].process().wait_for_output("no controller of `controllerAddr` leads", TIMEOUT);
     assert!(!knows_a_replica(&other));
+}
+
+/// The right group still counts that controller as its member, so the two lists overlap.
+#[test]
+fn brokers_ignore_a_controller_that_was_set_up_anew_with_itself_as_the_only_member() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 1, ..ClusterSpec::default() });
+    cluster.nameservers[0].start();
+    cluster.controllers[1..].iter_mut().for_each(Node::launch);
+    wait_for("a leader", TIMEOUT, || queries::leader_according_to(&cluster.controllers[1].address));
+    cluster.brokers[0].start();
+    cluster.wait_master();
+    let (wrong, right_file) = (cluster.controllers[0].address.clone(), std::fs::read(cluster.controllers[0].config()));
+    cluster.controllers[0].set_keys(&[&format!("controllerDLegerPeers=n0-{wrong}")]);
+    cluster.controllers[0].start();
+    cluster.brokers[0].process().wait_for_output("compare their `controllerDLegerPeers`", TIMEOUT);
+    cluster.controllers[1..].iter_mut().for_each(Node::kill);
+    cluster.brokers[0].process().wait_for_output("no controller of `controllerAddr` leads", TIMEOUT);
+    assert!(!knows_a_replica(&cluster));
+
+    // The cure of CONTROLLER.md.
+    cluster.controllers[1..].iter_mut().for_each(Node::launch);
+    unmount(&mut cluster.controllers[0]);
+    std::fs::write(cluster.controllers[0].config(), right_file.expect("readable")).expect("written");
+    cluster.controllers[0].start();
+    wait_until("it follows the right group", TIMEOUT, || {
+        let leaders = [&wrong, &cluster.controllers[1].address].map(|it| queries::leader_according_to(it));
+        leaders[0].is_some() && leaders[0] == leaders[1]
+    });
+    cluster.wait_whole();
 }
 
 #[test]

@@ -569,6 +569,14 @@
       sound: 'self.other_groups.lock().contains(&it.group)'
       faulty: 'false'
 
+- name: BrokerObeysMemberWithWrongList
+  what: a broker registers with a controller that was set up anew as a group of its own
+  test: lost_metadata::brokers_ignore_a_controller_that_was_set_up_anew_with_itself_as_the_only_member
+  edits:
+    - file: broker/ha/src/controllers/leader.rs
+      sound: self.group.has_other_members(group)
+      faulty: 'false'
+
 - name: SecretTravelsToSlaves
   what: the shared secret can be read on the network
   test: rpc::tests::access_control::the_users_travel_to_a_slave_without_the_shared_secret

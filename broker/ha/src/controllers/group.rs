@@ -3,6 +3,8 @@
 //! A replica that registered with both would report the epochs of each to the other. They would outbid each other
 //! without end. So a process ignores a group that it has seen beside its own.
 
+use std::collections::BTreeSet;
+
 /// A group, as one of its controllers describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Group {
@@ -24,14 +26,23 @@ impl Group {
         !self.shares_member(other) && !self.has(&other.address) && !other.has(&self.address)
     }
 
+    /// False if one of the two does not tell its members.
+    pub(super) fn has_other_members(&self, other: &Group) -> bool {
+        let [own, others] = [self, other].map(|it| it.members().collect::<BTreeSet<_>>());
+        !own.is_empty() && !others.is_empty() && own != others
+    }
+
     pub(super) fn shares_member(&self, other: &Group) -> bool {
         self.members().any(|own| other.members().any(|it| it == own))
     }
 
     /// The error for the operator.
     pub(super) fn conflict(&self, other: &Group) -> String {
-        let (own, other) = (&self.address, &other.address);
-        format!("{own} and {other} belong to different groups: name only one of them, and restart this broker")
+        let cure = match self.differs_from(other) {
+            true => "name only one of them, and restart this broker",
+            false => "compare their `controllerDLegerPeers`, and follow `Two groups` in docs/CONTROLLER.md",
+        };
+        format!("{} and {} belong to different groups: {cure}", self.address, other.address)
     }
 
     fn members(&self) -> impl Iterator<Item = &str> {

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tracing::{error, info};
 
-/// Time between two questions to the leader, and to the addresses that the own group does not name as members.
+/// Time between two questions to each controller.
 const WATCH_PERIOD: Duration = Duration::from_secs(2);
 
 /// What a controller says about its leader.
@@ -22,6 +22,19 @@ struct NamedLeader {
     /// Whether that controller leads itself.
     is_own_word: bool,
     group: Group,
+}
+
+impl NamedLeader {
+    /// Whether this controller leads other members than those of `group`.
+    fn leads_others_than(&self, group: &Group) -> bool {
+        self.is_own_word && self.group.has_other_members(group)
+    }
+
+    /// Whether two simultaneous answers come from different groups. Their lists may overlap: a member that is set up
+    /// anew with a wrong list founds a group of its own.
+    fn conflicts_with(&self, other: &NamedLeader) -> bool {
+        self.group.differs_from(&other.group) || (self.is_own_word && other.leads_others_than(&self.group))
+    }
 }
 
 impl Controllers {
@@ -55,7 +68,7 @@ impl Controllers {
                 (Ok(it), Some(own), _) if self.other_groups.lock().contains(&it.group) => {
                     wrong.insert(own.conflict(&it.group));
                 }
-                (Ok(it), None, Some(first)) if first.group.differs_from(&it.group) => {
+                (Ok(it), None, Some(first)) if first.conflicts_with(&it) => {
                     return Err(first.group.conflict(&it.group));
                 }
                 (Ok(it), ..) => found = found.filter(|it| it.is_own_word).or(Some(it)),
@@ -80,22 +93,29 @@ impl Controllers {
         loop {
             tokio::time::sleep(WATCH_PERIOD).await;
             self.learn_members().await;
-            let mut unknown = self.addresses.current();
-            unknown.retain(|address| self.group.lock().as_ref().is_some_and(|it| !it.has(address)));
-            let answers = join_all(unknown.iter().map(|it| self.who_leads(it))).await;
-            let mut others: Vec<Group> = answers.into_iter().flatten().map(|it| it.group).collect();
-            // A controller of the own group may have taken such an address.
-            let has_changed = |old: &Group| others.iter().any(|it| it.address == old.address && it != old);
-            self.other_groups.lock().retain(|it| unknown.contains(&it.address) && !has_changed(it));
-            let Some(leader) = self.leader.lock().clone().filter(|_| !others.is_empty()) else { continue };
-            let Ok(NamedLeader { group: own, .. }) = self.who_leads(&leader).await else { continue };
-            others.retain(|it| own.differs_from(it));
-            if let Some(new) = others.iter().find(|it| !self.other_groups.lock().contains(it)) {
-                error!(why = own.conflict(new), "`controllerAddr` leads to two groups; this broker ignores the second");
-            }
-            *self.other_groups.lock() = others;
-            *self.group.lock() = Some(own);
+            self.look_for_other_groups().await;
         }
+    }
+
+    async fn look_for_other_groups(&self) {
+        let Some(known) = self.group.lock().clone() else { return };
+        let mut asked = self.addresses.current();
+        asked.retain(|it| self.leader.lock().as_ref() != Some(it));
+        let answers = join_all(asked.iter().map(|it| self.who_leads(it))).await;
+        let mut answers: Vec<NamedLeader> = answers.into_iter().flatten().collect();
+        // A controller of the own group may have taken such an address.
+        let has_changed = |old: &Group| answers.iter().any(|it| it.group.address == old.address && it.group != *old);
+        self.other_groups.lock().retain(|it| asked.contains(&it.address) && !has_changed(it));
+        answers.retain(|it| !known.has(&it.group.address) || it.leads_others_than(&known));
+        let Some(leader) = self.leader.lock().clone().filter(|_| !answers.is_empty()) else { return };
+        let Ok(own) = self.who_leads(&leader).await else { return };
+        let others: Vec<Group> = answers.into_iter().filter(|it| own.conflicts_with(it)).map(|it| it.group).collect();
+        if let Some(new) = others.iter().find(|it| !self.other_groups.lock().contains(it)) {
+            let why = own.group.conflict(new);
+            error!(why, "`controllerAddr` leads to two groups; this broker ignores the second");
+        }
+        *self.other_groups.lock() = others;
+        *self.group.lock() = Some(own.group);
     }
 
     /// Asks the known leader for its members. When it dies, those that were added meanwhile may be the only ones left.
