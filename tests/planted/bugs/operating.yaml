@@ -566,6 +566,7 @@
   test: lost_metadata::a_broker_whose_file_names_two_groups_of_controllers_registers_with_one_at_most
   edits:
     - file: broker/ha/src/controllers/leader.rs
+      after: (Ok(it), Some(own), _)
       sound: 'self.other_groups.lock().contains(&it.group)'
       faulty: 'false'
 
@@ -573,8 +574,8 @@
   what: a broker registers with a controller that was set up anew as a group of its own
   test: lost_metadata::brokers_ignore_a_controller_that_was_set_up_anew_with_itself_as_the_only_member
   edits:
-    - file: broker/ha/src/controllers/leader.rs
-      sound: self.group.has_other_members(group)
+    - file: broker/ha/src/controllers/group.rs
+      sound: self.is_own_word && other.is_own_word
       faulty: 'false'
 
 - name: SecretTravelsToSlaves

@@ -1,6 +1,6 @@
 //! Finds the leader of the controllers.
 
-use super::group::Group;
+use super::group::{Group, NamedLeader};
 use super::{Controllers, FIND_TIMEOUT, RequestError};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
@@ -15,27 +15,6 @@ use tracing::{error, info};
 
 /// Time between two questions to each controller.
 const WATCH_PERIOD: Duration = Duration::from_secs(2);
-
-/// What a controller says about its leader.
-struct NamedLeader {
-    address: String,
-    /// Whether that controller leads itself.
-    is_own_word: bool,
-    group: Group,
-}
-
-impl NamedLeader {
-    /// Whether this controller leads other members than those of `group`.
-    fn leads_others_than(&self, group: &Group) -> bool {
-        self.is_own_word && self.group.has_other_members(group)
-    }
-
-    /// Whether two simultaneous answers come from different groups. Their lists may overlap: a member that is set up
-    /// anew with a wrong list founds a group of its own.
-    fn conflicts_with(&self, other: &NamedLeader) -> bool {
-        self.group.differs_from(&other.group) || (self.is_own_word && other.leads_others_than(&self.group))
-    }
-}
 
 impl Controllers {
     pub(super) fn forget(&self, address: &str) {
@@ -99,23 +78,23 @@ impl Controllers {
 
     async fn look_for_other_groups(&self) {
         let Some(known) = self.group.lock().clone() else { return };
-        let mut asked = self.addresses.current();
-        asked.retain(|it| self.leader.lock().as_ref() != Some(it));
+        let asked: Vec<String> = self.addresses.current().into_iter().chain(self.unlisted_leader()).collect();
         let answers = join_all(asked.iter().map(|it| self.who_leads(it))).await;
         let mut answers: Vec<NamedLeader> = answers.into_iter().flatten().collect();
-        // A controller of the own group may have taken such an address.
-        let has_changed = |old: &Group| answers.iter().any(|it| it.group.address == old.address && it.group != *old);
-        self.other_groups.lock().retain(|it| asked.contains(&it.address) && !has_changed(it));
-        answers.retain(|it| !known.has(&it.group.address) || it.leads_others_than(&known));
-        let Some(leader) = self.leader.lock().clone().filter(|_| !answers.is_empty()) else { return };
-        let Ok(own) = self.who_leads(&leader).await else { return };
-        let others: Vec<Group> = answers.into_iter().filter(|it| own.conflicts_with(it)).map(|it| it.group).collect();
-        if let Some(new) = others.iter().find(|it| !self.other_groups.lock().contains(it)) {
-            let why = own.group.conflict(new);
-            error!(why, "`controllerAddr` leads to two groups; this broker ignores the second");
+        // A search may have found a successor meanwhile.
+        if self.group.lock().as_ref() != Some(&known) {
+            return;
         }
-        *self.other_groups.lock() = others;
-        *self.group.lock() = Some(own.group);
+        self.other_groups.lock().retain(|it| asked.contains(&it.address) && it.stays_apart_from(&known, &answers));
+        answers.retain(|it| !self.other_groups.lock().contains(&it.group));
+        let Some(own) = known.leader_among(&answers) else { return };
+        for other in answers.iter().filter(|it| own.conflicts_with(it)) {
+            let why = own.group.conflict(&other.group);
+            error!(why, "`controllerAddr` leads to two groups; this broker ignores the second");
+            self.other_groups.lock().push(other.group.clone());
+            self.forget(&other.group.address);
+        }
+        *self.group.lock() = Some(own.group.clone());
     }
 
     /// Asks the known leader for its members. When it dies, those that were added meanwhile may be the only ones left.
