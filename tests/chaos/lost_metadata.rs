@@ -387,11 +387,18 @@ fn a_broker_whose_file_names_two_groups_of_controllers_registers_with_one_at_mos
     assert!(!knows_a_replica(&other));
 }
 
+/// If a busy host cost the right group its leader, a broker would take a second group for the successor.
+fn with_stable_leader(brokers: usize) -> ClusterSpec {
+    let mut spec = ClusterSpec { brokers, ..ClusterSpec::default() };
+    spec.controller_keys.push("electionTimeoutMills=1500".to_owned());
+    spec
+}
+
 /// The right group still counts that controller as its member, so the two lists overlap.
 #[test]
 fn brokers_ignore_a_controller_that_was_set_up_anew_with_itself_as_the_only_member() {
     let _turn = three_at_a_time();
-    let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 1, ..ClusterSpec::default() });
+    let mut cluster = Cluster::prepare(&with_stable_leader(1));
     cluster.nameservers[0].start();
     cluster.controllers[1..].iter_mut().for_each(Node::launch);
     wait_for("a leader", TIMEOUT, || queries::leader_according_to(&cluster.controllers[1].address));
@@ -415,6 +422,37 @@ fn brokers_ignore_a_controller_that_was_set_up_anew_with_itself_as_the_only_memb
         leaders[0].is_some() && leaders[0] == leaders[1]
     });
     cluster.wait_whole();
+}
+
+/// The wrong controller knows the set, so it answers heartbeats as a leader does. Its master has a newer epoch.
+#[test]
+fn a_replica_keeps_its_log_although_a_controller_with_a_wrong_list_has_elected_a_stale_one() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::start(with_stable_leader(2));
+    cluster.create_topic("orders", 1);
+    cluster.wait_whole();
+    let (master, wrong) = (cluster.wait_master(), cluster.controllers[0].address.clone());
+    cluster.brokers[1 - master].kill();
+    unmount(&mut cluster.controllers[0]);
+    let load = Load::start(cluster.nameserver(), "orders", 1);
+    load.wait_progress(20);
+    load.stop();
+
+    cluster.brokers[master].kill();
+    cluster.controllers[0].set_keys(&[&format!("controllerDLegerPeers=n0-{wrong}")]);
+    cluster.controllers[0].start();
+    cluster.brokers[1 - master].set_keys(&[&format!("controllerAddr={wrong}"), "namesrvAddr="]);
+    cluster.brokers[1 - master].launch();
+    wait_for("the stale replica is elected", TIMEOUT, || queries::replicas(&wrong, BROKER_SET));
+    // The new process finds the right group, and hears the wrong one before it compares them.
+    cluster.controllers[0].pause();
+    cluster.brokers[master].launch();
+    cluster.brokers[master].process().wait_for_output("found the controller leader", TIMEOUT);
+    cluster.controllers[0].resume();
+    cluster.brokers[master].process().wait_for_output("leads to two groups", TIMEOUT);
+    let set = wait_for("an answer", TIMEOUT, || queries::replicas(&wrong, BROKER_SET));
+    assert_eq!(set.addresses.len(), 1, "only the stale replica has registered there");
+    assert!(!cluster.brokers[master].process().output().contains("cut the log"));
 }
 
 #[test]

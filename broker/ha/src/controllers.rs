@@ -579,8 +579,8 @@ impl Controllers {
         let timeout = Duration::from_millis(self.config.heartbeat_timeout_ms);
         let answer = self.client.call(address, self.heartbeat_request(heartbeat), timeout).await.ok()?;
         let header: BrokerHeartbeatResponse = answer.header().ok()?;
-        let is_own = header.registered != Some(false) || self.group.lock().as_ref().is_some_and(|it| it.has(address));
-        if header.lease_mills.is_some() && is_own {
+        // A leader that does not know this process may lead another group. Only a search compares the groups.
+        if header.lease_mills.is_some() && header.registered != Some(false) {
             *self.leader.lock() = Some(address.to_owned());
         }
         Some(header)

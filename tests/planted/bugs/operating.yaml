@@ -578,6 +578,14 @@
       sound: self.is_own_word && other.is_own_word
       faulty: 'false'
 
+- name: HeartbeatLeadsIntoAnotherGroup
+  what: a replica registers with any leader that answers a heartbeat, and cuts its log
+  test: lost_metadata::a_replica_keeps_its_log_although_a_controller_with_a_wrong_list_has_elected_a_stale_one
+  edits:
+    - file: broker/ha/src/controllers.rs
+      sound: header.registered != Some(false)
+      faulty: 'true'
+
 - name: SecretTravelsToSlaves
   what: the shared secret can be read on the network
   test: rpc::tests::access_control::the_users_travel_to_a_slave_without_the_shared_secret

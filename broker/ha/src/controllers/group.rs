@@ -65,7 +65,7 @@ impl Group {
     }
 
     /// False if one of the two does not tell its members.
-    fn has_other_members(&self, other: &Group) -> bool {
+    pub(super) fn has_other_members(&self, other: &Group) -> bool {
         let [own, others] = [self, other].map(|it| it.members().collect::<BTreeSet<_>>());
         !own.is_empty() && !others.is_empty() && own != others
     }

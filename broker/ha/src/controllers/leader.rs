@@ -50,10 +50,12 @@ impl Controllers {
                 (Ok(it), None, Some(first)) if first.conflicts_with(&it) => {
                     return Err(first.group.conflict(&it.group));
                 }
+                (Ok(it), Some(own), _) if it.is_own_word && !own.has_other_members(&it.group) => found = Some(it),
                 (Ok(it), ..) => found = found.filter(|it| it.is_own_word).or(Some(it)),
             }
-            // The first search also waits for the addresses that may belong to another group.
-            let is_only_group = |it: &Group| own.is_some() || addresses.iter().all(|address| it.has(address));
+            // Unless the known group leads, also wait for the addresses that may belong to another one.
+            let is_known = |it: &Group| own.as_ref().is_some_and(|own| !own.has_other_members(it));
+            let is_only_group = |it: &Group| is_known(it) || addresses.iter().all(|address| it.has(address));
             if found.as_ref().is_some_and(|it| it.is_own_word && is_only_group(&it.group)) {
                 break;
             }
