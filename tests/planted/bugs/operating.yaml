@@ -566,7 +566,7 @@
   test: lost_metadata::a_broker_whose_file_names_two_groups_of_controllers_registers_with_one_at_most
   edits:
     - file: broker/ha/src/controllers/leader.rs
-      after: (Ok(it), Some(own), _)
+      after: drop(wrong.insert(why))
       sound: 'self.other_groups.lock().contains(&it.group)'
       faulty: 'false'
 
