@@ -120,12 +120,20 @@ fn a_replica_with_the_address_of_another_one_is_elected_last() {
     }
     cluster.create_topic("orders", 1);
     cluster.brokers[1].process().wait_for_output(OTHER_BROKER, TIMEOUT);
+    // The controller has tried the address before its owner ran. After a restart only the replica's report warns it.
+    cluster.controllers[0].kill();
+    cluster.controllers[0].start();
+    cluster.wait_replicas();
     wait_until("the controllers know of it", TIMEOUT, || {
-        cluster.mqadmin_says(&["explain", "-b", BROKER_SET]).contains("not reachable at its address")
+        let told = cluster.mqadmin_says(&["explain", "-b", BROKER_SET]);
+        ["1 is alive, in", "2 is alive but not reachable", "3 is alive, in"].iter().all(|it| told.contains(it))
     });
     let (status, why) = http::get(&cluster.brokers[1].address, "/health/ready").expect("an answer");
     assert!(status == 503 && why.contains("correct `brokerIP1`"), "{status}: {why}");
+    let before = cluster.wait_replicas();
     cluster.brokers[0].kill();
+    let after = cluster.wait_master_after(before.master_epoch);
+    assert_eq!((after.master_id, after.master_epoch), (3, before.master_epoch + 1), "the owner is elected at once");
     let owner = &mut cluster.brokers[2];
     wait_until("the owner of the address acknowledges", TIMEOUT, || {
         let request = queries::send_request("orders", 0, "after the failover".to_owned());

@@ -72,7 +72,8 @@ fn data_after_an_election_the_tail_that_nobody_confirmed_is_cut() {
 fn a_former_member_lacks_nothing_because_its_master_has_acknowledged_nothing_alone() {
     let trace = "pair; 3000 ms: kill a.slave for 3000 ms; 5000 ms: kill a.master for 4000 ms";
     let (_, without) = compare_under(1, trace, Mutant::AcksBelowMinimum);
-    assert_eq!(broken(&without), ["S13"]);
+    // A run ends at its first loss, which is that of a message or of a change to the tables.
+    assert!(matches!(broken(&without)[..], ["S3" | "S13"]), "{:?}", broken(&without));
 }
 
 // ---- failures that seeds have found
