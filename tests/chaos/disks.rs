@@ -71,6 +71,9 @@ fn a_slave_whose_disk_fails_leaves_the_set_and_returns_when_it_starts_anew() {
     cluster.brokers[slave].interposed().set_disk(Disk::Fails);
     wait_until("the set goes on without it", TIMEOUT, || cluster.replicas().is_some_and(|it| it.in_sync.len() == 2));
     load.wait_progress(50);
+    wait_until("it no longer counts as alive", TIMEOUT, || {
+        cluster.mqadmin_says(&["getSyncStateSet", "-b", BROKER_SET]).contains("alive=false")
+    });
     wait_explained_by_own_disk(&cluster, slave);
     cluster.brokers[slave].kill();
     cluster.brokers[slave].interposed().set_disk(Disk::Works);

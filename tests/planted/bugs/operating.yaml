@@ -586,6 +586,14 @@
       sound: header.registered != Some(false)
       faulty: 'true'
 
+- name: ExplainSkipsSlaveWithFailedDisk
+  what: explain names the cure for a slave's failed disk only during the first two seconds
+  test: disks::a_slave_whose_disk_fails_leaves_the_set_and_returns_when_it_starts_anew
+  edits:
+    - file: admin/src/mqadmin/commands/history.rs
+      sound: '!is_replaced(it)'
+      faulty: 'false'
+
 - name: SecretTravelsToSlaves
   what: the shared secret can be read on the network
   test: rpc::tests::access_control::the_users_travel_to_a_slave_without_the_shared_secret

@@ -64,16 +64,20 @@ async fn explain(context: &Context, given: &Given) -> anyhow::Result<()> {
     context.show(troubles(context, &leader, given.required("b")).await?)
 }
 
-/// Asks the live replicas outside the SyncStateSet why they copy nothing. The controllers do not know that.
+/// Asks the replicas outside the SyncStateSet why they copy nothing. The controllers do not know that.
 async fn troubles(context: &Context, leader: &str, broker_set: &str) -> anyhow::Result<String> {
     let sets = context.admin.sync_state_data(leader, &[broker_set.to_owned()]).await?.replicas_info_table;
-    let outside = sets.values().flat_map(|it| &it.not_in_sync_replicas).filter(|it| it.alive);
+    // A running replica with a failed disk does not count as alive. A replaced one may have lost its address.
+    let all = || sets.values().flat_map(|it| it.in_sync_replicas.iter().chain(&it.not_in_sync_replicas));
+    let is_replaced = |old: &ReplicaIdentity| all().any(|it| it.alive && it.broker_address == old.broker_address);
+    let outside = sets.values().flat_map(|it| &it.not_in_sync_replicas).filter(|it| it.alive || !is_replaced(it));
     let admin = context.admin.with_timeout(REPLICA_TIMEOUT);
     let ask = async |it: &ReplicaIdentity| {
         let (id, address) = (it.broker_id, &it.broker_address);
         match admin.ha_status(address).await.map(|it| it.ha_client_runtime_info.baton_trouble) {
             Ok(Some(trouble)) => format!("Broker {id} ({address}) says: {trouble}.\n"),
             Ok(None) => String::new(),
+            Err(_) if !it.alive => String::new(),
             Err(e) => format!("Broker {id} ({address}) does not say whether it copies, so see its log: {e}\n"),
         }
     };
