@@ -103,6 +103,29 @@ fn a_master_whose_id_another_process_has_taken_steps_down() {
     assert!(cluster.brokers[0].output().contains("the controllers refuse this replica"));
 }
 
+/// The second file has kept the `brokerIP1` of the first. So clients reach the old master, whichever of the two leads.
+#[test]
+fn a_master_steps_down_for_a_successor_with_its_own_address() {
+    let _turn = three_at_a_time();
+    let spec = ClusterSpec { brokers: 2, ..ClusterSpec::one_controller() };
+    let (mut cluster, held) = holding_back(&spec.controller_key("enableElectUncleanMaster=true"), 1);
+    cluster.create_topic("orders", 1);
+    let before = cluster.wait_whole();
+    cluster.brokers.extend(held);
+    cluster.brokers[1].set_keys(&[&format!("brokerIP1={}", before.master_address)]);
+    cluster.brokers[1].launch();
+    cluster.brokers[1].process().wait_for_output("another broker answers at this replica's address", TIMEOUT);
+    wait_until("both have registered", TIMEOUT, || cluster.wait_replicas().addresses.len() == 2);
+    cluster.brokers[0].pause();
+    assert_ne!(cluster.wait_master_after(before.master_epoch).master_id, before.master_id);
+    cluster.brokers[0].resume();
+    wait_until("the old master has left its role", TIMEOUT, || {
+        let answer = wire::call(&before.master_address, queries::send_request("orders", 0, "body"), TIMEOUT);
+        answer.is_ok_and(|it| it.code != queries::OK)
+    });
+    cluster.brokers[0].process().wait_for_output("is another process with this broker's address", TIMEOUT);
+}
+
 /// Both sets have a replica 2 on this host, and both are at epoch 1.
 #[test]
 fn a_master_refuses_the_slave_of_another_set() {

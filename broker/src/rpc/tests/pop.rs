@@ -368,6 +368,7 @@ async fn a_batch_of_acknowledgements_and_wrong_requests_get_rocketmqs_codes() {
         (response::TOPIC_NOT_EXIST, wrong(|it| it.topic = "none".into())),
         (response::MESSAGE_ILLEGAL, wrong(|it| it.queue_id = 99)),
         (response::NO_MESSAGE, wrong(|it| it.offset = 99)),
+        (response::NO_PERMISSION, wrong(|it| it.consumer_group = proto::topic::TRANSACTION_GROUP.into())),
         (response::SYSTEM_ERROR, wrong(|it| it.extra_info = "x".into())),
         (response::MESSAGE_ILLEGAL, wrong(|it| it.extra_info = it.extra_info.replace("broker-a", "broker-b"))),
     ] {
