@@ -290,9 +290,10 @@ impl Broker {
         self.is_master() || self.is_acting_master()
     }
 
-    /// Whether this replica delivers the messages that are due. A slave that has lost its progress would repeat them.
+    /// Whether this replica delivers the messages that are due. One that has lost its progress would repeat them.
     pub fn delivers_due_messages(&self) -> bool {
-        self.is_master() || (self.config.enable_remote_escape && self.is_acting_master() && self.check_tables().is_ok())
+        let is_in_charge = self.is_master() || (self.config.enable_remote_escape && self.is_acting_master());
+        is_in_charge && self.check_tables().is_ok()
     }
 
     /// How long a replica that delivers nothing waits before it checks that again. A change of its role ends the wait.

@@ -54,8 +54,7 @@ async fn finish(broker: &Arc<Broker>, topics: Vec<String>) -> Result<(), Deletio
     // Waits until all required replicas have the marks. Fails if this replica is not the master any more.
     let epoch = broker.change(Vec::new()).await?.version.master_epoch;
     let mut ended = Vec::new();
-    for (topic, removed_in) in marked {
-        let at_removal = broker.metadata.settings().topics.deleted_below().get(&topic).copied();
+    for (topic, (removed_in, at_removal)) in marked {
         let below = end_of_epoch(broker, removed_in).into_iter().chain(at_removal).min();
         let (store, name) = (broker.store.clone(), topic.clone());
         // The store may be busy for seconds. Another master may have created the topic again by then.
@@ -66,11 +65,12 @@ async fn finish(broker: &Arc<Broker>, topics: Vec<String>) -> Result<(), Deletio
     Ok(())
 }
 
-/// Those of the topics that are marked, each with the epoch of its mark.
-fn marked(broker: &Broker, topics: Vec<String>) -> BTreeMap<String, Epoch> {
+/// Those of the topics that are marked, each with the epoch of its mark. A light queue's mark also has the log's end.
+fn marked(broker: &Broker, topics: Vec<String>) -> BTreeMap<String, (Epoch, Option<Offset>)> {
     let settings = broker.metadata.settings();
-    let marks = settings.topics.being_deleted();
-    topics.into_iter().filter_map(|it| marks.get(&it).map(|epoch| (it, *epoch))).collect()
+    let (epochs, ends) = (settings.topics.being_deleted(), settings.topics.deleted_below());
+    let mark = |topic: &String| Some((*epochs.get(topic)?, ends.get(topic).copied()));
+    topics.into_iter().filter_map(|it| mark(&it).map(|mark| (it, mark))).collect()
 }
 
 /// Where the log's later epochs begin, or the log itself if that is later. `None` if there is no later epoch.

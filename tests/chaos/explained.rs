@@ -120,6 +120,24 @@ fn a_replica_with_the_address_of_another_one_is_elected_last() {
     }
     cluster.create_topic("orders", 1);
     cluster.brokers[1].process().wait_for_output(OTHER_BROKER, TIMEOUT);
+
+    // A restart of the nameserver makes both replicas register again, the owner first.
+    let is_owner_routed = |cluster: &Cluster| {
+        let route = queries::route(cluster.nameserver(), "orders", BROKER_SET).unwrap_or_default();
+        route.get(&3) == Some(&cluster.brokers[2].address)
+    };
+    cluster.brokers[1].pause();
+    cluster.nameservers[0].kill();
+    cluster.nameservers[0].start();
+    wait_until("clients find the owner", TIMEOUT, || is_owner_routed(&cluster));
+    cluster.brokers[1].resume();
+    cluster.brokers[1].process().wait_for_output("connection lost, registering again", TIMEOUT);
+    cluster.brokers[1].stop();
+    assert!(is_owner_routed(&cluster));
+    cluster.brokers[1].start();
+    cluster.brokers[1].process().wait_for_output("serving in this role", TIMEOUT);
+    wait_until("all replicas are in sync", TIMEOUT, || cluster.wait_replicas().in_sync.len() == 3);
+
     // The controller has tried the address before its owner ran. After a restart only the replica's report warns it.
     cluster.controllers[0].kill();
     cluster.controllers[0].start();
@@ -140,18 +158,6 @@ fn a_replica_with_the_address_of_another_one_is_elected_last() {
         wire::call(&owner.address, request, TIMEOUT).is_ok_and(|it| it.code == queries::OK)
     });
     assert!(!owner.process().output().contains(OTHER_BROKER));
-
-    // A restart of the nameserver makes both replicas register again, the owner first.
-    let owner = Some(owner.address.clone());
-    let routed = |cluster: &Cluster| queries::master_address(cluster.nameserver(), "orders", BROKER_SET);
-    cluster.brokers[1].pause();
-    cluster.nameservers[0].kill();
-    cluster.nameservers[0].start();
-    wait_until("clients find the master", TIMEOUT, || routed(&cluster) == owner);
-    cluster.brokers[1].resume();
-    cluster.brokers[1].process().wait_for_output("connection lost, registering again", TIMEOUT);
-    cluster.brokers[1].stop();
-    assert_eq!(routed(&cluster), owner);
 }
 
 #[test]

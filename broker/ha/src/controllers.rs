@@ -149,6 +149,11 @@ enum RequestError {
          follow `Choose the log that stays` in docs/RECOVERY.md"
     )]
     LogsNotCompared,
+    #[error(
+        "the master of this broker set is another process with this broker's address, {0}. This broker does not follow \
+         it. If both run, give each its own `brokerIP1`, and restart the one that you have changed"
+    )]
+    AddressTaken(String),
 }
 
 /// The warning about a request, or the search for a leader, that fails.
@@ -645,13 +650,15 @@ impl Controllers {
     }
 
     fn to_answer(&self, what: &'static str, view: Result<Option<BrokerSetView>, RequestError>) -> ControllerAnswer {
-        if view.is_ok() {
-            self.succeeded(what);
-        }
         match view {
-            Ok(Some(view)) if self.names_other_process(&view) => ControllerAnswer::Unregistered,
-            Ok(Some(view)) => ControllerAnswer::View(view),
-            Ok(None) => ControllerAnswer::Unregistered,
+            Ok(Some(view)) if self.names_other_process(&view) => {
+                self.failed(what, &RequestError::AddressTaken(self.config.broker_address.clone()));
+                ControllerAnswer::AddressTaken(view.epoch)
+            }
+            Ok(view) => {
+                self.succeeded(what);
+                view.map_or(ControllerAnswer::Unregistered, ControllerAnswer::View)
+            }
             Err(e) => {
                 self.failed(what, &e);
                 ControllerAnswer::Failed

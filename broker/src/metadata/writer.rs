@@ -220,7 +220,7 @@ impl MetadataWriter {
         self.owned.settings().topics.is_being_deleted(name).then(|| name.clone())
     }
 
-    /// Publishes the settings before it writes them. Only their version is new, so a failover does not wait for the
+    /// Publishes the settings before it writes them. Only their version is new, so the slaves need not wait for the
     /// file.
     fn become_master(
         &mut self,

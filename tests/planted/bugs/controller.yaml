@@ -536,7 +536,7 @@
       faulty: '!it.has_wrong_address && self.is_unreachable(now, it)'
 
 - name: CopiedAddressRemovesMasterFromRoutes
-  what: a slave with the brokerIP1 of its master takes the master's place in the routes
+  what: a slave with the brokerIP1 of another replica takes that one's place in the routes
   test: explained::a_replica_with_the_address_of_another_one_is_elected_last
   edits:
     - file: broker/src/registration.rs

@@ -324,6 +324,15 @@
       sound: 'self.stage != Stage::Unassigned'
       faulty: 'false'
 
+- name: MasterOutlivesSuccessorAtItsAddress
+  what: a replaced master goes on acknowledging, because its successor has the same brokerIP1 (S2)
+  test: role_switch::a_master_steps_down_for_a_successor_with_its_own_address
+  edits:
+    - file: broker/ha/src/replica/role.rs
+      after: ControllerAnswer::AddressTaken(epoch) if
+      sound: epoch > self.promise.epoch
+      faulty: epoch < 0
+
 - name: SlowJavaMasterCutsAConfirmedEpoch
   what: a slave takes a slow RocketMQ master's last epoch for an empty one, and cuts it (S9)
   test: replica::slave::tests::a_java_master_has_long_to_begin_its_epoch_before_confirmed_messages_are_cut

@@ -549,3 +549,11 @@
     - file: broker/src/retention.rs
       sound: expired.contains(queue)
       faulty: 'false'
+
+- name: ReceiptMovesBrokersProgress
+  what: a client acknowledges for the broker's own group, and a new master skips an open transaction
+  test: rpc::tests::pop::a_batch_of_acknowledgements_and_wrong_requests_get_rocketmqs_codes
+  edits:
+    - file: broker/src/rpc/pop/receipts.rs
+      sound: is_brokers_group(group)
+      faulty: 'false'

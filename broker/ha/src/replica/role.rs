@@ -90,6 +90,8 @@ pub enum ControllerAnswer {
     Unregistered,
     /// The controller refuses to register this process: its id is another's or retired, or its set has another history.
     Refused,
+    /// The master of this epoch is another process at this one's address. This one can neither lead nor follow (S2).
+    AddressTaken(Epoch),
     /// There is no answer, or an error, for example because no replica could be elected.
     Failed,
 }
@@ -345,7 +347,12 @@ impl RoleMachine {
                 }
                 self.after_answer(now, ask, out);
             }
-            ControllerAnswer::Unregistered => {
+            // A replaced master would go on acknowledging, because clients reach it at its successor's address.
+            ControllerAnswer::AddressTaken(epoch) if epoch > self.promise.epoch => {
+                self.leave(out);
+                self.retry(now);
+            }
+            ControllerAnswer::Unregistered | ControllerAnswer::AddressTaken(_) => {
                 self.registered = false;
                 self.answered = None;
                 self.retry(now);

@@ -14,6 +14,7 @@ use proto::body::{BatchAck, BatchAckRequest};
 use proto::code::response;
 use proto::header::{AckMessageRequest, ChangeInvisibleTimeRequest, ChangeInvisibleTimeResponse};
 use proto::pop::{ORDER_REVIVE_QUEUE, ReceiptHandle, marked_topic};
+use proto::topic::is_brokers_group;
 use proto::{Command, light_queue};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -203,6 +204,9 @@ fn popped_from(
 fn queue(broker: &Broker, topic: &str, group: &str, queue_id: i32) -> Result<GroupQueue, Command> {
     if group.len() > proto::topic::MAX_RETRY_TOPIC {
         return Err(refuse(response::INVALID_PARAMETER, format!("no group has a name of {} bytes", group.len())));
+    }
+    if is_brokers_group(group) {
+        return Err(refuse(response::NO_PERMISSION, format!("the offsets of {group} are the broker's own progress")));
     }
     let settings = broker.metadata.settings();
     let (name, config) = settings.topics.entry(topic).ok_or_else(|| topic_missing(topic))?;

@@ -34,6 +34,8 @@ enum Step {
     Unregistered,
     /// The controllers refuse the registration.
     Refused,
+    /// A poll's answer: the master of this epoch is another process at this one's address.
+    AddressTaken(Epoch),
     /// A poll's answer, whose master has another address than usual.
     PolledElsewhere(Seen),
     /// The answer to a heartbeat says that another process is registered for this replica.
@@ -122,6 +124,9 @@ impl goldenscript::Runner for Stage {
             ),
             Step::Unregistered => Input::Answered(ControllerRequest::Poll, ControllerAnswer::Unregistered),
             Step::Refused => Input::Answered(ControllerRequest::Register, ControllerAnswer::Refused),
+            Step::AddressTaken(epoch) => {
+                Input::Answered(ControllerRequest::Poll, ControllerAnswer::AddressTaken(*epoch))
+            }
             Step::PolledElsewhere(Seen(view)) => {
                 let master = view.master.clone().map(|it| MasterAddress { address: "elsewhere".into(), ..it });
                 answered(ControllerRequest::Poll, &Seen(BrokerSetView { master, ..view.clone() }))
