@@ -149,11 +149,11 @@ fn a_controller_killed_again_and_again_loses_no_acknowledged_command() {
     for round in 0..12 {
         commands.wait_progress(30);
         if round % 3 == 2 {
-            // Usually the controller that was just started does not lead.
-            let (leader, name) = (cluster.wait_leader(), &cluster.controllers[victim].name);
-            if leader != victim {
-                cluster.mqadmin_says(&["transferLeadership", "-i", name.trim_start_matches("controller-")]);
-            }
+            // A transfer fails if its target needs a snapshot, and installs it too slowly.
+            let id = cluster.controllers[victim].name.trim_start_matches("controller-");
+            wait_until("the victim leads", 2 * TIMEOUT, || {
+                cluster.wait_leader() == victim || cluster.mqadmin(&["transferLeadership", "-i", id]).status.success()
+            });
         }
         cluster.controllers[victim].kill();
         commands.wait_progress(60);
