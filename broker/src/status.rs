@@ -84,7 +84,7 @@ pub fn router(broker: Arc<Broker>) -> Router {
     let status = move || async move { statuses.get(async move { task::blocking(text).await }).await };
     let metrics =
         move || async move { figures.get(async move { task::blocking(move || page::answer(&counted)).await }).await };
-    node::health::router(move || readiness(&ready).and_then(|it| found(&ready, it)))
+    node::health::router(move || own_address(&ready).and(readiness(&ready)).and_then(|it| found(&ready, it)))
         .merge(node::health::role("/role/master", move || has_role(&master, "master")))
         .merge(node::health::role("/role/slave", move || has_role(&slave, "slave")))
         .merge(Router::new().route("/status.json", get(status)).route("/metrics", get(metrics)))
@@ -107,12 +107,17 @@ fn readiness(broker: &Broker) -> Result<String, String> {
     }
 }
 
+/// Comes before the role, because a replica with its master's address never gets one.
+fn own_address(broker: &Broker) -> Result<(), String> {
+    match broker.is_address_taken.load(Ordering::Relaxed) {
+        true => Err(format!("another broker has answered at {}: correct `brokerIP1`", broker.address)),
+        false => Ok(()),
+    }
+}
+
 /// A broker is ready only when a nameserver has registered it, because clients find it there. It stays ready if the
 /// nameservers fail later.
 fn found(broker: &Broker, role: String) -> Result<String, String> {
-    if broker.is_address_taken.load(Ordering::Relaxed) {
-        return Err(format!("{role}, but another broker answers at {}: correct `brokerIP1`", broker.address));
-    }
     let nameservers = broker.live().nameservers();
     if nameservers.is_empty() || broker.announced.load(Ordering::Acquire) {
         return Ok(role);

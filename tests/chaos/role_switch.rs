@@ -2,7 +2,7 @@
 //! has disabled these tests.
 
 use baton_tests::cluster::{Cluster, ClusterSpec, ControllerForm, Node};
-use baton_tests::{Load, SECOND, TIMEOUT, logs, queries, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Load, SECOND, TIMEOUT, http, logs, queries, three_at_a_time, wait_for, wait_until, wire};
 use std::path::Path;
 use std::process::Command;
 
@@ -115,7 +115,11 @@ fn a_master_steps_down_for_a_successor_with_its_own_address() {
     cluster.brokers[1].set_keys(&[&format!("brokerIP1={}", before.master_address)]);
     cluster.brokers[1].launch();
     cluster.brokers[1].process().wait_for_output("another broker answers at this replica's address", TIMEOUT);
-    wait_until("both have registered", TIMEOUT, || cluster.wait_replicas().addresses.len() == 2);
+    wait_until("`explain` names the key", TIMEOUT, || {
+        cluster.mqadmin_says(&["explain", "-b", "broker-a"]).contains("Broker 2 has the address of broker 1")
+    });
+    let (status, why) = http::get(&cluster.brokers[1].address, "/health/ready").expect("an answer");
+    assert!(status == 503 && why.contains("correct `brokerIP1`"), "{status}: {why}");
     cluster.brokers[0].pause();
     assert_ne!(cluster.wait_master_after(before.master_epoch).master_id, before.master_id);
     cluster.brokers[0].resume();

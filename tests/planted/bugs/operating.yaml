@@ -591,8 +591,8 @@
   test: disks::a_slave_whose_disk_fails_leaves_the_set_and_returns_when_it_starts_anew
   edits:
     - file: admin/src/mqadmin/commands/history.rs
-      sound: '!is_replaced(it)'
-      faulty: 'false'
+      sound: alive_at(address)
+      faulty: alive_at(address).or(Some(0))
 
 - name: SecretTravelsToSlaves
   what: the shared secret can be read on the network

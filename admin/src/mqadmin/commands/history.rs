@@ -67,13 +67,19 @@ async fn explain(context: &Context, given: &Given) -> anyhow::Result<()> {
 /// Asks the replicas outside the SyncStateSet why they copy nothing. The controllers do not know that.
 async fn troubles(context: &Context, leader: &str, broker_set: &str) -> anyhow::Result<String> {
     let sets = context.admin.sync_state_data(leader, &[broker_set.to_owned()]).await?.replicas_info_table;
-    // A running replica with a failed disk does not count as alive. A replaced one may have lost its address.
     let all = || sets.values().flat_map(|it| it.in_sync_replicas.iter().chain(&it.not_in_sync_replicas));
-    let is_replaced = |old: &ReplicaIdentity| all().any(|it| it.alive && it.broker_address == old.broker_address);
-    let outside = sets.values().flat_map(|it| &it.not_in_sync_replicas).filter(|it| it.alive || !is_replaced(it));
+    let alive_at = |address: &str| all().find(|it| it.alive && it.broker_address == address).map(|it| it.broker_id);
+    // A running replica with a failed disk does not count as alive, so all are asked.
+    let outside = sets.values().flat_map(|it| &it.not_in_sync_replicas);
     let admin = context.admin.with_timeout(REPLICA_TIMEOUT);
     let ask = async |it: &ReplicaIdentity| {
         let (id, address) = (it.broker_id, &it.broker_address);
+        if let Some(owner) = alive_at(address).filter(|_| !it.alive) {
+            return format!(
+                "Broker {id} has the address of broker {owner}, {address}. If it is a second process, give each its \
+                 own `brokerIP1`. If broker {owner} has replaced it, remove it with `mqadmin removeBroker`.\n"
+            );
+        }
         match admin.ha_status(address).await.map(|it| it.ha_client_runtime_info.baton_trouble) {
             Ok(Some(trouble)) => format!("Broker {id} ({address}) says: {trouble}.\n"),
             Ok(None) => String::new(),
