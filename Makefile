@@ -4,15 +4,21 @@ SHELL := /bin/sh
 TARGET := $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 # Overrides a folder in cargo's configuration, because the recipes run programs from TARGET.
 export CARGO_TARGET_DIR := $(TARGET)
-# The programs that `make test`, `make demo` and `make up` run. They share one build, so a newcomer compiles only once.
+# The programs that `make test`, `make demo` and `make up` run.
 DEBUG := $(TARGET)/debug
 # The folder of the cluster that `make up` starts and `make down` stops.
 DIR ?= $(TARGET)/quick-start
 # What `make demo` and `make up` start: `controllers` and brokers, or the brokers of a `dledger` group.
 FORM ?= controllers
 CLIPPY := cargo clippy --workspace --all-targets -- -D warnings
-TEST_CRATES := cargo test --workspace --exclude baton-sim --exclude baton-tests
-SIMULATE := cargo test -p baton-sim --config tests/sim/optimized.toml
+# The crates that the simulation and the servers of `make test` share in an optimized build.
+CORE := $(filter-out baton-sim,$(shell awk '/opt-level =/ { print $$1 }' tests/optimized.toml))
+# Their own tests are not optimized, because that would take minutes. Without the simulation's feature of tokio, cargo
+# would compile all that uses tokio a second time.
+TEST_CORE := cargo test $(CORE:%=-p %) --features tokio/test-util
+# Each command names all other packages. Otherwise their features would differ, and cargo would optimize CORE again.
+OTHERS := --config tests/optimized.toml --workspace $(CORE:%=--exclude %)
+TEST_OTHERS := cargo test $(OTHERS)
 # The test programs of the package baton-tests.
 LONG_SUITES := chaos interop
 SHORT_SUITES := $(filter-out $(LONG_SUITES),$(shell awk -F'"' '/^\[\[test/ { getline; print $$2 }' tests/Cargo.toml))
@@ -37,11 +43,11 @@ endif
 
 # What `tools` prepares: the programs in a folder of TARGET, or something else.
 BUILT := other
-programs test: BUILT := debug
+programs: BUILT := debug
 build bench: BUILT := release
 
 .PHONY: bench chaos fuzz failover model help build programs test interop-long lint demo up down sim mutants tools
-.PHONY: fast-try regressions on-linux lint-tools long-suites short-suites simulation-build crates-build simulation crates
+.PHONY: fast-try regressions on-linux lint-tools long-suites short-suites others-build core-build simulation crates
 
 help:
 	@echo "make demo    build, run a cluster of 3 controllers and 3 brokers, kill its master under load, show what became of every message"
@@ -79,7 +85,7 @@ programs: tools
 # The long suites mostly wait. So everything else is built and run beside them, and prints its lines at the end.
 test: on-linux lint-tools
 	cargo fmt --all --check
-	cargo build -p baton -p baton-controller -p baton-preload -p baton-tests --lib --bins --tests
+	cargo build $(OTHERS) --lib --bin 'mq*' $(addprefix --test ,$(LONG_SUITES) $(SHORT_SUITES))
 	@rm -rf "$(LOGS)" && mkdir "$(LOGS)" && echo "Only the long suites print here at once. The others write to $(LOGS)."
 	@$(MAKE) --no-print-directory -j4 -k long-suites short-suites simulation crates; status=$$?; \
 		(cd "$(LOGS)" && cat simulation.log short-suites.log crates.log); \
@@ -91,28 +97,30 @@ long-suites short-suites crates: export RUST_TEST_THREADS = $(shell echo $$(( $$
 # Without MAKEFLAGS, cargo does not take the jobs of make for its own limit.
 long-suites:
 	MAKEFLAGS= bash -o pipefail -c \
-		'cargo test -p baton-tests $(LONG_SUITES:%=--test %) --no-fail-fast 2>&1 | tee "$(LOGS)/$@.log"'
+		'$(TEST_OTHERS) $(LONG_SUITES:%=--test %) --no-fail-fast 2>&1 | tee "$(LOGS)/$@.log"'
 
 short-suites:
-	@MAKEFLAGS= BATON_FUZZ_MINUTES=0.05 cargo test -p baton-tests --lib $(SHORT_SUITES:%=--test %) --no-fail-fast \
-		>"$(LOGS)/$@.log" 2>&1
+	@MAKEFLAGS= BATON_FUZZ_MINUTES=0.05 $(TEST_OTHERS) $(SHORT_SUITES:%=--test %) --no-fail-fast >"$(LOGS)/$@.log" 2>&1
 
 # Cargo holds its lock for minutes here. The suites need it for a second, so they go first.
 # The wait checks nothing: if it times out, the run is only slower.
-simulation-build:
+others-build:
 	@timeout 60 sh -c 'until [ "$$(grep -ls Finished "$(LOGS)"/*-suites.log | wc -l)" = 2 ]; do sleep 0.2; done' || true
-	@$(BESIDE) $(SIMULATE) --no-run >"$(LOGS)/simulation.log" 2>&1
+	@$(BESIDE) $(TEST_OTHERS) --lib --bins --test sim --test model --no-run >"$(LOGS)/simulation.log" 2>&1
 
-crates-build: simulation-build
-	@$(BESIDE) $(TEST_CRATES) --no-run >"$(LOGS)/crates.log" 2>&1
+core-build: others-build
+	@$(BESIDE) $(TEST_CORE) --no-run >"$(LOGS)/crates.log" 2>&1
 
 # The crates' tests and clippy often leave a core idle, so the simulation runs beside them.
-simulation: crates-build
-	@$(BESIDE) $(SIMULATE) --no-fail-fast >>"$(LOGS)/$@.log" 2>&1
+simulation: core-build
+	@$(BESIDE) $(TEST_OTHERS) --test sim --test model --no-fail-fast >>"$(LOGS)/$@.log" 2>&1
 
-crates: crates-build
-	@exec >>"$(LOGS)/$@.log" 2>&1; MAKEFLAGS= $(TEST_CRATES) --no-fail-fast; \
-		status=$$?; $(BESIDE) $(CLIPPY) && exit $$status
+crates: core-build
+	@exec >>"$(LOGS)/$@.log" 2>&1; status=0; \
+		MAKEFLAGS= $(TEST_CORE) --no-fail-fast || status=$$?; \
+		MAKEFLAGS= $(TEST_OTHERS) --lib --bins --no-fail-fast || status=$$?; \
+		MAKEFLAGS= $(TEST_OTHERS) --doc --exclude baton-preload || status=$$?; \
+		$(BESIDE) $(CLIPPY) && exit $$status
 
 interop-long: programs
 	cargo test -p baton-tests --test interop -- --ignored --skip failover_figures --nocapture
@@ -146,23 +154,23 @@ fuzz: tools
 
 # Takes minutes. `make test` checks only the smaller bounds.
 model: tools
-	BATON_MODEL_DEEP=1 $(SIMULATE) --test model -- --nocapture
+	BATON_MODEL_DEEP=1 $(TEST_OTHERS) --test model -- --nocapture
 
 # A seed takes one to two seconds of one core. For a seed that breaks a rule it prints every event.
 sim: tools
 ifdef SCHEDULE
 	@BATON_SIM_SCHEDULE="$$SCHEDULE" BATON_SIM_MUTANT=$(MUTANT) \
-		$(SIMULATE) --test sim test_one_schedule -- --nocapture
+		$(TEST_OTHERS) --test sim test_one_schedule -- --nocapture
 else
 	BATON_SIM_SEEDS=$(or $(SEEDS),1000) BATON_SIM_SEED=$(or $(SEED),1) \
-		$(SIMULATE) --test sim no_seed -- --nocapture
+		$(TEST_OTHERS) --test sim no_seed -- --nocapture
 endif
 
 # Prints the table even if a bug was missed, because then it is needed most.
 mutants: tools
 	@table="$$(mkdir -p "$(TARGET)" && cd "$(TARGET)" && pwd)/mutants.txt"; rm -f "$$table"; \
 		BATON_SIM_MUTANT_SEEDS=$(or $(SEEDS),1000) BATON_SIM_SEED=$(or $(SEED),1) BATON_SIM_MUTANT=$(MUTANT) \
-		BATON_SIM_TABLE="$$table" $(SIMULATE) --test sim planted -- --nocapture >&2; \
+		BATON_SIM_TABLE="$$table" $(TEST_OTHERS) --test sim planted -- --nocapture >&2; \
 		status=$$?; [ ! -f "$$table" ] || cat "$$table"; exit $$status
 
 regressions: tools

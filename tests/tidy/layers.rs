@@ -3,6 +3,7 @@
 
 use crate::{assert_none, files, name, read, root};
 use std::collections::BTreeMap;
+use std::path::Path;
 
 /// The crates of this workspace that each crate may use, in its tests as well.
 const MAY_USE: [(&str, &[&str]); 19] = [
@@ -152,4 +153,18 @@ fn pure_files_touch_no_outside_world() {
         }
     }
     assert_none(findings);
+}
+
+/// Of the other crates, `make test` runs only the unit tests and the test programs that the Makefile names.
+#[test]
+fn only_optimized_crates_have_a_folder_of_test_programs() {
+    let optimized = read(&root().join("tests/optimized.toml"));
+    let is_optimized = |manifest: &Path| {
+        let text = read(manifest);
+        let package = text.lines().find_map(|it| it.strip_prefix("name = ")).map(|it| it.trim_matches('"'));
+        package.is_none_or(|it| optimized.contains(&format!("\n{it} = ")))
+    };
+    let manifests = files(root(), "Cargo.toml").into_iter().filter(|it| !is_optimized(it));
+    let unreached = manifests.map(|it| it.with_file_name("tests")).filter(|it| it.exists());
+    assert_none(unreached.map(|it| format!("{}: `make test` does not run it; use unit tests", name(&it))).collect());
 }
