@@ -125,6 +125,8 @@ pub struct Broker {
     pub reached_nameservers: Mutex<BTreeSet<String>>,
     /// Changes when the broker should register before the next period.
     pub registration: watch::Sender<u64>,
+    /// Has a receiver for each open connection that has sent through the failover alias at this slave.
+    pub alias_users: watch::Sender<()>,
     connections: Mutex<BTreeMap<ConnectionId, Arc<Connection>>>,
     /// The connections over which slaves copy this master's settings.
     slaves: Mutex<BTreeMap<BrokerId, Arc<Connection>>>,
@@ -143,6 +145,8 @@ pub struct Broker {
     members: Mutex<Members>,
     /// Where the log ended when this process began.
     opened_at: Offset,
+    /// `namesrvAddr`, which an operator may change while the broker runs.
+    pub namesrv_addr: watch::Sender<Option<String>>,
     /// Why this process cannot go on; `None` while it can.
     pub failed: watch::Sender<Option<&'static str>>,
     /// Set as soon as the process is told to end, so that load balancers look elsewhere. It still serves.
@@ -204,6 +208,7 @@ impl Broker {
             metrics: Metrics::new(&config.broker_cluster_name, &config.broker_name),
             delay_levels: config.delay_levels(),
             live: ArcSwap::from_pointee(config.clone()),
+            namesrv_addr: watch::Sender::new(config.namesrv_addr.clone()),
             configuring: tokio::sync::Mutex::default(),
             deleting: tokio::sync::Mutex::default(),
             config,
@@ -240,6 +245,7 @@ impl Broker {
             is_address_taken: AtomicBool::new(false),
             reached_nameservers: Mutex::default(),
             registration: watch::Sender::new(0),
+            alias_users: watch::Sender::new(()),
             connections: Mutex::default(),
             slaves: Mutex::default(),
             promoted_at: AtomicI64::new(0),

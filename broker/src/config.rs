@@ -54,6 +54,9 @@ pub struct Config {
     /// Where each key was given; not a key. Refusals name these lines.
     #[serde(skip)]
     pub origins: node::properties::Origins,
+    /// What `updateBrokerConfig` has saved for the next start; not a key.
+    #[serde(skip)]
+    pub saved: std::collections::BTreeMap<String, String>,
 
     // # Names and addresses
     /// The broker registers as a member of this cluster.
@@ -104,9 +107,12 @@ pub struct Config {
     /// zone. Clients with `ROCKETMQ_ZONE_MODE=true` see only the sets of their zone: for them, give all replicas of a
     /// set the same one. Default: the environment's `ROCKETMQ_ZONE`.
     pub broker_zone: Option<String>,
-    /// A slave also registers as a write-only broker, so that producers find a live replica when the master dies
-    /// (FAILOVER.md).
+    /// The set also registers as a write-only broker at a slave's address, so that producers find a live replica when
+    /// the master dies. Applications see one more queue (FAILOVER.md).
     pub enable_failover_alias: bool,
+    /// A slave that is told to stop goes on for this long while producers that have used its alias are connected. They
+    /// read their routes every 30 s. Unit: ms.
+    pub failover_alias_drain_millis: u64,
     /// The broker asks the controllers who is master at this interval, in case a notification was lost. Unit: ms.
     pub sync_broker_metadata_period: u64,
 
@@ -214,7 +220,8 @@ pub struct Config {
     pub auto_create_topic_enable: bool,
     /// An automatically created topic has at most this many queues.
     pub default_topic_queue_nums: i32,
-    /// The broker refuses messages with a larger body. Unit: bytes.
+    /// The broker refuses messages with a larger body. More than 16711680 counts as that, because a request has at
+    /// most 16 MiB. Unit: bytes.
     pub max_message_size: usize,
     /// Which requests of clients the broker serves. Producers stop only when they refresh their routes.
     pub broker_permission: i32,
@@ -402,6 +409,7 @@ impl Default for Config {
         Config {
             file: None,
             origins: node::properties::Origins::new(),
+            saved: Default::default(),
             broker_cluster_name: "DefaultCluster".into(),
             broker_name: String::new(),
             namesrv_addr: None,
@@ -422,6 +430,7 @@ impl Default for Config {
             broker_election_priority: i32::MAX,
             broker_zone: None,
             enable_failover_alias: false,
+            failover_alias_drain_millis: 31_000,
             sync_broker_metadata_period: 1000,
             enable_dledger_commit_log: false,
             d_leger_group: String::new(),

@@ -1,8 +1,9 @@
 //! What the broker keeps for each connection.
 
 use node::remoting::Connection;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 #[derive(Default)]
 pub struct ConnectionState {
@@ -12,6 +13,8 @@ pub struct ConnectionState {
     pub heartbeat_received: Notify,
     /// Until when the client may take a refused offset for a missing one, on the monotonic clock in ms.
     pub doubts_offset_until: AtomicU64,
+    /// Set once the client has sent through the failover alias at this slave.
+    pub alias_user: OnceLock<watch::Receiver<()>>,
 }
 
 impl ConnectionState {

@@ -38,6 +38,7 @@ mod routes;
 mod rpc;
 mod statistics;
 mod status;
+mod store_format;
 mod store_owner;
 mod tables;
 mod timers;
@@ -103,10 +104,11 @@ impl Running {
 /// Fails if the configuration is wrong, a port is in use, or the store cannot be opened. Also fails if a live master
 /// has other settings than this replica.
 pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Running> {
-    let config = config.named();
+    let config = config.named().within_limits();
     config.validate()?;
     // This resolves host names, which may take seconds.
     let Addressed { config, why, ip } = tokio::task::spawn_blocking(|| config.addressed()).await?;
+    store_format::check(&config.root())?;
     let dledger = dledger_store::find(&config)?;
     metadata::missing_tables::check(&config.root())?;
     let access_control = AccessControl::open(&config)?;
@@ -114,7 +116,7 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
     // Bind before the store is opened, so that a second broker fails before it touches a file.
     let listener = Listener::bind(&config.listen_address(config.listen_port))
         .await
-        .context(PORT_TAKEN)?
+        .map_err(|it| it.if_in_use(PORT_TAKEN))?
         .with_tls(tls.server.clone());
     let vip = vip_listener(&config).await.map(|it| it.with_tls(tls.server));
     let port = listener.local.port();
@@ -130,8 +132,12 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
     let client = Client::new(ClientOptions { credentials, signing, tls: tls.client, ..ClientOptions::default() });
     let file_size = config::file_sizes::log_file_size(&config.store()).unwrap_or(config.mapped_file_size_commit_log);
     // The connections of this check would otherwise stay open.
-    ha::check_master_at_start(&config.ha(port)?, &client.with_own_connections(), file_size).await?;
-    let (config, store, recovery, metadata) = open(config, dledger, stop.clone()).await?;
+    let check = async {
+        anyhow::Ok(ha::check_master_at_start(&config.ha(port)?, &client.with_own_connections(), file_size).await?)
+    };
+    listener.while_starting("it asks the master for its settings", check).await?;
+    let opening = open(config, dledger, stop.clone());
+    let (config, store, recovery, metadata) = listener.while_starting("it opens its store", opening).await?;
     disk_space::capped_levels(&config).for_each(|it| tracing::warn!("{it}"));
     for cut in &recovery.cut {
         tracing::warn!(cut, "recovery cut the log");
@@ -147,11 +153,13 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
         // A slave also knows which waiting messages this master had delivered. If this log has lost some of their
         // copies, they have to be delivered again. So the master then keeps its own progress.
         if config.acting_master_enabled() && !recovery.lost_acknowledged() {
-            metadata::sync::take_over_progress(&ha_config, &store, &metadata, &client).await;
+            let progress = metadata::sync::take_over_progress(&ha_config, &store, &metadata, &client);
+            listener.while_starting("it asks its slaves for their progress", progress).await;
         }
         move_back(&store, &metadata, &config.delay_levels());
     }
-    let replication = match Replication::start(ha_config, store.clone(), client.clone(), inner.clone()).await {
+    let replication = Replication::start(ha_config, store.clone(), client.clone(), inner.clone());
+    let replication = match listener.while_starting("it prepares the replication", replication).await {
         Ok(replication) => replication,
         Err(refused) => {
             // A supervisor starts the broker again and again. Each time it would recover the store as after a crash.
@@ -183,7 +191,7 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
     };
     let broker = Broker::new(parts);
     let role = broker.role.clone();
-    let (namesrv_addr, nameservers) = watch::channel(broker.config.namesrv_addr.clone());
+    let (namesrv_addr, nameservers) = (broker.namesrv_addr.clone(), broker.namesrv_addr.subscribe());
     let main = tokio::spawn(run(broker, listener, vip, client, nameservers, stop, inner));
     Ok(Running { address, role, namesrv_addr, main })
 }
@@ -236,6 +244,7 @@ async fn open(
             store.shutdown()?;
             return Err(foreign);
         }
+        store_format::mark(&config.root());
         // Slaves ask for this setting, and need the size that is in force.
         let config = Config { mapped_file_size_commit_log: store.log_file_size(), ..config };
         let metadata = Metadata::open(&config, &config.root())?;
@@ -361,6 +370,9 @@ async fn run(
     let failed = *failed.borrow();
     tracing::info!("stopping");
     broker.leaving.store(true, Ordering::Release);
+    if failed.is_none() {
+        alias::hand_on(&broker).await;
+    }
     // Another replica takes over before the ports close, so that writes go on (S10).
     if failed.is_none()
         && let Err(why) = broker.replication.hand_over(HAND_OVER).await

@@ -1,5 +1,5 @@
 //! Registers this broker and its topics with the nameservers. Begin with [`run`]. `addresses` resolves the configured
-//! names, `alias` announces a slave a second time (`enableFailoverAlias`), and `requests` encodes a registration.
+//! names, `alias` registers the set's alias (`enableFailoverAlias`), and `requests` encodes a registration.
 //!
 //! Each nameserver has a task of its own, so that an unreachable one delays no other. The task registers in each
 //! period, when something has changed, and when the connection is lost, because a restarted nameserver has forgotten
@@ -14,6 +14,7 @@ use crate::Config;
 use crate::broker::Broker;
 use ha::Role;
 use node::remoting::{CallError, Client, ClientConnection};
+use proto::alias::HAS_ALIAS;
 use proto::code::{request, response};
 use proto::header::{BrokerHeartbeatRequest, RegisterBrokerRequest, RegisterBrokerResponse, UnregisterBrokerRequest};
 use proto::network::ADDRESS_BY_NETWORK;
@@ -265,7 +266,8 @@ fn registration(broker: &Broker) -> Option<Requests> {
         topic.perm &= broker_permission | !6;
     }
     let mut all = requests(&header, settings.topics.version, topics, LARGEST);
-    all.commands = all.commands.into_iter().map(|it| with_addresses(broker, it)).collect();
+    let with_alias = |it: Command| if config.enable_failover_alias { it.with_ext(HAS_ALIAS, true) } else { it };
+    all.commands = all.commands.into_iter().map(|it| with_alias(with_addresses(broker, it))).collect();
     Some(all)
 }
 

@@ -35,6 +35,7 @@ mod truncated;
 mod unserved;
 mod users;
 
+pub(crate) use groups::progress;
 pub(crate) use offsets::warm_beginning;
 pub(crate) use reply::pass_on;
 
@@ -179,6 +180,7 @@ impl Rpc {
                 if let Err(refused) = users::check_forwarded(&self.broker, &command) {
                     return Reply::Now(refused);
                 }
+                crate::alias::note_use(&self.broker, connection, &command);
                 let command = pop::forwarded::with_short_wait(&self.broker.long_polling, command);
                 let code = command.code;
                 match ClientRequest::new(&self.broker, connection, command, None) {

@@ -300,7 +300,11 @@ async fn ask_one(
         accept_standard_json_only: Some(true),
         ..Default::default()
     };
-    let request = Command::request(request::GET_ROUTEINFO_BY_TOPIC).with_header(&header);
+    let mut request = Command::request(request::GET_ROUTEINFO_BY_TOPIC).with_header(&header);
+    if aliases == Aliases::Ignored {
+        // With aliases a slave may stand in for a missing master.
+        request = request.with_ext(proto::alias::WITH_ALIASES, false);
+    }
     // This timeout includes connecting, so an unreachable host does not delay the search.
     let answer = timeout(LOOKUP, client.call(nameserver, request, LOOKUP)).await.unwrap_or_else(|_| {
         Err(CallError::Timeout {

@@ -37,7 +37,7 @@ pub struct Config {
     /// Routes name the slave with the smallest id as master where brokers run with `enableSlaveActingMaster`.
     pub support_acting_master: bool,
     /// A registration removes the broker's topics that it does not list. Leave it `false` for Java's brokers with
-    /// `enableSplitRegistration`.
+    /// `enableSplitRegistration`. Baton's masters need no such setting.
     pub delete_topic_with_broker_registration: bool,
     /// The nameserver answers requests for the list of all topics.
     pub enable_all_topic_list: bool,
@@ -174,7 +174,8 @@ impl Config {
 
     /// The settings after UPDATE_NAMESRV_CONFIG, and the changed keys with their values.
     pub(crate) fn updated(&self, text: &str) -> Result<(Config, Vec<(String, String)>), NotChanged> {
-        let (config, settings) = properties::update(self, text, &self.config_black_list, Config::is_read_anew)?;
+        let is_changeable = |key: &str| Config::is_read_anew(key) || self.file.is_some() && properties::may_be_saved(key);
+        let (config, settings) = properties::update(self, text, &self.config_black_list, is_changeable)?;
         if let Some(why) = config.too_long().next() {
             return Err(NotChanged::Unfit(why));
         }
@@ -227,6 +228,8 @@ mod tests {
         assert!(error("waitSecondForService=1").ends_with("(did you mean `waitSecondsForService`?)"));
         let late = error("enableTopicList=false\nlistenPort=1234");
         assert!(late.starts_with("nothing was changed: `listenPort` is read only at the start"), "{late}");
+        let with_file = Config { file: Some("namesrv.conf".into()), ..Config::default() };
+        assert_eq!(with_file.updated("listenPort=1234").expect("saved").0.listen_port, 1234);
     }
 
     #[test]

@@ -7,6 +7,9 @@ use std::collections::BTreeMap;
 /// Namespace of ordered topics: topic → `broker-a:4;broker-b:4`.
 pub(crate) const ORDER_TOPIC_CONFIG: &str = "ORDER_TOPIC_CONFIG";
 
+/// Namespace whose keys are the broker sets for which `wipeWritePerm` is in force.
+pub(crate) const WRITE_PERM_WIPED: &str = "BATON_WRITE_PERM_WIPED";
+
 /// Bytes of all settings together. Each change copies them and writes them to disk.
 pub(crate) const LARGEST: usize = 16 << 20;
 /// What a namespace or a key takes besides its text.

@@ -86,7 +86,8 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
     let wanted = if users.is_some() { access.secret(credentials) } else { access.wanted(credentials) };
     let access = Access::new(wanted, access.published().collect());
     access.warn_if_open(address, "register brokers, lead clients to them and delete routes");
-    let nameserver = rpc::Nameserver { config, kv: Arc::new(kv), started: monotonic_ms(), ..Default::default() };
+    let mut nameserver = rpc::Nameserver { config, kv: Arc::new(kv), started: monotonic_ms(), ..Default::default() };
+    nameserver.apply_kv();
     let (registry, inbox) = registry::channel(nameserver);
     let http = status::router(registry.clone());
     let limits = Limits { idle, in_flight: CHANGES, ..Limits::default() };

@@ -12,9 +12,9 @@
 use crate::route::{ConnectionId, Extent, Member, Registration};
 use flate2::read::ZlibDecoder;
 use node::properties::list;
-use proto::alias::ALIAS_OF;
+use proto::alias::{ALIAS_OF, HAS_ALIAS};
 use proto::body::{
-    DataVersion, PART_OF_REGISTRATION, RegisterBrokerBody, TopicConfig, TopicConfigSerializeWrapper,
+    ALL_TOPICS, DataVersion, PART_OF_REGISTRATION, RegisterBrokerBody, TopicConfig, TopicConfigSerializeWrapper,
     TopicQueueMappingInfo,
 };
 use proto::command::MAX_FRAME;
@@ -92,8 +92,13 @@ impl Registration {
             topics,
             mappings,
             filter_servers,
-            extent: if request.ext.contains_key(PART_OF_REGISTRATION) { Extent::Part } else { Extent::Whole },
+            extent: match [PART_OF_REGISTRATION, ALL_TOPICS].map(|it| request.ext.contains_key(it)) {
+                [true, _] => Extent::Part,
+                [_, true] => Extent::Exact,
+                _ => Extent::Whole,
+            },
             alias_of: request.ext.get(ALIAS_OF).cloned(),
+            has_alias: request.ext.contains_key(HAS_ALIAS),
             connection,
         })
     }

@@ -16,7 +16,9 @@
 //!   other servers have the registered one.
 //! - A failover alias ([`proto::alias`]) is in the routes of its set's topics. Lists and counts omit it, unless aliases
 //!   are asked for.
+//! - A set whose write permission is wiped is writable in no route until it is added again, whatever registers.
 
+mod alias;
 mod lookup;
 mod queues;
 mod register;
@@ -36,7 +38,6 @@ pub(crate) use lookup::{Aliases, UnitTopics, Zone};
 pub(crate) type ConnectionId = u64;
 
 const PERM_WRITE: i32 = 2;
-/// The permission that ADD_WRITE_PERM sets. As in Java, the topic's earlier permission does not matter.
 const PERM_READ_WRITE: i32 = 6;
 
 /// The content of a REGISTER_BROKER request.
@@ -60,13 +61,18 @@ pub(crate) struct Registration {
     pub(crate) extent: Extent,
     /// The broker set for which this is a failover alias.
     pub(crate) alias_of: Option<String>,
+    /// Whether the set wants an alias in the routes of its topics.
+    pub(crate) has_alias: bool,
     pub(crate) connection: ConnectionId,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Extent {
+    /// As far as the nameserver can tell. RocketMQ's brokers do not mark a part.
     #[default]
     Whole,
+    /// The broker says that it has no other topics.
+    Exact,
     /// One of several requests. The others list the remaining topics.
     Part,
 }
@@ -129,6 +135,8 @@ pub(crate) struct RouteTable {
     connections: BTreeMap<ConnectionId, BTreeSet<Key>>,
     filter_servers: BTreeMap<Key, Vec<String>>,
     mappings: Arc<BTreeMap<String, BTreeMap<String, TopicQueueMappingInfo>>>,
+    /// The sets whose write permission an operator has wiped. They need not be registered.
+    wiped: Arc<BTreeSet<String>>,
 }
 
 /// (cluster, address)
@@ -141,6 +149,8 @@ struct BrokerSet {
     zone: Option<String>,
     enable_acting_master: bool,
     alias_of: Option<String>,
+    /// As the replica says whose topics count.
+    has_alias: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -271,18 +281,15 @@ impl RouteTable {
         self.revision += dropped;
     }
 
-    /// Changes the queues of these sets, and returns how many topics they have. Topics that stay equal are not copied,
-    /// because readers may share them.
-    fn each_queue_of(&mut self, sets: &BTreeSet<String>, change: impl Fn(&mut QueueData)) -> i32 {
+    /// Changes the queues of these sets. Topics that stay equal are not copied, because readers may share them.
+    fn each_queue_of(&mut self, sets: &BTreeSet<String>, change: impl Fn(&mut QueueData)) {
         // Each connection that ends comes here.
         if sets.is_empty() {
-            return 0;
+            return;
         }
-        let mut found = 0;
         for queues in self.topics.values_mut() {
             let of_sets: Vec<_> = queues.iter().filter(|it| sets.contains(&it.broker_name)).cloned().collect();
             for mut it in of_sets {
-                found += 1;
                 change(&mut it);
                 if queues.get(&it.broker_name) != Some(&it) {
                     Arc::make_mut(queues).put(it);
@@ -290,7 +297,6 @@ impl RouteTable {
                 }
             }
         }
-        found
     }
 }
 

@@ -54,9 +54,17 @@ pub(crate) struct Save {
 pub(crate) enum Content {
     Whole(Vec<u8>),
     /// All key-value settings.
-    KeyValues(Arc<KvConfig>),
+    KeyValues(Arc<KvConfig>, Keeping),
     /// Keys and values in the operator's own file, whose other lines stay.
     Settings(Vec<(String, String)>),
+}
+
+/// Whether a change fails if it cannot be saved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Keeping {
+    Required,
+    /// RocketMQ's nameserver makes this change without a file. So it succeeds, with a remark.
+    IfPossible,
 }
 
 type Result<T = Command> = std::result::Result<T, HeaderError>;
@@ -97,23 +105,23 @@ impl Nameserver {
     /// Executes a request that is neither a question nor a registration.
     pub(crate) fn change(&mut self, now: Millis, message: &Command) -> Answer {
         use request::*;
-        let command = match message.code {
-            PUT_KV_CONFIG => return self.put_kv(message).unwrap_or_else(|e| refused(e).into()),
-            DELETE_KV_CONFIG => return self.delete_kv(message).unwrap_or_else(|e| refused(e).into()),
-            UPDATE_NAMESRV_CONFIG => return self.update_config(message),
-            UNREGISTER_BROKER => self.unregister_broker(message),
-            BROKER_HEARTBEAT => self.broker_heartbeat(now, message),
-            QUERY_DATA_VERSION => self.query_data_version(now, message),
-            REGISTER_TOPIC_IN_NAMESRV => self.register_topic(message),
+        let answer = match message.code {
+            PUT_KV_CONFIG => self.put_kv(message),
+            DELETE_KV_CONFIG => self.delete_kv(message),
+            UPDATE_NAMESRV_CONFIG => Ok(self.update_config(message)),
+            UNREGISTER_BROKER => self.unregister_broker(message).map(Answer::from),
+            BROKER_HEARTBEAT => self.broker_heartbeat(now, message).map(Answer::from),
+            QUERY_DATA_VERSION => self.query_data_version(now, message).map(Answer::from),
+            REGISTER_TOPIC_IN_NAMESRV => self.register_topic(message).map(Answer::from),
             WIPE_WRITE_PERM_OF_BROKER => self.wipe_write_permission(message),
             ADD_WRITE_PERM_OF_BROKER => self.add_write_permission(message),
             DELETE_TOPIC_IN_NAMESRV => self.delete_topic(message),
             other => {
                 let remark = format!(" request type {other} not supported");
-                Ok(Command::error(response::REQUEST_CODE_NOT_SUPPORTED, remark))
+                Ok(Command::error(response::REQUEST_CODE_NOT_SUPPORTED, remark).into())
             }
         };
-        command.unwrap_or_else(refused).into()
+        answer.unwrap_or_else(|error| refused(error).into())
     }
 
     fn rules(&self) -> Rules {

@@ -3,14 +3,13 @@
 use crate::kv::KvConfig;
 use anyhow::Context;
 use node::atomic_file::{self, Readers};
-use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
 /// Reads the key-value settings. Without the file there are none yet. An unreadable file is an error, because the next
 /// change would overwrite what operators have put there.
 pub(crate) fn load_kv(path: &Path) -> anyhow::Result<KvConfig> {
-    let text = match fs::read(path) {
+    let text = match node::text_file::read_bytes(path) {
         Ok(text) => text,
         Err(e) if e.kind() == ErrorKind::NotFound => return Ok(KvConfig::default()),
         Err(e) => {
@@ -42,6 +41,7 @@ pub(crate) fn save_kv(path: &Path, known: &KvConfig, new: &KvConfig) -> io::Resu
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
 
     #[test]
     fn a_saved_file_is_loaded_and_its_predecessor_kept() {
@@ -57,6 +57,8 @@ mod tests {
         }
         assert_eq!(load_kv(&path).unwrap().get("NS", "k"), Some("2"));
         assert_eq!(load_kv(&dir.path().join("kvConfig.json.bak")).unwrap().get("NS", "k"), Some("1"));
+        fs::write(&path, [b"\xef\xbb\xbf".to_vec(), fs::read(&path).unwrap()].concat()).unwrap();
+        assert_eq!(load_kv(&path).unwrap(), known, "an editor may add a byte order mark");
     }
 
     #[test]

@@ -1,14 +1,15 @@
-//! Failover aliases: which slave is announced under which name while replicas join, lead and die, and where sends to an
-//! alias go.
+//! Failover aliases: who carries a set's alias while replicas join, lead and die, and where sends to it go.
 
-use baton_tests::queries::{OK, Replicas, send_request};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::queries::{OK, send_request};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, http, three_at_a_time, wait_for, wait_until, wire};
 use proto::Command;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
 const TOPIC: &str = "orders";
 const QUEUES: i32 = 8;
+const ALIAS: &str = "broker-a@1";
 
 fn cluster() -> Cluster {
     let cluster = Cluster::start(ClusterSpec::default().broker_key("enableFailoverAlias=true"));
@@ -33,45 +34,64 @@ fn aliases(cluster: &Cluster, topic: &str) -> BTreeMap<String, String> {
     named.filter(|(name, _)| name.contains('@')).map(|(name, address)| (name.to_owned(), address.to_owned())).collect()
 }
 
-/// Returns the aliases that all running slaves should have.
-fn expected(cluster: &Cluster, replicas: &Replicas) -> BTreeMap<String, String> {
-    let runs = |address: &str| cluster.brokers.iter().any(|it| it.runs() && it.address == address);
-    let slaves = replicas.addresses.iter().filter(|(id, address)| **id != replicas.master_id && runs(address));
-    slaves.map(|(id, address)| (format!("broker-a@{id}"), address.clone())).collect()
+/// Returns the carrier of the alias. Fails if the route has other queues than the set's and one alias.
+#[track_caller]
+fn carrier(cluster: &Cluster) -> usize {
+    let route = route(cluster, TOPIC).expect("a route");
+    let list = |key: &str| route[key].as_array().expect("a list").iter();
+    let queues = list("queueDatas").map(|it| format!("{} {} {}", it["brokerName"], it["writeQueueNums"], it["perm"]));
+    assert_eq!(queues.collect::<Vec<_>>(), [r#""broker-a" 8 6"#, r#""broker-a@1" 1 2"#]);
+    let addresses = list("brokerDatas").map(|it| it["brokerAddrs"]["0"].as_str().expect("clients need id 0"));
+    cluster.broker_at(addresses.collect::<Vec<_>>()[1]).expect("a broker")
 }
 
+/// Waits until a running slave other than `former` carries the alias.
 #[track_caller]
-fn wait_aliases(cluster: &Cluster, topic: &str) -> BTreeMap<String, String> {
-    wait_for("an alias of each running slave, and no other", TIMEOUT, || {
-        let expected = expected(cluster, &cluster.replicas()?);
-        (aliases(cluster, topic) == expected).then_some(expected)
+fn wait_slave_carries(cluster: &Cluster, former: Option<usize>) -> usize {
+    wait_for("a slave carries the alias", TIMEOUT, || {
+        let (carrier, master) = (carrier(cluster), cluster.replicas()?.master_address);
+        let broker = &cluster.brokers[carrier];
+        (broker.runs() && broker.address != master && Some(carrier) != former).then_some(carrier)
     })
 }
 
 #[test]
-fn each_slave_has_an_alias_for_as_long_as_it_is_one() {
+fn the_alias_is_handed_on_and_the_queues_of_the_route_stay() {
     let _turn = three_at_a_time();
     let mut cluster = cluster();
-    assert_eq!(wait_aliases(&cluster, TOPIC).len(), 2);
-
-    let before = cluster.wait_whole();
+    wait_slave_carries(&cluster, None);
     let master = cluster.wait_master();
     cluster.brokers[master].kill();
-    let after = cluster.wait_master_after(before.master_epoch);
-    assert_eq!(wait_aliases(&cluster, TOPIC).len(), 1, "the new master has none");
+    let slave = wait_for("the remaining slave carries it", TIMEOUT, || {
+        let (slave, new) = (wait_slave_carries(&cluster, None), cluster.replicas()?.master_address);
+        (new != cluster.brokers[master].address && new != cluster.brokers[slave].address).then_some(slave)
+    });
 
-    cluster.brokers[master].start();
-    assert!(wait_aliases(&cluster, TOPIC).contains_key(&format!("broker-a@{}", before.master_id)));
-
-    let slave = cluster.brokers.iter().position(|it| it.runs() && it.address != after.master_address);
-    let slave = slave.expect("a slave");
     cluster.brokers[slave].kill();
-    assert_eq!(wait_aliases(&cluster, TOPIC).len(), 1);
-    cluster.brokers[slave].start();
-    wait_aliases(&cluster, TOPIC);
-    assert!(cluster.brokers[slave].stop().success());
-    let known = aliases(&cluster, TOPIC);
-    assert_eq!(known, expected(&cluster, &after), "a slave that ends takes its alias away first");
+    wait_until("the master carries it", TIMEOUT, || ![master, slave].contains(&carrier(&cluster)));
+    cluster.brokers[master].start();
+    assert_eq!(wait_slave_carries(&cluster, None), master);
+}
+
+#[test]
+fn a_carrier_that_stops_serves_its_producers_until_they_have_gone() {
+    let _turn = three_at_a_time();
+    let mut cluster = cluster();
+    let slave = wait_slave_carries(&cluster, None);
+    let mut producer = wire::Connection::open(&cluster.brokers[slave].address, TIMEOUT).expect("connected");
+    let mut send =
+        || producer.call(send_request(TOPIC, 0, "keyed").with_ext("n", ALIAS), TIMEOUT).expect("an answer").code;
+    assert_eq!(send(), OK);
+    let process = Pid::from_raw(cluster.brokers[slave].process().id() as i32).expect("a process id");
+    kill_process(process, Signal::TERM).expect("told to stop");
+    wait_slave_carries(&cluster, Some(slave));
+    // Other clients keep a broker that stops for a second at most.
+    for _ in 0..15 {
+        assert_eq!(send(), OK);
+        std::thread::sleep(SECOND / 10);
+    }
+    drop(producer);
+    assert!(cluster.brokers[slave].process().wait_for_end(TIMEOUT).success());
 }
 
 #[test]
@@ -81,39 +101,31 @@ fn a_slave_that_is_cut_off_from_its_master_has_no_alias() {
     let network = spec.network.clone().expect("a network");
     let cluster = Cluster::start(spec);
     cluster.create_topic(TOPIC, QUEUES);
-    wait_aliases(&cluster, TOPIC);
-    let master = cluster.wait_master();
-    let slave = &cluster.brokers[(master + 1) % 3];
+    let (master, first) = (cluster.wait_master(), wait_slave_carries(&cluster, None));
+    let slave = &cluster.brokers[first];
     network.part(&[&slave.name], &[&cluster.brokers[master].name]);
     // An idle connection does not notice that its packets vanish.
     let mut producer = wire::Connection::open(&slave.address, TIMEOUT).expect("connected");
     producer.send(send_request(TOPIC, 0, "forwarded")).expect("sent");
-    wait_until("it withdraws its alias", TIMEOUT, || !aliases(&cluster, TOPIC).values().any(|it| *it == slave.address));
-    network.heal();
-    assert_eq!(wait_aliases(&cluster, TOPIC).len(), 2);
+    wait_slave_carries(&cluster, Some(first));
 }
 
 #[test]
-fn the_alias_of_a_hung_slave_runs_out_and_comes_back_with_it() {
+fn the_alias_of_a_hung_slave_runs_out_and_another_one_takes_it() {
     let _turn = three_at_a_time();
     let mut cluster = cluster();
-    let all = wait_aliases(&cluster, TOPIC);
-    let (name, address) = all.iter().next().expect("an alias");
-    let hung = cluster.broker_at(address).expect("a broker");
+    let hung = wait_slave_carries(&cluster, None);
     cluster.brokers[hung].pause();
-    wait_until("its alias runs out", TIMEOUT, || {
-        let known = aliases(&cluster, TOPIC);
-        known.len() == all.len() - 1 && !known.contains_key(name)
-    });
+    wait_slave_carries(&cluster, Some(hung));
     cluster.brokers[hung].resume();
-    wait_until("it is announced again", TIMEOUT, || aliases(&cluster, TOPIC) == all);
 }
 
 #[test]
 fn aliases_are_writeable_brokers_in_routes_and_nothing_elsewhere() {
     let _turn = three_at_a_time();
     let cluster = cluster();
-    let names = wait_aliases(&cluster, TOPIC);
+    wait_slave_carries(&cluster, None);
+    let names = aliases(&cluster, TOPIC);
     let route = route(&cluster, TOPIC).expect("a route");
     for set in route["brokerDatas"].as_array().expect("a list") {
         let alias = names.contains_key(set["brokerName"].as_str().expect("a name"));
@@ -128,16 +140,16 @@ fn aliases_are_writeable_brokers_in_routes_and_nothing_elsewhere() {
     let info = json(cluster.nameserver(), Command::request(106)).expect("cluster info");
     assert_eq!(info["clusterAddrTable"], serde_json::json!({ "test-cluster": ["broker-a"] }));
     let all = json(cluster.nameserver(), Command::request(106).with_ext("batonAliases", true)).expect("cluster info");
-    assert_eq!(all["clusterAddrTable"]["test-cluster@alias"].as_array().map(Vec::len), Some(2));
+    assert_eq!(all["clusterAddrTable"]["test-cluster@alias"].as_array().map(Vec::len), Some(1));
 
-    // A new topic reaches the aliases at once. A deleted one leaves them.
+    // A new topic has the alias at once, unless it promises an order.
     cluster.create_topic("bills", 4);
-    wait_aliases(&cluster, "bills");
-    let master = &cluster.brokers[cluster.wait_master()].address;
-    let delete = Command::request(215).with_ext("topic", "bills");
-    assert_eq!(wire::call(master, delete, TIMEOUT).expect("an answer").code, OK);
-    wait_until("no alias has the deleted topic", TIMEOUT, || aliases(&cluster, "bills").is_empty());
-    wait_aliases(&cluster, TOPIC);
+    assert_eq!(aliases(&cluster, "bills").len(), 1);
+    let queues =
+        Command::request(17).with_ext("topic", "bills").with_ext("readQueueNums", 4).with_ext("writeQueueNums", 4);
+    let fifo = queues.with_ext("perm", 6).with_ext("attributes", "+message.type=FIFO");
+    assert_eq!(wire::call(&cluster.brokers[cluster.wait_master()].address, fifo, TIMEOUT).expect("an answer").code, OK);
+    wait_until("a FIFO topic has no alias", TIMEOUT, || aliases(&cluster, "bills").is_empty());
 }
 
 /// Sends a message to an alias, and returns the queue in which it was stored.
@@ -154,8 +166,10 @@ fn sent(address: &str, alias: &str) -> Result<i32, (i32, String)> {
 fn all_sends_of_an_alias_go_to_one_queue_of_the_set_whoever_gets_them() {
     let _turn = three_at_a_time();
     let cluster = cluster();
-    let names = wait_aliases(&cluster, TOPIC);
+    wait_slave_carries(&cluster, None);
+    let names = aliases(&cluster, TOPIC);
     let master = cluster.brokers[cluster.wait_master()].address.clone();
+    // Slaves of earlier releases register these.
     let others = ["broker-a@1", "broker-a@2", "broker-a@3", "broker-a@12"].map(|it| (it, &master));
     let own = names.iter().map(|(name, address)| (name.as_str(), address));
     for (alias, address) in own.chain(others) {
@@ -166,7 +180,7 @@ fn all_sends_of_an_alias_go_to_one_queue_of_the_set_whoever_gets_them() {
     }
     assert_eq!(
         http::metric(&master, "baton_alias_sends_total"),
-        Some(12.0),
+        Some(10.0),
         "each is counted once, where it is stored"
     );
     sent(&master, "broker-b@2").expect("Java's asynchronous retry keeps the alias of the set that it has tried first");

@@ -20,13 +20,16 @@ fn prepared_under_javas_nameserver(java: &Java) -> Cluster {
     cluster
 }
 
-/// Creates a topic with four queues in the whole cluster, and waits until its route has both aliases.
+/// Creates a topic with four queues in the whole cluster, and waits until its route has the alias.
 fn with_a_topic(tools: &Tools) {
     let created = tools.masked(&tools.java(&format!("updateTopic -c {CLUSTER_NAME} -t orders -r 4 -w 4")));
     assert!(created.starts_with("create topic to <broker 1> success.\nTopicConfig"), "one broker only: {created}");
-    wait_until("both aliases are in the route", TIMEOUT, || {
-        [2, 3].iter().all(|id| addresses(tools, &format!("{BROKER_SET}@{id}")).len() == 1)
-    });
+    wait_until("a slave carries the alias", TIMEOUT, || carrier(tools).is_some_and(|it| it != 0));
+}
+
+/// Returns the broker that carries the alias.
+fn carrier(tools: &Tools) -> Option<usize> {
+    tools.cluster.broker_at(addresses(tools, "broker-a@1").get(&0)?)
 }
 
 /// Returns a broker's addresses in the topic's route.
@@ -38,7 +41,10 @@ fn addresses(tools: &Tools, broker: &str) -> BTreeMap<i64, String> {
 #[track_caller]
 fn check(tools: &Tools, printed: &str, words: usize, expect: &Expect) {
     let line = |it: &str| it.split_whitespace().take(words).collect::<Vec<_>>().join(" ") + "\n";
-    let masked = tools.masked(printed).replace("<broker ", "<broker-");
+    // Either slave may carry the alias.
+    let mask = |it: &str| if it.contains("@alias") { it.replace("<broker 3", "<broker 2") } else { it.to_owned() };
+    let masked: Vec<_> = tools.masked(printed).lines().map(mask).collect();
+    let masked = masked.join("\n").replace("<broker ", "<broker-");
     expect.assert_eq(&masked.lines().filter(|it| !it.starts_with("---")).map(line).collect::<String>());
 }
 
@@ -64,17 +70,15 @@ fn check_topic(tools: &Tools) {
     let marked = expect![[r#"
         #ClusterName #BrokerName #BrokerAddrs #ReadQueue #WriteQueue #Perm
         test-cluster broker-a {0=<broker-1>, 2=<broker-2>, 3=<broker-3>} 4 4 6
-        test-cluster@alias broker-a@2 {0=<broker-2>} 0 1 2
-        test-cluster@alias broker-a@3 {0=<broker-3>} 0 1 2
+        test-cluster@alias broker-a@1 {0=<broker-2>} 0 1 2
         Total: 1 4 4
     "#]];
     check(tools, &tools.ours("topicRoute -l -t orders --aliases"), 20, &marked);
     let javas = expect![[r#"
         #ClusterName #BrokerName #BrokerAddrs #ReadQueue #WriteQueue #Perm
         test-cluster broker-a {0=<broker-1>, 2=<broker-2>, 3=<broker-3>} 4 4 6
-        test-cluster@alias broker-a@2 {0=<broker-2>} 0 1 2
-        test-cluster@alias broker-a@3 {0=<broker-3>} 0 1 2
-        Total: 3 4 6
+        test-cluster@alias broker-a@1 {0=<broker-2>} 0 1 2
+        Total: 2 4 5
     "#]];
     check(tools, &tools.java("topicRoute -l -t orders"), 20, &javas);
     let topics = tools.java("topicList");
@@ -94,8 +98,7 @@ fn check_clusters(tools: &Tools, javas: &Expect) {
         test-cluster broker-a 0 <broker-1> V5_5_0
         test-cluster broker-a 2 <broker-2> V5_5_0
         test-cluster broker-a 3 <broker-3> V5_5_0
-        test-cluster@alias broker-a@2 0 <broker-2> V5_5_0
-        test-cluster@alias broker-a@3 0 <broker-3> V5_5_0
+        test-cluster@alias broker-a@1 0 <broker-2> V5_5_0
     "#]];
     check(tools, &tools.ours("clusterList --aliases"), 5, &marked);
     check(tools, &tools.java("clusterList"), 5, javas);
@@ -126,8 +129,7 @@ fn javas_nameserver_shows_aliases_as_brokers_of_a_cluster_of_their_own() {
     check_topic(&tools);
     let all = expect![[r#"
         #Cluster Name #Broker Name #BID
-        test-cluster@alias broker-a@2 0 <broker-2> V5_5_0
-        test-cluster@alias broker-a@3 0 <broker-3> V5_5_0
+        test-cluster@alias broker-a@1 0 <broker-2> V5_5_0
         test-cluster broker-a 0 <broker-1> V5_5_0
         test-cluster broker-a 2 <broker-2> V5_5_0
         test-cluster broker-a 3 <broker-3> V5_5_0
@@ -136,14 +138,15 @@ fn javas_nameserver_shows_aliases_as_brokers_of_a_cluster_of_their_own() {
 
     // When a slave dies, both of its registrations disappear, although RocketMQ's nameserver removes only one for each
     // connection.
-    tools.cluster.brokers[2].kill();
-    wait_until("nothing of the dead slave is left", TIMEOUT, || {
-        addresses(&tools, BROKER_SET).len() == 2 && addresses(&tools, "broker-a@3").is_empty()
+    let dead = carrier(&tools).expect("a carrier");
+    tools.cluster.brokers[dead].kill();
+    wait_until("the other slave carries the alias", TIMEOUT, || {
+        addresses(&tools, BROKER_SET).len() == 2 && carrier(&tools) == Some(3 - dead)
     });
     // A deleted topic disappears from the aliases, too.
     tools.java(&format!("deleteTopic -c {CLUSTER_NAME} -t orders"));
     wait_until("the deleted topic has no route", TIMEOUT, || {
-        [BROKER_SET, "broker-a@2"].iter().all(|it| addresses(&tools, it).is_empty())
+        [BROKER_SET, "broker-a@1"].iter().all(|it| addresses(&tools, it).is_empty())
     });
 }
 

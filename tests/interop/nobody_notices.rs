@@ -73,6 +73,8 @@ impl Fault {
 pub fn cluster(aliases: bool, supervised: bool) -> Cluster {
     let spec = ClusterSpec::default()
         .broker_key(&format!("enableFailoverAlias={aliases}"))
+        // These tests stop brokers only under a supervisor, which keeps the port open.
+        .broker_key("failoverAliasDrainMillis=0")
         .broker_key("autoCreateSubscriptionGroup=true");
     let mut cluster = Cluster::prepare(&spec);
     if supervised {

@@ -1,25 +1,26 @@
-//! Announces this replica under its failover alias ([`crate::alias`]) to one nameserver, while it is a slave.
+//! Registers the set's failover alias ([`crate::alias`]) with one nameserver, while this replica should carry it.
 //!
 //! The alias is an ordinary registration, so it works with RocketMQ's nameservers. These remove one broker for each
 //! connection that ends, so the alias has a connection of its own. It also has a short lifetime, because a producer
 //! loses seconds if it is sent to the alias of a dead host.
 //!
-//! The task regularly compares what the nameserver has with what it should have, because the nameserver may have
-//! restarted. RocketMQ's nameserver may also unregister an alias later than it answers, even after the next
-//! registration.
+//! Every replica regularly asks who carries the alias. If two take it at once, the later registration counts, and the
+//! other replica withdraws. The nameserver may also have restarted, and RocketMQ's may unregister an alias later than
+//! it answers, even after the next registration.
 
 use super::requests::{LARGEST, requests};
 use super::{RETRY, UNREGISTER_TIMEOUT, with_addresses};
-use crate::alias::{self, WantedAlias};
+use crate::alias;
 use crate::broker::Broker;
 use ::ha::Role;
 use node::clock::monotonic_ms;
 use node::remoting::{CallError, Client};
 use proto::alias::ALIAS_OF;
-use proto::body::{DataVersion, TopicConfig};
+use proto::body::{DataVersion, GetBrokerMemberGroupResponseBody, TopicConfig};
 use proto::code::{request, response};
 use proto::header::{
-    QueryDataVersionRequest, QueryDataVersionResponse, RegisterBrokerRequest, UnregisterBrokerRequest,
+    GetBrokerMemberGroupRequest, QueryDataVersionRequest, QueryDataVersionResponse, RegisterBrokerRequest,
+    UnregisterBrokerRequest,
 };
 use proto::topic::SELF_TEST_TOPIC;
 use proto::{Command, MASTER_ID, Millis};
@@ -29,15 +30,16 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-const CHECK_PERIOD: Duration = Duration::from_secs(3);
+const CHECK_PERIOD: Duration = Duration::from_secs(1);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a nameserver keeps the alias without a check. Three checks may be lost.
+/// How long a nameserver keeps the alias without a check.
 const LIFETIME_MS: i64 = 10_000;
 
-/// Keeps the alias registered with one nameserver while this replica is a slave. Withdraws it when the broker stops.
+/// Runs until the broker stops, and then withdraws the alias.
 pub(super) async fn keep_announced(broker: Arc<Broker>, client: Client, nameserver: String, stop: CancellationToken) {
     let mut changed = broker.registration.subscribe();
-    let mut nameserver = Nameserver { broker, client, address: nameserver, announced: None, cut_off_since: None };
+    let name = proto::alias::of(&broker.config.broker_name);
+    let mut nameserver = Nameserver { broker, client, name, address: nameserver, announced: None, cut_off_since: None };
     loop {
         changed.mark_unchanged();
         let Some(outcome) = stop.run_until_cancelled(nameserver.reconcile()).await else { break };
@@ -62,7 +64,6 @@ pub(super) async fn keep_announced(broker: Arc<Broker>, client: Client, nameserv
 
 /// An alias as it was registered with a nameserver.
 struct Announced {
-    name: String,
     version: DataVersion,
     /// `brokerPermission` at that time.
     permission: i32,
@@ -72,40 +73,58 @@ struct Announced {
 struct Nameserver {
     broker: Arc<Broker>,
     client: Client,
+    /// The name of the alias.
+    name: String,
     address: String,
-    /// The alias that is registered there.
+    /// What this replica has registered there.
     announced: Option<Announced>,
     /// Since when each check has found this slave without a connection to its master.
     cut_off_since: Option<Millis>,
 }
 
 impl Nameserver {
-    fn wanted(&mut self) -> WantedAlias {
-        if self.broker.is_address_taken.load(Ordering::Relaxed) {
-            return WantedAlias::Nothing;
-        }
+    fn should_carry(&mut self, carrier: Option<&str>) -> bool {
         let (now, role) = (monotonic_ms(), self.broker.role.borrow());
-        let is_cut_off = matches!(role.role, Role::Slave { .. }) && !self.broker.forward.reaches_master();
+        let is_slave = matches!(role.role, Role::Slave { .. });
+        let is_cut_off = is_slave && !self.broker.forward.reaches_master();
         self.cut_off_since = is_cut_off.then(|| self.cut_off_since.unwrap_or(now));
-        alias::wanted(&self.broker.config.broker_name, &role, self.cut_off_since.map_or(0, |it| now - it))
+        let broker = &self.broker;
+        // A slave that has never reached its master may not know the topics.
+        let is_unfit = !broker.metadata.is_current()
+            || broker.is_address_taken.load(Ordering::Relaxed)
+            || broker.leaving.load(Ordering::Acquire);
+        let cut_off_ms = self.cut_off_since.map_or(0, |it| now - it);
+        !is_unfit && alias::should_carry(&self.broker.address, &role.role, cut_off_ms, carrier)
+    }
+
+    /// The address at which the nameserver has the alias.
+    async fn carrier(&self) -> Result<Option<String>, String> {
+        let cluster_name = Some(proto::alias::cluster(&self.broker.config.broker_cluster_name));
+        let header = GetBrokerMemberGroupRequest { cluster_name, broker_name: self.name.clone() };
+        let question = Command::request(request::GET_BROKER_MEMBER_GROUP).with_header(&header);
+        let answer = self.call(question, CHECK_TIMEOUT).await?;
+        let body: GetBrokerMemberGroupResponseBody =
+            proto::json::from_slice(&answer.body).map_err(|error| format!("code {}: {error}", answer.code))?;
+        Ok(body.broker_member_group.and_then(|mut it| it.broker_addrs.remove(&MASTER_ID)))
     }
 
     /// Registers or withdraws the alias, so that the nameserver has what it should have. Returns the pause before the
     /// next check.
     async fn reconcile(&mut self) -> Result<Duration, String> {
-        let name = match self.wanted() {
-            WantedAlias::Unchanged => return Ok(CHECK_PERIOD),
-            WantedAlias::Nothing => {
-                self.withdraw().await?;
-                return Ok(CHECK_PERIOD);
-            }
-            WantedAlias::Name(name) => name,
-        };
+        // Between two roles the alias stays as it is.
+        if self.broker.role.borrow().role == Role::Unassigned {
+            return Ok(CHECK_PERIOD);
+        }
+        let carrier = self.carrier().await?;
+        if !self.should_carry(carrier.as_deref()) {
+            self.withdraw().await?;
+            return Ok(CHECK_PERIOD);
+        }
         let settings = self.broker.metadata.settings().clone();
         let (config, version) = (self.broker.live().clone(), settings.topics.version);
         let permission = config.broker_permission;
         if let Some(it) = &self.announced
-            && (&it.name, it.version, it.permission) == (&name, version, permission)
+            && (carrier.as_ref(), it.version, it.permission) == (Some(&self.broker.address), version, permission)
             && self.knows(it).await?
         {
             return Ok(CHECK_PERIOD);
@@ -113,15 +132,14 @@ impl Nameserver {
         let configs = alias::topics(&config, &settings.topics);
         // A registration adds topics and removes none. SELF_TEST_TOPIC may stay, because no client may write to it.
         let goes = |it: &&String| *it != SELF_TEST_TOPIC && !configs.contains_key(*it);
-        let gone = |it: &Announced| it.name != name || it.topics.iter().any(|it| goes(&it));
-        let obsolete = self.announced.as_ref().is_some_and(gone);
+        let obsolete = self.announced.as_ref().is_some_and(|it| it.topics.iter().any(|it| goes(&it)));
         if obsolete {
             self.withdraw().await?;
         }
-        let announced = Announced { name, version, permission, topics: configs.keys().cloned().collect() };
+        let announced = Announced { version, permission, topics: configs.keys().cloned().collect() };
         self.register(&announced, configs).await?;
         if self.announced.is_none() {
-            tracing::info!(nameserver = self.address, alias = announced.name, "alias announced");
+            tracing::info!(nameserver = self.address, alias = self.name, "alias announced");
         }
         self.announced = Some(announced);
         Ok(if obsolete { RETRY } else { CHECK_PERIOD })
@@ -137,7 +155,7 @@ impl Nameserver {
         let config = &self.broker.config;
         let header = QueryDataVersionRequest {
             cluster_name: proto::alias::cluster(&config.broker_cluster_name),
-            broker_name: alias.name.clone(),
+            broker_name: self.name.clone(),
             broker_addr: self.broker.address.clone(),
             broker_id: Some(MASTER_ID),
         };
@@ -152,7 +170,7 @@ impl Nameserver {
         let config = &broker.config;
         let header = RegisterBrokerRequest {
             cluster_name: proto::alias::cluster(&config.broker_cluster_name),
-            broker_name: alias.name.clone(),
+            broker_name: self.name.clone(),
             broker_addr: broker.address.clone(),
             broker_id: MASTER_ID,
             ha_server_addr: Some(broker.ha_address.clone()),
@@ -174,16 +192,18 @@ impl Nameserver {
     }
 
     async fn withdraw(&mut self) -> Result<(), String> {
-        let Some(it) = &self.announced else { return Ok(()) };
+        if self.announced.is_none() {
+            return Ok(());
+        }
         let header = UnregisterBrokerRequest {
             cluster_name: proto::alias::cluster(&self.broker.config.broker_cluster_name),
-            broker_name: it.name.clone(),
+            broker_name: self.name.clone(),
             broker_addr: self.broker.address.clone(),
             broker_id: MASTER_ID,
         };
         let command = Command::request(request::UNREGISTER_BROKER).with_header(&header);
         self.call(command, UNREGISTER_TIMEOUT).await?;
-        tracing::info!(nameserver = self.address, alias = it.name, "alias withdrawn");
+        tracing::info!(nameserver = self.address, alias = self.name, "alias withdrawn");
         self.announced = None;
         Ok(())
     }

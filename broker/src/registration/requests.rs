@@ -8,7 +8,9 @@
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
 use proto::Command;
-use proto::body::{DataVersion, PART_OF_REGISTRATION, RegisterBrokerBody, TopicConfig, TopicConfigSerializeWrapper};
+use proto::body::{
+    ALL_TOPICS, DataVersion, PART_OF_REGISTRATION, RegisterBrokerBody, TopicConfig, TopicConfigSerializeWrapper,
+};
 use proto::code::request;
 use proto::command::MAX_FRAME;
 use proto::header::RegisterBrokerRequest;
@@ -43,10 +45,10 @@ pub(super) fn requests(
         Command::request(request::REGISTER_BROKER).with_header(&header).with_body(body)
     };
     if size <= largest {
-        return Requests { commands: vec![command(false, plain)], size };
+        return Requests { commands: vec![command(false, plain).with_ext(ALL_TOPICS, true)], size };
     }
     if let Some(packed) = compressed(version, &topics).filter(|it| it.len() <= largest) {
-        return Requests { commands: vec![command(true, packed)], size };
+        return Requests { commands: vec![command(true, packed).with_ext(ALL_TOPICS, true)], size };
     }
     let parts = split(topics, largest / 2);
     let last = parts.len() - 1;

@@ -3,9 +3,20 @@
 use super::{Admin, AdminError, Result};
 use proto::Command;
 use proto::alias::WITH_ALIASES;
-use proto::body::{ClusterInfo, TopicList, TopicRouteData};
+use proto::body::{BrokerMemberGroup, ClusterInfo, GetBrokerMemberGroupResponseBody, TopicList, TopicRouteData};
 use proto::code::{request, response};
-use proto::header::{GetRouteInfoRequest, GetTopicsByClusterRequest};
+use proto::header::{
+    DeleteTopicInNamesrvRequest, GetBrokerMemberGroupRequest, GetRouteInfoRequest, GetTopicsByClusterRequest,
+};
+
+fn route_request(topic: &str) -> Command {
+    let header = GetRouteInfoRequest {
+        topic: Some(topic.to_owned()),
+        accept_standard_json_only: Some(true),
+        ..Default::default()
+    };
+    Command::request(request::GET_ROUTEINFO_BY_TOPIC).with_header(&header)
+}
 
 impl Admin {
     /// GET_BROKER_CLUSTER_INFO (106): returns all clusters and brokers without failover aliases. These are removed
@@ -23,18 +34,13 @@ impl Admin {
     /// GET_ROUTEINFO_BY_TOPIC (105): returns the route of a topic without failover aliases. For a topic without a route
     /// the error is [`AdminError::Refused`] with code 17.
     pub async fn topic_route(&self, topic: &str) -> Result<TopicRouteData> {
-        let mut route = self.topic_route_with_aliases(topic).await?;
+        let mut route: TopicRouteData = self.namesrv_body(route_request(topic).with_ext(WITH_ALIASES, false)).await?;
         route.leave_out_aliases();
         Ok(route)
     }
 
     pub async fn topic_route_with_aliases(&self, topic: &str) -> Result<TopicRouteData> {
-        let header = GetRouteInfoRequest {
-            topic: Some(topic.to_owned()),
-            accept_standard_json_only: Some(true),
-            ..Default::default()
-        };
-        self.namesrv_body(Command::request(request::GET_ROUTEINFO_BY_TOPIC).with_header(&header)).await
+        self.namesrv_body(route_request(topic)).await
     }
 
     /// GET_ALL_TOPIC_LIST_FROM_NAMESERVER (206): returns all topics.
@@ -46,6 +52,29 @@ impl Admin {
     pub async fn topics_by_cluster(&self, cluster: &str) -> Result<TopicList> {
         let header = GetTopicsByClusterRequest { cluster: cluster.to_owned() };
         self.namesrv_body(Command::request(request::GET_TOPICS_BY_CLUSTER).with_header(&header)).await
+    }
+
+    /// GET_BROKER_MEMBER_GROUP (901): returns the addresses of a broker set.
+    #[deprecated(note = "`cluster_info` has the addresses of all broker sets")]
+    pub async fn broker_members(&self, cluster: &str, broker_name: &str) -> Result<BrokerMemberGroup> {
+        let header =
+            GetBrokerMemberGroupRequest { cluster_name: Some(cluster.to_owned()), broker_name: broker_name.to_owned() };
+        let request = Command::request(request::GET_BROKER_MEMBER_GROUP).with_header(&header);
+        let body: GetBrokerMemberGroupResponseBody = self.namesrv_body(request).await?;
+        Ok(body.broker_member_group.unwrap_or_default())
+    }
+
+    /// DELETE_TOPIC_IN_NAMESRV (216), to each nameserver. Fails with the first one that does.
+    #[deprecated(note = "send request 216 with `succeed`, which lets the caller go on after a failure")]
+    pub async fn delete_topic_in_namesrv(&self, topic: &str, cluster: Option<&str>) -> Result<()> {
+        let header = DeleteTopicInNamesrvRequest { topic: topic.to_owned(), cluster_name: cluster.map(str::to_owned) };
+        if self.namesrv().is_empty() {
+            return Err(AdminError::NoNameserver);
+        }
+        for address in self.namesrv() {
+            self.succeed(address, Command::request(request::DELETE_TOPIC_IN_NAMESRV).with_header(&header)).await?;
+        }
+        Ok(())
     }
 
     /// Returns the address of a broker set's master, if the nameserver knows one.

@@ -5,7 +5,7 @@ use super::{Inbox, Input};
 use crate::kv::KvConfig;
 use crate::published::Published;
 use crate::route::ConnectionId;
-use crate::rpc::{Answer, Content, Nameserver, Registering, Save};
+use crate::rpc::{Answer, Content, Keeping, Nameserver, Registering, Save};
 use crate::saved::save_kv;
 use arc_swap::ArcSwap;
 use node::atomic_file::{self, Readers};
@@ -153,7 +153,7 @@ async fn save(mut unsaved: mpsc::Receiver<Unsaved>, mut on_disk: Arc<KvConfig>) 
             let write = |it: Save| {
                 let written = match &it.content {
                     Content::Whole(text) => atomic_file::replace_with_backup(&it.path, text, Readers::OwnerOnly),
-                    Content::KeyValues(all) => save_kv(&it.path, &known, all),
+                    Content::KeyValues(all, _) => save_kv(&it.path, &known, all),
                     Content::Settings(settings) => write_settings(&it.path, settings),
                 };
                 written.err().map(|e| (it.path, e.to_string()))
@@ -167,16 +167,23 @@ async fn save(mut unsaved: mpsc::Receiver<Unsaved>, mut on_disk: Arc<KvConfig>) 
         for Unsaved { save, answer, reply } in batch.drain(..) {
             let why = failed.get(&save.path);
             // The peer may be gone.
-            let _ = reply.send(why.map_or(answer, |why| not_saved(&save, why)));
-            if let (None, Content::KeyValues(all)) = (why, save.content) {
+            let _ = reply.send(match why {
+                Some(why) => not_saved(&save, why, answer),
+                None => answer,
+            });
+            if let (None, Content::KeyValues(all, _)) = (why, save.content) {
                 on_disk = all;
             }
         }
     }
 }
 
-fn not_saved(save: &Save, why: &str) -> Command {
+fn not_saved(save: &Save, why: &str, answer: Command) -> Command {
     let path = save.path.display();
     tracing::error!(%path, why, "cannot save");
-    Command::error(response::SYSTEM_ERROR, format!("changed in memory, but {path} cannot be written: {why}"))
+    let remark = format!("changed in memory, but {path} cannot be written: {why}");
+    match save.content {
+        Content::KeyValues(_, Keeping::IfPossible) => Command { remark: Some(remark), ..answer },
+        _ => Command::error(response::SYSTEM_ERROR, remark),
+    }
 }

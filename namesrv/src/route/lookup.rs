@@ -37,7 +37,7 @@ impl RouteTable {
     /// alone make no route: the topic was deleted, or its set has not registered it yet.
     pub(crate) fn route(&self, topic: &str, rules: Rules, aliases: Aliases) -> Option<TopicRouteData> {
         let Some(queues) = self.topics.get(topic) else { return self.route_of_new_group(topic) };
-        let is_shown = |name: &str| aliases == Aliases::Shown || !self.is_alias(name);
+        let is_shown = |name: &str| !self.is_alias(name) || (aliases == Aliases::Shown && !self.is_carrier(name));
         let sets = queues.sets().filter(|it| is_shown(it));
         let sets: Vec<_> = sets.filter_map(|name| self.sets.get_key_value(name)).collect();
         if sets.iter().all(|(_, set)| set.alias_of.is_some()) {
@@ -50,28 +50,36 @@ impl RouteTable {
         let addresses =
             sets.iter().flat_map(|(_, set)| set.addresses.values().map(|it| (set.cluster.clone(), it.clone())));
         let filter_servers = addresses.filter_map(|key| Some((key.1.clone(), self.filter_servers.get(&key)?.clone())));
-        Some(TopicRouteData {
+        let queue_datas = sets.iter().filter_map(|(name, _)| queues.get(name)).map(|it| self.shown(it, queues));
+        let mut route = TopicRouteData {
             broker_datas,
             filter_server_table: filter_servers.collect(),
-            queue_datas: queues
-                .iter()
-                .filter(|it| is_shown(&it.broker_name))
-                .map(|it| self.shown(it, queues))
-                .collect(),
+            queue_datas: queue_datas.collect(),
             topic_queue_mapping_by_broker: self.mappings.get(topic).filter(|it| !it.is_empty()).cloned(),
             ..Default::default()
-        })
+        };
+        if aliases == Aliases::Shown {
+            self.add_aliases(&mut route, queues);
+        }
+        Some(route)
+    }
+
+    /// What is left of a set's permission after `wipeWritePerm`.
+    fn permitted(&self, broker_set: &str, perm: i32) -> i32 {
+        let behind_alias = self.sets.get(broker_set).and_then(|it| it.alias_of.as_deref());
+        let is_wiped = behind_alias.into_iter().chain([broker_set]).any(|it| self.wiped.contains(it));
+        if is_wiped { perm & !PERM_WRITE } else { perm }
     }
 
     /// The queues of one broker set as a route has them. An alias is another way to write to its set, so it is writable
-    /// only while the set is. The slave behind it knows neither its master's `brokerPermission` nor `wipeWritePerm`.
+    /// only while the set is. The slave behind it does not know its master's `brokerPermission`.
     fn shown(&self, queues: &QueueData, of_topic: &Queues) -> QueueData {
         let behind_alias = self.sets.get(&queues.broker_name).and_then(|it| it.alias_of.as_ref());
         // Such a set is read-only just because it has no master, and that is when producers need its aliases.
         let has_acting_master = |it: &BrokerSet| it.enable_acting_master && !it.addresses.contains_key(&MASTER_ID);
         let behind_alias = behind_alias.filter(|it| !self.sets.get(*it).is_some_and(has_acting_master));
         let withheld = behind_alias.and_then(|it| of_topic.get(it)).map_or(0, |it| !it.perm & PERM_WRITE);
-        QueueData { perm: queues.perm & !withheld, ..queues.clone() }
+        QueueData { perm: self.permitted(&queues.broker_name, queues.perm & !withheld), ..queues.clone() }
     }
 
     /// The route of a retry topic that does not exist yet: every broker set, with one queue each.
@@ -92,7 +100,7 @@ impl RouteTable {
             .collect();
         let queue = |it: &BrokerData| QueueData {
             broker_name: it.broker_name.clone(),
-            perm: PERM_READ_WRITE,
+            perm: self.permitted(&it.broker_name, PERM_READ_WRITE),
             read_queue_nums: 1,
             write_queue_nums: 1,
             ..Default::default()
@@ -130,7 +138,9 @@ impl RouteTable {
         if self.connections.contains_key(&asker.connection) {
             return None;
         }
-        self.live.get(&(cluster.to_owned(), registered.to_owned()))?.address_by_network.address_for(asker.ip)
+        let live = |cluster: &str| self.live.get(&(cluster.to_owned(), registered.to_owned()));
+        // A master may stand behind an alias that it has not registered.
+        live(cluster).or_else(|| live(proto::alias::parse_cluster(cluster)?))?.address_by_network.address_for(asker.ip)
     }
 
     /// Whether answers depend on the asker.
@@ -205,32 +215,26 @@ impl RouteTable {
         (clusters.into_iter().chain(sets().map(|(name, _)| name.clone())).collect(), address)
     }
 
-    /// WIPE_WRITE_PERM_OF_BROKER: returns how many topics the set has. The change lasts until the set registers with a
-    /// new version. Routes apply it to the set's aliases, too.
-    pub(crate) fn wipe_write_permission(&mut self, broker_set: &str) -> i32 {
-        self.each_queue_of(&[broker_set.to_owned()].into(), |it| it.perm &= !PERM_WRITE)
+    /// Replaces the sets whose write permission is wiped. The table keeps each topic's own permission.
+    pub(crate) fn set_wiped(&mut self, sets: BTreeSet<String>) {
+        self.revision += 1;
+        self.wiped = Arc::new(sets);
     }
 
-    /// ADD_WRITE_PERM_OF_BROKER: returns how many topics the set has. An alias gets no read permission, because it has
-    /// nothing to read.
-    pub(crate) fn add_write_permission(&mut self, broker_set: &str) -> i32 {
-        self.each_queue_of(&self.aliases_of(broker_set), |it| it.perm |= PERM_WRITE);
-        self.each_queue_of(&[broker_set.to_owned()].into(), |it| it.perm = PERM_READ_WRITE)
+    /// How many topics a broker set has.
+    pub(crate) fn count_topics(&self, broker_set: &str) -> usize {
+        self.topics.values().filter(|it| it.get(broker_set).is_some()).count()
     }
 
     /// How many broker sets have topics, and no write permission for any of them. Aliases do not count.
     pub(crate) fn read_only_sets(&self) -> usize {
         let mut is_writable = BTreeMap::new();
         for queues in self.topics.values().flat_map(|it| it.iter()) {
-            *is_writable.entry(&queues.broker_name).or_insert(false) |= queues.perm & PERM_WRITE != 0;
+            let has_permission = queues.perm & PERM_WRITE != 0 && !self.wiped.contains(&queues.broker_name);
+            *is_writable.entry(&queues.broker_name).or_insert(false) |= has_permission;
         }
         let is_own = |name: &String| self.sets.get(name).is_some_and(|it| it.alias_of.is_none());
         is_writable.into_iter().filter(|(name, is_writable)| !is_writable && is_own(name)).count()
-    }
-
-    fn aliases_of(&self, broker_set: &str) -> BTreeSet<String> {
-        let is = |it: &BrokerSet| it.alias_of.as_deref() == Some(broker_set);
-        self.sets.iter().filter(|(_, it)| is(it)).map(|(name, _)| name.clone()).collect()
     }
 
     /// DELETE_TOPIC_IN_NAMESRV: removes the topic from the sets of one cluster and their aliases, or from all sets.
@@ -238,8 +242,12 @@ impl RouteTable {
         let sets = &self.sets;
         let own = |set: &BrokerSet| set.alias_of.as_ref().and_then(|it| sets.get(it)).unwrap_or(set).cluster.clone();
         let goes = |set: &str| cluster.is_none_or(|it| sets.get(set).is_some_and(|set| own(set) == it));
-        let Some(queues) = self.topics.get_mut(topic) else { return };
         self.revision += 1;
+        if let Some(mappings) = self.mappings.contains_key(topic).then(|| Arc::make_mut(&mut self.mappings)) {
+            mappings.entry(topic.to_owned()).and_modify(|it| it.retain(|set, _| !goes(set)));
+            mappings.retain(|_, it| !it.is_empty());
+        }
+        let Some(queues) = self.topics.get_mut(topic) else { return };
         Arc::make_mut(queues).retain(|set| !goes(set));
         if queues.is_empty() {
             self.topics.remove(topic);

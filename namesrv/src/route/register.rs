@@ -45,12 +45,16 @@ impl RouteTable {
         set.zone.clone_from(&registration.zone);
         set.alias_of.clone_from(&registration.alias_of);
         set.addresses.insert(broker_id, member.address.clone());
-        self.revision += u64::from(before.as_ref() != Some(&*set));
-
         let prime_slave = broker_id != MASTER_ID
             && registration.enable_acting_master.is_some()
             && set.addresses.first_key_value().is_some_and(|(first, _)| *first == broker_id);
-        if broker_id == MASTER_ID || prime_slave {
+        let brings_topics = broker_id == MASTER_ID || prime_slave;
+        if brings_topics {
+            set.has_alias = registration.has_alias;
+        }
+        self.revision += u64::from(before.as_ref() != Some(&*set));
+
+        if brings_topics {
             let is_read_only = prime_slave && registration.enable_acting_master == Some(true);
             let access = if is_read_only { QueueAccess::ReadOnly } else { QueueAccess::AsConfigured };
             let live = self.live_in(&member.broker_set, &member.cluster, &member.address).filter(|_| known);
@@ -112,13 +116,15 @@ impl RouteTable {
         rules: Rules,
     ) {
         let broker_set = &registration.member.broker_set;
-        if rules.delete_topic_with_registration
-            && registration.mappings.is_empty()
-            && registration.extent == Extent::Whole
-        {
+        let changed = last_version != Some(registration.version);
+        let replaces_topics = match registration.extent {
+            Extent::Exact if registration.broker_id == MASTER_ID && changed => true,
+            Extent::Exact | Extent::Whole => rules.delete_topic_with_registration,
+            Extent::Part => false,
+        };
+        if replaces_topics && registration.mappings.is_empty() {
             self.retain_queues(|topic, set| set != broker_set || registration.topics.contains_key(topic));
         }
-        let changed = last_version != Some(registration.version);
         for (topic, config) in &registration.topics {
             let known = self.topics.get(topic.as_str()).and_then(|it| it.get(broker_set));
             if known.is_some() && !changed {
@@ -130,6 +136,11 @@ impl RouteTable {
             }
             if known != Some(&queues) {
                 self.put_queues(topic, queues);
+            }
+            let has_alias = proto::alias::serves(&registration.member.cluster, broker_set, config);
+            if let Some(all) = self.topics.get_mut(topic.as_str()).filter(|it| it.has_alias(broker_set) != has_alias) {
+                Arc::make_mut(all).set_has_alias(broker_set, has_alias);
+                self.revision += 1;
             }
         }
         if changed && !registration.mappings.is_empty() {

@@ -43,6 +43,8 @@ enum Step {
         part: bool,
         #[arg(key)]
         alias_of: Option<String>,
+        #[arg(key, optional)]
+        has_alias: bool,
         #[arg(key)]
         by_network: Option<String>,
     },
@@ -135,6 +137,7 @@ impl goldenscript::Runner for Nameserver {
                 replaces_topics,
                 part,
                 alias_of,
+                has_alias,
                 by_network,
             } => {
                 let by_network = by_network.iter().flat_map(|it| it.split(';'));
@@ -151,6 +154,7 @@ impl goldenscript::Runner for Nameserver {
                     topics: topics.iter().flat_map(|it| it.split('.')).map(|it| topic(it, *perm)).collect(),
                     extent: if *part { Extent::Part } else { Extent::Whole },
                     alias_of: alias_of.clone(),
+                    has_alias: *has_alias,
                     connection: conn.map_or(number, Ok)?,
                     ..Registration::default()
                 };
@@ -232,8 +236,14 @@ impl goldenscript::Runner for Nameserver {
                 let asker = Asker { ip: [10, 0, 0, 9].into(), connection: NOBODYS };
                 format!("{:?}", self.table.system_topics(asker))
             }
-            Step::Wipe { set } => format!("{} topics", self.table.wipe_write_permission(set)),
-            Step::Restore { set } => format!("{} topics", self.table.add_write_permission(set)),
+            Step::Wipe { set } => {
+                self.table.set_wiped([set.clone()].into());
+                format!("{} topics", self.table.count_topics(set))
+            }
+            Step::Restore { set } => {
+                self.table.set_wiped(BTreeSet::new());
+                format!("{} topics", self.table.count_topics(set))
+            }
             Step::Delete { topic, cluster } => {
                 self.table.delete_topic(topic, cluster.as_deref());
                 String::new()
@@ -250,7 +260,7 @@ impl goldenscript::Runner for Nameserver {
     }
 }
 
-/// `T` or, with the unit flag, `T/1`.
+/// `T` or, with the unit flag, `T/1`. The topics `fifo` and `ordered` promise an order.
 fn topic(text: &str, perm: Option<i32>) -> (String, TopicConfig) {
     let (name, flag) = text.split_once('/').unwrap_or((text, "0"));
     let config = TopicConfig {
@@ -259,6 +269,8 @@ fn topic(text: &str, perm: Option<i32>) -> (String, TopicConfig) {
         write_queue_nums: 4,
         perm: perm.unwrap_or(6),
         topic_sys_flag: flag.parse().unwrap(),
+        order: name == "ordered",
+        attributes: (name == "fifo").then(|| ("message.type".into(), "FIFO".into())).into_iter().collect(),
         ..TopicConfig::default()
     };
     (name.into(), config)

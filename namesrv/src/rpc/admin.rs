@@ -1,6 +1,7 @@
 //! Operators' requests about brokers and topics (106, 205, 327, 206, 224, 304, 311–313, 216).
 
-use super::{Nameserver, Result, success};
+use super::{Answer, Keeping, Nameserver, Result, success};
+use crate::kv::{ORDER_TOPIC_CONFIG, WRITE_PERM_WIPED};
 use crate::route::{Aliases, Asker, UnitTopics};
 use proto::Command;
 use proto::alias::WITH_ALIASES;
@@ -21,18 +22,27 @@ impl Nameserver {
         success().with_body(proto::json::to_vec(&info))
     }
 
-    pub(super) fn wipe_write_permission(&mut self, request: &Command) -> Result {
-        let header: WritePermOfBrokerRequest = request.header()?;
-        let wipe_topic_count = self.table.wipe_write_permission(&header.broker_name);
-        info!(broker_set = header.broker_name, topics = wipe_topic_count, "write permission wiped");
-        Ok(success().with_header(&WipeWritePermOfBrokerResponse { wipe_topic_count }))
+    /// The order is kept with the key-value settings, so it outlasts the set's registrations and this process.
+    pub(super) fn wipe_write_permission(&mut self, request: &Command) -> Result<Answer> {
+        let WritePermOfBrokerRequest { broker_name: broker_set } = request.header()?;
+        let wipe_topic_count = self.table.count_topics(&broker_set) as i32;
+        let answer = success().with_header(&WipeWritePermOfBrokerResponse { wipe_topic_count });
+        if wipe_topic_count == 0 {
+            return Ok(answer.into());
+        }
+        info!(broker_set, topics = wipe_topic_count, "write permission wiped until addWritePerm");
+        Ok(self.change_kv(answer, Keeping::IfPossible, |kv| kv.put(WRITE_PERM_WIPED, &broker_set, Some("true".into()))))
     }
 
-    pub(super) fn add_write_permission(&mut self, request: &Command) -> Result {
-        let header: WritePermOfBrokerRequest = request.header()?;
-        let add_topic_count = self.table.add_write_permission(&header.broker_name);
-        info!(broker_set = header.broker_name, topics = add_topic_count, "write permission added");
-        Ok(success().with_header(&AddWritePermOfBrokerResponse { add_topic_count }))
+    pub(super) fn add_write_permission(&mut self, request: &Command) -> Result<Answer> {
+        let WritePermOfBrokerRequest { broker_name: broker_set } = request.header()?;
+        let add_topic_count = self.table.count_topics(&broker_set) as i32;
+        let answer = success().with_header(&AddWritePermOfBrokerResponse { add_topic_count });
+        if !self.kv.namespace(WRITE_PERM_WIPED).is_some_and(|it| it.contains_key(&broker_set)) {
+            return Ok(answer.into());
+        }
+        info!(broker_set, topics = add_topic_count, "write permission added");
+        Ok(self.change_kv(answer, Keeping::IfPossible, |kv| kv.delete(WRITE_PERM_WIPED, &broker_set)))
     }
 
     pub(super) fn all_topics(&self) -> Command {
@@ -67,11 +77,16 @@ impl Nameserver {
         topic_list(self.table.unit_topics(which), None)
     }
 
-    pub(super) fn delete_topic(&mut self, request: &Command) -> Result {
-        let header: DeleteTopicInNamesrvRequest = request.header()?;
-        self.table.delete_topic(&header.topic, header.cluster_name.as_deref().filter(|it| !it.is_empty()));
-        info!(topic = header.topic, cluster = header.cluster_name, "topic deleted from routes");
-        Ok(success())
+    /// With its last route a topic also loses its order configuration, which would give the next one its queues.
+    pub(super) fn delete_topic(&mut self, request: &Command) -> Result<Answer> {
+        let DeleteTopicInNamesrvRequest { topic, cluster_name } = request.header()?;
+        self.table.delete_topic(&topic, cluster_name.as_deref().filter(|it| !it.is_empty()));
+        info!(topic, cluster = cluster_name, "topic deleted from routes");
+        let is_left = self.table.route(&topic, self.rules(), Aliases::Hidden).is_some();
+        if is_left || self.kv.get(ORDER_TOPIC_CONFIG, &topic).is_none() {
+            return Ok(success().into());
+        }
+        Ok(self.change_kv(success(), Keeping::IfPossible, |kv| kv.delete(ORDER_TOPIC_CONFIG, &topic)))
     }
 }
 

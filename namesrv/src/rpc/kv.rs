@@ -1,6 +1,7 @@
 //! Key-value settings (100, 101, 102, 219).
 
-use super::{Answer, Content, Nameserver, Result, Save, success};
+use super::{Answer, Content, Keeping, Nameserver, Result, Save, success};
+use crate::kv::{KvConfig, WRITE_PERM_WIPED};
 use proto::Command;
 use proto::code::response;
 use proto::header::{
@@ -19,9 +20,7 @@ impl Nameserver {
             let why = format!("the key-value settings would take more than {most} MiB: delete some (deleteKvConfig)");
             return Ok(Command::error(response::SYSTEM_ERROR, why).into());
         }
-        self.settings_revision += 1;
-        Arc::make_mut(&mut self.kv).put(&namespace, &key, header.value);
-        Ok(self.saved_kv())
+        Ok(self.change_kv(success(), Keeping::Required, |kv| kv.put(&namespace, &key, header.value)))
     }
 
     pub(super) fn delete_kv(&mut self, request: &Command) -> Result<Answer> {
@@ -29,9 +28,7 @@ impl Nameserver {
         let (Some(namespace), Some(key)) = (header.namespace, header.key) else {
             return Ok(Command::error(response::SYSTEM_ERROR, "namespace or key is null").into());
         };
-        self.settings_revision += 1;
-        Arc::make_mut(&mut self.kv).delete(&namespace, &key);
-        Ok(self.saved_kv())
+        Ok(self.change_kv(success(), Keeping::Required, |kv| kv.delete(&namespace, &key)))
     }
 
     pub(super) fn get_kv(&self, request: &Command) -> Result {
@@ -55,8 +52,22 @@ impl Nameserver {
         Ok(success().with_body(proto::json::to_vec(&proto::body::KvTable { table })))
     }
 
-    fn saved_kv(&self) -> Answer {
-        let save = Save { path: self.config.kv_path(), content: Content::KeyValues(self.kv.clone()) };
-        Answer { command: success(), save: Some(save) }
+    /// Changes the settings, and answers `command` when they are saved.
+    pub(super) fn change_kv(
+        &mut self,
+        command: Command,
+        keeping: Keeping,
+        change: impl FnOnce(&mut KvConfig),
+    ) -> Answer {
+        self.settings_revision += 1;
+        change(Arc::make_mut(&mut self.kv));
+        self.apply_kv();
+        let save = Save { path: self.config.kv_path(), content: Content::KeyValues(self.kv.clone(), keeping) };
+        Answer { command, save: Some(save) }
+    }
+
+    /// Gives the route table what the settings say about it.
+    pub(crate) fn apply_kv(&mut self) {
+        self.table.set_wiped(self.kv.namespace(WRITE_PERM_WIPED).iter().flat_map(|it| it.keys().cloned()).collect());
     }
 }

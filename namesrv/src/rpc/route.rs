@@ -23,7 +23,8 @@ impl Nameserver {
         }
         // Java looks up a missing topic as `null`, and prints it so.
         let topic = header.topic.as_deref().unwrap_or("null");
-        let is_hidden = request.ext.get(WITH_ALIASES).is_some_and(|it| it == "false");
+        let is_of_broker = request.ext.contains_key(REGISTERED_ADDRESSES);
+        let is_hidden = is_of_broker || request.ext.get(WITH_ALIASES).is_some_and(|it| it == "false");
         let aliases = if is_hidden { Aliases::Hidden } else { Aliases::Shown };
         let Some(mut route) = self.table.route(topic, self.rules(), aliases) else {
             let remark = format!(
@@ -32,7 +33,7 @@ impl Nameserver {
             );
             return Ok(Command::error(response::TOPIC_NOT_EXIST, remark));
         };
-        if !request.ext.contains_key(REGISTERED_ADDRESSES) {
+        if !is_of_broker {
             self.table.replace_addresses(&mut route.broker_datas, asker);
         }
         if self.config.order_message_enable {

@@ -45,7 +45,7 @@ fn ask(nameserver: &mut Nameserver, request: &Command) -> String {
 fn whole(answer: Answer) -> String {
     match answer.save.map(|it| it.content) {
         Some(Content::Whole(text)) => String::from_utf8(text).unwrap(),
-        Some(Content::KeyValues(all)) => serde_json::to_string(&*all).unwrap(),
+        Some(Content::KeyValues(all, _)) => serde_json::to_string(&*all).unwrap(),
         other => panic!("{other:?}"),
     }
 }
@@ -480,4 +480,51 @@ fn a_full_route_table_takes_nothing_new_and_follows_a_failover() {
     assert_eq!(ns.table.members("c", "broker-a").broker_addrs[&0], "10.0.0.2:10911");
     ns.table.closed(CLIENT);
     assert_eq!(ask(&mut ns, &invented(0)), "0", "the room is free again");
+}
+
+fn permission(nameserver: &Nameserver, topic: &str) -> i32 {
+    let route = nameserver.table.route(topic, Rules::default(), crate::route::Aliases::Shown);
+    route.expect("a route").queue_datas[0].perm
+}
+
+#[test]
+fn a_wiped_write_permission_lasts_until_it_is_added() {
+    let order = |code| request(code, &[("brokerName", "broker-a")]);
+    let mut ns = with_master();
+    let file = whole(ns.answer(0, CLIENT, &order(205)));
+    ns.table.closed(BROKER);
+    ns.answer(0, BROKER, &registration(0, "10.0.0.2:10911", 9));
+    assert_eq!(permission(&ns, "T"), 4, "after a new master");
+
+    let mut ns = Nameserver { kv: Arc::new(serde_json::from_str(&file).unwrap()), ..Nameserver::default() };
+    ns.apply_kv();
+    ns.answer(0, BROKER, &registration(0, "10.0.0.2:10911", 9));
+    assert_eq!(permission(&ns, "T"), 4, "after a restart of the nameserver");
+
+    let body = r#"{"queueDatas":[{"brokerName":"broker-a","perm":4,"readQueueNums":2,"writeQueueNums":2}]}"#;
+    ns.answer(0, BROKER, &request(217, &[("topic", "old")]).with_body(body));
+    assert!(!whole(ns.answer(0, CLIENT, &order(327))).contains("broker-a"));
+    assert_eq!(["T", "old"].map(|it| permission(&ns, it)), [6, 4]);
+}
+
+#[test]
+fn a_topics_order_configuration_goes_with_its_last_route() {
+    let mut ns = with_master();
+    let key = [("namespace", "ORDER_TOPIC_CONFIG"), ("key", "T"), ("value", "broker-a:8")];
+    ask(&mut ns, &request(100, &key));
+    ask(&mut ns, &request(216, &[("topic", "T"), ("clusterName", "another")]));
+    assert!(ask(&mut ns, &request(101, &key)).contains("broker-a:8"));
+    assert!(!whole(ns.answer(0, CLIENT, &request(216, &[("topic", "T")]))).contains("broker-a:8"));
+}
+
+/// Nobody tells the nameserver about the retry topics that a broker deletes with a topic.
+#[test]
+fn a_topic_that_its_master_does_not_have_any_more_loses_its_route() {
+    let mut ns = with_master();
+    let body = r#"{"queueDatas":[{"brokerName":"broker-a","perm":6,"readQueueNums":1,"writeQueueNums":1}]}"#;
+    ns.answer(0, BROKER, &request(217, &[("topic", "%RETRY%g_V")]).with_body(body));
+    ns.answer(0, BROKER, &registration(0, "10.0.0.1:10911", 8));
+    assert_eq!(ns.table.topics(), ["%RETRY%g_V", "T", "U"], "RocketMQ's brokers may register a part");
+    ns.answer(0, BROKER, &registration(0, "10.0.0.1:10911", 9).with_ext("batonAllTopics", true));
+    assert_eq!(ns.table.topics(), ["T", "U"]);
 }

@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Field of REGISTER_BROKER (103): the request contains only a part of the broker's topics. RocketMQ's brokers do not
 /// send the field, and its nameserver ignores it.
 pub const PART_OF_REGISTRATION: &str = "batonPart";
+/// Field of REGISTER_BROKER (103): the broker has no topics but those in this request.
+pub const ALL_TOPICS: &str = "batonAllTopics";
 
 /// Body of REGISTER_BROKER (103) from version V3_0_11 on. Older brokers send only the wrapper.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -241,8 +241,8 @@ async fn replicas_that_are_down(context: &Context, running: &[Server]) -> anyhow
 async fn wipe_write_perm(context: &Context, given: &Given) -> anyhow::Result<()> {
     write_perm(context, given, request::WIPE_WRITE_PERM_OF_BROKER, "wipe").await?;
     note(
-        "this ends when the broker registers a change, such as a new topic or a new master. To stop writes for longer, \
-         run `mqadmin updateBrokerConfig -b HOST:PORT -k brokerPermission -v 4` for each replica",
+        "Baton's nameservers keep this until addWritePerm. RocketMQ's forget it when the broker registers a change: \
+         there run `mqadmin updateBrokerConfig -b HOST:PORT -k brokerPermission -v 4` for each replica",
     );
     Ok(())
 }
@@ -255,6 +255,9 @@ async fn write_perm(context: &Context, given: &Given, code: i32, verb: &str) -> 
         // The answers to both requests have one field, the number of topics.
         let topics = answer.ext.get(&format!("{verb}TopicCount")).map_or("0", String::as_str);
         ensure!(topics != "0", "{address}: no topic of broker set {set} is known here; see `mqadmin clusterList`");
+        if let Some(remark) = &answer.remark {
+            note(&format!("{address}: {remark}"));
+        }
         Ok(format!("{verb} write perm of broker[{set}] in name server[{address}] OK, {topics}\n"))
     };
     Servers::Nameservers.find(context, given).await?.each(change).await?.result()

@@ -6,6 +6,8 @@ use crate::steady_load::{self, PRODUCERS};
 use admin::mqbench::{quick_start::QuickStart, topic};
 use client::routing::Aliases;
 use client::{Admin, AdminOptions};
+use proto::body::TopicRouteData;
+use std::collections::BTreeSet;
 
 const TOPIC: &str = "figures-aliases";
 
@@ -18,10 +20,12 @@ impl AliasCost {
         let namesrv = vec![cluster.ports.namesrv_address()];
         let admin = Admin::new(AdminOptions { namesrv: namesrv.clone(), ..AdminOptions::default() });
         let queues = topic::ensure(&admin, TOPIC, PRODUCERS).await?.queue_datas.len();
-        let slaves = cluster.ports.brokers.len() - 1;
-        until("each slave has an alias", async || {
+        until("a slave carries the alias", async || {
             let route = admin.topic_route_with_aliases(TOPIC).await;
-            route.is_ok_and(|it| it.queue_datas.len() == queues + slaves)
+            let masters = |it: &TopicRouteData| {
+                it.broker_datas.iter().filter_map(|it| it.broker_addrs.get(&0).cloned()).collect()
+            };
+            route.as_ref().map(masters).is_ok_and(|it: BTreeSet<_>| it.len() == queues + 1)
         })
         .await?;
         Ok(AliasCost { namesrv })
