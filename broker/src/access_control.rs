@@ -135,7 +135,7 @@ fn topic_at(broker: &Broker, offset: Offset) -> Option<String> {
 
 fn warn_of_ignored(acl: &PlainAcl) {
     for place in &acl.ignored {
-        tracing::warn!(%place, "an account is ignored, because only the first one with its access key counts");
+        tracing::warn!("{place}");
     }
 }
 

@@ -9,11 +9,15 @@
 //! A mark may be out of date: masters in between may have had the topic, and acknowledged messages to it. So a mark
 //! names its epoch, and messages of later epochs stay. A light queue needs no table, so its producers go on. Its mark
 //! also names where the log ended, and the messages behind that stay.
+//!
+//! Messages that wait for the topic stay in their system topics. They are dropped when they are due ([`is_orphan`]).
 
 use crate::broker::{Broker, ChangeError};
+use crate::internal_append::InternalAppendError;
 use crate::tables::Change;
 use node::task::{self, TaskError};
-use proto::{Epoch, Offset, light_queue};
+use proto::message::{Message, Record};
+use proto::{Epoch, Offset, light_queue, properties};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use store::StoreError;
@@ -59,10 +63,38 @@ async fn finish(broker: &Arc<Broker>, topics: Vec<String>) -> Result<(), Deletio
         let (store, name) = (broker.store.clone(), topic.clone());
         // The store may be busy for seconds. Another master may have created the topic again by then.
         task::blocking(move || store.delete_topic_at(epoch, &name, below)).await??;
+        forget(broker, &topic);
         ended.push(Change::EndDeletion(topic, removed_in, at_removal));
     }
     broker.change(ended).await?;
     Ok(())
+}
+
+/// Forgets what only this process knows of a deleted topic. Queue locks run out by themselves: their holders rely on
+/// them until then.
+pub fn forget(broker: &Broker, topic: &str) {
+    broker.pops.with_table(|it| it.topic_was_deleted(topic));
+    broker.statistics.forget(topic);
+    broker.metrics.forget(topic, broker.metadata.settings().groups.names());
+}
+
+/// Whether the topic for which a message waits was deleted after the message was sent. Fails during a deletion, which
+/// a change of the master may still undo.
+pub fn is_orphan(broker: &Broker, waiting: &Record<'_>) -> Result<bool, InternalAppendError> {
+    let topic = properties::get(waiting.properties, properties::REAL_TOPIC).unwrap_or_default();
+    if broker.metadata.settings().topics.is_being_deleted(topic) {
+        return Err(InternalAppendError::NotNow(format!("topic {topic} is being deleted")));
+    }
+    let is_marked = properties::get(waiting.properties, properties::TOPIC_DELETED).is_some();
+    Ok(is_marked || waiting.physical_offset < broker.store.deleted_below(topic))
+}
+
+/// Marks the copy of an orphan, because its new place is behind the deletion.
+pub fn marked_copy(broker: &Broker, waiting: &Record<'_>, copy: Message) -> Result<Message, InternalAppendError> {
+    Ok(match is_orphan(broker, waiting)? {
+        true => Message { properties: properties::set(&copy.properties, properties::TOPIC_DELETED, "true"), ..copy },
+        false => copy,
+    })
 }
 
 /// Those of the topics that are marked, each with the epoch of its mark. A light queue's mark also has the log's end.

@@ -115,7 +115,7 @@ enum Read<T> {
 }
 
 fn read<T: DeserializeOwned>(path: &Path) -> Read<T> {
-    match fs::read(path) {
+    match node::text_file::read_bytes(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Read::Missing,
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Read::Forbidden(error),
         Err(error) => Read::Damaged(error.to_string()),
@@ -136,6 +136,13 @@ mod tests {
 
     fn table(value: i64) -> Table {
         BTreeMap::from([("a".to_owned(), value)])
+    }
+
+    #[test]
+    fn a_table_that_an_editor_has_saved_with_a_byte_order_mark_is_read() {
+        let folder = tempfile::tempdir().expect("temp dir");
+        fs::write(folder.path().join("t.json"), "\u{feff}{\"a\":1}").expect("written");
+        assert!(matches!(read::<Table>(&folder.path().join("t.json")), Read::Present(it) if it == table(1)));
     }
 
     #[test]

@@ -111,6 +111,22 @@ impl Metrics {
         self.throughput_in.get_or_create(&labels).inc_by(bytes as u64);
     }
 
+    /// Removes the series of a deleted topic. `groups` are those that may have read it.
+    pub fn forget<'a>(&self, topic: &str, groups: impl Iterator<Item = &'a str>) {
+        let mut labels = labels(topic);
+        for counters in [&self.messages_in, &self.throughput_in, &self.commits, &self.rollbacks] {
+            counters.remove(&labels);
+        }
+        self.commit_latency.remove(&labels);
+        for group in groups {
+            labels.push(("consumer_group", group.to_owned()));
+            for counters in [&self.messages_out, &self.throughput_out, &self.dead_letters] {
+                counters.remove(&labels);
+            }
+            labels.pop();
+        }
+    }
+
     pub fn sent_through_alias(&self) {
         self.alias_sends.inc();
     }

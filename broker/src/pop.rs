@@ -243,6 +243,11 @@ impl Pops {
         self.notifications.wake_all();
     }
 
+    /// Messages of a queue that a group has popped and not acknowledged.
+    pub fn in_flight_in(&self, group: &str, topic: &str, queue_id: i32) -> usize {
+        self.table.lock().in_flight_in(&GroupQueue { topic: topic.into(), group: group.into(), queue_id })
+    }
+
     /// Messages in flight of each topic and group.
     pub fn in_flight(&self) -> Vec<(Arc<str>, Arc<str>, usize)> {
         let all = self.table.lock().in_flight_by_group();

@@ -132,6 +132,11 @@ impl Statistics {
         self.all_sent.add(messages, bytes);
     }
 
+    /// A new topic of this name begins with no traffic.
+    pub fn forget(&self, topic: &str) {
+        [&self.sent, &self.fetched, &self.sent_back].iter().for_each(|it| it.forget(topic));
+    }
+
     /// Counts a send by the time that its answer took.
     pub fn put_took(&self, took: Duration) {
         let ms = took.as_millis();

@@ -27,6 +27,7 @@ pub use open::{Claim, ClaimedFor};
 
 use crate::acting::send_to_other_master;
 use crate::broker::Broker;
+use crate::deletions;
 use crate::internal_append::InternalAppendError;
 use crate::tables::clients::ConnectionId;
 use crate::tables::{Change, topics};
@@ -293,6 +294,15 @@ fn entries(broker: &Broker, topic: &str, from: i64) -> Result<(Vec<QueueEntry>, 
     Ok((entries, has_more))
 }
 
+/// Ends a transaction whose topic was deleted after it began. False for any other one.
+fn end_orphan(broker: &Broker, due: &Due, record: &[u8]) -> bool {
+    let is_orphan = Record::decode(record).is_ok_and(|half| matches!(deletions::is_orphan(broker, &half), Ok(true)));
+    if is_orphan {
+        end_copy(broker, due.half_offset);
+    }
+    is_orphan
+}
+
 /// Ends the transaction of a copy whose original has ended. If that fails, its producer is asked.
 fn end_copy(broker: &Broker, half_offset: i64) {
     if !broker.is_master() {
@@ -317,8 +327,8 @@ fn move_half(broker: &Broker, epoch: Epoch, half_offset: i64, record: Option<Log
     let claim = broker.transactions.claim(epoch, half_offset, ClaimedFor::Move);
     let Some(Claim::Granted { half_offsets, checks }) = claim else { return Ok(()) };
     let original = half_offsets.first().copied().unwrap_or(half_offset);
-    let copy = Record::decode(&record).map(|half| moved(&half, original, checks));
-    let put = copy.map_err(|error| InternalAppendError::Illegal(error.to_string())).and_then(|it| broker.put(it));
+    let half = Record::decode(&record).map_err(|error| InternalAppendError::Illegal(error.to_string()));
+    let put = half.and_then(|half| broker.put(deletions::marked_copy(broker, &half, moved(&half, original, checks))?));
     match put {
         Ok(_) => Ok(()),
         // The half message stays where it is, for example because its properties have no room for the old queue offset.
@@ -350,6 +360,9 @@ fn check(broker: &Broker, policy: &CheckPolicy, due: &Due, batch: &mut Batch) ->
         close_expired(broker, due);
         return Ok(());
     };
+    if end_orphan(broker, due, &record) {
+        return Ok(());
+    }
     let checks = due.checks.saturating_add(1);
     let asked = Record::decode(&record)
         .map_err(|error| error.to_string())
@@ -379,6 +392,9 @@ fn pass_on(broker: &Broker, policy: &CheckPolicy, due: &Due, batch: &mut Batch) 
         close_expired(broker, due);
         return Ok(());
     };
+    if end_orphan(broker, due, &record) {
+        return Ok(());
+    }
     let message = Record::decode(&record).map_err(|error| error.to_string());
     let message = message.and_then(|half| prepared(&half).map_err(|error| error.to_string()));
     let passed = message.map_err(InternalAppendError::Illegal).and_then(|it| send_to_other_master(broker, it, None));
@@ -408,6 +424,9 @@ async fn give_up(broker: &Broker, epoch: Epoch, due: &Due, batch: &mut Batch) ->
         close_expired(broker, due);
         return Ok(());
     };
+    if end_orphan(broker, due, &record) {
+        return Ok(());
+    }
     let claim = broker.transactions.claim(epoch, due.half_offset, ClaimedFor::GiveUp);
     let Some(Claim::Granted { half_offsets, checks }) = claim else { return Ok(()) };
     let kept = Record::decode(&record).ok().map(|half| marked(given_up(&half, checks), due.half_offset));

@@ -69,6 +69,32 @@ pub const TIMER_OUT_MS: &str = "TIMER_OUT_MS";
 pub const TIMER_ROLL_TIMES: &str = "TIMER_ROLL_TIMES";
 /// The unique key of the timer that this message recalls. Before RocketMQ 5.5 it begins with the topic and `+`.
 pub const TIMER_DELETE_UNIQUE_KEY: &str = "TIMER_DEL_UNIQKEY";
+/// Marks the copy of a waiting message whose topic was deleted. RocketMQ ignores it.
+pub const TOPIC_DELETED: &str = "BATON_TOPIC_DELETED";
+
+/// What has led a stored message to its queue and to a consumer. A message that is sent again must not have these: it
+/// would wait once more, or count as an attempt.
+pub const OF_DELIVERY: [&str; 19] = [
+    TRANSACTION_PREPARED,
+    TRANSACTION_CHECK_TIMES,
+    TRANSACTION_PREPARED_QUEUE_OFFSET,
+    CHECK_IMMUNITY_TIME,
+    DELAY,
+    TIMER_DELAY_SEC,
+    TIMER_DELAY_MS,
+    TIMER_DELIVER_MS,
+    TIMER_OUT_MS,
+    TIMER_ROLL_TIMES,
+    REAL_TOPIC,
+    REAL_QUEUE_ID,
+    RECONSUME_TIME,
+    MAX_RECONSUME_TIMES,
+    POP_CK,
+    FIRST_POP_TIME,
+    MIN_OFFSET,
+    MAX_OFFSET,
+    CRC32,
+];
 
 /// Every usable pair, in order.
 pub fn pairs(properties: &str) -> impl Iterator<Item = (&str, &str)> {

@@ -32,13 +32,16 @@ pub fn with_waiting<T>(
 }
 
 /// Appends a message that has waited to its real topic. A slave that acts for its master passes it on, and returns
-/// `None`. A message that can never be delivered is skipped, which returns `None` too.
+/// `None`. A message that can never be delivered, or whose topic was deleted, is skipped, which returns `None` too.
 pub fn deliver(broker: &Broker, waiting: &Record<'_>) -> Result<Option<InternalAppend>, InternalAppendError> {
     let skip = |why: String| {
         let Record { topic, queue_id, queue_offset: offset, physical_offset: at, .. } = waiting;
         tracing::error!(topic, queue_id, offset, at, why, "a delayed message cannot be delivered; it is skipped");
         Ok(None)
     };
+    if crate::deletions::is_orphan(broker, waiting)? {
+        return Ok(None);
+    }
     let message = match delivered(waiting) {
         Ok(message) => message,
         Err(error) => return skip(error.to_string()),
@@ -50,9 +53,14 @@ pub fn deliver(broker: &Broker, waiting: &Record<'_>) -> Result<Option<InternalA
     }
 }
 
-/// The message for a queue that consumers read. Its topic may have fewer queues than when the message was sent.
+/// The message for a queue that its topic still has. A queue that only producers have counts: it keeps the message
+/// with the others of its key until consumers get it, too.
 pub fn in_present_queue(broker: &Broker, message: Message) -> Message {
-    let queues = broker.metadata.settings().topics.config(&message.topic).map_or(0, |it| it.read_queue_nums);
-    let queue_id = if queues > 0 { message.queue_id % queues } else { message.queue_id };
+    let settings = broker.metadata.settings();
+    let queues = settings.topics.config(&message.topic).map(|it| (it.read_queue_nums, it.write_queue_nums));
+    let queue_id = match queues {
+        Some((read, write)) if message.queue_id >= read.max(write) => message.queue_id % read.max(1),
+        _ => message.queue_id,
+    };
     Message { queue_id, ..message }
 }

@@ -344,6 +344,7 @@ async fn apply(broker: &Arc<Broker>, version: SyncVersion, body: SyncBody) -> Re
     if topics_changed {
         broker.register_soon();
     }
+    replaced.removed_topics.iter().for_each(|it| crate::deletions::forget(broker, it));
     Ok(replaced.removed_topics)
 }
 

@@ -13,7 +13,7 @@ use std::cmp::Reverse;
 /// shown.
 const MOST: usize = 1_000;
 
-/// The lag of a group in a topic, over the queues for which the group has an offset.
+/// The lag of a group in a topic in which it has an offset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Lag {
     topic: String,
@@ -52,16 +52,14 @@ fn all(broker: &Broker) -> Vec<Lag> {
     let table = broker.metadata.offsets().newer_than(None);
     let now = wall_ms();
     let mut all = Vec::with_capacity(table.len());
-    for (key, queues) in &table {
+    for key in table.keys() {
         // The offsets of transactions are no consumer's. `rocketmq_half_messages` has the open ones.
         let Some((topic, group)) = key.split_once('@').filter(|it| it.1 != TRANSACTION_GROUP) else { continue };
         let mut lag = Lag { topic: topic.to_owned(), group: group.to_owned(), ..Lag::default() };
-        for (queue_id, offset) in queues {
-            let Some((min, max)) = broker.store.queue_bounds(topic, *queue_id) else { continue };
-            let next = min.max(*offset);
-            if next < max {
-                lag.messages += max - next;
-                let stored = broker.store.store_time(topic, *queue_id, next).unwrap_or(now);
+        for (queue_id, at) in crate::rpc::progress(broker, group, topic).into_iter().flatten() {
+            if at.lag() > 0 {
+                lag.messages += at.lag();
+                let stored = broker.store.store_time(topic, queue_id, at.consumer_offset).unwrap_or(now);
                 lag.age_ms = lag.age_ms.max(now - stored);
             }
         }

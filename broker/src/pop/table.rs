@@ -124,6 +124,11 @@ impl PopTable {
         all
     }
 
+    /// Messages in flight in one queue.
+    pub fn in_flight_in(&self, name: &GroupQueue) -> usize {
+        self.queues.get(name).map_or(0, |it| it.queue.in_flight())
+    }
+
     /// When something is due next.
     pub fn next_due(&self) -> Option<i64> {
         self.schedule.first().map(|(at, _)| *at)
@@ -185,6 +190,11 @@ impl PopTable {
     /// A new group of this name must not go on where this one was.
     pub fn offsets_were_deleted(&mut self, group: &str) {
         self.queues.iter_mut().filter(|it| &*it.0.group == group).for_each(|it| it.1.committed = NO_OFFSET);
+    }
+
+    pub fn topic_was_deleted(&mut self, topic: &str) {
+        let names: Vec<GroupQueue> = self.queues.keys().filter(|it| &*it.topic == topic).cloned().collect();
+        names.iter().for_each(|it| self.sweep(it, None, 0));
     }
 
     /// Others have set or deleted the group's offset. It counts as changed, also if the next one is the same number.

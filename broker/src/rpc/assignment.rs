@@ -93,25 +93,23 @@ fn mode(broker: &Broker, topic: &str, group: &str) -> MessageRequestMode {
 pub(super) fn set_mode(broker: &Arc<Broker>, command: &Command) -> Reply {
     let checked = only_on_master(broker).and_then(|()| body::<MessageRequestMode>(command)).and_then(|mode| {
         check(broker, &mode)?;
-        Ok(mode)
+        let create = super::groups::created_on_demand(broker, &mode.consumer_group)?;
+        Ok(create.into_iter().chain([Change::SetRequestMode(mode)]).collect())
     });
     match checked {
-        Ok(mode) => after(broker, vec![Change::SetRequestMode(mode)], success()),
+        Ok(changes) => after(broker, changes, success()),
         Err(refused) => Reply::Now(refused),
     }
 }
 
 fn check(broker: &Broker, mode: &MessageRequestMode) -> Result<(), Command> {
-    let MessageRequestMode { topic, consumer_group: group, .. } = mode;
+    let topic = &mode.topic;
     let settings = broker.metadata.settings();
     if topic.starts_with(RETRY_PREFIX) {
         return Err(refuse(response::NO_PERMISSION, "retry topic is not allowed to set mode"));
     }
     if settings.topics.get(topic).is_none() {
         return Err(refuse(response::TOPIC_NOT_EXIST, format!("topic[{topic}] not exist")));
-    }
-    if settings.groups.get(group).is_none() {
-        return Err(super::group_missing(group));
     }
     Ok(())
 }

@@ -122,8 +122,8 @@ pub(super) fn all(broker: &Broker, command: &Command) -> Answer {
     let request: GetAllSubscriptionGroupRequest = header(command)?;
     let settings = broker.metadata.settings();
     let total = settings.groups.count();
-    let range =
-        page(request.group_seq, request.max_group_num, request.data_version.as_deref(), settings.groups.version);
+    let version = settings.groups.version;
+    let range = page(request.group_seq, request.max_group_num, request.data_version.as_deref(), version, total);
     let wrapper: SubscriptionGroupWrapper = settings.groups.page(range.unwrap_or(0..total));
     let header = GetAllSubscriptionGroupResponse { total_group_num: Some(total as i32) };
     Ok(json(&wrapper).with_header(&header))
@@ -189,31 +189,47 @@ pub(super) fn leave_out_unsubscribed(broker: &Broker, group: &str, topics: &mut 
 
 /// A group's progress in a topic; `None` if there is no such topic.
 pub(super) fn stats_of(broker: &Broker, group: &str, topic: &str) -> Option<ConsumeStats> {
-    let settings = settings_of(broker, topic)?;
-    let queues = settings.read_queue_nums;
-    let of_queue = |id| (queue(broker, topic, id), progress(broker, group, topic, id));
-    let consume_tps = broker.statistics.fetched.tps(topic, group);
-    // What the group has begun to read counts, although no consumer gets the rest. The metric of the lag has it, too.
-    // So does a queue that producers still write to.
-    let unread = |id: &i32| {
-        let (_, max) = broker.store.queue_bounds(topic, *id).unwrap_or((0, 0));
-        broker.metadata.offsets().get(group, topic, *id).map_or(*id < settings.write_queue_nums, |next| next < max)
+    let row = |(queue_id, at): (i32, OffsetWrapper)| {
+        let last = (at.consumer_offset > 0).then(|| broker.store.store_time(topic, queue_id, at.consumer_offset - 1));
+        (queue(broker, topic, queue_id), OffsetWrapper { last_timestamp: last.flatten().unwrap_or(0).max(0), ..at })
     };
-    let all = (0..queues).chain(queues_from(broker, topic, queues).filter(unread));
-    Some(ConsumeStats { consume_tps, offset_table: all.map(of_queue).collect() })
+    let offset_table = progress(broker, group, topic)?.into_iter().map(row).collect();
+    Some(ConsumeStats { consume_tps: broker.statistics.fetched.tps(topic, group), offset_table })
 }
 
-fn progress(broker: &Broker, group: &str, topic: &str, queue_id: i32) -> OffsetWrapper {
-    let (_, max) = broker.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
-    let consumed = broker.metadata.offsets().get(group, topic, queue_id).unwrap_or(0).max(0);
-    let last = if consumed > 0 { broker.store.store_time(topic, queue_id, consumed - 1) } else { None };
-    let fetched = broker.statistics.fetched.fetched_to(topic, group, queue_id).unwrap_or(0);
-    OffsetWrapper {
-        broker_offset: max.max(0),
-        consumer_offset: consumed,
-        last_timestamp: last.unwrap_or(0).max(0),
-        pull_offset: consumed.max(fetched.min(max)),
+/// Where a group is in each queue of a topic, without times. All figures of its lag come from here. The group goes on
+/// behind what has expired.
+pub(crate) fn progress(broker: &Broker, group: &str, topic: &str) -> Option<Vec<(i32, OffsetWrapper)>> {
+    let (settings, committed) = (settings_of(broker, topic)?, broker.metadata.offsets().of(group, topic));
+    let of_queue = |queue_id| {
+        let (min, max) = broker.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
+        let next = committed.get(&queue_id).map_or(min, |it| min.max(*it)).max(0);
+        let fetched = match broker.pops.in_flight_in(group, topic, queue_id) {
+            0 => broker.statistics.fetched.fetched_to(topic, group, queue_id).unwrap_or(0),
+            popped => next.saturating_add(popped as i64),
+        };
+        let (broker_offset, pull_offset) = (max.max(0), next.max(fetched.min(max)));
+        (queue_id, OffsetWrapper { broker_offset, consumer_offset: next, pull_offset, last_timestamp: 0 })
+    };
+    // What the group has begun to read counts, although no consumer gets the rest. So does a queue that producers still
+    // write to.
+    let is_unread = |(id, at): &(i32, OffsetWrapper)| match committed.contains_key(id) {
+        true => at.lag() > 0,
+        false => *id < settings.write_queue_nums,
+    };
+    let beyond = queues_from(broker, topic, settings.read_queue_nums).map(of_queue).filter(is_unread);
+    Some((0..settings.read_queue_nums).map(of_queue).chain(beyond).collect())
+}
+
+/// The change that creates a group which an operator's request names, unless it exists.
+pub(super) fn created_on_demand(broker: &Broker, group: &str) -> Result<Option<Change>, Command> {
+    if broker.metadata.settings().groups.get(group).is_some() {
+        return Ok(None);
     }
+    if !broker.live().auto_create_subscription_group || validate_group(group).is_err() {
+        return Err(group_missing(group));
+    }
+    Ok(Some(Change::CreateGroup(crate::tables::groups::auto_created(group))))
 }
 
 pub(super) fn topics(broker: &Broker, command: &Command) -> Answer {

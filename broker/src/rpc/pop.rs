@@ -186,10 +186,7 @@ impl Pop {
     fn awaits(&self, broker: &Broker) -> (GroupQueue, Vec<String>) {
         match &self.lite {
             Some(client) => (client.awaited(), lite::queues(broker, client).iter().map(ToString::to_string).collect()),
-            None if self.order == PopOrder::Any => {
-                (awaited(&self.from, self.header.queue_id), self.from.retry_topics(broker))
-            }
-            None => (awaited(&self.from, self.header.queue_id), Vec::new()),
+            None => (awaited(&self.from, self.header.queue_id), self.from.retry_topics(broker)),
         }
     }
 

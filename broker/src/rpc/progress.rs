@@ -247,6 +247,9 @@ pub(super) fn clone_offsets(broker: &Arc<Broker>, command: &Command) -> Reply {
     };
     let broker = broker.clone();
     later(async move {
+        if let Some(create) = super::groups::created_on_demand(&broker, &request.dest_group)? {
+            broker.change(vec![create]).await?;
+        }
         let moving = broker.clone();
         computed(&broker, LongWork::Offsets, None, move || move_to_other_group(&moving, &request)).await??;
         keep_offsets(&broker).await?;

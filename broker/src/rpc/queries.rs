@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use node::remoting::Reply;
 use proto::code::response;
 use proto::header::{ConsumeMessageDirectlyRequest, QueryMessageRequest, QueryMessageResponse, ViewMessageRequest};
-use proto::message::{parse_offset_message_id, replace_store_host};
+use proto::message::{Record, parse_offset_message_id, replace_store_host};
 use proto::{Command, Offset};
 use std::sync::Arc;
 use store::LogSlice;
@@ -74,7 +74,8 @@ fn record(broker: &Broker, offset: Offset) -> Result<LogSlice, Command> {
     let confirmed = offset >= 0 && offset < broker.store.confirm_offset();
     let found = broker.store.message_at(offset).map_err(unreadable)?;
     let missing = || refuse(response::SYSTEM_ERROR, format!("can not find message by offset: {offset}"));
-    let found = found.ok_or_else(missing)?;
+    let is_deleted = |it: Record<'_>| offset < broker.store.deleted_below(it.topic);
+    let found = found.filter(|it| !Record::decode(it).is_ok_and(is_deleted)).ok_or_else(missing)?;
     // A new master has acknowledged messages that it confirms only when its slaves are connected again.
     let early =
         || refuse(response::SYSTEM_BUSY, format!("the message at offset {offset} is not confirmed yet: ask again"));

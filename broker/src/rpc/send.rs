@@ -19,12 +19,12 @@ use message::Encoded;
 pub(super) use message::too_long;
 use node::clock::monotonic_ms;
 use node::remoting::{Connection, Reply};
-use proto::Command;
 use proto::body::TopicConfig;
 use proto::code::{request, response};
 use proto::header::{SendMessageRequest, SendMessageResponse};
 use proto::message::offset_message_id;
 use proto::topic::{self, perm};
+use proto::{Command, properties};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -137,6 +137,15 @@ impl Send {
         let known = settings.groups.get(group);
         if known.is_none() && !broker.live().auto_create_subscription_group {
             return Err(super::group_missing(group));
+        }
+        // A consumer asks for a delay, or counts an attempt. An operator who sends a dead letter again does neither.
+        let given = self.header.properties.as_deref().unwrap_or_default();
+        if self.header.reconsume_times.unwrap_or(0) == 0 && properties::get(given, properties::DELAY).is_none() {
+            if let Some(retry) = pop_retry::for_dead_letter(broker, group, given) {
+                (self.header.producer_group, self.header.queue_id) = (group.to_owned(), 0);
+                (self.topic, self.is_pop_retry) = (retry, true);
+            }
+            return Ok(self);
         }
         /// From this version on a client may set its own limit.
         const V3_4_9: i32 = 121;

@@ -67,7 +67,11 @@ async fn answer(broker: &Broker, request: &ConsumerSendMsgBackRequest) -> Result
     }
     until_released(broker).await?;
     // Copy the message only now, so that no copies wait in memory.
-    let message = copy(broker, request.offset, delay)?;
+    let mut message = copy(broker, request.offset, delay)?;
+    if delay.is_none() && broker.pops.in_flight_in(&group.group_name, &message.topic, message.queue_id) > 0 {
+        // If an operator sends the dead letter again, it has to go where the group pops.
+        message.properties = properties::set(&message.properties, properties::ORIGIN_GROUP, &group.group_name);
+    }
     let origin = origin(broker, &message).unwrap_or_default();
     if delay.is_none() {
         broker.metrics.dead_letter(&origin, &group.group_name);

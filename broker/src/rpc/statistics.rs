@@ -58,10 +58,8 @@ pub(super) fn consumption(broker: &Broker, command: &Command) -> Answer {
     for (group, topics) in wanted {
         let stats: Vec<ConsumeStats> = topics.iter().filter_map(|it| stats_of(broker, &group, it)).collect();
         for (_, it) in stats.iter().flat_map(|it| &it.offset_table) {
-            // A client may have committed any number.
-            let ahead = |offset: i64| offset.saturating_sub(it.consumer_offset);
-            all.total_diff = all.total_diff.saturating_add(ahead(it.broker_offset));
-            all.total_inflight_diff = all.total_inflight_diff.saturating_add(ahead(it.pull_offset));
+            all.total_diff = all.total_diff.saturating_add(it.lag());
+            all.total_inflight_diff = all.total_inflight_diff.saturating_add(it.in_flight());
         }
         all.consume_stats_list.push(BTreeMap::from([(group, stats)]));
     }

@@ -16,6 +16,7 @@ mod access_control;
 mod configuration;
 mod consumers;
 mod dashboard;
+mod deleted_topics;
 mod filters;
 mod held_writes;
 mod large;

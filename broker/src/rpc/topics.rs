@@ -111,10 +111,10 @@ fn validate(broker: &Broker, config: &TopicConfig) -> Result<(), Command> {
         let remark = format!("The topic[{}] is conflict with system topic.", config.topic_name);
         return Err(refuse(response::INVALID_PARAMETER, remark));
     }
-    let queues = 1..=MOST_QUEUES;
+    let queues = 0..=MOST_QUEUES;
     if !queues.contains(&config.read_queue_nums) || !queues.contains(&config.write_queue_nums) {
         let (read, write) = (config.read_queue_nums, config.write_queue_nums);
-        let remark = format!("readQueueNums {read}, writeQueueNums {write}: want 1 to 65536");
+        let remark = format!("readQueueNums {read}, writeQueueNums {write}: want 0 to 65536");
         return Err(refuse(response::INVALID_PARAMETER, remark));
     }
     if !["SINGLE_TAG", "MULTI_TAG"].contains(&&*config.topic_filter_type) {
@@ -269,7 +269,7 @@ pub(super) fn all(broker: &Broker, command: &Command) -> Answer {
     let settings = broker.metadata.settings();
     let version = settings.topics.version;
     let total = settings.topics.count();
-    let range = page(request.topic_seq, request.max_topic_num, request.data_version.as_deref(), version);
+    let range = page(request.topic_seq, request.max_topic_num, request.data_version.as_deref(), version, total);
     let table = settings.topics.page(range.unwrap_or(0..total));
     let wrapper =
         TopicConfigSerializeWrapper { data_version: version, topic_config_table: table, ..Default::default() };
@@ -277,18 +277,20 @@ pub(super) fn all(broker: &Broker, command: &Command) -> Answer {
     Ok(json(&wrapper).with_header(&header))
 }
 
-/// The entries that a paged request wants; `None` for all.
+/// The entries that a paged request wants; `None` for all. Java stops asking when one entry is left, so a single last
+/// one comes with the page before.
 pub(super) fn page(
     seq: Option<i32>,
     most: Option<i32>,
     known: Option<&str>,
     version: DataVersion,
+    total: usize,
 ) -> Option<std::ops::Range<usize>> {
     let seq = seq?;
     let same = known.and_then(|it| proto::json::from_slice::<DataVersion>(it.as_bytes()).ok()) == Some(version);
     let start = if same { seq.max(0) as usize } else { 0 };
     let size = most.filter(|it| *it > 0).map_or(PAGE, |it| (it as usize).min(PAGE));
-    Some(start..start + size)
+    Some(start..start + size + usize::from(start + size + 1 == total))
 }
 
 pub(super) fn stats(broker: &Broker, command: &Command) -> Answer {
@@ -344,6 +346,19 @@ pub(super) fn system(broker: &Broker) -> Answer {
 mod tests {
     use super::*;
     use crate::tables::{Stamp, groups};
+
+    #[test]
+    fn a_reader_that_stops_when_one_entry_is_left_gets_all() {
+        let version = DataVersion::default();
+        let known = String::from_utf8(proto::json::to_vec(&version)).expect("JSON");
+        for total in [1, PAGE, PAGE + 1, PAGE + 2, 2 * PAGE + 1] {
+            let mut read = 0;
+            while read == 0 || read < total - 1 {
+                read = page(Some(read as i32), None, Some(&known), version, total).expect("a page").end.min(total);
+            }
+            assert_eq!(read, total);
+        }
+    }
 
     #[test]
     fn a_retry_topic_goes_with_its_topic_unless_others_use_it() {

@@ -6,6 +6,7 @@
 use super::{header, not_master, record_to_copy, refuse, success, unreadable};
 use crate::broker::Broker;
 use crate::delay;
+use crate::deletions::is_orphan;
 use crate::forward::{self, ClientRequest, NotServed};
 use crate::hand_over::LONGEST_HELD;
 use crate::internal_append::{InternalAppend, InternalAppendError};
@@ -209,7 +210,12 @@ fn append(
     let op = op_entry(broker, half_offsets);
     let topic = properties::get(half.properties, properties::REAL_TOPIC).unwrap_or_default();
     let illegal = |why: String| refuse(response::MESSAGE_ILLEGAL, format!("the message cannot be committed: {why}"));
+    let not_now = |why: String| refuse(response::SERVICE_NOT_AVAILABLE, format!("service not available now: {why}"));
     let messages: Vec<Message> = match end {
+        // The message goes with its topic, as if it had been committed before the deletion.
+        CommitOrRollback::Commit if is_orphan(broker, half).map_err(|it| not_now(it.to_string()))? => {
+            return append(broker, half, CommitOrRollback::Rollback, half_offsets, checks);
+        }
         CommitOrRollback::Commit => {
             let message = committed(half, checks).map_err(|error| illegal(error.to_string()))?;
             vec![delay::in_present_queue(broker, message), op]
@@ -221,9 +227,7 @@ fn append(
         InternalAppendError::NotNow(_) if broker.leaves_appends_to_successor() => {
             NotServed::NotMaster(not_master(broker))
         }
-        InternalAppendError::NotNow(why) => {
-            NotServed::Refused(refuse(response::SERVICE_NOT_AVAILABLE, format!("service not available now: {why}")))
-        }
+        InternalAppendError::NotNow(why) => NotServed::Refused(not_now(why)),
     })?;
     match end {
         CommitOrRollback::Commit => broker.metrics.committed(topic, wall_ms().saturating_sub(half.born_timestamp)),
@@ -266,6 +270,9 @@ async fn resume_check(broker: &Broker, request: &ResumeCheckHalfMessageRequest) 
         let record = record.filter(|it| it.topic == TRANS_CHECK_MAX_TIME_TOPIC).ok_or_else(missing)?;
         // A damaged body would get a new, valid checksum.
         broker.store.intact_record_at(at).map_err(|error| failed(error.to_string()))?.ok_or_else(missing)?;
+        if is_orphan(broker, &record).map_err(|error| failed(error.to_string()))? {
+            return Err(failed("its topic was deleted since".into()));
+        }
         (resumed(&record), given_up_at(&record))
     };
     let replaced = claim_replaced(broker, half_offset).await.map_err(|why| failed(why.into()))?;

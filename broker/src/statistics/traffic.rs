@@ -111,6 +111,11 @@ impl Traffic {
         }
     }
 
+    pub fn forget(&self, topic: &str) {
+        let mut all = self.all.write();
+        self.count.fetch_sub(all.remove(topic).map_or(0, |it| it.len()), Ordering::Relaxed);
+    }
+
     /// Messages in each second of the last minute.
     pub fn tps(&self, topic: &str, group: &str) -> f64 {
         self.get(topic, group).map_or(0.0, |it| it.figures(Unit::Messages).stats_minute.tps)

@@ -58,6 +58,16 @@ impl GroupTable {
         true
     }
 
+    /// False if no group was forbidden this topic.
+    pub(super) fn forget_topic(&mut self, topic: &str, at: Stamp) -> bool {
+        let there = self.forbidden.values_mut().filter_map(|it| it.remove(topic)).count() > 0;
+        if there {
+            self.forbidden.retain(|_, it| !it.is_empty());
+            self.version = at.after(&self.version);
+        }
+        there
+    }
+
     pub(super) fn remove(&mut self, name: &str, at: Stamp) -> bool {
         let there = self.groups.remove(name).is_some();
         if there {

@@ -91,7 +91,8 @@ impl Settings {
             Change::CreateTopic(config) => self.put_topic(config, at),
             Change::RemoveTopic(name) => {
                 let modes = self.modes.message_request_mode_map.remove(&name).is_some();
-                Touched { topics: self.topics.remove(&name, at), modes, ..Touched::default() }
+                let groups = self.groups.forget_topic(&name, at);
+                Touched { topics: self.topics.remove(&name, at), groups, modes, ..Touched::default() }
             }
             Change::LimitDeletion(name, below) => {
                 Touched { topics: self.topics.limit_deletion(name, below, at), ..Touched::default() }

@@ -131,8 +131,8 @@ fn move_timer(
     if !broker.timers.schedule.lock().has_to_move(ranked, stored, wall_ms(), longest_ms, waiting) {
         return Ok(false);
     }
-    let has_moved =
-        with_waiting(broker, (TIMER_TOPIC, 0, ranked.1), entry, |timer| match broker.put(message::moved(timer)) {
+    let has_moved = with_waiting(broker, (TIMER_TOPIC, 0, ranked.1), entry, |timer| {
+        match broker.put(crate::deletions::marked_copy(broker, timer, message::moved(timer))?) {
             Ok(put) => {
                 moved.add(put);
                 Ok(true)
@@ -140,7 +140,8 @@ fn move_timer(
             // Its properties have no room for the mark of a copy. The log keeps it.
             Err(InternalAppendError::Illegal(_)) => Ok(false),
             Err(not_now) => Err(not_now),
-        })?;
+        }
+    })?;
     Ok(has_moved.unwrap_or(true))
 }
 

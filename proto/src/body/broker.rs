@@ -331,6 +331,18 @@ pub struct OffsetWrapper {
     pub pull_offset: i64,
 }
 
+impl OffsetWrapper {
+    /// Messages that the group has still to consume. A client may have committed any number.
+    pub fn lag(&self) -> i64 {
+        self.broker_offset.saturating_sub(self.consumer_offset).max(0)
+    }
+
+    /// Those of them that its consumers have got.
+    pub fn in_flight(&self) -> i64 {
+        self.pull_offset.saturating_sub(self.consumer_offset).max(0)
+    }
+}
+
 /// Answer to CONSUME_MESSAGE_DIRECTLY (309).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -102,8 +102,7 @@ async fn has_messages(broker: &Broker, from: &PoppedTopic, queue_id: i32, order:
         return false;
     }
     for (at, queue) in queues(broker, from, queue_id).enumerate() {
-        // A pop in order reads no retry topic.
-        let is_free = *order == PopOrder::Any || queue.topic == from.topic && !broker.pops.is_blocked(&queue, order);
+        let is_free = *order == PopOrder::Any || !broker.pops.is_blocked(&queue, order);
         if is_free && broker.pops.unread(broker, &queue, order) > 0 {
             return true;
         }

@@ -107,7 +107,8 @@ impl Pop {
             self.read_lite_topics(broker, client, &mut popped).await;
             return popped;
         }
-        let retries = if self.order == PopOrder::Any { self.from.retry_topics(broker) } else { Vec::new() };
+        // A pop in order makes no retries, but an operator may have sent a dead letter again.
+        let retries = self.from.retry_topics(broker);
         let retries_first = rand::random_range(0..100) < broker.live().pop_from_retry_probability;
         if retries_first {
             self.read_retries(broker, &retries, &mut popped).await;
@@ -342,7 +343,8 @@ impl Pop {
             && let Ok(record) = Record::decode(message)
         {
             let invisible_ms = self.header.invisible_time;
-            let handle = ReceiptHandle { pop_time: popped.pop_time, invisible_ms, revive_queue_id: 0 };
+            let revive_queue_id = self.response().revive_queue_id;
+            let handle = ReceiptHandle { pop_time: popped.pop_time, invisible_ms, revive_queue_id };
             let handle = handle.text(from, &queue.topic, &broker.config.broker_name, queue.queue_id, offset);
             if let Ok(message) = with_handle(&record, &self.from.topic, &handle) {
                 return popped.body.extend_from_slice(&message);

@@ -1,4 +1,5 @@
-//! Recognizes a popped message that an acting slave passes on (`acting::other_masters`).
+//! Recognizes sends for the retry topic of a pop: a message that an acting slave passes on (`acting::other_masters`),
+//! and a dead letter that an operator sends again.
 //!
 //! Its retry topic is named after a group and a topic, not after a group alone. The send names that group as its
 //! producer's.
@@ -6,11 +7,11 @@
 use crate::broker::Broker;
 use crate::pop::retry_topics;
 use crate::rpc::{group_missing, refuse, topic_missing};
-use proto::Command;
 use proto::code::response;
 use proto::header::SendMessageRequest;
 use proto::pop::popped_topic;
-use proto::topic::{MAX_RETRY_TOPIC, RETRY_PREFIX, group_of, validate_group};
+use proto::topic::{MAX_RETRY_TOPIC, RETRY_PREFIX, group_of, retry_topic, validate_group};
+use proto::{Command, properties};
 
 /// Whether this send has such a message. Fails if its group could not pop it here.
 pub(super) fn is_pop_retry(broker: &Broker, send: &SendMessageRequest) -> Result<bool, Command> {
@@ -35,4 +36,15 @@ pub(super) fn is_pop_retry(broker: &Broker, send: &SendMessageRequest) -> Result
         return Err(refuse(response::TOPIC_NOT_EXIST, why));
     }
     Ok(true)
+}
+
+/// The retry topic in which a group finds a dead letter that it had popped. `None` if it had pulled the message, or
+/// pulls its own retry topic now.
+pub(super) fn for_dead_letter(broker: &Broker, group: &str, given: &str) -> Option<String> {
+    properties::get(given, properties::ORIGIN_GROUP).filter(|it| *it == group)?;
+    let origin = properties::get(given, properties::RETRY_TOPIC)?;
+    let topic = popped_topic(group, origin).unwrap_or(origin);
+    broker.metadata.settings().topics.get(topic).filter(|_| !topic.starts_with(RETRY_PREFIX))?;
+    let pulls = broker.clients.lock().consumers(group).is_some_and(|it| it.topics().contains(&*retry_topic(group)));
+    retry_topics(broker, group, topic).into_iter().next().filter(|it| !pulls && it.len() <= MAX_RETRY_TOPIC)
 }

@@ -61,6 +61,32 @@ async fn the_lag_of_a_group_is_a_metric() {
     broker.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_metric_and_the_progress_of_a_group_have_the_same_lag() {
+    let sync = crate::config::FlushDiskType::SyncFlush;
+    let broker = Fixture::start_with(|it| (it.file_reserved_time, it.flush_disk_type) = (0, sync)).await;
+    let lags = async || {
+        broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
+        let ask = Command::request(request::GET_CONSUME_STATS).with_ext("consumerGroup", "TOOLS_CONSUMER");
+        let stats: ConsumeStats = super::settings::parsed(&broker.call(ask).await);
+        let page = metrics(&broker).await;
+        let sample = page.lines().find(|it| it.starts_with("rocketmq_consumer_lag_messages{")).expect("a sample");
+        let metric: f64 = sample.rsplit(' ').next().and_then(|it| it.parse().ok()).expect("a number");
+        (stats.offset_table.iter().map(|(_, it)| it.broker_offset - it.consumer_offset).sum::<i64>(), metric)
+    };
+    for queue_id in [0, 0, 1] {
+        assert_eq!(broker.send("T", queue_id, "m").await.code, response::SUCCESS);
+    }
+    broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
+    let (consumer_group, topic) = ("TOOLS_CONSUMER".into(), "T".into());
+    let commit = UpdateConsumerOffsetRequest { consumer_group, topic, queue_id: 0, commit_offset: 1 };
+    assert_eq!(broker.ask(request::UPDATE_CONSUMER_OFFSET, &commit).await.code, response::SUCCESS);
+    assert_eq!(lags().await, (2, 2.0), "a queue without an offset counts");
+    assert!(!broker.keeps_first_file().await);
+    assert_eq!(lags().await, (1, 1.0), "what has expired does not");
+    broker.stop().await;
+}
+
 /// Thousands of such pulls would be checked after each heartbeat.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pull_waits_for_few_heartbeats_and_only_for_its_own_clients() {

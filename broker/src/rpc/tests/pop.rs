@@ -406,6 +406,46 @@ async fn a_receipt_of_another_broker_set_is_named_so_whatever_its_topic_and_offs
     broker.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dead_letter_that_is_sent_again_goes_where_its_group_pops() {
+    for order in [Some(false), Some(true)] {
+        let broker = Fixture::start().await;
+        let request = PopMessageRequest { order, ..request(LONG, DEADLINE) };
+        send_all(&broker, &["a"]).await;
+        let answer = broker.ask(request::POP_MESSAGE, &request).await;
+        let progress = Command::request(request::GET_CONSUME_STATS).with_ext("consumerGroup", "CG");
+        let stats: ConsumeStats = super::settings::parsed(&broker.call(progress.with_ext("topic", "T")).await);
+        assert_eq!(stats.offset_table.iter().map(|it| it.1.in_flight()).sum::<i64>(), 1, "as the metric counts it");
+        let offset = records(&answer.body).next().expect("a message").expect("a whole record").physical_offset;
+        let back = ConsumerSendMsgBackRequest { offset, group: "CG".into(), delay_level: -1, ..Default::default() };
+        assert_eq!(broker.ask(request::CONSUMER_SEND_MSG_BACK, &back).await.code, response::SUCCESS);
+        assert_eq!(ack(&broker, &messages(&answer)[0]).await, response::SUCCESS);
+
+        let (dead, _) = broker.pull("%DLQ%CG", 0, "*", DEADLINE).await;
+        let dead = records(&dead.body).next().expect("a message").expect("a whole record").properties;
+        let own = properties::retain(dead, |name| !properties::OF_DELIVERY.contains(&name));
+        assert_eq!(broker.call(send("%RETRY%CG", 0, "again", &own)).await.code, response::SUCCESS);
+        let again = pop(&broker, &request).await;
+        assert_eq!(bodies_of(&again), ["again"]);
+        assert_eq!(ack(&broker, &again[0]).await, response::SUCCESS);
+        wait_committed(&broker, "%RETRY%CG_T", 0, 1).await;
+        broker.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_operator_may_name_a_group_before_its_first_consumer() {
+    for (auto_create, code) in [(true, response::SUCCESS), (false, response::SUBSCRIPTION_GROUP_NOT_EXIST)] {
+        let broker = Fixture::start_with(|it| it.auto_create_subscription_group = auto_create).await;
+        send_all(&broker, &["a"]).await;
+        let mode = r#"{"consumerGroup":"new","mode":"POP","topic":"T"}"#;
+        assert_eq!(broker.call(Command::request(request::SET_MESSAGE_REQUEST_MODE).with_body(mode)).await.code, code);
+        let clone = Command::request(request::CLONE_GROUP_OFFSET).with_ext("srcGroup", "new");
+        assert_eq!(broker.call(clone.with_ext("destGroup", "newer")).await.code, code);
+        broker.stop().await;
+    }
+}
+
 /// RocketMQ's proxy sends the message back after the last attempt. The broker itself sets no limit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_popped_message_is_a_dead_letter_only_when_it_is_sent_back() {

@@ -48,7 +48,7 @@ async fn a_topic_is_created_changed_shown_and_deleted() {
     for bad in [
         topic("TBW102", 1, ""),
         topic("a b", 1, ""),
-        topic("T", 0, ""),
+        topic("T", -1, ""),
         topic("T", 1, "+message.type=Delay"),
         CreateTopicRequest { perm: 99, ..topic("T", 1, "") },
     ] {

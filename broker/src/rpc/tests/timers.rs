@@ -243,6 +243,21 @@ async fn a_message_that_waits_for_long_is_moved_and_comes_once() {
     broker.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_timer_of_a_deleted_topic_does_not_come_although_it_was_moved_behind_the_deletion() {
+    let broker = start().await;
+    send_after(&broker, "old", 3_000).await;
+    let delete = Command::request(request::DELETE_TOPIC_IN_BROKER).with_ext("topic", "T");
+    assert_eq!(broker.call(delete).await.code, response::SUCCESS);
+    for _ in 0..12 {
+        accepted(&broker, send("U", 0, "quick", "TIMER_DELAY_MS\u{1}1\u{2}")).await;
+    }
+    wait_progress(&broker, |it| it.first_open != Some(0) && it.read_to > 12).await;
+    send_after(&broker, "new", 3_000).await;
+    assert_eq!(bodies_of(&broker, 1).await, ["new"]);
+    broker.stop().await;
+}
+
 /// A Java producer that fills one `Message` object anew keeps its unique key.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copies_of_timers_that_differ_only_in_their_bodies_all_come() {

@@ -36,7 +36,7 @@ fn prepared(body: &str, more: &str) -> Command {
 }
 
 /// Prepares a message. Returns what its producer sends to end the transaction.
-async fn prepare(broker: &Fixture, body: &str, more: &str) -> EndTransactionRequest {
+pub(super) async fn prepare(broker: &Fixture, body: &str, more: &str) -> EndTransactionRequest {
     let answer = broker.call(prepared(body, more)).await;
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
     let stored: SendMessageResponse = answer.header().expect("a send answer");
@@ -52,13 +52,13 @@ async fn prepare(broker: &Fixture, body: &str, more: &str) -> EndTransactionRequ
     }
 }
 
-async fn end(broker: &Fixture, transaction: &EndTransactionRequest, how: i32) -> Command {
+pub(super) async fn end(broker: &Fixture, transaction: &EndTransactionRequest, how: i32) -> Command {
     let request = EndTransactionRequest { commit_or_rollback: how, ..transaction.clone() };
     broker.ask(request::END_TRANSACTION, &request).await
 }
 
 /// Waits until the queue has `count` messages, and returns all that it has.
-async fn consumed(broker: &Fixture, topic: &str, queue_id: i32, count: usize) -> Vec<String> {
+pub(super) async fn consumed(broker: &Fixture, topic: &str, queue_id: i32, count: usize) -> Vec<String> {
     let mut offset = 0;
     let mut all = Vec::new();
     while all.len() < count {

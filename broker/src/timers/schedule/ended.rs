@@ -34,7 +34,8 @@ pub struct SentProperties<'a>(pub &'a str);
 
 impl Hash for SentProperties<'_> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let sent = proto::properties::pairs(self.0).filter(|(name, _)| !name.starts_with("TIMER_"));
+        let is_added = |name: &str| name.starts_with("TIMER_") || name == proto::properties::TOPIC_DELETED;
+        let sent = proto::properties::pairs(self.0).filter(|(name, _)| !is_added(name));
         sent.collect::<BTreeSet<_>>().hash(hasher);
     }
 }
