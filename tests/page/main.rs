@@ -8,3 +8,4 @@ mod commands;
 mod metrics;
 mod mistakes;
 mod probes;
+mod sent_again;

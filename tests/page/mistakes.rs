@@ -42,7 +42,7 @@ fn ends_at(nameserver: &str, line: &str, status: i32) -> String {
 }
 
 #[track_caller]
-fn says(cluster: &Cluster, line: &str, status: i32, words: &str) {
+pub fn says(cluster: &Cluster, line: &str, status: i32, words: &str) {
     let said = ends(cluster, line, status);
     assert!(said.contains(words), "{line}: {said}");
 }

@@ -21,6 +21,7 @@ mod group_settings;
 mod groups;
 mod history;
 mod known_groups;
+mod list_file;
 mod members;
 mod message_details;
 mod message_trace;
@@ -151,6 +152,8 @@ pub(crate) const THEMES: &[(&str, &[Command])] = &[
             settings::GET_OF_CONTROLLERS,
             settings::UPDATE_OF_CONTROLLERS,
             members::LIST,
+            members::VERSION,
+            members::RAISE_VERSION,
             members::ADD,
             members::REMOVE,
             members::TRANSFER,

@@ -23,6 +23,13 @@ RocketMQ 5.5.0, with the same output. Baton's own commands and options say so.
 - Reset a group that broadcasts while all its members are connected. Otherwise only some of them are moved.
 - A reset or a skip does not move the retry topic of a group that pops. Name `%RETRY%GROUP_TOPIC` in a second command.
   With `enableRetryTopicV2=true` its name is `%RETRY%GROUP+TOPIC`.
+- `cloneGroupOffset` copies no retries. A note says how many the first group still has in its retry topics.
+- `queryMsgById -s true` sends a copy that waits for nothing. That of a dead letter goes to its own group only.
+- A lag counts no expired messages. For a group that is behind them, `#Consumer Offset` is the queue's first offset.
+- `deleteTopic` also ends the delayed messages, timers and open transactions of the topic. The metrics count them as
+  waiting until they are due.
+- `updateTopicList` and `updateSubGroupList` also read the file of `exportMetadata`. With `-c` that file has the sum of
+  all masters' queues, and each master would get so many: export with `-b`.
 - The track of a message says `CONSUMED` if the group's offset has passed it. So it also says that of a popped message
   that waits for its retry.
 - Queries write a message's body to `/tmp/rocketmq/msgbodys`. If that is a link, or other users can write to it, they
@@ -38,6 +45,12 @@ Some commands act differently from RocketMQ's, because these lose messages or hi
 changes all running replicas, and with `-a false` only the masters. Names those that the controllers know and that \
 are down |
 | `updateTopic`, `updateSubGroup` | reset the settings whose options are left out | keep them |
+| `updateTopicList`, `updateSubGroupList` | reset the settings that the file leaves out, and drop unknown keys | \
+keep them, and name unknown keys with their lines. A key that looks misspelt stops the command |
+| `wipeWritePerm` | lasts until the broker registers a change | \
+Baton's nameservers keep it until `addWritePerm`, also over their own restart. Repeat it for a new nameserver |
+| `addWritePerm` | makes every topic readable and writable | \
+Baton's nameservers give each topic its own permission back |
 | `consumerProgress` without `-g`, `statsAll`, `topicList -c` | show zeros or nothing for what a broker does \
 not tell | leave these cells empty, name the broker, and exit with 3 or 1 |
 | `consumerProgress`, `deleteSubGroup -c` | take the retry topic of a pop for that of a group `GROUP_TOPIC` | \

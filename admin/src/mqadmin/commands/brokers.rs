@@ -224,7 +224,7 @@ fn consumption(all: &ConsumeStatsList, least: i64, zone: &TimeZone) -> Vec<Vec<V
     let mut rows = Vec::new();
     for (group, topics) in all.consume_stats_list.iter().flatten() {
         for (queue, at) in topics.iter().flat_map(|it| sorted(&it.offset_table)) {
-            let diff = at.broker_offset - at.consumer_offset;
+            let diff = at.lag();
             if diff >= least && at.last_timestamp > 0 {
                 let (name, id, time) = (&queue.broker_name, queue.queue_id, seconds(at.last_timestamp, zone));
                 rows.push(cells![queue.topic, group, name, id, at.broker_offset, at.consumer_offset, diff, time]);

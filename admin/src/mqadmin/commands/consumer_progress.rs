@@ -53,8 +53,8 @@ pub fn of_group(stats: &ConsumeStats, readers: Option<&BTreeMap<MessageQueue, St
     let (mut lag, mut in_flight) = (0, 0);
     let mut rows = Vec::new();
     for (queue, at) in sorted(&stats.offset_table) {
-        let diff = at.broker_offset - at.consumer_offset;
-        let pulled = at.pull_offset - at.consumer_offset;
+        let diff = at.lag();
+        let pulled = at.in_flight();
         lag += diff;
         in_flight += pulled;
         let mut row = cells![queue.topic, queue.broker_name, queue.queue_id, at.broker_offset, at.consumer_offset];
@@ -88,7 +88,7 @@ pub fn group(group: &str, stats: Option<&ConsumeStats>, connection: Option<&Cons
 
 /// How many messages the group has still to consume.
 pub fn lag(stats: &ConsumeStats) -> i64 {
-    stats.offset_table.iter().map(|(_, it)| it.broker_offset - it.consumer_offset).sum()
+    stats.offset_table.iter().map(|(_, it)| it.lag()).sum()
 }
 
 #[cfg(test)]

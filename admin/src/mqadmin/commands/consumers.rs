@@ -96,7 +96,7 @@ async fn progress(context: &Context, given: &Given) -> anyhow::Result<()> {
         false => None,
     };
     context.show(consumer_progress::of_group(&stats, readers.as_ref(), &TimeZone::system()))?;
-    if outcome.failed.is_empty() && stats.offset_table.iter().all(|(_, it)| it.consumer_offset <= 0) {
+    if outcome.failed.is_empty() && stats.offset_table.iter().all(|(_, it)| it.last_timestamp == 0) {
         let mut groups = KnownGroups::default();
         groups.ask(admin, &brokers).await;
         if groups.lacks(group) {

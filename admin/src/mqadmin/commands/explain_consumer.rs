@@ -202,7 +202,7 @@ async fn failed(admin: &Admin, address: &str, group: &str) -> anyhow::Result<i64
 /// Returns how many messages of a topic the group has still to consume on this broker.
 async fn behind(admin: &Admin, address: &str, group: &str, topic: &str) -> anyhow::Result<i64> {
     let queues = admin.consume_stats(address, group, Some(topic)).await?.offset_table;
-    Ok(queues.iter().map(|(_, it)| it.broker_offset - it.consumer_offset).sum())
+    Ok(queues.iter().map(|(_, it)| it.lag()).sum())
 }
 
 /// Returns how many messages of a topic this broker has, or 0 if there is no such topic.

@@ -18,7 +18,7 @@ use proto::code::{request, response};
 use proto::header::QueryMessageRequest;
 use proto::light_queue;
 use proto::message::parse_offset_message_id;
-use proto::properties::KEY_SEPARATOR;
+use proto::properties::{KEY_SEPARATOR, OF_DELIVERY};
 use proto::topic::{DLQ_PREFIX, retry_topic};
 use std::io::Write;
 use std::net::SocketAddr;
@@ -439,14 +439,21 @@ fn save_body(folder: &Path, message: &MessageView, index: usize) -> anyhow::Resu
     Ok(path)
 }
 
-/// Sends a copy of a message, which gets an id of its own. The copy of a dead letter goes to the retry topic of its
-/// group.
+/// Sends a copy of a message, which gets an id of its own and waits for nothing. The copy of a dead letter goes to the
+/// retry topic of its group, on the same broker set: that one certainly has the topic that the group reads.
 async fn send_again(context: &Context, message: &MessageView, id: &str) -> anyhow::Result<()> {
-    let topic = message.topic.strip_prefix(DLQ_PREFIX).map_or_else(|| message.topic.clone(), retry_topic);
-    let mut copy = Message::new(topic, message.body.clone());
+    let (topic, _) = super::truncated_messages::destination(message);
+    let retry = topic.strip_prefix(DLQ_PREFIX).map(retry_topic);
+    let mut copy = Message::new(retry.as_deref().unwrap_or(topic), message.body.clone());
     copy.flag = message.flag;
-    copy.properties = message.properties().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    let sent = super::send_message::sent(&context.producer("ReSendMsgById")?.send(&copy).await?);
+    let own = message.properties().filter(|(name, _)| !OF_DELIVERY.contains(name));
+    copy.properties = own.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    let producer = context.producer("ReSendMsgById")?;
+    let queues = if retry.is_some() { producer.queues(&copy.topic).await.unwrap_or_default() } else { Vec::new() };
+    let sent = super::send_message::sent(&match queues.iter().find(|it| it.broker_name == message.broker_name) {
+        Some(queue) => producer.send_to(&copy, queue).await?,
+        None => producer.send(&copy).await?,
+    });
     print(&format!("prepare resend msg. originalMsgId={id}{sent}"))
 }
 

@@ -2,9 +2,10 @@
 
 use super::existing::Unread;
 use super::known_groups::KnownGroups;
+use super::list_file::List;
 use super::survey::or_empty;
 use super::{group_settings, topic_changes};
-use crate::mqadmin::command::{Action, Change, Command, no_summary, request as fields};
+use crate::mqadmin::command::{Action, Change, Command, request as fields};
 use crate::mqadmin::options::{Given, Opt, UsageError, refused};
 use crate::mqadmin::servers::{Found, Outcome, Replicas, Server, Servers};
 use crate::mqadmin::table::Page;
@@ -14,6 +15,7 @@ use proto::Command as Request;
 use proto::body::{MessageRequestMode, RequestMode, SubscriptionGroupConfig};
 use proto::code::request;
 use proto::header::{CloneGroupOffsetRequest, DeleteSubscriptionGroupRequest};
+use proto::pop::{self, RetryVersion};
 use proto::topic::{dlq_topic, retry_topic, validate_group};
 use serde_json::json;
 use std::cell::{Cell, RefCell};
@@ -61,20 +63,10 @@ pub(super) const UPDATE_LIST: Command = Command {
         )
         .required(),
     ],
-    action: Action::Change(Change {
-        on: Servers::Masters,
-        code: request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST,
-        request: |given| {
-            let groups: Vec<SubscriptionGroupConfig> = topic_changes::read_list(given.required("f"))?;
-            groups.iter().try_for_each(|it| validate_group(&it.group_name))?;
-            Ok(fields().with_body(proto::json::to_vec(&json!({ "groupConfigList": groups }))))
-        },
-        done: |given, address| {
-            let what = if given.has("b") { "group" } else { "subscription group" };
-            format!("submit batch of {what} config to {address} success, please check the result later.\n")
-        },
-        summary: no_summary,
-    }),
+    action: Action::Run(
+        &[request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG, request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST],
+        |context, given| Box::pin(update_list(context, given)),
+    ),
 };
 
 /// Says whether a group pulls or pops a topic. It counts for clients with `clientRebalance=false`.
@@ -142,9 +134,10 @@ pub(super) const CLONE_OFFSET: Command = Command {
         Opt::value("t", "topic", "set the topic").required(),
         Opt::boolean("o", "offline", "the group or the topic is offline"),
     ],
-    action: Action::Run(&[request::QUERY_TOPIC_CONSUME_BY_WHO, request::CLONE_GROUP_OFFSET], |context, given| {
-        Box::pin(clone_offset(context, given))
-    }),
+    action: Action::Run(
+        &[request::QUERY_TOPIC_CONSUME_BY_WHO, request::GET_CONSUME_STATS, request::CLONE_GROUP_OFFSET],
+        |context, given| Box::pin(clone_offset(context, given)),
+    ),
 };
 
 /// Each master keeps its own values of the options that are left out. RocketMQ's tool resets them.
@@ -170,11 +163,29 @@ async fn update(context: &Context, given: &Given) -> anyhow::Result<()> {
     outcome.result()
 }
 
+/// Each master keeps its own values of the keys that the file leaves out.
+async fn update_list(context: &Context, given: &Given) -> anyhow::Result<()> {
+    let list = List::<SubscriptionGroupConfig>::read(given.required("f"))?;
+    list.names().try_for_each(validate_group)?;
+    let (unread, what) = (Unread::default(), if given.has("b") { "group" } else { "subscription group" });
+    let change = async |Server { address, .. }: &Server| {
+        let old = unread.settings(address, context.admin.all_group_config(address).await.map(Some))?;
+        let body = list.request_body(&old.unwrap_or_default().subscription_group_table)?;
+        let request = Request::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST).with_body(body);
+        context.admin.succeed(address, request).await?;
+        Ok(format!("submit batch of {what} config to {address} success, please check the result later.\n"))
+    };
+    let outcome = Servers::Masters.find(context, given).await?.each(change).await?;
+    list.notes(outcome.done.len()).for_each(note);
+    unread.note(&outcome.done);
+    outcome.result()
+}
+
 fn mode(given: &Given) -> Result<MessageRequestMode, UsageError> {
-    let mode = match given.required("m") {
+    let mode = match given.required("m").to_ascii_uppercase().as_str() {
         "PULL" => RequestMode::Pull,
         "POP" => RequestMode::Pop,
-        other => return Err(UsageError::IllTyped { option: "m", value: other.to_owned(), want: "PULL or POP" }),
+        _ => return Err(UsageError::IllTyped { option: "m", value: given.required("m").into(), want: "PULL or POP" }),
     };
     Ok(MessageRequestMode {
         consumer_group: given.required("g").to_owned(),
@@ -280,7 +291,25 @@ async fn clone_offset(context: &Context, given: &Given) -> anyhow::Result<()> {
         is_known || masters.servers.is_empty(),
         "nothing was copied: group {source} does not consume topic {topic}; names are case-sensitive"
     );
+    let [old, new] = [RetryVersion::V1, RetryVersion::V2].map(|it| pop::retry_topic(source, topic, it));
+    let mut left = Vec::new();
+    for retry in [old, new, retry_topic(source)] {
+        let mut waiting = 0;
+        for Server { address, .. } in &masters.servers {
+            // A broker may refuse to tell about a topic that it does not have.
+            let progress = context.admin.consume_stats(address, source, Some(&retry)).await;
+            waiting += progress.map_or(0, |it| super::consumer_progress::lag(&it));
+        }
+        left.extend((waiting > 0).then(|| format!("{waiting} in {retry}")));
+    }
     masters.send(context, request).await?.result()?;
+    if !left.is_empty() {
+        note(&format!(
+            "group {target} does not get the messages that {source} has yet to retry ({}). Let {source} consume them, \
+             or move {target} back with resetOffsetByTime",
+            left.join(", ")
+        ));
+    }
     context.show(format!("clone group offset success. srcGroup[{source}], destGroup=[{target}], topic[{topic}]\n"))
 }
 
@@ -296,7 +325,7 @@ mod tests {
             let given = parse(SET_MODE.options, &args).expect("known options");
             mode(&given).map(|it| it.pop_share_queue_num).map_err(|it| it.to_string())
         };
-        assert_eq!(said("-b a:1 -t T -g G -m POP -q 2"), Ok(2));
+        assert_eq!(said("-b a:1 -t T -g G -m pop -q 2"), Ok(2));
         assert_eq!(said("-b a:1 -t T -g G -m push"), Err("option -m is `push`: want PULL or POP".into()));
     }
 }

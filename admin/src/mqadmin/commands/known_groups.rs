@@ -4,9 +4,6 @@
 //! would have the same retry topic.
 
 use client::Admin;
-use proto::Command as Request;
-use proto::body::SubscriptionGroupWrapper;
-use proto::code::request;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The groups of the brokers that were asked.
@@ -22,8 +19,7 @@ impl KnownGroups {
     pub async fn ask(&mut self, admin: &Admin, brokers: &[impl AsRef<str>]) {
         for address in brokers.iter().map(AsRef::as_ref) {
             if !self.told.contains_key(address) {
-                let request = Request::request(request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG);
-                let all: Option<SubscriptionGroupWrapper> = admin.body(address, request).await.ok();
+                let all = admin.all_group_config(address).await.ok();
                 self.told.insert(address.to_owned(), all.is_some());
                 self.names.extend(all.into_iter().flat_map(|it| it.subscription_group_table.into_keys()));
             }

@@ -1,8 +1,9 @@
 //! Commands that create, change and delete topics.
 
 use super::existing::Unread;
+use super::list_file::List;
 use super::{order, update_topic};
-use crate::mqadmin::command::{Action, Change, Command, no_summary, request as fields};
+use crate::mqadmin::command::{Action, Command};
 use crate::mqadmin::options::{Given, Opt, UsageError, refused};
 use crate::mqadmin::servers::{Found, Replicas, Server, Servers};
 use crate::mqadmin::{Context, note, print};
@@ -13,8 +14,6 @@ use proto::body::TopicConfig;
 use proto::code::request;
 use proto::header::{DeleteTopicInNamesrvRequest, DeleteTopicRequest};
 use proto::topic::validate_topic;
-use serde::de::DeserializeOwned;
-use serde_json::json;
 use std::cell::RefCell;
 
 pub(super) const UPDATE: Command = Command {
@@ -51,18 +50,8 @@ pub(super) const UPDATE_LIST: Command = Command {
         )
         .required(),
     ],
-    action: Action::Change(Change {
-        on: Servers::Masters,
-        code: request::UPDATE_AND_CREATE_TOPIC_LIST,
-        request: |given| {
-            let topics: Vec<TopicConfig> = read_list(given.required("f"))?;
-            topics.iter().try_for_each(|it| validate_topic(&it.topic_name))?;
-            Ok(fields().with_body(proto::json::to_vec(&json!({ "topicConfigList": topics }))))
-        },
-        done: |_, address| {
-            format!("submit batch of topic config to {address} success, please check the result later.\n")
-        },
-        summary: no_summary,
+    action: Action::Run(&[request::GET_ALL_TOPIC_CONFIG, request::UPDATE_AND_CREATE_TOPIC_LIST], |context, given| {
+        Box::pin(update_list(context, given))
     }),
 };
 
@@ -134,12 +123,21 @@ async fn update(context: &Context, given: &Given) -> anyhow::Result<()> {
     outcome.result()
 }
 
-/// Reads a file with a JSON list.
-pub(super) fn read_list<T: DeserializeOwned>(path: &str) -> anyhow::Result<Vec<T>> {
-    let text = std::fs::read(path).with_context(|| format!("cannot read {path}"))?;
-    let list: Vec<T> = proto::json::from_slice(&text).with_context(|| format!("{path} is no JSON list"))?;
-    ensure!(!list.is_empty(), "{path} is an empty list: nothing was changed");
-    Ok(list)
+/// Each master keeps its own values of the keys that the file leaves out.
+async fn update_list(context: &Context, given: &Given) -> anyhow::Result<()> {
+    let list = List::<TopicConfig>::read(given.required("f"))?;
+    list.names().try_for_each(validate_topic)?;
+    let unread = Unread::default();
+    let change = async |Server { address, .. }: &Server| {
+        let old = unread.settings(address, context.admin.all_topic_config(address).await.map(Some))?;
+        let body = list.request_body(&old.unwrap_or_default().topic_config_table)?;
+        context.admin.succeed(address, Request::request(request::UPDATE_AND_CREATE_TOPIC_LIST).with_body(body)).await?;
+        Ok(format!("submit batch of topic config to {address} success, please check the result later.\n"))
+    };
+    let outcome = Servers::Masters.find(context, given).await?.each(change).await?;
+    list.notes(outcome.done.len()).for_each(note);
+    unread.note(&outcome.done);
+    outcome.result()
 }
 
 /// Changes only the permission. RocketMQ's tool also gives each broker the numbers of queues of the first one.

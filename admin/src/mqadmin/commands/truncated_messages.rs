@@ -274,7 +274,7 @@ impl Identity {
 }
 
 /// The topic and the queue in which consumers get the message.
-fn destination(message: &MessageView) -> (&str, i32) {
+pub(super) fn destination(message: &MessageView) -> (&str, i32) {
     let real_queue = message.property(properties::REAL_QUEUE_ID).and_then(|it| it.parse().ok());
     let real = message.property(properties::REAL_TOPIC).zip(real_queue).filter(|_| waits(message));
     real.unwrap_or((&message.topic, message.queue_id))
@@ -282,20 +282,12 @@ fn destination(message: &MessageView) -> (&str, i32) {
 
 /// The properties with which the message waits only if it still did so when it was cut.
 fn properties_to_send(message: &MessageView) -> String {
-    const WAITS: [&str; 6] = [
-        properties::TRANSACTION_PREPARED,
-        properties::DELAY,
-        properties::TIMER_DELAY_SEC,
-        properties::TIMER_DELAY_MS,
-        properties::TIMER_DELIVER_MS,
-        properties::TIMER_OUT_MS,
-    ];
     let wait = match message.topic.as_str() {
         SCHEDULE_TOPIC => message.property(properties::DELAY).map(|level| (properties::DELAY, level)),
         TIMER_TOPIC => message.property(properties::TIMER_OUT_MS).map(|due| (properties::TIMER_DELIVER_MS, due)),
         _ => None,
     };
-    properties::build(message.properties().filter(|(name, _)| !WAITS.contains(name)).chain(wait))
+    properties::build(message.properties().filter(|(name, _)| !properties::OF_DELIVERY.contains(name)).chain(wait))
 }
 
 /// The request that sends the message again.
