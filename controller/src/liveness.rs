@@ -13,6 +13,7 @@
 //! suspect   connection closed: its addresses are probed until it heartbeats again, one refuses, or its timeout is over
 //! dead      connection closed and refused (S6) · nothing healthy heard for its timeout (S5, S14)
 //! ```
+//! A firewall that begins to reject also closes and refuses. So a relaxed master stays suspect until its lease is over.
 
 mod election_backoff;
 mod failback;
@@ -395,13 +396,17 @@ impl Liveness {
     /// The previous leader may have granted a lease until this controller began to lead. If [`Input::Leading`] has not
     /// arrived yet, the lease counts from now.
     pub fn lease_until(&self, now: Millis, broker_set: &str, chosen: BrokerId) -> Option<Millis> {
+        let (_, status) = self.leased_master(broker_set).filter(|(id, it)| *id != chosen && !it.is_proven_dead())?;
+        status.lease_until(Some(self.leading_since.unwrap_or(now)))
+    }
+
+    /// The set's master, if only its lease keeps it from acknowledging beside a successor (S4).
+    fn leased_master(&self, broker_set: &str) -> Option<(BrokerId, &ReplicaStatus)> {
         let view = self.view(broker_set)?;
-        let master = view.master.filter(|id| *id != chosen)?;
+        let master = view.master?;
         // RocketMQ's own brokers know no lease: waiting would not make them stop.
         view.replicas.get(&master).filter(|it| it.is_baton())?;
-        let needs_lease = |it: &&ReplicaStatus| it.profile == Profile::Relaxed && !it.is_proven_dead();
-        let status = self.status(broker_set, master).filter(needs_lease)?;
-        status.lease_until(Some(self.leading_since.unwrap_or(now)))
+        Some((master, self.status(broker_set, master).filter(|it| it.profile == Profile::Relaxed)?))
     }
 
     /// `minInSyncReplicas`, as the replica's heartbeats report it.
@@ -487,8 +492,10 @@ impl Liveness {
     }
 
     fn on_probed(&mut self, now: Millis, broker_set: &str, id: BrokerId, result: (u64, Probed), out: &mut Vec<Output>) {
+        let proof_from = self.leased_master(broker_set).filter(|it| it.0 == id);
+        let proof_from = proof_from.map_or(0, |it| it.1.lease_surely_over(self.leading_since.unwrap_or(now)));
         if let Some(status) = self.sets.get_mut(broker_set).and_then(|it| it.statuses.get_mut(&id)) {
-            status.on_probed(now, result);
+            status.on_probed(now, result, proof_from);
         }
         self.reconcile(now, broker_set, out);
     }

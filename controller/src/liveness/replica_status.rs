@@ -2,6 +2,7 @@
 
 use super::{Probed, Settings};
 use crate::replicas::{Replica, newest_epoch};
+use proto::release::Release;
 use proto::{BrokerId, Epoch, Millis, Offset};
 use std::collections::BTreeSet;
 
@@ -38,6 +39,8 @@ pub struct Heartbeat {
     pub confirm_offset: Offset,
     pub priority: i32,
     pub boot_id: Option<String>,
+    /// `None` from RocketMQ's brokers.
+    pub release: Option<Release>,
     pub min_in_sync: Option<i32>,
     /// How long the disk has taken no write, if the replica reports it.
     pub disk_probe_age: Option<Millis>,
@@ -121,6 +124,8 @@ pub struct ReplicaStatus {
     pub confirm_offset: Offset,
     pub priority: i32,
     pub boot_id: Option<String>,
+    /// `None` from RocketMQ's brokers.
+    pub release: Option<Release>,
     pub min_in_sync: Option<i32>,
     /// How long the disk has taken no write, if that is too long.
     pub stalled: Option<Millis>,
@@ -162,6 +167,7 @@ impl ReplicaStatus {
             confirm_offset: -1,
             priority: i32::MAX,
             boot_id: None,
+            release: None,
             min_in_sync: None,
             stalled: None,
             zone: None,
@@ -202,6 +208,7 @@ impl ReplicaStatus {
             confirm_offset: heartbeat.confirm_offset,
             priority: heartbeat.priority,
             boot_id: heartbeat.boot_id.clone(),
+            release: heartbeat.release.clone(),
             min_in_sync: heartbeat.min_in_sync,
             stalled,
             zone: heartbeat.zone.clone(),
@@ -226,13 +233,14 @@ impl ReplicaStatus {
     }
 
     /// Notes the result of a probe. It counts only if the probe began after the connection closed. An older one says
-    /// nothing about the process that has spoken since.
-    pub(super) fn on_probed(&mut self, now: Millis, (answered, result): (u64, Probed)) {
+    /// nothing about the process that has spoken since. A refusal before `proof_from` is checked again then.
+    pub(super) fn on_probed(&mut self, now: Millis, (answered, result): (u64, Probed), proof_from: Millis) {
         let ProbeState::Waiting { backoff, attempt } = self.probe else { return };
         if answered != attempt {
             return;
         }
         self.probe = match result {
+            Probed::Refused if now < proof_from => ProbeState::Wanted { at: proof_from, backoff },
             Probed::Refused => ProbeState::Refused,
             // Try again: a dying process may still listen for a moment, and an unreachable host may come back.
             Probed::Alive | Probed::Unknown => {
@@ -294,6 +302,11 @@ impl ReplicaStatus {
     /// When the last lease ends that the replica may have got from this controller or the previous leader (S5).
     pub(super) fn lease_until(&self, leading_since: Option<Millis>) -> Option<Millis> {
         Some(self.healthy.max(leading_since)? + self.lease)
+    }
+
+    /// Like [`ReplicaStatus::lease_until`], with the margin for the drift of the replica's clock.
+    pub(super) fn lease_surely_over(&self, leading_since: Millis) -> Millis {
+        self.healthy.unwrap_or(0).max(leading_since) + (self.lease * 10).div_ceil(LEASE_TENTHS)
     }
 
     /// How many milliseconds are left of the lease that this controller may have granted.

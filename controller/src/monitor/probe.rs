@@ -3,19 +3,37 @@
 use crate::liveness::Probed;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 
 /// An address that has not answered within this time proves nothing.
 const TIMEOUT: Duration = Duration::from_millis(300);
 
 pub(crate) async fn address(address: &str) -> Probed {
-    match tokio::time::timeout(TIMEOUT, TcpStream::connect(address)).await {
-        Ok(Ok(_)) => Probed::Alive,
-        Ok(Err(e)) if e.kind() == ErrorKind::ConnectionRefused => Probed::Refused,
-        Ok(Err(_)) | Err(_) => Probed::Unknown,
+    // An earlier answer of the name server may be out of date.
+    let probing = async { Some(any_of(lookup_host(address).await.ok()?, TcpStream::connect).await) };
+    tokio::time::timeout(TIMEOUT, probing).await.ok().flatten().unwrap_or(Probed::Unknown)
+}
+
+/// Tries all addresses of a name at once. The process may listen on any of them, so only a refusal by all counts.
+async fn any_of<T, F>(targets: impl Iterator<Item = SocketAddr>, connect: impl Fn(SocketAddr) -> F) -> Probed
+where
+    F: Future<Output = io::Result<T>>,
+{
+    let (mut attempts, mut refused, mut unknown) =
+        (targets.map(connect).collect::<FuturesUnordered<_>>(), false, false);
+    while let Some(attempt) = attempts.next().await {
+        match attempt.map_err(|it| it.kind()) {
+            Ok(_) => return Probed::Alive,
+            Err(ErrorKind::ConnectionRefused) => refused = true,
+            // This host lacks that IP version, so it has never reached the process there.
+            Err(ErrorKind::AddrNotAvailable) => {}
+            Err(_) => unknown = true,
+        }
     }
+    if refused && !unknown { Probed::Refused } else { Probed::Unknown }
 }
 
 /// Probes all addresses of one process at once. Returns as soon as one refuses, because that is enough.
@@ -54,5 +72,19 @@ mod tests {
         assert_eq!(addresses(&all(&[&held, &gone])).await, Probed::Refused);
         assert_eq!(addresses(&all(&[&held])).await, Probed::Alive);
         assert_eq!(addresses(&all(&[&held, &"no such address".to_owned()])).await, Probed::Unknown);
+    }
+
+    #[tokio::test]
+    async fn a_name_refuses_only_if_all_its_addresses_do() {
+        let [silent, unreachable, refuses, accepts] = [1, 2, 3, 4].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
+        let connect = async |target| match target {
+            it if it == silent => std::future::pending().await,
+            it if it == unreachable => Err(ErrorKind::HostUnreachable.into()),
+            it if it == refuses => Err(ErrorKind::ConnectionRefused.into()),
+            _ => Ok(()),
+        };
+        assert_eq!(any_of([silent, refuses, accepts].into_iter(), connect).await, Probed::Alive);
+        assert_eq!(any_of([unreachable, refuses].into_iter(), connect).await, Probed::Unknown);
+        assert_eq!(any_of([refuses, refuses].into_iter(), connect).await, Probed::Refused);
     }
 }
