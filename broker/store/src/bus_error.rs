@@ -1,17 +1,24 @@
 //! Prints the name of the file when the kernel ends the process with SIGBUS. The kernel does that if it cannot read a
-//! mapped file, because of a bad sector or because the file was made shorter. Without this the process would end
-//! without any message.
+//! mapped file, because of a bad sector or because the file was made shorter. It also does if a write needs a new block
+//! on a full disk. Without this the process would end without any message.
 //!
 //! The handler may interrupt any code. So it allocates nothing, takes no lock and reads only atomics.
 
 use libc::{c_int, c_void, siginfo_t};
+use std::fs::File;
+use std::os::fd::{AsRawFd, BorrowedFd};
 use std::path::Path;
 use std::ptr::null_mut;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicPtr, AtomicUsize, Ordering};
 
 /// How many mapped files can be named: 4 TiB of log in files of 1 GiB.
 const SLOTS: usize = 4096;
+
+/// A disk with fewer free bytes counts as full. File systems keep some room that they report as free.
+const FULL_BELOW: u64 = 4 << 20;
+/// Seconds after which the process ends, even if stderr has not taken the message.
+const LAST_WORDS: u32 = 3;
 
 struct Slot {
     is_taken: AtomicBool,
@@ -19,6 +26,7 @@ struct Slot {
     begin: AtomicUsize,
     end: AtomicUsize,
     path: AtomicPtr<String>,
+    descriptor: AtomicI32,
 }
 
 static FILES: [Slot; SLOTS] = [const {
@@ -27,6 +35,7 @@ static FILES: [Slot; SLOTS] = [const {
         begin: AtomicUsize::new(0),
         end: AtomicUsize::new(0),
         path: AtomicPtr::new(null_mut()),
+        descriptor: AtomicI32::new(0),
     }
 }; SLOTS];
 
@@ -38,11 +47,12 @@ pub(crate) struct RegisteredFile(Option<&'static Slot>);
 
 impl RegisteredFile {
     /// Drop it before the file is unmapped.
-    pub fn new(path: &Path, address: *const u8, len: usize) -> RegisteredFile {
+    pub fn new(path: &Path, file: &File, address: *const u8, len: usize) -> RegisteredFile {
         install();
         let slot = FILES.iter().find(|slot| !slot.is_taken.swap(true, Ordering::AcqRel));
         if let Some(slot) = slot {
             slot.path.store(Box::into_raw(Box::new(path.display().to_string())), Ordering::Release);
+            slot.descriptor.store(file.as_raw_fd(), Ordering::Release);
             slot.end.store(address as usize + len, Ordering::Release);
             slot.begin.store(address as usize, Ordering::Release);
         }
@@ -84,12 +94,21 @@ extern "C" fn on_bus_error(_: c_int, info: *mut siginfo_t, _: *mut c_void) {
     };
     if let Some(slot) = FILES.iter().find(holds) {
         let mut digits = [0; 20];
+        // SAFETY: a handler may call `alarm`. The file is open, because the interrupted thread uses its map.
+        let file = unsafe {
+            libc::alarm(LAST_WORDS);
+            BorrowedFd::borrow_raw(slot.descriptor.load(Ordering::Acquire))
+        };
+        let free =
+            rustix::fs::fstatfs(file).ok().map(|it| it.f_bavail.saturating_mul(it.f_bsize.try_into().unwrap_or(0)));
+        let (what, why) = explanation(free);
         say(b"FATAL: ");
         // SAFETY: the interrupted thread reads this file, so its name is there (see `RegisteredFile::drop`).
         say(unsafe { slot.path.load(Ordering::Acquire).as_ref() }.map_or(b"?", |path| path.as_bytes()));
-        say(b" cannot be read at byte ");
+        say(what.as_bytes());
         say(decimal(address - slot.begin.load(Ordering::Acquire), &mut digits));
-        say(b": the disk fails there, or the file was made shorter; the broker ends, other replicas go on.\n");
+        say(why.as_bytes());
+        say(b"; the broker ends, other replicas go on.\n");
     }
     // When this returns, the access is repeated. It then ends the process as without this handler.
     unsafe {
@@ -97,6 +116,14 @@ extern "C" fn on_bus_error(_: c_int, info: *mut siginfo_t, _: *mut c_void) {
             Some(before) => libc::sigaction(libc::SIGBUS, before, null_mut()),
             None => libc::signal(libc::SIGBUS, libc::SIG_DFL) as c_int,
         };
+    }
+}
+
+/// The texts before and behind the position, for a disk with so many free bytes.
+fn explanation(free: Option<u64>) -> (&'static str, &'static str) {
+    match free {
+        Some(..FULL_BELOW) => (" cannot be used at byte ", ": its disk is full, so free some room there"),
+        _ => (" cannot be read at byte ", ": the disk fails there, or the file was made shorter"),
     }
 }
 
@@ -144,5 +171,11 @@ mod tests {
         assert_eq!(ended.status.signal(), Some(libc::SIGBUS), "{said}");
         let file = folder.path().join("00000000000000000000");
         assert!(said.contains(&format!("{} cannot be read at byte ", file.display())), "{said}");
+    }
+
+    #[test]
+    fn a_full_disk_is_not_called_a_failing_one() {
+        let is_called_full = |free| super::explanation(free).1.contains("is full");
+        assert_eq!([Some(0), Some(1 << 30), None].map(is_called_full), [true, false, false]);
     }
 }

@@ -1,11 +1,12 @@
-//! Syncs everything on a file system at once. With 80,000 changed files this takes a second or two. To sync them one by
-//! one takes many seconds, in which all other syncs on that disk are slow, too.
+//! What depends on the kind of the file system.
 
 use rustix::fs::fstatfs;
 use std::fs::File;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+/// Syncs everything on a file system at once. With 80,000 changed files this takes a second or two. To sync them one by
+/// one takes many seconds, in which all other syncs on that disk are slow, too.
 pub(crate) struct FileSystem {
     /// The kernel reports the errors since this folder was opened, or since the last call. `None` if it may not report
     /// all.
@@ -31,6 +32,24 @@ impl FileSystem {
         let is_synced = !self.has_failed.load(Ordering::Acquire) && self.folder.as_ref().is_some_and(sync_whole);
         self.has_failed.store(!is_synced, Ordering::Release);
         is_synced
+    }
+}
+
+/// Warns if the blocks of a mapped file in this folder do not protect it from a full disk.
+pub(crate) fn warn_if_copy_on_write(folder: &Path) {
+    if let Some(file_system) = rustix::fs::statfs(folder).ok().and_then(|it| copy_on_write(it.f_type as u32)) {
+        let effect = "if another program fills this disk, the broker ends; on ext4 and XFS it only refuses sends";
+        tracing::warn!(folder = %folder.display(), file_system, effect, "each write here needs new blocks");
+    }
+}
+
+/// The name of a file system that never overwrites a block, by its number in `statfs`.
+fn copy_on_write(magic: u32) -> Option<&'static str> {
+    match magic {
+        0x9123_683E => Some("btrfs"),
+        0x2FC1_2FC1 => Some("ZFS"),
+        0xCA45_1A4E => Some("bcachefs"),
+        _ => None,
     }
 }
 
@@ -68,5 +87,11 @@ mod tests {
     fn old_kernels_are_not_believed() {
         let releases = ["6.1.0-13-amd64\n", "5.15.0", "5.8.0", "5.7.19", "4.18.0-553.el8", "6", "", "five"];
         assert_eq!(releases.map(reports_errors), [true, true, true, false, false, true, false, false]);
+    }
+
+    #[test]
+    fn btrfs_is_known_to_need_new_blocks() {
+        let kinds = [libc::BTRFS_SUPER_MAGIC, libc::EXT4_SUPER_MAGIC, libc::XFS_SUPER_MAGIC];
+        assert_eq!(kinds.map(|it| copy_on_write(it as u32)), [Some("btrfs"), None, None]);
     }
 }

@@ -1,10 +1,10 @@
 //! One commit log file, mapped into memory. Appends copy into the map under the append lock. Any thread may read below
 //! the log's end.
 //!
-//! In this crate only this module and `bus_error` have `unsafe`. Three rules make the map safe:
+//! In this crate only this module and `bus_error` touch memory with `unsafe`. Three rules make the map safe:
 //! - The length of a file never changes while it is mapped.
 //! - The file's blocks are allocated before the first byte is written. So a full disk is an error here, not a signal
-//!   during the copy.
+//!   during the copy. That does not hold where each write takes new blocks, as on btrfs.
 //! - Below the log's end bytes change only when a truncation zeroes them, or when damage is repaired. A reader that
 //!   still has a slice may then see other bytes, but never unmapped memory.
 
@@ -64,7 +64,7 @@ impl MappedFile {
         let made = (|| {
             disk.before(DiskAccess::Allocate, &path)?;
             let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(&path)?;
-            allocate_blocks(&file, size)?;
+            allocate_blocks(&file, 0..size)?;
             disk.sync(&file, &path)?;
             disk.sync_dir(dir)?;
             let map = MmapRaw::map_raw(&file)?;
@@ -88,7 +88,7 @@ impl MappedFile {
     }
 
     fn new(path: &Path, start: i64, file: File, map: MmapRaw, disk: &Disk) -> MappedFile {
-        let _named = RegisteredFile::new(path, map.as_ptr(), map.len());
+        let _named = RegisteredFile::new(path, &file, map.as_ptr(), map.len());
         let ready = AtomicBool::new(false);
         MappedFile { start, path: path.to_path_buf(), file, _named, map, ready, disk: disk.clone() }
     }
@@ -122,7 +122,13 @@ impl MappedFile {
 
     fn allocate(&self) -> io::Result<()> {
         self.disk.before(DiskAccess::Allocate, &self.path)?;
-        allocate_blocks(&self.file, self.map.len() as u64)
+        let size = self.map.len() as u64;
+        // macOS reserves behind the blocks that a file has. So each call would take the whole size again.
+        if cfg!(target_os = "macos") {
+            Ok(())
+        } else {
+            allocate_in_parts(0..size, &|part| allocate_blocks(&self.file, part))
+        }
     }
 
     /// Copies bytes into the file. The caller holds the append lock and has not published the range to readers yet.
@@ -312,18 +318,28 @@ pub(crate) fn pieces(part: Range<usize>, size: usize) -> impl DoubleEndedIterato
     (first..end).step_by(size).map(move |at| at.max(start)..(at + size).min(end))
 }
 
-/// Reserves all blocks; the file then has its full length and reads as zeroes.
-fn allocate_blocks(file: &File, size: u64) -> io::Result<()> {
-    // macOS reserves behind the blocks that a file has. So each call would take the whole size again.
-    if cfg!(target_os = "macos") && file.metadata()?.len() >= size {
-        return Ok(());
+/// Allocates what an existing file lacks. XFS wants free room for the whole range of a call, even if the file has all
+/// its blocks. So a range without room is tried in halves.
+fn allocate_in_parts(range: Range<u64>, allocate: &impl Fn(Range<u64>) -> io::Result<()>) -> io::Result<()> {
+    const SMALLEST: u64 = 64 << 10;
+    match allocate(range.clone()) {
+        Err(error) if error.kind() == io::ErrorKind::StorageFull && range.end - range.start > SMALLEST => {
+            let middle = range.start.midpoint(range.end);
+            allocate_in_parts(range.start..middle, allocate)?;
+            allocate_in_parts(middle..range.end, allocate)
+        }
+        outcome => outcome,
     }
-    match rustix::fs::fallocate(file, FallocateFlags::empty(), 0, size) {
+}
+
+/// Reserves the blocks of a range. The file then reaches to its end, and new parts read as zeroes.
+fn allocate_blocks(file: &File, range: Range<u64>) -> io::Result<()> {
+    match rustix::fs::fallocate(file, FallocateFlags::empty(), range.start, range.end - range.start) {
         Err(Errno::OPNOTSUPP | Errno::NOSYS) => {
             // The file system cannot reserve blocks, so write the missing length. Holes in the existing part stay, and
             // a write into them may fail.
             let len = file.metadata()?.len();
-            write_zeroes(file, len, size.saturating_sub(len))
+            write_zeroes(file, len, range.end.saturating_sub(len))
         }
         other => Ok(other?),
     }
@@ -347,4 +363,33 @@ pub(crate) fn file_name(start: i64) -> String {
 /// The start offset in a file's name. `None` if the file is not part of a log.
 pub(crate) fn parse_file_name(name: &str) -> Option<i64> {
     (name.len() == 20 && name.bytes().all(|b| b.is_ascii_digit())).then(|| name.parse().ok()).flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::Cell;
+
+    const MIB: u64 = 1 << 20;
+
+    /// Allocates a file of 1 GiB as XFS does. Returns up to where that has worked.
+    fn on_xfs(free: u64) -> io::Result<u64> {
+        let allocated = Cell::new(0);
+        allocate_in_parts(0..1024 * MIB, &|part| {
+            if part.end - part.start > free {
+                return Err(Errno::NOSPC.into());
+            }
+            assert_eq!(allocated.replace(part.end), part.start);
+            Ok(())
+        })?;
+        Ok(allocated.get())
+    }
+
+    #[test]
+    fn a_file_that_has_its_blocks_needs_no_room_for_a_second_one() {
+        for free in [2000 * MIB, 900 * MIB, MIB] {
+            assert_eq!(on_xfs(free).unwrap(), 1024 * MIB);
+        }
+        assert_eq!(on_xfs(0).unwrap_err().kind(), io::ErrorKind::StorageFull);
+    }
 }

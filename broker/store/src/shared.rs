@@ -112,6 +112,7 @@ impl Shared {
         std::fs::create_dir_all(&root).at(&root, "create store directory")?;
         let lock = LockFile::acquire(&root, "storePathRootDir")?;
         let log_folder = LogFolder::open(&config)?;
+        crate::file_system::warn_if_copy_on_write(&config.commit_log);
         let (mut known, last) = note_start(&config, &disk)?;
         let trust = if known.unclean && known.host_restarted { Trust::Checkpoint } else { Trust::All };
         let index = config.index.map(|size| Index::new(root.join("index"), size, disk.clone(), trust));
