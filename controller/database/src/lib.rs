@@ -28,6 +28,11 @@ pub trait Engine: Sync {
     fn has_written(&self, folder: &Path) -> bool {
         folder.join(self.marker()).exists()
     }
+
+    /// Whether the files that a restart needs are still there. An open database does not miss them.
+    fn has_its_files(&self, folder: &Path) -> bool {
+        self.has_written(folder)
+    }
 }
 
 /// A key and its value.

@@ -1,6 +1,9 @@
 //! [`Engine`] with RocksDB, which this crate's build script compiles.
 
+mod files;
+
 use database::{Change, Database, DatabaseError, Durability, Engine, Pair};
+use files::{Files, ZeroTail};
 use rocksdb::{
     BlockBasedOptions, Cache, DB, DBRecoveryMode, Direction, ErrorKind, IteratorMode, Options, WriteBatch, WriteOptions,
 };
@@ -17,13 +20,52 @@ impl Engine for RocksDb {
     }
 
     fn open(&self, folder: &Path) -> Result<Box<dyn Database>, DatabaseError> {
-        Ok(Box::new(Opened(DB::open(&options(), folder).map_err(not_opened)?)))
+        let files = with_log(folder)?;
+        let database = match DB::open(&options(), folder) {
+            Err(error) if error.kind() == ErrorKind::Corruption => open_torn(folder, &files).ok_or(error),
+            opened => opened,
+        };
+        Ok(Box::new(Opened(database.map_err(not_opened)?)))
     }
 
     /// Takes no lock, and writes nothing.
     fn peek(&self, folder: &Path, key: &[u8]) -> Result<Option<Vec<u8>>, DatabaseError> {
-        Opened(DB::open_for_read_only(&options(), folder, false).map_err(not_opened)?).get(key)
+        let mut options = options();
+        if with_log(folder)?.zero_tail().is_some() {
+            // The last write may be torn. `open` tells that from other damage.
+            options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
+        }
+        Opened(DB::open_for_read_only(&options, folder, false).map_err(not_opened)?).get(key)
     }
+
+    fn has_its_files(&self, folder: &Path) -> bool {
+        // A folder that cannot be listed, for lack of descriptors, may be whole.
+        self.has_written(folder) && Files::list(folder).ok().is_none_or(|it| it.has_manifest() && !it.lacks_log())
+    }
+}
+
+/// Fails if the write-ahead log is missing. RocksDB would silently open the older state that its other files have.
+fn with_log(folder: &Path) -> Result<Files, DatabaseError> {
+    let files = Files::list(folder).map_err(|it| DatabaseError::Failed(it.to_string()))?;
+    if files.lacks_log() {
+        let why = "its file `*.log` with the newest changes is missing: keep jobs that delete logs out of this folder";
+        return Err(DatabaseError::Failed(why.to_owned()));
+    }
+    Ok(files)
+}
+
+/// Opens a database whose last write a power failure has torn: the file has its new length, but zeroes instead of the
+/// last bytes. Without them the record is too short, which RocksDB forgives. After other damage the log stays as it is.
+fn open_torn(folder: &Path, files: &Files) -> Option<DB> {
+    let ZeroTail { log, zeroes } = files.zero_tail()?;
+    let file = std::fs::File::options().write(true).open(&log).ok()?;
+    file.set_len(zeroes.start).ok()?;
+    let opened = DB::open(&options(), folder).ok();
+    match opened {
+        Some(_) => tracing::warn!(file = %log.display(), "the last write was not finished, and is dropped"),
+        None => file.set_len(zeroes.end).ok()?,
+    }
+    opened
 }
 
 struct Opened(DB);
@@ -95,3 +137,6 @@ fn not_opened(error: rocksdb::Error) -> DatabaseError {
 fn failed(error: rocksdb::Error) -> DatabaseError {
     DatabaseError::Failed(error.into_string())
 }
+
+#[cfg(test)]
+mod tests;

@@ -379,7 +379,7 @@
   test: controllers_die::controllers_whose_stores_are_deleted_say_so
   edits:
     - file: controller/src/lib.rs
-      sound: 'engine.has_written(&folder)'
+      sound: 'engine.has_its_files(&folder)'
       faulty: 'folder.is_absolute()'
 
 - name: DeletedGroupsOffsetsReturn
