@@ -1,14 +1,13 @@
 //! RocketMQ's `key=value` configuration files, read into a serde struct.
 //!
 //! ```text
-//! bytes ── decode ──▶ text ── lines ──▶ settings ── spelling, value ──▶ entries ── text (serde) ──▶ struct
+//! file ── text_file ──▶ text ── lines ──▶ settings ── spelling, value ──▶ entries ── text (serde) ──▶ struct
 //! ```
 //! The syntax is that of `java.util.Properties`. The types of the struct's fields define the allowed values. All
 //! mistakes of a file are reported at once, each with its line. An unknown key is no mistake, because programs of
 //! several kinds may share a file. Only one that begins with `tls.` is. Begin with [`Sources`].
 
 mod change;
-mod decode;
 mod edit;
 mod lines;
 mod mistake;
@@ -17,7 +16,7 @@ mod spelling;
 mod text;
 mod value;
 
-pub use change::{NotChanged, update};
+pub use change::{NotChanged, may_be_saved, saved_for_restart, update, with_settings};
 pub use edit::write_settings;
 pub use mistake::{Mistake, Mistakes, Origin, Origins, with_origins};
 pub use print::{DEFAULTS, HIDDEN, is_secret, print, print_with_origins, print_with_secrets};
@@ -93,8 +92,7 @@ impl Sources {
     pub fn file(&mut self, path: &Path) -> Result<(), Mistake> {
         let name = path.display().to_string();
         let cannot_read = |why: String| Mistake { origin: None, text: format!("{name}: cannot read: {why}") };
-        let bytes = std::fs::read(path).map_err(|e| cannot_read(e.to_string()))?;
-        let text = decode::text(bytes).map_err(|why| cannot_read(why.to_owned()))?;
+        let text = crate::text_file::read(path).map_err(|e| cannot_read(e.to_string()))?;
         // A supervisor's next process reads the file again. It must not go on with defaults.
         if text.trim().is_empty() && std::fs::metadata(path).is_ok_and(|it| it.file_type().is_fifo()) {
             let why = "it is a pipe without text. A pipe can be read only once: write the settings into a file";

@@ -1,5 +1,5 @@
 //! Checks that each crate depends only on crates to its left:
-//! `proto ← node ← controller | namesrv | store ← ha ← broker | client ← admin ← bin`, and `proto ← auth ← broker`.
+//! `proto ← node ← controller | namesrv | store ← ha ← broker | client ← admin ← bin`, and `node ← auth ← broker`.
 
 use crate::{assert_none, files, name, read, root};
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::path::Path;
 /// The crates of this workspace that each crate may use, in its tests as well.
 const MAY_USE: [(&str, &[&str]); 19] = [
     ("proto", &[]),
-    ("auth", &["proto"]),
+    ("auth", &["proto", "node"]),
     ("node", &["proto"]),
     ("database", &[]),
     ("baton-rocksdb", &["database"]),
@@ -73,7 +73,8 @@ fn crates_depend_only_on_the_layers_below_them() {
 /// Decisions are pure: the same state and input give the same output. These files use no clock, file, socket or task.
 #[test]
 fn pure_files_touch_no_outside_world() {
-    const NAMED: [&str; 40] = [
+    const NAMED: [&str; 41] = [
+        "controller/src/raft/replay",
         "controller/src/replicas",
         "controller/src/liveness",
         "controller/src/liveness/lag",

@@ -26,7 +26,7 @@ use std::net::IpAddr;
 pub struct PlainAcl {
     open_to: Vec<AddressPattern>,
     accounts: BTreeMap<String, Account>,
-    /// The places of accounts that do not count, because an earlier one has their access key.
+    /// What the files say without effect: unknown keys, and accounts whose access key an earlier one has.
     pub ignored: Vec<PlainAclError>,
 }
 

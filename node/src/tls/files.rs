@@ -1,6 +1,8 @@
 //! Reads certificates and keys from PEM files.
 
 use super::TlsError;
+use crate::text_file;
+use std::io::ErrorKind;
 use std::time::SystemTime;
 use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -20,14 +22,22 @@ impl ConfiguredFile<'_> {
         TlsError::File { key: self.key, path: self.path.to_owned(), why: why.to_string() }
     }
 
+    /// The PEM parser would skip a section behind a byte order mark.
+    fn text(self) -> Result<String, TlsError> {
+        text_file::read(self.path.as_ref()).map_err(|e| match e.kind() {
+            ErrorKind::InvalidData => self.failed("want PEM, which is text: `openssl` converts DER and PKCS #12"),
+            _ => self.failed(e),
+        })
+    }
+
     pub(super) fn certificates(self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-        let read = CertificateDer::pem_file_iter(self.path).map_err(|e| self.failed(e))?;
-        let all = read.collect::<Result<Vec<_>, _>>().map_err(|e| self.failed(e))?;
+        let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(self.text()?.as_bytes()).collect();
+        let all = all.map_err(|e| self.failed(e))?;
         if all.is_empty() { Err(self.failed("holds no PEM certificate")) } else { Ok(all) }
     }
 
     fn private_key(self) -> Result<PrivateKeyDer<'static>, TlsError> {
-        PrivateKeyDer::from_pem_file(self.path).map_err(|e| {
+        PrivateKeyDer::from_pem_slice(self.text()?.as_bytes()).map_err(|e| {
             self.failed(format!(
                 "{e}; want an unencrypted PEM key (`openssl pkcs8 -in KEY -out PLAIN` removes a password)"
             ))
@@ -67,5 +77,21 @@ pub(super) fn identity(
         ("", _) => Err(TlsError::Missing { key: cert.key, why: "a key is configured without its certificate" }),
         (_, "") => Err(TlsError::Missing { key: key.key, why: "a certificate is configured without its key" }),
         _ => Ok(Some((cert.certificates()?, key.private_key()?))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_byte_order_mark_hides_no_certificate_of_a_chain_and_no_key() {
+        let made = rcgen::generate_simple_self_signed(["broker".to_owned()]).unwrap();
+        let (certificate, key) = (made.cert.pem(), made.signing_key.serialize_pem());
+        let saved = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&saved, format!("\u{feff}{certificate}\u{feff}{certificate}\u{feff}{key}")).unwrap();
+        let file = ConfiguredFile { key: "tls.server.certPath", path: saved.path().to_str().unwrap() };
+        assert_eq!(file.certificates().unwrap().len(), 2);
+        assert_eq!(file.private_key().unwrap().secret_der(), made.signing_key.serialize_der());
     }
 }

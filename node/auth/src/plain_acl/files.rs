@@ -129,7 +129,7 @@ impl PlainAclFiles {
             return Err(PlainAclError::Missing(self.main().display().to_string()));
         }
         let one = |path: PathBuf| {
-            let yaml = fs::read_to_string(&path).map_err(|it| Mistake { line: None, why: it.to_string() });
+            let yaml = node::text_file::read(&path).map_err(|it| Mistake { line: None, why: it.to_string() });
             let file = yaml.and_then(|it| read(&it)).map_err(|it| wrong(&path, it))?;
             Ok((path, file))
         };
@@ -154,14 +154,15 @@ impl PlainAclFiles {
     }
 }
 
-/// Finds the accounts whose access key an earlier account has.
+/// Finds unknown keys, and the accounts whose access key an earlier account has.
 fn ignored(files: &[(PathBuf, PlainFile)]) -> Vec<PlainAclError> {
     let (mut first, mut ignored) = (BTreeMap::<&str, &Path>::new(), Vec::new());
     for (path, file) in files {
+        ignored.extend(file.unknown.iter().map(|it| wrong(path, it.ignored())));
         for key in file.accounts.iter().flatten().filter_map(|it| it.access_key.as_ref()) {
             match first.get(key.value.as_str()) {
                 Some(earlier) => {
-                    let why = format!("accessKey {} is in {} already", key.value, earlier.display());
+                    let why = format!("accessKey {} is ignored: it is in {} already", key.value, earlier.display());
                     ignored.push(wrong(path, mistake(key, why)));
                 }
                 None => _ = first.insert(&key.value, path),

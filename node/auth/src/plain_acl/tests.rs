@@ -110,6 +110,11 @@ fn mistakes_are_named_with_their_line() {
             "3: `192.168.*`: want an address or a pattern such as 192.168.*.*, 192.168.1-9.*, 10.0.0.{1,2} or *",
         ),
         (&EXAMPLE.replace("topicPerms", "topicPerm"), "12: unknown field `topicPerm`"),
+        (&format!("{EXAMPLE}topicPerms:\n  - topicA=DENY\n"), "25: `topicPerms` belongs to no account"),
+        (&format!("{EXAMPLE}group_perm: [groupA=DENY]\n"), "25: `group_perm` belongs to no account"),
+        (&format!("{EXAMPLE}\u{a0}\u{a0}topicPerms: [topicA=DENY]\n"), "25: `"),
+        (&format!("{EXAMPLE}accounts: []\n"), "25: duplicate"),
+        (&EXAMPLE.replace("topicA", "topicA\u{200b}"), "13: `topicA\\u{200b}`: no topic or group has"),
         ("accounts: [", "1: "),
     ] {
         let folder = folder(text);
@@ -120,6 +125,33 @@ fn mistakes_are_named_with_their_line() {
     }
     let empty = tempfile::tempdir().expect("temp dir");
     assert!(PlainAclFiles::open(empty.path()).err().expect("no file").to_string().contains("plain_acl.yml is missing"));
+}
+
+#[test]
+fn a_harmless_unknown_key_is_named_with_its_line() {
+    let folder = folder(&EXAMPLE.replace("globalWhiteRemoteAddresses", "owner: ops\nglobalWhiteRemoteAddress"));
+    fs::create_dir(folder.path().join("acl")).expect("made");
+    fs::write(folder.path().join("acl/later.yml"), "# Nobody yet.\n").expect("written");
+    let (_, acl) = PlainAclFiles::open(folder.path()).expect("a good file");
+    let ignored = acl.ignored.iter().map(|it| it.to_string().replace(&folder.path().display().to_string(), ""));
+    expect_test::expect![[r#"
+        /plain_acl.yml:1: unknown key `owner` is ignored
+        /plain_acl.yml:2: unknown key `globalWhiteRemoteAddress` is ignored; did you mean `globalWhiteRemoteAddresses`?
+    "#]]
+    .assert_eq(&ignored.map(|it| it + "\n").collect::<String>());
+}
+
+#[test]
+fn the_encoding_of_a_file_does_not_matter() {
+    let windows = format!("\u{feff}{}", EXAMPLE.replace('\n', "\r\n"));
+    let utf16 = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let gbk_comment = [b"# \xd5\xcb\xbb\xa7\n", EXAMPLE.as_bytes()].concat();
+    for bytes in [windows.into_bytes(), utf16, gbk_comment] {
+        let folder = folder("");
+        fs::write(folder.path().join("plain_acl.yml"), bytes).expect("written");
+        let (_, acl) = PlainAclFiles::open(folder.path()).expect("a good file");
+        assert_eq!((acl.accounts(), acl.open_to.len(), acl.ignored), (2, 2, Vec::new()));
+    }
 }
 
 #[test]
@@ -138,7 +170,10 @@ fn files_are_read_again_when_they_change() {
     let acl = files.reload_changed().expect("changed").expect("a good file");
     assert_eq!(acl.accounts(), 3);
     let ignored = acl.ignored.iter().map(|it| it.to_string().replace(&folder.path().display().to_string(), ""));
-    assert_eq!(Vec::from_iter(ignored), ["/plain_acl.yml:6: accessKey RocketMQ is in /acl/team/more.yml already"]);
+    assert_eq!(
+        Vec::from_iter(ignored),
+        ["/plain_acl.yml:6: accessKey RocketMQ is ignored: it is in /acl/team/more.yml already"]
+    );
     let request = signed(GET_BROKER_RUNTIME_INFO, "RocketMQ", &[]);
     assert!(admit(&acl, &request, "1.2.3.4").is_err(), "the first file that names an account wins");
     let refused = files.edited(&Edit::DeleteAccount("RocketMQ".into()), 0).expect_err("the second one would count");

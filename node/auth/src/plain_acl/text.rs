@@ -2,6 +2,9 @@
 
 use super::address::AddressPattern;
 use super::{Account, AccountType, Permission, Permissions, PlainAcl};
+use node::properties::nearest;
+pub(super) use node::yaml::Mistake;
+use node::yaml::{self, UnknownKey};
 use proto::acl::SigningKey;
 use proto::body::{PlainAccessConfig, PlainAclConfig};
 use serde::{Deserialize, Serialize};
@@ -23,6 +26,8 @@ pub(super) struct PlainFile {
     /// At most one, which counts the changes over the network.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) data_version: Option<Vec<Version>>,
+    #[serde(skip)]
+    pub(super) unknown: Vec<UnknownKey>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -54,13 +59,6 @@ pub(super) struct Version {
     pub(super) timestamp: i64,
 }
 
-/// A mistake, with its line if that is known.
-#[derive(Debug)]
-pub(super) struct Mistake {
-    pub(super) line: Option<u64>,
-    pub(super) why: String,
-}
-
 pub(super) fn text(value: &str) -> Text {
     Spanned::new(value.to_owned(), Location::UNKNOWN, Location::UNKNOWN)
 }
@@ -73,19 +71,22 @@ pub(super) fn mistake(at: &Text, why: String) -> Mistake {
     Mistake { line: line(at), why }
 }
 
-pub(super) fn read(yaml: &str) -> Result<PlainFile, Mistake> {
-    if yaml.trim().is_empty() {
-        return Ok(PlainFile::default());
+/// An unknown key at the left margin admits nobody, so it is only noted. But without its lists of permissions an
+/// account may do what they deny.
+pub(super) fn read(text: &str) -> Result<PlainFile, Mistake> {
+    let (file, unknown) = yaml::parse(text, &["globalWhiteRemoteAddresses", "accounts", "dataVersion"])?;
+    match unknown.iter().find(|it| names_permissions(&it.key)) {
+        None => Ok(PlainFile { unknown, ..file }),
+        Some(UnknownKey { key, line, .. }) => {
+            let why = format!("`{key}` belongs to no account: indent it with spaces, as far as the `secretKey` of one");
+            Err(Mistake { line: Some(*line), why })
+        }
     }
-    // A snippet would show secrets.
-    let options = serde_saphyr::options! { with_snippet: false };
-    serde_saphyr::from_str_with_options(yaml, options).map_err(|error| {
-        let why = error.to_string();
-        // The line is told once.
-        let why = why.rsplit_once(" at line ").map_or(&*why, |it| it.0);
-        let why = if why.contains("null into string") { "an entry is empty: remove it" } else { why }.to_owned();
-        Mistake { line: error.location().map(|it| it.line()), why }
-    })
+}
+
+fn names_permissions(key: &str) -> bool {
+    let lists = ["topicPerms", "groupPerms", "topicPermissions", "groupPermissions"];
+    nearest(key.trim(), lists.into_iter()).is_some()
 }
 
 pub(super) fn write(file: &PlainFile) -> Result<String, String> {
@@ -129,6 +130,9 @@ impl AccountText {
 
     fn parse(&self) -> Result<(String, Account), Mistake> {
         let long = |key: &str, value: &Option<Text>| match value {
+            Some(it) if it.value.contains(char::REPLACEMENT_CHARACTER) => {
+                Err(mistake(it, format!("`{key}` has bytes of another encoding: save the file as UTF-8")))
+            }
             Some(it) if it.value.len() > SHORTEST => Ok(it.value.clone()),
             // The secret's line, or the account's.
             _ => {
@@ -160,7 +164,12 @@ fn addresses(text: &Text) -> Result<Option<AddressPattern>, Mistake> {
 fn permissions(named: &Option<Vec<Text>>, others: Option<&Text>) -> Result<Permissions, Mistake> {
     let one = |it: &Text| {
         let (name, word) = it.value.split_once('=').unwrap_or((&it.value, ""));
-        Ok((name.trim().to_owned(), permission(it, word)?))
+        let (name, permission) = (name.trim(), permission(it, word)?);
+        // It may look like the name of a topic, and would deny nothing.
+        if permission == Permission::Deny && !name.is_ascii() {
+            return Err(mistake(it, format!("`{}`: no topic or group has such characters", name.escape_default())));
+        }
+        Ok((name.to_owned(), permission))
     };
     Ok(Permissions {
         named: named.iter().flatten().map(one).collect::<Result<_, _>>()?,

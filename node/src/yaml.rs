@@ -1,0 +1,94 @@
+//! Reads YAML files into serde structs. Mistakes and unknown keys are named with their lines.
+
+use crate::properties::nearest;
+use serde::de::{DeserializeOwned, IgnoredAny, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_saphyr::Spanned;
+use std::fmt;
+use std::path::Path;
+
+/// A mistake, with its line if that is known.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Mistake {
+    pub line: Option<u64>,
+    pub why: String,
+}
+
+impl Mistake {
+    /// `path:line: why`.
+    pub fn in_file(&self, path: &Path) -> String {
+        let line = self.line.map(|it| format!(":{it}")).unwrap_or_default();
+        format!("{}{line}: {}", path.display(), self.why)
+    }
+}
+
+/// A key at the left margin that the reader does not know. The reader decides whether it can do without.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnknownKey {
+    pub key: String,
+    pub line: u64,
+    nearest: Option<&'static str>,
+}
+
+impl UnknownKey {
+    /// The warning, if the reader goes on.
+    pub fn ignored(&self) -> Mistake {
+        let advice = self.nearest.map(|it| format!("; did you mean `{it}`?")).unwrap_or_default();
+        Mistake { line: Some(self.line), why: format!("unknown key `{}` is ignored{advice}", self.key) }
+    }
+}
+
+/// Reads a mapping, and returns it with its keys that are not `known`. A text without any has the default.
+pub fn parse<T: DeserializeOwned + Default>(
+    text: &str,
+    known: &[&'static str],
+) -> Result<(T, Vec<UnknownKey>), Mistake> {
+    let Keys(keys) = deserialize(text)?;
+    let unknown = keys.into_iter().filter(|it| !known.contains(&it.value.as_str())).map(|it| UnknownKey {
+        nearest: nearest(&it.value, known.iter().copied()),
+        line: it.referenced.line(),
+        key: it.value,
+    });
+    Ok((deserialize(text)?, unknown.collect()))
+}
+
+fn deserialize<T: DeserializeOwned + Default>(text: &str) -> Result<T, Mistake> {
+    if text.trim().is_empty() {
+        return Ok(T::default());
+    }
+    // A snippet would show secrets.
+    let options = serde_saphyr::options! { with_snippet: false };
+    let read = serde_saphyr::from_str_with_options::<Option<T>>(text, options);
+    read.map(Option::unwrap_or_default).map_err(|error| {
+        let why = error.to_string();
+        // The line is told once.
+        let why = why.rsplit_once(" at line ").map_or(&*why, |it| it.0);
+        let why = if why.contains("null into string") { "an entry is empty: remove it" } else { why }.to_owned();
+        Mistake { line: error.location().map(|it| it.line()), why }
+    })
+}
+
+/// The keys of a mapping.
+#[derive(Default)]
+struct Keys(Vec<Spanned<String>>);
+
+impl<'de> Deserialize<'de> for Keys {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Keys, D::Error> {
+        deserializer.deserialize_map(Keys::default())
+    }
+}
+
+impl<'de> Visitor<'de> for Keys {
+    type Value = Keys;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("lines such as `key: value`")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Keys, A::Error> {
+        while let Some((key, IgnoredAny)) = map.next_entry()? {
+            self.0.push(key);
+        }
+        Ok(self)
+    }
+}
