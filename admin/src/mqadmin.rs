@@ -18,9 +18,11 @@ mod options;
 mod reference;
 mod servers;
 mod table;
+mod terminal;
+mod tools_file;
 
 use anyhow::Context as _;
-use client::{Admin, AdminError, AdminOptions, Producer, ProducerOptions, Signing};
+use client::{Admin, AdminError, AdminOptions, Producer, ProducerOptions};
 use command::{Absent, Action, Command};
 use commands::THEMES;
 use jiff::tz::TimeZone;
@@ -29,7 +31,6 @@ use node::tls::ClientTls;
 use options::{COMMON, Given, Opt, UsageError, refused};
 use servers::Partly;
 use std::io::{ErrorKind, Write};
-use std::path::Path;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -88,12 +89,12 @@ pub async fn mqadmin(args: Vec<String>) -> ExitCode {
 /// Prints a failure on one line, although a server's remark may have several.
 fn report(error: &anyhow::Error) {
     let lines: Vec<String> = format!("{error:#}").lines().map(|it| it.trim().to_owned()).collect();
-    eprintln!("mqadmin: {}", lines.join(" "));
+    eprintln!("mqadmin: {}", terminal::text_for(&std::io::stderr(), &lines.join(" ")));
 }
 
 /// Tells the operator on stderr what a command that has succeeded has not done. Scripts read stdout.
 pub(crate) fn note(text: &str) {
-    eprintln!("mqadmin: note: {text}");
+    eprintln!("mqadmin: note: {}", terminal::text_for(&std::io::stderr(), text));
 }
 
 fn status(error: &anyhow::Error) -> u8 {
@@ -198,7 +199,7 @@ async fn run(command: &Command, args: &[String], transport: Transport) -> anyhow
             return Err(error.into());
         }
     };
-    let (tools, tls) = (read_tools_file()?, transport.tls);
+    let (tools, tls) = (tools_file::read()?, transport.tls);
     let is_signed = transport.brokers == Brokers::Signed;
     anyhow::ensure!(
         !is_signed || tools.credentials.is_some(),
@@ -282,42 +283,6 @@ fn nameservers(given: &Given) -> Vec<String> {
     client::nameservers(&given.get("n").map_or_else(environment, str::to_owned))
 }
 
-/// The contents of `$ROCKETMQ_HOME/conf/tools.yml`.
-#[derive(Debug, PartialEq, Eq)]
-struct Tools {
-    /// `accessKey` and `secretKey`. Without them requests are not signed.
-    credentials: Option<(String, String)>,
-    /// With `controllerAclStrict: true`, requests are never signed in RocketMQ's scheme.
-    signing: Signing,
-}
-
-/// Reads `$ROCKETMQ_HOME/conf/tools.yml`. If there is none, requests are not signed.
-fn read_tools_file() -> anyhow::Result<Tools> {
-    let Ok(home) = std::env::var("ROCKETMQ_HOME") else { return Ok(read_tools("")) };
-    let path = Path::new(&home).join("conf/tools.yml");
-    let text = match std::fs::read_to_string(&path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
-        Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
-    };
-    Ok(read_tools(&text))
-}
-
-fn read_tools(yaml: &str) -> Tools {
-    let value = |name: &str| {
-        let line = yaml.lines().find_map(|it| it.trim_start().strip_prefix(name)?.trim_start().strip_prefix(':'))?;
-        let quoted = ['"', '\''].into_iter().find_map(|it| line.trim().strip_prefix(it)?.split(it).next());
-        // A comment begins with a blank and `#`.
-        let plain = || line.split(" #").next().unwrap_or_default().trim();
-        Some(quoted.unwrap_or_else(plain).to_owned()).filter(|it| !it.is_empty())
-    };
-    let is_strict = value("controllerAclStrict").is_some_and(|it| it == "true");
-    Tools {
-        credentials: value("accessKey").zip(value("secretKey")),
-        signing: if is_strict { Signing::ChallengeOnly } else { Signing::Challenge },
-    }
-}
-
 static HAS_READER: AtomicBool = AtomicBool::new(true);
 
 /// Whether anybody still reads stdout. `| head` and `| grep -q` close it early.
@@ -328,6 +293,7 @@ pub(crate) fn has_reader() -> bool {
 /// Writes to stdout and flushes. Without a reader this does nothing: a change has to reach all servers all the same.
 pub(crate) fn print(text: &str) -> anyhow::Result<()> {
     let mut out = std::io::stdout().lock();
+    let text = terminal::text_for(&out, text);
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => {
             HAS_READER.store(false, Ordering::Relaxed);
@@ -402,15 +368,6 @@ mod tests {
             Requests: 100
         "]]
         .assert_eq(&help_of(command));
-    }
-
-    #[test]
-    fn keys_are_read_from_yaml() {
-        let text = "# tools\naccessKey: rocketmq2  # the admin\nsecretKey : \"1234 #5678\" # old\n";
-        let credentials = Some(("rocketmq2".into(), "1234 #5678".into()));
-        assert_eq!(read_tools(text), Tools { credentials, signing: Signing::Challenge });
-        let strict = Tools { credentials: None, signing: Signing::ChallengeOnly };
-        assert_eq!(read_tools("accessKey:\nsecretKey: x\ncontrollerAclStrict: true\n"), strict);
     }
 
     /// Each command reads what its help says, and names the requests that it sends.

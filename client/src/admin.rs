@@ -8,6 +8,7 @@ mod consumers;
 mod controller;
 mod messages;
 mod namesrv;
+mod pages;
 mod planned;
 
 pub use consumers::{Stacks, Subscription};
@@ -58,6 +59,7 @@ impl Default for AdminOptions {
 }
 
 #[derive(Clone, Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum AdminError {
     #[error("no nameserver is configured: give its address, host:port, with -n, --namesrv or NAMESRV_ADDR")]
     NoNameserver,

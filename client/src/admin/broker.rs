@@ -3,8 +3,8 @@
 use super::{Admin, Result};
 use proto::Command;
 use proto::body::{
-    ConsumeStats, EpochEntryCache, GroupList, HaRuntimeInfo, KvTable, SubscriptionGroupConfig, TopicConfig,
-    TopicConfigSerializeWrapper, TopicStatsTable,
+    ConsumeStats, EpochEntryCache, GroupList, HaRuntimeInfo, KvTable, SubscriptionGroupConfig,
+    SubscriptionGroupWrapper, TopicConfig, TopicConfigSerializeWrapper, TopicStatsTable,
 };
 use proto::code::request;
 use proto::header::{
@@ -42,7 +42,12 @@ impl Admin {
 
     /// GET_ALL_TOPIC_CONFIG (21): returns every topic of the broker.
     pub async fn all_topic_config(&self, broker: &str) -> Result<TopicConfigSerializeWrapper> {
-        self.body(broker, Command::request(request::GET_ALL_TOPIC_CONFIG)).await
+        self.table(broker).await
+    }
+
+    /// GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201): returns every consumer group of the broker.
+    pub async fn all_group_config(&self, broker: &str) -> Result<SubscriptionGroupWrapper> {
+        self.table(broker).await
     }
 
     /// GET_TOPIC_CONFIG (351): returns the settings of a topic.

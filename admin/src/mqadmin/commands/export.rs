@@ -10,7 +10,7 @@ use crate::mqadmin::servers::{Found, Server, Servers};
 use anyhow::{Context as _, bail};
 use client::Admin;
 use proto::Command as Request;
-use proto::body::{SubscriptionGroupConfig, SubscriptionGroupWrapper, TopicConfig, TopicList};
+use proto::body::{SubscriptionGroupConfig, TopicConfig, TopicList};
 use proto::code::request;
 use proto::topic::{DLQ_PREFIX, RETRY_PREFIX, SCHEDULE_TOPIC, TRANS_HALF_TOPIC, is_system_group, is_system_topic};
 use serde_json::{Map, Value, json};
@@ -107,9 +107,7 @@ enum Special {
 }
 
 async fn groups(admin: &Admin, address: &str) -> anyhow::Result<BTreeMap<String, SubscriptionGroupConfig>> {
-    let request = Request::request(request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG);
-    let all: SubscriptionGroupWrapper = admin.body(address, request).await?;
-    let mut groups = all.subscription_group_table;
+    let mut groups = admin.all_group_config(address).await?.subscription_group_table;
     groups.retain(|name, _| !is_system_group(name));
     Ok(groups)
 }
