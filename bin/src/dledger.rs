@@ -158,7 +158,7 @@ async fn serve(
     role: &watch::Receiver<RoleState>,
     serves: oneshot::Sender<()>,
 ) -> anyhow::Result<()> {
-    let mut running = controller::start(config, &database::Redb, stop).await?;
+    let mut running = controller::start_announcing_wait(config, &database::Redb, stop, crate::notify::ready).await?;
     let _unheard = serves.send(());
     loop {
         let raft = running.raft.clone();

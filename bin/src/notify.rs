@@ -7,7 +7,8 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 pub const SOCKET: &str = "NOTIFY_SOCKET";
 pub const READY: &[u8] = b"READY=1";
 
-/// Reports that this process accepts requests, if `NOTIFY_SOCKET` is set.
+/// Reports that this process accepts requests, if `NOTIFY_SOCKET` is set. A controller does so before it waits to join
+/// its group: systemd would end a process that stays silent for long.
 pub fn ready() {
     let Some(name) = std::env::var(SOCKET).ok().filter(|it| !it.is_empty()) else { return };
     if let Err(error) = say(&name, READY) {

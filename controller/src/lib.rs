@@ -11,6 +11,7 @@
 
 pub mod config;
 pub mod leader;
+mod listen_address;
 pub mod liveness;
 mod metrics;
 pub mod monitor;
@@ -35,7 +36,7 @@ use node::listener::Listener;
 use node::log_limiter::LogLimiter;
 use node::remoting::{Client, ClientOptions, Signing};
 use node::tls::Tls;
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -127,6 +128,17 @@ async fn start_as_new_member(
 /// Checks the configuration, binds the port, opens the data directory with `engine` and starts Raft. Fails if one of
 /// these fails. The controller serves requests when this returns, and the group may elect a leader a moment later.
 pub async fn start(config: Config, engine: &'static dyn Engine, stop: CancellationToken) -> anyhow::Result<Running> {
+    start_announcing_wait(config, engine, stop, || ()).await
+}
+
+/// Like [`start`]. Calls `waits` before the controller waits to join its group, which may last until an operator adds
+/// it.
+pub async fn start_announcing_wait(
+    config: Config,
+    engine: &'static dyn Engine,
+    stop: CancellationToken,
+    waits: fn(),
+) -> anyhow::Result<Running> {
     let peers = config.peers()?;
     config.warnings(&peers).iter().for_each(|it| warn!("{it}"));
     let credentials = config.access.credentials().map_err(config::ConfigError::NoCredentials)?;
@@ -163,14 +175,17 @@ pub async fn start(config: Config, engine: &'static dyn Engine, stop: Cancellati
         check.run().await?;
     }
     // Bind the port first: if a controller is started twice, only one process may change the data.
-    let listener = Listener::bind(&where_to_listen(&config, &peers).await).await?;
+    let listener = Listener::bind(&listen_address::choose(&config, &peers).await).await?;
     let listener = listener.with_tls(tls.server).with_grpc();
     let local = listener.local;
     access.warn_if_open(local);
     let store = std::path::absolute(config.store_path()).unwrap_or_else(|_| config.store_path());
     info!(path = %store.display(), "the controller's store");
     let (events, listening) = mpsc::channel(EVENTS);
-    let Started { raft, identity } = start_raft(&config, engine, &peers, &connector, &stop, events).await?;
+    let identity = identify(&config, engine, &peers, &connector, &stop, waits);
+    let identity = listener.while_starting("it waits to join the other controllers", identity).await?;
+    let starting = start_raft(&config, engine, identity, &peers, &connector, &stop, events);
+    let Started { raft, identity } = listener.while_starting("it opens its store", starting).await?;
     tokio::spawn(stop.clone().run_until_cancelled_owned(report_deleted_store(engine, store)));
     warn_about_other_addresses(&raft.members(), &peers);
     let group = config.group().to_owned();
@@ -216,10 +231,10 @@ async fn report_deleted_store(engine: &'static dyn Engine, store: PathBuf) {
     loop {
         tokio::time::sleep(PERIOD).await;
         let folder = store.clone();
-        if let Ok(false) = tokio::task::spawn_blocking(move || engine.has_written(&folder)).await {
+        if let Ok(false) = tokio::task::spawn_blocking(move || engine.has_its_files(&folder)).await {
             let advice = "restart such controllers one at a time, and wait until `mqadmin listControllers` shows each \
                           as a voter again: it copies the state from the others";
-            ERRORS.log(|_| error!(path = %store.display(), advice, "this controller's store is gone"));
+            ERRORS.log(|_| error!(path = %store.display(), advice, "this controller's store is gone, or a file of it"));
         }
     }
 }
@@ -234,28 +249,6 @@ fn warn_about_other_addresses(members: &raft::Members, peers: &config::Peers) {
     }
 }
 
-/// The address to listen on. Behind a published port or a headless service, the controller's own entry in the list of
-/// peers may be no address of this host. The controller then listens on all addresses, or on its broker's.
-async fn where_to_listen(config: &Config, peers: &config::Peers) -> String {
-    let address = config.listen_address(peers);
-    match address.rsplit_once(':') {
-        Some((host, port))
-            if config.bind_address.trim().is_empty() && !node::listener::is_of_this_host(&address).await =>
-        {
-            if let Some(ip) = config.fallback_ip {
-                warn!(address, %ip, "not an address of this host: listening on this port of `bindAddress`");
-                return if ip.is_ipv6() { format!("[{ip}]:{port}") } else { format!("{ip}:{port}") };
-            }
-            let advice = "set `bindAddress` to listen on one address only";
-            warn!(address, advice, "not an address of this host: listening on this port of all its addresses");
-            // A name may get an address of either version later. `[::]` serves both, if the host has IPv6.
-            let may_be_v6 = host.parse::<Ipv4Addr>().is_err() && UdpSocket::bind("[::]:0").is_ok();
-            if may_be_v6 { format!("[::]:{port}") } else { format!("0.0.0.0:{port}") }
-        }
-        _ => address,
-    }
-}
-
 struct Started {
     raft: raft::Raft,
     identity: raft::Identity,
@@ -264,12 +257,12 @@ struct Started {
 async fn start_raft(
     config: &Config,
     engine: &'static dyn Engine,
+    identity: raft::Identity,
     peers: &config::Peers,
     connector: &raft::PeerConnector,
     stop: &CancellationToken,
     events: mpsc::Sender<raft::RaftEvent>,
 ) -> anyhow::Result<Started> {
-    let identity = identify(config, engine, peers, connector, stop).await?;
     let path = config.store_path();
     // Opening and replaying block, and must not keep a worker thread from serving connections.
     let opened = tokio::task::spawn_blocking(move || raft::DataDirectory::open(engine, &path, &identity));
@@ -310,6 +303,7 @@ async fn identify(
     peers: &config::Peers,
     connector: &raft::PeerConnector,
     stop: &CancellationToken,
+    waits: fn(),
 ) -> anyhow::Result<raft::Identity> {
     let group = config.group();
     let own_name = peers.name(peers.self_id).unwrap_or_default();
@@ -320,6 +314,7 @@ async fn identify(
         config.controller_join || !engine.has_written(&path) && raft::is_founded(&identity, &others, connector).await;
     let has_identity = || tokio::task::spawn_blocking(move || raft::DataDirectory::has_identity(engine, &path));
     if joins && !has_identity().await.context("reading the data directory")?? {
+        waits();
         let (raft_id, founders) = raft::transport::join(group, own_name, &others, connector, stop).await?;
         (identity.joined_as, identity.peers) = (Some(raft_id), founders);
     }

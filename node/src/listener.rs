@@ -4,6 +4,7 @@
 //! TLS, which begins with the byte 16 (hexadecimal). A PROXY v1 or v2 header may come first and replaces the peer's
 //! address.
 
+mod bind;
 mod connection_limit;
 mod http;
 mod http_limit;
@@ -11,8 +12,10 @@ mod preface;
 mod read_limit;
 mod sniff;
 pub mod socket_activation;
+mod starting;
 mod write_timeout;
 
+pub use bind::{BindError, bind_socket, is_of_this_host};
 pub use http::LocalAddress;
 pub(crate) use http_limit::HttpConnections;
 pub use http_limit::HttpLimit;
@@ -22,23 +25,24 @@ use crate::log_limiter::LogLimiter;
 pub use crate::remoting::Limits;
 use crate::remoting::server::AddressShare;
 use crate::remoting::{Connection, Handler, server};
-use crate::socket::{Rewound, Socket};
+use crate::socket::{Rewound, Socket, unmapped};
 use crate::tls::ServerTls;
 use connection_limit::{ConnectionLimit, LimitReached};
 pub use connection_limit::{SharedConnections, raise_file_limit};
 use http::Versions;
 use preface::{Preface, Protocol, read_preface};
+use starting::Waiting;
+use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, info, warn};
 
-/// Connections that may wait until the listener accepts them, as many as RocketMQ's `serverSocketBacklog` allows.
-const BACKLOG: u32 = 1024;
 /// How long the listener waits for its connections to end when the process stops.
 const STOP_WITHIN: Duration = Duration::from_secs(2);
 /// After a graceful stop has begun, a connection has this long to show its protocol or to finish an HTTP exchange.
@@ -54,37 +58,30 @@ pub struct Listener {
     tls: Option<Arc<ServerTls>>,
     http: Versions,
     graceful_stop: CancellationToken,
-}
-
-#[derive(Debug, thiserror::Error)]
-#[error("cannot listen on {address}: {why}")]
-pub struct BindError {
-    pub address: String,
-    pub why: String,
+    /// Connections that [`Listener::while_starting`] has accepted.
+    waiting: (mpsc::Sender<Waiting>, mpsc::Receiver<Waiting>),
 }
 
 impl Listener {
     /// Listens with the socket that [`socket_activation`] has for this port, or binds a new one. Port 0 lets the
     /// operating system choose. Fails if the address cannot be resolved or bound.
     pub async fn bind(address: &str) -> Result<Listener, BindError> {
-        let socket = Listener::socket(address).await?;
-        let failed = |e: io::Error| BindError { address: address.to_owned(), why: advice(&e) };
-        let socket = TcpListener::from_std(socket).map_err(failed)?;
-        let local = socket.local_addr().map_err(failed)?;
+        let failed = |e| BindError::new(address, &e);
+        let at = bind::resolve(address).await.map_err(failed)?;
+        let socket = TcpListener::from_std(bind::inherited_or_new(address, at)?).map_err(failed)?;
+        let mut local = socket.local_addr().map_err(failed)?;
+        if local.ip().is_unspecified() && at.ip().is_unspecified() {
+            // Logs and metrics name all addresses as the configuration does.
+            local.set_ip(at.ip());
+        }
         let (http, graceful_stop) = (Versions::Http1, CancellationToken::new());
-        Ok(Listener { local, socket, tls: None, http, graceful_stop })
+        Ok(Listener { local, socket, tls: None, http, graceful_stop, waiting: mpsc::channel(1) })
     }
 
     /// The socket that [`Listener::bind`] would listen on. The supervisor uses it to keep a port open for another
     /// process.
     pub async fn socket(address: &str) -> Result<std::net::TcpListener, BindError> {
-        let failed = |e: io::Error| BindError { address: address.to_owned(), why: advice(&e) };
-        let at = resolve(address).await.map_err(failed)?;
-        match socket_activation::claim(at) {
-            Ok(Some(socket)) => Ok(socket),
-            Ok(None) => bind(at).and_then(TcpListener::into_std).map_err(failed),
-            Err(why) => Err(BindError { address: address.to_owned(), why }),
-        }
+        bind::inherited_or_new(address, bind::resolve(address).await.map_err(|e| BindError::new(address, &e))?)
     }
 
     /// Serves TLS on this port, besides plain text or instead of it, as `tls` says. `None`: plain text only.
@@ -103,6 +100,27 @@ impl Listener {
         Listener { graceful_stop, ..self }
     }
 
+    /// Runs a step of the server's start that may take long, and answers health checks meanwhile: the process lives,
+    /// and is not ready because of `reason`. All other connections wait for [`Listener::serve`].
+    pub async fn while_starting<T>(&self, reason: &'static str, step: impl Future<Output = T>) -> T {
+        let serving = Serving {
+            server: Server::Starting(self.waiting.0.clone()),
+            http: Some(starting::health_checks(reason)),
+            versions: Versions::Http1,
+            limits: Limits::default(),
+            tls: self.tls.clone(),
+            local: self.local,
+            stop: CancellationToken::new(),
+            graceful_stop: CancellationToken::new(),
+        };
+        let connections = TaskTracker::new();
+        tokio::select! {
+            biased;
+            done = step => done,
+            never = accept(&self.socket, None, serving, &connections) => match never {},
+        }
+    }
+
     /// Serves until `stop` is cancelled or a graceful stop is complete. HTTP requests go to `http`.
     /// Without it the listener closes HTTP connections.
     pub async fn serve(
@@ -114,8 +132,9 @@ impl Listener {
     ) {
         let connections = TaskTracker::new();
         let (tls, graceful_stop) = (self.tls, self.graceful_stop);
+        let (_, waiting) = self.waiting;
         let serving = Serving {
-            handler,
+            server: Server::Started(handler),
             http,
             versions: self.http,
             limits,
@@ -126,7 +145,7 @@ impl Listener {
         };
         let accepting = async {
             tokio::select! {
-                () = accept(&self.socket, serving, &connections) => {}
+                never = accept(&self.socket, Some(waiting), serving, &connections) => match never {},
                 () = follow_files(tls.as_deref()) => {}
             }
         };
@@ -144,41 +163,6 @@ impl Listener {
     }
 }
 
-/// The error's text, with advice where the cause is known.
-fn advice(error: &io::Error) -> String {
-    match error.kind() {
-        io::ErrorKind::AddrInUse => {
-            "the port is in use: stop the process that listens there, or configure another port".to_owned()
-        }
-        io::ErrorKind::AddrNotAvailable => format!("{error}: configure an address of this host, or 0.0.0.0"),
-        io::ErrorKind::PermissionDenied => format!("{error}: ports below 1024 need privileges; configure a higher one"),
-        _ => error.to_string(),
-    }
-}
-
-async fn resolve(address: &str) -> io::Result<SocketAddr> {
-    let unknown = || io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
-    lookup_host(address).await?.next().ok_or_else(unknown)
-}
-
-/// Whether `address` (`host:port`) is one of this host. A host name that cannot be resolved yet counts as none.
-pub async fn is_of_this_host(address: &str) -> bool {
-    let Ok(at) = resolve(address).await else { return false };
-    let bound = std::net::UdpSocket::bind((at.ip(), 0));
-    !bound.is_err_and(|e| e.kind() == io::ErrorKind::AddrNotAvailable)
-}
-
-fn bind(at: SocketAddr) -> io::Result<TcpListener> {
-    let socket = if at.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    socket.set_reuseaddr(true)?;
-    if at.is_ipv6() && at.ip().is_unspecified() {
-        // `[::]` means all addresses, whatever the host's default is.
-        socket2::SockRef::from(&socket).set_only_v6(false)?;
-    }
-    socket.bind(at)?;
-    socket.listen(BACKLOG)
-}
-
 async fn follow_files(tls: Option<&ServerTls>) {
     match tls {
         Some(tls) => tls.follow_files().await,
@@ -189,7 +173,7 @@ async fn follow_files(tls: Option<&ServerTls>) {
 /// What every connection of a listener needs.
 #[derive(Clone)]
 struct Serving {
-    handler: Arc<dyn Handler>,
+    server: Server,
     http: Option<axum::Router>,
     versions: Versions,
     limits: Limits,
@@ -199,7 +183,45 @@ struct Serving {
     graceful_stop: CancellationToken,
 }
 
-async fn accept(socket: &TcpListener, serving: Serving, connections: &TaskTracker) {
+/// Who takes the connections.
+#[derive(Clone)]
+enum Server {
+    /// Only health checks are answered. Other connections go here.
+    Starting(mpsc::Sender<Waiting>),
+    Started(Arc<dyn Handler>),
+}
+
+/// A connection that is to be served.
+enum Arrival {
+    New(TcpStream),
+    Waited(Box<Opened>),
+}
+
+/// A connection whose protocol is known.
+struct Opened {
+    socket: Socket,
+    preface: Preface,
+    local: SocketAddr,
+}
+
+/// The next connection, and its peer. Those that have waited for the server's start come first.
+async fn next_arrival(
+    socket: &TcpListener,
+    waiting: Option<&mut mpsc::Receiver<Waiting>>,
+) -> io::Result<(Arrival, SocketAddr)> {
+    tokio::select! {
+        biased;
+        Some(it) = async { waiting?.recv().await } => Ok((Arrival::Waited(Box::new(it.opened)), it.peer)),
+        new = socket.accept() => new.map(|(stream, peer)| (Arrival::New(stream), unmapped(peer))),
+    }
+}
+
+async fn accept(
+    socket: &TcpListener,
+    mut waiting: Option<mpsc::Receiver<Waiting>>,
+    serving: Serving,
+    connections: &TaskTracker,
+) -> Infallible {
     /// All ports of a process share its file descriptors.
     static OF_PROCESS: OnceLock<Arc<ConnectionLimit>> = OnceLock::new();
     let Limits { connections: most, per_address, address_memory, .. } = serving.limits;
@@ -210,9 +232,8 @@ async fn accept(socket: &TcpListener, serving: Serving, connections: &TaskTracke
     loop {
         // A flood of new connections must not keep this thread from the open ones.
         tokio::task::yield_now().await;
-        let (stream, peer) = match socket.accept().await {
-            // A socket for both IP versions reports IPv4 peers as IPv6. Convert them back.
-            Ok((stream, peer)) => (stream, SocketAddr::new(peer.ip().to_canonical(), peer.port())),
+        let (arrival, peer) = match next_arrival(socket, waiting.as_mut()).await {
+            Ok(arrived) => arrived,
             Err(e) => {
                 warn!(local = %serving.local, error = %e, "cannot accept a connection");
                 tokio::time::sleep(ACCEPT_AGAIN).await;
@@ -236,7 +257,13 @@ async fn accept(socket: &TcpListener, serving: Serving, connections: &TaskTracke
         };
         let serving = serving.clone();
         connections.spawn(async move {
-            serving.connection(stream, peer, permit.share.clone()).await;
+            let opened = match arrival {
+                Arrival::New(stream) => serving.opened(stream, peer, &permit.share).await,
+                Arrival::Waited(opened) => Some(*opened),
+            };
+            if let Some(opened) = opened {
+                serving.connection(opened, peer, permit.share.clone()).await;
+            }
             drop(descriptor);
             // The quotas are forgotten with the address's last connection, so hanging up must not renew them.
             serving.until_silent(permit.share.replenished()).await;
@@ -259,36 +286,42 @@ static BAD_CONNECTIONS: LogLimiter = LogLimiter::new();
 static TLS_REFUSALS: LogLimiter = LogLimiter::new();
 
 impl Serving {
-    async fn connection(&self, stream: TcpStream, peer: SocketAddr, share: AddressShare) {
+    /// Prepares a new connection, and finds out its protocol. `None` if it does not get so far.
+    async fn opened(&self, stream: TcpStream, peer: SocketAddr, share: &AddressShare) -> Option<Opened> {
         if let Err(e) = stream.set_nodelay(true) {
-            return debug!(%peer, error = %e, "connection lost");
+            debug!(%peer, error = %e, "connection lost");
+            return None;
         }
         #[cfg(target_os = "linux")]
         if let Err(error) = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_IN_KERNEL) {
             debug!(%peer, %error, "this kernel does not limit unsent bytes");
         }
         // A signature names the address that the peer has reached. That of the listener may be 0.0.0.0.
-        let local = stream.local_addr().unwrap_or(self.local);
+        let local = stream.local_addr().map_or(self.local, unmapped);
         let first = async {
             drop(share.quota().acquire_soon().await);
-            let opening = share.quota().metered(self.open(stream, &share));
+            let opening = share.quota().metered(self.open(stream, share));
             tokio::time::timeout(self.limits.opening.min(self.limits.idle), opening).await
         };
-        let (socket, opening) = match self.until_silent(first).await {
-            Some(Ok(Ok(opened))) => opened,
-            Some(Ok(Err(e))) => {
-                BAD_CONNECTIONS.log(|suppressed| {
-                    debug!(
-                        %peer, why = %e, suppressed, "connection closed before its first request"
-                    )
-                });
-                return;
-            }
-            Some(Err(_)) => return debug!(%peer, "connection closed: it never said enough"),
-            None => return,
-        };
-        match (opening.protocol, &self.http) {
-            (Protocol::Http, Some(router)) => {
+        match self.until_silent(first).await? {
+            Ok(Ok((socket, preface))) => return Some(Opened { socket, preface, local }),
+            Ok(Err(e)) => BAD_CONNECTIONS
+                .log(|suppressed| debug!(%peer, why = %e, suppressed, "connection closed before its first request")),
+            Err(_) => debug!(%peer, "connection closed: it never said enough"),
+        }
+        None
+    }
+
+    async fn connection(&self, opened: Opened, peer: SocketAddr, share: AddressShare) {
+        if let Server::Starting(waiting) = &self.server
+            && !starting::is_health_check(&opened.preface)
+        {
+            // If the start fails, the connection closes.
+            return drop(waiting.send(Waiting { opened, peer }).await);
+        }
+        let Opened { socket, preface: opening, local } = opened;
+        match (opening.protocol, &self.http, &self.server) {
+            (Protocol::Http, Some(router), _) => {
                 let header = self.limits.opening.min(self.limits.idle);
                 if self.until_silent(share.http().prepay(HTTP_CONNECTION)).await.is_some() {
                     let limit = HttpLimit::new(share.clone());
@@ -300,11 +333,11 @@ impl Serving {
                     }
                 }
             }
-            (Protocol::Http, None) => {
+            (Protocol::Http, None, _) | (_, _, Server::Starting(_)) => {
                 BAD_CONNECTIONS
                     .log(|suppressed| info!(%peer, suppressed, "connection closed: HTTP is not served on this port"));
             }
-            _ => {
+            (_, _, Server::Started(handler)) => {
                 let peers = (opening.peer.unwrap_or(peer), peer);
                 let output = share.output(&self.limits.output);
                 let (connection, outbound) = Connection::new(
@@ -315,16 +348,8 @@ impl Serving {
                     self.stop.child_token(),
                     self.graceful_stop.clone(),
                 );
-                server::serve(
-                    socket,
-                    opening.input,
-                    connection,
-                    outbound,
-                    self.handler.clone(),
-                    self.limits.clone(),
-                    share,
-                )
-                .await;
+                server::serve(socket, opening.input, connection, outbound, handler.clone(), self.limits.clone(), share)
+                    .await;
             }
         }
     }
@@ -346,7 +371,7 @@ impl Serving {
     /// Reads the protocol of the connection, after the TLS handshake if there is one. The caller sets the deadline.
     async fn open(&self, mut stream: TcpStream, share: &AddressShare) -> io::Result<(Socket, Preface)> {
         let opening = read_preface(&mut stream).await?;
-        let peer = stream.peer_addr()?;
+        let peer = unmapped(stream.peer_addr()?);
         // Clients only see a closed connection, so the log has to say why.
         let refused = |why: io::Error| {
             TLS_REFUSALS.log(|suppressed| warn!(%peer, %why, suppressed, "connection refused because of TLS"));

@@ -22,5 +22,5 @@ use std::net::SocketAddr;
 /// `address:port` with an IPv4 address in its own form, also if it comes from an IPv6 socket. Client and server both
 /// sign this text.
 pub fn canonical(addr: SocketAddr) -> String {
-    SocketAddr::new(addr.ip().to_canonical(), addr.port()).to_string()
+    crate::socket::unmapped(addr).to_string()
 }

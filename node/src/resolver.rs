@@ -3,6 +3,8 @@
 //! If the first server in `resolv.conf` is silent, each lookup takes 5 s. Replicas and controllers wait far less for a
 //! connection. So a lookup outlives its caller, and the next caller gets its result.
 
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -13,6 +15,8 @@ use tokio::sync::watch;
 
 /// How long a caller waits for a new answer if there is an old one.
 const FRESH_WAIT: Duration = Duration::from_millis(100);
+/// How long an address has before the next one is tried beside it (RFC 8305).
+const HEAD_START: Duration = Duration::from_millis(250);
 /// Names to remember. Peers can name any number of them.
 const MOST_NAMES: usize = 10_000;
 
@@ -47,9 +51,38 @@ pub fn hosts(found: &[SocketAddr]) -> BTreeSet<String> {
     found.iter().filter(|it| it.is_ipv4() == has_v4).map(SocketAddr::to_string).collect()
 }
 
-/// Connects to the first address of `host:port` that accepts.
+/// Connects to the first address of `host:port` that accepts. IPv4 comes first, as in Java: white lists mostly name
+/// such addresses.
 pub async fn connect(address: &str) -> io::Result<TcpStream> {
-    TcpStream::connect(&resolve(address).await?[..]).await
+    first_connected(in_turns(resolve(address).await?), TcpStream::connect).await
+}
+
+/// Lets the IP versions take turns, because all addresses of one may be out of reach.
+fn in_turns(found: Vec<SocketAddr>) -> Vec<SocketAddr> {
+    let (v4, v6): (Vec<_>, Vec<_>) = found.into_iter().partition(SocketAddr::is_ipv4);
+    (0..v4.len().max(v6.len())).flat_map(|at| [v4.get(at), v6.get(at)]).flatten().copied().collect()
+}
+
+/// Tries the targets in their order, and returns the first connection. The next attempt begins when one fails or stays
+/// silent, so an address whose packets are dropped hides no other. Fails with the first error.
+pub async fn first_connected<T, F>(targets: Vec<SocketAddr>, connect: impl Fn(SocketAddr) -> F) -> io::Result<T>
+where
+    F: Future<Output = io::Result<T>>,
+{
+    let (mut targets, mut attempts, mut failure) = (targets.into_iter(), FuturesUnordered::new(), None);
+    loop {
+        attempts.extend(targets.next().map(&connect));
+        let ended = match targets.len() {
+            0 => Ok(attempts.next().await),
+            _ => tokio::time::timeout(HEAD_START, attempts.next()).await,
+        };
+        match ended {
+            Ok(Some(Ok(connected))) => return Ok(connected),
+            Ok(Some(Err(error))) => failure = failure.or(Some(error)),
+            Ok(None) => return Err(failure.unwrap_or_else(|| io::Error::other("the host name has no address"))),
+            Err(_silent) => {}
+        }
+    }
 }
 
 async fn resolve_with(system: SystemResolver, address: &str) -> io::Result<Vec<SocketAddr>> {
@@ -105,5 +138,29 @@ mod tests {
         first_answer(|_| slowly(2), |port| port == Some(1)).await;
         first_answer(|_| slowly(2), |port| port == Some(2)).await;
         first_answer(|_| Err(io::Error::other("no such name")), |port| port.is_none()).await;
+    }
+
+    #[tokio::test]
+    async fn an_address_that_is_silent_or_refuses_hides_no_other() {
+        const SILENT: u16 = 1;
+        const REFUSES: u16 = 2;
+        const ACCEPTS: u16 = 3;
+        let connect = async |target: SocketAddr| match target.port() {
+            SILENT => std::future::pending().await,
+            REFUSES => Err(io::ErrorKind::ConnectionRefused.into()),
+            port => Ok(port),
+        };
+        let reached = async |ports: &[u16]| {
+            let connecting = first_connected(ports.iter().map(|it| ([127, 0, 0, 1], *it).into()).collect(), connect);
+            tokio::time::timeout(Duration::from_secs(20), connecting).await.expect("an end").map_err(|it| it.kind())
+        };
+        assert_eq!(reached(&[SILENT, REFUSES, ACCEPTS]).await, Ok(ACCEPTS));
+        assert_eq!(reached(&[REFUSES, REFUSES]).await, Err(io::ErrorKind::ConnectionRefused));
+    }
+
+    #[test]
+    fn ip_versions_take_turns() {
+        let [a, b, x, y] = ["127.0.0.1:1", "127.0.0.1:2", "[::1]:1", "[::1]:2"].map(|it| it.parse().unwrap());
+        assert_eq!(in_turns(vec![x, y, a, b]), [a, x, b, y]);
     }
 }

@@ -20,6 +20,11 @@ pub fn source_towards(peer: SocketAddr) -> Option<IpAddr> {
     socket.local_addr().ok().map(|it| it.ip()).filter(|it| !it.is_unspecified())
 }
 
+/// A socket for both IP versions reports IPv4 addresses as IPv6. This converts them back.
+pub fn unmapped(address: SocketAddr) -> SocketAddr {
+    SocketAddr::new(address.ip().to_canonical(), address.port())
+}
+
 /// A TCP connection, plain or inside TLS.
 pub enum Socket {
     Plain(TcpStream),

@@ -1,4 +1,4 @@
-//! The HTTP requests of one address take no more than its quota of processor time.
+//! HTTP on a server's port: health checks while the server starts, and each address's quota of processor time.
 
 use node::listener::{Limits, Listener};
 use node::remoting::{Connection, Handler, Reply};
@@ -6,7 +6,7 @@ use proto::Command;
 use rustix::time::{ClockId, clock_gettime};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -65,4 +65,41 @@ async fn streams_of_http_2_wait_for_the_quota() {
     // A HEADERS frame that ends its stream, with `GET http /` from the static table (RFC 9113, RFC 7541).
     let get = |number: u32| [&[0, 0, 3, 1, 5][..], &(2 * number + 1).to_be_bytes(), &[0x82, 0x86, 0x84]].concat();
     assert_throttled(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0", get).await;
+}
+
+/// Sends a request, and returns its connection.
+async fn ask(address: std::net::SocketAddr, path: &str, fields: &str) -> TcpStream {
+    let mut peer = TcpStream::connect(address).await.unwrap();
+    peer.write_all(format!("GET {path} HTTP/1.1\r\n{fields}\r\n").as_bytes()).await.unwrap();
+    peer
+}
+
+/// Reads until the server closes the connection. Returns the status and the body.
+async fn answer(mut peer: TcpStream) -> String {
+    let mut text = String::new();
+    tokio::time::timeout(Duration::from_secs(20), peer.read_to_string(&mut text)).await.expect("an answer").unwrap();
+    format!("{} {}", text.split(' ').nth(1).unwrap(), text.split_once("\r\n\r\n").unwrap().1.trim())
+}
+
+#[tokio::test]
+async fn a_server_that_starts_answers_health_checks_and_lets_all_else_wait() {
+    let listener = Listener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local;
+    let starting = listener.while_starting("it reads", async {
+        let mut early = Vec::new();
+        for _ in 0..3 {
+            early.push(ask(address, "/", "connection: close\r\n").await);
+        }
+        assert_eq!(answer(ask(address, "/health/live", "").await).await, "200 ok");
+        for path in ["/health/ready", "/role/master"] {
+            assert_eq!(answer(ask(address, path, "").await).await, "503 starting: it reads");
+        }
+        early
+    });
+    let early = starting.await;
+    let router = axum::Router::new().route("/", axum::routing::get(async || "started"));
+    tokio::spawn(listener.serve(Arc::new(Silent), Some(router), Limits::default(), CancellationToken::new()));
+    for peer in early {
+        assert_eq!(answer(peer).await, "200 started");
+    }
 }

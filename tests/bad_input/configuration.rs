@@ -336,14 +336,19 @@ fn a_single_broker_says_its_address_and_what_is_open_and_counts_from_0() {
     assert_names(&broker.output(), &["are told this address", &told]);
     let (_, metrics) = http::get(&broker.address, "/metrics").expect("an answer");
     assert_names(&metrics, &["\nbaton_delayed_messages_delivered_total{"]);
+    if TcpListener::bind("[::1]:0").is_ok() {
+        assert_eq!(http::status(&broker.address.replace("127.0.0.1", "[::1]"), "/health/live"), 200);
+        std::net::TcpStream::connect(("::1", broker.replication_address().port())).expect("slaves may use IPv6");
+    }
 }
 
 #[test]
-fn a_part_of_the_store_in_another_place_is_refused() {
+fn a_part_of_the_store_in_another_place_is_named() {
     let folder = folder();
-    let broker = broker(folder.path(), &["storePathIndex=/ssd/index"]);
+    let mut broker = broker(folder.path(), &["storePathIndex=/ssd/index"]);
     let real = broker.store().join("index").display().to_string();
-    assert_names(&refusal_of(&broker, "mqbroker"), &["node.conf:", "`storePathIndex=/ssd/index`", &real]);
+    broker.start();
+    assert_names(&broker.output(), &["node.conf:", "`storePathIndex=/ssd/index`", &real]);
 }
 
 /// A headless service gets its address only when the process runs. That may be one of either IP version.

@@ -21,8 +21,8 @@ pub struct Sockets {
 
 impl Sockets {
     pub async fn open(config: &broker::Config) -> anyhow::Result<Sockets> {
-        let main = Listener::socket(&config.listen_address(config.listen_port)).await.context(broker::PORT_TAKEN)?;
-        let mut held = vec![main];
+        let main = Listener::socket(&config.listen_address(config.listen_port)).await;
+        let mut held = vec![main.map_err(|it| it.if_in_use(broker::PORT_TAKEN))?];
         if let Some(port) = config.vip_port() {
             // If the second port is taken, the child runs without it and logs a warning.
             held.extend(Listener::socket(&config.listen_address(port)).await.ok());

@@ -568,7 +568,7 @@ fn seal_log(config: &HaConfig, role: FixedRole, store: &Store) -> Result<(), HaE
 }
 
 fn bind(address: &str) -> Result<std::net::TcpListener, HaError> {
-    let bound = std::net::TcpListener::bind(address).and_then(|it| it.set_nonblocking(true).map(|()| it));
+    let bound = address.parse().map_err(std::io::Error::other).and_then(node::listener::bind_socket);
     let cure = "free the port or set haListenPort";
     Ok(bound.map_err(|e| BindError { address: address.to_owned(), why: format!("{e}; {cure}") })?)
 }

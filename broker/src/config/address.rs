@@ -114,13 +114,9 @@ impl Config {
         bound.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))
     }
 
-    /// Where to listen. A host that has only IPv6 addresses is reached by them, whatever the default says.
+    /// Where to listen.
     pub fn listen_address(&self, port: u16) -> String {
-        let told = self.broker_ip1.as_deref().and_then(|it| it.trim_matches(['[', ']']).parse::<IpAddr>().ok());
-        match (self.bind_address.as_str(), told) {
-            ("0.0.0.0", Some(IpAddr::V6(_))) => host_port("::", port),
-            (bind, _) => host_port(bind, port),
-        }
+        host_port(&self.bind_address, port)
     }
 
     /// Finds this host's address if the file names none. Blocks while names are resolved.

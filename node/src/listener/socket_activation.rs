@@ -22,12 +22,24 @@ const ADVICE: &str = "start this process by a systemd socket unit or by `--super
 static INHERITED: OnceLock<Result<Mutex<Vec<TcpListener>>, String>> = OnceLock::new();
 
 /// The inherited socket with the port of `at`, or any inherited socket if that port is 0. `None` if there is none.
-/// Fails if the environment variables or the descriptors are wrong.
+/// Fails if the environment variables or the descriptors are wrong, or if the socket would serve other addresses.
 pub fn claim(at: SocketAddr) -> Result<Option<TcpListener>, String> {
     let mut left = inherited()?.lock();
-    let fits = |it: &TcpListener| it.local_addr().is_ok_and(|it| at.port() == 0 || it.port() == at.port());
-    let found = left.iter().position(fits);
-    Ok(found.map(|it| left.swap_remove(it)))
+    let addresses: Result<Vec<_>, _> = left.iter().map(TcpListener::local_addr).collect();
+    Ok(choose(&addresses.map_err(|e| e.to_string())?, at)?.map(|it| left.swap_remove(it)))
+}
+
+/// Which of the inherited sockets serves `wanted`. It may serve fewer addresses than that, but no others.
+fn choose(inherited: &[SocketAddr], wanted: SocketAddr) -> Result<Option<usize>, String> {
+    let has_port = |it: &SocketAddr| wanted.port() == 0 || it.port() == wanted.port();
+    let is_within = |it: &SocketAddr| wanted.ip().is_unspecified() || it.ip().to_canonical() == wanted.ip();
+    match (inherited.iter().position(|it| has_port(it) && is_within(it)), inherited.iter().find(|it| has_port(it))) {
+        (None, Some(other)) => Err(format!(
+            "the socket that was handed over listens on {other}: write ListenStream={wanted} into the socket unit, or \
+             change `bindAddress`; a supervisor has to be restarted for that"
+        )),
+        (found, _) => Ok(found),
+    }
 }
 
 /// The addresses of inherited sockets that no listener has claimed. Connections to them are never answered.
@@ -123,5 +135,20 @@ mod tests {
         assert!(take(file.as_raw_fd()).unwrap_err().contains("named by LISTEN_FDS"));
         let (unix, _other) = std::os::unix::net::UnixStream::pair().unwrap();
         assert!(take(unix.as_raw_fd()).unwrap_err().contains("is no listening TCP socket"));
+    }
+
+    #[test]
+    fn a_socket_for_other_addresses_than_the_configured_one_is_refused() {
+        let chosen = |inherited: &[&str], wanted: &str| {
+            choose(&inherited.iter().map(|it| it.parse().unwrap()).collect::<Vec<_>>(), wanted.parse().unwrap())
+        };
+        assert_eq!(chosen(&["[::]:9", "[::]:11"], "0.0.0.0:11"), Ok(Some(1)));
+        assert_eq!(chosen(&["127.0.0.1:11"], "0.0.0.0:11"), Ok(Some(0)));
+        assert_eq!(chosen(&["127.0.0.2:11", "127.0.0.1:11"], "127.0.0.1:11"), Ok(Some(1)));
+        assert_eq!(chosen(&["0.0.0.0:9"], "127.0.0.1:11"), Ok(None));
+        for other in ["0.0.0.0:11", "[::]:11", "127.0.0.2:11"] {
+            let why = chosen(&[other], "127.0.0.1:11").unwrap_err();
+            assert!(why.contains(other) && why.contains("ListenStream=127.0.0.1:11"), "{why}");
+        }
     }
 }

@@ -126,7 +126,7 @@ impl Listener {
             // A flood of new connections must not keep this thread from the handshakes.
             tokio::task::yield_now().await;
             match listener.accept().await {
-                Ok((stream, peer)) => self.accept(stream, peer, &replication),
+                Ok((stream, peer)) => self.accept(stream, node::socket::unmapped(peer), &replication),
                 Err(e) => {
                     // The usual cause is a lack of file descriptors, which is temporary.
                     info!(%e, "cannot accept an HA connection");
@@ -151,7 +151,7 @@ impl Listener {
             transfer_offset: Arc::new(AtomicI64::new(-1)),
             close: set.cancel.child_token(),
         };
-        let from = peer.ip().to_canonical();
+        let from = peer.ip();
         let origin = if self.known_replicas.is_replica(from) { Origin::Replica } else { Origin::Unknown };
         set.handshakes.lock().begin(link.id, from, origin, link.close.clone());
         set.tasks.spawn(link.start(stream, replication.clone()));

@@ -316,19 +316,11 @@ async fn connect_from(own: &str, to: &str) -> io::Result<TcpStream> {
     connect_to_any(&own, node::resolver::resolve(to).await?).await
 }
 
-/// Tries all addresses of a name: first those of this replica's own families, and among them IPv4. A master listens on
-/// IPv6 only if its file says so.
+/// Tries all addresses of a name: first those of this replica's own families, and among them IPv4.
 async fn connect_to_any(own: &BTreeSet<IpAddr>, mut targets: Vec<SocketAddr>) -> io::Result<TcpStream> {
     let own_for = |target: &SocketAddr| own.iter().copied().find(|it| it.is_ipv4() == target.is_ipv4());
     targets.sort_by_key(|it| (own_for(it).is_none(), it.is_ipv6()));
-    let mut connected = Err(ErrorKind::NotFound.into());
-    for target in targets {
-        connected = connect_to(own_for(&target), target).await;
-        if connected.is_ok() {
-            break;
-        }
-    }
-    connected
+    node::resolver::first_connected(targets, |it| connect_to(own_for(&it), it)).await
 }
 
 async fn connect_to(own: Option<IpAddr>, target: SocketAddr) -> io::Result<TcpStream> {
