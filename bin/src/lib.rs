@@ -15,11 +15,13 @@ pub use ignored_keys::Program;
 
 use anyhow::Context;
 use ignored_keys::Effect;
+use node::background_writer::BackgroundWriter;
 use node::properties::{self, Loaded, UnknownKey};
 use serde::Serialize;
 use std::future::Future;
 use std::io::Write;
 use std::process::ExitCode;
+use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// Logs warnings about a configuration that is good enough to start with. `unknown` has the keys that none of
@@ -71,17 +73,21 @@ pub fn print_unmissed(programs: &[Program], unknown: &[UnknownKey]) -> anyhow::R
 }
 
 /// Reports that the server accepts requests: on stdout, and to the process that has started it.
-pub fn serving(line: &str) -> anyhow::Result<()> {
-    print_line(line)?;
+/// It serves on if nobody reads stdout, as after its terminal was closed.
+pub fn serving(line: &str) {
+    // Whoever waits for the line finds the log of the start before it.
+    node::telemetry::flush();
+    if let Ok(stdout) = BackgroundWriter::start("stdout", std::io::stdout(), |_| ()) {
+        stdout.write(format!("{line}\n").into_bytes());
+    }
     notify::ready();
     for address in node::listener::socket_activation::unclaimed() {
         tracing::warn!(%address, "a socket was handed over that no port in the configuration is for; connections to it \
             are never answered");
     }
-    Ok(())
 }
 
-/// Writes a line to stdout and flushes, because scripts wait for the success line.
+/// Writes a line of a result to stdout, and flushes.
 pub fn print_line(line: &str) -> anyhow::Result<()> {
     let mut out = std::io::stdout().lock();
     writeln!(out, "{line}").and_then(|()| out.flush()).context("cannot write to stdout")
@@ -118,6 +124,15 @@ pub fn runtime(workers: usize) -> anyhow::Result<tokio::runtime::Runtime> {
     builder.worker_threads(workers).event_interval(EVENT_INTERVAL).enable_all().build().context("cannot start threads")
 }
 
+/// Ends the process soon, even if the calling thread gets stuck on a stderr that nobody reads.
+fn abort_soon() {
+    const LAST_WORDS: Duration = Duration::from_secs(3);
+    let _without_limit = std::thread::Builder::new().spawn(|| {
+        std::thread::sleep(LAST_WORDS);
+        std::process::abort()
+    });
+}
+
 /// Makes a panic on any thread end the process, after its message is on stderr.
 ///
 /// Otherwise a server that has lost a task would still send heartbeats, and the controllers would take it for healthy.
@@ -125,6 +140,7 @@ pub fn runtime(workers: usize) -> anyhow::Result<tokio::runtime::Runtime> {
 pub fn end_on_panic() {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
+        abort_soon();
         print(panic);
         std::process::abort();
     }));
@@ -133,9 +149,12 @@ pub fn end_on_panic() {
 /// Returns the exit code. If it is not 0, the reason goes to stderr.
 pub fn finish(program: &str, outcome: anyhow::Result<()>) -> ExitCode {
     match outcome {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => {
+            node::telemetry::flush();
+            ExitCode::SUCCESS
+        }
         Err(error) => {
-            eprintln!("{program}: {error:#}");
+            node::telemetry::print_error(&format!("{program}: {error:#}"));
             ExitCode::FAILURE
         }
     }

@@ -9,6 +9,7 @@
 //! and SIGINT are passed on and end both processes. SIGUSR2 and SIGHUP restart the child gracefully, with the program
 //! and the configuration that are on disk at that time. The child dies with the parent.
 
+mod program;
 mod restart_policy;
 mod sockets;
 
@@ -30,6 +31,9 @@ use tracing::{info, warn};
 
 /// The option that the child does not get.
 const OPTION: &str = "--supervised";
+
+/// The status of a child whose program cannot be started: a shell's exit code 127.
+const NOT_STARTED: i32 = 127 << 8;
 
 /// Runs until the child is not to be restarted any more. Returns the child's exit code.
 pub fn run(config: &broker::Config) -> anyhow::Result<ExitCode> {
@@ -62,8 +66,7 @@ impl Supervisor {
     async fn new(config: &broker::Config) -> anyhow::Result<Supervisor> {
         Ok(Supervisor {
             sockets: Some(Sockets::open(config).await?),
-            // The program is found by its name. So after an upgrade the next child runs the new program.
-            program: std::env::current_exe().context("cannot find this program's file")?,
+            program: program::path().context("cannot find this program's file")?,
             args: std::env::args_os().skip(1).filter(|it| it != OPTION).collect(),
             ready: Ready::new()?,
             signals: Signals::new()?,
@@ -98,7 +101,15 @@ impl Supervisor {
     /// Starts a child and waits until it has ended. Returns its status, how long it served, and the last request to
     /// stop it.
     async fn live(&mut self) -> anyhow::Result<(ExitStatus, Option<Duration>, StopRequest)> {
-        let child = self.start().with_context(|| format!("cannot start {}", self.program.display()))?;
+        let child = match self.start().with_context(|| format!("cannot start {}", self.program.display())) {
+            Ok(child) => child,
+            Err(error) if self.restarts == 0 => return Err(error),
+            // An upgrade may be replacing the file.
+            Err(error) => {
+                warn!("{error:#}");
+                return Ok((ExitStatus::from_raw(NOT_STARTED), None, StopRequest::None));
+            }
+        };
         info!(pid = child.id(), restarts = self.restarts, "the broker is started");
         let mut child = ChildProcess { child, serves_since: None, told: StopRequest::None };
         loop {

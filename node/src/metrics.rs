@@ -5,7 +5,7 @@
 
 use axum::http::header::{CONTENT_TYPE, HeaderName};
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
-use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
@@ -64,8 +64,11 @@ impl Gauges {
         self.0.register(name, help.trim_end_matches('.'), family);
     }
 
-    /// Adds the memory and the open files of this process, under the names that Prometheus' own clients use.
+    /// Adds the memory and the open files of this process, under the names that Prometheus' own clients use, and what
+    /// its log has dropped.
     pub fn process(&mut self) {
+        let dropped = ConstCounter::new(crate::telemetry::dropped_lines());
+        self.0.register("baton_log_lines_dropped", "Log lines that stderr did not take", dropped);
         if let Some(bytes) = resident_bytes() {
             self.one("process_resident_memory_bytes", "Memory in use by this process", bytes);
         }

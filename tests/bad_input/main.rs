@@ -6,6 +6,7 @@ mod building;
 mod configuration;
 mod connections;
 mod disk_full;
+mod environment;
 mod files;
 mod frames;
 mod identity;

@@ -1,8 +1,9 @@
-//! Lets systemd check the units in conf/systemd.
+//! Checks the units in conf/systemd.
 
 use crate::{assert_none, files, name, read, root};
 use baton_tests::loudly;
 use baton_tests::process::binary;
+use std::path::Path;
 use std::process::Command;
 
 /// The units are checked as they are delivered, except that the programs are those that were just built.
@@ -34,4 +35,16 @@ fn systemd_accepts_every_unit() {
         said.lines().filter(|line| units.iter().any(|it| line.contains(&*it.file_name().unwrap().to_string_lossy())));
     assert_none(ours.map(str::to_owned).collect());
     assert!(verified.status.success(), "{said}");
+}
+
+/// `updateBrokerConfig` and its like replace the file, and keep the old one beside it.
+#[test]
+fn each_service_may_write_the_folder_of_its_configuration() {
+    for unit in files(&root().join("conf/systemd"), ".service") {
+        let text = read(&unit);
+        let values = |key: &'static str| text.lines().filter_map(move |it| it.strip_prefix(key));
+        let file = values("ExecStart=").find_map(|it| it.split(" -c ").nth(1)).expect("a configuration file");
+        let is_writable = values("ReadWritePaths=").any(|it| Path::new(file).parent() == Some(it.as_ref()));
+        assert!(is_writable, "{}: {file}", name(&unit));
+    }
 }

@@ -60,7 +60,7 @@ fn main() -> ExitCode {
         // A later line in the log says when the broker is registered.
         let registers = if nameservers.is_empty() { "" } else { ", it registers with name server " };
         let booted = format!("The broker[{name}, {}] boot success. serializeType=JSON", running.address);
-        serving(&format!("{booted}{registers}{nameservers}"))?;
+        serving(&format!("{booted}{registers}{nameservers}"));
         match controller {
             Some(controller) => controller.finished(running, stop).await,
             None => running.finished().await,
@@ -97,6 +97,10 @@ impl Configuration {
         let mut broker = sources.read::<broker::Config>();
         broker.config = broker.config.named();
         broker.remarks.extend(broker.config.remarks());
+        broker.remarks.extend(broker.config.beyond_limits());
+        broker.config = broker.config.within_limits();
+        let root = broker.config.root();
+        broker.remarks.extend(broker.unknown.iter().filter_map(|it| ignored_keys::misplaced(it, &root)));
         let controller = dledger::read(&sources, &broker);
         Ok(Configuration { broker, controller })
     }
@@ -113,8 +117,7 @@ impl Configuration {
     fn checked(self) -> Result<Configuration, Mistakes> {
         let Configuration { mut broker, controller } = self;
         let mut problems: Vec<_> = broker.config.problems().iter().map(ToString::to_string).collect();
-        let root = broker.config.root();
-        broker.mistakes.extend(broker.unknown.iter().filter_map(|it| ignored_keys::misplaced(it, &root)));
+        problems.extend(broker.config.check_new_broker(&broker.origins).err().map(|it| it.to_string()));
         broker.mistakes.extend(ignored_keys::transactions_in_rocksdb(&broker.unknown));
         if let Some(embedded) = &controller {
             // Many of the controller's values follow from the broker's, and are as wrong as these.
@@ -132,5 +135,5 @@ impl Configuration {
 /// Runs the supervisor. The child reads the file again, and logs the warnings about it.
 fn supervised(args: &BrokerArgs) -> ExitCode {
     let run = || supervise::run(&Configuration::read(args)?.checked()?.broker.config.addressed().config);
-    run().unwrap_or_else(|error| finish("mqbroker", Err(error)))
+    run().inspect(|_| node::telemetry::flush()).unwrap_or_else(|error| finish("mqbroker", Err(error)))
 }

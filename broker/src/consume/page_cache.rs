@@ -16,13 +16,8 @@ pub fn physical_offset(record: &[u8]) -> Option<i64> {
     record.get(AT_PHYSICAL_OFFSET..)?.first_chunk().map(|it| i64::from_be_bytes(*it))
 }
 
-/// Bytes of this machine's memory. If the kernel does not tell, no message counts as cold.
+/// Bytes of the memory of this machine or container. If the kernel does not tell, no message counts as cold.
 fn total() -> u64 {
     static TOTAL: OnceLock<u64> = OnceLock::new();
-    *TOTAL.get_or_init(|| {
-        let text = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-        let line = text.lines().find_map(|it| it.strip_prefix("MemTotal:"));
-        let kilobytes = line.and_then(|it| it.trim().trim_end_matches("kB").trim().parse::<u64>().ok());
-        kilobytes.map_or(i64::MAX as u64, |it| it * 1024)
-    })
+    *TOTAL.get_or_init(|| node::memory::total().unwrap_or(i64::MAX as u64))
 }

@@ -1,6 +1,6 @@
 //! `mqcontroller`: one of the controllers, which decide who is master of each broker set.
 
-use baton::{Program, ServerArgs, finish, parse, print_config, print_unmissed, report, serve, serving};
+use baton::{Program, ServerArgs, finish, notify, parse, print_config, print_unmissed, report, serve, serving};
 use baton_controller as offline;
 use std::process::ExitCode;
 
@@ -32,8 +32,8 @@ fn main() -> ExitCode {
         args.warn_about_nameservers();
         // With the directory of a DLedger group's broker, this process goes on as the same member of that group.
         let engine = offline::engine_of(&loaded.config.store_path());
-        let running = controller::start(loaded.config, engine, stop).await?;
-        serving("The Controller Server boot success. serializeType=JSON")?;
+        let running = controller::start_announcing_wait(loaded.config, engine, stop, notify::ready).await?;
+        serving("The Controller Server boot success. serializeType=JSON");
         running.finished().await
     })
 }

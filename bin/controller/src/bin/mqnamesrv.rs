@@ -1,7 +1,7 @@
 //! `mqnamesrv`: tells clients which broker has which topic. With `enableControllerInNamesrv=true` it also runs a
 //! controller, which reads the same file.
 
-use baton::{Program, ServerArgs, parse, print_config, print_unmissed, report, runtime, serve, serving};
+use baton::{Program, ServerArgs, notify, parse, print_config, print_unmissed, report, runtime, serve, serving};
 use baton_rocksdb::RocksDb;
 use node::properties::{Loaded, Mistakes, Sources, UnknownKey};
 use std::process::ExitCode;
@@ -34,12 +34,13 @@ fn main() -> ExitCode {
                 let config = controller::Config { file: args.config_file.clone(), ..config };
                 // These threads end with the process.
                 let threads = Box::leak(Box::new(runtime(2)?));
-                let running = threads.spawn(controller::start(config, &RocksDb, stop.clone())).await??;
+                let starting = controller::start_announcing_wait(config, &RocksDb, stop.clone(), notify::ready);
+                let running = threads.spawn(starting).await??;
                 Some(threads.spawn(running.finished()))
             }
             None => None,
         };
-        serving(&format!("The Name Server boot success. serializeType=JSON, address {}", running.address))?;
+        serving(&format!("The Name Server boot success. serializeType=JSON, address {}", running.address));
         let namesrv = async {
             let ended = running.finished().await;
             stop.cancel(); // the nameserver and its controller end together
