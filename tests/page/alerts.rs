@@ -1,8 +1,7 @@
 //! The rules for Prometheus: `alerts.yml` says in which situations they fire.
 
-use baton_tests::loudly;
+use baton_tests::debian;
 use std::path::Path;
-use std::process::Command;
 
 /// Metrics that each controller computes from its own view of the broker sets.
 const VIEWS: [&str; 3] = ["baton_broker_sets", "baton_replica", "active_broker_num"];
@@ -20,9 +19,8 @@ fn the_alerts_about_broker_sets_ask_the_leader() {
 #[test]
 fn prometheus_fires_the_alerts_that_are_wanted() {
     let situations = Path::new(env!("CARGO_MANIFEST_DIR")).join("page/alerts.yml");
-    let Ok(result) = Command::new("promtool").args(["test", "rules"]).arg(situations).output() else {
-        return loudly("SKIPPED: no promtool here (it comes with Prometheus), so the alerts were not tried");
-    };
+    let Some(mut promtool) = debian::promtool() else { return };
+    let result = promtool.args(["test", "rules"]).arg(situations).output().expect("promtool runs");
     let said = [result.stdout, result.stderr].concat();
     assert!(result.status.success(), "{}", String::from_utf8_lossy(&said));
 }

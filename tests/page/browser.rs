@@ -1,16 +1,14 @@
 //! The controllers' status page in a real browser.
 
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, loudly, one_at_a_time, wait_for};
-use std::path::Path;
-use std::process::{Command, Stdio};
-
-const CHROMIUM: &str = "/usr/bin/chromium";
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, debian, one_at_a_time, wait_for};
+use std::process::Stdio;
 
 /// Returns the document at this address after its scripts have run for a while. It contains the scripts, so a search
 /// must not match their text.
 fn dump(address: &str) -> String {
     let profile = tempfile::tempdir().expect("temporary folder");
-    let mut chromium = Command::new(CHROMIUM);
+    let mut chromium = debian::chromium().expect("`is_available` has found it");
+    chromium.env("HOME", profile.path());
     // Chromium has no sandbox when it runs as root. The other options prevent requests to the internet.
     chromium.args(["--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run"]);
     chromium.args(["--disable-background-networking", "--disable-component-update", "--disable-sync"]);
@@ -30,18 +28,14 @@ pub fn page_with(address: &str, wanted: &[String]) -> String {
     })
 }
 
-/// Whether the machine has a browser. Warns if it has none.
-pub fn is_installed() -> bool {
-    let exists = Path::new(CHROMIUM).exists();
-    if !exists {
-        loudly("SKIPPED: the status page was not looked at: no /usr/bin/chromium (apt-get install chromium)");
-    }
-    exists
+/// Whether the machine has a browser, or can fetch one. Warns if not.
+pub fn is_available() -> bool {
+    debian::chromium().is_some()
 }
 
 #[test]
 fn the_page_shows_master_epoch_and_set_and_follows_a_kill() {
-    if !is_installed() {
+    if !is_available() {
         return;
     }
     let _turn = one_at_a_time();

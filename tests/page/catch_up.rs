@@ -10,6 +10,8 @@ const LIMIT: f64 = 100_000.0;
 
 #[test]
 fn a_new_replica_keeps_to_the_limit_and_its_time_left_is_shown_everywhere() {
+    // Fetching it may take longer than the copy.
+    let has_browser = browser::is_available();
     let _turn = three_at_a_time();
     let spec = ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() };
     let spec = spec.broker_key("haFlowControlEnable=true").broker_key(&format!("maxHaTransferByteInSecond={LIMIT}"));
@@ -33,7 +35,7 @@ fn a_new_replica_keeps_to_the_limit_and_its_time_left_is_shown_everywhere() {
         text(&cluster.mqadmin_by_nameserver(&["haStatus", "-c", CLUSTER_NAME])).contains(" s left")
     });
     cluster.brokers[0].process().wait_for_output("seconds_left=", TIMEOUT);
-    if browser::is_installed() {
+    if has_browser {
         browser::page_with(&cluster.controllers[0].address, &["Replica 2 catches up: ".to_owned()]);
     }
 

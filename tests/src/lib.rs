@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod commands;
 pub mod connected_client;
 pub mod cpp;
+pub mod debian;
 pub mod every_command;
 pub mod go;
 pub mod history;

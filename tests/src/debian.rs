@@ -1,0 +1,80 @@
+//! Fetches programs of Debian's into the user's cache. That needs no root, changes no system and starts no service.
+
+use crate::java::{cached, succeeds};
+use crate::loudly;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+
+/// Runs Chromium without a window. `None`, after a warning, if this machine cannot have it.
+pub fn chromium() -> Option<Command> {
+    static FOUND: OnceLock<Result<Program, String>> = OnceLock::new();
+    let download: &[&str] = &["install", "--download-only", "--no-install-recommends", "chromium-headless-shell"];
+    let found = FOUND.get_or_init(|| find("chromium", "usr/lib/chromium/chromium-headless-shell", &[download]));
+    command(found, "the status page was not looked at")
+}
+
+/// Runs Prometheus' tool for rules. `None`, after a warning, if this machine cannot have it.
+pub fn promtool() -> Option<Command> {
+    static FOUND: OnceLock<Result<Program, String>> = OnceLock::new();
+    // Up to Debian 12 it is in the server's package.
+    let downloads: [&[&str]; 2] = [&["download", "promtool"], &["download", "prometheus"]];
+    command(FOUND.get_or_init(|| find("promtool", "usr/bin/promtool", &downloads)), "the alerts were not tried")
+}
+
+struct Program {
+    file: PathBuf,
+    /// The search path for the libraries that it needs and the system lacks.
+    libraries: Option<String>,
+}
+
+impl Program {
+    fn command(&self) -> Command {
+        let mut command = Command::new(&self.file);
+        command.envs(self.libraries.iter().map(|it| ("LD_LIBRARY_PATH", it)));
+        command
+    }
+
+    fn if_it_runs(self) -> Result<Program, String> {
+        succeeds(self.command().arg("--version")).map(|()| self)
+    }
+}
+
+fn command(found: &Result<Program, String>, consequence: &str) -> Option<Command> {
+    found.as_ref().inspect_err(|why| loudly(&format!("SKIPPED: {consequence}: {why}"))).ok().map(Program::command)
+}
+
+/// The installed program `name`, or else `file` in the packages of the first of these `apt-get` commands that works.
+fn find(name: &str, file: &str, downloads: &[&[&str]]) -> Result<Program, String> {
+    Program { file: name.into(), libraries: None }.if_it_runs().or_else(|_| {
+        let root = cached(&format!("debian-{name}"), |root| {
+            loudly(&format!("fetching {name} with apt-get"));
+            unpack(downloads, root)
+        })?;
+        let libraries = root.join(format!("usr/lib/{}-linux-gnu", std::env::consts::ARCH));
+        // PulseAudio's library looks for another one at a fixed place.
+        let libraries = format!("{0}:{0}/pulseaudio", libraries.display());
+        let fetched = Program { file: root.join(file), libraries: Some(libraries) };
+        fetched.if_it_runs().map_err(|why| format!("{why}; delete {} to fetch it again", root.display()))
+    })
+}
+
+fn unpack(downloads: &[&[&str]], root: &Path) -> Result<(), String> {
+    let failed = |error: std::io::Error| format!("no room for packages: {error}");
+    let work = tempfile::tempdir().map_err(failed)?;
+    let (lists, packages) = (work.path().join("lists"), work.path().join("archives"));
+    for folder in [&lists, &packages] {
+        std::fs::create_dir_all(folder.join("partial")).map_err(failed)?;
+    }
+    let apt_get = |arguments: &[&str]| {
+        let mut command = Command::new("apt-get");
+        command.args(["-qq", "-o", "Debug::NoLocking=true"]).current_dir(&packages);
+        command.arg(format!("-oDir::State::Lists={}", lists.display()));
+        succeeds(command.arg(format!("-oDir::Cache={}", work.path().display())).args(arguments))
+    };
+    apt_get(&["update"])?;
+    downloads.iter().fold(Err(String::new()), |before, it| before.or_else(|_| apt_get(it)))?;
+    let files = std::fs::read_dir(&packages).map_err(failed)?.flatten().map(|it| it.path());
+    let mut files = files.filter(|it| it.extension().is_some_and(|it| it == "deb"));
+    files.try_for_each(|it| succeeds(Command::new("dpkg-deb").arg("--extract").arg(it).arg(root)))
+}
