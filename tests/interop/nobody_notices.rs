@@ -29,6 +29,8 @@ pub enum Fault {
     Switchover,
     /// Restarts each broker gracefully, one after the other.
     RollingRestart,
+    /// Stops each slave gracefully, and leaves its port closed for a while.
+    StopSlaves,
 }
 
 impl Fault {
@@ -52,6 +54,14 @@ impl Fault {
             Fault::Switchover => {
                 cluster.mqadmin_says(&["switchover", "-b", "broker-a"]);
                 cluster.wait_master_after(before.master_epoch);
+            }
+            Fault::StopSlaves => {
+                for slave in (0..cluster.brokers.len()).filter(|it| *it != master) {
+                    cluster.brokers[slave].stop();
+                    std::thread::sleep(2 * SECOND);
+                    cluster.brokers[slave].start();
+                    cluster.wait_whole();
+                }
             }
             Fault::RollingRestart => {
                 for broker in 0..cluster.brokers.len() {
@@ -198,4 +208,14 @@ fn nobody_notices_a_rolling_restart() {
     let _turn = one_at_a_time();
     let Some(java) = Java::find() else { return };
     nobody_notices(&java, || cluster(true, true), Fault::RollingRestart, 0);
+}
+
+/// The keys of the ordered producer keep their queues, and none of its sends fails.
+#[test]
+#[ignore = "each carrier of the alias serves for half a minute more"]
+fn nobody_notices_that_the_carrier_of_the_alias_stops() {
+    let _turn = one_at_a_time();
+    let Some(java) = Java::find() else { return };
+    let start = || Cluster::start(ClusterSpec::default().broker_key("enableFailoverAlias=true"));
+    nobody_notices(&java, start, Fault::StopSlaves, 0);
 }
