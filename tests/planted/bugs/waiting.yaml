@@ -466,8 +466,8 @@
   test: timers::schedule::ended::tests::a_copy_replaces_its_own_timer_only
   edits:
     - file: broker/src/timers/schedule/ended.rs
-      sound: '!name.starts_with("TIMER_")'
-      faulty: 'name.is_empty()'
+      sound: '!is_added(name)'
+      faulty: 'is_added(name) && name.is_empty()'
 
 - name: SwitchoverLeavesProgressBehind
   what: the successor in a planned change lacks the last offsets, and delivers delayed messages again
