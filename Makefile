@@ -25,6 +25,9 @@ SHORT_SUITES := $(filter-out $(LONG_SUITES),$(shell awk -F'"' '/^\[\[test/ { get
 LOGS := $(TARGET)/test-logs
 # What only computes must not delay the processes under test. With a still lower priority their loads would starve it.
 BESIDE := MAKEFLAGS= nice -n 5
+# The commit of the release that `make upgrade` begins with.
+RELEASE ?= d1835456
+RELEASE_TESTS = BATON_RELEASE="$(TARGET)/releases/$(RELEASE)" cargo test --workspace --test upgrade -- --ignored --test-threads 1
 # The targets of `make fuzz`.
 FUZZ_TARGETS := remoting headers ha_packets records log files configuration
 
@@ -47,6 +50,7 @@ programs: BUILT := debug
 build bench: BUILT := release
 
 .PHONY: bench chaos fuzz failover model help build programs test interop-long lint demo up down sim mutants tools
+.PHONY: upgrade release-fixtures released-programs
 .PHONY: fast-try regressions on-linux lint-tools long-suites short-suites others-build core-build simulation crates
 
 help:
@@ -60,6 +64,8 @@ help:
 	@echo "make test    format, lints and all tests, with some seconds of mutations for each of the targets of make fuzz"
 	@echo "make interop-long  the longer tests with RocketMQ's own programs, some of them with its servers for comparison"
 	@echo "make failover  what Java's clients go through when brokers die, measured; ROW=name for one row, RUNS=20"
+	@echo "make upgrade build the last release, and upgrade a cluster of it under load; RELEASE=commit for another one"
+	@echo "make release-fixtures  RELEASE=commit FORMAT=3: let a new release write what make test opens from then on"
 	@echo "make lint    format and lints only"
 	@echo "make chaos   MINUTES=10 SEED=7: faults at random on real processes, their network, disks and clocks, under load; root and Linux"
 	@echo "make fuzz    MINUTES=1 of bytes that nobody sane has written into each of: $(FUZZ_TARGETS)"
@@ -70,12 +76,11 @@ help:
 	@echo "             MUTANT=SkipsCuts,TailsNotKept: only these"
 	@echo "make regressions  plant the faults that Baton once had into a copy of the source: a test has to notice each; BUG=name"
 
+# The programs report the commit with their version.
 build: tools
-	cargo build --release --workspace --exclude baton-bench --bins
+	BATON_COMMIT=$$(git describe --always --dirty 2>/dev/null) cargo build --release --workspace --bins
 
-# Builds the servers as well, because baton-bench starts those in its own folder.
-bench: tools
-	cargo build --release --workspace --bins
+bench: build
 	@"$(TARGET)/release/baton-bench" --help
 
 # Unoptimized programs, which are built quickly.
@@ -85,7 +90,7 @@ programs: tools
 # The long suites mostly wait. So everything else is built and run beside them, and prints its lines at the end.
 test: on-linux lint-tools
 	cargo fmt --all --check
-	cargo build $(OTHERS) --lib --bin 'mq*' $(addprefix --test ,$(LONG_SUITES) $(SHORT_SUITES))
+	cargo build $(OTHERS) --lib --bins $(addprefix --test ,$(LONG_SUITES) $(SHORT_SUITES))
 	@rm -rf "$(LOGS)" && mkdir "$(LOGS)" && echo "Only the long suites print here at once. The others write to $(LOGS)."
 	@$(MAKE) --no-print-directory -j4 -k long-suites short-suites simulation crates; status=$$?; \
 		(cd "$(LOGS)" && cat simulation.log short-suites.log crates.log); \
@@ -128,6 +133,15 @@ interop-long: programs
 # Measures the table of docs/FAILOVER.md, with RocketMQ's servers for comparison. With RUNS=20 it takes more than a quarter of an hour.
 failover: build
 	RUNS=$(or $(RUNS),20) ROW=$(ROW) cargo test --release -p baton-tests --test interop -- --ignored failover_figures --nocapture
+
+upgrade: released-programs
+	$(RELEASE_TESTS) rolling
+
+release-fixtures: released-programs
+	BATON_FORMAT=$(FORMAT) $(RELEASE_TESTS) record
+
+released-programs: programs
+	sh tests/upgrade/build-release.sh $(RELEASE) "$(TARGET)/releases/$(RELEASE)"
 
 lint: lint-tools
 	cargo fmt --all --check

@@ -3,6 +3,7 @@
 use crate::Print;
 use clap::Parser;
 use node::properties::{Mistake, Mistakes, Origin, Sources};
+use proto::release::Release;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -45,7 +46,8 @@ pub struct BrokerArgs {
 
 /// Parses the command line. An error ends the process with code 1.
 pub fn parse<A: Parser>(program: &'static str, about: &'static str) -> A {
-    let command = A::command().name(program).bin_name(program).about(about).version(env!("CARGO_PKG_VERSION"));
+    let long: &str = format!("{} ({})", env!("CARGO_PKG_VERSION"), Release::own()).leak();
+    let command = A::command().name(program).bin_name(program).about(about).version(long);
     let given = std::env::args_os().map(long_name);
     let matches = command.try_get_matches_from(given).and_then(|it| A::from_arg_matches(&it));
     matches.unwrap_or_else(|error| {

@@ -339,15 +339,16 @@ pub fn effect(program: Program, unknown_key: &UnknownKey) -> Option<Effect> {
     reason(own).or_else(|| reason(EVERYWHERE)).or_else(listed).map(Effect::None)
 }
 
-/// Refuses a broker's key that names another place than the real one. Its operator would watch or save the wrong disk.
-pub fn misplaced(unknown_key: &UnknownKey, root: &Path) -> Option<Mistake> {
+/// The warning about a broker's key that names another place than the real one. Its operator would watch or save the
+/// wrong disk.
+pub fn misplaced(unknown_key: &UnknownKey, root: &Path) -> Option<String> {
     let UnknownKey { origin, key, value, .. } = unknown_key;
     let real = root.join(BELOW_ROOT.iter().find(|it| it.0 == key)?.1);
     let text = format!(
-        "`{key}={value}`: want {}, or remove the line: it is always below storePathRootDir, in RocketMQ too",
+        "{origin}: `{key}={value}` has no effect: the place is {}, below storePathRootDir, in RocketMQ too",
         real.display()
     );
-    (!value.is_empty() && Path::new(value) != real).then(|| Mistake { origin: Some(origin.clone()), text })
+    (!value.is_empty() && Path::new(value) != real).then_some(text)
 }
 
 /// Refuses the file of a RocketMQ broker whose open transactions are in a topic that this one does not read.

@@ -3,6 +3,7 @@
 //! The caller keeps its own position: each pull names an offset and returns the next one. The consumer never commits an
 //! offset by itself. If a pull fails, it looks for the new master and asks again until its timeout.
 
+use crate::RETRY_SAME_ADDRESS_AFTER;
 use crate::message::{CorruptMessage, MessageView};
 use crate::routes::{RouteError, Routes, Urgency};
 use crate::routing::Aliases;
@@ -28,6 +29,9 @@ pub struct ConsumerOptions {
     pub timeout: Duration,
     /// How long to wait before an address that has failed is tried again, if the route still names it.
     pub retry_same_address_after: Duration,
+    /// Counts in place of `retry_same_address_after` unless it has its default.
+    #[deprecated(note = "this is `retry_same_address_after`")]
+    pub patience: Duration,
     /// If a broker does not answer for this time, the consumer checks the route for a new master.
     pub silence: Duration,
     /// Access key and secret. `None`: requests are not signed.
@@ -36,13 +40,22 @@ pub struct ConsumerOptions {
     pub tls: Option<ClientTls>,
 }
 
+impl ConsumerOptions {
+    #[expect(deprecated)]
+    fn pause_before_retry(&self) -> Duration {
+        if self.patience == RETRY_SAME_ADDRESS_AFTER { self.retry_same_address_after } else { self.patience }
+    }
+}
+
 impl Default for ConsumerOptions {
     fn default() -> Self {
         ConsumerOptions {
             namesrv: Vec::new(),
             group: "baton_consumer".into(),
             timeout: Duration::from_secs(5),
-            retry_same_address_after: Duration::from_millis(100),
+            retry_same_address_after: RETRY_SAME_ADDRESS_AFTER,
+            #[expect(deprecated)]
+            patience: RETRY_SAME_ADDRESS_AFTER,
             silence: Duration::from_millis(200),
             credentials: None,
             tls: None,
@@ -92,6 +105,7 @@ impl PullOutcome {
 }
 
 #[derive(Clone, Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum PullError {
     #[error(transparent)]
     Route(#[from] RouteError),
@@ -283,7 +297,7 @@ impl PullConsumer {
             _ => {
                 let address = it.route.as_deref()?.master(&queue.broker_name)?;
                 let fresh = failed
-                    .is_none_or(|(old, at, _)| old != address || at.elapsed() >= self.options.retry_same_address_after);
+                    .is_none_or(|(old, at, _)| old != address || at.elapsed() >= self.options.pause_before_retry());
                 fresh.then(|| Ok(address.to_owned()))
             }
         });

@@ -24,6 +24,9 @@ pub use producer::{Producer, ProducerOptions, SendError, SendResult, SendStatus}
 pub use proto::body::MessageQueue;
 pub use routes::RouteError;
 
+/// How long a failed address is left alone by default, while the route still names it.
+const RETRY_SAME_ADDRESS_AFTER: std::time::Duration = std::time::Duration::from_millis(100);
+
 /// Splits a list of nameservers as RocketMQ writes it: `10.0.0.1:9876;10.0.0.2:9876`.
 pub fn nameservers(list: &str) -> Vec<String> {
     list.split([';', ',']).map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned).collect()

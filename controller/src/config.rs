@@ -37,8 +37,8 @@ pub struct Config {
     /// The controller keeps its data in this folder, which no other controller may use. Default: `~/DLedgerController/`
     /// and its id.
     pub controller_store_path: String,
-    /// The controller listens on this address. If its own host is no address of this machine, it listens on all.
-    /// Default: its own host in `controllerDLegerPeers`.
+    /// The controller listens on this address. It listens on all if its own host is no address of this machine, or a
+    /// name for a loopback address or for several. Default: its own host in `controllerDLegerPeers`.
     pub bind_address: String,
     /// The controller waits until `mqadmin addController` adds it to an existing group. Leave it `false` in a new
     /// group.
@@ -47,11 +47,12 @@ pub struct Config {
     // # Elections
     /// When no replica in the SyncStateSet is alive, another one may become master. Acknowledged messages may be lost.
     pub enable_elect_unclean_master: bool,
-    /// A master whose ports refuse connections counts as dead at once. Set `false` if a proxy may refuse in its place.
+    /// A master whose ports refuse connections counts as dead at once, or after its lease if it acknowledges without
+    /// its whole set. Set `false` if a proxy may refuse in its place.
     pub elect_on_refused_connection: bool,
     /// A broker counts as dead after this time without a heartbeat, unless it names its own timeout. Unit: ms.
     pub default_heartbeat_timeout_mills: u64,
-    /// A master whose disk has taken no write for this long is replaced. Unit: ms.
+    /// A master whose disk has taken no write for this long is replaced. Less than 1500 counts as that. Unit: ms.
     pub disk_stall_timeout_mills: u64,
     /// If only other controllers hear a master, the leader waits at most this long before it replaces it. Unit: ms.
     pub witness_wait_mills: u64,
@@ -225,6 +226,9 @@ const READ_ANEW: [&str; 12] = [
 /// A day. What is longer was meant in another unit, and arithmetic on times must not overflow.
 const LONGEST_TIME: u64 = 86_400_000;
 
+/// Brokers probe their disks once a second. With a shorter timeout, healthy replicas could not be elected.
+const SHORTEST_DISK_STALL: u64 = 1_500;
+
 /// Which of RocketMQ's controllers a file was written for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flavour {
@@ -265,6 +269,11 @@ impl Config {
     /// Whether a change by `updateControllerConfig` has an effect without a restart.
     pub fn is_read_anew(key: &str) -> bool {
         READ_ANEW.contains(&key)
+    }
+
+    /// The `diskStallTimeoutMills` in force.
+    pub fn disk_stall_timeout(&self) -> u64 {
+        self.disk_stall_timeout_mills.max(SHORTEST_DISK_STALL)
     }
 
     /// Everything that is wrong, in words that begin with the key.
@@ -329,11 +338,6 @@ impl Config {
             let (key, value) = ("defaultHeartbeatTimeoutMills", self.default_heartbeat_timeout_mills);
             all.push(ConfigError::OutOfRange { key, value, want: "milliseconds, from 500 to a day" });
         }
-        // Brokers probe their disks once a second. With less, healthy replicas could not be elected.
-        if self.disk_stall_timeout_mills < 1_500 {
-            let (key, value) = ("diskStallTimeoutMills", self.disk_stall_timeout_mills);
-            all.push(ConfigError::OutOfRange { key, value, want: "milliseconds, from 1500 to a day" });
-        }
         if !(50..=60_000).contains(&self.election_timeout_mills) {
             let (key, value) = ("electionTimeoutMills", self.election_timeout_mills);
             all.push(ConfigError::OutOfRange { key, value, want: "50 to 60000" });
@@ -378,7 +382,9 @@ impl Config {
             self.peers_key(),
             count - 1
         );
-        Vec::from_iter(count.is_multiple_of(2).then_some(even))
+        let (given, used) = (self.disk_stall_timeout_mills, self.disk_stall_timeout());
+        let raised = format!("`diskStallTimeoutMills={given}` is beyond the limit, and counts as {used}");
+        count.is_multiple_of(2).then_some(even).into_iter().chain((given != used).then_some(raised)).collect()
     }
 
     /// Where to listen: the own peer entry, with its host replaced by `bindAddress` if that is set.

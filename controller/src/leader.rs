@@ -21,6 +21,7 @@ use crate::monitor::{AlterRequest, Monitor, ReportOutcome};
 use crate::raft::{Leadership, RaftError};
 use crate::replicas::{BrokerSet, Clean, CleanLiving, Outcome, RaftCommand, Replicas, SetSummary};
 use node::clock::wall_ms;
+use proto::release::FormatVersion;
 use proto::{BrokerId, Millis, Offset};
 use std::collections::BTreeSet;
 use tokio::sync::oneshot;
@@ -86,6 +87,11 @@ impl<E: LeaderEnvironment> Leader<E> {
     pub async fn propose(&self, change: RaftCommand) -> Result<Outcome, RaftError> {
         self.term()?;
         self.env.propose(change).await
+    }
+
+    /// The format that all processes have to know.
+    pub async fn version(&self) -> Result<FormatVersion, RaftError> {
+        self.env.read(Replicas::version).await
     }
 
     /// A set's master and SyncStateSet. `None` if the set is not registered.

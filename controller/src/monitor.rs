@@ -344,6 +344,7 @@ mod tests {
             is_full: false,
             lacks_nameserver: false,
             has_wrong_address: false,
+            release: None,
             min_offset: None,
             zone: None,
             is_learner: false,

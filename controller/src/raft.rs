@@ -16,9 +16,11 @@ mod peer_check;
 mod peer_connector;
 mod reads;
 mod refusals;
+mod replay;
 mod second_group;
 mod thread;
 pub mod transport;
+mod versions;
 
 pub use data_directory::{DataDirectory, Identity};
 pub use disk::{Batch, Disk, MemoryDisk, Stored};
@@ -27,6 +29,7 @@ pub(crate) use peer_check::is_founded;
 pub use peer_connector::PeerConnector;
 pub(crate) use second_group::SecondGroupCheck;
 pub use thread::{AssignedId, LogLoss, Options, Outbox, RaftEvent, Stepped, start};
+pub use versions::Versions;
 
 use crate::replicas::{Outcome, RaftCommand, Replicas};
 use ::raft::eraftpb::Message;
@@ -132,6 +135,7 @@ pub struct Raft {
     /// When the thread has last finished a round, on the monotonic clock in ms.
     last_round: Arc<AtomicU64>,
     pub metrics: Arc<metrics::RaftMetrics>,
+    pub versions: Arc<Versions>,
     log_loss: watch::Receiver<Option<LogLoss>>,
     refused_without_log: Arc<AtomicBool>,
     /// Closes when the thread has ended and its disk is closed. Nothing is ever sent on it.

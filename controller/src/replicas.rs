@@ -3,6 +3,9 @@
 //! Pure. A command contains everything that depends on time or on live replicas. So every controller that applies the
 //! same log has the same state. This module keeps S1 (epochs only grow, and each has one master) and S7 (which replicas
 //! may be elected). It keeps the controllers' half of S2: a restarted process is no longer master.
+//!
+//! A log is applied again at each start, so a command must have the same effect in every later release. To change a
+//! rule, give it the next format version, and keep the present one for the versions before, as `format1` does.
 
 mod broker_set;
 mod candidate;
@@ -12,12 +15,14 @@ mod command;
 mod elect;
 pub mod event_log;
 pub mod explain;
+mod format1;
 mod lost_metadata;
 mod outcome;
 mod planned;
 mod record_events;
 mod register;
 mod retire;
+mod stored;
 mod sync_state_set;
 mod withdraw;
 
@@ -37,6 +42,7 @@ pub use planned::{NoSuccessor, Successor};
 use event_log::EventKind;
 use lost_metadata::{Erased, LOST_EPOCHS};
 use proto::BrokerId;
+use proto::release::{FormatVersion, LAST_UNMARKED_FORMAT};
 use record_events::Request;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -45,12 +51,21 @@ use std::collections::BTreeMap;
 pub const LARGEST_GAP: BrokerId = 1 << 20;
 
 /// All broker sets by name. RocketMQ keys them by brokerName alone, whatever the cluster.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "stored::Stored")]
 pub struct Replicas {
+    /// Chooses the rules of [`Replicas::apply`], and what processes may write.
+    version: FormatVersion,
     sets: BTreeMap<String, BrokerSet>,
     /// Sets that operators have erased, by name.
-    #[serde(default)]
     erased: BTreeMap<String, Erased>,
+}
+
+impl Default for Replicas {
+    /// A new group begins with the version that an empty log has always had. Its brokers may be of an older release.
+    fn default() -> Replicas {
+        Replicas { version: LAST_UNMARKED_FORMAT, sets: BTreeMap::new(), erased: BTreeMap::new() }
+    }
 }
 
 /// What a new group of controllers was restored from.
@@ -70,7 +85,8 @@ impl Replicas {
     pub fn apply(&mut self, index: u64, command: RaftCommand) -> Outcome {
         let (name, request) = (command.broker_set().to_owned(), Request::of(&command));
         let before = self.get(&name).map(|it| it.sync_state_set.clone()).unwrap_or_default();
-        let outcome = self.change(index, command);
+        let outcome =
+            if self.version == 1 { format1::change(self, index, command) } else { self.change(index, command) };
         let sets = self.sets.len();
         if let Some(set) = self.sets.get_mut(&name) {
             debug_assert_eq!(set.check(), Ok(()), "{name} after command {index}");
@@ -98,6 +114,11 @@ impl Replicas {
             RaftCommand::Pause(it) => self.pause(index, it),
             RaftCommand::Retire(it) => self.retire(index, it),
             RaftCommand::Barrier { .. } => Outcome::Unchanged,
+            RaftCommand::RaiseVersion { to } if to <= self.version => Outcome::Unchanged,
+            RaftCommand::RaiseVersion { to } => {
+                self.version = to;
+                Outcome::Changed
+            }
             RaftCommand::RecordRefusal(it) => {
                 if let Some(set) = self.sets.get_mut(&it.broker_set) {
                     let refused = EventKind::refused(it.operation, None, it.why, it.at_ms, Vec::new());
@@ -119,6 +140,8 @@ impl Replicas {
     /// Raises all epochs after a restore. The controllers may have lost elections, so each epoch jumps above all
     /// that they can have given (S1). Every set must elect its master anew.
     pub fn bump_epochs_after_restore(&mut self, index: u64, from: RestoredFrom) {
+        // No entry of format 1 follows.
+        self.version = self.version.max(LAST_UNMARKED_FORMAT);
         for set in self.sets.values_mut().filter(|it| it.master_epoch > 0) {
             set.master_epoch = set.master_epoch.saturating_add(LOST_EPOCHS);
             set.sync_state_set_epoch = set.sync_state_set_epoch.saturating_add(LOST_EPOCHS);
@@ -139,11 +162,20 @@ impl Replicas {
         }
     }
 
+    pub fn version(&self) -> FormatVersion {
+        self.version
+    }
+
+    /// Sets the version for the entries of a release that has marked none.
+    pub(crate) fn assume_version(&mut self, version: FormatVersion) {
+        self.version = version;
+    }
+
     pub fn get(&self, broker_set: &str) -> Option<&BrokerSet> {
         self.sets.get(broker_set)
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = &BrokerSet> {
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &BrokerSet> {
         self.sets.values()
     }
 

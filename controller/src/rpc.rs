@@ -14,6 +14,7 @@ mod history;
 mod members;
 mod planned;
 mod query;
+mod version;
 
 use crate::config::{Config, Peers};
 use crate::leader::Leader;

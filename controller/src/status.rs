@@ -1,13 +1,14 @@
 //! Serves health, role, metrics and status over HTTP on the controller's port, and a page that shows the status.
 
+mod timeline;
+
 use crate::liveness::ReplicaStatus;
 use crate::liveness::lag::Lag;
 use crate::metrics::page;
 use crate::monitor::task::Table;
-use crate::raft::Leadership;
 use crate::raft::metrics::Follower;
-use crate::replicas::event_log::Event;
-use crate::replicas::explain::{self, ElectionDelay};
+use crate::raft::{Leadership, Member};
+use crate::replicas::explain::ElectionDelay;
 use crate::replicas::{BrokerSet, Replica};
 use crate::rpc::Service;
 use axum::extract::Request;
@@ -23,8 +24,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// How many events the timeline shows, over all sets.
-const EVENTS_SHOWN: usize = 200;
 /// How many broker sets without a working master `/health/ready` names.
 const SETS_NAMED: usize = 10;
 /// The page for browsers. It needs no other file, and asks for `/status.json` once a second.
@@ -114,10 +113,15 @@ async fn status(service: &Service) -> ([(HeaderName, &'static str); 1], String) 
     status["leaseLeftMs"] = service.raft.lease_left_ms().into();
     status["committedIndex"] = service.raft.metrics.committed_index.load(Ordering::Relaxed).into();
     status["version"] = proto::VERSION_NAME.into();
+    status["formatVersion"] = service.raft.versions.current().into();
+    let release = |(id, it): (&u64, &Member)| (it.name.clone(), json!(service.raft.versions.release_of(*id)));
+    status["releases"] = members.members.iter().map(release).collect();
     status["nowMs"] = wall_ms().into();
     if let Some(seen) = service.monitor.query_all(StatusSnapshot::of).await {
         status["brokerSets"] = seen.sets.iter().map(|it| it.json(seen.now)).collect();
-        status["events"] = newest_events(&seen.sets);
+        let sets: Vec<_> = seen.sets.iter().map(|it| &*it.set).collect();
+        status["events"] = timeline::events(&sets);
+        status["memberChanges"] = timeline::member_changes(&sets);
     }
     ([(header::CONTENT_TYPE, "application/json")], format!("{status}\n"))
 }
@@ -159,18 +163,6 @@ impl StatusSnapshot {
     }
 }
 
-/// The newest events of all sets, oldest first.
-fn newest_events(sets: &[SetSnapshot]) -> Value {
-    let all = sets.iter().flat_map(|it| it.set.events.newest(EVENTS_SHOWN).map(|event| (&it.set.name, event)));
-    let mut events = all.collect::<Vec<_>>();
-    events.sort_by_key(|(_, event)| event.at_ms);
-    let json = |(broker_name, event): &(&String, &Arc<Event>)| {
-        let (at_ms, text) = (event.at_ms, explain::describe(&event.what));
-        json!({ "brokerName": broker_name, "atMs": at_ms, "text": text, "event": event.what })
-    };
-    events[events.len().saturating_sub(EVENTS_SHOWN)..].iter().map(json).collect()
-}
-
 impl SetSnapshot {
     fn json(&self, now: Millis) -> Value {
         let mut json = broker_set(now, &self.set, &self.waiting, &self.replicas);
@@ -202,6 +194,7 @@ fn broker_set(
             "lagMs": lag.map(|it| it.ms),
             "confirmOffset": status.map(|it| it.confirm_offset),
             "diskStalledMs": status.and_then(|it| it.stalled),
+            "release": status.and_then(|it| it.release.as_ref()),
         })
     };
     json!({
@@ -222,5 +215,6 @@ fn broker_set(
         "preferredTakesOverMs": waiting.preferred.map(|it| it.1),
         "belowMinInSync": set.is_below_min(),
         "replicas": set.replicas.iter().map(replica).collect::<Vec<_>>(),
+        "history": timeline::history(set),
     })
 }

@@ -174,7 +174,8 @@ impl Config {
 
     /// The settings after UPDATE_NAMESRV_CONFIG, and the changed keys with their values.
     pub(crate) fn updated(&self, text: &str) -> Result<(Config, Vec<(String, String)>), NotChanged> {
-        let is_changeable = |key: &str| Config::is_read_anew(key) || self.file.is_some() && properties::may_be_saved(key);
+        let is_changeable =
+            |key: &str| Config::is_read_anew(key) || self.file.is_some() && properties::may_be_saved(key);
         let (config, settings) = properties::update(self, text, &self.config_black_list, is_changeable)?;
         if let Some(why) = config.too_long().next() {
             return Err(NotChanged::Unfit(why));

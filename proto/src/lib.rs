@@ -23,6 +23,7 @@ pub mod network;
 pub mod pop;
 pub mod properties;
 pub mod queue_entry;
+pub mod release;
 pub mod signature;
 pub mod timer;
 pub mod topic;

@@ -31,6 +31,13 @@ pub struct Hello {
     /// Those who founded the group, in the order of their Raft ids.
     #[prost(string, repeated, tag = "4")]
     pub founders: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The formats that the sender's program knows, and its build. 0 from a program that reports none.
+    #[prost(uint32, tag = "5")]
+    pub oldest_format: u32,
+    #[prost(uint32, tag = "6")]
+    pub newest_format: u32,
+    #[prost(string, tag = "7")]
+    pub build: ::prost::alloc::string::String,
 }
 /// A controller with an empty directory asks who it is.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

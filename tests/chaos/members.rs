@@ -35,7 +35,7 @@ fn a_controller_that_has_lost_its_disk_comes_back_by_itself_as_a_new_member() {
     cluster.controllers[lost].kill();
     std::fs::remove_dir_all(cluster.controllers[lost].store()).expect("removes");
     cluster.controllers[lost].start();
-    let new = format!("{name}\t{address}\tvoter\traft id 4");
+    let new = format!("{name}\t{address}\tvoter\traft id 4\t{}", proto::release::Release::own());
     wait_until("it votes under a new id", TIMEOUT, || listed(&cluster, &name).as_ref() == Some(&new));
     commands.wait_progress(50);
     // Without one of the others the group still has a majority.

@@ -291,6 +291,7 @@ impl Process {
             is_full: false,
             lacks_nameserver: false,
             has_wrong_address: false,
+            release: None,
             min_offset: None,
             zone: None,
             is_learner: false,

@@ -73,7 +73,10 @@ fn unpack(downloads: &[&[&str]], root: &Path) -> Result<(), String> {
         succeeds(command.arg(format!("-oDir::Cache={}", work.path().display())).args(arguments))
     };
     apt_get(&["update"])?;
-    downloads.iter().fold(Err(String::new()), |before, it| before.or_else(|_| apt_get(it)))?;
+    let failures: Vec<_> = downloads.iter().map_while(|it| apt_get(it).err()).collect();
+    if failures.len() == downloads.len() {
+        return Err(failures.join("\n"));
+    }
     let files = std::fs::read_dir(&packages).map_err(failed)?.flatten().map(|it| it.path());
     let mut files = files.filter(|it| it.extension().is_some_and(|it| it == "deb"));
     files.try_for_each(|it| succeeds(Command::new("dpkg-deb").arg("--extract").arg(it).arg(root)))

@@ -187,6 +187,7 @@ impl Scene {
             format!("addBroker {by} {set} -i 3"),
             format!("cleanBrokerMetadata -a {follower} -bn {BROKER_SET} -b 3 {on}"),
             format!("listControllers {by}"),
+            format!("getFormatVersion {by}"),
             format!("transferLeadership {by} -i n1"),
             format!("clusterRT {on} -a 2 -i 0"),
         ]

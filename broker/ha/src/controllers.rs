@@ -35,6 +35,7 @@ use parking_lot::Mutex;
 use proto::body::{BrokerReplicasInfo, KvTable, ReplicaIdentity, ReplicasInfo, SyncStateSet};
 use proto::code::{request, response};
 use proto::header::*;
+use proto::release::Release;
 use proto::{BrokerId, Command, Epoch, Millis, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -440,7 +441,8 @@ impl Controllers {
         let may_lack_messages = self.config.loss != Loss::None || refused_for.is_some();
         let last_role = self.last_role.lock().clone();
         let list = |ids: BTreeSet<BrokerId>| ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(";");
-        Command::request(request::CONTROLLER_REGISTER_BROKER).with_header(&RegisterBrokerToControllerRequest {
+        let request = Release::own().added_to(Command::request(request::CONTROLLER_REGISTER_BROKER));
+        request.with_header(&RegisterBrokerToControllerRequest {
             cluster_name: self.config.cluster_name.clone(),
             broker_name: self.config.broker_name.clone(),
             broker_id: heartbeat.id,
@@ -592,7 +594,7 @@ impl Controllers {
     }
 
     fn heartbeat_request(&self, heartbeat: &Heartbeat) -> Command {
-        Command::request(request::BROKER_HEARTBEAT).with_header(&BrokerHeartbeatRequest {
+        Release::own().added_to(Command::request(request::BROKER_HEARTBEAT)).with_header(&BrokerHeartbeatRequest {
             cluster_name: self.config.cluster_name.clone(),
             broker_addr: self.config.broker_address.clone(),
             broker_name: self.config.broker_name.clone(),

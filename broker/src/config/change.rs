@@ -4,7 +4,7 @@ use super::Config;
 use node::properties::{self, NotChanged};
 
 /// The broker reads these keys whenever it needs them, from `Broker::live`. It reads the others once, when it starts.
-const READ_ANEW: [&str; 48] = [
+const READ_ANEW: &[&str] = &[
     // Replication.
     "haFlowControlEnable",
     "maxHaTransferByteInSecond",
@@ -64,16 +64,32 @@ const READ_ANEW: [&str; 48] = [
 impl Config {
     /// Whether a change by `updateBrokerConfig` has an effect without a restart.
     pub fn is_read_anew(key: &str) -> bool {
-        READ_ANEW.contains(&key)
+        // The broker has this one in `Broker::namesrv_addr`, where SIGHUP puts it too.
+        READ_ANEW.contains(&key) || key == "namesrvAddr"
     }
 
-    /// The configuration with the changes of UPDATE_BROKER_CONFIG (25), and the changed keys with their values.
-    /// RocketMQ ignores unknown keys and wrong values, and answers "success".
+    /// The configuration in force after UPDATE_BROKER_CONFIG (25), and the changed keys with their values. Keys that
+    /// need a restart keep their values until then. RocketMQ ignores unknown keys and wrong values, and answers
+    /// "success".
     pub(crate) fn updated(&self, text: &str) -> Result<(Config, Vec<(String, String)>), NotChanged> {
-        let (config, settings) = properties::update(self, text, &self.config_black_list, Config::is_read_anew)?;
-        let config = Config { file: self.file.clone(), origins: self.origins.clone(), ..config };
-        config.validate().map_err(|why| NotChanged::Unfit(why.to_string()))?;
+        let is_changeable =
+            |key: &str| Config::is_read_anew(key) || self.file.is_some() && properties::may_be_saved(key);
+        let (_, settings) = properties::update(self, text, &self.config_black_list, is_changeable)?;
+        let (live, late): (Vec<_>, Vec<_>) = settings.iter().cloned().partition(|it| Config::is_read_anew(&it.0));
+        let mut config = self.with(live)?;
+        config.saved.extend(late);
+        // The next start must not fail because of the file.
+        config.with(config.saved.clone())?;
         Ok((config, settings))
+    }
+
+    /// This configuration with other values. Fails if that is not valid.
+    fn with(&self, settings: impl IntoIterator<Item = (String, String)>) -> Result<Config, NotChanged> {
+        let changed = properties::with_settings(self, settings).map_err(NotChanged::Unfit)?;
+        let Config { file, origins, saved, .. } = self.clone();
+        let changed = Config { file, origins, saved, ..changed }.within_limits();
+        changed.validate().map_err(|why| NotChanged::Unfit(why.to_string()))?;
+        Ok(changed)
     }
 }
 
@@ -96,11 +112,28 @@ mod tests {
             ("sendThreadPoolNums=8", "nothing was changed: this server has no key `sendThreadPoolNums`"),
             ("fileReservdTime=8", "nothing was changed: this server has no key `fileReservdTime` (did you mean `file"),
             ("fileReservedTime=long", "nothing was changed: `fileReservedTime=long`: want an integer"),
-            ("brokerPermission=5", "nothing was changed: `brokerPermission=5`: want 2 (write), 4 (read) or 6 (both)"),
+            ("brokerPermission=5", "nothing was changed: `brokerPermission=5`: want 0, 2 (write), 4 (read) or 6"),
             ("slaveReadSpread=true", "nothing was changed: `slaveReadSpread=true` needs `slaveReadEnable=true`"),
         ] {
             let told = config.updated(text).expect_err(text).to_string();
             assert!(told.starts_with(why), "{text}: {told}");
+        }
+    }
+
+    #[test]
+    fn a_key_that_needs_a_restart_is_saved_if_the_next_start_can_take_it() {
+        let config = Config { file: Some("broker.conf".into()), ..Config::default() };
+        let (changed, _) = config.updated("flushDiskType=SYNC_FLUSH\nlistenPort=7\nbrokerPermission=0").expect("saved");
+        assert_eq!((changed.flush_disk_type, changed.broker_permission), (config.flush_disk_type, 0));
+        assert_eq!(changed.saved.keys().collect::<Vec<_>>(), ["flushDiskType", "listenPort"]);
+        for (text, why) in [
+            ("haListenPort=7", "`haListenPort=7` equals `listenPort`"),
+            ("storePathRootDir=/x", "is read only at the start"),
+            ("haTrustedAddresses=*", "is read only at the start"),
+            ("initAuthenticationUser={}", "is read only at the start"),
+        ] {
+            let told = changed.updated(text).expect_err(text).to_string();
+            assert!(told.contains(why), "{text}: {told}");
         }
     }
 

@@ -2,12 +2,11 @@
 
 use super::{Config, address};
 use ha::{Acknowledgement, FixedRole};
-use node::properties::{list, path_problem};
+use node::properties::{Origins, list, path_problem};
 use std::net::IpAddr;
 
 /// The largest body, in bytes, that fits into one frame together with the topic, the properties and the header.
 const LARGEST_MESSAGE: usize = proto::command::MAX_FRAME - 64 * 1024;
-const MESSAGE_SIZES: &str = "bytes, 1 to 16711680 (a request has at most 16 MiB)";
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigProblem {
@@ -16,6 +15,11 @@ pub enum ConfigProblem {
          `controllerAddr=10.0.0.1:9878;10.0.0.2:9878`"
     )]
     NoControllers,
+    #[error(
+        "`{key}` is set, and `{mode}` is missing or misspelt: this new broker would lead its set by itself. Write \
+         `{mode}=true`, or `{mode}=false` if it is meant to"
+    )]
+    NoMode { key: &'static str, mode: &'static str },
     #[error(
         "`enableControllerMode=true` needs `brokerName`: give all replicas of one broker set the same name, such as \
          `brokerName=broker-a`"
@@ -253,9 +257,34 @@ impl Config {
         all
     }
 
+    /// With the nearest possible value for each one that is beyond a limit and does no harm.
+    pub fn within_limits(self) -> Config {
+        let max_message_size = self.max_message_size.min(LARGEST_MESSAGE);
+        Config { max_message_size, ha_max_time_slave_not_catchup: self.ha_max_time_slave_not_catchup.max(1), ..self }
+    }
+
+    /// Names the values that [`Config::within_limits`] changes.
+    pub fn beyond_limits(&self) -> impl Iterator<Item = String> {
+        let (given, used) = (self.lines(), self.clone().within_limits().lines());
+        let changed = given.into_iter().zip(used).filter(|(given, used)| given != used);
+        changed.map(|((key, given), (_, used))| format!("`{key}={given}` is beyond the limit, and counts as {used}"))
+    }
+
     /// The first of [`Config::problems`].
     pub fn validate(&self) -> Result<(), ConfigProblem> {
         self.problems().into_iter().next().map_or(Ok(()), Err)
+    }
+
+    /// Fails if a new broker names its set's controllers, and the key is missing that makes it obey them. It would be a
+    /// master, and take over a set whose replicas are stopped. `origins` has the keys that were given.
+    pub fn check_new_broker(&self, origins: &Origins) -> Result<(), ConfigProblem> {
+        let modes = [
+            ("controllerAddr", &self.controller_addr, "enableControllerMode"),
+            ("dLegerPeers", &self.d_leger_peers, "enableDLegerCommitLog"),
+        ];
+        let lacking = modes.into_iter().find(|(_, value, mode)| !value.is_empty() && !origins.contains_key(*mode));
+        let lacking = lacking.filter(|_| !self.has_controllers() && !self.store().commit_log.exists());
+        lacking.map_or(Ok(()), |(key, _, mode)| Err(ConfigProblem::NoMode { key, mode }))
     }
 
     /// What a broker that went on without would silently do worse than its operator believes.
@@ -355,7 +384,7 @@ impl Config {
             ("minInSyncReplicas", self.min_in_sync_replicas as i64, 1, "at least 1"),
             ("inSyncReplicas", self.in_sync_replicas.unwrap_or(1) as i64, 1, "at least 1"),
             ("defaultTopicQueueNums", self.default_topic_queue_nums.into(), 1, "at least 1"),
-            ("maxMessageSize", self.max_message_size as i64, 1, MESSAGE_SIZES),
+            ("maxMessageSize", self.max_message_size as i64, 1, "bytes, at least 1"),
             ("mappedFileSizeConsumeQueue", self.mapped_file_size_consume_queue as i64, 20, "bytes, at least 20"),
             ("maxHashSlotNum", self.max_hash_slot_num.into(), 1, "at least 1"),
             // One key of each file is never used.
@@ -371,7 +400,6 @@ impl Config {
             ("maxTransferCountOnMessageInMemory", self.max_transfer_count_on_message_in_memory as i64, 1, "at least 1"),
             ("haSendHeartbeatInterval", self.ha_send_heartbeat_interval as i64, 1, "milliseconds, at least 1"),
             ("haHousekeepingInterval", self.ha_housekeeping_interval as i64, 1, "milliseconds, at least 1"),
-            ("haMaxTimeSlaveNotCatchup", self.ha_max_time_slave_not_catchup as i64, 1, "milliseconds, at least 1"),
             ("forwardHoldMillis", self.forward_hold_millis as i64, 0, "milliseconds, 0 to refuse at once"),
             ("forwardHoldCount", self.forward_hold_count as i64, 1, "at least 1"),
             ("forwardHoldBytes", self.forward_hold_bytes as i64, request, "bytes, at least 16777216 (one request)"),
@@ -390,17 +418,13 @@ impl Config {
         let too_small = least.into_iter().filter(|(_, value, least, _)| value < least);
         let mut wrong: Vec<_> =
             too_small.map(|(key, value, _, want)| ConfigProblem::OutOfRange { key, value, want }).collect();
-        if self.max_message_size > LARGEST_MESSAGE {
-            let (key, value) = ("maxMessageSize", i64::try_from(self.max_message_size).unwrap_or(i64::MAX));
-            wrong.push(ConfigProblem::OutOfRange { key, value, want: MESSAGE_SIZES });
-        }
         if self.pop_from_retry_probability > 100 {
             let (key, value) = ("popFromRetryProbability", self.pop_from_retry_probability.into());
             wrong.push(ConfigProblem::OutOfRange { key, value, want: "0 to 100" });
         }
-        if ![2, 4, 6].contains(&self.broker_permission) {
+        if ![0, 2, 4, 6].contains(&self.broker_permission) {
             let (key, value) = ("brokerPermission", self.broker_permission.into());
-            wrong.push(ConfigProblem::OutOfRange { key, value, want: "2 (write), 4 (read) or 6 (both)" });
+            wrong.push(ConfigProblem::OutOfRange { key, value, want: "0, 2 (write), 4 (read) or 6" });
         }
         if list(&self.delete_when).any(|it| !it.parse::<i8>().is_ok_and(|hour| (0..24).contains(&hour))) {
             wrong.push(ConfigProblem::DeleteWhen(self.delete_when.clone()));

@@ -106,7 +106,6 @@ fn each_mistake_names_the_key_and_the_cure() {
         (Config { min_in_sync_replicas: 0, ..base() }, "minInSyncReplicas=0"),
         (Config { ha_listen_port: 10911, ..base() }, "haListenPort"),
         (Config { broker_permission: 9, ..base() }, "brokerPermission=9"),
-        (Config { max_message_size: 16 << 20, ..base() }, "maxMessageSize=16777216`: want bytes, 1 to 16711680"),
         (Config { delete_when: "25".into(), ..base() }, "deleteWhen=25"),
         (Config { message_delay_level: "1s, 2s".into(), ..base() }, "messageDelayLevel=1s, 2s"),
         (Config { slave_read_spread: true, ..base() }, "slaveReadEnable=true"),
@@ -117,7 +116,6 @@ fn each_mistake_names_the_key_and_the_cure() {
         (Config { mapped_file_size_commit_log: 1, ..base() }, "mappedFileSizeCommitLog=1"),
         (Config { ha_housekeeping_interval: 0, ..base() }, "haHousekeepingInterval=0"),
         (Config { max_transfer_count_on_message_in_memory: 0, ..base() }, "maxTransferCountOnMessageInMemory=0"),
-        (Config { ha_max_time_slave_not_catchup: 0, ..base() }, "haMaxTimeSlaveNotCatchup=0"),
         (Config { slave_timeout: 0, ..base() }, "slaveTimeout=0"),
         (Config { enable_controller_mode: false, broker_role: BrokerRole::Slave, ..base() }, "brokerRole=SLAVE"),
         (Config { enable_controller_mode: false, broker_id: 1, ..base() }, "brokerRole=ASYNC_MASTER"),
@@ -227,8 +225,6 @@ fn addresses_are_handed_out_as_they_are_written() {
     assert_eq!(told("mq.example:30911", Some("10.0.0.1:30912")), both("mq.example:30911", "10.0.0.1:30912"));
     assert_eq!(told("2001:db8::5", None), both("[2001:db8::5]:10911", "[2001:db8::5]:10912"));
     assert_eq!(told("[2001:db8::5]:30911", None), both("[2001:db8::5]:30911", "[2001:db8::5]:10912"));
-    let config = Config { broker_ip1: Some("2001:db8::5".into()), ..Config::default() };
-    assert_eq!(config.listen_address(10911), "[::]:10911", "the default would be out of reach");
 }
 
 #[test]
@@ -268,4 +264,31 @@ fn keys_for_controllers_do_not_weaken_a_double_write_and_are_named() {
     assert_eq!(strict.acknowledgement(), Acknowledgement::InSyncReplicas(2));
     let remarks = strict.remarks().concat();
     assert!(remarks.contains("`allAckInSyncStateSet`") && remarks.contains("`asyncLearner`"), "{remarks}");
+}
+
+#[test]
+fn a_harmless_value_beyond_a_limit_counts_as_the_limit() {
+    let config = Config { max_message_size: 20_000_000, ha_max_time_slave_not_catchup: 0, ..Config::default() };
+    assert_eq!(config.validate(), Ok(()));
+    assert_eq!(
+        config.beyond_limits().collect::<Vec<_>>(),
+        [
+            "`haMaxTimeSlaveNotCatchup=0` is beyond the limit, and counts as 1",
+            "`maxMessageSize=20000000` is beyond the limit, and counts as 16711680"
+        ]
+    );
+}
+
+#[test]
+fn a_new_broker_that_names_controllers_has_to_say_whether_it_obeys_them() {
+    let root = tempfile::tempdir().expect("temp dir");
+    let starts = |mode: &str| {
+        let text = format!("storePathRootDir={}\ncontrollerAddr=h:1\n{mode}", root.path().display());
+        let loaded = node::properties::parse::<Config>("broker.conf", &text).expect("readable");
+        loaded.config.check_new_broker(&loaded.origins).is_ok()
+    };
+    let modes = ["enableControlerMode=true", "", "enableControllerMode=true", "enableControllerMode=false"];
+    assert_eq!(modes.map(starts), [false, false, true, true]);
+    std::fs::create_dir(root.path().join("commitlog")).expect("a folder");
+    assert!(starts(""), "it has run with this file before");
 }

@@ -6,7 +6,7 @@ use crate::config::Config;
 use crate::metadata::MetadataError;
 use crate::tables::{Change, topics};
 use node::clock::wall_ms;
-use node::properties::{NotChanged, Origin, write_settings};
+use node::properties::{NotChanged, Origin, saved_for_restart, write_settings};
 use node::remoting::Reply;
 use proto::Command;
 use proto::body::DataVersion;
@@ -22,8 +22,8 @@ pub(super) fn get(broker: &Broker) -> Answer {
     Ok(success().with_header(&GetBrokerConfigResponse { version }).with_body(text))
 }
 
-/// Changes what this broker can change while it runs, and refuses the rest by name. The change is also written into the
-/// file with which the broker was started. Baton's `mqadmin` prints the answer's body, RocketMQ's does not read it.
+/// Changes what this broker can change while it runs, and writes all settings into the file with which it was started.
+/// Baton's `mqadmin` prints the answer's body, RocketMQ's does not read it.
 pub(super) fn update(broker: &Arc<Broker>, command: Command) -> Reply {
     let changed = broker.clone();
     detached(
@@ -45,6 +45,10 @@ async fn change(broker: &Arc<Broker>, command: &Command) -> Answer {
     let mut notes: Vec<_> = crate::disk_space::capped_levels(&new).filter(is_changed).collect();
     for (key, _) in settings.iter().filter(|it| new.origins.get(&it.0) == Some(&Origin::CommandLine)) {
         notes.push(format!("remove `{key}` from the broker's command line, which overrides its file at each start"));
+    }
+    notes.extend(saved_for_restart(&settings, Config::is_read_anew));
+    if settings.iter().any(|it| it.0 == "namesrvAddr") {
+        broker.namesrv_addr.send_replace(new.namesrv_addr.clone());
     }
     broker.set_live(new);
     // A slave's alias depends on its permission.

@@ -20,6 +20,7 @@ mod durable;
 mod file_system;
 mod filler;
 mod flush;
+mod format1;
 mod host_boot;
 mod index;
 mod kept_tail;
@@ -686,6 +687,11 @@ impl Store {
     /// The deleted topics, each with the offset for [`Store::delete_topic_below`]. Slaves and new replicas need them.
     pub fn deleted_topics(&self) -> Vec<(String, Offset)> {
         self.shared.topics.get().deleted().collect()
+    }
+
+    /// Where the log ended when the topic was deleted; 0 if it never was.
+    pub fn deleted_below(&self, topic: &str) -> Offset {
+        self.shared.topics.get().deleted_below(topic)
     }
 
     /// Forgets the queue offsets of deleted topics that are not used any more, once their messages have left the log. A

@@ -120,6 +120,7 @@ impl Shared {
                 }
             }
         };
+        let is_format_1 = !is_as_left && saved.verified.is_some_and(|it| self.matches_in_format_1(it));
         let end = self.find_end(begin, flushed, suspect)?;
         let lost_flushed = self.detect_losses(&saved, end.at, &known)?;
         let cut = self.cut_after(&end, &known)?;
@@ -144,6 +145,9 @@ impl Shared {
         self.set_positions(end.at, begin.min(end.at), confirm);
         // Consumers may have seen the existing entries. If they were hidden again, these consumers would move back.
         self.rebuild_queues(begin.min(end.at), confirm.max(built).min(end.at), &saved)?;
+        if is_format_1 {
+            self.note_deletions_of_format_1(begin)?;
+        }
         if !is_as_left {
             self.queues.all().iter().try_for_each(|queue| queue.correct_min(min))?;
             // An operator or RocketMQ may have deleted the oldest files. A broker with a full disk has to start.
@@ -269,11 +273,11 @@ impl Shared {
                 queue.clear()?;
             }
         }
-        let entries = weighted_sum(&self.queues.all());
-        if entries != verified.entries {
+        let matches = weighted_sum(&self.queues.all()) == verified.entries || self.matches_in_format_1(verified);
+        if !matches {
             warn!("consume queues are not what the checkpoint says; rebuilding from the commit log");
         }
-        Ok(entries == verified.entries)
+        Ok(matches)
     }
 
     /// Whether a queue may have lost its first file. Otherwise its first slot is blank or has expired, or the store has

@@ -4,6 +4,7 @@ use crate::routing::TopicRoute;
 
 /// The reason why a topic has no usable route.
 #[derive(Clone, Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum RouteError {
     #[error("no nameserver is configured: give its address, host:port, with -n, --namesrv or NAMESRV_ADDR")]
     NoNameserver,

@@ -196,8 +196,9 @@ fn all_mistakes_of_a_list_of_peers_are_told_at_once() {
 
 #[test]
 fn a_disk_has_more_time_than_lies_between_two_probes() {
-    let mistakes = |disk_stall_timeout_mills| Config { disk_stall_timeout_mills, ..Config::default() }.out_of_range();
-    assert_eq!([0, 2, 1_000, 1_500].map(|it| mistakes(it).len()), [1, 1, 1, 0]);
+    let config = |disk_stall_timeout_mills| Config { disk_stall_timeout_mills, ..Config::default() };
+    assert_eq!([0, 1_000, 1_501].map(|it| crate::liveness_settings(&config(it)).disk_stall), [1_500, 1_500, 1_501]);
+    assert_eq!(config(1_000).out_of_range(), []);
 }
 
 #[tokio::test]
@@ -209,7 +210,7 @@ async fn the_brokers_address_counts_only_if_the_own_entry_is_not_of_this_host() 
             fallback_ip: Some([10, 0, 0, 1].into()),
             ..Config::default()
         };
-        assert_eq!(crate::where_to_listen(&config, &config.peers().expect("valid")).await, want);
+        assert_eq!(crate::listen_address::choose(&config, &config.peers().expect("valid")).await, want);
     }
 }
 

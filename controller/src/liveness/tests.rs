@@ -424,6 +424,7 @@ impl goldenscript::Runner for Table {
                 is_full: false,
                 lacks_nameserver: false,
                 has_wrong_address: false,
+                release: None,
                 min_offset: None,
                 zone: zone.clone(),
                 is_learner: *learner == Some(true),

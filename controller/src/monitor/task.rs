@@ -163,7 +163,7 @@ pub fn settings(config: &Config) -> Settings {
     Settings {
         unclean: unclean(config),
         proof_of_death: config.elect_on_refused_connection,
-        disk_stall: config.disk_stall_timeout_mills,
+        disk_stall: config.disk_stall_timeout(),
         default_timeout: config.default_heartbeat_timeout_mills,
         review_interval: config.scan_not_active_broker_interval.max(1),
         wall_ahead: wall_ms() - monotonic_ms() as i64,
@@ -399,6 +399,7 @@ mod tests {
             is_full: false,
             lacks_nameserver: false,
             has_wrong_address: false,
+            release: None,
             min_offset: None,
             zone: None,
             is_learner: false,

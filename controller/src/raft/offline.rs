@@ -8,17 +8,20 @@ use super::data_directory::{DataDirectory, Identity};
 use super::disk::{Batch, Disk, Durability};
 use super::log::Log;
 use super::members::{Members, MembershipChange};
+use super::replay::Replay;
 use super::thread::{self, State};
 use crate::replicas::{BrokerSet, Replicas, RestoredFrom};
 use ::raft::eraftpb::{ConfChangeV2, ConfState, EntryType, HardState, Snapshot};
 use anyhow::{Context, ensure};
 use database::{Engine, Redb};
+use proto::release::{FormatVersion, LAST_UNMARKED_FORMAT, Release};
 use protobuf::Message as _;
 use serde::{Deserialize, Serialize};
 use std::io::Write;
 use std::path::Path;
 
-const FORMAT: u32 = 1;
+/// What a backup of formats 1 and 2 calls its format. Their programs take no other.
+const UNMARKED: FormatVersion = 1;
 /// The first term of a new group.
 const FIRST_TERM: u64 = 1;
 /// An operator is shown so many broker sets. A backup has all of them.
@@ -28,13 +31,19 @@ const LISTED_SETS: usize = 50;
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Backup {
-    format: u32,
+    format: FormatVersion,
     group: String,
     self_id: String,
     index: u64,
     term: u64,
     members: Members,
     replicas: Replicas,
+}
+
+/// What the backups of all formats have in common.
+#[derive(Deserialize)]
+struct Format {
+    format: FormatVersion,
 }
 
 /// Writes everything that this directory knows to a new file. Returns a summary for the operator. Fails if the file
@@ -75,9 +84,10 @@ pub fn restore(
     address: &str,
 ) -> anyhow::Result<String> {
     let text = std::fs::read(file).with_context(|| format!("{}: cannot read", file.display()))?;
-    let backup: Backup =
-        serde_json::from_slice(&text).with_context(|| format!("{}: not a backup of a controller", file.display()))?;
-    ensure!(backup.format == FORMAT, "{}: written in format {}, want {FORMAT}", file.display(), backup.format);
+    let not_one = || format!("{}: not a backup of a controller", file.display());
+    let Format { format } = serde_json::from_slice(&text).with_context(not_one)?;
+    Release::own().check(format).with_context(|| file.display().to_string())?;
+    let backup: Backup = serde_json::from_slice(&text).with_context(not_one)?;
     let empty = std::fs::read_dir(directory).map_or(true, |mut it| it.next().is_none());
     ensure!(empty, "{}: not empty; a backup is restored to a new directory", directory.display());
     let mut disk =
@@ -114,13 +124,12 @@ fn read(disk: &mut DataDirectory) -> anyhow::Result<Backup> {
     let founders = Members::founders(identity.peers.iter().map(|it| (it.clone(), String::new())));
     let State { mut members, mut replicas } = thread::decode(&log.snapshot, &founders)?;
     let (first, index) = (log.snapshot_index() + 1, log.last().max(log.snapshot_index()));
+    let mut replay = Replay::default();
     for entry in log.entries_from(first) {
         let what = || format!("raft entry {}: not one of this version", entry.index);
         match entry.get_entry_type() {
             _ if entry.data.is_empty() => {}
-            EntryType::EntryNormal => {
-                replicas.apply(entry.index, serde_json::from_slice(&entry.data).with_context(what)?);
-            }
+            EntryType::EntryNormal => drop(replay.apply(&mut replicas, entry)?),
             _ => {
                 let change = ConfChangeV2::parse_from_bytes(&entry.data).with_context(what)?;
                 members.apply(serde_json::from_slice::<MembershipChange>(&change.context).with_context(what)?);
@@ -129,7 +138,8 @@ fn read(disk: &mut DataDirectory) -> anyhow::Result<Backup> {
     }
     let term = log.hard_state.term.max(log.term_of(index).unwrap_or(0));
     let (group, self_id) = (identity.group, identity.self_id);
-    Ok(Backup { format: FORMAT, group, self_id, index, term, members, replicas })
+    let format = Some(replicas.version()).filter(|it| *it > LAST_UNMARKED_FORMAT).unwrap_or(UNMARKED);
+    Ok(Backup { format, group, self_id, index, term, members, replicas })
 }
 
 fn begin(

@@ -12,7 +12,8 @@ use super::members::{Member, Members, MembershipChange};
 use super::metrics::RaftMetrics;
 use super::reads::Reads;
 use super::refusals::Refusals;
-use super::{Input, Leadership, QUEUE, Raft, RaftError};
+use super::replay::Replay;
+use super::{Input, Leadership, QUEUE, Raft, RaftError, Versions};
 use crate::replicas::{BrokerSet, Outcome, RaftCommand, Replicas};
 use ::raft::eraftpb::{Entry, Message, MessageType};
 use ::raft::{RawNode, StateRole};
@@ -20,6 +21,7 @@ use anyhow::{Context, bail};
 use node::clock::{PauseDetector, SharedLease, monotonic_ms};
 use node::log_limiter::LogLimiter;
 use proto::Millis;
+use proto::release::Release;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -97,7 +99,7 @@ pub fn start(
     let lease = driver.lease.clone();
     let members = driver.publish_to.subscribe();
     let (metrics, log_loss) = (driver.metrics.clone(), driver.log_loss.subscribe());
-    let refused_without_log = driver.refused_without_log.clone();
+    let (refused_without_log, versions) = (driver.refused_without_log.clone(), driver.versions.clone());
     let (running, ended) = watch::channel(());
     let last_round = Arc::new(AtomicU64::new(monotonic_ms()));
     let rounds = last_round.clone();
@@ -111,13 +113,15 @@ pub fn start(
         let _ = events.blocking_send(RaftEvent::Stopped(why));
     };
     std::thread::Builder::new().name("raft".into()).spawn(life).context("cannot start the raft thread")?;
-    Ok(Raft { queue, leadership, members, lease, last_round, metrics, log_loss, refused_without_log, ended })
+    Ok(Raft { queue, leadership, members, lease, last_round, metrics, versions, log_loss, refused_without_log, ended })
 }
 
 struct Driver<D> {
     node: RawNode<Log>,
     disk: D,
     replicas: Replicas,
+    replay: Replay,
+    versions: Arc<Versions>,
     members: Members,
     /// Controllers that were added later than the last entry applied here.
     newer_members: BTreeMap<u64, Member>,
@@ -211,6 +215,8 @@ impl<D: Disk> Driver<D> {
             node,
             disk,
             replicas,
+            replay: Replay::default(),
+            versions: Arc::default(),
             members,
             newer_members: BTreeMap::new(),
             directories,
@@ -242,6 +248,8 @@ impl<D: Disk> Driver<D> {
             options,
         };
         driver.next_tick = now + driver.tick;
+        driver.versions.note(driver.options.id, Release::own());
+        driver.versions.set_current(driver.replicas.version());
         driver.publish_members();
         Ok(driver)
     }
@@ -376,8 +384,12 @@ impl<D: Disk> Driver<D> {
 
     fn on_tick(&mut self, now: Millis) {
         self.choose_election_timeout();
-        // A follower that may have lost what it acknowledged calls no election.
-        if self.node.raft.state == StateRole::Leader || !self.may_have_lost_log() {
+        let is_leader = self.node.raft.state == StateRole::Leader;
+        if !is_leader && !self.versions.may_campaign(&self.node.store().conf_state.voters) {
+            // Its promise to the last leader still has to run out, so that it votes for others.
+            self.node.raft.election_elapsed += 1;
+        } else if is_leader || !self.may_have_lost_log() {
+            // A follower that may have lost what it acknowledged calls no election.
             self.node.tick();
         }
         self.ticks += 1;

@@ -14,6 +14,7 @@ use node::listener::HttpLimit;
 use parking_lot::Mutex;
 use proto::raft_transport::raft_transport_server::{RaftTransport, RaftTransportServer};
 use proto::raft_transport::{Closed, Envelope, Hello, IdentifyAnswer, IdentifyRequest, JoinAnswer, JoinRequest};
+use proto::release::Release;
 use protobuf::Message as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -326,11 +327,15 @@ impl Peer {
     }
 
     fn hello(&self) -> Envelope {
+        let Release { oldest_format, newest_format, build } = Release::own();
         let hello = Hello {
             name: self.identity.self_id.clone(),
             address: self.own_address.clone(),
             directory: self.identity.directory,
             founders: self.identity.peers.clone(),
+            oldest_format,
+            newest_format,
+            build,
         };
         Envelope { hello: Some(hello), ..self.envelope() }
     }
@@ -527,10 +532,17 @@ impl Inbox {
                  needs controllerJoin=true and an empty controllerStorePath",
             ));
         }
+        let release = Release::reported(hello.oldest_format, hello.newest_format, &hello.build);
+        if let Err(why) = release.check(self.raft.versions.current()) {
+            return Err(Status::permission_denied(format!("controller {}: {why}", hello.name)));
+        }
         let (name, address) = (hello.name.clone(), hello.address.clone());
         let asked = super::Hello { from: envelope.from, directory: hello.directory, name, address };
         match self.raft.accept_peer(self.peer_check.verify(asked).await?).await {
-            Ok(Ok(())) => Ok(()),
+            Ok(Ok(())) => {
+                self.raft.versions.note(envelope.from, release);
+                Ok(())
+            }
             Ok(Err(why)) => Err(Status::failed_precondition(why)),
             Err(why) => Err(Status::unavailable(why.to_string())),
         }

@@ -3,6 +3,7 @@
 use super::candidate::{Candidate, ElectMode, UncleanElection};
 use super::cause::Cause;
 use super::event_log::{Operation, PromotionTimes};
+use proto::release::FormatVersion;
 use proto::{BrokerId, Epoch};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -26,6 +27,10 @@ pub enum RaftCommand {
     /// Changes nothing. Once it is decided, so are all earlier entries of the log.
     Barrier {
         broker_set: String,
+    },
+    /// Later commands follow the rules of this format. Programs that do not know it cannot go on with the log.
+    RaiseVersion {
+        to: FormatVersion,
     },
 }
 
@@ -239,7 +244,7 @@ pub struct RecordRefusal {
 }
 
 impl RaftCommand {
-    /// The only broker set that this command can change.
+    /// The only broker set that this command can change. Empty if it is about none.
     pub fn broker_set(&self) -> &str {
         match self {
             RaftCommand::ApplyBrokerId(it) => &it.broker_set,
@@ -256,6 +261,7 @@ impl RaftCommand {
             RaftCommand::Retire(it) => &it.broker_set,
             RaftCommand::Promoted(it) => &it.broker_set,
             RaftCommand::Barrier { broker_set } => broker_set,
+            RaftCommand::RaiseVersion { .. } => "",
         }
     }
 }

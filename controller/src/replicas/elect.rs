@@ -113,7 +113,7 @@ impl BrokerSet {
     }
 
     /// What became of each replica, if the winner is the best one of `group`.
-    fn reports(
+    pub(super) fn reports(
         &self,
         elect: &Elect,
         group: &BTreeSet<BrokerId>,
@@ -185,7 +185,7 @@ impl Elect {
 }
 
 impl Eligibility {
-    fn order(self) -> Order {
+    pub(super) fn order(self) -> Order {
         match self {
             Eligibility::First | Eligibility::InSync | Eligibility::FormerMember => Order::Priority,
             Eligibility::NewestLog | Eligibility::Unclean => Order::Log,
@@ -337,7 +337,12 @@ impl BrokerSet {
 
     /// The SyncStateSet under a new master. The other live members stay, so that a failover does not silently leave one
     /// copy. A Java master is the only member, as it expects (S7).
-    fn sync_state_set_under(&self, id: BrokerId, eligibility: Eligibility, command: &Elect) -> BTreeSet<BrokerId> {
+    pub(super) fn sync_state_set_under(
+        &self,
+        id: BrokerId,
+        eligibility: Eligibility,
+        command: &Elect,
+    ) -> BTreeSet<BrokerId> {
         let keeps = eligibility == Eligibility::InSync && self.replicas.get(&id).is_some_and(|it| it.is_baton());
         let staying = command.alive.iter().filter(|it| keeps && it.electable && self.sync_state_set.contains(&it.id));
         staying.map(|it| it.id).chain([id]).collect()

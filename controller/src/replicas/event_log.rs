@@ -96,6 +96,7 @@ pub struct RoleChange {
     pub eligibility: Option<Eligibility>,
     /// When the leader saw the cause, and when it proposed the change, by its wall clock.
     pub detected_ms: i64,
+    #[serde(default)]
     pub proposed_ms: i64,
     /// When the change was committed, and when the new master's heartbeat showed its epoch. Both are filled in later.
     pub committed_ms: Option<i64>,
@@ -186,6 +187,17 @@ impl EventLog {
             EventKind::Role(change) => Some(change),
             _ => None,
         })
+    }
+
+    /// Completes the events of format 1, whose role changes do not repeat the time of their proposal.
+    pub(super) fn completed(mut self) -> EventLog {
+        for event in self.events.iter_mut().map(Arc::make_mut) {
+            if let EventKind::Role(change) = &mut event.what {
+                change.proposed_ms = event.at_ms;
+            }
+        }
+        self.bytes = self.events.iter().map(|it| size(&it.what)).sum();
+        self
     }
 
     pub(super) fn record(&mut self, index: u64, at_ms: i64, what: EventKind) {

@@ -43,7 +43,9 @@ impl Request {
             RaftCommand::ReportEpoch(it) => (Operation::Other, None, SetChangeCause::Other, it.at_ms),
             RaftCommand::RecordRefusal(it) => (it.operation, None, SetChangeCause::Other, it.at_ms),
             RaftCommand::Promoted(it) => (Operation::Other, None, SetChangeCause::Other, it.promoted_ms),
-            RaftCommand::Barrier { .. } => (Operation::Other, None, SetChangeCause::Other, 0),
+            RaftCommand::Barrier { .. } | RaftCommand::RaiseVersion { .. } => {
+                (Operation::Other, None, SetChangeCause::Other, 0)
+            }
         };
         Request { operation, by, trigger, at_ms }
     }

@@ -14,6 +14,7 @@ use proto::header::{
     GetNextBrokerIdResponse, GetReplicaInfoRequest, GetReplicaInfoResponse, HeaderError,
     RegisterBrokerToControllerRequest, RegisterBrokerToControllerResponse,
 };
+use proto::release::Release;
 use std::sync::Arc;
 
 /// The priority of a broker that reports none, as in RocketMQ.
@@ -120,7 +121,13 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
 
     async fn register(&self, request: &Command) -> Result<Command, Failure> {
         self.leader.term()?;
+        let release = Release::of_sender(request);
         let request: RegisterBrokerToControllerRequest = request.header()?;
+        // RocketMQ's brokers name no process, and have none of Baton's formats.
+        if request.boot_id.is_some() {
+            let refuse = |why| Failure::Text(response::CONTROLLER_BROKER_ID_INVALID, format!("{why}"));
+            release.check(self.leader.version().await?).map_err(refuse)?;
+        }
         let mut header = RegisterBrokerToControllerResponse {
             cluster_name: Some(request.cluster_name.clone()),
             broker_name: Some(request.broker_name.clone()),
@@ -194,6 +201,7 @@ pub fn decode_heartbeat(
         max_offset: it.max_offset.unwrap_or(-1),
         confirm_offset: it.confirm_offset.unwrap_or(-1),
         priority: it.election_priority.unwrap_or(NO_PRIORITY),
+        release: it.boot_id.is_some().then(|| Release::of_sender(request)),
         boot_id: it.boot_id,
         min_in_sync: it.min_in_sync_replicas,
         disk_probe_age: it.disk_probe_age_mills.map(|age| age.max(0) as u64),

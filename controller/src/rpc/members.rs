@@ -16,6 +16,8 @@ impl Service {
         };
         let ask = match request.action.as_str() {
             "list" => None,
+            "version" => return self.show_version().await,
+            "raise" => return self.raise_version().await,
             "add" => {
                 let address = request.controller_address.clone();
                 let address = address.ok_or_else(|| refuse("add: controllerAddress is missing".into()))?;
@@ -23,7 +25,9 @@ impl Service {
             }
             "remove" => Some(MembershipRequest::Remove { name: name()? }),
             "transfer" => Some(MembershipRequest::Transfer { name: name()? }),
-            other => return Err(refuse(format!("action `{other}`: want add, remove, transfer or list"))),
+            other => {
+                return Err(refuse(format!("action `{other}`: want add, remove, transfer, list, version or raise")));
+            }
         };
         if let Some(ask) = ask {
             // A controller that has lost its disk has two Raft ids until it has caught up. Each is removed by itself.
@@ -38,15 +42,20 @@ impl Service {
         Ok(Command::response(response::SUCCESS).with_body(self.list_controllers()))
     }
 
+    /// Whether this leader does not hear the controller with this Raft id.
+    pub(super) fn is_silent(&self, id: u64) -> bool {
+        self.raft.metrics.followers.lock().iter().any(|it| it.id == id && !it.is_heard())
+    }
+
     /// The members as the leader sees them, one per line.
     fn list_controllers(&self) -> String {
         let leader = self.raft.leadership().borrow().leader;
-        let followers = self.raft.metrics.followers.lock().clone();
-        let is_silent = |id: u64| followers.iter().any(|it| it.id == id && !it.is_heard());
         let line = |(id, it): (&u64, &crate::raft::Member)| {
             let role = if leader == Some(*id) { "leader".to_owned() } else { format!("{:?}", it.role).to_lowercase() };
-            let mark = if is_silent(*id) { "\tnot heard" } else { "" };
-            format!("{}\t{}\t{role}\traft id {id}{mark}\n", it.name, it.address)
+            let mark = if self.is_silent(*id) { "\tnot heard" } else { "" };
+            let release = self.raft.versions.release_of(*id).filter(|_| mark.is_empty());
+            let release = release.map(|it| format!("\t{it}")).unwrap_or_default();
+            format!("{}\t{}\t{role}\traft id {id}{mark}{release}\n", it.name, it.address)
         };
         self.raft.members().members.iter().map(line).collect()
     }

@@ -132,7 +132,7 @@ impl Group {
 
     /// Waits until controller `n<i>` votes under this Raft id only.
     async fn becomes_voter_as(&self, i: usize, raft_id: u64) {
-        let line = format!("n{i}\t{}\tvoter\traft id {raft_id}", self.addresses[i]);
+        let line = format!("n{i}\t{}\tvoter\traft id {raft_id}\t{}", self.addresses[i], proto::release::Release::own());
         let is_alone = |it: &str| it.lines().filter(|it| it.starts_with(&format!("n{i}\t"))).eq([&*line]);
         self.listed(is_alone).await;
     }

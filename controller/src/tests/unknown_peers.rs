@@ -21,7 +21,13 @@ struct Stranger {
 impl Stranger {
     fn hello(&self, to: u64) -> Envelope {
         let founders = ["n0", "n1", "n2"].map(str::to_owned).to_vec();
-        let hello = Hello { name: "n9".into(), address: self.address.clone(), directory: self.directory, founders };
+        let hello = Hello {
+            name: "n9".into(),
+            address: self.address.clone(),
+            directory: self.directory,
+            founders,
+            ..Hello::default()
+        };
         Envelope { from: self.from, to, group: "group1".into(), hello: Some(hello), ..Default::default() }
     }
 

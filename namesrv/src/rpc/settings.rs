@@ -1,7 +1,8 @@
 //! Reads and changes the nameserver's own settings over the network (318, 319).
 
 use super::{Answer, Content, Nameserver, Save, success};
-use node::properties::NotChanged;
+use crate::Config;
+use node::properties::{NotChanged, saved_for_restart};
 use proto::Command;
 use proto::code::response;
 
@@ -15,10 +16,11 @@ impl Nameserver {
         for (key, value) in &changes {
             tracing::info!(key, value, "an operator has changed the configuration");
         }
+        let told = saved_for_restart(&changes, Config::is_read_anew).unwrap_or_default();
         self.config = config;
         self.changed.extend(changes);
         self.settings_revision += 1;
-        Answer { command: success(), save: Some(self.saved_config()) }
+        Answer { command: success().with_body(told), save: Some(self.saved_config()) }
     }
 
     /// As RocketMQ, the nameserver keeps changes in the file with which it was started. Without one it writes a file

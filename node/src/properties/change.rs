@@ -3,7 +3,7 @@
 use super::lines::{self, Setting};
 use super::mistake::Mistake;
 use super::text::Entry;
-use super::{Origin, Sources, list, print, read, refused_entry, spelling};
+use super::{Origin, Sources, list, print, read, refused_entry, spelling, value};
 use crate::access;
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::BTreeSet;
@@ -36,7 +36,6 @@ pub enum NotChanged {
 
 fn how_to_change(key: &str) -> &'static str {
     match key {
-        "namesrvAddr" => "is read only from the server's file; write it there, and send the server SIGHUP",
         "dLegerPeers" => {
             "is read only at the start, and a longer list can begin a second group; see \"To grow a group\" in \
              docs/DEPLOYMENT.md"
@@ -46,23 +45,54 @@ fn how_to_change(key: &str) -> &'static str {
 }
 
 /// Changes settings as an operator's request asks for it, in `key=value` lines. Returns the new configuration, and
-/// these settings. No request changes the keys in the black list, to which `black_list` (`configBlackList`) adds. Only
-/// those that are read anew change while the server runs.
+/// these settings. No request changes the keys in the black list, to which `black_list` (`configBlackList`) adds. Nor may it
+/// have a key that is not `is_changeable`.
 pub fn update<T: DeserializeOwned + Serialize>(
     current: &T,
     request: &str,
     black_list: &str,
-    is_read_anew: impl Fn(&str) -> bool,
+    is_changeable: impl Fn(&str) -> bool,
 ) -> Result<(T, Vec<(String, String)>), NotChanged> {
     let changes = Changes::read(request).map_err(NotChanged::Unfit)?;
     if changes.pairs().any(|(key, _)| is_black_listed(key, black_list)) {
         return Err(NotChanged::BlackListed);
     }
     let changed = changes.apply(current).map_err(NotChanged::Unfit)?;
-    if let Some((key, _)) = changes.pairs().find(|(key, _)| !is_read_anew(key)) {
+    if let Some((key, _)) = changes.pairs().find(|(key, _)| !is_changeable(key)) {
         return Err(NotChanged::ReadAtStart(key.to_owned()));
     }
     Ok((changed, changes.pairs().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()))
+}
+
+/// `current` with these keys and values. Fails with words for the operator if one of them is wrong.
+pub fn with_settings<T: DeserializeOwned + Serialize>(
+    current: &T,
+    settings: impl IntoIterator<Item = (String, String)>,
+) -> Result<T, String> {
+    let setting = |(key, value): (String, String)| Setting::new(Origin::CommandLine, &key, &value);
+    Changes(settings.into_iter().map(setting).collect()).apply(current)
+}
+
+/// Whether a request may write a key into the server's file, for its next start. It may not name a path, change who is
+/// let in, or begin a second DLedger group.
+pub fn may_be_saved(key: &str) -> bool {
+    const BY_HAND: [&str; 7] = [
+        "aclEnable",
+        "authenticationWhitelist",
+        "authorizationWhitelist",
+        "bindAddress",
+        "dLegerPeers",
+        "haTrustedAddresses",
+        "migrateAuthFromV1Enabled",
+    ];
+    !BY_HAND.contains(&key) && !print::is_secret(key) && !value::is_path(key)
+}
+
+/// Tells an operator which of the settings wait for the next start. `None` if none does.
+pub fn saved_for_restart(settings: &[(String, String)], is_read_anew: impl Fn(&str) -> bool) -> Option<String> {
+    let late: Vec<_> = settings.iter().filter(|it| !is_read_anew(&it.0)).map(|it| format!("`{}`", it.0)).collect();
+    (!late.is_empty())
+        .then(|| format!("{} is saved, and takes effect when the server is started again", late.join(", ")))
 }
 
 fn is_black_listed(key: &str, added: &str) -> bool {

@@ -1,6 +1,7 @@
 //! Splits a text into settings, in the syntax of `java.util.Properties`.
 //!
-//! A line that begins with `#` or `!` is a comment. A key ends at `=`, `:` or a blank. A backslash at the end of a line
+//! A line that begins with `#` or `!` is a comment, and so is one with `//` or `;`, which Java takes for an unknown key.
+//! A key ends at `=`, `:` or a blank. A backslash at the end of a line
 //! joins it with the next one. A backslash before a character stands for that character, except in `\t`, `\n`, `\r`,
 //! `\f` and `\uXXXX`.
 
@@ -46,7 +47,7 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
         in_xml_comment |= line.starts_with("<!--") && Some(at) <= last_closing;
         if in_xml_comment {
             in_xml_comment = !line.contains("-->");
-        } else if !is_ornament(line) && !line.starts_with(['#', '!']) {
+        } else if !is_ornament(line) && !line.starts_with(['#', '!', ';']) && !line.starts_with("//") {
             lines.push((at + 1, line.to_owned()));
             goes_on = continues(line) && lines.last_mut().is_some_and(|it| it.1.pop().is_some());
         }

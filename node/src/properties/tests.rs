@@ -182,13 +182,15 @@ fn lines_are_read_as_java_reads_them() {
 }
 
 #[test]
+fn comments_are_taken_where_they_cannot_be_meant_as_a_value() {
+    let commented = "// ports\n; of clients\nlistenPort=1 # the port\nbrokerName=a\t// ours\n";
+    let (commented, plain) = (parse::<Sample>("a", commented), parse::<Sample>("a", "listenPort=1\nbrokerName=a"));
+    let (commented, plain) = (commented.unwrap(), plain.unwrap());
+    assert_eq!((print(&commented.config), commented.unknown), (print(&plain.config), Vec::new()));
+}
+
+#[test]
 fn what_java_takes_as_it_stands_and_nobody_means_is_refused() {
-    check(
-        "listenPort=1 # the port",
-        expect![
-            "broker.conf:1: `listenPort=1 # the port`: want a value without a comment behind it: move `# the port` to a line of its own"
-        ],
-    );
     check(
         "storePath=/data //main",
         expect![

@@ -31,7 +31,7 @@ impl Entry {
         let other = if is_known { None } else { spelling::known_as(&setting.key, known()) };
         let key = other.unwrap_or(&setting.key).to_owned();
         let default = defaults.iter().find(|it| it.0 == key).map(|it| it.1.clone());
-        let (written, value) = (setting.key.clone(), setting.value.clone());
+        let (written, value) = (setting.key.clone(), value::without_comment(&key, &setting.value).to_owned());
         Entry { origin: setting.origin.clone(), key, written, value, default, ignored: Cell::new(false) }
     }
 

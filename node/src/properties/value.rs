@@ -1,9 +1,29 @@
 //! Finds values that Java accepts but no user means: with a comment behind them, in quotes, or with parts that only a
 //! shell replaces.
 
+use super::is_secret;
+
+/// Whether a key names a file or a folder.
+pub(super) fn is_path(key: &str) -> bool {
+    ["path", "dir", "home"].iter().any(|it| key.to_ascii_lowercase().contains(it))
+}
+
+/// Where a comment begins behind a value.
+fn comment_at(value: &str) -> Option<usize> {
+    let behind = [" #", "\t#", " //", "\t//"].iter().filter_map(|it| value.find(it)).min();
+    if value.starts_with("# ") { Some(0) } else { behind }
+}
+
+/// The value without a comment behind it. A secret may contain any character. A path keeps it, too, and is refused:
+/// RocketMQ has its data in the folder with the whole name.
+pub(super) fn without_comment<'a>(key: &str, value: &'a str) -> &'a str {
+    let comment = comment_at(value).filter(|_| !is_secret(key) && !is_path(key));
+    comment.map_or(value, |at| value[..at].trim_end())
+}
+
 /// What is wrong with a value, whatever its key is; `None` if nothing is wrong.
 pub(super) fn oddity(value: &str) -> Option<String> {
-    if let Some(at) = [" #", "\t#", " //", "\t//"].iter().filter_map(|it| value.find(it)).min() {
+    if let Some(at) = comment_at(value) {
         let comment = value[at..].trim_start();
         return Some(format!("a value without a comment behind it: move `{comment}` to a line of its own"));
     }

@@ -304,7 +304,7 @@ header! {
     }
     /// BATON_CONTROLLERS (31020). The answer's body is text, a line for each controller.
     pub struct BatonControllersRequest {
-        /// `add`, `remove`, `transfer` or `list`.
+        /// `add`, `remove`, `transfer` or `list`; `version` shows the format version, and `raise` raises it.
         action: String = "action",
         controller_id: Option<String> = "controllerId",
         /// `host:port`; with `add` only.

@@ -1,5 +1,5 @@
 //! `addController`, `removeController`, `transferLeadership` and `listControllers`: the members of the group of
-//! controllers. Only Baton has these commands.
+//! controllers. `getFormatVersion` and `raiseFormatVersion`: their releases. Only Baton has these commands.
 
 use super::super::command::{Action, Command};
 use super::super::options::{Given, Opt};
@@ -40,7 +40,21 @@ pub(super) const LIST: Command = Command {
     name: "listControllers",
     about: "Baton: the controllers, who leads, and who is still catching up.",
     options: &[CONTROLLER],
-    action: Action::Run(&[request::BATON_CONTROLLERS], |context, given| Box::pin(list(context, given))),
+    action: Action::Run(&[request::BATON_CONTROLLERS], |context, given| Box::pin(show(context, given, "list"))),
+};
+
+pub(super) const VERSION: Command = Command {
+    name: "getFormatVersion",
+    about: "Baton: the format that the cluster writes, and the release of each controller and replica.",
+    options: &[CONTROLLER],
+    action: Action::Run(&[request::BATON_CONTROLLERS], |context, given| Box::pin(show(context, given, "version"))),
+};
+
+pub(super) const RAISE_VERSION: Command = Command {
+    name: "raiseFormatVersion",
+    about: "Baton: end an upgrade. Afterwards no process of an earlier release is let in.",
+    options: &[CONTROLLER],
+    action: Action::Run(&[request::BATON_CONTROLLERS], |context, given| Box::pin(show(context, given, "raise"))),
 };
 
 async fn add(context: &Context, given: &Given) -> anyhow::Result<()> {
@@ -68,8 +82,8 @@ async fn transfer(context: &Context, given: &Given) -> anyhow::Result<()> {
     print(&until(context, given, leads, &why).await?)
 }
 
-async fn list(context: &Context, given: &Given) -> anyhow::Result<()> {
-    print(&change(context, given, "list", None, None).await?)
+async fn show(context: &Context, given: &Given, action: &str) -> anyhow::Result<()> {
+    print(&change(context, given, action, None, None).await?)
 }
 
 async fn change(

@@ -26,8 +26,12 @@ async fn a_change_has_its_effect_at_once_and_is_kept_in_the_file() {
     assert_eq!(broker.send("T", 0, "too long").await.code, response::MESSAGE_ILLEGAL);
     let text = std::fs::read_to_string(&path).expect("readable");
     assert_eq!(text, "# ours\nmaxMessageSize=5\nautoCreateTopicEnable=true\n");
+    let saved = update(&broker, "defaultTopicQueueNums=3").await;
+    assert_eq!(saved.body, "`defaultTopicQueueNums` is saved, and takes effect when the server is started again");
+    assert!(std::fs::read_to_string(&path).expect("readable").ends_with("\ndefaultTopicQueueNums=3\n"));
     let shown = broker.call(Command::request(request::GET_BROKER_CONFIG)).await;
-    assert!(String::from_utf8_lossy(&shown.body).contains("\nmaxMessageSize=5\n"));
+    let shown = String::from_utf8_lossy(&shown.body);
+    assert!(shown.contains("\nmaxMessageSize=5\n") && shown.contains("\ndefaultTopicQueueNums=8\n"), "{shown}");
     broker.stop().await;
 }
 

@@ -4,9 +4,12 @@ use super::super::disk::Disk;
 use super::super::metrics::Follower;
 use super::super::{Applied, AppliedQuery, Leadership, RaftError};
 use super::{Driver, RaftEvent};
+use crate::replicas::RaftCommand;
 use ::raft::StateRole;
 use node::clock::monotonic_ms;
 use proto::Millis;
+use proto::release::LAST_UNMARKED_FORMAT;
+use tokio::sync::oneshot;
 use tracing::info;
 
 impl<D: Disk> Driver<D> {
@@ -40,6 +43,7 @@ impl<D: Disk> Driver<D> {
     }
 
     pub(super) fn after_round(&mut self) -> anyhow::Result<()> {
+        self.end_format_1();
         self.publish_leadership()?;
         self.lease.set(self.reads.lease_until, &self.pause_detector);
         self.metrics.at(self.node.store().last(), self.node.raft.raft_log.committed, self.applied);
@@ -52,6 +56,20 @@ impl<D: Disk> Driver<D> {
         self.compact()
     }
 
+    /// This release decides nothing by the rules of format 1. So a new leader ends that format before it serves.
+    fn end_format_1(&mut self) {
+        let is_idle = self.applied == self.node.raft.raft_log.last_index() && self.pending.proposed.is_empty();
+        if self.replicas.version() == 1 && self.has_applied_all() && is_idle {
+            self.propose(&RaftCommand::RaiseVersion { to: LAST_UNMARKED_FORMAT }, oneshot::channel().0);
+        }
+    }
+
+    /// Whether this controller is the leader, and has applied all that was committed before its term.
+    fn has_applied_all(&self) -> bool {
+        let raft = &self.node.raft;
+        raft.state == StateRole::Leader && raft.commit_to_current_term() && self.applied == raft.raft_log.committed
+    }
+
     fn what_is_applied(&self) -> Applied<'_> {
         Applied { replicas: &self.replicas, members: &self.members, directories: &self.directories }
     }
@@ -62,7 +80,7 @@ impl<D: Disk> Driver<D> {
         let before = *self.publish.borrow();
         let raft = &self.node.raft;
         let is_leader = raft.state == StateRole::Leader;
-        let leading = is_leader && raft.commit_to_current_term() && self.applied == raft.raft_log.committed
+        let leading = self.has_applied_all() && self.replicas.version() > 1
             || is_leader && before.leading && before.term == raft.term;
         let leader = Some(raft.leader_id).filter(|it| *it != 0 && (leading || !is_leader));
         let now = Leadership { leader, leading, term: raft.term };

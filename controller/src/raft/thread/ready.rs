@@ -1,9 +1,9 @@
 //! Carries out what raft-rs demands: sends messages, writes entries and applies commands, in that order.
 
 use super::super::disk::{Batch, Disk, Durability};
+use super::super::replay::Replay;
 use super::snapshots::{State, decode};
 use super::{Driver, ELECTION_TICKS, RaftEvent, Report};
-use crate::replicas::RaftCommand;
 use ::raft::SnapshotStatus;
 use ::raft::eraftpb::{Entry, EntryType, Message, MessageType, Snapshot};
 use anyhow::Context;
@@ -98,16 +98,19 @@ impl<D: Disk> Driver<D> {
     }
 
     pub(super) fn apply_one(&mut self, entry: &Entry) -> anyhow::Result<()> {
-        let command: RaftCommand = serde_json::from_slice(&entry.data).with_context(|| {
-            format!("raft entry {}: not a command of this version; run the version that wrote it", entry.index)
-        })?;
-        let broker_set = command.broker_set().to_owned();
-        let existed = self.replicas.get(&broker_set).is_some();
-        let outcome = self.replicas.apply(entry.index, command);
+        let (version, sets) = (self.replicas.version(), self.replicas.iter().len());
+        let (broker_set, outcome) = self.replay.apply(&mut self.replicas, entry)?;
         match self.replicas.get(&broker_set) {
             Some(set) if set.revision == entry.index => self.send_event(RaftEvent::View(Arc::new(set.clone())))?,
-            None if existed => self.send_event(RaftEvent::Removed { broker_set })?,
+            None if self.replicas.iter().len() < sets => self.send_event(RaftEvent::Removed { broker_set })?,
             _ => {}
+        }
+        if self.replicas.version() != version {
+            info!(index = entry.index, version = self.replicas.version(), "format version");
+            self.versions.set_current(self.replicas.version());
+            // With a snapshot, no later release needs the rules of the entries before.
+            self.snapshots.due = true;
+            self.announce_all()?;
         }
         if let Some(done) = self.pending.take(&entry.context) {
             // The caller may have given up meanwhile.
@@ -130,6 +133,8 @@ impl<D: Disk> Driver<D> {
         let (snapshot, truncate) = (Some(&snapshot), Some(truncated));
         self.disk.write(&Batch { hard_state, snapshot, truncate, discard_entries: true, ..Default::default() })?;
         (self.replicas, self.members, self.applied) = (replicas, members, truncated.0);
+        self.replay = Replay::default();
+        self.versions.set_current(self.replicas.version());
         self.publish_members();
         for broker_set in gone {
             self.send_event(RaftEvent::Removed { broker_set })?;

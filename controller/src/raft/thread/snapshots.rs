@@ -3,7 +3,8 @@
 //! The Raft thread only copies the state. Another thread encodes it, so that the leader's heartbeats do not wait.
 //!
 //! ```text
-//! data   zstd(JSON of State), or plain JSON, as the first versions wrote it
+//! data   from format 3 on: "BATON", the format as u32, zstd(JSON of State). Older programs cannot read that
+//!        before:           zstd(JSON of State), or plain JSON
 //! ```
 
 use super::super::disk::{Batch, Disk};
@@ -13,6 +14,7 @@ use crate::replicas::Replicas;
 use ::raft::StateRole;
 use ::raft::eraftpb::Snapshot;
 use anyhow::Context;
+use proto::release::{FormatVersion, LAST_UNMARKED_FORMAT, Release};
 use serde::{Deserialize, Serialize};
 use std::io::Write;
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
@@ -28,11 +30,12 @@ const SHARE_OF_STATE: usize = 2;
 /// The fastest level, at which JSON already shrinks to a tenth.
 const COMPRESSION: i32 = 1;
 const ZSTD_MAGIC: [u8; 4] = [0x28, 0xB5, 0x2F, 0xFD];
+const MAGIC: &[u8] = b"BATON";
 
 /// The newest snapshot and the next one.
 #[derive(Default)]
 pub(super) struct Snapshots {
-    /// Whether to take one whatever the log's size is, because the members have changed.
+    /// Whether to take one whatever the log's size is, because the members or the format version have changed.
     pub(super) due: bool,
     /// Bytes of the state in the newest snapshot, before compression. 0 until this process has taken one.
     state_bytes: usize,
@@ -70,7 +73,8 @@ impl<D: Disk> Driver<D> {
         let grown = self.applied - log.snapshot_index();
         let large = grown >= self.options.snapshot_entries || log.grown_bytes() >= self.options.snapshot_bytes;
         let worth_it = log.grown_bytes() >= self.snapshots.state_bytes / SHARE_OF_STATE;
-        grown > 0 && (self.snapshots.due || large && worth_it)
+        // A snapshot has no place for what `Replay` remembers of format 1.
+        grown > 0 && self.replicas.version() > 1 && (self.snapshots.due || large && worth_it)
     }
 
     fn take(&mut self) -> anyhow::Result<()> {
@@ -146,7 +150,9 @@ pub(in crate::raft) fn encode(replicas: &Replicas, members: &Members) -> anyhow:
 
 /// Returns the compressed state, and its size in bytes before.
 fn compress(replicas: &Replicas, members: &Members) -> anyhow::Result<(Vec<u8>, usize)> {
-    let mut out = Counting { inner: zstd::Encoder::new(Vec::new(), COMPRESSION)?, bytes: 0 };
+    let version = replicas.version();
+    let head = if version > LAST_UNMARKED_FORMAT { [MAGIC, &version.to_be_bytes()].concat() } else { Vec::new() };
+    let mut out = Counting { inner: zstd::Encoder::new(head, COMPRESSION)?, bytes: 0 };
     serde_json::to_writer(std::io::BufWriter::with_capacity(64 * 1024, &mut out), &Borrowed { members, replicas })?;
     Ok((out.inner.finish()?, out.bytes))
 }
@@ -173,9 +179,14 @@ pub(in crate::raft) fn decode(snapshot: &Snapshot, founders: &Members) -> anyhow
     if snapshot.data.is_empty() {
         return Ok(State { members: founders.clone(), replicas: Replicas::default() });
     }
-    let state = match snapshot.data.starts_with(&ZSTD_MAGIC) {
-        true => serde_json::from_slice(&zstd::decode_all(&snapshot.data[..]).context("the raft snapshot is damaged")?),
-        false => serde_json::from_slice(&snapshot.data),
+    let mut data = &snapshot.data[..];
+    if let Some((version, rest)) = data.strip_prefix(MAGIC).and_then(|it| it.split_first_chunk()) {
+        Release::own().check(FormatVersion::from_be_bytes(*version)).context("the raft snapshot")?;
+        data = rest;
+    }
+    let state = match data.starts_with(&ZSTD_MAGIC) {
+        true => serde_json::from_slice(&zstd::decode_all(data).context("the raft snapshot is damaged")?),
+        false => serde_json::from_slice(data),
     };
     state.context("the raft snapshot is not one of this version")
 }
@@ -197,5 +208,18 @@ mod tests {
         let why = read(packed[..packed.len() - 5].to_vec()).err().unwrap().to_string();
         assert_eq!(why, "the raft snapshot is damaged");
         assert!(read(b"{".to_vec()).is_err());
+    }
+
+    #[test]
+    fn a_snapshot_names_its_format_once_the_version_is_raised() {
+        let mut replicas = Replicas::default();
+        replicas.apply(1, crate::replicas::RaftCommand::RaiseVersion { to: 3 });
+        let mut data = encode(&replicas, &Members::default()).unwrap();
+        assert!(data.starts_with(b"BATON\0\0\0\x03"));
+        let read = |data: Vec<u8>| decode(&Snapshot { data: data.into(), ..Default::default() }, &Members::default());
+        assert_eq!(read(data.clone()).unwrap().replicas.version(), 3);
+        data[8] = 99;
+        let why = format!("{:#}", read(data).err().unwrap());
+        assert!(why.contains("format 99 is in use") && why.contains("formats 1 to "), "{why}");
     }
 }

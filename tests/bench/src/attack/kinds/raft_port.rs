@@ -37,6 +37,12 @@ async fn open_stream(target: &Target, from: u64, repeated: Option<Envelope>) -> 
 
 fn hello(from: u64, to: u64) -> Envelope {
     let founders = FOUNDERS.map(str::to_owned).to_vec();
-    let hello = Hello { name: format!("attack-{from}"), address: "127.0.0.1:9".to_owned(), directory: from, founders };
+    let hello = Hello {
+        name: format!("attack-{from}"),
+        address: "127.0.0.1:9".to_owned(),
+        directory: from,
+        founders,
+        ..Hello::default()
+    };
     Envelope { from, to, group: GROUP.to_owned(), hello: Some(hello), ..Envelope::default() }
 }

@@ -1,0 +1,95 @@
+//! Shows the format version with the release of each process, and raises it (31020).
+
+use super::{Failure, Service};
+use crate::monitor::task::Table;
+use crate::replicas::RaftCommand;
+use proto::code::response;
+use proto::release::{FormatVersion, NEWEST_FORMAT, Release};
+use proto::{Command, Millis};
+
+/// So many processes are named that keep the version from rising.
+const MOST_NAMED: usize = 10;
+
+/// A controller, or one of Baton's replicas.
+struct Process {
+    name: String,
+    /// `None` if the leader does not hear it.
+    release: Option<Release>,
+}
+
+impl Service {
+    /// The version, and a line for each process.
+    pub(super) async fn show_version(&self) -> Result<Command, Failure> {
+        let mut text = format!("format version {}\n", self.raft.read(|it| it.version()).await?);
+        for Process { name, release } in self.processes().await? {
+            text += &format!("{name}\t{}\n", release.map_or("not heard".to_owned(), |it| it.to_string()));
+        }
+        Ok(Command::response(response::SUCCESS).with_body(text))
+    }
+
+    /// Raises the version to the newest one that this controller knows, if all other processes know it too.
+    pub(super) async fn raise_version(&self) -> Result<Command, Failure> {
+        if self.raft.read(|it| it.version()).await? < NEWEST_FORMAT {
+            let checked = check_raise(NEWEST_FORMAT, &self.processes().await?);
+            checked.map_err(|why| Failure::Text(response::CONTROLLER_INVALID_REQUEST, why))?;
+            self.leader.propose(RaftCommand::RaiseVersion { to: NEWEST_FORMAT }).await?;
+        }
+        self.show_version().await
+    }
+
+    async fn processes(&self) -> Result<Vec<Process>, Failure> {
+        let controller = |(id, it): (u64, crate::raft::Member)| Process {
+            name: format!("controller {} ({})", it.name, it.address),
+            release: self.raft.versions.release_of(id).filter(|_| !self.is_silent(id)),
+        };
+        let replicas = self.monitor.query_all(replicas).await.ok_or(crate::raft::RaftError::Stopped)?;
+        Ok(self.raft.members().members.into_iter().map(controller).chain(replicas).collect())
+    }
+}
+
+fn replicas(now: Millis, table: &Table) -> Vec<Process> {
+    let (liveness, mut all) = (&table.monitor.liveness, Vec::new());
+    for (set, statuses) in liveness.sets() {
+        for (id, replica) in set.replicas.iter().filter(|it| it.1.is_baton()) {
+            let status =
+                statuses.get(id).filter(|it| it.connection.is_some() && liveness.is_alive(now, &set.name, *id));
+            let name = format!("replica {id} of {} ({})", set.name, replica.address);
+            all.push(Process { name, release: status.and_then(|it| it.release.clone()) });
+        }
+    }
+    all
+}
+
+fn check_raise(to: FormatVersion, processes: &[Process]) -> Result<(), String> {
+    let obstacle = |Process { name, release }: &Process| match release {
+        None => Some(format!("{name} is not heard")),
+        Some(it) => it.check(to).is_err().then(|| format!("{name} has {it}")),
+    };
+    let obstacles: Vec<_> = processes.iter().filter_map(obstacle).take(MOST_NAMED).collect();
+    if obstacles.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "the format version stays, because not every process is known to support {to}: {}. Start each of them with a \
+         release that does, or remove it",
+        obstacles.join("; ")
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_version_rises_only_if_every_process_is_heard_and_knows_it() {
+        let process = |name: &str, release| Process { name: name.to_owned(), release };
+        let all = [
+            process("n0", Some(Release::own())),
+            process("n1", None),
+            process("r1", Some(Release::reported(0, 0, ""))),
+        ];
+        assert_eq!(check_raise(NEWEST_FORMAT, &all[..1]), Ok(()));
+        let why = check_raise(NEWEST_FORMAT, &all).unwrap_err();
+        assert!(why.contains(": n1 is not heard; r1 has build unknown, formats 1 to 2. Start"), "{why}");
+    }
+}

@@ -1,0 +1,98 @@
+//! Which of Baton's own formats a program knows, and which build it is.
+//!
+//! One number covers the files of a store, the controllers' log and what its entries do. `docs/UPGRADING.md` lists the
+//! formats.
+
+use crate::Command;
+use std::fmt;
+
+pub type FormatVersion = u32;
+
+/// The oldest format that this build reads, and the newest that it can write.
+pub const OLDEST_FORMAT: FormatVersion = 1;
+pub const NEWEST_FORMAT: FormatVersion = 3;
+/// The last format whose programs report none, and mark none of their files.
+pub const LAST_UNMARKED_FORMAT: FormatVersion = 2;
+
+const OLDEST_FIELD: &str = "batonOldestFormat";
+const NEWEST_FIELD: &str = "batonNewestFormat";
+const BUILD_FIELD: &str = "batonBuild";
+
+/// What one of Baton's processes says about its program.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Release {
+    pub oldest_format: FormatVersion,
+    pub newest_format: FormatVersion,
+    /// The version number, with the commit if `make build` has built the program.
+    pub build: String,
+}
+
+impl Release {
+    /// This program.
+    pub fn own() -> Release {
+        let commit = option_env!("BATON_COMMIT").filter(|it| !it.is_empty());
+        let build = [env!("CARGO_PKG_VERSION")].into_iter().chain(commit).collect::<Vec<_>>().join("+");
+        Release { oldest_format: OLDEST_FORMAT, newest_format: NEWEST_FORMAT, build }
+    }
+
+    /// What a process has reported. One that reports no newest format is from before there were such reports.
+    pub fn reported(oldest_format: FormatVersion, newest_format: FormatVersion, build: &str) -> Release {
+        match newest_format {
+            0 => Release { oldest_format: OLDEST_FORMAT, newest_format: LAST_UNMARKED_FORMAT, build: "unknown".into() },
+            _ => Release { oldest_format, newest_format, build: crate::printable(build) },
+        }
+    }
+
+    /// The release of the Baton process that has sent a registration or a heartbeat.
+    pub fn of_sender(request: &Command) -> Release {
+        let number = |name| request.ext.get(name).and_then(|it| it.parse().ok()).unwrap_or(0);
+        let build = request.ext.get(BUILD_FIELD).map_or("", String::as_str);
+        Release::reported(number(OLDEST_FIELD), number(NEWEST_FIELD), build)
+    }
+
+    /// Adds the fields that [`Release::of_sender`] reads.
+    pub fn added_to(&self, request: Command) -> Command {
+        let request = request.with_ext(OLDEST_FIELD, self.oldest_format).with_ext(NEWEST_FIELD, self.newest_format);
+        request.with_ext(BUILD_FIELD, &self.build)
+    }
+
+    /// Fails if this release does not know a format.
+    pub fn check(&self, format: FormatVersion) -> Result<(), UnknownFormat> {
+        let is_known = (self.oldest_format..=self.newest_format).contains(&format);
+        if is_known { Ok(()) } else { Err(UnknownFormat { format, release: self.clone() }) }
+    }
+}
+
+impl fmt::Display for Release {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "build {}, formats {} to {}", self.build, self.oldest_format, self.newest_format)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "format {format} is in use, which this program ({release}) does not know: run a release that does, see \
+     docs/UPGRADING.md"
+)]
+pub struct UnknownFormat {
+    format: FormatVersion,
+    release: Release,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sender_that_reports_nothing_knows_the_unmarked_formats() {
+        let silent = Release::of_sender(&Command::request(904));
+        assert_eq!([0, 1, 2, 3].map(|it| silent.check(it).is_ok()), [false, true, true, false]);
+        expect_test::expect![
+            "format 3 is in use, which this program (build unknown, formats 1 to 2) does not know: run a release that \
+             does, see docs/UPGRADING.md"
+        ]
+        .assert_eq(&silent.check(3).unwrap_err().to_string());
+        assert_eq!(Release::of_sender(&Release::own().added_to(Command::request(904))), Release::own());
+    }
+}

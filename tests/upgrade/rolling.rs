@@ -1,0 +1,139 @@
+//! The steps of docs/UPGRADING.md on a cluster under load. `make upgrade` runs those that need a release's programs.
+
+use crate::Programs;
+use baton_tests::cluster::Node;
+use baton_tests::queries::{self, OK};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, loudly, three_at_a_time, wait_for, wait_until, wire};
+use proto::Command;
+use std::sync::atomic::Ordering::Relaxed;
+
+const SECRET: [&str; 3] = ["controllerAclEnable=true", "controllerAccessKey=baton", "controllerSecretKey=12345678"];
+
+#[test]
+#[ignore = "`make upgrade` runs this"]
+fn a_rolling_upgrade_fails_no_send() {
+    upgrade_under_load(&[]);
+}
+
+#[test]
+#[ignore = "`make upgrade` runs this"]
+fn a_rolling_upgrade_with_a_secret_fails_no_send() {
+    if Programs::released().is_format_1() {
+        return loudly("SKIPPED: with a secret, format 1 cannot run beside a later release");
+    }
+    upgrade_under_load(&SECRET);
+}
+
+fn upgrade_under_load(keys: &[&str]) {
+    let (released, today) = (Programs::released(), Programs::today());
+    let keys: Vec<_> = keys.iter().map(|it| (*it).to_owned()).collect();
+    let spec = ClusterSpec {
+        controller_keys: keys.clone(),
+        nameserver_keys: keys.clone(),
+        broker_keys: keys,
+        ..ClusterSpec::default()
+    };
+    let mut cluster = Cluster::prepare(&spec);
+    std::fs::create_dir(cluster.folder().join("conf")).expect("a folder");
+    std::fs::write(cluster.folder().join("conf/tools.yml"), "accessKey: baton\nsecretKey: \"12345678\"\n")
+        .expect("written");
+    cluster.nodes_mut().for_each(|it| released.install(it));
+    cluster.start_in_order();
+    cluster.create_topic("orders", 2);
+    let load = Load::with_our_client(cluster.nameserver(), "orders", 2);
+
+    roll_controllers(&mut cluster, &today, &load);
+    let (is_raised, why) = raise(&cluster);
+    assert!(!is_raised && why.contains("formats 1 to 2"), "{why}");
+    roll_the_rest(&mut cluster, &today, &load);
+    // Format 1 has no way back.
+    if !released.is_format_1() {
+        roll_the_rest(&mut cluster, &released, &load);
+        roll_controllers(&mut cluster, &released, &load);
+        roll_the_rest(&mut cluster, &today, &load);
+        roll_controllers(&mut cluster, &today, &load);
+    }
+    wait_until("the version is raised", TIMEOUT, || raise(&cluster).0);
+
+    let slave = (cluster.wait_master() + 1) % 3;
+    restart(&mut cluster.brokers[slave], &released);
+    cluster.brokers[slave].process().wait_for_output("format 3 is in use", TIMEOUT);
+    restart(&mut cluster.brokers[slave], &today);
+    cluster.wait_whole();
+    let follower = (cluster.wait_leader() + 1) % 3;
+    let follower = &mut cluster.controllers[follower];
+    follower.stop();
+    released.install(follower);
+    follower.launch();
+    assert!(!follower.process().wait_for_end(TIMEOUT).success());
+    assert!(follower.output().contains("of this version"), "{}", follower.output());
+
+    load.wait_progress(20);
+    assert_eq!(load.failed.load(Relaxed), 0, "sends reported as failed; see the producers' output");
+    load.stop().check(cluster.nameserver());
+}
+
+fn restart(node: &mut Node, programs: &Programs) {
+    assert!(node.stop().success(), "{}", node.name);
+    programs.install(node);
+    node.start();
+}
+
+fn roll_controllers(cluster: &mut Cluster, programs: &Programs, load: &Load) {
+    for i in 0..cluster.controllers.len() {
+        restart(&mut cluster.controllers[i], programs);
+        wait_until("the controller is ready", TIMEOUT, || {
+            http::status(&cluster.controllers[i].address, "/health/ready") == 200
+        });
+        cluster.wait_whole();
+        load.wait_progress(20);
+    }
+}
+
+fn roll_the_rest(cluster: &mut Cluster, programs: &Programs, load: &Load) {
+    restart(&mut cluster.nameservers[0], programs);
+    wait_for("the brokers have registered", TIMEOUT, || {
+        queries::master_address(cluster.nameserver(), "orders", "broker-a")
+    });
+    for i in 0..cluster.brokers.len() {
+        restart(&mut cluster.brokers[i], programs);
+        cluster.wait_whole();
+        load.wait_progress(20);
+    }
+}
+
+fn raise(cluster: &Cluster) -> (bool, String) {
+    Programs::today()
+        .try_run(&format!("mqadmin raiseFormatVersion -a {}", cluster.controller_list()), Some(cluster.folder()))
+}
+
+#[test]
+fn the_version_rises_when_all_are_heard_and_then_keeps_earlier_releases_out() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::default() });
+    assert!(cluster.mqadmin_says(&["getFormatVersion"]).starts_with("format version 2\ncontroller n0 "));
+    let slave = 1 - cluster.wait_master();
+    cluster.brokers[slave].stop();
+    cluster.wait_whole();
+    let (is_raised, why) = raise(&cluster);
+    assert!(!is_raised && why.contains(&format!("({}) is not heard", cluster.brokers[slave].address)), "{why}");
+    cluster.brokers[slave].start();
+    wait_until("the version is raised", TIMEOUT, || raise(&cluster).0);
+
+    cluster.controllers.iter_mut().for_each(Node::kill);
+    cluster.controllers.iter_mut().for_each(Node::start);
+    let refusal = wait_for("the leader answers", TIMEOUT, || {
+        let fields = [
+            ("clusterName", "c"),
+            ("brokerName", "broker-a"),
+            ("brokerId", "9"),
+            ("brokerAddress", "h:1"),
+            ("bootId", "b"),
+        ];
+        let unmarked = fields.into_iter().fold(Command::request(1003), |it, (key, value)| it.with_ext(key, value));
+        let answer = wire::call(&cluster.controllers[cluster.wait_leader()].address, unmarked, TIMEOUT).ok();
+        answer.filter(|it| it.code != proto::code::response::CONTROLLER_NOT_LEADER)
+    });
+    let why = refusal.remark.unwrap_or_default();
+    assert!(refusal.code != OK && why.contains("format 3 is in use") && why.contains("formats 1 to 2"), "{why}");
+}
