@@ -188,6 +188,7 @@ impl Scene {
             format!("cleanBrokerMetadata -a {follower} -bn {BROKER_SET} -b 3 {on}"),
             format!("listControllers {by}"),
             format!("getFormatVersion {by}"),
+            format!("raiseFormatVersion {by}"),
             format!("transferLeadership {by} -i n1"),
             format!("clusterRT {on} -a 2 -i 0"),
         ]

@@ -45,8 +45,8 @@ fn how_to_change(key: &str) -> &'static str {
 }
 
 /// Changes settings as an operator's request asks for it, in `key=value` lines. Returns the new configuration, and
-/// these settings. No request changes the keys in the black list, to which `black_list` (`configBlackList`) adds. Nor may it
-/// have a key that is not `is_changeable`.
+/// these settings. Fails for a key that is not `is_changeable`, or is in the black list, to which `black_list`
+/// (`configBlackList`) adds.
 pub fn update<T: DeserializeOwned + Serialize>(
     current: &T,
     request: &str,

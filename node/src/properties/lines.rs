@@ -1,9 +1,8 @@
 //! Splits a text into settings, in the syntax of `java.util.Properties`.
 //!
-//! A line that begins with `#` or `!` is a comment, and so is one with `//` or `;`, which Java takes for an unknown key.
-//! A key ends at `=`, `:` or a blank. A backslash at the end of a line
-//! joins it with the next one. A backslash before a character stands for that character, except in `\t`, `\n`, `\r`,
-//! `\f` and `\uXXXX`.
+//! A line that begins with `#` or `!` is a comment. So is one with `//` or `;`, which Java takes for an unknown key. A
+//! key ends at `=`, `:` or a blank. A backslash at the end of a line joins it with the next one. A backslash before a
+//! character stands for that character, except in `\t`, `\n`, `\r`, `\f` and `\uXXXX`.
 
 use super::mistake::{Mistake, Origin};
 use std::sync::Arc;

@@ -374,8 +374,8 @@
   test: config::tests::a_disk_has_more_time_than_lies_between_two_probes
   edits:
     - file: controller/src/config.rs
-      sound: 'self.disk_stall_timeout_mills < 1_500'
-      faulty: 'false'
+      sound: 'self.disk_stall_timeout_mills.max(SHORTEST_DISK_STALL)'
+      faulty: 'self.disk_stall_timeout_mills'
 
 - name: StaleControllerEndsMajority
   what: one controller of an earlier group ends the two others

@@ -1,3 +1,5 @@
+//! Logs in the forms of formats 1 and 2.
+
 use super::*;
 use serde_json::{Value, json};
 
