@@ -363,8 +363,8 @@
   test: links::slave::tests::a_slave_tries_each_address_of_its_masters_name
   edits:
     - file: broker/ha/src/links/slave.rs
-      sound: 'first_connected(targets,'
-      faulty: 'first_connected(targets[..1].to_vec(),'
+      sound: 'node::resolver::first_connected(targets, |it| connect_to(own_for(&it), it)).await'
+      faulty: 'node::resolver::first_connected(targets[..1].to_vec(), |it| connect_to(own_for(&it), it)).await'
 
 - name: EpochsOfAnotherSetAreTaken
   what: a broker with a copied file takes over the epochs of a stopped one
