@@ -94,6 +94,7 @@ fn a_change_of_configuration_needs_no_slave_and_names_the_one_that_is_down() {
     });
     let down = format!("{} of {BROKER_SET} is down", cluster.brokers[1].address);
     says(&cluster, &format!("updateBrokerConfig -c {CLUSTER_NAME} -k brokerPermission -v 4"), 0, &down);
+    says(&cluster, &format!("updateBrokerConfig -c {CLUSTER_NAME} -k brokerIP1 -v h"), 1, "name one with -b");
     let file = std::fs::read_to_string(cluster.brokers[0].config()).expect("readable");
     assert!(file.contains("brokerPermission=4"), "{file}");
     wait_until("the route is read-only", TIMEOUT, || {

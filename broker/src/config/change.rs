@@ -75,6 +75,11 @@ impl Config {
         let is_changeable =
             |key: &str| Config::is_read_anew(key) || self.file.is_some() && properties::may_be_saved(key);
         let (_, settings) = properties::update(self, text, &self.config_black_list, is_changeable)?;
+        if settings.iter().any(|(key, value)| key == "namesrvAddr" && value.is_empty()) {
+            return Err(NotChanged::Unfit(
+                "`namesrvAddr=`: want nameservers, or no client finds this broker".to_owned(),
+            ));
+        }
         let (live, late): (Vec<_>, Vec<_>) = settings.iter().cloned().partition(|it| Config::is_read_anew(&it.0));
         let mut config = self.with(live)?;
         config.saved.extend(late);
@@ -129,6 +134,8 @@ mod tests {
         for (text, why) in [
             ("haListenPort=7", "`haListenPort=7` equals `listenPort`"),
             ("storePathRootDir=/x", "is read only at the start"),
+            ("brokerName=other", "is read only at the start"),
+            ("namesrvAddr=", "want nameservers"),
             ("haTrustedAddresses=*", "is read only at the start"),
             ("initAuthenticationUser={}", "is read only at the start"),
         ] {

@@ -61,10 +61,12 @@ impl Replay {
             *state = other;
             return Ok((broker_set, state.apply(index, command)));
         }
-        let is_altered = |it: &Outcome| matches!(it, Outcome::Altered(_));
-        let fits_format_2 = is_altered(&other.apply(index, command.clone()));
+        let is_altered = |it: &Outcome| matches!(it, Outcome::Altered(_) | Outcome::Changed);
+        // These commands name the epochs that their leader has had.
+        let names_epochs =
+            matches!(command, RaftCommand::AlterSyncStateSet(_) | RaftCommand::Fence(_) | RaftCommand::RemoveDead(_));
+        let fits_format_2 = is_altered(&other.apply(index, command.clone())) && names_epochs;
         let outcome = state.apply(index, command);
-        // A master names the epochs that the controllers have told it.
         if fits_format_2 && !is_altered(&outcome) && entry.term != self.term_of_format_1 {
             check_agreement(index, state, &other)?;
         }

@@ -74,14 +74,21 @@ pub fn with_settings<T: DeserializeOwned + Serialize>(
 }
 
 /// Whether a request may write a key into the server's file, for its next start. It may not name a path, change who is
-/// let in, or begin a second DLedger group.
+/// let in, or make the server another one than its store remembers.
 pub fn may_be_saved(key: &str) -> bool {
-    const BY_HAND: [&str; 7] = [
+    const BY_HAND: &[&str] = &[
         "aclEnable",
         "authenticationWhitelist",
         "authorizationWhitelist",
         "bindAddress",
+        "brokerClusterName",
+        "brokerId",
+        "brokerName",
+        "dLegerGroup",
         "dLegerPeers",
+        "dLegerSelfId",
+        "enableControllerMode",
+        "enableDLegerCommitLog",
         "haTrustedAddresses",
         "migrateAuthFromV1Enabled",
     ];

@@ -182,11 +182,16 @@ async fn update_brokers(context: &Context, given: &Given) -> anyhow::Result<()> 
         done: |_, address| format!("update broker config success, {address}\n"),
         summary: no_summary,
     };
+    let key = given.required("k");
+    let is_address = ["brokerIP1", "brokerIP2", "brokerAddressByNetwork"].contains(&key);
+    anyhow::ensure!(
+        given.has("b") || !is_address,
+        "each broker has a {key} of its own: name one with -b instead of -c"
+    );
     change.run(context, given).await?;
-    if let Some(address) = given.get("b").filter(|_| given.boolean("a") != Some(false))
+    if let Some(address) = given.get("b").filter(|_| given.boolean("a") != Some(false) && !is_address)
         && context.admin.ha_status(address).await.is_ok_and(|it| !it.master || !it.ha_connection_info.is_empty())
     {
-        let key = given.required("k");
         note(&format!("the other replicas of this broker set keep their {key}; -c CLUSTER instead of -b changes all"));
     }
     if !given.has("b") && given.boolean("a") != Some(false) {

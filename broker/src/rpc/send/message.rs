@@ -170,10 +170,10 @@ impl Send {
 
     fn queue(&self, config: &TopicConfig) -> Result<i32, Command> {
         let queues = config.read_queue_nums.max(config.write_queue_nums);
-        if self.dead_letter || self.header.queue_id < 0 {
+        if self.dead_letter || (self.header.queue_id < 0 && queues > 0) {
             return Ok(rand::random_range(0..config.write_queue_nums.max(1)));
         }
-        if self.header.queue_id >= queues {
+        if !(0..queues).contains(&self.header.queue_id) {
             let remark = format!(
                 "request queueId[{}] is illegal, topic[{}] has {queues} queues",
                 self.header.queue_id, self.topic

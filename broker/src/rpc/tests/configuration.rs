@@ -79,3 +79,13 @@ async fn a_new_permission_comes_with_a_new_version_of_the_topics() {
     assert_eq!(broker.send("Ordered", 0, "x").await.code, response::NO_PERMISSION);
     broker.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_topic_without_queues_takes_no_message() {
+    let broker = Fixture::start().await;
+    assert_eq!(broker.ask(request::UPDATE_AND_CREATE_TOPIC, &topic("Closed", 0, "")).await.code, response::SUCCESS);
+    for queue_id in [-1, 0] {
+        assert_eq!(broker.send("Closed", queue_id, "x").await.code, response::INVALID_PARAMETER, "queue {queue_id}");
+    }
+    broker.stop().await;
+}
