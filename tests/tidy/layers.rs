@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 /// The crates of this workspace that each crate may use, in its tests as well.
-const MAY_USE: [(&str, &[&str]); 19] = [
+const MAY_USE: &[(&str, &[&str])] = &[
     ("proto", &[]),
     ("auth", &["proto", "node"]),
     ("node", &["proto"]),
@@ -24,6 +24,7 @@ const MAY_USE: [(&str, &[&str]); 19] = [
     ("baton-tests", &["proto", "node", "controller", "namesrv", "store", "ha", "broker", "client", "admin", "baton"]),
     ("baton-bench", &["proto", "node", "client", "admin"]),
     ("baton-preload", &[]),
+    ("xtask", &[]),
     ("baton-sim", &["proto", "node", "controller", "store", "ha", "broker"]),
     ("baton-fuzz", &["proto", "node", "namesrv", "store", "ha", "broker"]),
 ];
@@ -156,7 +157,7 @@ fn pure_files_touch_no_outside_world() {
     assert_none(findings);
 }
 
-/// Of the other crates, `make test` runs only the unit tests and the test programs that the Makefile names.
+/// Of the other crates, `make test` runs only the unit tests and the test programs that xtask names.
 #[test]
 fn only_optimized_crates_have_a_folder_of_test_programs() {
     let optimized = read(&root().join("tests/optimized.toml"));

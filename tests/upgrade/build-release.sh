@@ -7,9 +7,11 @@ commit=$1 folder=$2
 git cat-file -e "$commit^{commit}" || { echo "This clone lacks commit $commit: run 'git fetch --unshallow'." >&2; exit 1; }
 mkdir -p "$folder/source" "$folder/built"
 git archive "$commit" | tar -x -C "$folder/source"
-cd "$folder/source"
+# Cargo also reads the configuration of the folders above, and today's does not fit a release that has none.
+if [ -d "$folder/source/.cargo" ]; then cd "$folder/source"; else cd /; fi
 # Its crates have the names of today's, so they cannot share a target folder.
-CARGO_TARGET_DIR=$folder/target CARGO_PROFILE_DEV_DEBUG=false cargo build --locked --workspace --bin 'mq*'
+CARGO_TARGET_DIR=$folder/target CARGO_PROFILE_DEV_DEBUG=false \
+    cargo build --manifest-path "$folder/source/Cargo.toml" --locked --workspace --bin 'mq*'
 for program in mqadmin mqbench mqbroker mqcontroller mqnamesrv; do
     mv "$folder/target/debug/$program" "$folder/built/"
 done
