@@ -83,7 +83,7 @@ pub fn restore(
     self_id: &str,
     address: &str,
 ) -> anyhow::Result<String> {
-    let text = std::fs::read(file).with_context(|| format!("{}: cannot read", file.display()))?;
+    let text = node::text_file::read_bytes(file).with_context(|| format!("{}: cannot read", file.display()))?;
     let not_one = || format!("{}: not a backup of a controller", file.display());
     let Format { format } = serde_json::from_slice(&text).with_context(not_one)?;
     Release::own().check(format).with_context(|| file.display().to_string())?;
