@@ -25,6 +25,7 @@ mod new_groups;
 mod pop;
 mod queries;
 mod redelivery;
+mod refusals;
 mod replies;
 mod resets;
 mod second_port;
