@@ -86,7 +86,7 @@ test check: on-linux lint-tools
 interop-long: programs
 	cargo test -p baton-tests --test interop -- --ignored --skip failover_figures --nocapture
 
-# Measures the table of docs/FAILOVER.md, with RocketMQ's servers for comparison. With RUNS=20 it takes more than a quarter of an hour.
+# Measures the table of Java clients in docs/BENCHMARKS.md, with RocketMQ's servers for comparison. With RUNS=20 it takes more than a quarter of an hour.
 failover: build
 	RUNS=$(or $(RUNS),20) ROW=$(ROW) cargo test --release -p baton-tests --test interop -- --ignored failover_figures --nocapture
 

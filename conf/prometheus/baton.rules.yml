@@ -114,7 +114,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} does not answer: its process is down or hangs, or the network is cut."
-          action: Start it again; its log says why it ended. docs/DEPLOYMENT.md has the steps for a machine that is lost.
+          action: Start it again; its log says why it ended. docs/RECOVERY.md has the steps for a machine that is lost.
 
       - alert: BatonSlaveCopiesNothing
         expr: baton_slave_copies_nothing == 1

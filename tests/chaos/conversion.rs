@@ -113,7 +113,7 @@ fn a_former_master_with_other_messages_does_not_join_a_longer_log() {
     cluster.brokers[0].process().wait_for_output("has another log", TIMEOUT);
 }
 
-/// The way back is that of docs/DEPLOYMENT.md.
+/// The way back is that of docs/MIGRATION.md.
 #[test]
 fn the_longest_log_leads_when_a_set_returns_to_controllers_that_have_erased_it() {
     let _turn = three_at_a_time();

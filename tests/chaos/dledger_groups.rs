@@ -182,7 +182,7 @@ fn a_master_that_has_lost_its_disk_comes_back_with_all_messages_and_without_an_o
     load.stop().check(group.cluster.nameserver());
 }
 
-/// The steps of docs/DEPLOYMENT.md for a group that has lost two of its three disks.
+/// The steps of docs/RECOVERY.md for a group that has lost two of its three disks.
 #[test]
 fn the_broker_that_is_left_begins_a_new_group_and_the_others_join_it() {
     let _turn = three_at_a_time();

@@ -60,7 +60,7 @@ fn knows_a_replica(cluster: &Cluster) -> bool {
     String::from_utf8_lossy(&cluster.mqadmin(&["getSyncStateSet", "-b", BROKER_SET]).stdout).contains("brokerId=")
 }
 
-/// The procedure in docs/DEPLOYMENT.md that replaces RocketMQ's controllers.
+/// The procedure in docs/MIGRATION.md that replaces RocketMQ's controllers.
 #[test]
 fn new_controllers_find_a_stopped_set_again() {
     let _turn = three_at_a_time();

@@ -1,4 +1,4 @@
-//! RocketMQ's scenarios C1 to C6 (docs/SCENARIOS.md): whole brokers, with controllers inside the nameservers. RocketMQ
+//! RocketMQ's scenarios C1 to C6 (tests/SCENARIOS.md): whole brokers, with controllers inside the nameservers. RocketMQ
 //! has disabled these tests.
 
 use baton_tests::cluster::{Cluster, ClusterSpec, ControllerForm, Node};

@@ -1,4 +1,4 @@
-//! RocketMQ's scenarios F1 to F8 of a group of controllers (docs/SCENARIOS.md). The brokers consist only of their
+//! RocketMQ's scenarios F1 to F8 of a group of controllers (tests/SCENARIOS.md). The brokers consist only of their
 //! requests. Each scenario runs with separate controllers and with controllers inside the nameservers.
 
 use crate::stub::{Stub, elect, get_id, register};

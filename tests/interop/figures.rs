@@ -1,5 +1,5 @@
-//! Measures what Java clients experience, for the table in docs/FAILOVER.md. `make failover` runs it, `make test` does
-//! not.
+//! Measures what Java clients experience, for the table in docs/BENCHMARKS.md. `make failover` runs it, `make test`
+//! does not.
 //!
 //! `RUNS=n` sets how often each fault strikes Baton's servers. RocketMQ's get a tenth of it, but at least three.
 //! `ROW=name` measures one row.

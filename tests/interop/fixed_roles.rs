@@ -72,7 +72,7 @@ fn copies(theirs: Theirs) {
     wait_until("the slave counts again", JAVA_TIMEOUT, || send("after the restart"));
 }
 
-/// Each broker restarts once, the master first (DEPLOYMENT.md). The slave goes on with the log that it has.
+/// Each broker restarts once, the master first (MIGRATION.md). The slave goes on with the log that it has.
 #[test]
 fn a_java_pair_gets_our_program_and_controllers_with_one_restart() {
     let _turn = three_at_a_time();

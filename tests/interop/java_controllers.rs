@@ -1,5 +1,5 @@
 //! Our brokers with RocketMQ's own controllers. An operator who replaces the brokers first has this combination,
-//! and then replaces the controllers as docs/DEPLOYMENT.md says.
+//! and then replaces the controllers as docs/MIGRATION.md says.
 
 #[expect(dead_code, reason = "the walkthrough uses more of it")]
 #[path = "../walkthrough/terminal.rs"]
@@ -12,7 +12,7 @@ use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries, three_at_a_time,
 use std::time::Duration;
 use terminal::Terminal;
 
-const DEPLOYMENT: &str = include_str!("../../docs/DEPLOYMENT.md");
+const MIGRATION: &str = include_str!("../../docs/MIGRATION.md");
 const HEADING: &str = "In place of RocketMQ's controllers";
 /// The controllers of the page.
 const CONTROLLERS: &str = "10.0.0.1:9878;10.0.0.2:9878;10.0.0.3:9878";
@@ -60,7 +60,7 @@ fn our_brokers_fail_over_under_java_controllers() {
 }
 
 fn our_controllers_replace_them_under_load(cluster: &mut Cluster) {
-    let section = DEPLOYMENT.split("\n## ").find(|it| it.starts_with(HEADING)).expect("the heading");
+    let section = MIGRATION.split("\n## ").find(|it| it.starts_with(HEADING)).expect("the heading");
     let blocks = section.split("```\n").skip(1).step_by(2);
     let steps: Vec<_> = blocks.map(|it| it.replace(CONTROLLERS, &cluster.controller_list())).collect();
     let [look, start] = &steps[..] else { panic!("the page has other commands: {steps:?}") };

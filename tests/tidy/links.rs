@@ -4,8 +4,8 @@ use crate::{assert_none, files, name, read, root};
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// In these pages a test proves every statement. So a link to a Rust file names a function in it.
-const PROVEN: [&str; 2] = ["docs/SCENARIOS.md", "docs/GUARANTEES.md"];
+/// In this page a test proves every statement. So a link to a Rust file names a function in it.
+const PROVEN: &str = "tests/SCENARIOS.md";
 
 #[test]
 fn links_in_documents_lead_somewhere() {
@@ -74,27 +74,28 @@ fn procedures_that_errors_name_exist() {
 #[test]
 fn every_test_that_is_named_as_proof_exists() {
     let mut findings = Vec::new();
-    for page in PROVEN.map(|it| root().join(it)) {
-        let all = links(&read(&page));
-        assert!(all.len() > 10, "{} names tests", page.display());
-        for (text, link) in all.iter().filter(|it| it.1.ends_with(".rs")) {
-            let test = text.trim_matches('`');
-            // With the parenthesis, the beginning of a longer name does not count.
-            if !read(&target(&page, link)).contains(&format!("fn {test}(")) {
-                findings.push(format!("{}: there is no `{test}` in {link}", name(&page)));
-            }
+    let page = root().join(PROVEN);
+    let all = links(&read(&page));
+    assert!(all.len() > 10, "{PROVEN} names tests");
+    for (text, link) in all.iter().filter(|it| it.1.ends_with(".rs")) {
+        let test = text.trim_matches('`');
+        // With the parenthesis, the beginning of a longer name does not count.
+        if !read(&target(&page, link)).contains(&format!("fn {test}(")) {
+            findings.push(format!("{PROVEN}: there is no `{test}` in {link}"));
         }
     }
     assert_none(findings);
 }
 
 #[test]
-fn every_scenario_of_the_controller_has_its_line() {
-    let text = read(&root().join("docs/SCENARIOS.md"));
-    let counts = [('C', 6), ('D', 9), ('E', 11), ('F', 8)];
+fn every_scenario_and_every_guarantee_has_its_line() {
+    let text = read(&root().join(PROVEN));
+    let guarantees = read(&root().join("docs/GUARANTEES.md")).lines().filter(|it| it.starts_with("| G")).count();
+    assert!(guarantees > 10, "docs/GUARANTEES.md numbers its lines");
+    let counts = [('C', 6), ('D', 9), ('E', 11), ('F', 8), ('G', guarantees)];
     let all = counts.iter().flat_map(|(letter, count)| (1..=*count).map(move |i| format!("{letter}{i}")));
     let row = |it: &String| text.lines().any(|line| line.starts_with(&format!("| {it} |")) && line.contains("]("));
-    assert_none(all.filter(|it| !row(it)).map(|it| format!("docs/SCENARIOS.md has no line {it}")).collect());
+    assert_none(all.filter(|it| !row(it)).map(|it| format!("{PROVEN} has no line {it}")).collect());
 }
 
 /// Returns the anchors that GitHub gives the headings of a page. Equal headings are numbered.

@@ -1,7 +1,7 @@
 //! Types the commands that give a master and its slave controllers, while producers send.
 
 use crate::terminal::Terminal;
-use crate::{DEPLOYMENT, blocks, is_in_sync};
+use crate::{MIGRATION, blocks, is_in_sync};
 use baton_tests::cluster::{BROKER_SET, broker_config, free_broker_port};
 use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, one_at_a_time, queries, wait_until, wire};
 use std::sync::atomic::Ordering::Relaxed;
@@ -32,7 +32,7 @@ fn a_master_and_its_slave_get_controllers_and_lose_no_message() {
     let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 0, ..ClusterSpec::default() });
     cluster.launch_all();
     cluster.wait_leader();
-    let of_page = blocks(DEPLOYMENT).into_iter().filter(|it| it.0 == HEADING);
+    let of_page = blocks(MIGRATION).into_iter().filter(|it| it.0 == HEADING);
     let steps: Vec<String> = of_page.map(|it| it.1.replace(CONTROLLERS, &cluster.controller_list())).collect();
     let [start, change, look] = &steps[..] else { panic!("the page has other commands: {steps:?}") };
     // RocketMQ writes the last key into the files that it rewrites.

@@ -1,12 +1,13 @@
 //! Checks that the tests type each code block of a page. A block that they cannot type is named here, with the reason.
 
-use crate::{DEPLOYMENT, blocks};
+use crate::{DEPLOYMENT, OPERATING, blocks};
 use std::path::Path;
 
-/// How each block of docs/DEPLOYMENT.md begins that no test types, and why.
-const CANNOT_BE_TYPED: [(&str, &str); 2] = [
+/// How each block begins that no test types, and why.
+const CANNOT_BE_TYPED: [(&str, &str); 3] = [
     ("useradd --system", "it needs root and a running systemd, and changes the machine"),
     ("brokerIP1=10.244.1.7", "these are lines of a file, with the addresses of other networks"),
+    ("mqbench send", "it loads the machine for half a minute, and kills a process that the reader names"),
 ];
 
 /// Returns the blocks that are not among `typed`, each with its heading.
@@ -38,7 +39,8 @@ pub fn assert_typed_here_or_elsewhere(page: &str, typed: &[String]) {
 
 #[test]
 fn each_block_that_cannot_be_typed_is_still_on_the_page() {
+    let all = [blocks(DEPLOYMENT), blocks(OPERATING)].concat();
     for (start, why) in CANNOT_BE_TYPED {
-        assert!(blocks(DEPLOYMENT).iter().any(|it| it.1.starts_with(start)), "no block begins with `{start}` ({why})");
+        assert!(all.iter().any(|it| it.1.starts_with(start)), "no block begins with `{start}` ({why})");
     }
 }

@@ -1,8 +1,8 @@
-//! Types the commands of docs/CONTROLLER.md on the cluster of the README, while producers send. The commands in the
+//! Types the commands of docs/CONTROLLER.md on the cluster of the tutorial, while producers send. The commands in the
 //! numbered steps count, too.
 
 use crate::terminal::Terminal;
-use crate::{CONTROLLER, IN_SYNC, Pages, README, SECOND_LINES, cluster, coverage, is_in_sync, machine_of};
+use crate::{CONTROLLER, IN_SYNC, Pages, SECOND_LINES, TUTORIAL, cluster, coverage, is_in_sync, machine_of};
 use baton_tests::cluster::{BROKER_SET, free_port};
 use baton_tests::commands::{Commands, wait_same};
 use baton_tests::queries::{self, Replicas};
@@ -17,7 +17,7 @@ const SENTENCE: &str = "<<< 'the other controllers are gone'";
 pub const START_BROKER: &str = "mqbroker -c broker.conf >> broker.log 2>&1 & echo $! > broker.pid";
 pub const STOP_BROKER: &str = "kill $(cat broker.pid); wait $(cat broker.pid)";
 
-/// The cluster of the README. Machine `i` has the controller `n{i}`.
+/// The cluster of the tutorial. Machine `i` has the controller `n{i}`.
 struct Scene {
     load: Load,
     pages: Pages,
@@ -216,7 +216,7 @@ impl Scene {
     fn change_the_group(&mut self, folder: &Path) {
         // The page removes n2, which must not be the leader.
         self.lead(0);
-        let recipe = self.pages.block(README, "A cluster of your own", 0);
+        let recipe = self.pages.block(TUTORIAL, "A cluster of your own", 0);
         let files = recipe.split("cat > broker.conf").next().expect("the nameserver's file");
         let peers = self.pages.here(";n3-10.0.0.4:9878\ncontrollerJoin=true\ncontrollerDLegerSelfId");
         let mut fourth = Terminal::open(folder, "machine-4");
@@ -232,7 +232,7 @@ impl Scene {
         assert!(said.contains(&format!("n3\t{}\tvoter", staying[2])), "{said}");
         assert!(said.contains(&format!("n1\t{}\tleader", staying[1])), "{said}");
         assert!(!self.machines[0].types(LIST).contains("n2\t"));
-        // "The removed process ends by itself and says so."
+        // "The removed process ends by itself", and says so.
         let log = self.machines[2].types("while kill -0 $(cat namesrv.pid); do sleep 0.1; done\ntail namesrv.log");
         assert!(log.contains("was removed") || log.contains("not a member any more"), "{log}");
 
@@ -252,7 +252,7 @@ impl Scene {
         self.load.wait_progress(20);
     }
 
-    /// Returns the commands in the text of a section, with the `controllerStorePath` of the README.
+    /// Returns the commands in the text of a section, with the `controllerStorePath` of the tutorial.
     fn steps_below<const N: usize>(&mut self, heading: &str) -> [String; N] {
         let section = CONTROLLER.split("\n## ").find(|it| it.lines().next() == Some(heading)).expect("the heading");
         self.pages.typed.extend(steps(section).map(str::to_owned));
@@ -261,7 +261,7 @@ impl Scene {
         found.try_into().unwrap_or_else(|it| panic!("`{heading}` has other commands: {it:?}"))
     }
 
-    /// "When it leads, add the other two with empty directories." Their files stay as they are, without
+    /// "When it leads, add the other two." Their files stay as they are, without
     /// `controllerJoin`.
     fn start_one_and_add_two(&mut self) {
         self.machines[0].types(&self.start);

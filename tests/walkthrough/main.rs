@@ -1,5 +1,5 @@
-//! Runs the commands of README.md, docs/DEPLOYMENT.md and docs/CONTROLLER.md as they are written there. The pages'
-//! three machines, and later a fourth, are loopback addresses here, and the ports are free ones.
+//! Runs the commands of the manual as they are written there. The pages' three machines, and later a fourth, are
+//! loopback addresses here, and the ports are free ones.
 
 mod controllers;
 mod coverage;
@@ -18,7 +18,11 @@ use std::path::Path;
 use terminal::Terminal;
 
 const README: &str = include_str!("../../README.md");
+const TUTORIAL: &str = include_str!("../../docs/TUTORIAL.md");
 const DEPLOYMENT: &str = include_str!("../../docs/DEPLOYMENT.md");
+const MIGRATION: &str = include_str!("../../docs/MIGRATION.md");
+const OPERATING: &str = include_str!("../../docs/OPERATING.md");
+const RECOVERY: &str = include_str!("../../docs/RECOVERY.md");
 const CONTROLLER: &str = include_str!("../../docs/CONTROLLER.md");
 const PROGRAM: &str = include_str!("../interop/java/FirstMessage.java");
 
@@ -28,19 +32,19 @@ const NOT_TYPED: [&str; 2] = ["make ", "mvn "];
 /// Returns the code blocks without a language, each with the heading above it.
 fn blocks(page: &str) -> Vec<(String, String)> {
     let (mut heading, mut found, mut block) = (String::new(), Vec::new(), None::<String>);
+    let mut is_plain = true;
     for line in page.lines() {
         match &mut block {
             Some(text) if line == "```" => {
-                found.push((heading.clone(), std::mem::take(text)));
+                found.extend(is_plain.then(|| (heading.clone(), std::mem::take(text))));
                 block = None;
             }
             Some(text) => *text += &format!("{line}\n"),
-            None if line.starts_with("```") => block = Some(String::new()),
+            None if line.starts_with("```") => (block, is_plain) = (Some(String::new()), line == "```"),
             None if line.starts_with('#') => heading = line.trim_start_matches(['#', ' ']).to_owned(),
             None => {}
         }
     }
-    found.retain(|(_, text)| !text.starts_with("import "));
     found
 }
 
@@ -70,13 +74,13 @@ impl Pages {
     }
 }
 
-/// The second line of the README's recipe, on each of its machines.
+/// The second line of the tutorial's recipe, on each of its machines.
 const SECOND_LINES: [&str; 3] = ["HERE=$A ID=n0", "HERE=$B ID=n1", "HERE=$C ID=n2"];
 
-/// Starts the cluster of the README, machine by machine.
+/// Starts the cluster of the tutorial, machine by machine.
 fn cluster(pages: &mut Pages, folder: &Path) -> Vec<Terminal> {
-    let start = pages.block(README, "A cluster of your own", 0);
-    let talk = pages.block(README, "A cluster of your own", 1);
+    let start = pages.block(TUTORIAL, "A cluster of your own", 0);
+    let talk = pages.block(TUTORIAL, "A cluster of your own", 1);
     let names: String = talk.lines().take(2).map(|it| format!("{it}\n")).collect();
     assert!(start.contains(SECOND_LINES[0]), "{start}");
     let mut machines: Vec<Terminal> = SECOND_LINES
@@ -115,8 +119,8 @@ fn the_pages_can_be_typed_as_they_stand() {
     let mut pages = Pages::new();
     let mut machines = cluster(&mut pages, folder.path());
 
-    let java = pages.block(README, "A first message from Java", 0);
-    let why = pages.block(README, "Why does my consumer get nothing?", 0);
+    let java = pages.block(TUTORIAL, "A first message from Java", 0);
+    let why = pages.block(TUTORIAL, "Why does my consumer get nothing?", 0);
     if let Some(peer) = Java::find() {
         machines[0].has_java(&peer);
         let said = machines[0].types(&java);
@@ -128,31 +132,35 @@ fn the_pages_can_be_typed_as_they_stand() {
         let said = machines[0].types(why.lines().next().expect("a line"));
         assert!(said.contains("No consumer has ever connected as group first-consumer."), "{said}");
     }
-    let said = machines[0].types(&pages.block(README, "Why is there no master, or another one?", 0));
+    let said = machines[0].types(&pages.block(OPERATING, "Why is there no master, or another one?", 0));
     assert!(said.contains("master none -> "), "{said}");
 
     a_replica_comes_and_one_goes(&mut pages, &mut machines, folder.path());
     a_running_broker_is_changed(&mut pages, &mut machines);
     a_lost_machine_is_replaced(&mut pages, &mut machines);
+    planned_changes_are_made(&mut pages, &mut machines[0]);
 
-    coverage::assert_typed(README, &pages.typed);
-    coverage::assert_typed_here_or_elsewhere(DEPLOYMENT, &pages.typed);
+    for page in [README, TUTORIAL, OPERATING] {
+        coverage::assert_typed(page, &pages.typed);
+    }
+    for page in [DEPLOYMENT, MIGRATION] {
+        coverage::assert_typed_here_or_elsewhere(page, &pages.typed);
+    }
 }
 
 fn a_replica_comes_and_one_goes(pages: &mut Pages, machines: &mut Vec<Terminal>, folder: &Path) {
-    // "A fourth machine needs the same `broker.conf` with its own address as `bindAddress`, and no nameserver."
-    let start = pages.block(README, "A cluster of your own", 0).replace("HERE=$A ID=n0", "HERE=127.0.0.4");
+    // "Give the new machine the same file with its own addresses and an empty store".
+    let start = pages.block(TUTORIAL, "A cluster of your own", 0).replace("HERE=$A ID=n0", "HERE=127.0.0.4");
     let broker = start.split("cat > broker.conf").nth(1).expect("the broker's file");
     let broker: String = broker.lines().filter(|it| !it.starts_with("mqnamesrv")).map(|it| format!("{it}\n")).collect();
     let head: String = start.lines().take(2).map(|it| format!("{it}\n")).collect();
     let mut fourth = Terminal::open(folder, "machine-4");
     fourth.types(&format!("{head}cat > broker.conf{broker}"));
     machines.push(fourth);
-    let wait = pages.block(DEPLOYMENT, "Add a replica", 0);
+    let wait = pages.block(OPERATING, "Add a replica", 0);
     let said = machines[0].until(wait.trim(), |said| is_in_sync(said, 4));
 
-    let retire = pages.block(README, "Another replica, or one less", 0);
-    assert_eq!(retire, pages.block(DEPLOYMENT, "Retire a replica", 0), "one procedure, told twice");
+    let retire = pages.block(OPERATING, "Retire a replica", 0);
     let first = machine_of(&said, 1);
     // This works at the first attempt, although the process is still ending.
     let said = machines[first].types(&retire.replace("mqadmin", "command mqadmin"));
@@ -168,7 +176,7 @@ fn a_replica_comes_and_one_goes(pages: &mut Pages, machines: &mut Vec<Terminal>,
 }
 
 fn a_running_broker_is_changed(pages: &mut Pages, machines: &mut [Terminal]) {
-    let change = pages.block(DEPLOYMENT, "Change a running broker", 0);
+    let change = pages.block(OPERATING, "Change a running broker", 0);
     let said = machines[1].types(&change);
     assert!(said.contains("traceTopicEnable=true"), "{said}");
     machines[1].until(IN_SYNC, |said| (1..=4).all(|id| is_in_sync(said, id)));
@@ -181,18 +189,26 @@ fn a_lost_machine_is_replaced(pages: &mut Pages, machines: &mut [Terminal]) {
     let machine = &mut machines[lost];
     machine.types("kill -9 $(cat namesrv.pid) $(cat broker.pid)\nrm -r controller broker *.conf *.log *.pid");
 
-    // "Paste the recipe of the README with this machine's `HERE` and `ID`, as at the first start."
-    let recipe = pages.block(README, "A cluster of your own", 0).replace(SECOND_LINES[0], SECOND_LINES[lost]);
+    // "Start the new machine with the same address, the same files and empty folders."
+    let recipe = pages.block(TUTORIAL, "A cluster of your own", 0).replace(SECOND_LINES[0], SECOND_LINES[lost]);
     machine.types(&recipe);
     machine.until(IN_SYNC, |said| is_in_sync(said, 5));
-    let said = machine.types(&pages.block(DEPLOYMENT, HEADING, 0));
+    let said = machine.types(&pages.block(RECOVERY, HEADING, 0));
     assert!(said.contains("replica 3 of broker-a is removed"), "{said}");
     machine.until("mqadmin listControllers -a \"$CONTROLLERS\"", |said| said.contains("\tvoter\traft id 4"));
     machine.until("mqadmin consumeMessage -t orders", |said| said.contains("BODY: first message"));
 }
 
+fn planned_changes_are_made(pages: &mut Pages, machine: &mut Terminal) {
+    for heading in ["Take a host out of service", "Move mastership", "Pause elections"] {
+        machine.types(&pages.block(OPERATING, heading, 0));
+    }
+    machine.until("mqadmin consumeMessage -t orders", |said| said.contains("BODY: first message"));
+}
+
 #[test]
-fn the_java_program_is_the_one_that_is_run() {
-    let program = PROGRAM.split_once('\n').expect("a comment first").1;
-    assert!(README.contains(&format!("```java\n{program}```\n")), "README.md and tests/interop/java/FirstMessage.java");
+fn the_java_lines_are_those_of_the_program_that_is_run() {
+    let lines = TUTORIAL.split("```java\n").nth(1).and_then(|it| it.split("```").next()).expect("lines in Java");
+    let in_main: String = lines.lines().map(|it| format!("        {it}\n")).collect();
+    assert!(PROGRAM.contains(&in_main), "docs/TUTORIAL.md and tests/interop/java/FirstMessage.java");
 }

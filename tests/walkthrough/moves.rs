@@ -1,7 +1,7 @@
 //! Types the commands that give a running broker set other controllers, while producers send.
 
 use crate::terminal::Terminal;
-use crate::{DEPLOYMENT, blocks, is_in_sync};
+use crate::{MIGRATION, blocks, is_in_sync};
 use baton_tests::cluster::{BROKER_SET, broker_config, free_broker_port, free_port};
 use baton_tests::queries::{self, OK, Replicas};
 use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, one_at_a_time, wait_for, wait_until};
@@ -85,7 +85,7 @@ fn the_controllers_of_a_dledger_group_leave_its_brokers_and_no_message_is_lost()
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.launch_all();
     let mut group = Group::start(&cluster);
-    let of_page = blocks(DEPLOYMENT).into_iter().filter(|it| it.0 == FROM_DLEDGER);
+    let of_page = blocks(MIGRATION).into_iter().filter(|it| it.0 == FROM_DLEDGER);
     let steps: Vec<String> = of_page.map(|it| it.1.replace(PEERS, &group.controllers.join(";"))).collect();
     let [write, restart, look] = &steps[..] else { panic!("the page has other commands: {steps:?}") };
     let before = group.wait_whole();
@@ -122,7 +122,7 @@ fn the_controllers_of_a_dledger_group_leave_its_brokers_and_no_message_is_lost()
     assert!(settings.contains("minInSyncReplicas=2\n") && !settings.contains("inSyncReplicas=1\n"), "{settings}");
     group.fail_over(&load);
 
-    // "You want to go back".
+    // "To go back, move `controller-data` back".
     group.machines[0].types(GO_BACK);
     group.machines[0].types(START_BROKER);
     wait_until("the broker's controller serves", TIMEOUT, || {
@@ -148,7 +148,7 @@ fn the_controllers_of_a_dledger_group_leave_its_brokers_and_no_message_is_lost()
 fn no_message_is_lost_if_the_master_dies_while_all_controllers_are_replaced() {
     let _turn = one_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
-    let of_page = blocks(DEPLOYMENT).into_iter().filter(|it| it.0 == FROM_ROCKETMQ);
+    let of_page = blocks(MIGRATION).into_iter().filter(|it| it.0 == FROM_ROCKETMQ);
     let steps: Vec<String> = of_page.map(|it| it.1.replace(CONTROLLERS, &cluster.controller_list())).collect();
     let [look, start] = &steps[..] else { panic!("the page has other commands: {steps:?}") };
     cluster.create_topic("orders", 2);

@@ -1,10 +1,22 @@
-//! Follows those procedures of docs/DEPLOYMENT.md whose steps are sentences, on the cluster of the README.
+//! Follows those procedures of the manual whose steps are sentences, on the cluster of the tutorial.
 
 use crate::group::{START_BROKER, STOP_BROKER, steps};
 use crate::terminal::Terminal;
-use crate::{DEPLOYMENT, IN_SYNC, Pages, cluster, is_in_sync, machine_of};
+use crate::{DEPLOYMENT, IN_SYNC, OPERATING, Pages, RECOVERY, cluster, is_in_sync, machine_of};
 use baton_tests::cluster::{free_broker_port, free_port};
 use baton_tests::{one_at_a_time, recovery};
+
+const PROCEDURES: [(&str, &str); 9] = [
+    (OPERATING, "Add a replica"),
+    (OPERATING, "Retire a replica"),
+    (OPERATING, "Change a running broker"),
+    (OPERATING, "Add or remove a nameserver"),
+    (RECOVERY, "Replace a dead broker or machine"),
+    (RECOVERY, "Restore a broker from a backup"),
+    (RECOVERY, "Send cut messages again"),
+    (DEPLOYMENT, "Keep messages for longer"),
+    (DEPLOYMENT, "The disk is full now"),
+];
 
 struct Scene {
     pages: Pages,
@@ -25,18 +37,23 @@ fn the_procedures_can_be_followed_as_they_stand() {
     scene.read_an_old_store();
     scene.restore_a_backup();
     scene.remove_a_nameserver();
-    let left: Vec<_> = steps(procedures()).filter(|it| !scene.pages.typed.iter().any(|typed| typed == it)).collect();
+    let is_typed = |it: &str| scene.pages.typed.iter().any(|typed| typed == it);
+    let left: Vec<_> = procedures().flat_map(steps).filter(|it| !is_typed(it)).collect();
     assert!(left.is_empty(), "the page has more commands in its text than this test types: {left:?}");
 }
 
-fn procedures() -> &'static str {
-    DEPLOYMENT.split("\n## ").find(|it| it.starts_with("Procedures\n")).expect("the heading")
+/// Returns the text of each procedure.
+fn procedures() -> impl Iterator<Item = &'static str> {
+    PROCEDURES.into_iter().map(|(page, heading)| {
+        let (_, below) = page.split_once(&format!("# {heading}\n")).expect(heading);
+        below.split_once("\n#").map_or(below, |it| it.0)
+    })
 }
 
 impl Scene {
     /// Returns the first text in backticks that has these words.
     fn quoted(&mut self, words: &str) -> String {
-        let mut all = procedures().lines().flat_map(|it| it.split('`').skip(1).step_by(2));
+        let mut all = procedures().flat_map(str::lines).flat_map(|it| it.split('`').skip(1).step_by(2));
         let found = all.find(|it| it.contains(words)).unwrap_or_else(|| panic!("the page does not quote `{words}`"));
         self.pages.typed.push(found.to_owned());
         found.replace("CLUSTER", "baton")

@@ -1,7 +1,7 @@
-//! Closes the README's cluster as docs/SECURITY.md says, and creates its users.
+//! Closes the tutorial's cluster as docs/SECURITY.md says, and creates its users.
 
 use crate::terminal::Terminal;
-use crate::{IN_SYNC, Pages, README, SECOND_LINES, is_in_sync};
+use crate::{IN_SYNC, Pages, SECOND_LINES, TUTORIAL, is_in_sync};
 use baton_tests::three_at_a_time;
 use std::process::Command;
 
@@ -35,7 +35,7 @@ fn a_closed_cluster_serves_only_its_users_and_gets_another_secret() {
     let lines = pages.block(SECURITY, "A closed cluster", 0).replace("/etc/baton", "../etc");
     let add =
         format!("\ntee -a namesrv.conf broker.conf <<END\n{lines}END\necho authorizationEnabled=true >> broker.conf");
-    let start = pages.block(README, "A cluster of your own", 0).replace("\nmqnamesrv", &format!("{add}\nmqnamesrv"));
+    let start = pages.block(TUTORIAL, "A cluster of your own", 0).replace("\nmqnamesrv", &format!("{add}\nmqnamesrv"));
     let mut machines = [0, 1, 2].map(|at| {
         let mut machine = Terminal::open(folder.path(), &format!("machine-{at}"));
         machine.types(&start.replace(SECOND_LINES[0], SECOND_LINES[at]));
@@ -45,7 +45,7 @@ fn a_closed_cluster_serves_only_its_users_and_gets_another_secret() {
     let closed = |text: &str| text.replace(" --sign-for-brokers", "").replace("mqadmin", MQADMIN);
     let operator = &mut machines[0];
     operator.types("export ROCKETMQ_HOME=../etc");
-    let talk = pages.block(README, "A cluster of your own", 1);
+    let talk = pages.block(TUTORIAL, "A cluster of your own", 1);
     let names: String = talk.lines().take(2).map(|it| format!("{it}\n")).collect();
     operator.types(&closed(&talk));
     operator.until(&closed(IN_SYNC), |said| (1..=3).all(|id| is_in_sync(said, id)));

@@ -95,7 +95,7 @@ impl Replication {
             Some(role) => {
                 if role.is_master() && (config.identity_file.exists() || epochs.current().last().is_some()) {
                     let effect = "if controllers elect another replica of this set, what it takes now will be cut";
-                    let advice = "if the set has left its controllers, see `To go back` in docs/DEPLOYMENT.md";
+                    let advice = "if the set has left its controllers, see `To go back` in docs/MIGRATION.md";
                     warn!(effect, advice, "this master has a fixed role, but its store has run with controllers");
                 }
                 seal_log(&config, role, &store)?;

@@ -41,7 +41,7 @@ pub enum Scenario {
     KillLeader,
     /// SIGKILL both
     KillBoth,
-    /// Send with and without failover aliases; docs/FAILOVER.md has these
+    /// Send with and without failover aliases
     Aliases,
 }
 

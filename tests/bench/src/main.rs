@@ -1,4 +1,4 @@
-//! `baton-bench`: measures the figures that docs/BENCHMARKS.md and docs/FAILOVER.md show. It is for Baton's developers.
+//! `baton-bench`: measures the figures that docs/BENCHMARKS.md shows. It is for Baton's developers.
 //! `mqbench` measures clusters of users.
 
 mod args;

@@ -1,4 +1,4 @@
-//! Figures of several rounds, as the table in docs/BENCHMARKS.md and as JSON.
+//! Figures of several rounds, as a table and as JSON.
 
 use serde::Serialize;
 
@@ -25,7 +25,7 @@ impl Figures {
         }
     }
 
-    /// Returns the Markdown table that docs/BENCHMARKS.md shows.
+    /// Returns a Markdown table.
     pub fn text(&self) -> String {
         let mut out = "| scenario | figure | n | min | median | max |\n|---|---|---|---|---|---|\n".to_owned();
         for Figure { scenario, name, unit, values } in &self.0 {

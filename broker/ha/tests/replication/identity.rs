@@ -1,4 +1,4 @@
-//! RocketMQ's scenarios D2 to D9 of how a broker gets its id (docs/SCENARIOS.md). Each test looks at the files after a
+//! RocketMQ's scenarios D2 to D9 of how a broker gets its id (tests/SCENARIOS.md). Each test looks at the files after a
 //! failed step, and at what the next start does with them.
 
 use crate::cluster::*;

@@ -1,4 +1,4 @@
-//! Measures how long sends wait while a master and its slave get controllers, as docs/DEPLOYMENT.md describes it.
+//! Measures how long sends wait while a master and its slave get controllers, as docs/MIGRATION.md describes it.
 
 use super::cluster::{Cluster, Form};
 use super::{Place, Scenario};
