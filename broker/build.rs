@@ -2,5 +2,4 @@
 
 fn main() {
     println!("cargo:rerun-if-changed=src/forward/queue/scripts");
-    println!("cargo:rerun-if-changed=src/transactions/open/scripts");
 }

@@ -1,11 +1,12 @@
 //! Lets only those clients in that the broker's file admits: users with policies (access control 2.0), accounts in
 //! `plain_acl.yml` (1.0), or both. The crate `auth` decides.
 
-use crate::broker::Broker;
-use crate::config::Config;
 use anyhow::Context;
 use arc_swap::ArcSwap;
 use auth::{Authorization, Caller, Edit, PlainAcl, PlainAclFiles, Received, Rules, Whitelist};
+use messaging::Broker;
+use messaging::catalog::Settings;
+use messaging::config::Config;
 use node::atomic_file::{self, Readers};
 use node::audit::Admission;
 use node::clock::wall_ms;
@@ -84,8 +85,7 @@ impl AccessControl {
     }
 
     /// Whether the user who has signed a producer's heartbeat may write to the topic. The empty name stands for nobody.
-    pub fn may_write(&self, broker: &Broker, user: &str, topic: &str, from: IpAddr) -> bool {
-        let settings = broker.metadata.settings();
+    pub fn may_write(&self, settings: &Settings, user: &str, topic: &str, from: IpAddr) -> bool {
         self.accounts.as_ref().is_none_or(|it| it.acl.load().may_write(user, topic, from))
             && self.rules.as_ref().is_none_or(|it| it.may_write(&settings.directory, user, topic, from))
     }
@@ -169,15 +169,15 @@ impl Accounts {
 }
 
 /// Follows the files of accounts until stopped.
-pub async fn follow_files(broker: Arc<Broker>, stop: CancellationToken) {
-    while broker.access_control.accounts.is_some() {
+pub async fn follow_files(control: Arc<AccessControl>, stop: CancellationToken) {
+    while control.accounts.is_some() {
         tokio::select! {
             biased;
             () = stop.cancelled() => return,
             () = tokio::time::sleep(LOOK_AGAIN) => {}
         }
-        let broker = broker.clone();
-        let look = move || broker.access_control.accounts.iter().for_each(Accounts::reload);
+        let control = control.clone();
+        let look = move || control.accounts.iter().for_each(Accounts::reload);
         let _panicked = node::task::blocking(look).await;
     }
 }

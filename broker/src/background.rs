@@ -1,13 +1,13 @@
 //! The background tasks of a broker. They follow its role, remove silent clients, notify consumers, publish and save
-//! consumer offsets, and finish deletions. [`crate::retention`] deletes old files.
+//! consumer offsets, and finish deletions. [`crate::disk::retention`] deletes old files.
 
-use crate::broker::Broker;
-use crate::deletions;
-use crate::metadata::table_sizes::Watched;
+use crate::server::Server;
 use ha::{Role, RoleState};
+use messaging::Broker;
+use messaging::catalog::deletions;
+use messaging::catalog::metadata::table_sizes::Watched;
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
-use proto::Epoch;
 use proto::light_queue::is_light;
 use proto::topic::{TIMER_TOPIC, TRACE_TOPIC, group_of, is_system_topic};
 use std::collections::BTreeSet;
@@ -23,8 +23,6 @@ const REBALANCE_PERIOD: Duration = Duration::from_millis(50);
 const SECOND: Duration = Duration::from_secs(1);
 /// Seconds between two searches for silent clients.
 const EXPIRY_PERIOD: u64 = 10;
-/// Time between two checks whether a new master's queues have caught up with its log.
-const CATCH_UP_PERIOD: Duration = Duration::from_millis(5);
 
 /// Seconds after which a set with only one member is worth a warning. Before that, other replicas may be starting or
 /// being replaced.
@@ -54,23 +52,16 @@ pub async fn stopped(stop: &CancellationToken, pause: Duration) -> bool {
     }
 }
 
-/// Ends a second after the broker is told to stop. Until then a delivery may finish what it has begun. What it does not
-/// record is repeated after the restart.
-pub async fn stopped_for_long(stop: &CancellationToken) {
-    stop.cancelled().await;
-    tokio::time::sleep(SECOND).await;
-}
-
-pub async fn follow_role(broker: Arc<Broker>, stop: CancellationToken) {
-    let mut role = broker.role.clone();
+pub async fn follow_role(server: Arc<Server>, stop: CancellationToken) {
+    let mut role = server.broker.role.clone();
     let mut acted_on = None;
     loop {
         let state = role.borrow_and_update().clone();
-        broker.members_changed(&state);
+        server.copies.members_changed(&state);
         let mastership = (state.role.clone(), state.master_epoch, state.broker_id);
         if acted_on.as_ref() != Some(&mastership) {
             acted_on = Some(mastership);
-            apply_role(&broker, &state, &stop).await;
+            apply_role(&server, &state, &stop).await;
         }
         tokio::select! {
             biased;
@@ -91,53 +82,34 @@ fn log_forgotten_topics(broker: &Broker) {
     }
 }
 
-async fn apply_role(broker: &Arc<Broker>, state: &RoleState, stop: &CancellationToken) {
-    let epoch = state.master_epoch;
+async fn apply_role(server: &Server, state: &RoleState, stop: &CancellationToken) {
+    let (broker, epoch) = (&server.broker, state.master_epoch);
     tracing::info!(role = ?state.role, epoch, broker_id = state.broker_id, "serving in this role");
     if state.role == Role::Master && broker.metadata.is_lost() {
         let why = "elected without topics, groups or offsets: they were damaged here, and no other replica could be \
                    master. Follow `A table is damaged or missing` in docs/RECOVERY.md";
-        broker.failed.send_replace(Some(why));
+        server.failed.send_replace(Some(why));
         return;
     }
     if state.role == Role::Master && broker.metadata.is_from_backup() {
         log_forgotten_topics(broker);
     }
     if state.role == Role::Master {
-        crate::deleted_waiting::warn(broker);
-        broker.promoted(epoch, broker.store.max_offset());
-        // Fails only when the broker is stopping.
-        let _ = broker.metadata.become_master(epoch).await;
-        node::task::spawn(catch_up(broker.clone(), epoch, stop.clone()));
+        crate::disk::deleted_waiting::warn(broker);
+        broker.promote(epoch, stop).await;
     }
     if matches!(state.role, Role::Slave { .. }) && broker.config.has_controllers() {
         // The new master gives out the locks. If this replica led again, its old ones would block the holders.
-        *broker.locks.lock() = Default::default();
+        *broker.consumption.locks.lock() = Default::default();
     }
     broker.register_soon();
     // The waiting pulls read again, because another role may answer them differently.
-    broker.long_polling.wake_all();
+    broker.consumption.long_polling.wake_all();
     broker.pops.wake_all();
 }
 
-/// Waits until the queues of a new master are complete, then moves back the offsets beyond their ends. A new master
-/// dispatches the end of its log only when its slaves have it.
-async fn catch_up(broker: Arc<Broker>, epoch: Epoch, stop: CancellationToken) {
-    while !broker.has_caught_up() {
-        let same = {
-            let role = broker.role.borrow();
-            role.role == Role::Master && role.master_epoch == epoch
-        };
-        if !same || stopped(&stop, CATCH_UP_PERIOD).await {
-            return;
-        }
-    }
-    broker.clamp_offsets();
-    broker.pops.load(&broker, epoch);
-    broker.long_polling.wake_all();
-}
-
-pub async fn every_second(broker: Arc<Broker>, stop: CancellationToken) {
+pub async fn every_second(server: Arc<Server>, stop: CancellationToken) {
+    let broker = &server.broker;
     let (mut second, mut alone) = (0, UnreplicatedTime::default());
     let mut tables = Watched::new(broker.config.root());
     while !stopped(&stop, SECOND).await {
@@ -149,11 +121,11 @@ pub async fn every_second(broker: Arc<Broker>, stop: CancellationToken) {
         }
         broker.statistics.sample(monotonic_ms(), jiff::Zoned::now().date());
         if second % EXPIRY_PERIOD == 0 {
-            broker.expire_clients();
-            broker.locks.lock().expire(monotonic_ms());
-            broker.long_answers.lock().expire(monotonic_ms());
+            server.expire_clients();
+            broker.consumption.locks.lock().expire(monotonic_ms());
+            server.long_answers.lock().expire(monotonic_ms());
             tables.look();
-            crate::deleted_waiting::warn(&broker);
+            crate::disk::deleted_waiting::warn(broker);
         }
     }
 }
@@ -168,9 +140,9 @@ pub async fn wake_pulls(broker: Arc<Broker>, stop: CancellationToken) {
         };
         for queue in &grown {
             if &*queue.topic == TIMER_TOPIC {
-                broker.timers.arrived.notify_one();
+                broker.waiting.timers.arrived.notify_one();
             }
-            broker.long_polling.grown(queue);
+            broker.consumption.long_polling.grown(queue);
             broker.pops.grown(&queue.topic, queue.queue_id);
         }
     }
@@ -187,9 +159,9 @@ pub async fn publish_offsets(broker: Arc<Broker>, stop: CancellationToken) {
     }
 }
 
-pub async fn notify_consumers(broker: Arc<Broker>, stop: CancellationToken) {
+pub async fn notify_consumers(server: Arc<Server>, stop: CancellationToken) {
     while !stopped(&stop, REBALANCE_PERIOD).await {
-        broker.tell_what_waits();
+        server.tell_what_waits();
     }
 }
 
@@ -258,8 +230,8 @@ fn may_be_copy(topic: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Config;
-    use crate::internal_append::tests::message;
+    use crate::tests::message;
+    use messaging::config::Config;
     use std::sync::atomic::{AtomicBool, Ordering};
     use store::{BackgroundTask, DiskAccess, DiskObserver};
 

@@ -2,15 +2,15 @@
 //! delivers is what a broker does.
 
 use crate::access_control::AccessControl;
-use crate::broker::{self, Broker};
-use crate::config::Config;
-use crate::metadata::Metadata;
-use crate::retention::{self, FreeSpace};
-use crate::rpc::Rpc;
-use crate::tables::OffsetTable;
+use crate::disk::retention::{self, FreeSpace};
+use crate::remoting::Rpc;
+use crate::server::Server;
 use crate::{loss, services};
 use anyhow::Context;
 use ha::{DetachedReplica, HaConfig, Replication, RoleRequests};
+use messaging::catalog::OffsetTable;
+use messaging::catalog::metadata::Metadata;
+use messaging::config::Config;
 use node::access::Access;
 use node::remoting::{Client, ClientOptions, Connection, Connector, Handler, Reply};
 use node::task;
@@ -47,20 +47,10 @@ impl Embedded {
         task::spawn(writer.run_as_task());
         let client = Client::new(ClientOptions { connector: Some(connector), ..ClientOptions::default() });
         let ha_config = HaConfig { loss: loss(&recovery, &metadata), ..config.ha(config.listen_port)? };
-        let ha_address = ha_config.ha_address.clone();
         let (replication, requests) = Replication::detached(ha_config, store.clone(), &client, replica);
-        let parts = broker::Parts {
-            config,
-            address,
-            store_host,
-            ha_address,
-            store,
-            replication,
-            metadata,
-            access_control: AccessControl::default(),
-            client: client.clone(),
-        };
-        let rpc = Arc::new(Rpc { broker: Broker::new(parts), access: Access::new(None, Vec::new()) });
+        let parts = messaging::Parts { config, address, store_host, store, replication, metadata };
+        let server = Server::new(parts, AccessControl::default(), client.clone());
+        let rpc = Arc::new(Rpc { server, access: Access::new(None, Vec::new()) });
         for service in services(&rpc, &client, &CancellationToken::new()) {
             task::spawn(service);
         }
@@ -77,28 +67,28 @@ impl Embedded {
     }
 
     pub fn replication(&self) -> &Replication {
-        &self.rpc.broker.replication
+        &self.rpc.server.broker.replication
     }
 
     /// Deletes the files that have expired at `now_ms`, in milliseconds since 1970. A slave does not ask its master
     /// first, as if its disk were almost full.
     pub fn clean(&self, now_ms: i64, free: FreeSpace) -> Result<usize, StoreError> {
         let needed_from = retention::copied_to(&self.replication().status());
-        retention::clean(&self.rpc.broker, now_ms, free, AgeOf::File, needed_from)
+        retention::clean(&self.rpc.server.broker, now_ms, free, AgeOf::File, needed_from)
     }
 
     /// Whether every message that the log had when this replica became master is confirmed and in its queue.
     pub fn has_caught_up(&self) -> bool {
-        self.rpc.broker.has_caught_up()
+        self.rpc.server.broker.has_caught_up()
     }
 
     /// The names of all topics.
     pub fn topics(&self) -> Vec<Arc<str>> {
-        self.rpc.broker.metadata.settings().topics.names().cloned().collect()
+        self.rpc.server.broker.metadata.settings().topics.names().cloned().collect()
     }
 
     /// The consumer offsets, locked.
     pub fn offsets(&self) -> MutexGuard<'_, OffsetTable> {
-        self.rpc.broker.metadata.offsets()
+        self.rpc.server.broker.metadata.offsets()
     }
 }

@@ -16,31 +16,28 @@ mod recover;
 mod search;
 
 pub use driver::run;
-pub use idempotency::Idempotency;
+pub use idempotency::{Fallback, Forwarding, Idempotency};
 
-use crate::broker::Broker;
 use crate::connection_state::ConnectionState;
-use crate::rpc::{refuse, with_send_fields};
+use crate::server::Server;
+use crate::wire::{self, answered, refuse, with_send_fields};
 pub(crate) use connection::call_master;
 use ha::{Refusal, Role};
-use idempotency::{idempotency, is_about_progress, is_acting_master_request, is_reader_request};
 use inbox::{DeposedAppend, Entry};
+use messaging::Broker;
+use messaging::error::OperationError;
 use node::remoting::{Connection, Reply};
 use node::unique_key;
 use proto::code::response;
 use proto::command::{MAX_FIELDS, MAX_FRAME, MAX_LONG_HEADER};
 use proto::forward::{ForwardHeader, ForwardOutcome};
-use proto::header::UpdateConsumerOffsetRequest;
 use proto::{Command, Epoch, Offset, properties};
-use queue::{ConnectionId, ForwardRefusal, MasterLocation, RequestId};
+use queue::{ForwardRefusal, MasterLocation, RequestId};
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::oneshot;
-
-/// The connection id of requests that this replica makes itself.
-const OWN_CONNECTION: ConnectionId = 0;
 
 /// Keeps later requests of the same connection waiting. Drop it once this request has been appended or refused.
 pub struct OrderGuard {
@@ -70,14 +67,14 @@ pub struct ClientRequest {
 
 impl ClientRequest {
     pub fn new(
-        broker: &Broker,
+        server: &Server,
         connection: &Arc<Connection>,
         command: Command,
         order_guard: Option<OrderGuard>,
     ) -> Result<ClientRequest, Command> {
         let forward_header = forward_header(&command)?;
         Ok(ClientRequest {
-            request_id: broker.forward.request_id(),
+            request_id: server.forward.request_id(),
             connection: connection.clone(),
             command,
             forward_header,
@@ -107,19 +104,25 @@ impl ClientRequest {
 pub enum Route {
     Local,
     /// The request goes through [`Forward`], which executes it here or sends it to the master.
-    Forwarded(Idempotency),
+    Forwarded,
 }
 
 /// Decides how a request is served. If [`Forward`] has earlier requests of the connection, an append waits behind them.
 /// Fails if the request's forward header cannot be read.
-pub fn route(broker: &Broker, connection: &Connection, command: &Command) -> Result<Route, Command> {
-    let Some(idempotency) = idempotency(command.code) else { return Ok(Route::Local) };
-    let is_answered_here = is_reader_request(command.code) && broker.is_slave_without_master();
-    if is_answered_here || (is_acting_master_request(command.code) && broker.is_acting_master()) {
+pub fn route(
+    server: &Server,
+    connection: &Connection,
+    command: &Command,
+    forwarding: Forwarding,
+) -> Result<Route, Command> {
+    let broker = &server.broker;
+    let Forwarding { idempotency, fallback, is_about_progress, .. } = forwarding;
+    let is_answered_here = fallback == Fallback::AnySlave && broker.is_slave_without_master();
+    if is_answered_here || (fallback == Fallback::ActingSlave && broker.is_acting_master()) {
         // Without its offset a group would begin at the end of its queues.
-        broker.check_tables()?;
+        broker.check_tables().map_err(wire::refusal)?;
         // The offsets of consumers belong to the master's log.
-        broker.check_log()?;
+        broker.check_log().map_err(wire::refusal)?;
         return Ok(Route::Local);
     }
     let forward_header = forward_header(command)?;
@@ -130,14 +133,12 @@ pub fn route(broker: &Broker, connection: &Connection, command: &Command) -> Res
         }
         (MasterLocation::Local { .. }, None) => true,
         // A draining master appends nothing, but its tables are still the newest. Its successor would miss a change.
-        (MasterLocation::Draining { .. }, None) => {
-            idempotency == Idempotency::Repeatable && !is_about_progress(command.code)
-        }
+        (MasterLocation::Draining { .. }, None) => idempotency == Idempotency::Repeatable && !is_about_progress,
         _ => false,
     };
-    match here && (idempotency == Idempotency::Repeatable || broker.forward.is_free(connection.id)) {
+    match here && (idempotency == Idempotency::Repeatable || server.forward.is_free(connection.id)) {
         true => Ok(Route::Local),
-        false => Ok(Route::Forwarded(idempotency)),
+        false => Ok(Route::Forwarded),
     }
 }
 
@@ -151,7 +152,7 @@ fn location(broker: &Broker) -> MasterLocation {
         let role = broker.role.borrow();
         (role.master_epoch, role.role == Role::Master)
     };
-    let stopping = broker.stopping.load(Ordering::Acquire);
+    let stopping = broker.standing.stopping.load(Ordering::Acquire);
     match broker.replication.admit() {
         _ if !is_master => MasterLocation::Unknown { epoch },
         _ if stopping => MasterLocation::ShuttingDown { epoch },
@@ -162,57 +163,45 @@ fn location(broker: &Broker) -> MasterLocation {
 }
 
 /// Hands a request to the driver. The present or the next master answers it, or it is refused.
-pub fn forward(broker: &Arc<Broker>, request: ClientRequest, idempotency: Idempotency) -> Reply {
-    enqueue(broker, request, idempotency, None)
+pub fn forward(server: &Arc<Server>, request: ClientRequest, forwarding: Forwarding) -> Reply {
+    enqueue(server, request, forwarding, None)
 }
 
-/// Forwards a send that this replica may not append. Refuses it if another replica has already forwarded it.
-pub fn forward_or_refuse(broker: &Arc<Broker>, request: ClientRequest, refused: Command) -> Reply {
+/// Answers a send that this replica has not appended. It is forwarded if another replica may append it, unless one has
+/// forwarded it already.
+pub fn not_appended(server: &Arc<Server>, request: ClientRequest, error: OperationError) -> Reply {
+    let refused = |error| with_send_fields(&server.broker, wire::refusal(error));
     // A planned change has begun since `route`. If it fails, the sends that wait for it would overtake this one.
-    let is_held = !request.has_order_guard() && broker.replication.is_held();
-    match request.forward_header {
-        Some(_) if !is_held => Reply::Now(ForwardOutcome::NotAppended.write(refused)),
-        _ => forward(broker, request, Idempotency::Send),
-    }
-}
-
-/// Why this replica has not served a request that may be repeated.
-pub enum NotServed {
-    /// The next master can serve it.
-    NotMaster(Command),
-    Refused(Command),
-}
-
-impl From<Command> for NotServed {
-    fn from(refused: Command) -> NotServed {
-        NotServed::Refused(refused)
+    let is_held = || !request.has_order_guard() && server.broker.replication.is_held();
+    match error {
+        OperationError::NotMaster(_) if request.forward_header.is_some() && !is_held() => {
+            Reply::Now(ForwardOutcome::NotAppended.write(refused(error)))
+        }
+        // The queue makes the connection's next sends wait. One that had to wait comes back with an order guard.
+        OperationError::NotMaster(_) | OperationError::MustWait => forward(server, request, Forwarding::SEND),
+        error => Reply::Now(refused(error)),
     }
 }
 
 /// Answers a request that this replica has tried to serve. If it is not the master any more, the next one serves it.
 pub async fn answer_or_forward(
-    broker: &Arc<Broker>,
+    server: &Arc<Server>,
     request: ClientRequest,
-    outcome: Result<Command, NotServed>,
+    outcome: Result<Command, OperationError>,
 ) -> Command {
-    let refused = match outcome {
-        Ok(answer) | Err(NotServed::Refused(answer)) => return answer,
-        Err(NotServed::NotMaster(refused)) => refused,
-    };
-    if request.forward_header.is_some() {
-        return ForwardOutcome::NotAppended.write(refused);
-    }
-    match forward(broker, request, Idempotency::Repeatable) {
-        Reply::Now(answer) => answer,
-        Reply::Later(answer) => answer.await,
-        Reply::None => refused,
+    match outcome {
+        Err(error @ OperationError::NotMaster(_)) if request.forward_header.is_some() => {
+            ForwardOutcome::NotAppended.write(wire::refusal(error))
+        }
+        Err(OperationError::NotMaster(_)) => answered(forward(server, request, Forwarding::REPEATABLE)).await,
+        outcome => outcome.unwrap_or_else(wire::refusal),
     }
 }
 
 /// Answers a send that this replica appended in a mastership that is over. Its bytes are `begin..end` of `epoch`. If
 /// they survive, the result is `answer`. Otherwise the send goes to the new master.
 pub async fn deposed(
-    broker: &Arc<Broker>,
+    server: &Arc<Server>,
     request: ClientRequest,
     unacked: UnackedGuard,
     answer: Command,
@@ -224,46 +213,42 @@ pub async fn deposed(
         let answer = Command { code: response::SERVICE_NOT_AVAILABLE, remark: Some(remark.to_owned()), ..answer };
         return ForwardOutcome::Unknown { epoch, end }.write(answer);
     }
-    let reply = enqueue(broker, request, Idempotency::Send, Some(DeposedAppend { answer, epoch, begin, end }));
+    let reply = enqueue(server, request, Forwarding::SEND, Some(DeposedAppend { answer, epoch, begin, end }));
     drop(unacked);
-    match reply {
-        Reply::Now(answer) => answer,
-        Reply::Later(answer) => answer.await,
-        Reply::None => refusal(broker, ForwardRefusal::Unknown),
-    }
+    answered(reply).await
 }
 
 fn enqueue(
-    broker: &Arc<Broker>,
+    server: &Arc<Server>,
     request: ClientRequest,
-    idempotency: Idempotency,
+    forwarding: Forwarding,
     deposed_append: Option<DeposedAppend>,
 ) -> Reply {
     let ClientRequest { request_id, connection, mut command, forward_header, order_guard } = request;
     drop(order_guard);
-    if idempotency == Idempotency::Send {
-        with_key(broker, &mut command);
+    if forwarding.idempotency == Idempotency::Send {
+        with_key(&server.broker, &mut command);
     }
     if forward_header.is_none() && deposed_append.is_none() && !fits_a_frame(&command) {
         let (fields, bytes) = (command.ext.len(), command.body.len());
         let why = format!("a request of {fields} fields and {bytes} bytes is too large to pass on to the master");
         return Reply::Now(refuse(response::MESSAGE_ILLEGAL, why));
     }
-    let permit = broker.forward.permit(connection.id);
+    let permit = server.forward.permit(connection.id);
     let has_predecessors =
         deposed_append.is_none() && ConnectionState::of(&connection).unacked.load(Ordering::Acquire) > 0;
     let (answer, answered) = oneshot::channel();
     let requester = Some((connection, answer));
     let entry =
-        Entry { permit, request_id, command, idempotency, forward_header, requester, deposed_append, has_predecessors };
-    if let Err(why) = broker.forward.enqueue(entry) {
-        broker.metrics.forward.refused(why);
-        return Reply::Now(for_requester(refusal(broker, why), forward_header));
+        Entry { permit, request_id, command, forwarding, forward_header, requester, deposed_append, has_predecessors };
+    if let Err(why) = server.forward.enqueue(entry) {
+        server.metrics.forward.refused(why);
+        return Reply::Now(for_requester(refusal(&server.broker, why), forward_header));
     }
-    let broker = broker.clone();
+    let server = server.clone();
     Reply::Later(Box::pin(async move {
         // A driver that stops may have sent the request already.
-        let answer = answered.await.unwrap_or_else(|_| refusal(&broker, ForwardRefusal::Unknown));
+        let answer = answered.await.unwrap_or_else(|_| refusal(&server.broker, ForwardRefusal::Unknown));
         for_requester(answer, forward_header)
     }))
 }
@@ -290,30 +275,6 @@ fn for_requester(mut answer: Command, forward_header: Option<ForwardHeader>) -> 
         ForwardOutcome::erase(&mut answer);
     }
     answer
-}
-
-/// The field that marks a consumer offset that came with a pull. No other offset ends a reset.
-pub const FROM_PULL: &str = "batonFromPull";
-
-/// Forwards a consumer offset that came with a pull.
-pub fn commit(broker: &Broker, progress: &UpdateConsumerOffsetRequest) {
-    let command = Command::request(proto::code::request::UPDATE_CONSUMER_OFFSET).with_header(progress);
-    let command = command.with_ext(FROM_PULL, true).with_ext(crate::rpc::BROKER_SET, &broker.config.broker_name);
-    let permit = broker.forward.permit(OWN_CONNECTION);
-    let request_id = broker.forward.request_id();
-    let idempotency = Idempotency::Repeatable;
-    let entry = Entry {
-        permit,
-        request_id,
-        command,
-        idempotency,
-        forward_header: None,
-        requester: None,
-        deposed_append: None,
-        has_predecessors: false,
-    };
-    // If the queue is full, this offset is dropped. The next pull brings a newer one.
-    let _full = broker.forward.enqueue(entry);
 }
 
 /// Gives a message without a key one, as the master would. Only the key identifies the message in the log.

@@ -1,63 +1,42 @@
-//! The broker is one replica of a broker set: it serves clients and operators, on top of the message store ([`store`])
-//! and replication ([`ha`]). Begin with [`start`], then `rpc`, which has the handler of each request.
+//! The broker is one replica of a broker set: it serves clients and operators, on top of [`messaging`], the message
+//! store ([`store`]) and replication ([`ha`]). Begin with [`start`], then `remoting/requests`.
 //!
 //! The controllers decide who is master, and this crate follows [`ha::RoleState`]. A slave copies its settings from the
 //! master.
 
 mod access_control;
-mod acting;
-mod address_check;
-mod alias;
 mod background;
-mod broker;
-mod clock_set_back;
-mod config;
 mod connection_state;
-mod consume;
-mod delay;
-mod deleted_waiting;
-mod deletions;
-mod disk_space;
-mod dledger_store;
+mod disk;
 mod embedded;
-mod filter;
 mod forward;
-mod hand_over;
-mod internal_append;
-mod json_file;
-mod lite_topics;
-mod long_answers;
-mod metadata;
-mod metrics;
-mod new_groups;
-mod pop;
-mod registration;
-mod repair;
-mod retention;
-mod routes;
-mod rpc;
-mod statistics;
-mod status;
-mod store_format;
-mod store_owner;
-mod tables;
-mod timers;
-mod transactions;
+mod observe;
+mod peers;
+mod remoting;
+mod server;
+mod wire;
 
-pub use config::{BrokerRole, Config, ConfigProblem, DLedgerGroup, DLedgerPeer, FlushDiskType};
+pub use disk::retention::FreeSpace;
 pub use embedded::{Embedded, Parts as EmbeddedParts};
 pub use ha::{Role, RoleState};
-pub use metadata::sync_protocol::SyncBody;
-pub use retention::FreeSpace;
+pub use messaging::catalog::metadata::sync_protocol::SyncBody;
+pub use messaging::config::{BrokerRole, Config, ConfigProblem, DLedgerGroup, DLedgerPeer, FlushDiskType};
 
 use crate::access_control::AccessControl;
-use crate::broker::{Broker, Parts};
-use crate::config::address::Addressed;
-use crate::metadata::Metadata;
+use crate::disk::{dledger_store, retention, store_format, store_owner};
+use crate::observe::status;
+use crate::peers::{acting, address_check, alias, registration, repair, sync};
+use crate::remoting::Rpc;
+use crate::remoting::reply::pass_on;
+use crate::server::Server;
 use anyhow::Context;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use ha::{HaConfig, Replication};
+use messaging::catalog::metadata::{self, Metadata};
+use messaging::config::address::Addressed;
+use messaging::waiting::{delay, pop, timers, transactions};
+use messaging::{Parts, config, disk_space};
 use node::access::Access;
 use node::listener::{Limits, Listener};
 use node::remoting::{Client, ClientOptions};
@@ -153,7 +132,7 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
         // A slave also knows which waiting messages this master had delivered. If this log has lost some of their
         // copies, they have to be delivered again. So the master then keeps its own progress.
         if config.acting_master_enabled() && !recovery.lost_acknowledged() {
-            let progress = metadata::sync::take_over_progress(&ha_config, &store, &metadata, &client);
+            let progress = sync::take_over_progress(&ha_config, &store, &metadata, &client);
             listener.while_starting("it asks its slaves for their progress", progress).await;
         }
         move_back(&store, &metadata, &config.delay_levels());
@@ -176,23 +155,12 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
         let noted = tokio::task::spawn_blocking(move || noting.losses_reported()).await?;
         noted.inspect_err(|_| inner.cancel())?;
     }
-    let ha_address = replication.ha_address().to_owned();
     let store_host = SocketAddr::new(ip, port);
-    let parts = Parts {
-        config,
-        address: address.clone(),
-        store_host,
-        ha_address,
-        store,
-        replication,
-        metadata,
-        access_control,
-        client: client.clone(),
-    };
-    let broker = Broker::new(parts);
-    let role = broker.role.clone();
-    let (namesrv_addr, nameservers) = (broker.namesrv_addr.clone(), broker.namesrv_addr.subscribe());
-    let main = tokio::spawn(run(broker, listener, vip, client, nameservers, stop, inner));
+    let parts = Parts { config, address: address.clone(), store_host, store, replication, metadata };
+    let server = Server::new(parts, access_control, client.clone());
+    let role = server.broker.role.clone();
+    let (namesrv_addr, nameservers) = (server.namesrv_addr.clone(), server.namesrv_addr.subscribe());
+    let main = tokio::spawn(run(server, listener, vip, client, nameservers, stop, inner));
     Ok(Running { address, role, namesrv_addr, main })
 }
 
@@ -295,17 +263,17 @@ fn warn_about_loopback(config: &Config, ip: IpAddr) {
 
 /// The tasks behind the answers to clients and slaves: forwarding, copying tables, delivering delayed messages, and so
 /// on. They run until `stop` is cancelled.
-fn services(rpc: &Arc<rpc::Rpc>, client: &Client, stop: &CancellationToken) -> Vec<BoxFuture<'static, ()>> {
-    let (broker, local, passing_on) = (rpc.broker.clone(), rpc.clone(), rpc.broker.clone());
+fn services(rpc: &Arc<Rpc>, client: &Client, stop: &CancellationToken) -> Vec<BoxFuture<'static, ()>> {
+    let (server, broker, local, passing_on) = (&rpc.server, rpc.server.broker.clone(), rpc.clone(), rpc.server.clone());
     let local = Box::new(move |connection: &_, command, turn| local.dispatch(connection, command, Some(turn)));
-    let from_master = Arc::new(move |_: &str, request: Command| Some(rpc::pass_on(&passing_on, &request)));
+    let from_master = Arc::new(move |_: &str, request: Command| Some(pass_on(&passing_on, &request)));
     // A replica that has checked a client's rights vouches for its request.
-    let forwarding = if broker.access_control.is_on() { client.with_own_connections() } else { client.unsigned() };
+    let forwarding = if server.access_control.is_on() { client.with_own_connections() } else { client.unsigned() };
     vec![
-        forward::run(broker.clone(), forwarding, local, stop.clone()).boxed(),
-        access_control::follow_files(broker.clone(), stop.clone()).boxed(),
-        background::follow_role(broker.clone(), stop.clone()).boxed(),
-        background::notify_consumers(broker.clone(), stop.clone()).boxed(),
+        forward::run(server.clone(), forwarding, local, stop.clone()).boxed(),
+        access_control::follow_files(server.access_control.clone(), stop.clone()).boxed(),
+        background::follow_role(server.clone(), stop.clone()).boxed(),
+        background::notify_consumers(server.clone(), stop.clone()).boxed(),
         background::publish_offsets(broker.clone(), stop.clone()).boxed(),
         background::save_offsets(broker.clone(), stop.clone()).boxed(),
         background::save_delays(broker.clone(), stop.clone()).boxed(),
@@ -313,15 +281,16 @@ fn services(rpc: &Arc<rpc::Rpc>, client: &Client, stop: &CancellationToken) -> V
         delay::run(broker.clone(), stop.clone()).boxed(),
         transactions::run(broker.clone(), stop.clone()).boxed(),
         pop::run(broker.clone(), stop.clone()).boxed(),
+        pop::sweep(broker.clone(), stop.clone()).boxed(),
         pop::revive::run(broker.clone(), stop.clone()).boxed(),
         timers::run(broker.clone(), stop.clone()).boxed(),
         background::wake_pulls(broker.clone(), stop.clone()).boxed(),
-        metadata::sync::run(broker, client.clone().with_handler(from_master), stop.clone()).boxed(),
+        sync::run(broker, client.clone().with_handler(from_master), stop.clone()).boxed(),
     ]
 }
 
 async fn run(
-    broker: Arc<Broker>,
+    server: Arc<Server>,
     listener: Listener,
     vip: Option<Listener>,
     client: Client,
@@ -329,7 +298,7 @@ async fn run(
     stop: CancellationToken,
     inner: CancellationToken,
 ) -> anyhow::Result<()> {
-    let mut tasks = JoinSet::new();
+    let (broker, mut tasks) = (&server.broker, JoinSet::new());
     let settings = &broker.config.access;
     let by_network = broker.config.address_by_network(broker.store_host.port())?;
     let names = settings.published().chain([broker.address.clone()]).chain(by_network.addresses().map(str::to_owned));
@@ -337,12 +306,12 @@ async fn run(
     let access = Access::new(settings.secret(broker.config.wanted_credentials()?), names);
     if broker.config.has_controllers() {
         access.warn_if_open(listener.local, "end its mastership, hold its writes and copy its topics and groups");
-    } else if !broker.access_control.is_on() {
+    } else if !server.access_control.is_on() {
         let anybody = "copy its topics and groups as a slave and, until it has users, delete them and change settings";
         access.warn_if_open(listener.local, anybody);
     }
-    let handler = Arc::new(rpc::Rpc { broker: broker.clone(), access });
-    let http = status::router(broker.clone());
+    let handler = Arc::new(Rpc { server: server.clone(), access });
+    let http = status::router(server.clone());
     let (mut listening, graceful_stop) = (JoinSet::new(), CancellationToken::new());
     let limits = Limits::default();
     if let Some(vip) = vip.map(|it| it.with_graceful_stop(graceful_stop.clone())) {
@@ -353,25 +322,25 @@ async fn run(
     }
     let listener = listener.with_graceful_stop(graceful_stop.clone());
     listening.spawn(listener.serve(handler, Some(http), limits, inner.clone()));
-    tasks.spawn(background::every_second(broker.clone(), inner.clone()));
+    tasks.spawn(background::every_second(server.clone(), inner.clone()));
     tasks.spawn(retention::clean_up(broker.clone(), inner.clone()));
-    tasks.spawn(repair::run(broker.clone(), client.clone(), inner.clone()));
+    tasks.spawn(repair::run(server.clone(), client.clone(), inner.clone()));
     tasks.spawn(store_owner::claim_when_proved(broker.clone(), inner.clone()));
     tasks.spawn(acting::run(broker.clone(), inner.clone()));
-    tasks.spawn(address_check::run(broker.clone(), client.clone(), inner.clone()));
+    tasks.spawn(address_check::run(server.clone(), client.clone(), inner.clone()));
     let leaving = CancellationToken::new();
-    let registration = tokio::spawn(registration::run(broker.clone(), client, namesrv_addr, leaving.clone()));
+    let registration = tokio::spawn(registration::run(server.clone(), client, namesrv_addr, leaving.clone()));
 
-    let mut failed = broker.failed.subscribe();
+    let mut failed = server.failed.subscribe();
     tokio::select! {
         () = stop.cancelled() => {}
         _ = failed.wait_for(Option::is_some) => {}
     }
     let failed = *failed.borrow();
     tracing::info!("stopping");
-    broker.leaving.store(true, Ordering::Release);
+    server.presence.leaving.store(true, Ordering::Release);
     if failed.is_none() {
-        alias::hand_on(&broker).await;
+        alias::hand_on(&server).await;
     }
     // Another replica takes over before the ports close, so that writes go on (S10).
     if failed.is_none()
@@ -382,13 +351,13 @@ async fn run(
     leaving.cancel();
     // From now on clients are told to connect again. They reach the next process on this address, or another replica.
     graceful_stop.cancel();
-    broker.long_polling.close();
+    broker.consumption.long_polling.close();
     broker.pops.wake_all();
     let gone = async { while listening.join_next().await.is_some() {} };
     if tokio::time::timeout(GRACEFUL_CLOSE, gone).await.is_err() {
         tracing::info!("some peers have not gone away");
     }
-    broker.stopping.store(true, Ordering::Release);
+    broker.standing.stopping.store(true, Ordering::Release);
     registration.await.context("the registration task")?;
     if broker.serves_groups() {
         broker.pops.publish_all(&broker.metadata);
@@ -400,11 +369,14 @@ async fn run(
             ended.context("a task of the broker")?;
         }
     }
-    background::save_offsets_now(&broker).await;
-    background::save_delays_now(&broker).await;
+    background::save_offsets_now(broker).await;
+    background::save_delays_now(broker).await;
     broker.metadata.renew_backups().await;
     let store = broker.store.clone();
     tokio::task::spawn_blocking(move || store.shutdown()).await??;
     tracing::info!("stopped");
     failed.map_or(Ok(()), |why| Err(anyhow::anyhow!(why)))
 }
+
+#[cfg(test)]
+mod tests;

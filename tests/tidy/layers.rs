@@ -1,5 +1,6 @@
 //! Checks that each crate depends only on crates to its left:
-//! `proto ← node ← controller | namesrv | store ← ha ← broker | client ← admin ← bin`, and `node ← auth ← broker`.
+//! `proto ← node ← controller | namesrv | store ← ha ← messaging ← broker | client ← admin ← bin`, and
+//! `node ← auth ← messaging`.
 
 use crate::{assert_none, files, name, read, root};
 use std::collections::BTreeMap;
@@ -16,7 +17,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("namesrv", &["proto", "auth", "node"]),
     ("store", &["proto", "node"]),
     ("ha", &["proto", "node", "store"]),
-    ("broker", &["proto", "auth", "node", "store", "ha"]),
+    ("messaging", &["proto", "auth", "node", "store", "ha"]),
+    ("broker", &["proto", "auth", "node", "store", "ha", "messaging"]),
     ("client", &["proto", "node"]),
     ("admin", &["proto", "node", "client"]),
     ("baton", &["proto", "node", "database", "controller", "namesrv", "store", "ha", "broker", "client", "admin"]),
@@ -71,6 +73,24 @@ fn crates_depend_only_on_the_layers_below_them() {
     assert_none(findings);
 }
 
+/// A second front end could use an operation that knows frames only by faking them.
+#[test]
+fn messaging_knows_no_protocol() {
+    const FORBIDDEN: [&str; 6] = ["Command", "remoting::", "::remoting", "proto::code", "request::", "response::"];
+    let mut findings = Vec::new();
+    let sources = files(&root().join("broker/messaging/src"), ".rs");
+    for path in &sources {
+        for (number, line) in read(path).lines().enumerate().filter(|it| !it.1.trim_start().starts_with("//")) {
+            // `Origin::CommandLine` says where a setting comes from.
+            let line = line.replace("CommandLine", "");
+            let found = FORBIDDEN.iter().filter(|it| line.contains(**it));
+            findings.extend(found.map(|it| format!("{}:{}: `{it}` belongs to a front end", name(path), number + 1)));
+        }
+    }
+    assert!(!sources.is_empty(), "the crate has moved");
+    assert_none(findings);
+}
+
 /// Decisions are pure: the same state and input give the same output. These files use no clock, file, socket or task.
 #[test]
 fn pure_files_touch_no_outside_world() {
@@ -100,21 +120,21 @@ fn pure_files_touch_no_outside_world() {
         "broker/store/src/scan",
         "broker/store/src/filler",
         "broker/store/src/delay_levels",
-        "broker/src/clock_set_back",
-        "broker/src/delay/level",
-        "broker/src/delay/message",
-        "broker/src/consume/assignment",
-        "broker/src/timers/schedule",
-        "broker/src/timers/message",
-        "broker/src/consume/pull_decision",
-        "broker/src/filter",
-        "broker/src/lite_topics",
-        "broker/src/pop/checkpoints",
-        "broker/src/pop/message",
-        "broker/src/pop/progress",
-        "broker/src/pop/queue",
-        "broker/src/pop/table",
-        "broker/src/transactions/open",
+        "broker/messaging/src/waiting/clock_set_back",
+        "broker/messaging/src/waiting/delay/level",
+        "broker/messaging/src/waiting/delay/message",
+        "broker/messaging/src/consume/assignment",
+        "broker/messaging/src/waiting/timers/schedule",
+        "broker/messaging/src/waiting/timers/message",
+        "broker/messaging/src/consume/pull_decision",
+        "broker/messaging/src/filter",
+        "broker/messaging/src/consume/lite_topics",
+        "broker/messaging/src/waiting/pop/checkpoints",
+        "broker/messaging/src/waiting/pop/message",
+        "broker/messaging/src/waiting/pop/progress",
+        "broker/messaging/src/waiting/pop/queue",
+        "broker/messaging/src/waiting/pop/table",
+        "broker/messaging/src/waiting/transactions/open",
         "proto/src",
     ];
     const FORBIDDEN: [&str; 14] = [

@@ -2,21 +2,20 @@
 //! Begin with [`run`].
 
 use super::connection::{MasterConnection, maintain};
-use super::idempotency::{Idempotency, waits_for_clients};
+use super::idempotency::Idempotency;
 use super::inbox::Entry;
 use super::queue::{
     Arrival, AttemptOutcome, ConnectionId, ForwardQueue, ForwardRefusal, Input, MasterLocation, Output, QueueConfig,
     RequestId, RequestKind, SearchOutcome,
 };
-use super::recover::Scan;
-use super::search::{Finding, Job, search};
-use super::{OrderGuard, location, recover, refusal};
-use crate::broker::Broker;
+use super::recover::{self, Scan};
+use super::search::{Finding, Job, log_matches, search};
+use super::{OrderGuard, location, refusal};
 use crate::connection_state::ConnectionState;
+use crate::server::Server;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
-use ha::Role;
 use node::clock::monotonic_ms;
 use node::remoting::server::counted_size;
 use node::remoting::{CallError, Client, Connection, Reply};
@@ -84,7 +83,7 @@ enum AttemptProgress {
 }
 
 struct Driver {
-    broker: Arc<Broker>,
+    server: Arc<Server>,
     local: Local,
     queue: ForwardQueue,
     slots: BTreeMap<RequestId, OpenRequest>,
@@ -105,14 +104,14 @@ struct Driver {
 }
 
 /// Runs the driver until stopped. Requests that still wait then end with their connections.
-pub async fn run(broker: Arc<Broker>, client: Client, local: Local, stop: CancellationToken) {
-    let Some(mut receiver) = broker.forward.take_entries() else { return };
+pub async fn run(server: Arc<Server>, client: Client, local: Local, stop: CancellationToken) {
+    let Some(mut receiver) = server.forward.take_entries() else { return };
     let (link, links) = watch::channel(None);
-    let keeping = node::task::spawn(maintain(broker.role.clone(), client, link, stop.clone()));
+    let keeping = node::task::spawn(maintain(server.broker.role.clone(), client, link, stop.clone()));
     let (findings, mut found) = mpsc::channel(BATCH);
-    let mut role = broker.role.clone();
+    let mut role = server.broker.role.clone();
     let mut changed = links.clone();
-    let mut driver = Driver::new(broker, local, links, findings);
+    let mut driver = Driver::new(server, local, links, findings);
     let mut tick = tokio::time::interval(TICK);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut batch = Vec::with_capacity(BATCH);
@@ -149,12 +148,12 @@ pub async fn run(broker: Arc<Broker>, client: Client, local: Local, stop: Cancel
 
 impl Driver {
     fn new(
-        broker: Arc<Broker>,
+        server: Arc<Server>,
         local: Local,
         link: watch::Receiver<Option<MasterConnection>>,
         findings: mpsc::Sender<Finding>,
     ) -> Driver {
-        let config = &broker.config;
+        let config = &server.broker.config;
         let answer_ms = config.slave_timeout.max(config.sync_flush_timeout) + ANSWER_MARGIN_MS;
         let queue = ForwardQueue::new(QueueConfig {
             hold_ms: config.forward_hold_millis,
@@ -163,7 +162,7 @@ impl Driver {
             answer_ms,
         });
         Driver {
-            broker,
+            server,
             local,
             queue,
             slots: BTreeMap::new(),
@@ -182,7 +181,7 @@ impl Driver {
     // ---- what happens
 
     fn arrived(&mut self, entry: Entry) {
-        let kind = match entry.idempotency {
+        let kind = match entry.forwarding.idempotency {
             // A send that was appended here has a known place in the log and needs no key.
             Idempotency::Send => RequestKind::Append {
                 searchable: entry.deposed_append.is_some() || recover::identity(&entry.command).is_some(),
@@ -196,7 +195,7 @@ impl Driver {
         let arrival = Arrival {
             request_id: entry.request_id,
             connection_id: entry.permit.connection_id,
-            from: entry.requester.as_ref().map_or(self.broker.store_host, |it| it.0.source).ip(),
+            from: entry.requester.as_ref().map_or(self.server.broker.store_host, |it| it.0.source).ip(),
             kind,
             bytes: entry.command.body.len() + entry.command.header_memory() + OVERHEAD,
             required_epoch: entry.forward_header.map(|it| it.epoch),
@@ -230,7 +229,7 @@ impl Driver {
             }
             Ok(answer) => match ForwardOutcome::read(&answer) {
                 None => {
-                    self.broker.metrics.forward.answered(slot.sent.elapsed());
+                    self.server.metrics.forward.answered(slot.sent.elapsed());
                     slot.answer = Some(answer);
                     AttemptOutcome::Answered
                 }
@@ -251,8 +250,8 @@ impl Driver {
     fn found(&mut self, Finding { request_id, at, searched, answer }: Finding) {
         let Some(slot) = self.slots.get_mut(&request_id) else { return };
         match searched {
-            SearchOutcome::Found => self.broker.metrics.forward.found(),
-            SearchOutcome::Absent => self.broker.metrics.forward.absent(),
+            SearchOutcome::Found => self.server.metrics.forward.found(),
+            SearchOutcome::Absent => self.server.metrics.forward.absent(),
             SearchOutcome::Unclear | SearchOutcome::Again => {}
         }
         if answer.is_some() {
@@ -282,16 +281,16 @@ impl Driver {
 
     /// Tells the queue where the master is at present. It does not rely on notifications, of which one may be missed.
     fn update_location(&mut self) {
-        let location = match location(&self.broker) {
+        let location = match location(&self.server.broker) {
             MasterLocation::Unknown { epoch } if self.link_at(epoch).is_some() => MasterLocation::Remote { epoch },
             other => other,
         };
-        self.broker.forward.set_reaches_master(matches!(location, MasterLocation::Remote { .. }));
+        self.server.forward.set_reaches_master(matches!(location, MasterLocation::Remote { .. }));
         // Earlier inputs belong to the old location, so the queue gets them first.
         self.run_queue();
         self.inputs.push_back(Input::MasterLocation(location));
         self.run_queue();
-        if self.queue.lacks_log_match() && log_matches(&self.broker, location.epoch()) {
+        if self.queue.lacks_log_match() && log_matches(&self.server.broker, location.epoch()) {
             self.inputs.push_back(Input::LogMatches(location.epoch()));
         }
     }
@@ -325,14 +324,14 @@ impl Driver {
             Output::SearchLog { request_id, .. } => self.searches.push(request_id),
             Output::Answer(request_id) => {
                 if let Some(slot) = self.slots.remove(&request_id) {
-                    let answer = slot.answer.unwrap_or_else(|| refusal(&self.broker, ForwardRefusal::Unknown));
+                    let answer = slot.answer.unwrap_or_else(|| refusal(&self.server.broker, ForwardRefusal::Unknown));
                     reply(slot.entry.requester, answer);
                 }
             }
             Output::Refuse(request_id, why) => {
                 if let Some(slot) = self.slots.remove(&request_id) {
-                    self.broker.metrics.forward.refused(why);
-                    reply(slot.entry.requester, refusal(&self.broker, why));
+                    self.server.metrics.forward.refused(why);
+                    reply(slot.entry.requester, refusal(&self.server.broker, why));
                 }
             }
             Output::Forget(request_id) => drop(self.slots.remove(&request_id)),
@@ -348,19 +347,23 @@ impl Driver {
         let Some(link) = link else {
             return self.inputs.push_back(Input::Ended { request_id, attempt, outcome: AttemptOutcome::Refused });
         };
-        let by = self.broker.role.borrow().broker_id;
-        let born_host = slot.entry.requester.as_ref().map_or(self.broker.store_host, |(connection, _)| connection.peer);
+        let by = self.server.broker.role.borrow().broker_id;
+        let born_host =
+            slot.entry.requester.as_ref().map_or(self.server.broker.store_host, |(connection, _)| connection.peer);
         let mut command = slot.entry.command.clone();
         command.flag = 0; // not one-way, even if the client's request was: the queue needs the answer
         ForwardHeader { by, born_host, epoch }.write(&mut command.ext);
-        let waiting_bytes =
-            if waits_for_clients(command.code) { counted_size(&command).saturating_sub(SMALL_REPLY) } else { 0 };
+        let waiting_bytes = if slot.entry.forwarding.waits_for_clients {
+            counted_size(&command).saturating_sub(SMALL_REPLY)
+        } else {
+            0
+        };
         let Ok(reserved) = self.waiting_budget.clone().try_acquire_many_owned(waiting_bytes as u32) else {
             let busy = Command::error(response::SYSTEM_BUSY, "too many large requests wait on the master; try again");
             return self.ended(request_id, attempt, Ok(busy));
         };
-        note_attempt(&self.broker, slot, epoch);
-        self.broker.metrics.forward.sent();
+        note_attempt(&self.server, slot, epoch);
+        self.server.metrics.forward.sent();
         let answer = link.connection.start(command, Duration::from_millis(self.answer_ms + ANSWER_MARGIN_MS));
         self.under_way.push(Box::pin(async move {
             // `link` lives until the answer has come, because the connection closes with its last user.
@@ -378,13 +381,13 @@ impl Driver {
         let connection = match &slot.entry.requester {
             Some(_) if slot.is_gone() => return self.inputs.push_back(Input::Gone(request_id)),
             Some((connection, _)) => connection.clone(),
-            None => Connection::detached(self.broker.store_host).0,
+            None => Connection::detached(self.server.broker.store_host).0,
         };
         let mut command = slot.entry.command.clone();
         if slot.entry.forward_header.is_none() {
-            let by = self.broker.role.borrow().broker_id;
+            let by = self.server.broker.role.borrow().broker_id;
             ForwardHeader { by, born_host: connection.peer, epoch }.write(&mut command.ext);
-            note_attempt(&self.broker, slot, epoch);
+            note_attempt(&self.server, slot, epoch);
         }
         let (turn, mut ends) = oneshot::channel();
         match (self.local)(&connection, command, OrderGuard { _ends: turn }) {
@@ -404,7 +407,7 @@ impl Driver {
 
     fn start_searches(&mut self) {
         let request_ids = std::mem::take(&mut self.searches);
-        let at = self.broker.role.borrow().master_epoch;
+        let at = self.server.broker.role.borrow().master_epoch;
         let job = |request_id| {
             let slot = self.slots.get(&request_id)?;
             let what = slot.scan.and_then(|_| recover::identity(&slot.entry.command));
@@ -413,33 +416,27 @@ impl Driver {
         let jobs: Vec<_> = request_ids.into_iter().filter_map(job).collect();
         if !jobs.is_empty() {
             tracing::info!(sends = jobs.len(), epoch = at, "looking in the log for sends whose answer was lost");
-            node::task::spawn(search(self.broker.clone(), at, jobs, self.findings.clone()));
+            node::task::spawn(search(self.server.broker.clone(), at, jobs, self.findings.clone()));
         }
     }
 }
 
 /// Records the part of the log that may have the request. It begins with the first attempt and ends with the epoch of
 /// the last one.
-fn note_attempt(broker: &Broker, slot: &mut OpenRequest, epoch: Epoch) {
+fn note_attempt(server: &Server, slot: &mut OpenRequest, epoch: Epoch) {
     slot.sent = Instant::now();
     match &mut slot.scan {
         Some(scan) => scan.last_epoch = epoch,
-        None => slot.scan = Some(Scan { from: record_start(broker, epoch), first_epoch: epoch, last_epoch: epoch }),
+        None => slot.scan = Some(Scan { from: record_start(server, epoch), first_epoch: epoch, last_epoch: epoch }),
     }
 }
 
 /// The beginning of a record that is also in the log of the master of `epoch`. `None` while this log is not known to
 /// match that one.
-fn record_start(broker: &Broker, epoch: Epoch) -> Option<Offset> {
-    let is_of_it = || broker.replication.log_epoch() == epoch;
-    let from = is_of_it().then(|| broker.store.dispatched_offset())?;
+fn record_start(server: &Server, epoch: Epoch) -> Option<Offset> {
+    let is_of_it = || server.broker.replication.log_epoch() == epoch;
+    let from = is_of_it().then(|| server.broker.store.dispatched_offset())?;
     is_of_it().then_some(from)
-}
-
-/// Whether this replica's log matches that of the master of `epoch`, up to where the epoch begins.
-pub(super) fn log_matches(broker: &Broker, epoch: Epoch) -> bool {
-    let role = broker.role.borrow();
-    role.master_epoch == epoch && role.role != Role::Unassigned && broker.replication.log_epoch() == epoch
 }
 
 fn reply(requester: Option<(Arc<Connection>, oneshot::Sender<Command>)>, answer: Command) {

@@ -1,19 +1,24 @@
 //! The queue between the handlers of requests and the driver that forwards them.
 
-use super::idempotency::Idempotency;
+use super::idempotency::Forwarding;
 use super::queue::{ConnectionId, ForwardRefusal, RequestId};
+use crate::wire::{BROKER_SET, FROM_PULL};
 use node::remoting::Connection;
 use parking_lot::Mutex;
 use proto::forward::ForwardHeader;
+use proto::header::UpdateConsumerOffsetRequest;
 use proto::{Command, Epoch, Offset};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use tokio::sync::mpsc::{self, error::TrySendError};
-use tokio::sync::oneshot;
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{mpsc, oneshot};
 
 /// Requests that may wait for the driver, which takes all of them at once. The configuration limits how many it keeps.
 const CAPACITY: usize = 4096;
+
+/// The connection id of requests that this replica makes itself.
+const OWN_CONNECTION: ConnectionId = 0;
 
 /// Takes the requests that this replica cannot answer itself.
 pub struct Forward {
@@ -77,7 +82,7 @@ pub(super) struct Entry {
     pub(super) permit: WaitingPermit,
     pub(super) request_id: RequestId,
     pub(super) command: Command,
-    pub(super) idempotency: Idempotency,
+    pub(super) forwarding: Forwarding,
     pub(super) forward_header: Option<ForwardHeader>,
     /// The connection that waits for the answer. `None` if this replica made the request itself and needs no answer.
     pub(super) requester: Option<(Arc<Connection>, oneshot::Sender<Command>)>,
@@ -146,6 +151,26 @@ impl Forward {
             TrySendError::Full(_) => ForwardRefusal::Full,
             TrySendError::Closed(_) => ForwardRefusal::ShuttingDown,
         })
+    }
+
+    /// Forwards a consumer offset that came with a pull.
+    pub fn commit(&self, broker_set: &str, progress: &UpdateConsumerOffsetRequest) {
+        let command = Command::request(proto::code::request::UPDATE_CONSUMER_OFFSET).with_header(progress);
+        let command = command.with_ext(FROM_PULL, true).with_ext(BROKER_SET, broker_set);
+        let permit = self.permit(OWN_CONNECTION);
+        let request_id = self.request_id();
+        let entry = Entry {
+            permit,
+            request_id,
+            command,
+            forwarding: Forwarding::REPEATABLE,
+            forward_header: None,
+            requester: None,
+            deposed_append: None,
+            has_predecessors: false,
+        };
+        // If the queue is full, this offset is dropped. The next pull brings a newer one.
+        let _full = self.enqueue(entry);
     }
 
     /// For the driver, which takes them once.

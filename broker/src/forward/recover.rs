@@ -3,8 +3,8 @@
 //!
 //! Pure: it gets positions and records, and returns results.
 
-use crate::timers;
 use ha::EpochSpan;
+use messaging::waiting::timers;
 use proto::code::{request, response};
 use proto::forward::ForwardOutcome;
 use proto::header::{SendMessageRequest, SendMessageResponse};

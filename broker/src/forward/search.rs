@@ -1,12 +1,12 @@
 //! Searches this replica's log for sends whose answer was lost, once the log matches the new master's.
 
-use super::driver::log_matches;
 use super::queue::{RequestId, SearchOutcome};
 use super::recover::{
     HistoryResult, LogSearch, Scan, SearchResult, SendIdentity, acknowledged, search_history, survives,
 };
-use crate::broker::Broker;
-use crate::rpc::with_send_fields;
+use crate::wire::with_send_fields;
+use ha::Role;
+use messaging::Broker;
 use proto::{Command, Epoch, Offset};
 use std::sync::Arc;
 use std::time::Duration;
@@ -118,4 +118,10 @@ fn walk(store: &store::Store, mut search: LogSearch) -> Vec<(RequestId, Option<S
     let complete = reached >= to && from >= store.min_offset();
     let all = search.results().into_iter();
     all.map(|(id, result)| (id, (complete || result != SearchResult::Absent).then_some(result))).collect()
+}
+
+/// Whether this replica's log matches that of the master of `epoch`, up to where the epoch begins.
+pub(super) fn log_matches(broker: &Broker, epoch: Epoch) -> bool {
+    let role = broker.role.borrow();
+    role.master_epoch == epoch && role.role != Role::Unassigned && broker.replication.log_epoch() == epoch
 }

@@ -539,13 +539,13 @@
   what: a slave with the brokerIP1 of another replica takes that one's place in the routes
   test: explained::a_replica_with_the_address_of_another_one_is_elected_last
   edits:
-    - file: broker/src/registration.rs
+    - file: broker/src/peers/registration.rs
       after: 'Role::Slave { .. } if '
-      sound: broker.is_address_taken.load(Ordering::Relaxed)
+      sound: server.presence.is_address_taken.load(Ordering::Relaxed)
       faulty: 'false'
-    - file: broker/src/registration.rs
+    - file: broker/src/peers/registration.rs
       after: if registered && !
-      sound: broker.is_address_taken.load(Ordering::Relaxed)
+      sound: server.presence.is_address_taken.load(Ordering::Relaxed)
       faulty: 'false'
 
 - name: HiddenReplicaIsElected

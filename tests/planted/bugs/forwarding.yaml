@@ -36,15 +36,15 @@
   what: a pop that waits on the master gets no answer when its slave stops
   test: forwarding::a_stopping_slave_answers_the_pops_that_wait_on_its_master
   edits:
-    - file: broker/src/rpc/pop/forwarded.rs
+    - file: broker/src/remoting/quirks/waiting_pop.rs
       sound: tokio::time::timeout(STOP_GRACE, answer)
       faulty: tokio::time::timeout(100 * STOP_GRACE, answer)
 
 - name: RefusedOffsetSkipsTheBacklog
   what: an old client begins at the end of a queue after its offset was refused
-  test: rpc::tests::consumers::after_a_refused_offset_a_client_is_not_told_the_end_of_the_queue
+  test: remoting::tests::consumers::after_a_refused_offset_a_client_is_not_told_the_end_of_the_queue
   edits:
-    - file: broker/src/rpc/refused_query.rs
+    - file: broker/src/remoting/quirks/refused_query.rs
       sound: 'monotonic_ms() < until()'
       faulty: 'until() == 1'
 
@@ -58,9 +58,9 @@
 
 - name: SendForAnotherSetIsStored
   what: a send that names another broker set creates its topic, and is acknowledged
-  test: rpc::tests::traffic::a_send_that_names_another_broker_set_is_stored_but_creates_no_topic
+  test: remoting::tests::traffic::a_send_that_names_another_broker_set_is_stored_but_creates_no_topic
   edits:
-    - file: broker/src/rpc/send.rs
+    - file: broker/messaging/src/produce/send.rs
       sound: 'header.broker_name.as_deref().unwrap_or_default()'
       faulty: '""'
 
@@ -74,7 +74,7 @@
 
 - name: RefusedSendIsRepeatedOutOfOrder
   what: a slave repeats a send that found no place, behind later sends of its client
-  test: rpc::tests::held_writes::a_forwarded_send_without_a_place_is_refused_for_good
+  test: remoting::tests::held_writes::a_forwarded_send_without_a_place_is_refused_for_good
   edits:
     - file: broker/src/forward.rs
       sound: 'unavailable("too many requests wait for a new master")'
@@ -82,7 +82,7 @@
 
 - name: BusyConnectionStaysInTheQueue
   what: a healthy master refuses the sends of a connection that is never idle
-  test: rpc::tests::held_writes::a_busy_connection_leaves_the_queue_of_held_writes
+  test: remoting::tests::held_writes::a_busy_connection_leaves_the_queue_of_held_writes
   edits:
     - file: broker/src/forward/driver.rs
       sound: 'self.queue.is_appended_here(request_id)'
@@ -90,9 +90,9 @@
 
 - name: RefusedOffsetRewindsTheGroup
   what: an old client begins at offset 0 after its offset was refused
-  test: rpc::tests::consumers::an_old_java_client_gives_up_before_its_offset_is_refused
+  test: remoting::tests::consumers::an_old_java_client_gives_up_before_its_offset_is_refused
   edits:
-    - file: broker/src/rpc/refused_query.rs
+    - file: broker/src/remoting/quirks/refused_query.rs
       sound: 'tokio::time::sleep(self.delay).await;'
       faulty: ''
 
@@ -100,23 +100,23 @@
   what: producers keep sending through a slave that cannot reach its master
   test: aliases::a_slave_that_is_cut_off_from_its_master_has_no_alias
   edits:
-    - file: broker/src/registration/alias.rs
-      sound: '!self.broker.forward.reaches_master()'
+    - file: broker/src/peers/registration/alias.rs
+      sound: '!self.server.forward.reaches_master()'
       faulty: 'false'
 
 - name: SlaveKeepsItsCopyOfTheOffset
   what: a client in C++ begins at offset 0 while its set has no master
   test: forwarding::without_a_master_an_old_client_gets_the_slaves_copy_of_its_offset
   edits:
-    - file: broker/src/rpc/refused_query.rs
+    - file: broker/src/remoting/quirks/refused_query.rs
       sound: 'copy(&broker, &asked)'
       faulty: 'None'
 
 - name: DelayedRefusalSkipsTheBacklog
   what: an old pull consumer in Java is told the queue's end after its question for the offset has timed out
-  test: rpc::tests::consumers::an_old_java_client_gives_up_before_its_offset_is_refused
+  test: remoting::tests::consumers::an_old_java_client_gives_up_before_its_offset_is_refused
   edits:
-    - file: broker/src/rpc/refused_query.rs
+    - file: broker/src/remoting/quirks/refused_query.rs
       sound: 'self.delay.as_millis() as Millis + FOLLOWS_MS'
       faulty: 'FOLLOWS_MS'
 
@@ -124,7 +124,7 @@
   what: a master refuses the commits that it has held, in the moment before its role changes
   test: planned_change::commits_that_meet_a_switchover_go_to_the_new_master
   edits:
-    - file: broker/src/internal_append.rs
+    - file: broker/messaging/src/append.rs
       sound: 'matches!(self.replication.admit(), Err(Refusal::NotMaster(_)))'
       faulty: 'false'
 
@@ -141,5 +141,5 @@
   test: fixed_roles::a_slave_with_another_log_than_its_master_serves_no_consumer
   edits:
     - file: broker/src/forward.rs
-      sound: "broker.check_log()?"
+      sound: "broker.check_log().map_err(wire::refusal)?"
       faulty: "()"

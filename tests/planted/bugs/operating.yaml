@@ -58,12 +58,12 @@
 
 - name: DelayLevelStaysBeyondItsQueue
   what: a delay level beyond its queue's end skips the next messages
-  test: rpc::tests::redelivery::no_delayed_message_is_skipped_because_more_was_delivered_than_the_queue_has
+  test: remoting::tests::redelivery::no_delayed_message_is_skipped_because_more_was_delivered_than_the_queue_has
   edits:
     - file: broker/src/lib.rs
       sound: from > to
       faulty: 'false'
-    - file: broker/src/delay/level.rs
+    - file: broker/messaging/src/waiting/delay/level.rs
       after: let Some((min, max)) = bounds else
       sound: unread
       faulty: None::<i64>
@@ -78,9 +78,9 @@
 
 - name: OffsetBeyondTheEndIsKept
   what: a consumer offset beyond its queue's end is kept
-  test: rpc::tests::settings::an_offset_beyond_the_end_of_its_queue_is_kept_as_the_end
+  test: remoting::tests::settings::an_offset_beyond_the_end_of_its_queue_is_kept_as_the_end
   edits:
-    - file: broker/src/broker.rs
+    - file: broker/messaging/src/consume/commit.rs
       sound: offset.min(end + coming)
       faulty: offset
 
@@ -88,7 +88,7 @@
   what: each broker of a DLedger group is a master of its own
   test: config::dledger::tests::four_lines_are_enough
   edits:
-    - file: broker/src/config/dledger.rs
+    - file: broker/messaging/src/config/dledger.rs
       sound: self.enable_controller_mode || self.enable_dledger_commit_log
       faulty: self.enable_controller_mode
 
@@ -96,7 +96,7 @@
   what: replicas without a brokerName each form a set of their own
   test: config::tests::a_broker_without_controllers_is_named_after_its_host
   edits:
-    - file: broker/src/config.rs
+    - file: broker/messaging/src/config.rs
       after: pub fn named(
       sound: self.fixed_role().is_some_and(FixedRole::is_master)
       faulty: 'true'
@@ -105,23 +105,23 @@
   what: a broker starts with storeType=defaultRocksDB
   test: config::tests::each_mistake_names_the_key_and_the_cure
   edits:
-    - file: broker/src/config/problem.rs
+    - file: broker/messaging/src/config/problem.rs
       sound: self.store_type != "default"
       faulty: 'false'
 
 - name: TablesInRocksDbCountAsNone
   what: topics and offsets that RocketMQ kept in RocksDB are forgotten
-  test: metadata::missing_tables::tests::tables_that_are_kept_elsewhere_are_not_taken_for_none
+  test: catalog::metadata::missing_tables::tests::tables_that_are_kept_elsewhere_are_not_taken_for_none
   edits:
-    - file: broker/src/metadata/missing_tables.rs
+    - file: broker/messaging/src/catalog/metadata/missing_tables.rs
       sound: found.join("CURRENT").exists()
       faulty: 'false'
 
 - name: LmqOffsetsCountAsNone
   what: offsets in lmqConsumerOffset.json are forgotten
-  test: metadata::missing_tables::tests::tables_that_are_kept_elsewhere_are_not_taken_for_none
+  test: catalog::metadata::missing_tables::tests::tables_that_are_kept_elsewhere_are_not_taken_for_none
   edits:
-    - file: broker/src/metadata/missing_tables.rs
+    - file: broker/messaging/src/catalog/metadata/missing_tables.rs
       sound: lmq.exists()
       faulty: 'false'
 
@@ -215,7 +215,7 @@
   what: a reset never reaches a consumer that reads from a slave with a fixed role
   test: fixed_roles::a_reset_reaches_a_consumer_that_reads_from_the_slave
   edits:
-    - file: broker/src/metadata/sync/java.rs
+    - file: broker/src/peers/sync/java.rs
       after: 'reset_queues: Some('
       sound: '!it.is_empty()'
       faulty: 'false'
@@ -224,7 +224,7 @@
   what: a slave that has lost its offsets lets groups begin at the end of their queues
   test: fixed_roles::a_slave_that_has_lost_its_offsets_tells_no_group_where_to_begin
   edits:
-    - file: broker/src/broker.rs
+    - file: broker/messaging/src/broker.rs
       sound: 'self.metadata.is_lost()'
       faulty: 'false'
 
@@ -238,9 +238,9 @@
 
 - name: MissingOffsetsAreTakenForNone
   what: a master without consumerOffset.json erases the offsets of all replicas
-  test: metadata::missing_tables::tests::topics_that_the_store_has_messages_of_are_not_forgotten
+  test: catalog::metadata::missing_tables::tests::topics_that_the_store_has_messages_of_are_not_forgotten
   edits:
-    - file: broker/src/metadata/missing_tables.rs
+    - file: broker/messaging/src/catalog/metadata/missing_tables.rs
       sound: 'root.join("commitLogIdentity").exists()'
       faulty: 'false'
 
@@ -254,9 +254,9 @@
 
 - name: LightQueuesExceedTheirLimit
   what: one message makes more light queues than the broker allows
-  test: tables::coming_queues::tests::a_name_counts_until_its_queue_exists_or_for_an_hour
+  test: quotas::coming_queues::tests::a_name_counts_until_its_queue_exists_or_for_an_hour
   edits:
-    - file: broker/src/tables/coming_queues.rs
+    - file: broker/messaging/src/quotas/coming_queues.rs
       sound: 'self.0.len() + new.len() <= room'
       faulty: 'room > 0'
 
@@ -270,34 +270,33 @@
 
 - name: PullOfAnotherSetIsServed
   what: a consumer with an old route takes offsets of another set, and skips messages
-  test: rpc::tests::consumers::a_pull_for_another_broker_set_gets_no_messages_of_this_one
+  test: remoting::tests::consumers::a_pull_for_another_broker_set_gets_no_messages_of_this_one
   edits:
-    - file: broker/src/rpc.rs
-      after: 'command.ext.get(BROKER_SET).filter('
-      sound: 'has_offsets'
+    - file: broker/src/remoting.rs
+      sound: request.has_offsets
       faulty: 'false'
 
 - name: EachPullParsesItsTags
   what: waiting pulls each keep a copy of a large subscription
-  test: tables::clients::subscriptions::tests::pulls_share_the_codes_of_their_subscription
+  test: clients::subscriptions::tests::pulls_share_the_codes_of_their_subscription
   edits:
-    - file: broker/src/tables/clients/subscriptions.rs
+    - file: broker/messaging/src/clients/subscriptions.rs
       sound: 'self.tags.get_or_init(|| TagFilter::parse(&self.data.sub_string)).clone()'
       faulty: 'TagFilter::parse(&self.data.sub_string)'
 
 - name: WaitingPullKeepsItsOldFilter
   what: a waiting pull passes messages that its consumer has subscribed to meanwhile
-  test: rpc::tests::filters::a_waiting_pull_does_not_pass_what_a_new_subscription_wants
+  test: remoting::tests::filters::a_waiting_pull_does_not_pass_what_a_new_subscription_wants
   edits:
-    - file: broker/src/rpc/pull.rs
+    - file: broker/messaging/src/consume/pull.rs
       sound: '!Arc::ptr_eq(&it.to, own)'
       faulty: 'it.version < 0'
 
 - name: HeartbeatsPassTheLimitOfGroups
   what: many heartbeats at once create more groups than a slave can take
-  test: tables::creations::tests::creations_that_were_counted_together_stop_at_the_limit
+  test: quotas::creations::tests::creations_that_were_counted_together_stop_at_the_limit
   edits:
-    - file: broker/src/tables/creations.rs
+    - file: broker/messaging/src/quotas/creations.rs
       after: 'Change::CreateGroup(_) => '
       sound: 'has_all_groups()'
       faulty: 'false'
@@ -314,8 +313,8 @@
   what: a Java consumer's retry that only a deposed master has is never delivered
   test: fixed_roles::a_retry_that_no_slave_confirms_fails
   edits:
-    - file: broker/src/rpc/send.rs
-      sound: 'self.header.topic.starts_with(topic::RETRY_PREFIX)'
+    - file: broker/messaging/src/produce/send.rs
+      sound: 'self.request.header.topic.starts_with(topic::RETRY_PREFIX)'
       faulty: 'false'
 
 - name: StaleSlaveStopsWaitingForItsMaster
@@ -344,17 +343,17 @@
 
 - name: LightGroupsOffsetsAreIgnored
   what: RocketMQ's second table of offsets is not read
-  test: tables::offsets::tests::rocketmqs_offsets_of_light_groups_are_read
+  test: catalog::offsets::tests::rocketmqs_offsets_of_light_groups_are_read
   edits:
-    - file: broker/src/tables/offsets.rs
+    - file: broker/messaging/src/catalog/offsets.rs
       sound: 'file.lmq_offset_table'
       faulty: 'BTreeMap::new()'
 
 - name: StaleJsonBesideVersion2
   what: a store of configManagerVersion=v2 opens with stale tables
-  test: metadata::missing_tables::tests::tables_that_are_kept_elsewhere_are_not_taken_for_none
+  test: catalog::metadata::missing_tables::tests::tables_that_are_kept_elsewhere_are_not_taken_for_none
   edits:
-    - file: broker/src/metadata/missing_tables.rs
+    - file: broker/messaging/src/catalog/metadata/missing_tables.rs
       sound: 'version_2.join("CURRENT").exists()'
       faulty: 'false'
 
@@ -384,11 +383,11 @@
 
 - name: DeletedGroupsOffsetsReturn
   what: the offsets of a deleted group are back after a crash
-  test: rpc::tests::resets::the_offsets_of_a_deleted_group_have_left_the_disk_with_the_answer
+  test: remoting::tests::resets::the_offsets_of_a_deleted_group_have_left_the_disk_with_the_answer
   edits:
-    - file: broker/src/rpc/groups.rs
-      sound: 'keep_offsets(&broker).await.err()'
-      faulty: 'None::<Command>'
+    - file: broker/src/remoting/groups.rs
+      sound: 'keep_offsets(&broker).await'
+      faulty: 'Ok::<(), Command>(())'
 
 - name: RestartedSlaveMissesStalledMaster
   what: a restarted slave asks for elections for ever, and never follows a master with a full disk
@@ -400,9 +399,9 @@
 
 - name: LongTopicEndsTheRegistration
   what: a client's question about a long topic makes the nameserver drop this broker
-  test: rpc::tests::new_groups::a_nameserver_is_not_asked_for_a_topic_that_cannot_exist
+  test: remoting::tests::new_groups::a_nameserver_is_not_asked_for_a_topic_that_cannot_exist
   edits:
-    - file: broker/src/routes.rs
+    - file: broker/src/peers/routes.rs
       sound: 'topic.len() > MAX_RETRY_TOPIC'
       faulty: 'topic.len() > MAX_RETRY_TOPIC << 20'
 
@@ -488,9 +487,9 @@
 
 - name: SkewCancelsLongDelay
   what: a successor whose clock is seconds behind delivers delayed messages hours early
-  test: delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
+  test: waiting::delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
   edits:
-    - file: broker/src/delay/level.rs
+    - file: broker/messaging/src/waiting/delay/level.rs
       sound: 'CLOCK_SKEW_MS.max(delay)'
       faulty: 'CLOCK_SKEW_MS'
 
@@ -504,9 +503,9 @@
 
 - name: DelayProgressTakenForNew
   what: a store without `delayOffset.json` delivers all delayed messages again
-  test: metadata::missing_tables::tests::topics_that_the_store_has_messages_of_are_not_forgotten
+  test: catalog::metadata::missing_tables::tests::topics_that_the_store_has_messages_of_are_not_forgotten
   edits:
-    - file: broker/src/metadata/missing_tables.rs
+    - file: broker/messaging/src/catalog/metadata/missing_tables.rs
       sound: 'is_batons && has_delays'
       faulty: 'false'
 
@@ -596,9 +595,9 @@
 
 - name: SecretTravelsToSlaves
   what: the shared secret can be read on the network
-  test: rpc::tests::access_control::the_users_travel_to_a_slave_without_the_shared_secret
+  test: remoting::tests::access_control::the_users_travel_to_a_slave_without_the_shared_secret
   edits:
-    - file: broker/src/rpc/slave_sync.rs
+    - file: broker/src/remoting/slave_sync.rs
       sound: 'body.hide_secret(&secret)'
       faulty: '()'
 
@@ -636,25 +635,25 @@
 
 - name: SilentSetReplaysOldTopic
   what: a new group reads days of history because another broker set does not answer
-  test: rpc::tests::new_groups::without_an_answer_of_the_other_sets_a_new_group_reads_only_a_young_history
+  test: remoting::tests::new_groups::without_an_answer_of_the_other_sets_a_new_group_reads_only_a_young_history
   edits:
-    - file: broker/src/rpc/pop/read.rs
+    - file: broker/messaging/src/consume/pop/read.rs
       sound: 'is_young()'
       faulty: 'true'
 
 - name: OutageHidesFirstMessages
   what: a running consumer skips a new topic's first messages after an outage
-  test: rpc::tests::new_groups::a_consumer_that_returns_after_an_outage_gets_what_came_just_before_it
+  test: remoting::tests::new_groups::a_consumer_that_returns_after_an_outage_gets_what_came_just_before_it
   edits:
-    - file: broker/src/new_groups.rs
+    - file: broker/messaging/src/consume/new_groups.rs
       sound: 'outage.unwrap_or(connected)'
       faulty: 'connected'
 
 - name: ReconnectionHidesFirstMessages
   what: a consumer skips a new topic's first messages after it was cut off
-  test: rpc::tests::new_groups::a_consumer_that_connects_again_gets_what_came_since_its_first_connection
+  test: remoting::tests::new_groups::a_consumer_that_connects_again_gets_what_came_since_its_first_connection
   edits:
-    - file: broker/src/tables/clients.rs
+    - file: broker/messaging/src/clients.rs
       sound: 'self.departed.add(group, topic, it.since)'
       faulty: '()'
 
@@ -684,9 +683,9 @@
 
 - name: MissingUsersAreNoUsers
   what: a store that has lost users.json starts without users
-  test: rpc::tests::access_control::nobody_copies_the_users_of_a_single_broker
+  test: remoting::tests::access_control::nobody_copies_the_users_of_a_single_broker
   edits:
-    - file: broker/src/metadata/missing_tables.rs
+    - file: broker/messaging/src/catalog/metadata/missing_tables.rs
       sound: "!lacks(HAS_USERS)"
       faulty: "false"
 
@@ -732,9 +731,9 @@
 
 - name: PromotionSavesNoUsers
   what: users that a promotion creates are lost at the next restart
-  test: metadata::tests::users_that_a_promotion_creates_are_on_disk
+  test: catalog::metadata::tests::users_that_a_promotion_creates_are_on_disk
   edits:
-    - file: broker/src/metadata/writer.rs
+    - file: broker/messaging/src/catalog/metadata/writer.rs
       sound: "self.owned.become_master(epoch, next, wall_ms()).and(created)"
       faulty: "self.owned.become_master(epoch, next, wall_ms())"
 

@@ -12,15 +12,15 @@
   what: a slave does not keep the queue ends that its master tells
   test: delayed::a_replica_that_joins_after_a_queue_has_expired_goes_on_with_its_numbers
   edits:
-    - file: broker/src/metadata/sync.rs
+    - file: broker/src/peers/sync.rs
       sound: store.raise_queue_ends(&ends)
       faulty: Ok(())
 
 - name: RenumberedDelayedMessagesAreSkipped
   what: what a delay level got after it began anew is never delivered
-  test: delay::level::tests::what_a_queue_that_began_anew_got_meanwhile_is_not_skipped
+  test: waiting::delay::level::tests::what_a_queue_that_began_anew_got_meanwhile_is_not_skipped
   edits:
-    - file: broker/src/delay/level.rs
+    - file: broker/messaging/src/waiting/delay/level.rs
       sound: Next::Clamp(first)
       faulty: Next::Clamp(max)
 
@@ -115,9 +115,9 @@
 
 - name: TopicIsMadeAnewDuringDeletion
   what: a topic is made anew while its messages are still to be deleted
-  test: metadata::tests::a_deleted_topic_is_not_made_anew_before_its_messages_are_gone_also_by_a_successor
+  test: catalog::metadata::tests::a_deleted_topic_is_not_made_anew_before_its_messages_are_gone_also_by_a_successor
   edits:
-    - file: broker/src/metadata/writer.rs
+    - file: broker/messaging/src/catalog/metadata/writer.rs
       sound: self.owned.settings().topics.is_being_deleted(name)
       faulty: 'false'
 
@@ -245,9 +245,9 @@
 
 - name: MemberThatStopsPollingStays
   what: a member that gets no consumer offsets any more stays in the SyncStateSet (S13)
-  test: tables::replica_versions::tests::a_slave_that_stops_polling_is_behind_once_the_offsets_have_moved
+  test: catalog::replica_versions::tests::a_slave_that_stops_polling_is_behind_once_the_offsets_have_moved
   edits:
-    - file: broker/src/tables/replica_versions.rs
+    - file: broker/messaging/src/catalog/replica_versions.rs
       sound: now >= *at + SILENT_MS
       faulty: 'false'
 
@@ -255,7 +255,7 @@
   what: a slave with a fixed role keeps the messages of a topic that was deleted while it was away
   test: fixed_roles::a_slave_that_was_away_while_a_topic_was_deleted_and_created_again_has_only_its_new_messages
   edits:
-    - file: broker/src/rpc/runtime.rs
+    - file: broker/src/remoting/runtime.rs
       sound: command.ext.contains_key(DELETED_TOPICS)
       faulty: 'false'
 
@@ -304,15 +304,15 @@
   what: a new member that restarts has no consumer offsets, and groups skip their backlog (S13)
   test: lost_metadata::a_new_member_has_the_offsets_on_its_disk
   edits:
-    - file: broker/src/metadata/sync.rs
+    - file: broker/src/peers/sync.rs
       sound: 'is_first || is_whole || has_reset'
       faulty: 'false'
 
 - name: SendsDoNotWaitForNewQueues
   what: messages are acknowledged in queues that no slave knows (S13)
-  test: tables::topics::tests::an_unchanged_topic_does_not_move_the_version
+  test: catalog::topics::tests::an_unchanged_topic_does_not_move_the_version
   edits:
-    - file: broker/src/tables/topics.rs
+    - file: broker/messaging/src/catalog/topics.rs
       sound: 'queues(&it.config) >= queues(&config)'
       faulty: 'true'
 
@@ -411,7 +411,7 @@
   what: a slave takes the tables of an empty master from other controllers (S13)
   test: lost_metadata::a_slave_does_not_follow_an_empty_master_from_other_controllers
   edits:
-    - file: broker/src/metadata/sync.rs
+    - file: broker/src/peers/sync.rs
       after: 'if let Some(boot_id) ='
       sound: '&master.boot_id'
       faulty: '&None::<String>'
@@ -501,7 +501,7 @@
   what: a new master keeps offsets beyond its queues' ends
   test: metadata_follows::a_new_master_moves_back_an_offset_beyond_the_end_of_its_queue
   edits:
-    - file: broker/src/broker.rs
+    - file: broker/messaging/src/promotion.rs
       sound: 'lowered.is_empty()'
       faulty: 'true'
 
@@ -557,7 +557,7 @@
   what: with allAckInSyncStateSet a SYNC_MASTER ignores inSyncReplicas
   test: config::tests::keys_for_controllers_do_not_weaken_a_double_write_and_are_named
   edits:
-    - file: broker/src/config/acknowledgement.rs
+    - file: broker/messaging/src/config/acknowledgement.rs
       sound: "!counts_copies"
       faulty: "true"
 
@@ -603,9 +603,9 @@
 
 - name: OtherLogTakesMastersTables
   what: a slave whose log an operator may still choose takes the topics and deletions of another log
-  test: metadata::sync::tests::a_slave_keeps_its_tables_until_its_log_from_the_time_of_fixed_roles_has_matched
+  test: peers::sync::tests::a_slave_keeps_its_tables_until_its_log_from_the_time_of_fixed_roles_has_matched
   edits:
-    - file: broker/src/metadata/sync.rs
+    - file: broker/src/peers/sync.rs
       sound: broker.replication.may_keep_other_log()
       faulty: 'false'
 
@@ -621,7 +621,7 @@
   what: a deposed master acknowledges messages with waitStoreMsgOK=false, and then cuts them
   test: master_hangs::a_resumed_master_acknowledges_only_what_its_successor_stores
   edits:
-    - file: broker/src/rpc/send.rs
+    - file: broker/messaging/src/produce/send.rs
       after: rocketmq-spring does so
       sound: '!broker.config.has_controllers()'
       faulty: 'true'

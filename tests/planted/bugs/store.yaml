@@ -104,9 +104,9 @@
 
 - name: LogSetAsideKeepsDiskFull
   what: a log that was set aside leaves no room for the master's
-  test: retention::tests::a_log_that_was_set_aside_makes_room_on_an_almost_full_disk
+  test: disk::retention::tests::a_log_that_was_set_aside_makes_room_on_an_almost_full_disk
   edits:
-    - file: broker/src/retention.rs
+    - file: broker/src/disk/retention.rs
       sound: config.max_truncated_bytes.min(space.total / 100)
       faulty: config.max_truncated_bytes
 
@@ -176,9 +176,9 @@
 
 - name: FillerBeforeTheMemberIsBack
   what: a message is given up while the only replica with a copy restarts
-  test: repair::tests::a_member_is_missed_for_ten_minutes_or_until_it_is_back
+  test: peers::copies::tests::a_member_is_missed_for_ten_minutes_or_until_it_is_back
   edits:
-    - file: broker/src/repair.rs
+    - file: broker/src/peers/copies.rs
       sound: 'now < left + LONGEST_ABSENCE_MS'
       faulty: 'false'
 
@@ -236,7 +236,7 @@
   what: the only replica that has a damaged message says that it has none
   test: damaged_log::a_slave_that_was_away_for_an_epoch_repairs_a_message_near_its_end
   edits:
-    - file: broker/src/repair.rs
+    - file: broker/src/peers/repair.rs
       sound: 'damage.kind == DamageKind::Changed && offset < it.end'
       faulty: 'it.end < 0'
 
@@ -276,7 +276,7 @@
   what: damage in the last bytes of a fixed master is never repaired, although its slave has them
   test: fixed_roles::a_message_that_the_masters_disk_has_changed_comes_from_its_slave
   edits:
-    - file: broker/src/repair.rs
+    - file: broker/src/peers/repair.rs
       sound: '!error.is::<CallError>()'
       faulty: 'error.is::<CallError>()'
 
@@ -341,15 +341,15 @@
   what: a slave with a shorter retention deletes a backlog, and may be elected
   test: left_behind::a_slave_with_a_shorter_retention_keeps_what_its_master_has
   edits:
-    - file: broker/src/retention.rs
+    - file: broker/src/disk/retention.rs
       sound: 'min_offset.unwrap_or(0)'
       faulty: 'Offset::MAX'
 
 - name: FullQueueDiskFreesNothing
   what: replicas without a master delete no expired file while the disk of their queues is full
-  test: retention::tests::a_full_disk_of_the_queues_lets_expired_files_go_and_no_others
+  test: disk::retention::tests::a_full_disk_of_the_queues_lets_expired_files_go_and_no_others
   edits:
-    - file: broker/src/retention.rs
+    - file: broker/src/disk/retention.rs
       sound: 'disks.fullest.is_almost_full(config)'
       faulty: 'disks.log.is_almost_full(config)'
 
@@ -357,7 +357,7 @@
   what: a volume of the consume queues fills without a warning
   test: disks::a_disk_of_the_queues_alone_has_the_same_thresholds
   edits:
-    - file: broker/src/disk_space.rs
+    - file: broker/messaging/src/disk_space.rs
       after: 'config.root(),'
       sound: 'queue_folder(config)'
       faulty: 'config.root()'
@@ -366,7 +366,7 @@
   what: a disk without room for another log file stays below all thresholds, and nothing is deleted
   test: disk_full::a_disk_without_room_for_another_log_file_counts_as_full
   edits:
-    - file: broker/src/retention.rs
+    - file: broker/src/disk/retention.rs
       after: 'far below all thresholds.'
       sound: 'broker.store.lacks_room()'
       faulty: 'false'
@@ -504,7 +504,7 @@
   what: messages are deleted forcibly although an old log has just made room
   test: disk_full::no_message_is_deleted_forcibly_for_the_room_that_old_logs_take
   edits:
-    - file: broker/src/retention.rs
+    - file: broker/src/disk/retention.rs
       sound: "matches!(deleted, Ok(Ok(1..)))"
       faulty: "false"
 
@@ -512,7 +512,7 @@
   what: messages are deleted forcibly because DLedger's kept files fill the disk
   test: disk_full::no_message_is_deleted_forcibly_for_the_room_that_old_logs_take
   edits:
-    - file: broker/src/retention.rs
+    - file: broker/src/disk/retention.rs
       sound: "beside_old_log(free, &folder)"
       faulty: "(beside_old_log(free, &folder), free).1"
 
@@ -520,7 +520,7 @@
   what: a replica that begins anew deletes its old log before it is in sync
   test: left_behind::a_replica_that_was_away_for_too_long_begins_anew_and_keeps_its_old_log
   edits:
-    - file: broker/src/retention.rs
+    - file: broker/src/disk/retention.rs
       sound: "free == FreeSpace::Enough && is_catching_up(broker)"
       faulty: "false"
 
@@ -528,15 +528,15 @@
   what: a master deletes what it has sent to a member that has not got it
   test: left_behind::a_master_keeps_what_a_member_of_its_set_lacks
   edits:
-    - file: broker/src/retention.rs
+    - file: broker/src/disk/retention.rs
       sound: "needed_from.min(needed_by_members)"
       faulty: "needed_from"
 
 - name: SecondMoveTrustsOldControllers
   what: DLedger's log is carried over under the controllers of an earlier move
-  test: dledger_store::tests::messages_of_dledger_are_carried_over_by_their_own_broker_only
+  test: disk::dledger_store::tests::messages_of_dledger_are_carried_over_by_their_own_broker_only
   edits:
-    - file: broker/src/dledger_store.rs
+    - file: broker/src/disk/dledger_store.rs
       sound: "!ha.promise_file.exists()"
       faulty: "true"
 

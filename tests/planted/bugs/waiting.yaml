@@ -2,117 +2,117 @@
 
 - name: LostRollbackEndsAnother
   what: the rollback of a lost transaction ends another one at its place
-  test: rpc::tests::transactions::the_end_of_a_transaction_that_an_old_master_has_lost_ends_no_other
+  test: remoting::tests::transactions::the_end_of_a_transaction_that_an_old_master_has_lost_ends_no_other
   edits:
-    - file: broker/src/rpc/transactions.rs
+    - file: broker/messaging/src/produce/end_transaction.rs
       sound: names_another(request, &half)
       faulty: 'false'
 
 - name: LateCommitIsDropped
   what: the commit of a transaction that was given up delivers nothing
-  test: rpc::tests::transactions::a_transaction_that_was_given_up_is_delivered_by_its_first_commit
+  test: remoting::tests::transactions::a_transaction_that_was_given_up_is_delivered_by_its_first_commit
   edits:
-    - file: broker/src/transactions/open.rs
+    - file: broker/messaging/src/waiting/transactions/open.rs
       after: pub fn claim(
       sound: self.claim_given_up(half_offset)
       faulty: Claim::Ended
 
 - name: ForgottenCommitSucceeds
   what: a new master answers success to a commit of what was given up
-  test: rpc::tests::transactions::a_master_that_does_not_know_what_was_given_up_refuses_the_commit_and_tells_the_cure
+  test: remoting::tests::transactions::a_master_that_does_not_know_what_was_given_up_refuses_the_commit_and_tells_the_cure
   edits:
-    - file: broker/src/rpc/transactions.rs
+    - file: broker/messaging/src/produce/end_transaction.rs
       sound: '!transactions::may_be_given_up(broker, half_offset, position)'
       faulty: 'true'
 
 - name: ChangedHalfMessageIsCommitted
   what: a half message that the disk has changed gets a new checksum
-  test: rpc::tests::transactions::a_prepared_message_that_the_disk_has_changed_is_not_committed_as_it_is
+  test: remoting::tests::transactions::a_prepared_message_that_the_disk_has_changed_is_not_committed_as_it_is
   edits:
-    - file: broker/src/rpc/transactions.rs
+    - file: broker/messaging/src/produce/end_transaction.rs
       after: async fn end_transaction(
       sound: broker.store.intact_record_at(request.commit_log_offset)
       faulty: broker.store.record_at(request.commit_log_offset)
 
 - name: ForgedHalfMessageEndsAnother
   what: what looks like a half message inside a body ends a transaction
-  test: rpc::tests::transactions::what_looks_like_a_half_message_in_a_body_ends_nothing
+  test: remoting::tests::transactions::what_looks_like_a_half_message_in_a_body_ends_nothing
   edits:
-    - file: broker/src/rpc/transactions.rs
-      sound: '!broker.transactions.is_at(epoch, half_offset, request.commit_log_offset)'
+    - file: broker/messaging/src/produce/end_transaction.rs
+      sound: '!broker.waiting.transactions.is_at(epoch, half_offset, request.commit_log_offset)'
       faulty: 'false'
 
 - name: MovedTimerOutlivesRecall
   what: a successor delivers a timer that was moved behind its recall
-  test: timers::schedule::tests::a_timer_that_was_moved_behind_its_recall_stays_recalled_for_a_successor
+  test: waiting::timers::schedule::tests::a_timer_that_was_moved_behind_its_recall_stays_recalled_for_a_successor
   edits:
-    - file: broker/src/timers/schedule.rs
+    - file: broker/messaging/src/waiting/timers/schedule.rs
       sound: '!self.first_waiting_due().is_some_and(recalls)'
       faulty: 'true'
 
 - name: DeliveredTimerIsRecalled
   what: a timer that came while a clock was ahead is recalled with success
-  test: rpc::tests::timers::what_may_have_been_delivered_too_early_cannot_be_recalled
+  test: remoting::tests::timers::what_may_have_been_delivered_too_early_cannot_be_recalled
   edits:
-    - file: broker/src/rpc/recall.rs
+    - file: broker/messaging/src/produce/recall.rs
       sound: broker.metadata.offsets().delays().timers().may_have_delivered(handle.due, latest)
       faulty: 'false'
 
 - name: DelayedMessageExpires
   what: a log file is deleted while a message in it waits for its level
-  test: rpc::tests::redelivery::an_expired_file_stays_while_a_message_in_it_waits_for_its_level
+  test: remoting::tests::redelivery::an_expired_file_stays_while_a_message_in_it_waits_for_its_level
   edits:
-    - file: broker/src/retention.rs
+    - file: broker/src/disk/retention.rs
       sound: delay::first_position(broker)
       faulty: Offset::MAX
 
 - name: ShortenedLevelDeliversAtOnce
   what: delayed messages come at once if their level was shortened
-  test: delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
+  test: waiting::delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
   edits:
-    - file: broker/src/delay/level.rs
+    - file: broker/messaging/src/waiting/delay/level.rs
       sound: stored().is_none_or(|it| it > latest)
       faulty: 'true'
 
 - name: ClockSkewDeliversAtOnce
   what: delayed messages come at once if the new master's clock is behind
-  test: delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
+  test: waiting::delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
   edits:
-    - file: broker/src/delay/level.rs
+    - file: broker/messaging/src/waiting/delay/level.rs
       sound: now.saturating_add(skew)
       faulty: now
 
 - name: OrderedPopGoesToRetryTopic
   what: what an earlier master handed out in order never comes again
-  test: pop::table::tests::what_an_earlier_master_has_handed_out_in_order_stays_in_its_queue
+  test: waiting::pop::table::tests::what_an_earlier_master_has_handed_out_in_order_stays_in_its_queue
   edits:
-    - file: broker/src/pop/queue.rs
+    - file: broker/messaging/src/waiting/pop/queue.rs
       after: pub fn keep_order(
       sound: '!self.is_orderly()'
       faulty: 'false'
 
 - name: ForeignReceiptEndsMessage
   what: a receipt of another broker set ends a message that nobody popped
-  test: rpc::tests::pop::a_receipt_of_another_broker_set_is_named_so_whatever_its_topic_and_offset
+  test: remoting::tests::pop::a_receipt_of_another_broker_set_is_named_so_whatever_its_topic_and_offset
   edits:
-    - file: broker/src/rpc.rs
+    - file: broker/messaging/src/broker.rs
       sound: named == own
       faulty: 'true'
 
 - name: ForeignPopIsServed
   what: a pop that is meant for another broker set takes messages
-  test: rpc::tests::pop::a_pop_for_another_broker_set_takes_nothing
+  test: remoting::tests::pop::a_pop_for_another_broker_set_takes_nothing
   edits:
-    - file: broker/src/rpc/pop/check.rs
-      sound: pop.ext.get(crate::rpc::BROKER_SET).map_or("", String::as_str)
+    - file: broker/src/wire/consume.rs
+      sound: command.ext.get(BROKER_SET).map_or("", String::as_str)
       faulty: '""'
 
 - name: CommitEndsReset
   what: a commit ends a reset although the group never went back
-  test: rpc::tests::resets::a_consumer_that_reads_ahead_follows_a_reset_to_the_offset_that_it_commits
+  test: remoting::tests::resets::a_consumer_that_reads_ahead_follows_a_reset_to_the_offset_that_it_commits
   edits:
-    - file: broker/src/rpc/offsets.rs
-      sound: is_reset && !command.ext.contains_key(forward::FROM_PULL)
+    - file: broker/messaging/src/consume/offsets.rs
+      sound: is_reset && by != CommittedBy::Pull
       faulty: 'false'
 
 - name: ReplacedMasterDeletesTopic
@@ -125,41 +125,41 @@
 
 - name: LateDeletionTakesLaterEpochs
   what: a deletion that is finished late takes the messages of later masters
-  test: rpc::tests::settings::a_deletion_that_is_finished_late_leaves_the_messages_of_later_epochs
+  test: remoting::tests::settings::a_deletion_that_is_finished_late_leaves_the_messages_of_later_epochs
   edits:
-    - file: broker/src/deletions.rs
+    - file: broker/messaging/src/catalog/deletions.rs
       sound: end_of_epoch(broker, removed_in)
       faulty: None::<Offset>
 
 - name: DeletionEndsLaterMark
   what: the end of a deletion removes the mark of a later one (S13)
-  test: tables::topics::tests::an_unchanged_topic_does_not_move_the_version
+  test: catalog::topics::tests::an_unchanged_topic_does_not_move_the_version
   edits:
-    - file: broker/src/tables/topics.rs
+    - file: broker/messaging/src/catalog/topics.rs
       sound: self.being_deleted.get(name) == Some(&removed_in)
       faulty: self.being_deleted.contains_key(name)
 
 - name: BegunDeletionIsLeft
   what: nobody finishes a deletion that an earlier process has begun
-  test: rpc::tests::settings::a_deletion_that_was_begun_is_finished_by_the_next_process
+  test: remoting::tests::settings::a_deletion_that_was_begun_is_finished_by_the_next_process
   edits:
-    - file: broker/src/deletions.rs
+    - file: broker/messaging/src/catalog/deletions.rs
       sound: marked.is_empty()
       faulty: 'true'
 
 - name: ReturningMasterSkipsTimers
   what: a returning master takes over the progress of a slave that has never had its oldest timers
-  test: metadata::sync::returning_master::tests::a_master_takes_only_what_is_further_than_its_own
+  test: peers::sync::returning_master::tests::a_master_takes_only_what_is_further_than_its_own
   edits:
-    - file: broker/src/metadata/sync/returning_master.rs
+    - file: broker/src/peers/sync/returning_master.rs
       sound: has_from(TIMER_TOPIC, 0, first_open.unwrap_or(0))
       faulty: 'true'
 
 - name: FixedSlaveForgetsTheFirstTimer
   what: a slave with a fixed role does not know which files its master's timers need
-  test: metadata::sync::java::tests::a_master_without_timers_leaves_their_progress_as_it_is
+  test: peers::sync::java::tests::a_master_without_timers_leaves_their_progress_as_it_is
   edits:
-    - file: broker/src/metadata/sync/java.rs
+    - file: broker/src/peers/sync/java.rs
       sound: delays.as_ref().and_then(|it| it.timers.clone())
       faulty: None
 
@@ -167,15 +167,15 @@
   what: a slave that cannot read a queue does not send its consumers to the master
   test: consume::pull_decision::tests::only_a_master_that_knows_its_queues_moves_a_consumer_back
   edits:
-    - file: broker/src/consume/pull_decision.rs
+    - file: broker/messaging/src/consume/pull_decision.rs
       sound: slave && master_may_have(status)
       faulty: slave && master_may_have(status) && status != GetStatus::OffsetFoundNull
 
 - name: FirstLiteMessagesAreSkipped
   what: a client that has subscribed to a new lite topic gets only the last of its first messages
-  test: rpc::tests::light_queues::a_client_gets_the_messages_of_its_lite_topics_in_order
+  test: remoting::tests::light_queues::a_client_gets_the_messages_of_its_lite_topics_in_order
   edits:
-    - file: broker/src/rpc/pop/lite.rs
+    - file: broker/messaging/src/consume/pop/lite.rs
       after: no queue to keep an offset for.
       sound: INIT_MODE_MIN
       faulty: proto::pop::INIT_MODE_MAX
@@ -184,133 +184,133 @@
   what: a slave that acts for its master hands out again all that follows one unacknowledged pop
   test: acting::a_slave_delivers_to_another_master_and_gives_the_progress_back
   edits:
-    - file: broker/src/metadata/sync/java.rs
+    - file: broker/src/peers/sync/java.rs
       sound: of_own_messages(&broker.store, offsets.pop_table)
       faulty: Default::default()
 
 - name: OldPopsOfRocketmqAreDropped
   what: what a RocketMQ broker has popped before a pause of hours never comes again
-  test: pop::revive::tests::a_checkpoint_from_before_a_long_pause_counts_when_its_timer_brings_it
+  test: waiting::pop::revive::tests::a_checkpoint_from_before_a_long_pause_counts_when_its_timer_brings_it
   edits:
-    - file: broker/src/pop/revive.rs
+    - file: broker/messaging/src/waiting/pop/revive.rs
       sound: wall_ms().saturating_sub(it.pop_time)
       faulty: '0'
 
 - name: PullsFillTheOffsetTable
   what: pulls store offsets for light queues that do not exist, until no slave can copy the table
-  test: rpc::tests::light_queues::a_pull_stores_no_offset_for_a_light_queue_that_does_not_exist
+  test: remoting::tests::light_queues::a_pull_stores_no_offset_for_a_light_queue_that_does_not_exist
   edits:
-    - file: broker/src/rpc/pull.rs
-      sound: '!has_queue(broker, topic, *queue_id)'
+    - file: broker/messaging/src/consume/pull.rs
+      sound: '!broker.has_queue(topic, *queue_id)'
       faulty: 'false'
 
 - name: NewGroupBeginsLateInQueuesBehindAFullPop
   what: a new group skips messages that were acknowledged after its first pop
-  test: rpc::tests::pop::a_new_group_gets_all_that_follows_its_first_pop_also_in_queues_that_it_had_no_room_for
+  test: remoting::tests::pop::a_new_group_gets_all_that_follows_its_first_pop_also_in_queues_that_it_had_no_room_for
   edits:
-    - file: broker/src/rpc/pop/read.rs
+    - file: broker/messaging/src/consume/pop/read.rs
       sound: broker.metadata.offsets().get(&queue.group, topic, queue_id).is_none()
       faulty: 'false'
-    - file: broker/src/rpc/pop/read.rs
+    - file: broker/messaging/src/consume/pop/read.rs
       sound: 0..self.from.queues
       faulty: '*queue_id..queue_id + 1'
-    - file: broker/src/rpc/pop/read.rs
+    - file: broker/messaging/src/consume/pop/read.rs
       after: 'fn begin(&self'
       sound: '!broker.metadata.offsets().has(group, topic)'
       faulty: 'true'
 
 - name: MisdatedTimerKeepsTheLog
   what: a timer that was stored while the clock was far ahead keeps every later file of the log
-  test: timers::schedule::tests::a_timer_is_moved_when_its_file_expires_or_when_many_came_after_it_and_it_is_not_new
+  test: waiting::timers::schedule::tests::a_timer_is_moved_when_its_file_expires_or_when_many_came_after_it_and_it_is_not_new
   edits:
-    - file: broker/src/timers/schedule.rs
+    - file: broker/messaging/src/waiting/timers/schedule.rs
       sound: stored > now.saturating_add(MISDATED_MS)
       faulty: 'false'
 
 - name: ReturningMasterDropsPops
   what: a returning master hands out again all that its slave has popped behind a message that only it had finished
-  test: metadata::sync::returning_master::tests::a_master_takes_the_pops_of_a_slave_that_still_waits_for_what_the_master_has_finished
+  test: peers::sync::returning_master::tests::a_master_takes_the_pops_of_a_slave_that_still_waits_for_what_the_master_has_finished
   edits:
-    - file: broker/src/tables/offsets.rs
+    - file: broker/messaging/src/catalog/offsets.rs
       sound: it.above(done)
       faulty: it.above(0)
 
 - name: SilentNameserverHoldsUpAssignments
   what: while the first nameserver is silent, consumers that ask the broker for their queues get none
-  test: rpc::tests::new_groups::a_silent_nameserver_keeps_no_consumer_from_its_queues
+  test: remoting::tests::new_groups::a_silent_nameserver_keeps_no_consumer_from_its_queues
   edits:
-    - file: broker/src/routes.rs
+    - file: broker/src/peers/routes.rs
       sound: if is_last { TIMEOUT } else { NEXT_AFTER }
       faulty: TIMEOUT
 
 - name: LaggingSlaveSkipsWaitingMessages
   what: a returning master skips the delayed messages that its slave had not copied
-  test: metadata::sync::returning_master::tests::a_slave_has_read_no_message_before_its_log_or_behind_it
+  test: peers::sync::returning_master::tests::a_slave_has_read_no_message_before_its_log_or_behind_it
   edits:
-    - file: broker/src/metadata/sync/returning_master.rs
+    - file: broker/src/peers/sync/returning_master.rs
       sound: 'log.contains(&position)'
       faulty: 'log.start <= position'
 
 - name: RefusedCommitsUseUpChecks
   what: a transaction is given up although its producer has committed it at each check
-  test: rpc::tests::transactions::a_commit_that_the_broker_cannot_store_uses_up_no_check
+  test: remoting::tests::transactions::a_commit_that_the_broker_cannot_store_uses_up_no_check
   edits:
-    - file: broker/src/transactions/claims.rs
+    - file: broker/messaging/src/waiting/transactions/claims.rs
       sound: 'open.forget_checks(half_offset)'
       faulty: '()'
 
 - name: LaggingSlaveTakesProgress
   what: a slave passes messages whose copies it lacks, and loses them when it is made the master
-  test: metadata::sync::java::tests::a_slave_that_is_behind_takes_only_the_offsets_of_groups_that_it_does_not_know
+  test: peers::sync::java::tests::a_slave_that_is_behind_takes_only_the_offsets_of_groups_that_it_does_not_know
   edits:
-    - file: broker/src/metadata/sync/withheld.rs
+    - file: broker/src/peers/sync/withheld.rs
       sound: '!is_brokers_group(group) && own.get(group, topic, *queue_id).is_none()'
       faulty: 'true'
 
 - name: LateTimersBehindTheHorizonArePassed
   what: a successor skips late timers that did not fit the memory
-  test: timers::schedule::tests::late_timers_that_do_not_fit_the_memory_are_not_passed_either
+  test: waiting::timers::schedule::tests::late_timers_that_do_not_fit_the_memory_are_not_passed_either
   edits:
-    - file: broker/src/timers/schedule.rs
+    - file: broker/messaging/src/waiting/timers/schedule.rs
       sound: 'self.complete_to().is_some_and(|it| it < delivered)'
       faulty: 'false'
 
 - name: RunningConsumerSkipsAfterALoss
   what: a running consumer does not hear that its offset was moved back
-  test: tables::offsets::tests::offsets_beyond_their_queue_are_clamped_to_its_end
+  test: catalog::offsets::tests::offsets_beyond_their_queue_are_clamped_to_its_end
   edits:
-    - file: broker/src/tables/offsets.rs
+    - file: broker/messaging/src/catalog/offsets.rs
       sound: 'is_brokers_group(it.1)'
       faulty: '!it.1.is_empty()'
 
 - name: ProgressOvertakesTheLog
   what: a lagging member takes a waiting message for delivered, and lacks its copy (S13)
-  test: metadata::sync::tests::a_slave_takes_no_progress_that_is_ahead_of_its_log
+  test: peers::sync::tests::a_slave_takes_no_progress_that_is_ahead_of_its_log
   edits:
-    - file: broker/src/metadata/sync/withheld.rs
+    - file: broker/src/peers/sync/withheld.rs
       sound: 'answer.confirm_offset.unwrap_or(0)'
       faulty: '0'
 
 - name: PopSkipsAnAddedQueue
   what: a group that pops begins at the end of a queue that was added while it was away
-  test: rpc::tests::pop::a_group_gets_all_of_a_queue_that_was_added_while_it_was_away
+  test: remoting::tests::pop::a_group_gets_all_of_a_queue_that_was_added_while_it_was_away
   edits:
-    - file: broker/src/rpc/pop/read.rs
+    - file: broker/messaging/src/consume/pop/read.rs
       sound: 'bounds(broker, topic, *queue_id).0'
       faulty: 'self.first_offset(broker, topic, *queue_id)'
 
 - name: LateDeletionTakesNewLightMessages
   what: a deletion that is finished late deletes what a light queue has got since
-  test: rpc::tests::light_queues::a_deletion_that_is_finished_late_leaves_what_a_light_queue_has_got_since
+  test: remoting::tests::light_queues::a_deletion_that_is_finished_late_leaves_what_a_light_queue_has_got_since
   edits:
-    - file: broker/src/deletions.rs
+    - file: broker/messaging/src/catalog/deletions.rs
       after: into_iter().chain(
       sound: at_removal
       faulty: None::<Offset>
 
 - name: DeletionStopsDispatchInsideARecord
   what: a deletion whose limit is inside a record stops all consume queues
-  test: rpc::tests::light_queues::a_deletion_that_is_finished_late_leaves_what_a_light_queue_has_got_since
+  test: remoting::tests::light_queues::a_deletion_that_is_finished_late_leaves_what_a_light_queue_has_got_since
   edits:
     - file: broker/store/src/topics.rs
       sound: 'self.record_start(below)'
@@ -318,7 +318,7 @@
 
 - name: ExpiredLightQueueBeginsAtZero
   what: a consumer with its own offsets skips the next messages of an expired light queue
-  test: rpc::tests::light_queues::an_expired_light_queue_goes_on_with_its_numbers
+  test: remoting::tests::light_queues::an_expired_light_queue_goes_on_with_its_numbers
   edits:
     - file: broker/store/src/topics.rs
       sound: unused.iter().filter(|it| light_queue::is_light(it)).count() <= light_queues
@@ -326,15 +326,15 @@
 
 - name: ExpiredPopsStayInFlight
   what: expired messages in flight use up the limit of all groups
-  test: pop::table::tests::what_is_never_due_stops_other_groups_only_until_it_has_expired_or_its_group_is_deleted
+  test: waiting::pop::table::tests::what_is_never_due_stops_other_groups_only_until_it_has_expired_or_its_group_is_deleted
   edits:
-    - file: broker/src/pop/table.rs
+    - file: broker/messaging/src/waiting/pop/table.rs
       sound: 'entry.queue.committed() >= first'
       faulty: 'true'
 
 - name: ClientsForgePopCheckpoints
   what: a producer writes a checkpoint, and a group skips its messages
-  test: rpc::tests::pop::what_a_rocketmq_master_has_popped_comes_again_unless_it_is_acknowledged
+  test: remoting::tests::pop::what_a_rocketmq_master_has_popped_comes_again_unless_it_is_acknowledged
   edits:
     - file: proto/src/topic.rs
       sound: '!topic.starts_with(REVIVE_TOPIC_PREFIX)'
@@ -342,25 +342,25 @@
 
 - name: EarlyAcknowledgementsGrowWithoutBound
   what: a consumer fills the memory with acknowledgements of an earlier master
-  test: pop::table::tests::what_is_acknowledged_before_it_is_handed_out_has_a_limit_for_all_queues
+  test: waiting::pop::table::tests::what_is_acknowledged_before_it_is_handed_out_has_a_limit_for_all_queues
   edits:
-    - file: broker/src/pop/table.rs
-      sound: 'self.done_ahead < MOST_DONE_AHEAD_IN_ALL'
+    - file: broker/messaging/src/waiting/pop/table.rs
+      sound: 'self.done_ahead < MOST_DONE_AHEAD_IN_ALL.get()'
       faulty: 'true'
 
 - name: BusyJavaMastersPopsAreDropped
   what: the newest messages in flight of a busy RocketMQ master never come again
-  test: pop::checkpoints::tests::a_queue_with_too_many_records_is_popped_again
+  test: waiting::pop::checkpoints::tests::a_queue_with_too_many_records_is_popped_again
   edits:
-    - file: broker/src/pop/checkpoints.rs
+    - file: broker/messaging/src/waiting/pop/checkpoints.rs
       sound: 'self.dropped_from.get(&id.queue).is_none_or(|it| id.start_offset < *it)'
       faulty: 'false'
 
 - name: LostTimerKeepsTheLog
   what: a timer that the disk has lost keeps the whole log until it is due
-  test: rpc::tests::timers::a_timer_that_the_disk_has_lost_does_not_keep_the_log
+  test: remoting::tests::timers::a_timer_that_the_disk_has_lost_does_not_keep_the_log
   edits:
-    - file: broker/src/timers/advance.rs
+    - file: broker/messaging/src/waiting/timers/advance.rs
       sound: 'matches!(broker.store.waiting_record((TIMER_TOPIC, 0, ranked.1), entry), Ok(None))'
       faulty: 'false'
 
@@ -368,7 +368,7 @@
   what: an acting slave moves consumers past messages that only its master has
   test: acting::a_slave_delivers_to_another_master_and_gives_the_progress_back
   edits:
-    - file: broker/src/rpc/pull.rs
+    - file: broker/messaging/src/consume/pull.rs
       sound: 'ReplicaState::Slave(Freshness::UpToDate)'
       faulty: 'master_state(broker)'
 
@@ -376,96 +376,96 @@
   what: timers that cannot be delivered keep a full disk full, whatever the operator sets
   test: timers::timers_that_have_filled_a_disk_give_way_only_if_the_operator_accepts_their_loss
   edits:
-    - file: broker/src/retention.rs
+    - file: broker/src/disk/retention.rs
       sound: 'free != FreeSpace::Forced'
       faulty: 'true'
 
 - name: PoppingGroupSkipsANewSet
   what: a group that pops skips what a new broker set has got before its first pop
-  test: rpc::tests::new_groups::a_popping_group_with_progress_on_another_broker_set_skips_nothing
+  test: remoting::tests::new_groups::a_popping_group_with_progress_on_another_broker_set_skips_nothing
   edits:
-    - file: broker/src/rpc/pop/read.rs
+    - file: broker/messaging/src/consume/pop/read.rs
       sound: 'may_be_known_elsewhere(broker, group, topic).await'
       faulty: 'false'
 
 - name: TimersWithOneKeyCountAsOne
   what: of two moved timers with one unique key only the first is delivered
-  test: rpc::tests::timers::copies_of_timers_that_differ_only_in_their_bodies_all_come
+  test: remoting::tests::timers::copies_of_timers_that_differ_only_in_their_bodies_all_come
   edits:
-    - file: broker/src/timers/delivery.rs
+    - file: broker/messaging/src/waiting/timers/delivery.rs
       sound: 'timer.body_crc'
       faulty: '0'
 
 - name: OpenTransactionExpires
   what: a log file is deleted while a transaction in it is open
-  test: rpc::tests::transactions::an_expired_file_stays_while_a_transaction_in_it_is_open
+  test: remoting::tests::transactions::an_expired_file_stays_while_a_transaction_in_it_is_open
   edits:
-    - file: broker/src/retention.rs
+    - file: broker/src/disk/retention.rs
       sound: 'transactions::first_position(broker)'
       faulty: 'Offset::MAX'
 
 - name: ProgressIsCheckedAgainstAnUncutLog
   what: a slave takes progress for bytes that it is about to cut, and skips a waiting message as master (S13)
-  test: metadata::sync::tests::a_slave_takes_no_progress_that_is_ahead_of_its_log
+  test: peers::sync::tests::a_slave_takes_no_progress_that_is_ahead_of_its_log
   edits:
-    - file: broker/src/metadata/sync.rs
+    - file: broker/src/peers/sync.rs
       sound: 'broker.replication.log_epoch() >= epoch'
       faulty: 'true'
 
 - name: LitePopsTakeAllMemory
   what: waiting pops of many lite topics take gigabytes
-  test: pop::waiting_pops::tests::pops_of_many_lite_topics_share_a_limit_that_spares_the_others
+  test: waiting::pop::waiting_pops::tests::pops_of_many_lite_topics_share_a_limit_that_spares_the_others
   edits:
-    - file: broker/src/pop/waiting_pops.rs
+    - file: broker/messaging/src/waiting/pop/waiting_pops.rs
       sound: 'retry_topics.len() > FEW_TOPICS'
       faulty: 'false'
 
 - name: CopiesDisplaceRecalls
   what: after a million moved timers a recalled one is delivered
-  test: timers::schedule::ended::tests::copies_leave_room_for_recalls
+  test: waiting::timers::schedule::ended::tests::copies_leave_room_for_recalls
   edits:
-    - file: broker/src/timers/schedule/ended.rs
+    - file: broker/messaging/src/waiting/timers/schedule/ended.rs
       sound: 'self.has_room()'
       faulty: 'true'
 
 - name: CopyingReplicaDeletesTimers
   what: a replica without the progress of the timers deletes those that wait
-  test: rpc::tests::timers::a_slave_keeps_timers_of_whose_progress_it_knows_nothing
+  test: remoting::tests::timers::a_slave_keeps_timers_of_whose_progress_it_knows_nothing
   edits:
-    - file: broker/src/timers/advance.rs
+    - file: broker/messaging/src/waiting/timers/advance.rs
       sound: 'read_to == 0'
       faulty: 'false'
 
 - name: SlaveOfJavaKeepsTimersForEver
   what: a slave of a RocketMQ master without timers never deletes the log behind an old timer
-  test: metadata::sync::tests::timers_do_not_keep_the_log_under_a_java_master_that_has_none
+  test: peers::sync::tests::timers_do_not_keep_the_log_under_a_java_master_that_has_none
   edits:
-    - file: broker/src/metadata/sync/java.rs
+    - file: broker/src/peers/sync/java.rs
       after: 'has_rocketmqs_progress.fetch_or('
       sound: '!is_behind'
       faulty: 'false'
 
 - name: RewrittenCheckPointIsDropped
   what: a popped message that a RocketMQ master could not copy to the retry topic never comes again
-  test: pop::checkpoints::tests::a_checkpoint_that_was_written_again_outlives_the_first_one
+  test: waiting::pop::checkpoints::tests::a_checkpoint_that_was_written_again_outlives_the_first_one
   edits:
-    - file: broker/src/pop/checkpoints.rs
+    - file: broker/messaging/src/waiting/pop/checkpoints.rs
       sound: 'finished.contains(&it.0)'
       faulty: 'finished.iter().any(|done| done.0 == it.0.0)'
 
 - name: RepeatedCommitSucceedsAtOnce
   what: a commit that no slave has is answered with success
-  test: rpc::tests::transactions::a_commit_succeeds_only_when_the_slave_has_it
+  test: remoting::tests::transactions::a_commit_succeeds_only_when_the_slave_has_it
   edits:
-    - file: broker/src/rpc/transactions.rs
+    - file: broker/messaging/src/produce/end_transaction.rs
       sound: 'broker.log_confirmed().await'
       faulty: 'Ack::Acknowledged'
 
 - name: TimersWithOtherPropertiesAreOne
   what: moved timers with one id and different user properties are delivered once
-  test: timers::schedule::ended::tests::a_copy_replaces_its_own_timer_only
+  test: waiting::timers::schedule::ended::tests::a_copy_replaces_its_own_timer_only
   edits:
-    - file: broker/src/timers/schedule/ended.rs
+    - file: broker/messaging/src/waiting/timers/schedule/ended.rs
       sound: '!is_added(name)'
       faulty: 'is_added(name) && name.is_empty()'
 
@@ -473,7 +473,7 @@
   what: the successor in a planned change lacks the last offsets, and delivers delayed messages again
   test: delayed::a_switchover_repeats_no_delivery_and_keeps_the_last_offset
   edits:
-    - file: broker/src/hand_over.rs
+    - file: broker/messaging/src/waiting/hand_over.rs
       sound: 'broker.serves_groups()'
       faulty: 'false'
 
@@ -481,39 +481,39 @@
   what: a slave deletes the expired file of a transaction that is open on its master
   test: left_behind::a_slave_keeps_an_expired_file_while_a_transaction_in_it_is_open
   edits:
-    - file: broker/src/transactions.rs
+    - file: broker/messaging/src/waiting/transactions.rs
       sound: 'broker.store.queue_bounds(TRANS_HALF_TOPIC, 0)'
       faulty: 'broker.store.queue_bounds(TRANS_HALF_TOPIC, 0).filter(|_| broker.is_master())'
 
 - name: ChecksOverflowProducer
   what: a producer drops checks, and their transactions are given up
-  test: transactions::check_window::tests::a_producer_gets_more_checks_after_an_answer_or_after_a_while
+  test: waiting::transactions::check_window::tests::a_producer_gets_more_checks_after_an_answer_or_after_a_while
   edits:
-    - file: broker/src/transactions/check_window.rs
-      sound: 'checks.len() < WINDOW'
+    - file: broker/messaging/src/waiting/transactions/check_window.rs
+      sound: 'checks.len() < WINDOW.get()'
       faulty: 'true'
 
 - name: PostponedCheckCounts
   what: a transaction is given up although its busy producer was not asked
-  test: rpc::tests::transactions::no_transaction_is_given_up_unasked_while_its_producer_is_busy
+  test: remoting::tests::transactions::no_transaction_is_given_up_unasked_while_its_producer_is_busy
   edits:
-    - file: broker/src/transactions.rs
-      sound: 'broker.transactions.open.lock().postpone(due.half_offset, policy, wall_ms())'
-      faulty: 'broker.transactions.open.lock().not_checked(due.half_offset, policy, wall_ms())'
+    - file: broker/messaging/src/waiting/transactions.rs
+      sound: 'broker.waiting.transactions.open.lock().postpone(due.half_offset, policy, wall_ms())'
+      faulty: 'broker.waiting.transactions.open.lock().not_checked(due.half_offset, policy, wall_ms())'
 
 - name: CutDeliveryEndsTimer
   what: a master that is elected again skips a timer whose delivery it has cut
-  test: timers::schedule::tests::a_new_mastership_keeps_recalls_and_trusts_no_earlier_delivery
+  test: waiting::timers::schedule::tests::a_new_mastership_keeps_recalls_and_trusts_no_earlier_delivery
   edits:
-    - file: broker/src/timers/schedule.rs
+    - file: broker/messaging/src/waiting/timers/schedule.rs
       sound: 'std::mem::take(&mut self.ended).only_recalls()'
       faulty: 'std::mem::take(&mut self.ended)'
 
 - name: PopRetryEscapesToAnySet
   what: an acting slave sends a popped message to a set where nobody pops its topic
-  test: acting::other_masters::tests::a_popped_message_needs_a_master_with_the_topic_that_was_popped
+  test: peers::other_brokers::tests::a_popped_message_needs_a_master_with_the_topic_that_was_popped
   edits:
-    - file: broker/src/acting/other_masters.rs
+    - file: broker/src/peers/other_brokers.rs
       sound: "popped_topic(group, &message.topic)"
       faulty: "None"
 
@@ -521,39 +521,39 @@
   what: a master that creates no groups refuses the popped messages of an acting slave
   test: acting::popped_messages_go_only_to_a_master_that_has_their_topic
   edits:
-    - file: broker/src/rpc/send/pop_retry.rs
+    - file: broker/messaging/src/produce/send/pop_retry.rs
       sound: "group_of(retry).is_some_and(is_group)"
       faulty: "true"
 
 - name: PopRetryOfOtherVersionIsTaken
   what: a master takes a popped message into a retry topic that its pops do not read
-  test: rpc::tests::pop::a_popped_message_of_another_set_is_taken_only_where_its_group_will_find_it
+  test: remoting::tests::pop::a_popped_message_of_another_set_is_taken_only_where_its_group_will_find_it
   edits:
-    - file: broker/src/rpc/send/pop_retry.rs
+    - file: broker/messaging/src/produce/send/pop_retry.rs
       sound: "retry_topics(broker, group, popped).contains(retry)"
       faulty: "true"
 
 - name: RereadHidesNewTimers
   what: new timers and recalls are not seen while more than a million timers are read again
-  test: timers::schedule::tests::new_timers_and_recalls_do_not_wait_while_the_queue_is_read_again
+  test: waiting::timers::schedule::tests::new_timers_and_recalls_do_not_wait_while_the_queue_is_read_again
   edits:
-    - file: broker/src/timers/schedule.rs
+    - file: broker/messaging/src/waiting/timers/schedule.rs
       after: pub fn next(&self
       sound: self.next.max(min)
       faulty: 'if self.again.is_empty() { self.next.max(min) } else { i64::MAX }'
 
 - name: LiteOffsetsStayForEver
   what: the offsets of expired lite topics fill the table of consumer offsets
-  test: rpc::tests::light_queues::the_offset_of_a_lite_topic_goes_with_its_last_message_and_reader
+  test: remoting::tests::light_queues::the_offset_of_a_lite_topic_goes_with_its_last_message_and_reader
   edits:
-    - file: broker/src/retention.rs
+    - file: broker/src/disk/retention.rs
       sound: expired.contains(queue)
       faulty: 'false'
 
 - name: ReceiptMovesBrokersProgress
   what: a client acknowledges for the broker's own group, and a new master skips an open transaction
-  test: rpc::tests::pop::a_batch_of_acknowledgements_and_wrong_requests_get_rocketmqs_codes
+  test: remoting::tests::pop::a_batch_of_acknowledgements_and_wrong_requests_get_rocketmqs_codes
   edits:
-    - file: broker/src/rpc/pop/receipts.rs
+    - file: broker/messaging/src/consume/receipts.rs
       sound: is_brokers_group(group)
       faulty: 'false'

@@ -1,0 +1,257 @@
+//! The state that all operations share, and what this replica may do in its role.
+
+use crate::catalog::metadata::Metadata;
+use crate::catalog::metadata::replication::MetadataReplication;
+use crate::clients::ClientTable;
+use crate::config::Config;
+use crate::consume::state::Consumption;
+use crate::counters::metrics::Metrics;
+use crate::counters::statistics::Statistics;
+use crate::error::OperationError;
+use crate::links::{ClientLinks, Peers};
+use crate::mastership::Standing;
+use crate::quotas::Quotas;
+use crate::waiting::pop::pops::Pops;
+use crate::waiting::state::Waiting;
+use arc_swap::ArcSwap;
+use ha::{Replication, Role, RoleState};
+use node::clock::{monotonic_ms, wall_ms};
+use node::log_limiter::LogLimiter;
+use parking_lot::Mutex;
+use proto::{BrokerId, MASTER_ID, Offset, light_queue};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use store::{LogSlice, Store, StoreError};
+use tokio::sync::watch;
+
+/// How often a slave checks whether it has to act for its master.
+const ACTING_PERIOD: Duration = Duration::from_secs(1);
+/// Time between two looks whether the queues have a message.
+const DISPATCH_INTERVAL: Duration = Duration::from_millis(1);
+/// How long a reader waits until the queues have what was acknowledged before its request. Usually that takes less than
+/// a millisecond. While the disk is busy, the first message of a queue may take much longer.
+pub const LONGEST_DISPATCH: Duration = Duration::from_millis(400);
+
+static NOT_COPIED: LogLimiter = LogLimiter::new();
+
+pub struct Broker {
+    /// The configuration with which the broker was started. [`Broker::live`] has what operators have changed since.
+    pub config: Config,
+    live: ArcSwap<Config>,
+    /// The address that clients are told, `brokerIP1:port`.
+    pub address: String,
+    /// The address that records and message ids contain.
+    pub store_host: SocketAddr,
+    pub store: Arc<Store>,
+    pub replication: Arc<Replication>,
+    pub role: watch::Receiver<RoleState>,
+    pub standing: Standing,
+    pub metadata: Metadata,
+    pub metadata_replication: MetadataReplication,
+    /// Held while the messages of removed topics are deleted.
+    pub(crate) deleting: tokio::sync::Mutex<()>,
+    pub clients: Arc<Mutex<ClientTable>>,
+    pub consumption: Consumption,
+    pub pops: Pops,
+    pub waiting: Waiting,
+    pub quotas: Quotas,
+    pub statistics: Statistics,
+    pub metrics: Metrics,
+    pub(crate) links: Arc<dyn ClientLinks>,
+    pub(crate) peers: Box<dyn Peers>,
+}
+
+pub struct Parts {
+    pub config: Config,
+    pub address: String,
+    pub store_host: SocketAddr,
+    pub store: Arc<Store>,
+    pub replication: Arc<Replication>,
+    pub metadata: Metadata,
+}
+
+impl Broker {
+    pub fn new(parts: Parts, metrics: Metrics, links: Arc<dyn ClientLinks>, peers: Box<dyn Peers>) -> Arc<Broker> {
+        let Parts { config, address, store_host, store, replication, metadata } = parts;
+        replication.limit_copying(config.copy_limit());
+        Arc::new(Broker {
+            role: replication.state(),
+            standing: Standing { opened_at: store.max_offset(), ..Standing::default() },
+            statistics: Statistics::new(monotonic_ms(), wall_ms()),
+            waiting: Waiting::new(config.delay_levels()),
+            live: ArcSwap::from_pointee(config.clone()),
+            config,
+            address,
+            store_host,
+            store,
+            replication,
+            metadata,
+            metadata_replication: MetadataReplication::default(),
+            deleting: tokio::sync::Mutex::default(),
+            clients: Arc::default(),
+            consumption: Consumption::default(),
+            pops: Pops::default(),
+            quotas: Quotas::default(),
+            metrics,
+            links,
+            peers,
+        })
+    }
+
+    /// The configuration as it is now. Only `namesrvAddr` and the keys of [`Config::is_read_anew`] ever change.
+    pub fn live(&self) -> arc_swap::Guard<Arc<Config>> {
+        self.live.load()
+    }
+
+    pub fn set_live(&self, config: Config) {
+        self.store.set_reserved_hours(config.file_reserved_time);
+        self.replication.limit_copying(config.copy_limit());
+        self.live.store(Arc::new(config));
+    }
+
+    pub fn is_master(&self) -> bool {
+        self.role.borrow().role == Role::Master
+    }
+
+    /// Refuses a client's append unless this replica is the master, and its process goes on.
+    pub(crate) fn check_master(&self) -> Result<(), OperationError> {
+        let is_stopping = || self.standing.stopping.load(Ordering::Acquire);
+        if !self.is_master() || is_stopping() { Err(self.not_master()) } else { Ok(()) }
+    }
+
+    pub fn not_master(&self) -> OperationError {
+        let master = match &self.role.borrow().role {
+            Role::Slave { master } => format!("; the master is {} at {}", master.id, master.address),
+            _ => String::new(),
+        };
+        OperationError::NotMaster(format!("service not available now: this replica is not the master{master}"))
+    }
+
+    /// Fails unless `named` is this broker set, one of its aliases, or empty.
+    pub fn check_set(&self, named: &str) -> Result<(), String> {
+        let own = &self.config.broker_name;
+        if named.is_empty() || named == own || proto::alias::parse(named).is_some_and(|it| it.0 == own) {
+            return Ok(());
+        }
+        Err(format!("the request is for {}, and this is {own}: look up the route again", proto::printable(named)))
+    }
+
+    /// Whether this slave has a fixed role, and cannot reach its master. No other replica serves consumers then.
+    pub fn is_slave_without_master(&self) -> bool {
+        self.config.is_fixed_slave() && !self.peers.reaches_master()
+    }
+
+    /// Whether this slave acts for its master, which no nameserver knows any more (`enableSlaveActingMaster`). Of
+    /// several slaves it is the one with the smallest id.
+    pub fn is_acting_master(&self) -> bool {
+        if !self.config.acting_master_enabled() || !self.is_slave_without_master() || self.replication.has_other_log() {
+            return false;
+        }
+        let role = self.role.borrow();
+        role.sync_state_set.first() == Some(&role.broker_id)
+    }
+
+    /// Whether consumers find the state of their groups here.
+    pub fn serves_groups(&self) -> bool {
+        self.is_master() || self.is_acting_master()
+    }
+
+    /// Whether this replica delivers the messages that are due. One that has lost its progress would repeat them.
+    pub fn delivers_due_messages(&self) -> bool {
+        let is_in_charge = self.is_master() || (self.config.enable_remote_escape && self.is_acting_master());
+        is_in_charge && self.check_tables().is_ok()
+    }
+
+    /// How long a replica that delivers nothing waits before it checks that again. A change of its role ends the wait.
+    pub fn idle_pause(&self) -> Duration {
+        if self.config.acting_master_enabled() { ACTING_PERIOD } else { Duration::MAX }
+    }
+
+    /// Deliveries begin when the queues have the log up to here. The log of a slave may end within a record, so what
+    /// its queues have is enough.
+    pub fn log_end_for_deliveries(&self) -> Offset {
+        if self.is_master() { self.store.max_offset() } else { self.store.dispatched_offset() }
+    }
+
+    /// Bytes of messages after which an answer to a consumer ends. It has to fit a frame.
+    pub fn largest_read(&self) -> usize {
+        self.live().max_transfer_bytes_on_message_in_memory.min(proto::command::MAX_FRAME / 2)
+    }
+
+    /// Fails if a consumer that reads here would skip messages of the master.
+    pub fn check_log(&self) -> Result<(), OperationError> {
+        let why = "this slave's log is no copy of its master's; to read it, delete its file `otherLog`, and \
+                   restart it while the master is down";
+        if self.replication.has_other_log() && !self.is_master() {
+            Err(OperationError::Unavailable(why.into()))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Fails while this replica has lost its tables, and no master has replaced them.
+    pub fn check_tables(&self) -> Result<(), OperationError> {
+        let why = "this replica has lost its topics, groups or offsets, and waits for those of a master";
+        if self.metadata.is_lost() { Err(OperationError::Unavailable(why.into())) } else { Ok(()) }
+    }
+
+    /// The record at a position of the log, for what waits there. `None` if there is none, or if no replica has it any
+    /// more. Fails while the disk cannot read it or has changed it: `repair` asks the other replicas first.
+    pub fn record_at(&self, position: Offset) -> Result<Option<LogSlice>, StoreError> {
+        self.store.intact_record_at(position)
+    }
+
+    /// The record at `offset`, for a request that copies it. Refuses the request if such copies take too much at
+    /// present.
+    pub(crate) fn record_to_copy(&self, offset: Offset) -> Result<Option<LogSlice>, OperationError> {
+        if !self.quotas.copies.lock().has_room(monotonic_ms()) {
+            let why = "too many bytes of stored messages are copied at present; ask again, or send the message itself";
+            NOT_COPIED.log(|suppressed| tracing::warn!(offset, suppressed, "refused to copy a message: {why}"));
+            return Err(OperationError::Busy(why.into()));
+        }
+        let record = self.store.message_at(offset)?;
+        self.quotas.copies.lock().spend(record.as_ref().map_or(0, |it| it.len()));
+        Ok(record)
+    }
+
+    /// Whether a topic has this queue, or had it before its number of queues was reduced. A light queue is there once
+    /// it has had a message.
+    pub fn has_queue(&self, topic: &str, queue_id: i32) -> bool {
+        if light_queue::is_light(topic) && self.config.serves_light_queues() {
+            return self.store.queue_bounds(topic, queue_id).is_some();
+        }
+        let settings = self.metadata.settings();
+        let Some(config) = settings.topics.config(topic) else { return false };
+        let queues = 0..config.read_queue_nums.max(config.write_queue_nums);
+        queues.contains(&queue_id) || self.store.queue_bounds(topic, queue_id).is_some()
+    }
+
+    /// The id under which clients and nameservers know this replica: 0 while it is the master.
+    pub fn public_id(&self) -> BrokerId {
+        let role = self.role.borrow();
+        if role.role == Role::Master { MASTER_ID } else { role.broker_id }
+    }
+
+    pub fn register_soon(&self) {
+        self.standing.registration.send_modify(|it| *it += 1);
+    }
+
+    /// The log offset up to which this master's queues still lack acknowledged messages. `None` if they have all, and
+    /// on a slave. A queue gets a message moments after the producer's answer.
+    pub fn undispatched(&self) -> Option<Offset> {
+        let end = self.store.confirm_offset();
+        (self.is_master() && self.store.dispatched_offset() < end).then_some(end)
+    }
+
+    /// Waits until the queues have the log up to `end`. Returns false if that takes longer than `limit`.
+    pub async fn wait_dispatched(&self, end: Offset, limit: Duration) -> bool {
+        let dispatched = async {
+            while self.store.dispatched_offset() < end {
+                tokio::time::sleep(DISPATCH_INTERVAL).await;
+            }
+        };
+        tokio::time::timeout(limit, dispatched).await.is_ok()
+    }
+}

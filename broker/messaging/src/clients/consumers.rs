@@ -1,0 +1,305 @@
+//! A connected consumer group: its members, and what each of them subscribes to.
+//!
+//! RocketMQ's brokers keep only the newest subscription of a group. If members differ, its messages vanish by turns.
+//! Here each member gets what it subscribes to itself.
+
+use super::subscriptions::{self, Subscribed, SubscribedBytes, Subscription, Subscriptions};
+use super::{Client, ConnectionId, HeartbeatForm, same_id};
+use crate::filter::subscription::SqlExpression;
+use proto::Millis;
+use proto::body::{ConsumerData, SubscriptionData};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Broadcasting consumers do not share queues, so they need not know of each other.
+const BROADCASTING: &str = "BROADCASTING";
+const LAST_OFFSET: &str = "CONSUME_FROM_LAST_OFFSET";
+const PUSH: &str = "CONSUME_PASSIVELY";
+
+#[derive(Debug, Default)]
+pub struct Consumers {
+    pub(super) members: BTreeMap<ConnectionId, Member>,
+    pub consume_type: String,
+    pub message_model: String,
+    /// What the last heartbeat says.
+    pub consume_from_where: String,
+    /// Whether members subscribed differently when one of them last changed.
+    pub(super) has_differed: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Member {
+    pub client: Client,
+    /// Whether a newer member has the same client id, and both are alive.
+    pub has_double: bool,
+    /// Fingerprint of the last V2 heartbeat; 0 before the first.
+    fingerprint: i32,
+    /// Whether it wants to begin at the end of queues that the group has never read. Only push consumers say so: for
+    /// the others this is no choice of the application.
+    wants_last_offset: bool,
+    pub subscriptions: Subscriptions,
+    /// See [`subscriptions::choices`].
+    choices: u64,
+}
+
+/// What a heartbeat has changed.
+#[derive(Debug, Default)]
+pub(super) struct Registration {
+    pub is_newcomer: bool,
+    pub has_resubscribed: bool,
+    /// Whether the short form is not enough, because the broker does not know the subscriptions.
+    pub lacks_subscriptions: bool,
+}
+
+/// Two members of a group that want different messages of a topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Difference {
+    pub topic: String,
+    /// Client id and expression. `None` if the member does not subscribe to the topic.
+    pub wishes: [(Arc<str>, Option<String>); 2],
+}
+
+impl Consumers {
+    pub fn is_broadcasting(&self) -> bool {
+        self.message_model == BROADCASTING
+    }
+
+    /// Whether all members want to begin at the end of queues that the group has never read.
+    pub fn wants_last_offset(&self) -> bool {
+        !self.is_broadcasting() && self.members.values().all(|it| it.wants_last_offset)
+    }
+
+    pub fn members(&self) -> Vec<(ConnectionId, Client)> {
+        self.members.iter().map(|(connection, it)| (*connection, it.client.clone())).collect()
+    }
+
+    /// The newest connection of a member. A client may connect again before the broker notices that the old connection
+    /// is lost.
+    pub fn connection_of(&self, client_id: &str) -> Option<ConnectionId> {
+        self.members.iter().rev().find(|(_, it)| *it.client.id == *client_id).map(|(connection, _)| *connection)
+    }
+
+    // ---- subscriptions
+
+    fn subscribed(&self) -> impl Iterator<Item = (&String, &Subscribed)> {
+        self.members.values().flat_map(|it| &it.subscriptions)
+    }
+
+    pub fn subscribes_to(&self, topic: &str) -> bool {
+        self.members.values().any(|it| it.subscriptions.contains_key(topic))
+    }
+
+    pub fn topics(&self) -> BTreeSet<&str> {
+        let mut seen = BTreeSet::new();
+        let distinct = self.members.values().filter(|it| seen.insert(it.choices));
+        distinct.flat_map(|it| it.subscriptions.keys().map(String::as_str)).collect()
+    }
+
+    /// The newest subscription to each topic, as RocketMQ's tools expect it.
+    pub fn newest_subscriptions(&self) -> BTreeMap<String, SubscriptionData> {
+        let mut newest = Subscriptions::new();
+        for (topic, it) in self.subscribed() {
+            if newest.get(topic).is_none_or(|known| known.version < it.version) {
+                newest.insert(topic.clone(), it.clone());
+            }
+        }
+        newest.into_iter().map(|(topic, it)| (topic, it.data())).collect()
+    }
+
+    /// The one for a single topic.
+    pub fn newest_subscription(&self, topic: &str) -> Option<SubscriptionData> {
+        let of_topic = self.members.values().filter_map(|it| it.subscriptions.get(topic));
+        of_topic.max_by_key(|it| it.version).map(Subscribed::data)
+    }
+
+    /// What the client of a connection wants of a topic. For one that has not said so, this is what all members want,
+    /// or `None` if they differ.
+    pub fn subscription(&self, connection: ConnectionId, topic: &str) -> Option<&Subscribed> {
+        if let Some(member) = self.members.get(&connection).filter(|it| !it.subscriptions.is_empty()) {
+            return member.subscriptions.get(topic);
+        }
+        let of_topic = || self.members.values().filter_map(|it| it.subscriptions.get(topic));
+        let newest = of_topic().max_by_key(|it| it.version)?;
+        of_topic().all(|it| it.to.chooses_as(&newest.to)).then_some(newest)
+    }
+
+    /// The SQL92 expression of a connection's client for a topic; that of any member if it has not named its own.
+    pub fn filter(&self, connection: ConnectionId, topic: &str) -> Option<Arc<SqlExpression>> {
+        let member = self.members.get(&connection).or_else(|| self.members.values().next())?;
+        member.subscriptions.get(topic)?.to.filter.clone()
+    }
+
+    /// Since when the group subscribes to a topic here, on the monotonic clock.
+    pub fn subscribed_since(&self, topic: &str) -> Option<Millis> {
+        self.members.values().filter_map(|it| it.subscriptions.get(topic)).map(|it| it.since).min()
+    }
+
+    /// A subscription that this member has already, or the oldest or newest one. A look at all members would take
+    /// seconds if a stranger names thousands of topics.
+    fn known(&self, connection: ConnectionId, data: &SubscriptionData) -> Option<Arc<Subscription>> {
+        let of = |it: &Member| it.subscriptions.get(&data.topic).filter(|it| it.to.is(data)).map(|it| it.to.clone());
+        let mut members = self.members.values();
+        let ends = [self.members.get(&connection), members.next(), members.next_back()];
+        ends.into_iter().flatten().find_map(of)
+    }
+
+    /// Bytes that these subscriptions would add.
+    pub(super) fn new_bytes(&self, connection: ConnectionId, data: &ConsumerData) -> usize {
+        let own = self.members.get(&connection).map(|it| &it.subscriptions);
+        let bytes = |it: &SubscriptionData| match self.known(connection, it) {
+            Some(_) if own.is_some_and(|own| own.contains_key(&it.topic)) => 0,
+            Some(_) => subscriptions::own_size(&it.topic),
+            None => subscriptions::size(it),
+        };
+        data.subscription_data_set.iter().map(bytes).sum()
+    }
+
+    /// Whether members want different messages.
+    pub fn differs(&self) -> bool {
+        let mut choices = self.members.values().filter(|it| !it.subscriptions.is_empty()).map(|it| it.choices);
+        choices.next().is_some_and(|first| choices.any(|it| it != first))
+    }
+
+    /// Compares a member that has changed with another one, unless the group differed before. Then all are compared.
+    pub(super) fn begins_to_differ(&mut self, changed: ConnectionId) -> Option<Difference> {
+        if self.has_differed {
+            self.has_differed = self.differs();
+            return None;
+        }
+        let mut others = self.members.iter().filter(|(id, it)| **id != changed && !it.subscriptions.is_empty());
+        let (_, other) = others.next()?;
+        // A short heartbeat may say that nothing has changed, to a broker that has just started.
+        let member = self.members.get(&changed).filter(|it| !it.subscriptions.is_empty())?;
+        let difference = difference(other, member);
+        self.has_differed = difference.is_some();
+        difference
+    }
+
+    // ---- members
+
+    pub(super) fn id_of(&self, connection: ConnectionId) -> Option<&Arc<str>> {
+        self.members.get(&connection).map(|it| &it.client.id)
+    }
+
+    /// Whether several live members have the same client id.
+    pub fn has_doubles(&self) -> bool {
+        let (mut newer, members) = (BTreeSet::new(), self.members.values());
+        members.clone().any(|it| it.has_double) && members.rev().any(|it| !newer.insert(&it.client.id) && it.has_double)
+    }
+
+    pub(super) fn register(
+        &mut self,
+        data: &ConsumerData,
+        connection: ConnectionId,
+        client: Client,
+        form: HeartbeatForm,
+        all: &SubscribedBytes,
+    ) -> Registration {
+        self.consume_type.clone_from(&data.consume_type);
+        self.message_model.clone_from(&data.message_model);
+        self.consume_from_where.clone_from(&data.consume_from_where);
+        let before = self.members.remove(&connection);
+        let is_newcomer = before.as_ref().is_none_or(|it| it.client.id != client.id);
+        let mut member = before.unwrap_or_else(|| Member {
+            client: client.clone(),
+            has_double: false,
+            fingerprint: 0,
+            wants_last_offset: false,
+            subscriptions: Subscriptions::new(),
+            choices: 0,
+        });
+        member.wants_last_offset = data.consume_from_where == LAST_OFFSET && data.consume_type == PUSH;
+        // What the heartbeat replaces. It may have hundreds of thousands of topics, so it is not copied.
+        let mut replaced = None;
+        let mut lacks_subscriptions = false;
+        match form {
+            HeartbeatForm::Full { fingerprint } => {
+                let subscriptions = self.subscriptions(&member, data, client.seen, all);
+                replaced = Some(std::mem::replace(&mut member.subscriptions, subscriptions));
+                member.fingerprint = fingerprint;
+            }
+            HeartbeatForm::Short { fingerprint } if member.fingerprint != fingerprint => {
+                // The fingerprint covers all that a heartbeat says, so members with the same one subscribe alike.
+                let size = |it: &Member| it.subscriptions.keys().map(|it| subscriptions::own_size(it)).sum::<usize>();
+                let alike = self.members.values().find(|it| it.fingerprint == fingerprint);
+                let alike = alike.filter(|it| all.has_room(size(it)));
+                lacks_subscriptions = alike.is_none();
+                if let Some(alike) = alike {
+                    let copy = |it: &Subscribed| Subscribed::new(i64::MAX, client.seen, it.to.clone());
+                    let subscriptions =
+                        alike.subscriptions.iter().map(|(topic, it)| (topic.clone(), copy(it))).collect();
+                    replaced = Some(std::mem::replace(&mut member.subscriptions, subscriptions));
+                    member.fingerprint = fingerprint;
+                }
+            }
+            HeartbeatForm::Short { .. } => {}
+        }
+        if replaced.is_some() {
+            member.choices = subscriptions::choices(&member.subscriptions);
+        }
+        let has_resubscribed = replaced.is_some_and(|it| !it.keys().eq(member.subscriptions.keys()));
+        member.client = client;
+        self.members.insert(connection, member);
+        Registration { is_newcomer, has_resubscribed, lacks_subscriptions }
+    }
+
+    fn subscriptions(&self, member: &Member, data: &ConsumerData, now: Millis, all: &SubscribedBytes) -> Subscriptions {
+        let subscribed = |it: &SubscriptionData| {
+            let own = member.subscriptions.get(&it.topic);
+            let same = own.filter(|own| own.to.is(it)).map(|own| own.to.clone());
+            let to = same.or_else(|| self.known(0, it)).unwrap_or_else(|| Arc::new(Subscription::new(it, all)));
+            (it.topic.clone(), Subscribed::new(it.sub_version, own.map_or(now, |it| it.since), to))
+        };
+        data.subscription_data_set.iter().map(subscribed).collect()
+    }
+
+    /// `here` has sent a heartbeat, and `other` has the same client id. Returns the addresses of both when they are
+    /// first known to be alive at the same time. Otherwise one may be a lost connection of the other's client.
+    pub(super) fn found_double(&mut self, here: ConnectionId, other: ConnectionId) -> Option<[Arc<str>; 2]> {
+        let address = |connection| self.members.get(&connection).map(|it| it.client.address.clone());
+        let addresses = [address(here)?, address(other)?];
+        let are_elsewhere = host(&addresses[0]) != host(&addresses[1]);
+        let older = self.members.get_mut(&here.min(other)).filter(|it| !it.has_double)?;
+        older.has_double = here < other || are_elsewhere;
+        older.has_double.then_some(addresses)
+    }
+
+    /// Client ids of the group, as the client at the address `asker` has to see them ([`same_id`]).
+    pub fn ids(&self, asker: &str) -> BTreeSet<String> {
+        let mut by_id = BTreeMap::<&str, Vec<&Member>>::new();
+        // From the newest on. An older one without a sign of life since then is a connection that was lost.
+        for member in self.members.values().rev() {
+            let same = by_id.entry(&member.client.id).or_default();
+            if same.is_empty() || member.has_double {
+                same.push(member);
+            }
+        }
+        let names = |(id, mut same): (&str, Vec<&Member>)| {
+            // All broker sets have to agree on the order. They see different ports of a client.
+            same.sort_by(|one, other| host(&one.client.address).cmp(host(&other.client.address)));
+            let exact = same.iter().position(|it| *it.client.address == *asker);
+            let own = exact.or_else(|| same.iter().position(|it| host(&it.client.address) == host(asker)));
+            same_id::names(id, own.unwrap_or(0), same.len())
+        };
+        by_id.into_iter().flat_map(names).collect()
+    }
+}
+
+/// An address without its port.
+pub(super) fn host(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host)
+}
+
+fn difference(one: &Member, other: &Member) -> Option<Difference> {
+    let topics: BTreeSet<&String> = one.subscriptions.keys().chain(other.subscriptions.keys()).collect();
+    let differs = |topic: &&&String| match (one.subscriptions.get(**topic), other.subscriptions.get(**topic)) {
+        (Some(one), Some(other)) => !one.to.chooses_as(&other.to),
+        _ => true,
+    };
+    let topic = topics.iter().find(differs)?;
+    let wish = |it: &Member| {
+        let expression = it.subscriptions.get(*topic).map(|it| it.to.data.sub_string.clone());
+        (it.client.id.clone(), expression)
+    };
+    Some(Difference { topic: (*topic).clone(), wishes: [wish(one), wish(other)] })
+}

@@ -1,0 +1,67 @@
+//! Stores the offsets of consumer groups, within the bounds of their queues and of the table.
+
+use crate::broker::Broker;
+use node::log_limiter::LogLimiter;
+use proto::message::MIN_SIZE;
+
+static TABLE_IS_FULL: LogLimiter = LogLimiter::new();
+static BEYOND_THE_END: LogLimiter = LogLimiter::new();
+
+impl Broker {
+    /// Stores where a group begins in a queue. A queue without messages gets an offset only while half of the table is
+    /// free, because one request names all queues of a topic, and any group. False if there is none.
+    pub(super) fn commit_first(&self, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
+        let is_empty = self.store.queue_bounds(topic, queue_id).is_none_or(|(min, end)| min == end);
+        let mut offsets = self.metadata.offsets();
+        // Another consumer of the group may have begun meanwhile. A later offset would skip its messages.
+        if offsets.get(group, topic, queue_id).is_some() {
+            return true;
+        }
+        if is_empty && offsets.is_half_full() {
+            return false;
+        }
+        let has_room = offsets.has_room(group, topic, queue_id);
+        if has_room {
+            offsets.commit(group, topic, queue_id, offset);
+        } else {
+            log_full_table(group, topic, queue_id);
+        }
+        has_room
+    }
+
+    /// Stores how far a group has consumed a queue. An offset beyond the queue's end is lowered, because the group
+    /// would skip the next messages. False if the table is full.
+    pub(super) fn commit(&self, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
+        // The consumer may have read from a replica whose queues have messages that are not dispatched here yet.
+        let coming = self.store.dispatch_behind() / MIN_SIZE as i64;
+        let (_, end) = self.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
+        let kept = match self.store.corrected(topic, queue_id) {
+            // The queue has been numbered from 0 again since.
+            first if first < end && offset > end + coming => first,
+            _ => offset.min(end + coming),
+        };
+        if kept < offset {
+            let advice =
+                "the end is kept instead; its consumers were moved by hand, or have read another cluster's queue";
+            BEYOND_THE_END.log(|suppressed| {
+                let what = "a group has committed beyond a queue's end";
+                tracing::warn!(group, topic, queue_id, offset, end, suppressed, advice, "{what}");
+            });
+        }
+        let mut offsets = self.metadata.offsets();
+        if !offsets.has_room(group, topic, queue_id) {
+            drop(offsets);
+            log_full_table(group, topic, queue_id);
+            return false;
+        }
+        offsets.commit(group, topic, queue_id, kept);
+        true
+    }
+}
+
+fn log_full_table(group: &str, topic: &str, queue_id: i32) {
+    let advice = "delete topics and groups that nobody uses, with their offsets";
+    TABLE_IS_FULL.log(|suppressed| {
+        tracing::error!(group, topic, queue_id, suppressed, advice, "no room for more consumer offsets");
+    });
+}

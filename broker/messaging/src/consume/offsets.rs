@@ -1,0 +1,112 @@
+//! Tells consumers their offsets, and takes new ones.
+
+use super::new_groups;
+use super::page_cache::warm_beginning;
+use crate::broker::Broker;
+use crate::catalog::on_demand::group_settings;
+use crate::error::{OperationError, group_missing, topic_missing};
+use crate::operation::{Answer, Outcome};
+use crate::quotas::LongWork;
+use proto::header::{QueryConsumerOffsetRequest, UpdateConsumerOffsetRequest};
+use proto::light_queue;
+use proto::topic::is_brokers_group;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// How an offset has come to the master. Only one that came with a pull ends a reset.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum CommittedBy {
+    Pull,
+    Request,
+}
+
+pub fn query(broker: &Arc<Broker>, from: IpAddr, request: QueryConsumerOffsetRequest) -> Outcome<i64> {
+    let known = broker.metadata.offsets().get(&request.consumer_group, &request.topic, request.queue_id);
+    if let Some(offset) = known {
+        return Ok(Answer::Ready(offset));
+    }
+    let broker = broker.clone();
+    Answer::later(async move { begin(&broker, from, request).await })
+}
+
+/// Tells a group without an offset where to start: at the first message, if that is still there and likely in memory,
+/// or if the queue was added while the group was away. Otherwise the client decides. A new group that wants the last
+/// offset may start later ([`new_groups`]).
+async fn begin(broker: &Arc<Broker>, from: IpAddr, request: QueryConsumerOffsetRequest) -> Result<i64, OperationError> {
+    broker.check_tables()?;
+    broker.check_log()?;
+    let QueryConsumerOffsetRequest { consumer_group: group, topic, queue_id, set_zero_if_not_found, .. } = &request;
+    let (reader, asked) = (broker.clone(), request.clone());
+    // This may read old messages from the disk.
+    let first = move || first_offset(&reader, &asked);
+    let first = match set_zero_if_not_found {
+        Some(false) => None,
+        _ => broker.quotas.computed(LongWork::Offsets, Some(from), first).await?,
+    };
+    let first = first.ok_or(OperationError::OffsetMissing)?;
+    if let Some(at) = new_groups::subscribed_at(broker, group, topic).filter(|_| broker.is_master()) {
+        new_groups::begin(broker, group, topic, at).await;
+    }
+    // Another consumer of the group may have committed meanwhile, or be half way through the queues.
+    let _beginning = broker.consumption.new_groups.lock();
+    Ok(broker.metadata.offsets().get(group, topic, *queue_id).unwrap_or(first))
+}
+
+/// Where a group without an offset starts in this queue. `None` if the client decides.
+fn first_offset(broker: &Broker, request: &QueryConsumerOffsetRequest) -> Option<i64> {
+    let (group, topic, queue_id) = (&request.consumer_group, &request.topic, request.queue_id);
+    warm_beginning(broker, topic, queue_id).or_else(|| missed(broker, group, topic, queue_id))
+}
+
+/// The offset of a queue's first message, if the group has read other queues of the topic, and nothing since that
+/// message came. The client would begin at the queue's end, and skip what has arrived while the group was away.
+fn missed(broker: &Broker, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
+    let time = |queue_id, offset| broker.store.store_time(topic, queue_id, offset);
+    let mut others = broker.metadata.offsets().of(group, topic);
+    others.retain(|queue_id, offset| *offset > broker.store.queue_begin(topic, *queue_id));
+    // What has expired is older than all that is there.
+    let last_read = others.iter().map(|(queue_id, offset)| time(*queue_id, offset - 1).unwrap_or(i64::MIN)).max()?;
+    let (min, _) = broker.store.queue_bounds(topic, queue_id)?;
+    time(queue_id, min).is_some_and(|first| last_read < first).then_some(min)
+}
+
+pub fn update(broker: &Broker, request: &UpdateConsumerOffsetRequest, by: CommittedBy) -> Result<(), OperationError> {
+    if !broker.is_master() && !broker.is_slave_without_master() {
+        // A slave copies the master's table, so an offset that is written here would be lost silently.
+        return Err(broker.not_master());
+    }
+    let settings = broker.metadata.settings();
+    if group_settings(broker, &settings, &request.consumer_group).is_none() {
+        return Err(group_missing(&request.consumer_group));
+    }
+    if settings.topics.get(&request.topic).is_none() && !light_queue::is_light(&request.topic) {
+        return Err(topic_missing(&request.topic));
+    }
+    // Accept only queues that exist, because each offset takes memory, here and on every slave.
+    if !broker.has_queue(&request.topic, request.queue_id) || request.commit_offset < 0 {
+        let (topic, queue_id, offset) = (&request.topic, request.queue_id, request.commit_offset);
+        let remark = format!("topic {topic}, queue {queue_id}, offset {offset}: there is none such");
+        return Err(OperationError::Failed(remark));
+    }
+    let (group, topic) = (&request.consumer_group, &request.topic);
+    // Only a pull shows that the group has followed a reset. It may have stood at this offset before, and read ahead.
+    let is_reset = broker.metadata.offsets().is_reset(group, topic, request.queue_id);
+    if is_reset && by != CommittedBy::Pull {
+        return Ok(());
+    }
+    match commit(broker, group, topic, request.queue_id, request.commit_offset) {
+        true => Ok(()),
+        false => Err(OperationError::Failed("the broker has no room for more consumer offsets".into())),
+    }
+}
+
+/// Stores a consumer's offset. False if the table has no room for it.
+pub(super) fn commit(broker: &Broker, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
+    // A client that looks into a system topic must not move the broker's own progress.
+    if is_brokers_group(group) {
+        return true;
+    }
+    // Nobody counts the new groups of a slave without its master. They may take half of the table.
+    let is_known = broker.metadata.settings().groups.get(group).is_some();
+    (is_known || !broker.metadata.offsets().is_half_full()) && broker.commit(group, topic, queue_id, offset)
+}

@@ -1,0 +1,38 @@
+//! Guesses whether a message is still in this machine's page cache. As in RocketMQ, its distance from the end of the
+//! log decides.
+
+use crate::broker::Broker;
+use proto::message::AT_PHYSICAL_OFFSET;
+use std::sync::OnceLock;
+
+/// Share of memory that the newest part of the log is expected to occupy (`accessMessageInMemoryMaxRatio`), percent.
+const IN_MEMORY_PERCENT: u64 = 40;
+
+/// `distance_from_end` is in bytes.
+pub fn is_cold(distance_from_end: i64) -> bool {
+    distance_from_end > (total() / 100 * IN_MEMORY_PERCENT) as i64
+}
+
+pub fn physical_offset(record: &[u8]) -> Option<i64> {
+    record.get(AT_PHYSICAL_OFFSET..)?.first_chunk().map(|it| i64::from_be_bytes(*it))
+}
+
+/// Bytes of the memory of this machine or container. If the kernel does not tell, no message counts as cold.
+fn total() -> u64 {
+    static TOTAL: OnceLock<u64> = OnceLock::new();
+    *TOTAL.get_or_init(|| node::memory::total().unwrap_or(i64::MAX as u64))
+}
+
+/// The offset of a queue's first message. `None` if that has expired, or is likely not in memory.
+pub(crate) fn warm_beginning(broker: &Broker, topic: &str, queue_id: i32) -> Option<i64> {
+    let Some((min, max)) = broker.store.queue_bounds(topic, queue_id) else { return Some(0) };
+    if min > broker.store.queue_begin(topic, queue_id) {
+        return None;
+    }
+    if min == max {
+        return Some(min);
+    }
+    let first = broker.store.get(topic, queue_id, min, 1, 1, &|_| true);
+    let at = first.messages.first().and_then(|it| physical_offset(it));
+    at.is_none_or(|at| !is_cold(broker.store.max_offset() - at)).then_some(min)
+}

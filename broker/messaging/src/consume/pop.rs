@@ -1,0 +1,225 @@
+//! Hands messages to a consumer, and waits while there are none. Begin with [`pop`]. `read` takes the messages from the
+//! queues, [`peek`] has the operations that take nothing, and [`lite`] those about lite topics.
+
+pub mod lite;
+pub mod peek;
+mod read;
+
+use super::lite_topics::LiteClient;
+use super::long_polling;
+use super::pop_check::{PoppedTopic, check, filter};
+use super::pull_filter::PullFilter;
+use crate::broker::Broker;
+use crate::catalog::on_demand::group_to_create;
+use crate::error::OperationError;
+use crate::operation::{Answer, Caller, Outcome};
+use crate::waiting::pop::queue::PopOrder;
+use crate::waiting::pop::retry_topics;
+use crate::waiting::pop::table::GroupQueue;
+use crate::waiting::pop::waiting_pops::{ANY_QUEUE, WaitingLimits};
+use bytes::Bytes;
+use node::clock::wall_ms;
+use proto::header::{PopMessageRequest, PopMessageResponse};
+use proto::pop::{MOST_MESSAGES, ORDER_REVIVE_QUEUE};
+use read::Popped;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A waiting pop reads the queues again this often, even if it is not woken.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// Time between two checks whether there is memory for the answer.
+const ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// Clients wait so much longer for an answer than they let the broker wait. A request that seems to be even later comes
+/// from a client with another time.
+const CLIENTS_MARGIN_MS: i64 = 10_000;
+/// How long a request waits that seems to be late. Its client still waits, and its clock may only be slow.
+const SHORTEST_MS: i64 = 1_000;
+/// The answer leaves the broker so much before the client's time is up.
+const ANSWER_EARLIER_MS: i64 = 50;
+/// Queues that a request looks at before others get their turn. A topic may have 65,536.
+const QUEUES_PER_TURN: usize = 64;
+
+/// A pop that passed its checks.
+struct Pop {
+    caller: Arc<dyn Caller>,
+    header: PopMessageRequest,
+    from: PoppedTopic,
+    filter: PullFilter,
+    order: PopOrder,
+    deadline: Instant,
+    /// The client whose lite topics are read, in place of the queues of `from`.
+    lite: Option<LiteClient>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum PollResult {
+    HasMessages,
+    Nothing,
+    /// Too many requests wait already.
+    Full,
+}
+
+/// The answer to a pop.
+pub struct Polled {
+    pub result: PollResult,
+    pub header: PopMessageResponse,
+    /// The records, one after another.
+    pub messages: Bytes,
+}
+
+pub fn pop(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PopMessageRequest) -> Outcome<Polled> {
+    let Some(create) = group_to_create(broker, caller.address(), &request.consumer_group)? else {
+        return Pop::new(broker, caller, request)?.start(broker);
+    };
+    let (broker, caller) = (broker.clone(), caller.clone());
+    Answer::later(async move {
+        broker.change(vec![create]).await?;
+        Ok(Pop::new(&broker, &caller, request)?.answer(&broker).await)
+    })
+}
+
+/// Whether a loop over queues lets other requests go on after the one at index `queue`.
+fn is_end_of_turn(queue: usize) -> bool {
+    queue % QUEUES_PER_TURN == QUEUES_PER_TURN - 1
+}
+
+/// Lets other requests go on. The runtime's budget keeps a connection from resuming thousands of requests in one turn.
+async fn end_turn() {
+    tokio::task::yield_now().await;
+    tokio::task::coop::consume_budget().await;
+}
+
+/// How long ago the client has sent a request that may wait, in ms. Negative if the client's clock is fast.
+pub fn age(born_time: Option<i64>, poll_time: i64) -> i64 {
+    let age = born_time.filter(|it| *it > 0).map_or(0, |it| wall_ms().saturating_sub(it));
+    if age > poll_time.saturating_add(CLIENTS_MARGIN_MS) { 0 } else { age }
+}
+
+/// When a request that may wait has to be answered.
+fn deadline(born_time: Option<i64>, poll_time: i64) -> Instant {
+    // The client's clock may be fast. It does not wait longer for that.
+    let left = poll_time.saturating_sub(age(born_time, poll_time)).max(SHORTEST_MS).min(poll_time);
+    Instant::now() + long_polling::limit(left.saturating_sub(ANSWER_EARLIER_MS))
+}
+
+impl Pop {
+    fn new(broker: &Broker, caller: &Arc<dyn Caller>, header: PopMessageRequest) -> Result<Pop, OperationError> {
+        let deadline = deadline(header.born_time, header.poll_time);
+        if header.max_msg_nums > MOST_MESSAGES {
+            let remark = format!("the broker[{}] pop message's num is greater than {MOST_MESSAGES}", broker.address);
+            return Err(OperationError::InvalidArgument(remark));
+        }
+        let from = check(broker, &header.topic, &header.consumer_group, header.queue_id)?;
+        let filter = filter(header.expression_type.as_deref(), header.expression.as_deref())?;
+        let order = order(header.order, header.attempt_id.clone());
+        Ok(Pop { caller: caller.clone(), header, from, filter, order, deadline, lite: None })
+    }
+
+    fn start(self, broker: &Arc<Broker>) -> Outcome<Polled> {
+        let broker = broker.clone();
+        Answer::later(async move { Ok(self.answer(&broker).await) })
+    }
+
+    async fn answer(self, broker: &Broker) -> Polled {
+        let popped = self.read(broker).await;
+        if popped.has_messages() {
+            return self.found(broker, popped);
+        }
+        if Instant::now() >= self.deadline || self.header.poll_time <= 0 {
+            return self.nothing(PollResult::Nothing);
+        }
+        let Some(_permit) = broker.consumption.long_polling.permit(self.caller.id()) else {
+            return self.nothing(PollResult::Full);
+        };
+        self.wait(broker).await
+    }
+
+    /// Waits until there is a message or the time is up.
+    async fn wait(self, broker: &Broker) -> Polled {
+        let id = broker.pops.waiting.next_id();
+        loop {
+            let (awaited, others) = self.awaits(broker);
+            // Register before the read, so that no message in between is missed.
+            let Some(mut waiting) = broker.pops.waiting.wait(&awaited, &others, id, limits(broker)) else {
+                return self.nothing(PollResult::Full);
+            };
+            drop(others);
+            // A deleted group would begin anew. The client's next pop gets the refusal.
+            if check(broker, &self.from.topic, &self.from.group, self.header.queue_id).is_err() {
+                return self.nothing(PollResult::Nothing);
+            }
+            let popped = self.read(broker).await;
+            if popped.has_messages() {
+                return self.found(broker, popped);
+            }
+            // The queues were read at the deadline once more.
+            if Instant::now() >= self.deadline || broker.consumption.long_polling.is_closed() || !broker.serves_groups()
+            {
+                return self.nothing(PollResult::Nothing);
+            }
+            if popped.is_unfinished {
+                end_turn().await;
+                continue;
+            }
+            let pause = if popped.lacks_memory { ROOM_CHECK_INTERVAL } else { RECHECK_INTERVAL };
+            tokio::select! {
+                biased;
+                () = waiting.woken() => {}
+                () = tokio::time::sleep_until(self.deadline.min(Instant::now() + pause)) => {}
+            }
+        }
+    }
+
+    /// What wakes this pop: messages of its topic, and of these others.
+    fn awaits(&self, broker: &Broker) -> (GroupQueue, Vec<String>) {
+        match &self.lite {
+            Some(client) => (client.awaited(), lite::queues(broker, client).iter().map(ToString::to_string).collect()),
+            None => (awaited(&self.from, self.header.queue_id), self.from.retry_topics(broker)),
+        }
+    }
+
+    fn found(&self, broker: &Broker, mut popped: Popped) -> Polled {
+        popped.wake_others(broker);
+        let info = popped.info;
+        let header = PopMessageResponse {
+            pop_time: popped.pop_time,
+            rest_num: popped.rest,
+            start_offset_info: Some(info.start_offsets).filter(|it| !it.is_empty()),
+            msg_offset_info: Some(info.offsets).filter(|it| !it.is_empty()),
+            order_count_info: Some(info.counts).filter(|it| !it.is_empty()),
+            ..self.response()
+        };
+        Polled { result: PollResult::HasMessages, header, messages: popped.body.freeze() }
+    }
+
+    fn nothing(&self, result: PollResult) -> Polled {
+        Polled { result, header: self.response(), messages: Bytes::new() }
+    }
+
+    fn response(&self) -> PopMessageResponse {
+        let revive_queue_id = if self.order == PopOrder::Any { 0 } else { ORDER_REVIVE_QUEUE };
+        let invisible_time = self.header.invisible_time;
+        PopMessageResponse { pop_time: wall_ms(), invisible_time, revive_queue_id, ..Default::default() }
+    }
+}
+
+fn order(in_order: Option<bool>, attempt_id: Option<String>) -> PopOrder {
+    if in_order == Some(true) { PopOrder::InOrder { attempt_id } } else { PopOrder::Any }
+}
+
+fn awaited(from: &PoppedTopic, queue_id: i32) -> GroupQueue {
+    GroupQueue { topic: from.topic.clone(), group: from.group.clone(), queue_id: queue_id.max(ANY_QUEUE) }
+}
+
+fn limits(broker: &Broker) -> WaitingLimits {
+    let config = broker.live();
+    WaitingLimits { of_queue: config.pop_polling_size, all: config.max_pop_polling_size }
+}
+
+impl PoppedTopic {
+    /// The retry topics of the group that exist.
+    fn retry_topics(&self, broker: &Broker) -> Vec<String> {
+        retry_topics(broker, &self.group, &self.topic)
+    }
+}

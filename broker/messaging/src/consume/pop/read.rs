@@ -1,0 +1,367 @@
+//! Takes messages for a pop from the queues of its topic and of the group's retry topics.
+
+use super::{Pop, is_end_of_turn};
+use crate::broker::Broker;
+use crate::consume::new_groups::may_be_known_elsewhere;
+use crate::consume::page_cache::warm_beginning;
+use crate::consume::pop_check::PoppedTopic;
+use crate::consume::pull::master_authority;
+use crate::consume::pull_decision::{PullDecision, PullOutcome, decide};
+use crate::counters::statistics::QueueRead;
+use crate::waiting::pop::queue::{PopOrder, ReadMessages};
+use crate::waiting::pop::table::{GroupQueue, Read};
+use crate::waiting::pop::with_handle;
+use bytes::BytesMut;
+use node::clock::{monotonic_ms, wall_ms};
+use proto::message::Record;
+use proto::pop::{INIT_MODE_MAX, OffsetInfo, ReceiptHandle};
+use proto::topic::RETRY_PREFIX;
+use std::cell::Cell;
+use std::sync::Arc;
+use std::time::Instant;
+use store::{GetResult, LogSlice, MessageFilter};
+
+/// Reads of one pop that may find only unwanted messages. Then other requests get their turn.
+const MOST_VAIN_READS: usize = 16;
+/// They also get it when the pop's filter has examined this many bytes.
+const MOST_EXAMINED: usize = 4 << 20;
+
+/// What a pop has taken.
+#[derive(Default)]
+pub(super) struct Popped {
+    pub(super) pop_time: i64,
+    pub(super) body: BytesMut,
+    messages: usize,
+    /// Reads that have found only unwanted messages.
+    vain_reads: usize,
+    /// Bytes that the filter has examined.
+    examined: usize,
+    pub(super) info: OffsetInfo,
+    /// Messages that are left in the queues.
+    pub(super) rest: i64,
+    /// The queues in which they are.
+    left: Vec<GroupQueue>,
+    /// Whether a queue was not read to its end, although nothing was found.
+    pub(super) is_unfinished: bool,
+    /// Whether there are messages, but no memory for the answer.
+    pub(super) lacks_memory: bool,
+}
+
+impl Popped {
+    pub(super) fn has_messages(&self) -> bool {
+        self.messages > 0
+    }
+
+    /// Leaves the other messages to waiting pops. Pops that have found nothing would wake each other without end.
+    pub(super) fn wake_others(&mut self, broker: &Broker) {
+        let left = std::mem::take(&mut self.left);
+        left.iter().filter(|_| self.has_messages()).for_each(|it| broker.pops.wake(it));
+    }
+
+    fn leave(&mut self, queue: &GroupQueue, messages: i64) {
+        if messages > 0 {
+            self.rest += messages;
+            self.left.push(queue.clone());
+        }
+    }
+}
+
+/// Adds up the bytes that a filter examines.
+struct MeteredFilter<'a> {
+    filter: &'a dyn MessageFilter,
+    examined: &'a Cell<usize>,
+}
+
+impl MessageFilter for MeteredFilter<'_> {
+    fn wants_tags(&self, tags_code: i64) -> bool {
+        self.filter.wants_tags(tags_code)
+    }
+
+    fn wants_record(&self, record: &[u8], examined: &mut usize) -> bool {
+        let before = *examined;
+        let is_wanted = self.filter.wants_record(record, examined);
+        self.examined.set(self.examined.get() + *examined - before);
+        is_wanted
+    }
+}
+
+/// What to do with a queue after a read.
+#[derive(PartialEq, Eq)]
+enum Next {
+    ReadAgain,
+    Leave,
+}
+
+impl Pop {
+    /// Takes up to the wanted number of messages. A share of the pops begins with the retry topics
+    /// (`popFromRetryProbability`), so that neither kind of message waits for the end of the other.
+    pub(super) async fn read(&self, broker: &Broker) -> Popped {
+        if self.lite.is_none() && broker.serves_pops() {
+            self.keep_history_of_new_set(broker).await;
+        }
+        let mut popped = Popped { pop_time: wall_ms(), ..Popped::default() };
+        if !broker.serves_pops() {
+            return popped;
+        }
+        if let Some(client) = &self.lite {
+            self.read_lite_topics(broker, client, &mut popped).await;
+            return popped;
+        }
+        // A pop in order makes no retries, but an operator may have sent a dead letter again.
+        let retries = self.from.retry_topics(broker);
+        let retries_first = rand::random_range(0..100) < broker.live().pop_from_retry_probability;
+        if retries_first {
+            self.read_retries(broker, &retries, &mut popped).await;
+        }
+        match self.header.queue_id {
+            any if any < 0 => self.read_all(broker, &self.from.topic, self.from.queues, &mut popped).await,
+            queue_id => self.read_queue(broker, &self.from.topic, queue_id, &mut popped),
+        }
+        if !retries_first {
+            self.read_retries(broker, &retries, &mut popped).await;
+        }
+        self.filter.shrink();
+        popped
+    }
+
+    async fn read_retries(&self, broker: &Broker, retry_topics: &[String], popped: &mut Popped) {
+        for retry_topic in retry_topics {
+            let known = {
+                let settings = broker.metadata.settings();
+                settings.topics.entry(retry_topic).map(|(name, it)| (name.clone(), it.config.read_queue_nums))
+            };
+            if let Some((topic, queues)) = known {
+                self.read_all(broker, &topic, queues, popped).await;
+            }
+        }
+    }
+
+    /// Begins with a random queue, so that no queue is always the last.
+    async fn read_all(&self, broker: &Broker, topic: &Arc<str>, queues: i32, popped: &mut Popped) {
+        let first = rand::random_range(0..queues.max(1));
+        for (at, queue_id) in (first..queues).chain(0..first).enumerate() {
+            // Another replica may have become the master in the last pause.
+            if !broker.serves_pops() {
+                return;
+            }
+            self.read_queue(broker, topic, queue_id, popped);
+            if !self.goes_on(broker, at, popped).await {
+                return;
+            }
+        }
+    }
+
+    /// Call this in a loop over queues, after the one at index `queue`. It lets other requests have their turn. False
+    /// if the pop has to answer with what it has, because there is no memory to keep that meanwhile.
+    pub(super) async fn goes_on(&self, broker: &Broker, queue: usize, popped: &mut Popped) -> bool {
+        if !is_end_of_turn(queue) {
+            return true;
+        }
+        if popped.has_messages() && self.caller.lacks_memory() {
+            return false;
+        }
+        self.filter.shrink();
+        popped.wake_others(broker);
+        let _counted = self.caller.reserve(popped.body.capacity());
+        super::end_turn().await;
+        true
+    }
+
+    pub(super) fn read_queue(&self, broker: &Broker, topic: &Arc<str>, queue_id: i32, popped: &mut Popped) {
+        let queue = GroupQueue { topic: topic.clone(), group: self.from.group.clone(), queue_id };
+        let max_messages = (self.header.max_msg_nums.max(1) as usize).saturating_sub(popped.messages);
+        let max_bytes = broker.largest_read().saturating_sub(popped.body.len());
+        if max_messages == 0 || max_bytes == 0 || popped.lacks_memory {
+            // Without an offset, the queue's messages would not count as unread.
+            if broker.metadata.offsets().get(&queue.group, topic, queue_id).is_none() {
+                self.begin(broker, &queue);
+            }
+            return popped.leave(&queue, broker.unpopped(&queue, &self.order));
+        }
+        while popped.vain_reads < MOST_VAIN_READS && popped.examined < MOST_EXAMINED {
+            let Some(from) = self.claim(broker, &queue) else { return };
+            let (authority, began) = (master_authority(broker), Instant::now());
+            let filter = MeteredFilter { filter: &self.filter, examined: Cell::from_mut(&mut popped.examined) };
+            let found = broker.store.get_filtered(topic, queue_id, from, max_messages, max_bytes, &filter);
+            let (messages, took) = (found.messages.len(), began.elapsed());
+            let bytes = found.messages.iter().map(|it| it.len()).sum();
+            let read = QueueRead { topic, group: &queue.group, queue_id, offset: from, messages, bytes, took };
+            broker.statistics.pulled(read);
+            broker.metrics.got(topic, &queue.group, messages, bytes, took);
+            let decision = decide(authority, found.status, from, found.next_begin_offset);
+            if self.take(broker, &queue, from, &found, decision, popped) == Next::Leave {
+                return;
+            }
+            popped.vain_reads += 1;
+        }
+        popped.is_unfinished = true;
+        popped.leave(&queue, broker.unpopped(&queue, &self.order));
+    }
+
+    /// Where to read. `None` if the queue has nothing for this pop now.
+    fn claim(&self, broker: &Broker, queue: &GroupQueue) -> Option<i64> {
+        for _ in 0..2 {
+            match broker.claim_pop(queue, &self.order) {
+                Read::From(from) => return Some(from),
+                Read::Busy | Read::Blocked | Read::Full => return None,
+                Read::NoOffset if self.begin(broker, queue) => {}
+                Read::NoOffset => return None,
+            }
+        }
+        None
+    }
+
+    /// Stores the group's first offset in a queue. False if the table has no room for it.
+    ///
+    /// A new group begins in all queues of the topic at once. So a queue without an offset was added later, and the
+    /// group gets all its messages.
+    fn begin(&self, broker: &Broker, queue: &GroupQueue) -> bool {
+        let GroupQueue { topic, group, queue_id } = queue;
+        let is_new = || !broker.metadata.offsets().has(group, topic);
+        let queues = match *topic == self.from.topic && !broker.metadata.offsets().is_half_full() {
+            _ if !is_new() => 0..0,
+            true => 0..self.from.queues,
+            false => *queue_id..queue_id + 1,
+        };
+        let firsts: Vec<_> = queues.map(|id| (id, self.first_offset(broker, topic, id))).collect();
+        // Another pop must not see only some of these offsets.
+        let mut new_groups = broker.consumption.new_groups.lock();
+        if is_new() {
+            firsts.into_iter().for_each(|(id, offset)| _ = broker.commit_first(group, topic, id, offset));
+            if self.wants_last(topic) && *topic == self.from.topic && !is_new() {
+                new_groups.begins(monotonic_ms(), topic, group);
+            }
+        }
+        broker.commit_first(group, topic, *queue_id, bounds(broker, topic, *queue_id).0)
+    }
+
+    fn wants_last(&self, topic: &str) -> bool {
+        self.header.init_mode == INIT_MODE_MAX && !topic.starts_with(RETRY_PREFIX)
+    }
+
+    /// Lets a group begin at the first messages if a young topic has come to this broker set after the group began
+    /// elsewhere. One offset is enough for that, because a queue without one counts as added later.
+    async fn keep_history_of_new_set(&self, broker: &Broker) {
+        let PoppedTopic { topic, group, queues } = &self.from;
+        let is_new = || !broker.metadata.offsets().has(group, topic);
+        let has_history = || (0..*queues).map(|it| bounds(broker, topic, it)).any(|(min, max)| max - min > 1);
+        let is_young = || (0..*queues).all(|it| warm_beginning(broker, topic, it).is_some());
+        let skips_young = !broker.live().init_pop_offset_by_check_msg_in_mem;
+        let would_skip = skips_young && self.wants_last(topic) && is_new() && has_history();
+        if would_skip && is_young() && may_be_known_elsewhere(broker, group, topic).await {
+            let _beginning = broker.consumption.new_groups.lock();
+            // Another replica may have become the master meanwhile.
+            if is_new() && broker.serves_pops() {
+                let _has_room = broker.commit_first(group, topic, 0, bounds(broker, topic, 0).0);
+            }
+        }
+    }
+
+    /// Where a new group begins in a queue.
+    fn first_offset(&self, broker: &Broker, topic: &str, queue_id: i32) -> i64 {
+        let (min, max) = bounds(broker, topic, queue_id);
+        if !self.wants_last(topic) {
+            return min;
+        }
+        let young =
+            warm_beginning(broker, topic, queue_id).filter(|_| broker.live().init_pop_offset_by_check_msg_in_mem);
+        young.unwrap_or((max - 1).max(min))
+    }
+
+    /// Hands out what was found, or passes what is not wanted.
+    fn take(
+        &self,
+        broker: &Broker,
+        queue: &GroupQueue,
+        from: i64,
+        found: &GetResult,
+        decision: PullDecision,
+        popped: &mut Popped,
+    ) -> Next {
+        let next = decision.next;
+        if decision.outcome == PullOutcome::Found {
+            let size: usize = found.messages.iter().map(|it| it.len()).sum();
+            if self.caller.admits(popped.body.len() + size) {
+                return self.hand_out(broker, queue, from, found, popped);
+            }
+            popped.lacks_memory = true;
+            broker.pops.with_table(|it| it.release(queue));
+            popped.leave(queue, found.max_offset - from);
+            return Next::Leave;
+        }
+        let is_moved = decision.outcome == PullOutcome::Moved;
+        broker.pops.with_table(|table| {
+            if is_moved && next != from {
+                table.move_into_bounds(queue, from, next);
+            }
+            match next > from && !is_moved {
+                true => drop(table.hand_out(queue, &self.order, ReadMessages { from, wanted: &[], next }, 0, 0)),
+                false => table.release(queue),
+            }
+        });
+        let has_grown = found.max_offset <= from && end(broker, queue, found) > from;
+        if next == from && !has_grown { Next::Leave } else { Next::ReadAgain }
+    }
+
+    fn hand_out(&self, broker: &Broker, queue: &GroupQueue, from: i64, found: &GetResult, popped: &mut Popped) -> Next {
+        let read = ReadMessages { from, wanted: &found.offsets, next: found.next_begin_offset };
+        let visible_at = popped.pop_time.saturating_add(self.header.invisible_time.max(0));
+        let counts = broker.pops.with_table(|it| it.hand_out(queue, &self.order, read, popped.pop_time, visible_at));
+        if counts.is_empty() {
+            return Next::ReadAgain;
+        }
+        let offsets: Vec<i64> = counts.iter().map(|it| it.0).collect();
+        popped.body.reserve(found.messages.iter().map(|it| it.len()).sum());
+        let messages = found.messages.iter().zip(&found.offsets).filter(|it| offsets.binary_search(it.1).is_ok());
+        messages.for_each(|(message, offset)| self.add(broker, queue, from, message, *offset, popped));
+        popped.messages += offsets.len();
+        if self.lite.is_some() {
+            popped.info.add_lite_counts(&counts);
+        } else {
+            popped.info.add(&queue.topic, queue.queue_id, from, &offsets);
+            if self.order != PopOrder::Any {
+                popped.info.add_counts(&queue.topic, queue.queue_id, &counts);
+            }
+        }
+        popped.leave(queue, end(broker, queue, found) - found.next_begin_offset);
+        Next::Leave
+    }
+
+    /// Adds a message to the answer. One from a retry topic gets the name of the topic that was asked for.
+    fn add(
+        &self,
+        broker: &Broker,
+        queue: &GroupQueue,
+        from: i64,
+        message: &LogSlice,
+        offset: i64,
+        popped: &mut Popped,
+    ) {
+        let is_retry = *queue.topic != *self.from.topic && queue.topic.starts_with(RETRY_PREFIX);
+        if is_retry
+            && !broker.live().pop_response_return_actual_retry_topic
+            && let Ok(record) = Record::decode(message)
+        {
+            let invisible_ms = self.header.invisible_time;
+            let revive_queue_id = self.response().revive_queue_id;
+            let handle = ReceiptHandle { pop_time: popped.pop_time, invisible_ms, revive_queue_id };
+            let handle = handle.text(from, &queue.topic, &broker.config.broker_name, queue.queue_id, offset);
+            if let Ok(message) = with_handle(&record, &self.from.topic, &handle) {
+                return popped.body.extend_from_slice(&message);
+            }
+        }
+        popped.body.extend_from_slice(message);
+    }
+}
+
+/// The end of a queue after a read of it. A message that came during the read has woken another pop in vain, because
+/// that one could not claim the queue.
+fn end(broker: &Broker, queue: &GroupQueue, found: &GetResult) -> i64 {
+    broker.store.queue_bounds(&queue.topic, queue.queue_id).map_or(found.max_offset, |it| it.1)
+}
+
+/// The first offset of a queue and its end, also before it has a message.
+fn bounds(broker: &Broker, topic: &str, queue_id: i32) -> (i64, i64) {
+    let bounds = broker.store.queue_bounds(topic, queue_id);
+    bounds.unwrap_or_else(|| [broker.store.queue_begin(topic, queue_id); 2].into())
+}

@@ -1,0 +1,59 @@
+//! Checks whether a group may pop a topic, and determines the filter.
+
+use super::pull_filter::PullFilter;
+use crate::broker::Broker;
+use crate::error::{OperationError, group_missing, topic_missing};
+use crate::filter::subscription::{SQL92, TagFilter, is_tag};
+use proto::topic::{is_brokers_group, perm};
+use std::sync::Arc;
+
+/// A topic that a group may pop.
+pub(super) struct PoppedTopic {
+    pub(super) topic: Arc<str>,
+    pub(super) group: Arc<str>,
+    pub(super) queues: i32,
+}
+
+/// Makes the checks that all requests about pops have in common.
+pub(super) fn check(broker: &Broker, topic: &str, group: &str, queue_id: i32) -> Result<PoppedTopic, OperationError> {
+    let forbidden = |remark: String| OperationError::Forbidden(remark);
+    if !perm::is_readable(broker.live().broker_permission) {
+        return Err(forbidden(format!("the broker[{}] pop message is forbidden", broker.address)));
+    }
+    let settings = broker.metadata.settings();
+    let (name, config) = settings.topics.entry(topic).ok_or_else(|| topic_missing(topic))?;
+    let queues = config.config.read_queue_nums;
+    if !perm::is_readable(config.config.perm) {
+        return Err(forbidden(format!("the topic[{topic}] peeking message is forbidden")));
+    }
+    if queue_id >= queues {
+        let remark = format!("queueId[{queue_id}] is illegal, topic:[{topic}] topicConfig.readQueueNums:[{queues}]");
+        return Err(OperationError::InvalidArgument(remark));
+    }
+    let settings_of_group = settings.groups.get(group).ok_or_else(|| group_missing(group))?;
+    if !settings_of_group.consume_enable || is_brokers_group(group) {
+        return Err(forbidden(format!("subscription group no permission, {group}")));
+    }
+    Ok(PoppedTopic { topic: name.clone(), group: group.into(), queues })
+}
+
+/// Refuses a pop or a receipt that is meant for another broker set, because the client's route is old. A receipt would
+/// end a message of the wrong set that has the same offset, and that nobody has popped.
+pub fn check_set(broker: &Broker, named: &str) -> Result<(), OperationError> {
+    broker.check_set(named).map_err(OperationError::IllegalMessage)
+}
+
+/// The filter of a pop, which contains its expression. As in RocketMQ, SQL92 needs no `enablePropertyFilter` here.
+pub(super) fn filter(expression_type: Option<&str>, expression: Option<&str>) -> Result<PullFilter, OperationError> {
+    let failed =
+        |why: String| OperationError::BadExpression(format!("parse the consumer's subscription failed: {why}"));
+    let expression = expression.unwrap_or_default();
+    match expression_type {
+        _ if expression.is_empty() => Ok(PullFilter::Tags(TagFilter::All)),
+        it if is_tag(it) => {
+            TagFilter::parse(expression).map(PullFilter::Tags).ok_or_else(|| failed(format!("`{expression}`")))
+        }
+        Some(SQL92) => PullFilter::own(expression).map_err(|it| failed(it.to_string())),
+        _ => Err(failed("the expression's type is neither TAG nor SQL92".to_owned())),
+    }
+}

@@ -1,0 +1,459 @@
+//! Reads messages from one queue, with long polling. Begin with [`pull`].
+//!
+//! Every replica serves confirmed messages (S3), because a client's route may be old. With `slaveReadEnable` clients
+//! are even sent to slaves.
+
+mod check;
+
+use super::long_polling::{self, NewestPull};
+use super::page_cache;
+use super::pull_decision::{
+    Freshness, MasterCertainty, PullDecision, PullOutcome, PullWait, QueueState, ReadAuthority, ReplicaState, decide,
+    master_may_have,
+};
+use super::pull_filter::PullFilter;
+use super::read_replica::{self, ReadableReplicas};
+use crate::broker::{Broker, LONGEST_DISPATCH};
+use crate::catalog::offsets::ReadFrom;
+use crate::catalog::on_demand::group_to_create;
+use crate::clients::Subscription;
+use crate::counters::statistics::QueueRead;
+use crate::error::OperationError;
+use crate::filter::subscription::TAG;
+use crate::operation::{Answer, Caller, Outcome};
+use check::{Checked, check};
+use proto::MASTER_ID;
+use proto::body::SubscriptionGroupConfig;
+use proto::header::{PullMessageRequest, PullMessageResponse, UpdateConsumerOffsetRequest, pull_sys_flag};
+use std::sync::Arc;
+use std::time::Duration;
+use store::{GetResult, GetStatus, LogSlice};
+use tokio::time::Instant;
+
+/// A waiting pull reads the queue again this often, even if it is not woken, as in Java.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// Time between two checks whether there is memory for the answer.
+const ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a pull waits for the first heartbeat of its consumer.
+const HEARTBEAT_WAIT: Duration = Duration::from_secs(1);
+/// Heartbeats of its client after which a pull waits no longer. A stranger may send thousands of both.
+const MOST_HEARTBEATS: usize = 10;
+/// See [`PullWait::Briefly`].
+const SHORT_WAIT: Duration = Duration::from_secs(1);
+/// Reads in a row that may find only unwanted messages. Then the consumer hears how far the pull has come. If its
+/// connection broke before that, the next pull would begin at the same place.
+const MOST_VAIN_READS: usize = 64;
+/// Bytes of messages for a connection that leaves too much unread. With its header, such an answer is so small
+/// that it is always sent.
+pub const SMALL_READ: usize = 32 << 10;
+/// No queue has a message at this offset, so a group that an operator has moved is never there.
+const NOWHERE: i64 = -1;
+
+/// A pull that passed its checks.
+struct Pull {
+    caller: Arc<dyn Caller>,
+    header: PullMessageRequest,
+    topic: Arc<str>,
+    group: Arc<SubscriptionGroupConfig>,
+    filter: PullFilter,
+    subscription: Option<Arc<Subscription>>,
+}
+
+impl Checked {
+    fn of(self, caller: &Arc<dyn Caller>, header: PullMessageRequest) -> Pull {
+        let Checked { topic, group, filter, subscription } = self;
+        Pull { caller: caller.clone(), header, topic, group, filter, subscription }
+    }
+}
+
+pub const NO_MEMORY: &str = "no memory for the answer: peers leave too much unread";
+
+/// The answer to a pull.
+pub struct Pulled {
+    pub outcome: PullOutcome,
+    pub cause: PullCause,
+    pub header: PullMessageResponse,
+    pub messages: Vec<LogSlice>,
+}
+
+pub enum PullCause {
+    Read(GetStatus),
+    /// An operator has moved the group.
+    Reset,
+    /// See [`NO_MEMORY`]. The client asks for the messages again.
+    NoMemory,
+}
+
+/// The result of one read of the queue.
+enum ReadAttempt {
+    Answer(Pulled),
+    /// There is no memory for the messages, because peers leave too much unread. The answer does not have them.
+    Postponed(Pulled),
+    /// The queue has nothing for the consumer yet. Read again from `next`.
+    Nothing {
+        next: i64,
+        answer: Pulled,
+        wait: PullWait,
+    },
+}
+
+impl ReadAttempt {
+    /// The answer to a pull that does not wait for messages.
+    fn at_once(self) -> Result<Pulled, OperationError> {
+        match self {
+            ReadAttempt::Answer(answer) | ReadAttempt::Nothing { answer, .. } => Ok(answer),
+            ReadAttempt::Postponed(_) => Err(OperationError::Busy(NO_MEMORY.into())),
+        }
+    }
+}
+
+pub fn pull(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PullMessageRequest) -> Outcome<Pulled> {
+    let Some(create) = group_to_create(broker, caller.address(), &request.consumer_group)? else {
+        return serve(broker, caller, request);
+    };
+    let (broker, caller) = (broker.clone(), caller.clone());
+    Answer::later(async move {
+        broker.change(vec![create]).await?;
+        // The group's first pull may come before the consumer's first heartbeat, too.
+        serve(&broker, &caller, request)?.wait().await
+    })
+}
+
+/// Serves a pull of a group that exists, or refuses it.
+fn serve(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PullMessageRequest) -> Outcome<Pulled> {
+    let may_wait = request.sys_flag & pull_sys_flag::SUSPEND != 0;
+    match check(broker, caller.id(), &request) {
+        Ok(checked) => checked.of(caller, request).start(broker),
+        Err(refused) if may_wait && lacks_heartbeat(&refused) => after_heartbeat(broker, caller, request),
+        Err(refused) => Err(refused),
+    }
+}
+
+/// Whether a pull was refused because the broker does not know the consumer's subscription, or only an older one.
+fn lacks_heartbeat(refused: &OperationError) -> bool {
+    matches!(refused, OperationError::SubscriptionMissing(_) | OperationError::SubscriptionOutdated(_))
+}
+
+/// Serves a pull after its consumer's heartbeat. The pull may come first if the broker has just started, or if the
+/// subscription is new or has changed. It changes whenever a consumer gets other queues. A refused consumer would pause
+/// for seconds.
+fn after_heartbeat(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PullMessageRequest) -> Outcome<Pulled> {
+    let (broker, caller, mut request) = (broker.clone(), caller.clone(), request);
+    Answer::later(async move {
+        let deadline = Instant::now() + HEARTBEAT_WAIT;
+        let mut heartbeats = 0;
+        loop {
+            // Register for the notification before the check, so that no heartbeat in between is missed.
+            let mut heartbeat = std::pin::pin!(caller.heartbeat_received().notified());
+            heartbeat.as_mut().enable();
+            let in_time = match check(&broker, caller.id(), &request) {
+                Ok(checked) => return checked.of(&caller, request).start(&broker)?.wait().await,
+                Err(refused) if !lacks_heartbeat(&refused) || heartbeats == MOST_HEARTBEATS => return Err(refused),
+                Err(refused) => tokio::time::timeout_at(deadline, heartbeat).await.map_err(|_| refused),
+            };
+            if let Err(refused) = in_time {
+                let Some(for_all) = without_tags(&request, &refused) else { return Err(refused) };
+                request = for_all;
+            }
+            heartbeats += 1;
+        }
+    })
+}
+
+/// The pull of all messages, for a consumer whose newest tags the broker does not know. Java's consumer may fail to
+/// send the heartbeat with them, and sends the next one after 30 s. Consumers drop messages with other tags themselves.
+fn without_tags(request: &PullMessageRequest, refused: &OperationError) -> Option<PullMessageRequest> {
+    let wants_tags = request.expression_type.as_deref() == Some(TAG);
+    (matches!(refused, OperationError::SubscriptionOutdated(_)) && wants_tags).then(|| PullMessageRequest {
+        sys_flag: request.sys_flag | pull_sys_flag::SUBSCRIPTION,
+        subscription: None,
+        ..request.clone()
+    })
+}
+
+impl Pull {
+    /// Stores how far the group has consumed the queue. A slave forwards it to the master if there is one.
+    fn commit(&self, broker: &Broker, commit_offset: i64) {
+        let PullMessageRequest { consumer_group, topic, queue_id, .. } = &self.header;
+        // Each offset takes memory, here and on every slave. A pull may name any light queue.
+        if !broker.has_queue(topic, *queue_id) {
+            return;
+        }
+        if broker.is_master() || broker.is_slave_without_master() {
+            super::offsets::commit(broker, consumer_group, topic, *queue_id, commit_offset);
+            return;
+        }
+        let (consumer_group, topic, queue_id) = (consumer_group.clone(), topic.clone(), *queue_id);
+        let progress = UpdateConsumerOffsetRequest { consumer_group, topic, queue_id, commit_offset };
+        broker.peers.commit(&broker.config, &progress);
+    }
+
+    fn start(self, broker: &Arc<Broker>) -> Outcome<Pulled> {
+        let header = &self.header;
+        // A consumer that reads ahead may commit the very offset to which it was moved. That must not end the reset.
+        let is_reset = || broker.metadata.offsets().is_reset(&header.consumer_group, &header.topic, header.queue_id);
+        if header.sys_flag & pull_sys_flag::COMMIT_OFFSET != 0 && header.commit_offset >= 0 && !is_reset() {
+            self.commit(broker, header.commit_offset);
+        }
+        if header.sys_flag & pull_sys_flag::SUSPEND == 0 {
+            return self.read_once(broker);
+        }
+        let (next, answer) = match self.try_read(broker, header.queue_offset) {
+            ReadAttempt::Answer(answer) => return Ok(Answer::Ready(answer)),
+            ReadAttempt::Postponed(answer) => (header.queue_offset, answer),
+            ReadAttempt::Nothing { next, answer, .. } => (next, answer),
+        };
+        let Some(permit) = broker.consumption.long_polling.permit(self.caller.id()) else {
+            return Ok(Answer::Ready(answer));
+        };
+        let broker = broker.clone();
+        Answer::later(async move {
+            let _permit = permit;
+            Ok(self.wait(&broker, next).await)
+        })
+    }
+
+    /// Answers a pull that does not wait for messages. A producer may have its answer before the queue has the message,
+    /// so a master that finds nothing reads again once its queues are complete.
+    fn read_once(self, broker: &Arc<Broker>) -> Outcome<Pulled> {
+        // Ask this before the read, because the queue may get the message in between.
+        let undispatched = broker.undispatched();
+        let attempt = self.try_read(broker, self.header.queue_offset);
+        let Some(end) = undispatched.filter(|_| matches!(attempt, ReadAttempt::Nothing { .. })) else {
+            return attempt.at_once().map(Answer::Ready);
+        };
+        let broker = broker.clone();
+        Answer::later(async move {
+            broker.wait_dispatched(end, LONGEST_DISPATCH).await;
+            self.try_read(&broker, self.header.queue_offset).at_once()
+        })
+    }
+
+    /// Waits until the queue has a wanted message or the time is up. Unwanted messages only move the offset on.
+    async fn wait(self, broker: &Broker, mut offset: i64) -> Pulled {
+        let limit = match broker.live().long_polling_enable {
+            true => long_polling::limit(self.header.suspend_timeout_millis),
+            false => Duration::from_millis(broker.live().short_polling_time_mills),
+        };
+        let mut newest_pull = self.replace_older_pull(broker);
+        let began = Instant::now();
+        let mut deadline = began + limit;
+        let wait_at = |offset| broker.consumption.long_polling.wait_at(&self.topic, self.header.queue_id, offset);
+        let mut waiting_pull = wait_at(offset);
+        let mut vain_reads = 0;
+        loop {
+            if !waiting_pull.waits_for(offset) {
+                waiting_pull = wait_at(offset);
+            }
+            // A pull may already wait where an operator moves its group. The consumer is told all the same, because it
+            // still has the messages from before.
+            if let Some(moved) = self.moved(broker, NOWHERE) {
+                return moved;
+            }
+            let (mut recheck_at, mut lacks_memory) = (Instant::now() + RECHECK_INTERVAL, false);
+            let attempt = self.try_read(broker, offset);
+            self.filter.shrink();
+            let answer = match attempt {
+                ReadAttempt::Postponed(answer) => {
+                    (recheck_at, lacks_memory) = (deadline, true);
+                    answer
+                }
+                ReadAttempt::Answer(answer) if answer.outcome != PullOutcome::Retry => return answer,
+                ReadAttempt::Answer(filtered) => {
+                    let next = filtered.header.next_begin_offset;
+                    vain_reads += 1;
+                    if next > offset && vain_reads == MOST_VAIN_READS {
+                        return filtered;
+                    }
+                    if next > offset {
+                        offset = next;
+                        tokio::task::yield_now().await;
+                        continue;
+                    }
+                    Pulled { outcome: PullOutcome::NotFound, ..filtered }
+                }
+                ReadAttempt::Nothing { next, answer, wait } => {
+                    offset = next;
+                    if wait == PullWait::Briefly {
+                        deadline = deadline.min(began + SHORT_WAIT);
+                    }
+                    answer
+                }
+            };
+            if broker.consumption.long_polling.is_closed() {
+                return answer;
+            }
+            tokio::select! {
+                biased;
+                () = waiting_pull.woken(), if !lacks_memory => {}
+                () = self.memory(), if lacks_memory => {}
+                () = replaced(newest_pull.as_mut()) => return answer,
+                () = tokio::time::sleep_until(recheck_at.min(deadline)) => {}
+            }
+            if Instant::now() >= deadline || self.has_old_filter(broker) {
+                return answer;
+            }
+            vain_reads = 0;
+        }
+    }
+
+    /// Whether the consumer has changed its subscription since. This pull would pass messages that it wants now.
+    fn has_old_filter(&self, broker: &Broker) -> bool {
+        let Some(own) = &self.subscription else { return false };
+        let clients = broker.clients.lock();
+        let consumers = clients.consumers(&self.header.consumer_group);
+        let present = consumers.and_then(|it| it.subscription(self.caller.id(), &self.topic));
+        present.is_some_and(|it| !Arc::ptr_eq(&it.to, own))
+    }
+
+    /// Ends when there is memory for an answer.
+    async fn memory(&self) {
+        while self.caller.lacks_memory() {
+            tokio::time::sleep(ROOM_CHECK_INTERVAL).await;
+        }
+    }
+
+    /// Registers this pull as its reader's newest, and ends the one that waits already. `None` for broadcasting groups:
+    /// all their members read every queue, and behind a proxy they share a connection.
+    fn replace_older_pull(&self, broker: &Broker) -> Option<NewestPull> {
+        let header = &self.header;
+        let broadcasting =
+            broker.clients.lock().consumers(&header.consumer_group).is_some_and(|it| it.is_broadcasting());
+        let (group, topic) = (header.consumer_group.clone(), self.topic.clone());
+        let reader = long_polling::PullSource { connection: self.caller.id(), group, topic, queue_id: header.queue_id };
+        (!broadcasting).then(|| broker.consumption.long_polling.replace(reader))
+    }
+
+    /// Tells a consumer where an operator has moved its group. `None` if it may read at `offset`.
+    fn moved(&self, broker: &Broker, offset: i64) -> Option<Pulled> {
+        let PullMessageRequest { consumer_group, topic, queue_id, .. } = &self.header;
+        let read_from = broker.metadata.offsets().read_from(consumer_group, topic, *queue_id, offset);
+        let next_begin_offset = match read_from {
+            ReadFrom::Asked => return None,
+            ReadFrom::Reset => {
+                // If this is a slave, the master learns that the reset has taken effect.
+                self.commit(broker, offset);
+                return None;
+            }
+            ReadFrom::Moved(to) => to,
+        };
+        let (min_offset, max_offset) = broker.store.queue_bounds(topic, *queue_id).unwrap_or((0, 0));
+        let header = PullMessageResponse { next_begin_offset, min_offset, max_offset, ..Default::default() };
+        Some(Pulled { outcome: PullOutcome::Moved, cause: PullCause::Reset, header, messages: Vec::new() })
+    }
+
+    fn try_read(&self, broker: &Broker, offset: i64) -> ReadAttempt {
+        if let Some(moved) = self.moved(broker, offset) {
+            return ReadAttempt::Answer(moved);
+        }
+        let max_messages =
+            (self.header.max_msg_nums.max(1) as usize).min(broker.live().max_transfer_count_on_message_in_memory);
+        let max_bytes = match self.caller.lacks_memory() {
+            true => broker.live().max_transfer_bytes_on_message_in_memory.min(SMALL_READ),
+            false => broker.largest_read(),
+        };
+        // Before the read: queues that are complete afterwards may have lacked the consumer's offset during it.
+        let (authority, view) = standing(broker);
+        let began = std::time::Instant::now();
+        let found =
+            broker.store.get_filtered(&self.topic, self.header.queue_id, offset, max_messages, max_bytes, &self.filter);
+        let found_messages = if found.status == GetStatus::Found { found.messages.len() } else { 0 };
+        let found_bytes = found.messages.iter().map(|it| it.len()).sum();
+        let read = QueueRead {
+            topic: &self.topic,
+            group: &self.header.consumer_group,
+            queue_id: self.header.queue_id,
+            offset,
+            messages: found_messages,
+            bytes: found_bytes,
+            took: began.elapsed(),
+        };
+        broker.statistics.pulled(read);
+        broker.metrics.got(read.topic, read.group, found_messages, found_bytes, read.took);
+        self.decide(broker, authority, &view, offset, found)
+    }
+
+    fn decide(
+        &self,
+        broker: &Broker,
+        authority: ReadAuthority,
+        view: &ReadableReplicas,
+        offset: i64,
+        found: GetResult,
+    ) -> ReadAttempt {
+        let PullDecision { outcome, next, wait } = decide(authority, found.status, offset, found.next_begin_offset);
+        let header = PullMessageResponse {
+            suggest_which_broker_id: self.suggested(broker, view, &found),
+            next_begin_offset: next,
+            min_offset: found.min_offset,
+            max_offset: found.max_offset,
+            topic_sys_flag: Some(0),
+            group_sys_flag: Some(self.group.group_sys_flag),
+            ..Default::default()
+        };
+        // Messages of megabytes are copied only for an answer that can be sent.
+        if !self.caller.admits(found.messages.iter().map(|it| it.len()).sum()) {
+            let header = PullMessageResponse { next_begin_offset: offset, ..header };
+            let (outcome, cause) = (PullOutcome::NotFound, PullCause::NoMemory);
+            return ReadAttempt::Postponed(Pulled { outcome, cause, header, messages: Vec::new() });
+        }
+        let answer = Pulled { outcome, cause: PullCause::Read(found.status), header, messages: found.messages };
+        match wait {
+            PullWait::No => ReadAttempt::Answer(answer),
+            PullWait::AsAsked | PullWait::Briefly => ReadAttempt::Nothing { next, answer, wait },
+        }
+    }
+
+    fn suggested(&self, broker: &Broker, view: &ReadableReplicas, found: &GetResult) -> i64 {
+        // A slave may be able to read what the master cannot.
+        let is_masters_fault = found.status == GetStatus::OffsetFoundNull && broker.is_master();
+        // Only the master moves a consumer back that is beyond the queue's end.
+        let is_beyond = found.status == GetStatus::OffsetOverflowBadly;
+        if !broker.live().slave_read_enable || is_beyond || (master_may_have(found.status) && !is_masters_fault) {
+            return MASTER_ID;
+        }
+        let last = found.messages.last().and_then(|it| page_cache::physical_offset(it));
+        let cold = last.is_some_and(|it| page_cache::is_cold(broker.store.max_offset() - it));
+        view.suggest(&read_replica::NextRead {
+            group: &self.group,
+            topic: &self.topic,
+            queue_id: self.header.queue_id,
+            cold,
+            spread: broker.live().slave_read_spread,
+        })
+    }
+}
+
+async fn replaced(newest: Option<&mut NewestPull>) {
+    match newest {
+        Some(newest) => newest.replaced().await,
+        None => std::future::pending().await,
+    }
+}
+
+/// What this replica may tell a consumer about the end of a queue, and to which replicas it may send one.
+fn standing(broker: &Broker) -> (ReadAuthority, ReadableReplicas) {
+    let reads_alone = broker.is_master() && !broker.live().slave_read_enable;
+    let view = if reads_alone { ReadableReplicas::default() } else { ReadableReplicas::of(broker) };
+    let replica = match broker.is_master() {
+        true => master_state(broker),
+        // No replica has more for now. But the master may return with messages that this one has never copied.
+        false if broker.is_acting_master() => ReplicaState::Slave(Freshness::UpToDate),
+        false => ReplicaState::Slave(view.freshness()),
+    };
+    (ReadAuthority::of(replica), view)
+}
+
+fn master_state(broker: &Broker) -> ReplicaState {
+    // A consumer may have read messages on a slave that are not in this replica's queues yet.
+    let has_all = broker.has_caught_up() && broker.store.dispatch_behind() <= 0;
+    let queues = if has_all { QueueState::Complete } else { QueueState::Growing };
+    let is_doubtful = broker.replication.may_be_deposed();
+    let certainty = if is_doubtful { MasterCertainty::Doubtful } else { MasterCertainty::Certain };
+    ReplicaState::Master(queues, certainty)
+}
+
+/// What this master may tell a consumer about the end of a queue. Ask this before the read.
+pub(super) fn master_authority(broker: &Broker) -> ReadAuthority {
+    ReadAuthority::of(master_state(broker))
+}

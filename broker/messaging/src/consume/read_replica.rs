@@ -1,0 +1,172 @@
+//! Chooses the replica from which a consumer reads a queue next (`suggestWhichBrokerId`).
+//!
+//! A replica that lags is never chosen, because its readers would get messages later than others. With
+//! `slaveReadSpread` each queue of a group has one replica, which may be the master. So the death of a replica
+//! interrupts only its own readers. If a replica falls behind, only its queues move, and they return later.
+
+use super::pull_decision::{Freshness, LinkState, MAX_LAG_BYTES};
+use crate::broker::Broker;
+use ha::Role;
+use proto::body::SubscriptionGroupConfig;
+use proto::{BrokerId, MASTER_ID};
+use std::collections::BTreeSet;
+
+/// The set as one replica sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ReadableReplicas {
+    /// The master's id as the controllers know it. Clients call the master 0.
+    pub master: BrokerId,
+    /// Replicas that keep up, the master included. Empty if this replica itself does not keep up.
+    pub caught_up: BTreeSet<BrokerId>,
+}
+
+/// The reader and the queue of the next read.
+#[derive(Clone, Copy, Debug)]
+pub struct NextRead<'a> {
+    pub group: &'a SubscriptionGroupConfig,
+    pub topic: &'a str,
+    pub queue_id: i32,
+    /// Whether its messages have likely left the master's memory.
+    pub cold: bool,
+    /// Whether reads are spread over the replicas that keep up (`slaveReadSpread`).
+    pub spread: bool,
+}
+
+impl ReadableReplicas {
+    /// The set as this replica knows it now. A slave knows only its own lag. It assumes that the other members of the
+    /// SyncStateSet keep up.
+    pub fn of(broker: &Broker) -> ReadableReplicas {
+        let role = broker.role.borrow().clone();
+        let status = broker.replication.status();
+        match role.role {
+            Role::Master => {
+                let end = status.master_max_offset;
+                let keeps_up = |it: &&ha::SlaveStatus| it.in_sync && end - it.ack_offset <= MAX_LAG_BYTES;
+                let slaves = status.slaves.iter().filter(keeps_up).map(|it| it.id);
+                ReadableReplicas { master: role.broker_id, caught_up: slaves.chain([role.broker_id]).collect() }
+            }
+            Role::Slave { master } => {
+                let link = if status.copying_from.is_some() { LinkState::Up } else { LinkState::Down };
+                let freshness =
+                    Freshness::of(role.broker_id, &role.sync_state_set, link, broker.store.dispatch_behind());
+                let caught_up = if freshness == Freshness::UpToDate { role.sync_state_set } else { BTreeSet::new() };
+                ReadableReplicas { master: master.id, caught_up }
+            }
+            Role::Unassigned => ReadableReplicas::default(),
+        }
+    }
+
+    /// Whether this replica keeps up, if it is a slave.
+    pub fn freshness(&self) -> Freshness {
+        if self.caught_up.is_empty() { Freshness::Lagging } else { Freshness::UpToDate }
+    }
+
+    /// The id of the replica to read from, as clients know it: 0 is the master.
+    pub fn suggest(&self, reader: &NextRead<'_>) -> BrokerId {
+        let wanted = match reader.cold {
+            true => reader.group.which_broker_when_consume_slowly,
+            false => reader.group.broker_id,
+        };
+        let named = wanted != MASTER_ID && wanted != self.master && self.caught_up.contains(&wanted);
+        let chosen = match reader.cold {
+            _ if named => Some(wanted),
+            // A read from any slave spares the master's disk.
+            true if wanted != MASTER_ID => self.of_queue(reader, |it| it != self.master),
+            false if wanted == MASTER_ID && reader.spread => self.of_queue(reader, |_| true),
+            _ => None,
+        };
+        chosen.filter(|it| *it != self.master).unwrap_or(MASTER_ID)
+    }
+
+    /// Rendezvous hashing: each replica has a hash for the queue, and the highest hash wins.
+    fn of_queue(&self, reader: &NextRead<'_>, may: impl Fn(BrokerId) -> bool) -> Option<BrokerId> {
+        let draw = |id: &BrokerId| {
+            fnv(&[
+                reader.group.group_name.as_bytes(),
+                reader.topic.as_bytes(),
+                &reader.queue_id.to_be_bytes(),
+                &id.to_be_bytes(),
+            ])
+        };
+        self.caught_up.iter().copied().filter(|it| may(*it)).max_by_key(|it| (draw(it), *it))
+    }
+}
+
+/// FNV-1a with one more mixing step. Never change it: replicas of all versions must compute the same hashes.
+fn fnv(parts: &[&[u8]]) -> u64 {
+    let bytes = parts.iter().flat_map(|it| it.iter().copied().chain([0]));
+    let hash =
+        bytes.fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3));
+    let mixed = (hash ^ (hash >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
+    mixed ^ (mixed >> 33)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeMap;
+
+    fn view(caught_up: &[BrokerId]) -> ReadableReplicas {
+        ReadableReplicas { master: 1, caught_up: caught_up.iter().copied().collect() }
+    }
+
+    fn group(broker_id: i64, slowly: i64) -> SubscriptionGroupConfig {
+        SubscriptionGroupConfig {
+            group_name: "G".into(),
+            broker_id,
+            which_broker_when_consume_slowly: slowly,
+            ..Default::default()
+        }
+    }
+
+    fn suggest(
+        view: &ReadableReplicas,
+        group: &SubscriptionGroupConfig,
+        queue_id: i32,
+        cold: bool,
+        spread: bool,
+    ) -> BrokerId {
+        view.suggest(&NextRead { group, topic: "T", queue_id, cold, spread })
+    }
+
+    #[test]
+    fn a_reader_stays_with_the_master_unless_something_else_is_wanted() {
+        let all = view(&[1, 2, 3]);
+        assert_eq!(suggest(&all, &group(0, 1), 0, false, false), 0);
+        assert_eq!(suggest(&all, &group(3, 1), 0, false, false), 3, "the group's own replica");
+        assert_eq!(suggest(&all, &group(1, 1), 0, false, false), 0, "which is the master here");
+        assert_eq!(suggest(&view(&[1, 2]), &group(3, 1), 0, false, false), 0, "which lags");
+        assert_eq!(suggest(&all, &group(3, 1), 0, false, true), 3, "and is not spread");
+    }
+
+    #[test]
+    fn a_reader_of_cold_messages_goes_to_a_slave_that_keeps_up() {
+        let all = view(&[1, 2, 3]);
+        assert_eq!(suggest(&all, &group(0, 2), 0, true, false), 2);
+        assert!([2, 3].contains(&suggest(&all, &group(0, 1), 0, true, false)), "1 is the master: any other");
+        assert_eq!(suggest(&view(&[1, 3]), &group(0, 2), 0, true, false), 3, "2 lags");
+        assert_eq!(suggest(&view(&[1]), &group(0, 2), 0, true, false), 0, "nobody else");
+        assert_eq!(suggest(&all, &group(0, 0), 0, true, true), 0, "the group wants the master even then");
+        assert_eq!(suggest(&view(&[]), &group(0, 2), 0, true, true), 0, "this replica lags itself");
+    }
+
+    #[test]
+    fn spread_readers_are_even_and_move_only_when_they_must() {
+        let of = |view: &ReadableReplicas| -> Vec<BrokerId> {
+            (0..300).map(|queue| suggest(view, &group(0, 1), queue, false, true)).collect()
+        };
+        let before = of(&view(&[1, 2, 3]));
+        let mut shares = BTreeMap::<BrokerId, usize>::new();
+        before.iter().for_each(|it| *shares.entry(*it).or_default() += 1);
+        assert_eq!(shares.keys().copied().collect::<Vec<_>>(), [0, 2, 3]);
+        assert!(shares.values().all(|it| (70..130).contains(it)), "{shares:?}");
+        // Replica 3 falls behind: the readers of the other replicas stay.
+        let after = of(&view(&[1, 2]));
+        for (before, after) in before.iter().zip(&after) {
+            assert!(before == after || *before == 3, "{before} became {after}");
+        }
+        // Replica 2 is the master now, and clients call it 0. The queues stay where they were.
+        let successor = of(&ReadableReplicas { master: 2, ..view(&[2, 3]) });
+        assert!(before.iter().zip(&successor).all(|(before, after)| *before != 3 || *after == 3));
+    }
+}

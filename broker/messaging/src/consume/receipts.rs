@@ -1,0 +1,234 @@
+//! What consumers say about the messages that they have popped: they acknowledge them, or ask for more time.
+
+use super::pop_check::check_set;
+use crate::broker::Broker;
+use crate::error::{OperationError, topic_missing};
+use crate::operation::{Answer, Outcome};
+use crate::quotas::LongWork;
+use crate::waiting::pop::progress::InFlight;
+use crate::waiting::pop::queue::{Issuer, Receipt, ReceiptOutcome};
+use crate::waiting::pop::table::GroupQueue;
+use node::clock::wall_ms;
+use proto::body::{BatchAck, BatchAckRequest};
+use proto::header::{AckMessageRequest, ChangeInvisibleTimeRequest, ChangeInvisibleTimeResponse};
+use proto::light_queue;
+use proto::pop::{ORDER_REVIVE_QUEUE, ReceiptHandle, marked_topic};
+use proto::topic::is_brokers_group;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// Messages that one request may acknowledge.
+const MOST_IN_BATCH: usize = 100_000;
+/// Messages that are acknowledged under one lock. All other pops wait meanwhile.
+const MOST_AT_ONCE: usize = 256;
+/// Most bytes of a batch that may be answered at once. The acknowledgements of one pop have some hundred.
+const SMALL_BATCH: usize = 4 * 1024;
+
+/// `lite_topic` names the lite topic from which the message was popped.
+pub fn ack(broker: &Arc<Broker>, request: AckMessageRequest, lite_topic: Option<String>) -> Outcome<()> {
+    when_loaded(broker, move |broker| ack_one(broker, &request, lite_topic.as_deref()))
+}
+
+/// Answers a usual batch at once. Others go to a blocking thread: they may name messages of many old queues, whose
+/// store times are on the disk.
+/// `read` decodes the request of `size` bytes, which takes long, too.
+pub fn ack_batch(
+    broker: &Arc<Broker>,
+    from: IpAddr,
+    size: usize,
+    read: impl Fn() -> Result<BatchAckRequest, OperationError> + Send + 'static,
+) -> Outcome<()> {
+    if size <= SMALL_BATCH && broker.serves_pops() {
+        let acks = check_batch(broker, read()?)?;
+        if is_quick(broker, &acks) {
+            ack_some(broker, &acks);
+            return Ok(Answer::Ready(()));
+        }
+    }
+    let broker = broker.clone();
+    Answer::later(async move {
+        loaded(&broker).await?;
+        let working = broker.clone();
+        let ack = move || check_batch(&working, read()?).map(|acks| ack_some(&working, &acks));
+        broker.quotas.computed(LongWork::Offsets, Some(from), ack).await?
+    })
+}
+
+pub fn change_invisible_time(
+    broker: &Arc<Broker>,
+    request: ChangeInvisibleTimeRequest,
+    lite_topic: Option<String>,
+) -> Outcome<ChangeInvisibleTimeResponse> {
+    when_loaded(broker, move |broker| change(broker, &request, lite_topic.as_deref()))
+}
+
+/// Answers at once, or when a new master knows what is in flight.
+fn when_loaded<T>(
+    broker: &Arc<Broker>,
+    answer: impl FnOnce(&Broker) -> Result<T, OperationError> + Send + 'static,
+) -> Outcome<T> {
+    if broker.serves_pops() {
+        return answer(broker).map(Answer::Ready);
+    }
+    let broker = broker.clone();
+    Answer::later(async move { loaded(&broker).await.and_then(|()| answer(&broker)) })
+}
+
+async fn loaded(broker: &Broker) -> Result<(), OperationError> {
+    let why = "this replica does not know yet what is in flight";
+    if broker.wait_for_pops().await { Ok(()) } else { Err(OperationError::Unavailable(why.into())) }
+}
+
+fn ack_one(broker: &Broker, request: &AckMessageRequest, lite_topic: Option<&str>) -> Result<(), OperationError> {
+    let handle = handle(broker, &request.extra_info)?;
+    let queue = popped_from(broker, lite_topic, &request.topic, &request.consumer_group, request.queue_id)?;
+    let (min, max) = broker.store.queue_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
+    if !(min..=max).contains(&request.offset) {
+        return Err(OperationError::MessageMissing(illegal_offset(&queue, request.offset, min, max)));
+    }
+    let outcomes = acknowledge(broker, &queue, &[receipt(broker, &queue, request.offset, &handle)], &handle);
+    if outcomes.contains(&ReceiptOutcome::Unknown) && handle.revive_queue_id == ORDER_REVIVE_QUEUE {
+        return Err(OperationError::IllegalMessage(illegal_offset(&queue, request.offset, min, max)));
+    }
+    // As in RocketMQ, an acknowledgement that comes too late is no error.
+    Ok(())
+}
+
+fn check_batch(broker: &Broker, request: BatchAckRequest) -> Result<Vec<BatchAck>, OperationError> {
+    if request.acks.is_empty() {
+        return Err(OperationError::MessageMissing("the request names no message".into()));
+    }
+    check_set(broker, &request.broker_name)?;
+    // A small request may name millions of messages.
+    let messages: usize = request.acks.iter().map(BatchAck::count).sum();
+    if messages > MOST_IN_BATCH {
+        let remark = format!("a batch of {messages} acknowledgements: want at most {MOST_IN_BATCH}");
+        return Err(OperationError::InvalidArgument(remark));
+    }
+    Ok(request.acks)
+}
+
+/// Whether a batch names few messages, and this master has handed out all of them. It then needs no look at the disk.
+fn is_quick(broker: &Broker, acks: &[BatchAck]) -> bool {
+    let is_own = |it: &BatchAck| broker.pops.issuer(it.pop_time, || None) == Issuer::ThisMaster;
+    acks.iter().all(is_own) && acks.iter().map(BatchAck::count).sum::<usize>() <= MOST_AT_ONCE
+}
+
+/// Skips what cannot be acknowledged, as RocketMQ does.
+fn ack_some(broker: &Broker, acks: &[BatchAck]) {
+    for ack in acks {
+        let Some(offsets) = ack.offsets() else { continue };
+        let topic = marked_topic(&ack.consumer_group, &ack.topic, &ack.mark);
+        let queue = topic.and_then(|it| queue(broker, &it, &ack.consumer_group, ack.queue_id).ok());
+        let Some(queue) = queue else { continue };
+        let handle = ReceiptHandle {
+            pop_time: ack.pop_time,
+            invisible_ms: ack.invisible_time,
+            revive_queue_id: ack.revive_queue_id,
+        };
+        let (min, max) = broker.store.queue_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
+        let offsets: Vec<i64> = offsets.into_iter().filter(|it| (min..=max).contains(it)).collect();
+        // All were stored before they were popped together, so one look at the log tells who has issued the handle.
+        let Some(last) = offsets.last().map(|it| receipt(broker, &queue, *it, &handle)) else { continue };
+        for some in offsets.chunks(MOST_AT_ONCE) {
+            let receipts: Vec<Receipt> = some.iter().map(|offset| Receipt { offset: *offset, ..last }).collect();
+            acknowledge(broker, &queue, &receipts, &handle);
+        }
+    }
+}
+
+/// Acknowledges messages of one queue. Returns what became of each, or nothing if the group has no offset there.
+fn acknowledge(
+    broker: &Broker,
+    queue: &GroupQueue,
+    receipts: &[Receipt],
+    handle: &ReceiptHandle,
+) -> Vec<ReceiptOutcome> {
+    let outcomes = broker.pops.with_offset(&broker.metadata, queue, |table, committed| match committed {
+        Some(committed) => table.ack(queue, committed, receipts),
+        None => Vec::new(),
+    });
+    if outcomes.contains(&ReceiptOutcome::Done) && handle.revive_queue_id == ORDER_REVIVE_QUEUE {
+        // The next messages of the queue may be free now.
+        broker.pops.wake(queue);
+    }
+    outcomes
+}
+
+fn change(
+    broker: &Broker,
+    request: &ChangeInvisibleTimeRequest,
+    lite_topic: Option<&str>,
+) -> Result<ChangeInvisibleTimeResponse, OperationError> {
+    let handle = handle(broker, &request.extra_info)?;
+    let queue = popped_from(broker, lite_topic, &request.topic, &request.consumer_group, request.queue_id)?;
+    let (min, max) = broker.store.queue_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
+    if !(min..max).contains(&request.offset) {
+        return Err(OperationError::MessageMissing(illegal_offset(&queue, request.offset, min, max)));
+    }
+    let now = wall_ms();
+    let visible_at = now.saturating_add(request.invisible_time.max(0));
+    // A message that is popped in order keeps its handle.
+    let in_order = handle.revive_queue_id == ORDER_REVIVE_QUEUE;
+    let pop_time = if in_order { handle.pop_time } else { now };
+    let changed = InFlight { pop_time, visible_at, attempts: 0, is_suspended: request.suspend == Some(true) };
+    let receipt = receipt(broker, &queue, request.offset, &handle);
+    broker.pops.with_offset(&broker.metadata, &queue, |table, committed| {
+        let committed = committed?;
+        if in_order {
+            table.keep_order(&queue, committed);
+        }
+        Some(table.change(&queue, committed, receipt, changed))
+    });
+    let revive_queue_id = handle.revive_queue_id;
+    let invisible_time = visible_at.saturating_sub(pop_time);
+    Ok(ChangeInvisibleTimeResponse { pop_time, invisible_time, revive_queue_id })
+}
+
+fn receipt(broker: &Broker, queue: &GroupQueue, offset: i64, handle: &ReceiptHandle) -> Receipt {
+    let stored = || broker.store.store_time(&queue.topic, queue.queue_id, offset);
+    Receipt { offset, pop_time: handle.pop_time, issuer: broker.pops.issuer(handle.pop_time, stored) }
+}
+
+/// The queue from which a message was popped.
+fn popped_from(
+    broker: &Broker,
+    lite_topic: Option<&str>,
+    topic: &str,
+    group: &str,
+    queue_id: i32,
+) -> Result<GroupQueue, OperationError> {
+    let Some(name) = lite_topic else { return queue(broker, topic, group, queue_id) };
+    let light = light_queue::of_lite_topic(topic, name).filter(|it| broker.has_queue(it, light_queue::QUEUE_ID));
+    let light = light.ok_or_else(|| topic_missing(name))?;
+    Ok(GroupQueue { topic: light.into(), group: group.into(), queue_id: light_queue::QUEUE_ID })
+}
+
+/// The queue may be one that its topic had when the message was popped.
+fn queue(broker: &Broker, topic: &str, group: &str, queue_id: i32) -> Result<GroupQueue, OperationError> {
+    if group.len() > proto::topic::MAX_RETRY_TOPIC {
+        return Err(OperationError::InvalidArgument(format!("no group has a name of {} bytes", group.len())));
+    }
+    if is_brokers_group(group) {
+        return Err(OperationError::Forbidden(format!("the offsets of {group} are the broker's own progress")));
+    }
+    let settings = broker.metadata.settings();
+    let (name, config) = settings.topics.entry(topic).ok_or_else(|| topic_missing(topic))?;
+    let queues = config.config.read_queue_nums;
+    if !broker.has_queue(topic, queue_id) {
+        let remark = format!("queueId[{queue_id}] is illegal, topic:[{topic}] topicConfig.readQueueNums:[{queues}]");
+        return Err(OperationError::IllegalMessage(remark));
+    }
+    Ok(GroupQueue { topic: name.clone(), group: group.into(), queue_id })
+}
+
+/// Call it before other checks: topic and offset of another broker set mean nothing here.
+fn handle(broker: &Broker, text: &str) -> Result<ReceiptHandle, OperationError> {
+    check_set(broker, ReceiptHandle::broker_set(text).unwrap_or_default())?;
+    let unreadable = || OperationError::Failed("extraInfo is no receipt handle: pass on the property POP_CK".into());
+    ReceiptHandle::parse(text).ok_or_else(unreadable)
+}
+
+fn illegal_offset(queue: &GroupQueue, offset: i64, min: i64, max: i64) -> String {
+    format!("offset is illegal, key:{}@{}, commit:{offset}, store:{min}~{max}", queue.topic, queue.queue_id)
+}

@@ -1,0 +1,4 @@
+//! Counts the traffic: [`statistics`] for RocketMQ's tools, [`metrics`] for Prometheus.
+
+pub mod metrics;
+pub mod statistics;

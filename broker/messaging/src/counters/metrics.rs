@@ -1,0 +1,161 @@
+//! The metrics of messages. Those that RocketMQ also has keep its names; all others begin with `baton_`.
+
+use node::metrics::{Counters, Labels, Latencies, Registry, as_micros, micros};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::histogram::Histogram;
+use proto::light_queue;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+/// Series with a topic and a group. Clients choose both, and series stay until the process ends.
+const MOST_PAIRS: usize = 50_000;
+
+/// Counters and histograms that operations update.
+#[derive(Debug)]
+pub struct Metrics {
+    messages_in: Counters,
+    throughput_in: Counters,
+    messages_out: Counters,
+    throughput_out: Counters,
+    /// How many pairs of a topic and a group have asked for a series.
+    pairs: AtomicUsize,
+    delivered: Counter,
+    timer_lateness: Histogram,
+    dead_letters: Counters,
+    commits: Counters,
+    rollbacks: Counters,
+    commit_latency: Latencies,
+    get_latency: Histogram,
+}
+
+/// A histogram with RocketMQ's buckets, from 1 ms to 10 s.
+pub fn millis() -> Histogram {
+    Histogram::new([1.0, 3.0, 5.0, 7.0, 10.0, 100.0, 1_000.0, 2_000.0, 3_000.0, 5_000.0, 10_000.0])
+}
+
+/// A histogram with RocketMQ's buckets for transactions, from 5 s to a day.
+fn ages() -> Histogram {
+    Histogram::new([5.0, 60.0, 600.0, 3_600.0, 43_200.0, 86_400.0])
+}
+
+impl Metrics {
+    pub fn new(registry: &mut Registry) -> Metrics {
+        let it = Metrics {
+            messages_in: Counters::default(),
+            throughput_in: Counters::default(),
+            messages_out: Counters::default(),
+            throughput_out: Counters::default(),
+            pairs: AtomicUsize::new(0),
+            delivered: Counter::default(),
+            timer_lateness: millis(),
+            dead_letters: Counters::default(),
+            commits: Counters::default(),
+            rollbacks: Counters::default(),
+            commit_latency: Latencies::new_with_constructor(ages),
+            get_latency: micros(),
+        };
+        registry.register("rocketmq_messages_in", "Messages appended", it.messages_in.clone());
+        registry.register("rocketmq_throughput_in", "Bytes appended", it.throughput_in.clone());
+        registry.register("rocketmq_messages_out", "Messages handed to consumers", it.messages_out.clone());
+        registry.register("rocketmq_throughput_out", "Bytes handed to consumers", it.throughput_out.clone());
+        let help = "Delayed messages that were delivered to their topics";
+        registry.register("baton_delayed_messages_delivered", help, it.delivered.clone());
+        let help = "From the time that a producer has chosen for a message until it is appended to its topic";
+        registry.register("baton_timer_lateness_milliseconds", help, it.timer_lateness.clone());
+        let help = "Messages that a group failed to consume too often";
+        registry.register("rocketmq_send_to_dlq_messages", help, it.dead_letters.clone());
+        registry.register("rocketmq_commit_messages", "Transactions committed", it.commits.clone());
+        registry.register("rocketmq_rollback_messages", "Transactions rolled back", it.rollbacks.clone());
+        let help = "Seconds from the birth of a transactional message to its commit";
+        registry.register("rocketmq_finish_message_latency", help, it.commit_latency.clone());
+        let help = "Time to read messages for one pull";
+        registry.register("baton_get_latency_microseconds", help, it.get_latency.clone());
+        it
+    }
+
+    pub fn put(&self, topic: &str, messages: usize, bytes: usize) {
+        let labels = labels(topic);
+        self.messages_in.get_or_create(&labels).inc_by(messages as u64);
+        self.throughput_in.get_or_create(&labels).inc_by(bytes as u64);
+    }
+
+    /// Removes the series of a deleted topic. `groups` are those that may have read it.
+    pub fn forget<'a>(&self, topic: &str, groups: impl Iterator<Item = &'a str>) {
+        let mut labels = labels(topic);
+        for counters in [&self.messages_in, &self.throughput_in, &self.commits, &self.rollbacks] {
+            counters.remove(&labels);
+        }
+        self.commit_latency.remove(&labels);
+        for group in groups {
+            labels.push(("consumer_group", group.to_owned()));
+            for counters in [&self.messages_out, &self.throughput_out, &self.dead_letters] {
+                counters.remove(&labels);
+            }
+            labels.pop();
+        }
+    }
+
+    pub fn delivered(&self, messages: usize) {
+        self.delivered.inc_by(messages as u64);
+    }
+
+    pub fn timer_delivered(&self, late_ms: i64) {
+        self.timer_lateness.observe(late_ms.max(0) as f64);
+    }
+
+    /// A message was committed at this age in ms.
+    pub fn committed(&self, topic: &str, age_ms: i64) {
+        let labels = labels(topic);
+        self.commits.get_or_create(&labels).inc();
+        self.commit_latency.get_or_create(&labels).observe(age_ms.max(0) as f64 / 1000.0);
+    }
+
+    pub fn rolled_back(&self, topic: &str) {
+        self.rollbacks.get_or_create(&labels(topic)).inc();
+    }
+
+    pub fn dead_letter(&self, topic: &str, group: &str) {
+        self.dead_letters_of(topic, group).inc();
+    }
+
+    /// The counter of a group's dead letters. Creates it at 0 if there is none yet.
+    pub fn dead_letters_of(&self, topic: &str, group: &str) -> Counter {
+        self.dead_letters.get_or_create(&self.pair_labels(&self.dead_letters, topic, group)).clone()
+    }
+
+    /// The labels of a topic and a group. Once there are [`MOST_PAIRS`], all further pairs share one series.
+    fn pair_labels(&self, counters: &Counters, topic: &str, group: &str) -> Labels {
+        let of = |topic, group: &str| labels(topic).into_iter().chain([("consumer_group", group.to_owned())]).collect();
+        let own = of(topic, group);
+        let is_known = counters.get(&own).is_some();
+        if is_known || self.pairs.fetch_add(1, Ordering::Relaxed) < MOST_PAIRS { own } else { of("%OTHER%", "%OTHER%") }
+    }
+
+    /// All light queues share a label, because each client may have its own, and metrics stay until the process ends.
+    pub fn got(&self, topic: &str, group: &str, messages: usize, bytes: usize, took: Duration) {
+        self.get_latency.observe(as_micros(took));
+        let topic = if light_queue::is_light(topic) { light_queue::PREFIX } else { topic };
+        if messages > 0 {
+            let labels = self.pair_labels(&self.messages_out, topic, group);
+            self.messages_out.get_or_create(&labels).inc_by(messages as u64);
+            self.throughput_out.get_or_create(&labels).inc_by(bytes as u64);
+        }
+    }
+}
+
+pub fn labels(topic: &str) -> Labels {
+    vec![("topic", topic.to_owned()), ("is_system", proto::topic::is_system_topic(topic).to_string())]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_cannot_make_series_without_end() {
+        let metrics = Metrics::new(&mut Registry::default());
+        (0..MOST_PAIRS + 10).for_each(|group| metrics.got("T", &group.to_string(), 1, 1, Duration::ZERO));
+        let further = metrics.pair_labels(&metrics.messages_out, "T", "one more");
+        assert_eq!(metrics.messages_out.get_or_create(&further).get(), 10);
+    }
+}

@@ -1,0 +1,88 @@
+//! Why an operation is refused. Each front end maps these to its own codes.
+
+use crate::catalog::metadata::MetadataError;
+use crate::catalog::metadata::replication::NotReplicated;
+use ha::TooFewInSync;
+use store::StoreError;
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ChangeError {
+    #[error(transparent)]
+    Metadata(#[from] MetadataError),
+    #[error(transparent)]
+    NotReplicated(#[from] NotReplicated),
+    /// Nothing was changed.
+    #[error(transparent)]
+    TooFew(#[from] TooFewInSync),
+}
+
+/// Texts are for the client. Tools match some of them, so they are RocketMQ's where it has one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum OperationError {
+    /// Another replica is, or is about to be, the master.
+    NotMaster(String),
+    /// A send has to wait before its append. Repeat it once later sends of its producer wait behind it.
+    MustWait,
+    /// Not now: the client should ask again, or ask another broker set.
+    Unavailable(String),
+    /// A limit is reached for the moment.
+    Busy(String),
+    Failed(String),
+    Forbidden(String),
+    PullForbidden(ForbiddenBy, String),
+    InvalidArgument(String),
+    IllegalMessage(String),
+    IllegalOperation(String),
+    /// With the topic's name.
+    TopicMissing(String),
+    TopicNotCreated(String),
+    /// With the group's name.
+    GroupMissing(String),
+    GroupNotCreated(String),
+    OffsetMissing,
+    MessageMissing(String),
+    SubscriptionMissing(String),
+    SubscriptionOutdated(String),
+    BadExpression(String),
+    FilterMissing(String),
+    TooManyLightQueues(String),
+    TooManyLiteTopics(String),
+}
+
+/// Whose setting forbids a pull. The numbers are those of RocketMQ's `ForbiddenType`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ForbiddenBy {
+    Broker = 1,
+    Group = 2,
+    Topic = 3,
+    Broadcasting = 4,
+}
+
+pub fn topic_missing(topic: &str) -> OperationError {
+    OperationError::TopicMissing(topic.to_owned())
+}
+
+pub fn group_missing(group: &str) -> OperationError {
+    OperationError::GroupMissing(group.to_owned())
+}
+
+impl From<StoreError> for OperationError {
+    fn from(error: StoreError) -> OperationError {
+        OperationError::Failed(error.to_string())
+    }
+}
+
+impl From<ChangeError> for OperationError {
+    fn from(error: ChangeError) -> OperationError {
+        let why = error.to_string();
+        match error {
+            ChangeError::Metadata(MetadataError::NotMaster) | ChangeError::NotReplicated(NotReplicated::Deposed) => {
+                OperationError::NotMaster(why)
+            }
+            ChangeError::Metadata(MetadataError::Stopped) => OperationError::Unavailable(why),
+            ChangeError::Metadata(MetadataError::NotWritten(_) | MetadataError::BeingDeleted(_))
+            | ChangeError::NotReplicated(NotReplicated::ReplicaBehind(_) | NotReplicated::TooFew(_))
+            | ChangeError::TooFew(_) => OperationError::Failed(why),
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! How this crate reaches other processes. The front end implements both traits.
+
+use crate::catalog::Settings;
+use crate::clients::ConnectionId;
+use crate::config::Config;
+use futures_util::future::BoxFuture;
+use proto::header::{CheckTransactionStateRequest, UpdateConsumerOffsetRequest};
+use proto::message::Message;
+
+/// The connections of clients that have sent a heartbeat.
+pub trait ClientLinks: Send + Sync {
+    /// Whether the connection is open, and its user may write to the topic.
+    fn may_write(&self, settings: &Settings, connection: ConnectionId, user: &str, topic: &str) -> bool;
+    /// Asks a producer about a transaction. False if it has no room for the question, or has left.
+    fn ask(&self, producer: ConnectionId, question: Question, broker_set: &str) -> bool;
+}
+
+/// A check of a transaction. Its body is the message with its real topic and queue.
+pub struct Question {
+    pub header: CheckTransactionStateRequest,
+    pub body: Vec<u8>,
+}
+
+/// The master of this set, and the other broker sets. `config` names the nameservers that know them.
+pub trait Peers: Send + Sync {
+    /// Whether this slave can forward requests to its master now.
+    fn reaches_master(&self) -> bool;
+    /// Passes a consumer offset that came with a pull on to the master.
+    fn commit(&self, config: &Config, progress: &UpdateConsumerOffsetRequest);
+    /// Whether another set may have the group's progress in the topic. One that does not answer may.
+    fn may_know<'a>(&'a self, config: &'a Config, group: &'a str, topic: &'a str) -> BoxFuture<'a, bool>;
+    /// Sends a message to the master of another set, and blocks the thread until that one has it. `popped_by` names the
+    /// group if the message is for the retry topic of a pop. After an error it may succeed later.
+    fn send(&self, config: &Config, message: Message, popped_by: Option<&str>) -> Result<(), String>;
+}

@@ -1,0 +1,42 @@
+//! Who calls an operation, and what comes of it.
+
+use crate::clients::ConnectionId;
+use crate::error::OperationError;
+use futures_util::future::BoxFuture;
+use std::net::IpAddr;
+use tokio::sync::Notify;
+
+/// The connection of a consumer.
+pub trait Caller: Send + Sync {
+    fn id(&self) -> ConnectionId;
+    fn address(&self) -> IpAddr;
+    /// Notified after each heartbeat of the client.
+    fn heartbeat_received(&self) -> &Notify;
+    /// Whether peers leave so much unread that only small answers are sent.
+    fn lacks_memory(&self) -> bool;
+    /// Whether an answer of this size can be sent.
+    fn admits(&self, bytes: usize) -> bool;
+    /// Counts bytes of an answer that is not complete yet, until the result is dropped.
+    fn reserve(&self, bytes: usize) -> Box<dyn Send>;
+}
+
+/// An operation does at once what has to keep the order of its connection. Only what waits is pending.
+pub type Outcome<T> = Result<Answer<T>, OperationError>;
+
+pub enum Answer<T> {
+    Ready(T),
+    Pending(BoxFuture<'static, Result<T, OperationError>>),
+}
+
+impl<T> Answer<T> {
+    pub(crate) fn later(answer: impl Future<Output = Result<T, OperationError>> + Send + 'static) -> Outcome<T> {
+        Ok(Answer::Pending(Box::pin(answer)))
+    }
+
+    pub async fn wait(self) -> Result<T, OperationError> {
+        match self {
+            Answer::Ready(value) => Ok(value),
+            Answer::Pending(answer) => answer.await,
+        }
+    }
+}

@@ -1,0 +1,272 @@
+//! Ends transactions, and resumes those that were given up. Begin with [`end_transaction`].
+//!
+//! Java's producers end a transaction with a one-way request. If it is lost, the master asks them
+//! ([`crate::waiting::transactions`]).
+
+use crate::append::{InternalAppend, InternalAppendError};
+use crate::broker::Broker;
+use crate::catalog::deletions::is_orphan;
+use crate::error::OperationError;
+use crate::waiting::delay;
+use crate::waiting::hand_over::LONGEST_HELD;
+use crate::waiting::transactions::{self, Claim, committed, given_up_at, op_entry, producer_group, resumed};
+use ha::Ack;
+use node::clock::wall_ms;
+use node::log_limiter::LogLimiter;
+use proto::header::{EndTransactionRequest, ResumeCheckHalfMessageRequest};
+use proto::message::{Message, Record, parse_offset_message_id, sys_flag};
+use proto::properties;
+use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC};
+use std::time::Duration;
+use store::{LogSlice, StoreError};
+
+/// Longest wait until the half queue has a message.
+const LONGEST_DISPATCH: Duration = Duration::from_secs(1);
+
+static FORGOTTEN: LogLimiter = LogLimiter::new();
+
+/// How a producer ends a transaction.
+#[derive(Clone, Copy)]
+enum CommitOrRollback {
+    Commit,
+    Rollback,
+}
+
+/// Commits a prepared message, or rolls it back, also if it was given up. A transaction that has ended stays as it is.
+/// So after [`OperationError::NotMaster`] the next master can repeat this.
+pub async fn end_transaction(broker: &Broker, request: &EndTransactionRequest) -> Result<(), OperationError> {
+    if request.from_transaction_check == Some(true) {
+        broker.waiting.transactions.end_check(&request.producer_group, request.tran_state_table_offset);
+    }
+    let end = match request.commit_or_rollback {
+        sys_flag::TRANSACTION_COMMIT => CommitOrRollback::Commit,
+        sys_flag::TRANSACTION_ROLLBACK => CommitOrRollback::Rollback,
+        // The producer does not know yet, and will be asked.
+        0 => return Ok(()),
+        other => {
+            let remark = format!("commitOrRollback={other}: want 8 (commit), 12 (roll back) or 0 (unknown)");
+            return Err(OperationError::Failed(remark));
+        }
+    };
+    if let Some(released) = broker.replication.held(LONGEST_HELD) {
+        released.await;
+    }
+    let epoch = broker.role.borrow().master_epoch;
+    broker.check_master()?;
+    with_half(broker, broker.store.record_at(request.commit_log_offset), request, |_| Ok(()))?;
+    let half_offset = request.tran_state_table_offset;
+    // The queue has a message moments after its producer's answer. Most producers need not wait for that.
+    if !broker.waiting.transactions.is_at(epoch, half_offset, request.commit_log_offset) {
+        check_queue(broker, request).await?;
+    }
+    let (half_offsets, checks) = match broker.waiting.transactions.claim_end(epoch, half_offset).await {
+        Some(Claim::Granted { half_offsets, checks }) => (half_offsets, checks),
+        Some(Claim::Ended) => {
+            // The request that has ended it may still wait for the slaves.
+            require_confirmed(broker, broker.log_confirmed().await)?;
+            return ended_before(broker, request, end);
+        }
+        Some(Claim::Moving) | None => return Err(unknown(broker)),
+    };
+    // A damaged body would get a new, valid checksum. The producer is asked once the message is repaired.
+    let intact = broker.store.intact_record_at(request.commit_log_offset);
+    let put = with_half(broker, intact, request, |half| append(broker, half, end, &half_offsets, checks)).inspect_err(
+        |why| match why {
+            OperationError::Unavailable(_) => {
+                broker.waiting.transactions.release_to_ask_again(half_offset);
+            }
+            _ => broker.waiting.transactions.release(half_offset),
+        },
+    )?;
+    require_confirmed(broker, broker.confirmed(put).await)
+}
+
+fn require_confirmed(broker: &Broker, ack: Ack) -> Result<(), OperationError> {
+    match ack {
+        Ack::Acknowledged | Ack::SlaveNotAvailable => Ok(()),
+        Ack::Timeout => {
+            let remark = "the transaction has ended here, but a failover may still undo that; try again";
+            Err(OperationError::Failed(remark.into()))
+        }
+        Ack::Deposed => Err(broker.not_master()),
+    }
+}
+
+/// Answers the end of a transaction that is not open. A commit fails if the broker may have given it up.
+fn ended_before(broker: &Broker, request: &EndTransactionRequest, end: CommitOrRollback) -> Result<(), OperationError> {
+    let (half_offset, position) = (request.tran_state_table_offset, request.commit_log_offset);
+    if matches!(end, CommitOrRollback::Rollback) {
+        return Ok(());
+    }
+    // A half message that the disk has lost is not open either. The repair may have given it up during the claim.
+    with_half(broker, broker.store.record_at(position), request, |_| Ok(()))?;
+    if !transactions::may_be_given_up(broker, half_offset, position) {
+        return Ok(());
+    }
+    let advice = "if TRANS_CHECK_MAX_TIME_TOPIC has the message and consumers lack it, call resumeCheckHalfMessage";
+    // Java's producers do not read the answer.
+    FORGOTTEN.log(|suppressed| {
+        let (group, id) = (&request.producer_group, &request.msg_id);
+        tracing::warn!(group, id, suppressed, advice, "refused to commit a transaction that may have been given up");
+    });
+    Err(OperationError::Failed(format!("the transaction has ended or was given up; {advice}")))
+}
+
+/// Checks that the half queue has the message. The request may name a place inside another message, whose producer has
+/// written there what looks like a half message.
+async fn check_queue(broker: &Broker, request: &EndTransactionRequest) -> Result<(), OperationError> {
+    let at = request.commit_log_offset;
+    // The queue has a message moments after the producer's answer, and on a new master when its queues are complete.
+    if !broker.wait_dispatched(at + 1, LONGEST_DISPATCH).await {
+        return Err(unknown(broker));
+    }
+    let entries = broker.store.entries(TRANS_HALF_TOPIC, 0, request.tran_state_table_offset, 1)?;
+    if entries.first().is_some_and(|it| it.offset == at) {
+        return Ok(());
+    }
+    Err(OperationError::Failed(format!("Find prepared transaction message failed: its queue has none at {at}")))
+}
+
+/// Passes on the record that was read, if it is the half message that the request names.
+fn with_half<T>(
+    broker: &Broker,
+    record: Result<Option<LogSlice>, StoreError>,
+    request: &EndTransactionRequest,
+    then: impl FnOnce(&Record<'_>) -> Result<T, OperationError>,
+) -> Result<T, OperationError> {
+    let record = record?;
+    then(&find(broker, record.as_deref().and_then(|it| Record::decode(it).ok()), request)?)
+}
+
+/// Checks that the request names a half message, and the one that its producer has prepared.
+fn find<'a>(
+    broker: &Broker,
+    record: Option<Record<'a>>,
+    request: &EndTransactionRequest,
+) -> Result<Record<'a>, OperationError> {
+    let wrong = |remark: String| OperationError::Failed(remark);
+    let at = request.commit_log_offset;
+    let half = record
+        .filter(|it| it.topic == TRANS_HALF_TOPIC)
+        .ok_or_else(|| wrong(format!("Find prepared transaction message failed: there is none at {at}")))?;
+    if producer_group(half.properties) != Some(request.producer_group.as_str()) {
+        let group = &request.producer_group;
+        return Err(wrong(format!("The producer group wrong: `{group}` has not prepared the message at {at}")));
+    }
+    if half.queue_offset != request.tran_state_table_offset {
+        let (given, real) = (request.tran_state_table_offset, half.queue_offset);
+        return Err(wrong(format!("The transaction state table offset wrong: {given}, not {real}")));
+    }
+    if names_another(request, &half) {
+        let id = &request.msg_id;
+        return Err(wrong(format!("Find prepared transaction message failed: the one at {at} is not {id}")));
+    }
+    if request.from_transaction_check != Some(true) && transactions::is_late(broker, &half, wall_ms()) {
+        let remark = "Message commit fail, because the immunity time is over: only the answer to a check counts";
+        return Err(OperationError::IllegalOperation(remark.into()));
+    }
+    Ok(half)
+}
+
+/// Whether the request's ids belong to another message. A producer rolls back what an old master could not replicate.
+/// The new master may have prepared another message at the same place.
+fn names_another(request: &EndTransactionRequest, half: &Record<'_>) -> bool {
+    let Some(key) = properties::get(half.properties, properties::UNIQ_KEY) else { return false };
+    // An offset id names only the place.
+    let is_offset_id = parse_offset_message_id(&request.msg_id).is_some_and(|it| it.1 == request.commit_log_offset);
+    let ids = [Some(request.msg_id.as_str()).filter(|_| !is_offset_id), request.transaction_id.as_deref()];
+    let ids: Vec<&str> = ids.into_iter().flatten().filter(|it| !it.is_empty()).collect();
+    let own = [Some(key), properties::get(half.properties, properties::TRANSACTION_ID)];
+    !ids.is_empty() && !ids.iter().any(|id| own.contains(&Some(id)))
+}
+
+/// Appends the committed message, if there is one, together with the op entry.
+fn append(
+    broker: &Broker,
+    half: &Record<'_>,
+    end: CommitOrRollback,
+    half_offsets: &[i64],
+    checks: i32,
+) -> Result<InternalAppend, OperationError> {
+    let op = op_entry(broker, half_offsets);
+    let topic = properties::get(half.properties, properties::REAL_TOPIC).unwrap_or_default();
+    let illegal = |why: String| OperationError::IllegalMessage(format!("the message cannot be committed: {why}"));
+    let not_now = |why: String| OperationError::Unavailable(format!("service not available now: {why}"));
+    let messages: Vec<Message> = match end {
+        // The message goes with its topic, as if it had been committed before the deletion.
+        CommitOrRollback::Commit if is_orphan(broker, half).map_err(|it| not_now(it.to_string()))? => {
+            return append(broker, half, CommitOrRollback::Rollback, half_offsets, checks);
+        }
+        CommitOrRollback::Commit => {
+            let message = committed(half, checks).map_err(|error| illegal(error.to_string()))?;
+            vec![delay::in_present_queue(broker, message), op]
+        }
+        CommitOrRollback::Rollback => vec![op],
+    };
+    let put = broker.put_together(&messages).map_err(|error| match error {
+        InternalAppendError::Illegal(why) => illegal(why),
+        InternalAppendError::NotNow(_) if broker.leaves_appends_to_successor() => broker.not_master(),
+        InternalAppendError::NotNow(why) => not_now(why),
+    })?;
+    match end {
+        CommitOrRollback::Commit => broker.metrics.committed(topic, wall_ms().saturating_sub(half.born_timestamp)),
+        CommitOrRollback::Rollback => broker.metrics.rolled_back(topic),
+    }
+    Ok(put)
+}
+
+/// Whether the transaction has ended is not known.
+fn unknown(broker: &Broker) -> OperationError {
+    if broker.leaves_appends_to_successor() {
+        return broker.not_master();
+    }
+    let remark = "this new master still reads which transactions are open; the producer will be asked";
+    OperationError::Unavailable(remark.into())
+}
+
+/// Prepares a message again that was given up. Its producers are asked as often as before.
+pub async fn resume_check(broker: &Broker, request: &ResumeCheckHalfMessageRequest) -> Result<(), OperationError> {
+    if !broker.is_master() {
+        return Err(broker.not_master());
+    }
+    let failed = |why: String| OperationError::Failed(format!("Put message back to {TRANS_HALF_TOPIC} failed: {why}"));
+    let id = request.msg_id.as_deref().unwrap_or_default();
+    let missing = || failed(format!("`{id}` is no message of {TRANS_CHECK_MAX_TIME_TOPIC}"));
+    let (_, at) = parse_offset_message_id(id).ok_or_else(missing)?;
+    let (half, half_offset) = {
+        let record = broker.record_to_copy(at)?;
+        let record = record.as_deref().and_then(|it| Record::decode(it).ok());
+        let record = record.filter(|it| it.topic == TRANS_CHECK_MAX_TIME_TOPIC).ok_or_else(missing)?;
+        // A damaged body would get a new, valid checksum.
+        broker.store.intact_record_at(at).map_err(|error| failed(error.to_string()))?.ok_or_else(missing)?;
+        if is_orphan(broker, &record).map_err(|error| failed(error.to_string()))? {
+            return Err(failed("its topic was deleted since".into()));
+        }
+        (resumed(&record), given_up_at(&record))
+    };
+    let replaced = claim_replaced(broker, half_offset).await.map_err(|why| failed(why.into()))?;
+    let op = (!replaced.is_empty()).then(|| op_entry(broker, &replaced));
+    let appends: Vec<Message> = [half].into_iter().chain(op).collect();
+    let put = broker.put_together(&appends).map_err(|error| {
+        replaced.last().into_iter().for_each(|it| broker.waiting.transactions.release(*it));
+        failed(error.to_string())
+    })?;
+    match broker.confirmed(put).await {
+        Ack::Acknowledged | Ack::SlaveNotAvailable => Ok(()),
+        Ack::Timeout => Err(failed("the slaves do not have it yet".into())),
+        Ack::Deposed => Err(broker.not_master()),
+    }
+}
+
+/// Claims the transaction that a resumed one replaces, so that a late commit does not deliver the message, too. Returns
+/// the places of its half message; none if this master does not know it.
+async fn claim_replaced(broker: &Broker, half_offset: Option<i64>) -> Result<Vec<i64>, &'static str> {
+    let Some(half_offset) = half_offset else { return Ok(Vec::new()) };
+    let epoch = broker.role.borrow().master_epoch;
+    match broker.waiting.transactions.claim_given_up(epoch, half_offset).await {
+        Some(Claim::Granted { half_offsets, .. }) => Ok(half_offsets),
+        Some(Claim::Ended) if broker.waiting.transactions.has_forgotten(half_offset) => Ok(Vec::new()),
+        Some(Claim::Ended) => Err("the transaction was committed, rolled back or resumed after it was given up"),
+        Some(Claim::Moving) | None => Err("this master still reads which transactions are open; try again"),
+    }
+}

@@ -1,0 +1,327 @@
+//! Appends the messages of a producer. Begin with [`send`].
+//!
+//! The operation itself appends, so that the log has the messages in the order of the connection's requests. Then the
+//! answer waits for disk and replicas ([`Sent::durability`]).
+
+mod message;
+mod pop_retry;
+
+use crate::append::Flushed;
+use crate::broker::Broker;
+use crate::catalog::on_demand::may_create;
+use crate::catalog::{Change, groups, topics};
+use crate::error::{OperationError, group_missing, topic_missing};
+use crate::operation::{Answer, Outcome};
+use crate::quotas::creations::Kind;
+use bytes::Bytes;
+use ha::{Ack, Refusal, WritePermit};
+use message::Encoded;
+use node::clock::monotonic_ms;
+use proto::body::TopicConfig;
+use proto::header::{SendMessageRequest, SendMessageResponse};
+use proto::message::offset_message_id;
+use proto::topic::{self, perm};
+use proto::{Epoch, Offset, properties};
+use std::net::{IpAddr, SocketAddr};
+use std::ops::Range;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use store::{Appended, PutError};
+
+pub struct SendRequest {
+    pub header: SendMessageRequest,
+    pub body: Bytes,
+    /// The address of the client that sent the message, even if another replica has forwarded it.
+    pub born_host: SocketAddr,
+    /// Whose quota the topics count for that this send creates.
+    pub from: IpAddr,
+    /// A forwarded send is appended only at the master epoch that it names.
+    pub epoch: Option<Epoch>,
+    /// Whether later sends of its connection wait for this one's append.
+    pub may_wait: bool,
+}
+
+/// A send that has passed its first checks.
+struct Send {
+    request: SendRequest,
+    /// The topic that the message goes to: the header's, or a dead-letter topic.
+    topic: String,
+    dead_letter: bool,
+    /// See [`pop_retry`].
+    is_pop_retry: bool,
+}
+
+/// A send that is appended, and not confirmed yet.
+pub struct Sent {
+    pub response: SendMessageResponse,
+    /// The epoch that has appended it, and its bytes in the log.
+    pub position: (Epoch, Range<Offset>),
+    /// `None` if the producer waits for neither disk nor replicas.
+    permit: Option<WritePermit>,
+    is_retry: bool,
+}
+
+/// What is known of a message when its producer has waited long enough.
+pub enum Durability {
+    Confirmed,
+    FlushTimeout,
+    /// Whether the required replicas have the message is unknown.
+    CopyTimeout,
+    /// Too few slaves keep up to copy it.
+    NoSlave,
+    /// The mastership has ended. Only the successor's log tells whether the message survives.
+    Deposed,
+}
+
+/// What has to exist before the message can be appended.
+enum Prerequisite {
+    Nothing,
+    Create(Vec<Change>),
+    /// The topic exists, but maybe not on every slave yet (S13).
+    Replicate,
+}
+
+/// The checks that come before all others, also before the request is decoded.
+pub fn admit(broker: &Broker, body_bytes: usize) -> Result<(), OperationError> {
+    // Also on a slave: with the fields of a forwarded request its frame could become too long for the master, which
+    // would close the connection of all other sends.
+    check_size(broker, body_bytes)?;
+    broker.check_master()
+}
+
+pub fn check_size(broker: &Broker, bytes: usize) -> Result<(), OperationError> {
+    let limit = broker.live().max_message_size;
+    let why = || format!("the message is illegal: body of {bytes} bytes, at most {limit}");
+    if bytes > limit { Err(OperationError::IllegalMessage(why())) } else { Ok(()) }
+}
+
+/// Appends a send that [`admit`] has let in. After [`OperationError::NotMaster`] nothing is appended, so another
+/// replica may do it.
+pub fn send(broker: &Arc<Broker>, request: SendRequest) -> Outcome<Sent> {
+    let send = Send::new(broker, request)?;
+    let changes = match send.needs(broker)? {
+        Prerequisite::Nothing => return send.append(broker).map(Answer::Ready),
+        // The connection's next send must not overtake it.
+        _ if !send.request.may_wait => return Err(OperationError::MustWait),
+        Prerequisite::Create(changes) => {
+            let allowed = may_create(broker, send.request.from, Kind::Topic, &send.topic);
+            allowed.map_err(|error| OperationError::TopicNotCreated(error.to_string()))?;
+            changes
+        }
+        // An empty change waits for every settings version before it.
+        Prerequisite::Replicate => Vec::new(),
+    };
+    let broker = broker.clone();
+    Answer::later(async move {
+        broker.change(changes).await?;
+        send.append(&broker)
+    })
+}
+
+impl Send {
+    /// Makes the first checks, and decides which topic the message goes to.
+    fn new(broker: &Broker, request: SendRequest) -> Result<Send, OperationError> {
+        let send = &request.header;
+        let is_order = |it: &Broker| it.metadata.settings().topics.config(&send.topic).is_some_and(|it| it.order);
+        if !perm::is_writeable(broker.live().broker_permission) && is_order(broker) {
+            let address = &broker.address;
+            return Err(OperationError::Forbidden(format!("the broker[{address}] sending message is forbidden")));
+        }
+        let is_pop_retry = pop_retry::is_pop_retry(broker, send)?;
+        // With `enableRetryTopicV2` the retry topic of a pop has a `+` in its name.
+        if let Err(error) = topic::validate_topic(&send.topic)
+            && !is_pop_retry
+        {
+            return Err(OperationError::InvalidArgument(error.to_string()));
+        }
+        if !topic::is_send_allowed(&send.topic) {
+            return Err(OperationError::Forbidden(format!("Sending message to topic[{}] is forbidden.", send.topic)));
+        }
+        let topic = send.topic.clone();
+        Send { request, topic, dead_letter: false, is_pop_retry }.routed(broker)
+    }
+
+    /// A message that its group failed to consume too often goes to the group's dead-letter topic.
+    fn routed(mut self, broker: &Broker) -> Result<Send, OperationError> {
+        let Some(group) = self.request.header.topic.strip_prefix(topic::RETRY_PREFIX) else { return Ok(self) };
+        if self.request.header.batch == Some(true) {
+            return Err(OperationError::IllegalMessage("batch request does not support retry group".into()));
+        }
+        if self.is_pop_retry {
+            return Ok(self);
+        }
+        let settings = broker.metadata.settings();
+        let known = settings.groups.get(group);
+        if known.is_none() && !broker.live().auto_create_subscription_group {
+            return Err(group_missing(group));
+        }
+        // A consumer asks for a delay, or counts an attempt. An operator who sends a dead letter again does neither.
+        let given = self.request.header.properties.as_deref().unwrap_or_default();
+        if self.request.header.reconsume_times.unwrap_or(0) == 0 && properties::get(given, properties::DELAY).is_none()
+        {
+            if let Some(retry) = pop_retry::for_dead_letter(broker, group, given) {
+                (self.request.header.producer_group, self.request.header.queue_id) = (group.to_owned(), 0);
+                (self.topic, self.is_pop_retry) = (retry, true);
+            }
+            return Ok(self);
+        }
+        let own_limit = self.request.header.max_reconsume_times;
+        let limit = own_limit.unwrap_or_else(|| known.map_or(16, |it| it.retry_max_times));
+        // A group that locks queues consumes in order. It sends a message back only after its last try.
+        let ordered = broker.consumption.locks.lock().is_group_locked(monotonic_ms(), group);
+        if self.request.header.reconsume_times.unwrap_or(0) > limit || ordered {
+            self.topic = topic::dlq_topic(group);
+            self.dead_letter = true;
+        }
+        Ok(self)
+    }
+
+    fn needs(&self, broker: &Broker) -> Result<Prerequisite, OperationError> {
+        let settings = broker.metadata.settings();
+        if let Some(topic) = settings.topics.get(&self.topic) {
+            return Ok(if broker.metadata.is_replicated(topic.created) {
+                Prerequisite::Nothing
+            } else {
+                Prerequisite::Replicate
+            });
+        }
+        let mut changes = Vec::new();
+        let header = &self.request.header;
+        // With an old route a producer of another cluster may come here, and its consumers never do. Where the topic
+        // exists, the name does not count: Java's asynchronous retry keeps that of the set which it has tried first.
+        broker.check_set(header.broker_name.as_deref().unwrap_or_default()).map_err(OperationError::Unavailable)?;
+        let group = if self.is_pop_retry { Some(&*header.producer_group) } else { topic::group_of(&self.topic) };
+        match group {
+            Some(group) => {
+                let may_be_new = broker.live().auto_create_subscription_group && topic::validate_group(group).is_ok();
+                if may_be_new && settings.groups.get(group).is_none() {
+                    changes.push(Change::CreateGroup(groups::auto_created(group)));
+                }
+                changes.push(Change::CreateTopic(topics::derived(self.topic.clone(), 1)));
+            }
+            // The template topic may still exist from a start with another setting.
+            None if header.default_topic == topic::AUTO_CREATE_TOPIC_KEY_TOPIC
+                && !broker.live().auto_create_topic_enable =>
+            {
+                return Err(topic_missing(&self.topic));
+            }
+            None => {
+                let created = settings
+                    .topics
+                    .auto_created(&self.topic, &header.default_topic, header.default_topic_queue_nums)
+                    .ok_or_else(|| topic_missing(&self.topic))?;
+                let topic_sys_flag = i32::from(header.unit_mode == Some(true));
+                changes.push(Change::CreateTopic(TopicConfig { topic_sys_flag, ..created }));
+            }
+        }
+        Ok(Prerequisite::Create(changes))
+    }
+
+    fn append(self, broker: &Broker) -> Result<Sent, OperationError> {
+        let (appended, encoded, permit) = self.try_append(broker).inspect_err(|error| {
+            if !matches!(error, OperationError::NotMaster(_)) {
+                broker.statistics.put_failed.fetch_add(1, Ordering::Relaxed);
+            }
+        })?;
+        if let ([half], [position]) = (&*encoded.messages, &*appended.offsets)
+            && *half.topic == *topic::TRANS_HALF_TOPIC
+        {
+            broker.waiting.transactions.appended(appended.epoch, appended.queue_offset, *position);
+        }
+        let (topic, messages, bytes) = (encoded.counted_for(&self.topic), encoded.messages.len(), encoded.bytes());
+        // A message that waits in a system topic counts for its own topic when it is delivered, as in RocketMQ.
+        broker.statistics.put(encoded.messages.first().map_or(topic, |it| &it.topic), messages, bytes);
+        broker.metrics.put(topic, messages, bytes);
+        let ids: Vec<String> = appended.offsets.iter().map(|it| offset_message_id(&broker.store_host, *it)).collect();
+        let response = SendMessageResponse {
+            msg_id: ids.join(","),
+            queue_id: encoded.queue_id,
+            queue_offset: appended.queue_offset,
+            transaction_id: encoded.unique_key,
+            batch_uniq_id: None,
+            recall_handle: encoded.recall_handle,
+        };
+        // With controllers a successor might cut this message (S9). And many producers set `waitStoreMsgOK=false`
+        // without knowing it: rocketmq-spring does so by default up to version 2.2.1.
+        let is_answered = !encoded.waits && !broker.config.has_controllers();
+        let position = (appended.epoch, appended.offsets[0]..appended.end);
+        let is_retry = self.request.header.topic.starts_with(topic::RETRY_PREFIX);
+        Ok(Sent { response, position, permit: (!is_answered).then_some(permit), is_retry })
+    }
+
+    /// Makes the remaining checks and appends. A set that is too small takes no writes (S3).
+    fn try_append(&self, broker: &Broker) -> Result<(Appended, Encoded, WritePermit), OperationError> {
+        let encoded = {
+            let settings = broker.metadata.settings();
+            let (name, topic) = settings.topics.entry(&self.topic).ok_or_else(|| topic_missing(&self.topic))?;
+            self.encode(broker, name.clone(), &topic.config)?
+        };
+        let permit = broker.replication.admit().map_err(not_admitted)?;
+        // The broker's own appends go on: messages that wait have to move before their file can be deleted.
+        if broker.replication.has_full_disk() {
+            let why = "the disk has reached diskSpaceWarningLevelRatio; free some room, sends resume by themselves";
+            return Err(not_stored(PutError::DiskFull(why.to_owned())));
+        }
+        let appended = match self.request.epoch {
+            Some(epoch) => broker.store.append_at(epoch, &encoded.messages),
+            None => broker.store.append(&encoded.messages),
+        };
+        Ok((appended.map_err(not_stored)?, encoded, permit))
+    }
+}
+
+fn not_admitted(refusal: Refusal) -> OperationError {
+    match refusal {
+        Refusal::NotMaster(_) => OperationError::NotMaster(format!("service not available now: {refusal}")),
+        Refusal::TooFewInSync(why) => OperationError::Failed(why.to_string()),
+    }
+}
+
+fn not_stored(error: PutError) -> OperationError {
+    match error {
+        PutError::Closed(_) => OperationError::NotMaster(format!("service not available now: {error}")),
+        PutError::NotWritable(_) => OperationError::Unavailable(format!("service not available now: {error}")),
+        // Clients try another broker after this. Appends work again as soon as the disk has room.
+        PutError::DiskFull(_) => {
+            OperationError::Unavailable(format!("service not available now. It may be caused by disk full: {error}"))
+        }
+        PutError::Illegal(why) => OperationError::IllegalMessage(format!("the message is illegal: {why}")),
+    }
+}
+
+impl Sent {
+    /// Waits for disk and replicas. Call it right after the append. `None` if the producer does not wait.
+    pub fn durability(
+        &self,
+        broker: &Arc<Broker>,
+    ) -> Option<impl Future<Output = Result<Durability, OperationError>> + use<>> {
+        let (end, is_retry) = (self.position.1.end, self.is_retry);
+        let (acknowledged, broker) = (broker.replication.acknowledged(self.permit?, end), broker.clone());
+        Some(async move {
+            let (mut flushed, mut acknowledged) = (pin!(broker.flushed(end)), pin!(acknowledged));
+            let (early, ack) = tokio::select! {
+                biased;
+                ack = &mut acknowledged => (None, ack),
+                early = &mut flushed => (Some(early), acknowledged.await),
+            };
+            let flushed = match early {
+                // The flush does not matter then, because what this disk has may still be cut.
+                _ if ack == Ack::Deposed => return Ok(Durability::Deposed),
+                Some(flushed) => flushed,
+                None => flushed.await,
+            };
+            match (ack, flushed) {
+                // Java's consumers send a failed message to their retry topic if the broker has not taken it back. They
+                // take a timeout for success, although a successor may cut the message.
+                (Ack::Timeout, _) if is_retry => Err(OperationError::Failed("FLUSH_SLAVE_TIMEOUT".into())),
+                (_, Flushed::Failed(why)) => Err(OperationError::Failed(format!("flush failed: {why}"))),
+                (Ack::Timeout, _) => Ok(Durability::CopyTimeout),
+                (Ack::SlaveNotAvailable, _) => Ok(Durability::NoSlave),
+                (Ack::Deposed, _) => Ok(Durability::Deposed),
+                (Ack::Acknowledged, Flushed::Timeout) => Ok(Durability::FlushTimeout),
+                (Ack::Acknowledged, Flushed::Yes) => Ok(Durability::Confirmed),
+            }
+        })
+    }
+}

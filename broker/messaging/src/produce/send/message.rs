@@ -1,0 +1,357 @@
+//! Converts a send into the messages that are appended.
+
+use super::Send;
+use crate::broker::Broker;
+use crate::error::OperationError;
+use crate::waiting::{delay, timers, transactions};
+use bytes::Bytes;
+use node::clock::{monotonic_ms, wall_ms};
+use node::unique_key;
+use proto::body::TopicConfig;
+use proto::light_queue;
+use proto::message::{Message, sys_flag};
+use proto::properties::{self, Pairs};
+use proto::topic::{TRANS_HALF_TOPIC, validate_topic};
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// Bytes of properties that the broker may add to a message while it waits.
+const ADDED_LATER: usize = 512;
+
+pub(super) struct Encoded {
+    pub messages: Vec<Message>,
+    pub queue_id: i32,
+    /// The UNIQ_KEY of the first message.
+    pub unique_key: Option<String>,
+    /// With this the producer can recall a timer.
+    pub recall_handle: Option<String>,
+    /// Whether the producer asks to wait for flush and replicas (`waitStoreMsgOK`).
+    pub waits: bool,
+}
+
+impl Encoded {
+    pub(super) fn bytes(&self) -> usize {
+        self.messages.iter().map(|it| it.body.len()).sum()
+    }
+
+    /// The topic for which the metrics count the send. A half message counts for its own topic when it is committed.
+    pub(super) fn counted_for<'a>(&self, topic: &'a str) -> &'a str {
+        let is_half = self.messages.iter().any(|it| &*it.topic == TRANS_HALF_TOPIC);
+        if is_half { TRANS_HALF_TOPIC } else { topic }
+    }
+}
+
+/// What a message waits for before it comes to its own topic.
+enum Wait {
+    Nothing,
+    /// The end of its transaction.
+    Commit,
+    DelayLevel,
+    /// The time that its producer has chosen. `now` is in milliseconds since 1970.
+    Time {
+        now: i64,
+    },
+}
+
+fn illegal_time(error: timers::BadTime) -> OperationError {
+    OperationError::IllegalMessage(format!("timer message illegal: {error}"))
+}
+
+/// A message of a lite topic appears in the light queue that stands for it.
+fn with_lite_topic(config: &TopicConfig, given: String) -> Result<String, OperationError> {
+    if !light_queue::is_parent(config) {
+        return Ok(given);
+    }
+    let Some(name) = light_queue::lite_topic(&given) else { return Ok(given) };
+    let Some(queue) = light_queue::of_lite_topic(&config.topic_name, name) else {
+        let remark = format!("the message is illegal: lite topic `{name}`: want 1 to 64 letters, digits, `_` or `-`");
+        return Err(OperationError::IllegalMessage(remark));
+    };
+    Ok(light_queue::naming(&given, &queue))
+}
+
+impl Send {
+    pub(super) fn encode(
+        &self,
+        broker: &Broker,
+        topic: Arc<str>,
+        config: &TopicConfig,
+    ) -> Result<Encoded, OperationError> {
+        let header = &self.request.header;
+        let queue_id = self.queue(config)?;
+        let properties = header.properties.as_deref().unwrap_or("");
+        let batch = match header.batch {
+            Some(true) => self.inner()?,
+            _ => vec![(header.flag, self.request.body.clone(), properties.to_owned())],
+        };
+        let waits = properties::waits_for_store(properties);
+        let (mut unique_key, mut new_queues) = (None, BTreeSet::new());
+        let mut messages = Vec::with_capacity(batch.len());
+        for (flag, body, properties) in batch {
+            let given = with_lite_topic(config, properties)?;
+            let pairs = Pairs::of(&given);
+            self.check_light_queues(broker, &given, &mut new_queues)?;
+            self.refuse_unserved(broker, &given, &pairs)?;
+            let key: Cow<'_, str> = match pairs.get(properties::UNIQ_KEY) {
+                Some(key) => key.into(),
+                None => unique_key::next(broker.store_host.ip()).into(),
+            };
+            let stored = self.stored(broker, &given, &pairs, &key)?;
+            self.check_room(broker, &stored)?;
+            let wait = self.wait(broker, &pairs)?;
+            // A half message repeats its key as the id of its transaction.
+            let added = ADDED_LATER + if matches!(wait, Wait::Commit) { key.len() } else { 0 };
+            // The broker could not append such a message again, and it would keep the log from expiring.
+            if !matches!(wait, Wait::Nothing) && stored.len() + added > properties::MAX_BYTES {
+                let most = properties::MAX_BYTES.saturating_sub(added);
+                let remark = format!("the message is illegal: one that waits may have {most} bytes of properties");
+                return Err(OperationError::IllegalMessage(remark));
+            }
+            let message = self.message(broker.store_host, topic.clone(), queue_id, flag, config, body, stored);
+            let file_size = broker.store.log_file_size();
+            // Its commit comes with an op entry, and its copy has a longer topic.
+            if !matches!(wait, Wait::Nothing) && (message.encoded_size() + added + ADDED_LATER) as u64 > file_size {
+                let remark = format!("the message is illegal: its copy would not fit a log file of {file_size} bytes");
+                return Err(OperationError::IllegalMessage(remark));
+            }
+            messages.push(self.waiting(broker, message, wait)?);
+            unique_key.get_or_insert_with(|| key.into_owned());
+        }
+        Self::admit_light_queues(broker, &new_queues.iter().map(String::as_str).collect())?;
+        let recall_handle = match &*messages {
+            [message] if header.batch != Some(true) => {
+                timers::recall_handle(&message.topic, &message.properties, &broker.config.broker_name)
+            }
+            _ => None,
+        };
+        Ok(Encoded { messages, queue_id, unique_key, recall_handle, waits })
+    }
+
+    /// What the message has to wait for. A delay level counts more than a time. A dead letter waits for neither.
+    fn wait(&self, broker: &Broker, given: &Pairs<'_>) -> Result<Wait, OperationError> {
+        if self.is_prepared(given) {
+            return Ok(Wait::Commit);
+        }
+        if self.dead_letter {
+            return Ok(Wait::Nothing);
+        }
+        if delay::level(given, &broker.waiting.delay_levels).is_some() {
+            return Ok(Wait::DelayLevel);
+        }
+        let now = wall_ms();
+        let due = timers::due(given, now).map_err(illegal_time)?;
+        Ok(due.map_or(Wait::Nothing, |_| Wait::Time { now }))
+    }
+
+    /// The message as it is stored while it waits.
+    fn waiting(&self, broker: &Broker, message: Message, wait: Wait) -> Result<Message, OperationError> {
+        let now = match wait {
+            Wait::Nothing => return Ok(message),
+            Wait::Commit => return Ok(transactions::half(message)),
+            Wait::DelayLevel => {
+                let properties = timers::without_time(message.properties);
+                return Ok(delay::scheduled(Message { properties, ..message }, &broker.waiting.delay_levels));
+            }
+            Wait::Time { now } => now,
+        };
+        if self.request.header.batch == Some(true) {
+            return Err(OperationError::IllegalMessage("the messages of a batch cannot be delayed".into()));
+        }
+        if !broker.live().timer_wheel_enable {
+            let remark = "the broker takes no messages that are to be delivered later: `timerWheelEnable` is false";
+            return Err(OperationError::Failed(remark.into()));
+        }
+        timers::scheduled(message, now, broker.live().longest_timer_s()).map_err(illegal_time)
+    }
+
+    fn queue(&self, config: &TopicConfig) -> Result<i32, OperationError> {
+        let queues = config.read_queue_nums.max(config.write_queue_nums);
+        if self.dead_letter || (self.request.header.queue_id < 0 && queues > 0) {
+            return Ok(rand::random_range(0..config.write_queue_nums.max(1)));
+        }
+        if !(0..queues).contains(&self.request.header.queue_id) {
+            let remark = format!(
+                "request queueId[{}] is illegal, topic[{}] has {queues} queues",
+                self.request.header.queue_id, self.topic
+            );
+            return Err(OperationError::InvalidArgument(remark));
+        }
+        Ok(self.request.header.queue_id)
+    }
+
+    fn inner(&self) -> Result<Vec<(i32, Bytes, String)>, OperationError> {
+        if self.topic.len() > proto::topic::MAX_TOPIC {
+            let remark = format!("message topic length over limit: {}", self.topic.len());
+            return Err(OperationError::IllegalMessage(remark));
+        }
+        let illegal = |why: String| OperationError::IllegalMessage(format!("the batch is illegal: {why}"));
+        let inner = proto::batch::decode(&self.request.body).map_err(|error| illegal(error.to_string()))?;
+        if inner.is_empty() {
+            return Err(illegal("it is empty".into()));
+        }
+        let most = light_queue::MOST_IN_SEND;
+        if inner.iter().flat_map(|it| light_queue::wanted(&self.topic, &it.properties)).nth(most).is_some() {
+            return Err(illegal(format!("its messages name more than {most} light queues")));
+        }
+        Ok(inner.into_iter().map(|it| (it.flag, it.body, it.properties)).collect())
+    }
+
+    /// The properties that are stored: the producer's, and those that the broker adds. `key` is the message's unique
+    /// key, which `given` may lack.
+    fn stored(&self, broker: &Broker, given: &str, pairs: &Pairs<'_>, key: &str) -> Result<String, OperationError> {
+        let mut stored = properties::stored(given).into_owned();
+        if self.dead_letter && pairs.get(properties::DELAY).is_some() {
+            stored = properties::set(&stored, properties::DELAY, "-1");
+        }
+        let trace_on = broker.live().trace_on.to_string();
+        let own = [
+            (properties::MSG_REGION, broker.config.region_id.as_str()),
+            (properties::TRACE_ON, trace_on.as_str()),
+            (properties::CLUSTER, broker.config.broker_cluster_name.as_str()),
+        ];
+        let has_own = own.iter().any(|it| pairs.get(it.0).is_some());
+        for (name, value) in own {
+            if has_own {
+                stored = properties::set(&stored, name, value);
+            } else {
+                properties::push(&mut stored, name, value);
+            }
+        }
+        if pairs.get(properties::UNIQ_KEY).is_none() {
+            properties::push(&mut stored, properties::UNIQ_KEY, key);
+        }
+        if stored.len() > properties::MAX_BYTES {
+            let remark = format!("the message is illegal: properties of {} bytes, at most 32767", stored.len());
+            return Err(OperationError::IllegalMessage(remark));
+        }
+        Ok(stored)
+    }
+
+    /// Whether the message waits for the end of its transaction. One that a consumer sends back has been committed, and
+    /// keeps the mark of a prepared one.
+    fn is_prepared(&self, properties: &Pairs<'_>) -> bool {
+        transactions::is_prepared(properties) && self.request.header.reconsume_times.unwrap_or(0) <= 0
+    }
+
+    /// Refuses a prepared message that could not be ended, or not now.
+    fn check_prepared(&self, broker: &Broker, given: &str) -> Result<(), OperationError> {
+        let illegal = |why: &str| Err(OperationError::IllegalMessage(why.into()));
+        if broker.live().reject_transaction_message {
+            let remark = format!("the broker[{}] sending transaction message is forbidden", broker.address);
+            return Err(OperationError::Forbidden(remark));
+        }
+        if self.request.header.batch == Some(true) {
+            return illegal("the messages of a batch cannot be transactional");
+        }
+        if transactions::producer_group(given).is_none() {
+            return illegal("a transactional message has to name its producer group (PGROUP) in at most 255 bytes");
+        }
+        if broker.waiting.transactions.is_full(&self.topic) {
+            let remark = "too many transactions are open: commit some or roll them back, and send again";
+            return Err(OperationError::Busy(remark.into()));
+        }
+        Ok(())
+    }
+
+    /// Refuses a message for a light queue that the broker cannot have. One wrong name would hide the message from the
+    /// right ones, too. Adds the queues that do not exist yet to `new`.
+    fn check_light_queues(
+        &self,
+        broker: &Broker,
+        given: &str,
+        new: &mut BTreeSet<String>,
+    ) -> Result<(), OperationError> {
+        if !broker.config.serves_light_queues() {
+            return Ok(());
+        }
+        for name in light_queue::wanted(&self.topic, given) {
+            let is_valid = light_queue::is_light(name) && validate_topic(name).is_ok();
+            if !is_valid && !light_queue::is_of_parent(name, &self.topic) {
+                let remark = format!("the message is illegal: INNER_MULTI_DISPATCH names `{name}`: want %LMQ%NAME");
+                return Err(OperationError::IllegalMessage(remark));
+            }
+            if broker.store.queue_bounds(name, light_queue::QUEUE_ID).is_none() {
+                new.insert(name.to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    /// Call this once for a whole batch, because it counts all light queues.
+    fn admit_light_queues(broker: &Broker, new: &BTreeSet<&str>) -> Result<(), OperationError> {
+        let has_queue = |name: &str| broker.store.queue_bounds(name, light_queue::QUEUE_ID).is_some();
+        let Some(name) = new.first() else { return Ok(()) };
+        let most = broker.config.max_lmq_consume_queue_num;
+        let room = most.saturating_sub(broker.store.count_topics(light_queue::PREFIX));
+        if broker.quotas.light_queues.lock().admit(monotonic_ms(), new, room, has_queue) {
+            return Ok(());
+        }
+        let remark =
+            format!("no light queue {name}: {most} exist, or were named within an hour (maxLmqConsumeQueueNum)");
+        Err(OperationError::TooManyLightQueues(remark))
+    }
+
+    /// Refuses a message whose properties leave no room for its offsets in light queues. One that waits gets them only
+    /// when it is delivered, and would be lost then.
+    fn check_room(&self, broker: &Broker, stored: &str) -> Result<(), OperationError> {
+        if !broker.config.serves_light_queues() {
+            return Ok(());
+        }
+        let light = light_queue::wanted(&self.topic, stored).count();
+        if light == 0 {
+            return Ok(());
+        }
+        let bytes = light_queue::with_room(stored, light).len() + ADDED_LATER;
+        if bytes > properties::MAX_BYTES {
+            let remark =
+                format!("the message is illegal: {light} light queues need {bytes} bytes of 32767; name fewer");
+            return Err(OperationError::IllegalMessage(remark));
+        }
+        Ok(())
+    }
+
+    /// Refuses delayed batches, which this broker does not serve. To store them as ordinary messages would be worse.
+    fn refuse_unserved(&self, broker: &Broker, given: &str, pairs: &Pairs<'_>) -> Result<(), OperationError> {
+        if self.is_prepared(pairs) {
+            return self.check_prepared(broker, given);
+        }
+        // No queue has a place for a record with this mark, so nobody would ever see it.
+        if self.request.header.sys_flag & sys_flag::TRANSACTION_PREPARED != 0 {
+            let remark = "the message is marked as prepared, but does not have the property TRAN_MSG=true";
+            return Err(OperationError::IllegalMessage(remark.into()));
+        }
+        if self.request.header.batch == Some(true) && delay::level(pairs, &broker.waiting.delay_levels).is_some() {
+            return Err(OperationError::IllegalMessage("the messages of a batch cannot be delayed".into()));
+        }
+        Ok(())
+    }
+
+    #[allow(clippy::too_many_arguments)] // each is one field of the record
+    fn message(
+        &self,
+        store_host: SocketAddr,
+        topic: Arc<str>,
+        queue_id: i32,
+        flag: i32,
+        config: &TopicConfig,
+        body: Bytes,
+        properties: String,
+    ) -> Message {
+        let multi_tags = if config.topic_filter_type == "MULTI_TAG" { sys_flag::MULTI_TAGS } else { 0 };
+        Message {
+            topic,
+            queue_id,
+            flag,
+            sys_flag: self.request.header.sys_flag | multi_tags,
+            born_timestamp: self.request.header.born_timestamp,
+            born_host: self.request.born_host,
+            store_host,
+            reconsume_times: self.request.header.reconsume_times.unwrap_or(0),
+            prepared_transaction_offset: 0,
+            body,
+            properties,
+        }
+    }
+}

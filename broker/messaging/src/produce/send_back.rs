@@ -1,0 +1,218 @@
+//! A message that a consumer could not consume is delivered to its group again after a while. After too many
+//! attempts it goes to the group's dead-letter topic.
+//!
+//! The consumer moves on when it gets the answer. So the copy is confirmed before that, like any producer's message
+//! (S3).
+
+use crate::append::InternalAppendError;
+use crate::broker::Broker;
+use crate::catalog::{Change, topics};
+use crate::error::{OperationError, group_missing};
+use crate::waiting::delay;
+use crate::waiting::hand_over::LONGEST_HELD;
+use ha::Ack;
+use proto::body::{SubscriptionGroupConfig, TopicConfig};
+use proto::header::ConsumerSendMsgBackRequest;
+use proto::message::{Message, Record, RecordCheck, check, offset_message_id};
+use proto::topic::{dlq_topic, perm, retry_topic};
+use proto::{Offset, properties};
+use std::net::SocketAddr;
+
+/// Delay level of the first redelivery. Each later one waits one level longer.
+const FIRST_LEVEL: i32 = 3;
+/// `topicSysFlag` of a retry topic in unit mode.
+const UNIT_SUBSCRIPTION: i32 = 1 << 1;
+
+pub async fn send_back(broker: &Broker, request: &ConsumerSendMsgBackRequest) -> Result<(), OperationError> {
+    broker.check_master()?;
+    let group = broker.metadata.settings().groups.get(&request.group).cloned();
+    let group = group.ok_or_else(|| group_missing(&request.group))?;
+    if !perm::is_writeable(broker.live().broker_permission) {
+        return Err(OperationError::Forbidden(format!("the broker[{}] sending message is forbidden", broker.address)));
+    }
+    if group.retry_queue_nums <= 0 {
+        return Ok(());
+    }
+    let unit = request.unit_mode.unwrap_or(false);
+    let sys_flag = if unit { UNIT_SUBSCRIPTION } else { 0 };
+    let retry = derived(retry_topic(&group.group_name), group.retry_queue_nums, sys_flag);
+    ensure(broker, retry.clone()).await?;
+    let attempts = attempts(broker, request.offset)?;
+    let delay = delay_level(attempts, &group, request);
+    let topic = if delay.is_some() { retry } else { derived(dlq_topic(&group.group_name), 1, 0) };
+    if delay.is_none() {
+        ensure(broker, topic.clone()).await?;
+    }
+    until_released(broker).await?;
+    // Copy the message only now, so that no copies wait in memory.
+    let mut message = copy(broker, request.offset, delay)?;
+    if delay.is_none() && broker.pops.in_flight_in(&group.group_name, &message.topic, message.queue_id) > 0 {
+        // If an operator sends the dead letter again, it has to go where the group pops.
+        message.properties = properties::set(&message.properties, properties::ORIGIN_GROUP, &group.group_name);
+    }
+    let origin = origin(broker, &message).unwrap_or_default();
+    if delay.is_none() {
+        broker.metrics.dead_letter(&origin, &group.group_name);
+    }
+    broker.statistics.sent_back.add(&origin, &group.group_name, 1, message.body.len());
+    // The topic may be older than the group's number of queues.
+    let queues = broker.metadata.settings().topics.config(&topic.topic_name).map_or(1, |it| it.read_queue_nums);
+    let queue_id = rand::random_range(0..queues.max(1));
+    let message = Message { topic: topic.topic_name.into(), queue_id, ..message };
+    put(broker, delay::scheduled(message, &broker.waiting.delay_levels)).await
+}
+
+fn derived(name: String, queues: i32, topic_sys_flag: i32) -> TopicConfig {
+    TopicConfig { topic_sys_flag, ..topics::derived(name, queues) }
+}
+
+/// Creates the topic if it is missing. All required replicas have it when this returns (S13).
+async fn ensure(broker: &Broker, topic: TopicConfig) -> Result<(), OperationError> {
+    let name = topic.topic_name.clone();
+    let known = {
+        let settings = broker.metadata.settings();
+        settings.topics.get(&name).map(|it| (it.config.perm, broker.metadata.is_replicated(it.created)))
+    };
+    if known.is_some_and(|(perm, _)| !perm::is_writeable(perm)) {
+        return Err(OperationError::Forbidden(format!("the topic[{name}] sending message is forbidden")));
+    }
+    if known.is_some_and(|(_, is_replicated)| is_replicated) {
+        return Ok(());
+    }
+    broker.change(vec![Change::CreateTopic(topic)]).await.map(drop).map_err(OperationError::from)
+}
+
+/// How often the message at `offset` was delivered again. If this is refused, the consumer sends the message itself.
+fn attempts(broker: &Broker, offset: Offset) -> Result<i32, OperationError> {
+    let record = broker.record_to_copy(offset)?.ok_or_else(|| missing(offset))?;
+    Record::decode(&record).map(|it| it.reconsume_times).map_err(|_| missing(offset))
+}
+
+fn copy(broker: &Broker, offset: Offset, delay: Option<i32>) -> Result<Message, OperationError> {
+    let record = broker.store.message_at(offset)?;
+    // A damaged body would get a new, valid checksum. The consumer sends its own copy instead.
+    let intact = record.as_deref().filter(|it| matches!(check(it), RecordCheck::Valid { .. }));
+    let record = intact.and_then(|it| Record::decode(it).ok()).ok_or_else(|| missing(offset))?;
+    Ok(redelivery(broker.store_host, &record, delay))
+}
+
+fn missing(offset: Offset) -> OperationError {
+    OperationError::Failed(format!("look message by offset failed, {offset}"))
+}
+
+/// The delay level of a message's next delivery, after `attempts` repetitions. `None` if it is a dead letter. Pure.
+fn delay_level(attempts: i32, group: &SubscriptionGroupConfig, request: &ConsumerSendMsgBackRequest) -> Option<i32> {
+    let limit = request.max_reconsume_times.unwrap_or(group.retry_max_times);
+    match request.delay_level {
+        level if level < 0 || attempts >= limit => None,
+        0 => Some(attempts.saturating_add(FIRST_LEVEL)),
+        level => Some(level),
+    }
+}
+
+/// A failed message as it is stored again. Its topic and queue are still the old ones. Pure.
+fn redelivery(store_host: SocketAddr, record: &Record<'_>, delay: Option<i32>) -> Message {
+    let mut properties = record.properties.to_owned();
+    if properties::get(&properties, properties::RETRY_TOPIC).is_none() {
+        properties::push(&mut properties, properties::RETRY_TOPIC, record.topic);
+    }
+    if properties::get(&properties, properties::ORIGIN_MESSAGE_ID).is_none_or(|it| it.trim().is_empty()) {
+        let id = offset_message_id(&record.store_host, record.physical_offset);
+        properties = properties::set(&properties, properties::ORIGIN_MESSAGE_ID, &id);
+    }
+    Message {
+        store_host,
+        reconsume_times: record.reconsume_times.saturating_add(1),
+        properties: properties::set(&properties, properties::DELAY, &delay.unwrap_or(0).to_string()),
+        ..record.to_message()
+    }
+}
+
+/// The topic from which the message first came. `None` if there is none of that name: producers could otherwise invent
+/// metrics.
+fn origin(broker: &Broker, message: &Message) -> Option<String> {
+    let name = properties::get(&message.properties, properties::RETRY_TOPIC)?;
+    broker.metadata.settings().topics.get(name).map(|_| name.to_owned())
+}
+
+/// Waits while a planned change holds appends (S10).
+async fn until_released(broker: &Broker) -> Result<(), OperationError> {
+    let Some(released) = broker.replication.held(LONGEST_HELD) else { return Ok(()) };
+    released.await;
+    if broker.is_master() { Ok(()) } else { Err(broker.not_master()) }
+}
+
+async fn put(broker: &Broker, message: Message) -> Result<(), OperationError> {
+    let put = broker.put(message).map_err(|error| match error {
+        InternalAppendError::NotNow(why) => OperationError::Failed(format!("SERVICE_NOT_AVAILABLE: {why}")),
+        InternalAppendError::Illegal(why) => OperationError::Failed(format!("MESSAGE_ILLEGAL: {why}")),
+    })?;
+    match broker.confirmed(put).await {
+        Ack::Acknowledged | Ack::SlaveNotAvailable => Ok(()),
+        // The consumer then sends a copy itself. The message may come twice, but it is not lost.
+        Ack::Timeout => Err(OperationError::Failed("FLUSH_SLAVE_TIMEOUT".into())),
+        Ack::Deposed => Err(OperationError::Failed(
+            "SERVICE_NOT_AVAILABLE: this replica stopped being the master before the copy was confirmed".into(),
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn address() -> SocketAddr {
+        "10.0.0.2:10911".parse().expect("an address")
+    }
+
+    /// (delay level, attempts, properties) of a message with these properties that was consumed `times` times again.
+    fn check(times: i32, level: i32, limit: Option<i32>, properties: &str) -> (Option<i32>, i32, String) {
+        let original = Message {
+            topic: "T".into(),
+            queue_id: 3,
+            flag: 7,
+            sys_flag: 0,
+            born_timestamp: 11,
+            born_host: "10.0.0.1:4000".parse().expect("an address"),
+            store_host: address(),
+            reconsume_times: times,
+            prepared_transaction_offset: 0,
+            body: "body".into(),
+            properties: properties.to_owned(),
+        };
+        let mut bytes = Vec::new();
+        original.encode_into(&mut bytes, 0, 4096, 5).expect("fits");
+        let record = Record::decode(&bytes).expect("a record");
+        let group = SubscriptionGroupConfig { group_name: "G".into(), ..Default::default() };
+        let request =
+            ConsumerSendMsgBackRequest { delay_level: level, max_reconsume_times: limit, ..Default::default() };
+        let delay = delay_level(record.reconsume_times, &group, &request);
+        let again = redelivery(address(), &record, delay);
+        let properties = again.properties.replace('\u{1}', "=").replace('\u{2}', "|");
+        (delay, again.reconsume_times, properties)
+    }
+
+    #[test]
+    fn a_failed_message_comes_again_a_level_later_each_time() {
+        let (delay, times, properties) = check(0, 0, None, "TAGS\u{1}A\u{2}");
+        assert_eq!((delay, times), (Some(3), 1));
+        expect_test::expect!["TAGS=A|RETRY_TOPIC=T|ORIGIN_MESSAGE_ID=0A00000200002A9F0000000000001000|DELAY=3|"]
+            .assert_eq(&properties);
+        let second = "RETRY_TOPIC\u{1}T0\u{2}ORIGIN_MESSAGE_ID\u{1}X\u{2}DELAY\u{1}3\u{2}";
+        let (delay, times, properties) = check(1, 0, None, second);
+        assert_eq!((delay, times), (Some(4), 2));
+        expect_test::expect!["RETRY_TOPIC=T0|ORIGIN_MESSAGE_ID=X|DELAY=4|"].assert_eq(&properties);
+        assert_eq!(check(1, 7, None, "").0, Some(7), "the consumer's choice");
+    }
+
+    #[test]
+    fn a_message_that_came_too_often_is_a_dead_letter() {
+        assert_eq!(check(15, 0, None, "").0, Some(18));
+        assert_eq!(check(16, 0, None, "").0, None, "the group's limit");
+        assert_eq!(check(2, 0, Some(2), "").0, None, "the consumer's limit");
+        assert_eq!(check(16, 0, Some(20), "").0, Some(19), "which may be higher");
+        let (delay, times, properties) = check(0, -1, None, "");
+        assert_eq!((delay, times), (None, 1));
+        assert!(properties.ends_with("DELAY=0|"), "{properties}");
+    }
+}

@@ -1,0 +1,123 @@
+//! Begins a mastership, and lets it go on where the last one has stopped (S13).
+
+use crate::broker::Broker;
+use crate::mastership::Mastership;
+use ha::Role;
+use node::clock::wall_ms;
+use proto::Epoch;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// Time between two checks whether a new master's queues have caught up with its log.
+const CATCH_UP_PERIOD: Duration = Duration::from_millis(5);
+
+impl Broker {
+    /// Takes the tables over. Pops are served once the queues have caught up; sends do not wait for that.
+    pub async fn promote(self: &Arc<Self>, epoch: Epoch, stop: &CancellationToken) {
+        let (log_end, offset_sequence) = (self.store.max_offset(), self.metadata.offsets().sequence());
+        let mastership = Mastership { epoch, log_end, began_ms: wall_ms(), offset_sequence };
+        self.standing.mastership.store(Some(Arc::new(mastership)));
+        // Fails only when the broker is stopping.
+        let _ = self.metadata.become_master(epoch).await;
+        node::task::spawn(catch_up(self.clone(), epoch, stop.clone()));
+    }
+
+    fn mastership(&self) -> Option<Mastership> {
+        self.standing.mastership.load().as_deref().copied()
+    }
+
+    /// When this master began to accept writes: wall clock in ms. `None` unless this replica is the master.
+    pub fn promoted_ms(&self) -> Option<i64> {
+        self.mastership().filter(|_| self.is_master()).map(|it| it.began_ms)
+    }
+
+    /// Whether every message that the log had when this replica became master is confirmed and in its queue.
+    pub fn has_caught_up(&self) -> bool {
+        // The role changes a moment before this epoch's log end is noted.
+        let present = self.mastership().filter(|it| it.epoch == self.role.borrow().master_epoch);
+        // Later messages do not count. Under load there are always some that are in no queue yet.
+        present.is_some_and(|it| self.store.dispatched_offset() >= it.log_end)
+    }
+
+    /// S13: moves consumer offsets back that are beyond what their queue had at the promotion. [`Broker::commit`]
+    /// checks those that were committed since.
+    fn clamp_offsets(&self) {
+        let until = self.mastership().map_or(0, |it| it.offset_sequence);
+        let limit = |topic: &str, queue_id, offset: i64| {
+            let (_, end) = self.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
+            let own = self.first_appended(topic, queue_id, offset).unwrap_or(end);
+            if offset > end { own.min(self.store.corrected(topic, queue_id)) } else { own }
+        };
+        // The limits come from the queues' files. Read these for a copy, because all pulls wait for the table's lock.
+        let (mut copy, lowered) = (self.metadata.offsets().clone(), RefCell::new(BTreeMap::new()));
+        copy.clamp(until, |topic, queue_id, offset| {
+            let to = limit(topic, queue_id, offset);
+            if to < offset {
+                lowered.borrow_mut().insert((topic.to_owned(), queue_id, offset), to);
+            }
+            to
+        });
+        let lowered = lowered.into_inner();
+        if lowered.is_empty() {
+            return;
+        }
+        let limit = |topic: &str, queue_id: i32, offset: i64| {
+            lowered.get(&(topic.to_owned(), queue_id, offset)).copied().unwrap_or(offset)
+        };
+        let clamped = self.metadata.offsets().clamp(until, limit);
+        for (queue, id, from, to) in clamped {
+            tracing::warn!(queue, id, from, to, "a consumer offset was beyond its queue's end and was moved back");
+        }
+    }
+
+    /// The offset of the first message in a queue that this mastership has appended, if it is below `offset`. A
+    /// consumer offset from before the mastership was then beyond the queue's end. So its group has not read the
+    /// messages between the two.
+    pub(crate) fn first_appended(&self, topic: &str, queue_id: i32, offset: i64) -> Option<i64> {
+        let epoch = self.role.borrow().master_epoch;
+        let start = match self.config.has_controllers() {
+            true => self.replication.epochs().iter().find(|it| it.epoch == epoch)?.start,
+            // A slave has appended none.
+            false if !self.is_master() => return None,
+            false => self.standing.opened_at,
+        };
+        let (min, max) = self.store.queue_bounds(topic, queue_id)?;
+        let is_new = |at: i64| {
+            let entries = self.store.entries(topic, queue_id, at, 1).unwrap_or_default();
+            entries.first().is_some_and(|it| it.is_pre_blank() || it.offset >= start)
+        };
+        let mut first = offset.min(max);
+        while first > min && is_new(first - 1) {
+            first -= 1;
+        }
+        (first < offset.min(max)).then_some(first)
+    }
+
+    /// Where this mastership goes on with a queue that an earlier one has read up to `known`. That may be beyond the
+    /// queue's end at the promotion.
+    pub(crate) fn resume_at(&self, topic: &str, queue_id: i32, known: Option<i64>) -> i64 {
+        let (min, end) = self.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
+        let own = known.and_then(|it| self.first_appended(topic, queue_id, it));
+        own.or(known).map_or(min, |it| it.min(end).max(min))
+    }
+}
+
+/// Waits until the queues of a new master are complete, then moves back the offsets beyond their ends. A new master
+/// dispatches the end of its log only when its slaves have it.
+async fn catch_up(broker: Arc<Broker>, epoch: Epoch, stop: CancellationToken) {
+    while !broker.has_caught_up() {
+        let same = {
+            let role = broker.role.borrow();
+            role.role == Role::Master && role.master_epoch == epoch
+        };
+        if !same || stop.run_until_cancelled(tokio::time::sleep(CATCH_UP_PERIOD)).await.is_none() {
+            return;
+        }
+    }
+    broker.clamp_offsets();
+    broker.load_pops(epoch);
+    broker.consumption.long_polling.wake_all();
+}

@@ -1,0 +1,209 @@
+//! Delivers delayed messages: the master appends the due messages of the delay topic to their real topics. Begin with
+//! [`run`].
+//!
+//! ```text
+//! send, DELAY=3 ──▶ SCHEDULE_TOPIC_XXXX queue 2 ──10 s──▶ the real topic ──confirmed──▶ delayOffset.json, slaves
+//! ```
+//! The queues of the delay topic have only confirmed messages (S3). A level's offset moves on only when the delivered
+//! copies are confirmed too. A new master has the offsets of some 50 ms ago (S13), so a failover repeats some messages
+//! and loses none.
+
+mod delivery;
+mod level;
+mod message;
+
+pub use delivery::{deliver, in_present_queue, with_waiting};
+pub use message::{Undeliverable, delivered, level, scheduled};
+
+use super::runner::{self, Kind, RETRY};
+use crate::append::{Appends, InternalAppend, InternalAppendError};
+use crate::broker::Broker;
+use crate::consume::pull_decision::QueueState;
+use level::Next;
+use node::clock::wall_ms;
+use node::log_limiter::LogLimiter;
+use proto::queue_entry::QueueEntry;
+use proto::topic::SCHEDULE_TOPIC;
+use proto::{Epoch, Offset};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use store::StoreError;
+use tokio_util::sync::CancellationToken;
+
+/// Time between two scans of the queues, unless a message is due earlier. No level is shorter than a second, so a scan
+/// finds every message before it is due.
+const SCAN_INTERVAL: Duration = Duration::from_millis(100);
+/// Most messages of one level that a scan delivers.
+const BATCH: i64 = 256;
+/// Bytes after which a scan leaves a level.
+const BATCH_BYTES: usize = 4 << 20;
+
+static DELIVERY_ERRORS: LogLimiter = LogLimiter::new();
+
+/// What this replica has delivered since it became the master.
+#[derive(Default)]
+struct Levels {
+    /// Levels of which this mastership has delivered messages.
+    delivered: BTreeSet<i32>,
+    /// The highest level that has a queue; `None` until the queues are complete. It may be above the configured levels,
+    /// if there were more when the messages were sent.
+    highest: Option<i32>,
+}
+
+impl Levels {
+    fn highest(&mut self, broker: &Broker) -> i32 {
+        if self.highest.is_none() && broker.has_caught_up() {
+            let queues = broker.store.queues().into_iter();
+            self.highest = queues.filter(|it| &*it.0 == SCHEDULE_TOPIC).map(|it| it.1 + 1).max().or(Some(0));
+        }
+        self.highest.unwrap_or(0).max(broker.waiting.delay_levels.max())
+    }
+}
+
+/// The messages that one scan has appended.
+#[derive(Default)]
+struct Batch {
+    /// Each level with the offset up to which it is delivered once `appends` are confirmed.
+    reached: Vec<(i32, i64)>,
+    appends: Appends,
+    messages: usize,
+    /// Time until the next message is due.
+    wait: Option<Duration>,
+    /// Whether a message could not be appended.
+    failed: bool,
+}
+
+pub async fn run(broker: Arc<Broker>, stop: CancellationToken) {
+    runner::run::<Levels>(broker, stop).await;
+}
+
+impl Kind for Levels {
+    const NEEDS_COMPLETE_QUEUES: bool = false;
+    const IS_HANDED_OVER: bool = true;
+
+    fn resume(_: &Broker, _: Epoch) -> Levels {
+        Levels::default()
+    }
+
+    async fn round(&mut self, broker: &Arc<Broker>) -> Duration {
+        scan_levels(broker, self).await
+    }
+}
+
+/// The log offset of the first message that waits for its level. The log has to be kept from there on, because a level
+/// may be longer than `fileReservedTime`.
+pub fn first_position(broker: &Broker) -> Offset {
+    let of_level = |queue_id: i32| {
+        let (min, _) = broker.store.queue_bounds(SCHEDULE_TOPIC, queue_id).unwrap_or_default();
+        let delivered = broker.metadata.offsets().delays().get(queue_id + 1);
+        log_position(broker.store.entries(SCHEDULE_TOPIC, queue_id, delivered.max(min), BATCH))
+    };
+    broker.store.queues_with_messages(SCHEDULE_TOPIC).into_iter().map(of_level).min().unwrap_or(Offset::MAX)
+}
+
+/// The log offset of the first of these messages. It is 0 if they cannot be read, or if all are blank and others may
+/// follow. So the whole log is kept.
+pub fn log_position(entries: Result<Vec<QueueEntry>, StoreError>) -> Offset {
+    match entries.as_deref() {
+        Ok([]) => Offset::MAX,
+        Ok(entries) => entries.iter().find(|it| !it.is_pre_blank()).map_or(0, |it| it.offset),
+        Err(_) => 0,
+    }
+}
+
+/// Delivers the due messages of every level. Returns the pause before the next scan.
+async fn scan_levels(broker: &Broker, own: &mut Levels) -> Duration {
+    let levels = &broker.waiting.delay_levels;
+    let mut batch = Batch::default();
+    for level in 1..=own.highest(broker) {
+        // Messages keep their due times if their level is no longer configured.
+        let delay = if level > levels.max() { i64::MAX } else { levels.delay_ms(level) };
+        // If this fails, the other levels go on: their messages do not wait for one that is being repaired.
+        append_due(broker, level, delay, own, &mut batch);
+        tokio::task::yield_now().await;
+    }
+    if !broker.all_confirmed(&batch.appends).await {
+        return RETRY;
+    }
+    broker.metrics.delivered(batch.messages);
+    let mut offsets = broker.metadata.offsets();
+    for (level, offset) in batch.reached {
+        offsets.delivered(level, offset);
+        own.delivered.insert(level);
+    }
+    let longest = if batch.failed { RETRY } else { SCAN_INTERVAL };
+    batch.wait.map_or(longest, |it| it.min(longest))
+}
+
+/// Appends the due messages of one level, in the order of its queue.
+fn append_due(broker: &Broker, level: i32, delay: i64, own: &Levels, batch: &mut Batch) {
+    let queue_id = level - 1;
+    // Before the bounds: they are complete only if the queues were before.
+    let queues = if broker.has_caught_up() { QueueState::Complete } else { QueueState::Growing };
+    let bounds = broker.store.queue_bounds(SCHEDULE_TOPIC, queue_id);
+    let at = broker.metadata.offsets().delays().get(level);
+    let unread = match own.delivered.contains(&level) {
+        true => None,
+        false => broker.first_appended(SCHEDULE_TOPIC, queue_id, at),
+    };
+    let from = match level::next(at, bounds, queues, unread) {
+        Next::From(from) => from,
+        Next::Clamp(end) => {
+            tracing::warn!(level, at, end, "more of a delay level was delivered than its queue had; it was moved back");
+            batch.wait = Some(Duration::ZERO);
+            return broker.metadata.offsets().clamp_delay(level, end);
+        }
+        Next::Nothing => return,
+    };
+    let entries = match broker.store.entries(SCHEDULE_TOPIC, queue_id, from, BATCH) {
+        Ok(entries) => entries,
+        Err(error) => return fail(batch, level, &error),
+    };
+    let (mut next, mut bytes, now) = (from, 0, wall_ms());
+    for entry in entries {
+        let wait = level::wait(now, entry.tags_code, delay, || broker.store.store_time(SCHEDULE_TOPIC, queue_id, next));
+        if wait > 0 && !entry.is_pre_blank() {
+            batch.wait = Some(Duration::from_millis(wait).min(batch.wait.unwrap_or(Duration::MAX)));
+            break;
+        }
+        match append(broker, (SCHEDULE_TOPIC, queue_id, next), &entry) {
+            Ok(Some(put)) => {
+                batch.appends.add(put);
+                batch.messages += 1;
+            }
+            Ok(None) => {}
+            Err(error) => {
+                fail(batch, level, &error);
+                break;
+            }
+        }
+        next += 1;
+        bytes += entry.size.max(0) as usize;
+        // The queue may have more due messages, so the next scan follows at once.
+        if bytes >= BATCH_BYTES || next == from + BATCH {
+            batch.wait = Some(Duration::ZERO);
+            break;
+        }
+    }
+    if next > at {
+        batch.reached.push((level, next));
+    }
+}
+
+fn fail(batch: &mut Batch, level: i32, error: &dyn std::error::Error) {
+    batch.failed = true;
+    DELIVERY_ERRORS.log(|_| tracing::warn!(level, %error, "delayed messages wait until they can be delivered"));
+}
+
+/// Appends the message of one queue entry to its real topic. `None` if there is nothing to deliver.
+fn append(
+    broker: &Broker,
+    place: (&str, i32, i64),
+    entry: &QueueEntry,
+) -> Result<Option<InternalAppend>, InternalAppendError> {
+    if entry.is_pre_blank() {
+        return Ok(None);
+    }
+    Ok(with_waiting(broker, place, entry, |message| deliver(broker, message))?.flatten())
+}

@@ -1,0 +1,66 @@
+//! Delivers messages that have waited in a system topic: those with a delay level, and timers.
+
+use super::delivered;
+use crate::append::{InternalAppend, InternalAppendError};
+use crate::broker::Broker;
+use crate::waiting::escape::append_or_send;
+use proto::message::{Message, Record};
+use proto::queue_entry::QueueEntry;
+
+/// Calls `then` with the waiting message of this entry. `place` is its topic, queue and queue offset. Skips a message
+/// that no replica has any more, and returns `None`.
+pub fn with_waiting<T>(
+    broker: &Broker,
+    place: (&str, i32, i64),
+    entry: &QueueEntry,
+    then: impl FnOnce(&Record<'_>) -> Result<T, InternalAppendError>,
+) -> Result<Option<T>, InternalAppendError> {
+    // Another replica may have what this disk cannot read. If none has it, a filler soon takes its place (`repair`).
+    let found = broker.store.waiting_record(place, entry);
+    let (found, at) = (found.map_err(|error| InternalAppendError::NotNow(error.to_string()))?, entry.offset);
+    let Some(record) = found else {
+        tracing::warn!(at, "a delayed message is not in the log any more");
+        return Ok(None);
+    };
+    match Record::decode(&record) {
+        Ok(record) => then(&record).map(Some),
+        Err(error) => {
+            tracing::error!(at, %error, "a delayed message cannot be delivered; it is skipped");
+            Ok(None)
+        }
+    }
+}
+
+/// Appends a message that has waited to its real topic. A slave that acts for its master passes it on, and returns
+/// `None`. A message that can never be delivered, or whose topic was deleted, is skipped, which returns `None` too.
+pub fn deliver(broker: &Broker, waiting: &Record<'_>) -> Result<Option<InternalAppend>, InternalAppendError> {
+    let skip = |why: String| {
+        let Record { topic, queue_id, queue_offset: offset, physical_offset: at, .. } = waiting;
+        tracing::error!(topic, queue_id, offset, at, why, "a delayed message cannot be delivered; it is skipped");
+        Ok(None)
+    };
+    if crate::catalog::deletions::is_orphan(broker, waiting)? {
+        return Ok(None);
+    }
+    let message = match delivered(waiting) {
+        Ok(message) => message,
+        Err(error) => return skip(error.to_string()),
+    };
+    match append_or_send(broker, in_present_queue(broker, message), None) {
+        Ok(put) => Ok(put),
+        Err(InternalAppendError::Illegal(why)) => skip(why),
+        Err(not_now) => Err(not_now),
+    }
+}
+
+/// The message for a queue that its topic still has. A queue that only producers have counts: it keeps the message
+/// with the others of its key until consumers get it, too.
+pub fn in_present_queue(broker: &Broker, message: Message) -> Message {
+    let settings = broker.metadata.settings();
+    let queues = settings.topics.config(&message.topic).map(|it| (it.read_queue_nums, it.write_queue_nums));
+    let queue_id = match queues {
+        Some((read, write)) if message.queue_id >= read.max(write) => message.queue_id % read.max(1),
+        _ => message.queue_id,
+    };
+    Message { queue_id, ..message }
+}

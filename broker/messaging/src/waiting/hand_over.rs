@@ -1,0 +1,39 @@
+//! Passes the progress of consumers and deliveries on to the successor in a planned change of master (S10).
+//!
+//! Slaves usually get that progress some 50 ms late, and a planned change takes less. The successor would deliver the
+//! last messages a second time.
+
+use crate::broker::Broker;
+use std::time::Duration;
+use tokio::sync::RwLockReadGuard;
+
+/// Longest wait for the slaves. Sends wait meanwhile, and a lost update only repeats messages.
+const LONGEST_WAIT: Duration = Duration::from_millis(100);
+/// Longest wait for a planned change that holds appends.
+pub const LONGEST_HELD: Duration = Duration::from_secs(1);
+
+/// Begins a delivery. Keep the result until its progress is recorded. During a planned change this waits, and returns
+/// `None`: the role may have changed.
+pub async fn begin_delivery(broker: &Broker) -> Option<RwLockReadGuard<'_, ()>> {
+    match broker.replication.held(LONGEST_HELD) {
+        Some(released) => {
+            released.await;
+            None
+        }
+        None => Some(broker.waiting.deliveries.read().await),
+    }
+}
+
+/// Waits until the slaves have all progress, for [`LONGEST_WAIT`] at most. Call this while appends are held.
+pub async fn pass_on_progress(broker: &Broker) {
+    let passed = async {
+        drop(broker.waiting.deliveries.write().await);
+        broker.pops.publish_all(&broker.metadata);
+        broker.metadata.publish_offsets();
+        let version = *broker.metadata.versions().borrow();
+        broker.metadata_replication.wait_replicated(&broker.replication, version).await
+    };
+    if broker.serves_groups() && tokio::time::timeout(LONGEST_WAIT, passed).await != Ok(Ok(())) {
+        tracing::info!("a slave lacks the newest offsets: the next master may deliver the last messages again");
+    }
+}

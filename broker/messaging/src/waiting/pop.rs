@@ -1,0 +1,154 @@
+//! Pop consumption: consumers take messages without owning queues. The master remembers which messages are in flight,
+//! and delivers again what is not acknowledged in time. Begin with [`queue`], then [`run`]; `consume/pop` has the pops.
+//!
+//! ```text
+//! POP_MESSAGE ──▶ in flight ──ACK_MESSAGE──▶ done
+//!                     │ invisible time over
+//!                     └──▶ copy in %RETRY%group_topic, confirmed ──▶ done
+//! ```
+//! A group's committed offset is the lowest message that is not done. Slaves get it together with what is in flight
+//! above it (S13), so a new master delivers again only what was popped or acknowledged in the last 100 ms.
+
+pub mod checkpoints;
+mod message;
+pub(crate) mod pops;
+pub mod progress;
+pub mod queue;
+mod redelivery;
+pub mod revive;
+pub mod table;
+pub mod waiting_pops;
+
+pub use message::with_handle;
+
+use super::runner::{self, Kind};
+use crate::broker::Broker;
+use node::clock::wall_ms;
+use node::log_limiter::LogLimiter;
+use proto::Epoch;
+use proto::pop::RetryVersion;
+use queue::PopOrder;
+use std::sync::Arc;
+use std::time::Duration;
+use table::{GroupQueue, PopTable, Read};
+use tokio_util::sync::CancellationToken;
+
+/// Longest pause between two looks at the messages in flight. The wall clock may be set meanwhile.
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+/// How long an acknowledgement waits until a new master knows what is in flight.
+const LONGEST_LOADING: Duration = Duration::from_secs(3);
+/// Time between two searches for messages in flight that will never come again.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+
+static FULL: LogLimiter = LogLimiter::new();
+
+impl Broker {
+    /// A new master knows its queues' ends. From now on it serves pops.
+    pub fn load_pops(&self, epoch: Epoch) {
+        self.pops.replace(epoch, Some((epoch, wall_ms())), || {
+            let offsets = self.metadata.offsets();
+            PopTable::restored(offsets.popped().map(|(topic, group, queue_id, committed, progress)| {
+                let name = GroupQueue { topic: topic.into(), group: group.into(), queue_id };
+                (name, committed, progress.clone())
+            }))
+        });
+        self.pops.wake_all();
+        self.pops.earlier.notify_one();
+    }
+
+    /// Whether this mastership serves pops.
+    pub fn serves_pops(&self) -> bool {
+        let epoch = self.role.borrow().master_epoch;
+        self.serves_groups() && self.pops.loaded.borrow().is_some_and(|it| it.0 == epoch)
+    }
+
+    /// Waits until this mastership serves pops. False if that takes too long.
+    pub(crate) async fn wait_for_pops(&self) -> bool {
+        let mut loaded = self.pops.loaded.subscribe();
+        let epoch = self.role.borrow().master_epoch;
+        let wait = loaded.wait_for(|it| it.is_some_and(|it| it.0 == epoch));
+        tokio::time::timeout(LONGEST_LOADING, wait).await.is_ok_and(|it| it.is_ok())
+    }
+
+    /// See [`PopTable::claim`].
+    pub(crate) fn claim_pop(&self, name: &GroupQueue, order: &PopOrder) -> Read {
+        let config = self.live();
+        let most = if config.enable_pop_message_threshold { config.pop_inflight_message_threshold } else { usize::MAX };
+        let (read, is_full) = self.pops.with_offset(&self.metadata, name, |table, committed| {
+            (table.claim(name, committed, order, most, wall_ms()), table.is_full())
+        });
+        if read == Read::Full && is_full {
+            FULL.log(|_| {
+                let most = self.pops.in_flight().into_iter().max_by_key(|it| it.2);
+                let advice = "let that group acknowledge, reset its offsets, or delete it with them";
+                tracing::warn!(?most, advice, "too many popped messages are not acknowledged: no group gets more");
+            });
+        }
+        read
+    }
+
+    /// Messages that a pop of this queue would still read.
+    pub(crate) fn unpopped(&self, name: &GroupQueue, order: &PopOrder) -> i64 {
+        let Some((min, end)) = self.store.queue_bounds(&name.topic, name.queue_id) else { return 0 };
+        let next =
+            self.pops.with_offset(&self.metadata, name, |table, committed| table.next(name, order).or(committed));
+        (end - next.unwrap_or(min).max(min)).max(0)
+    }
+}
+
+/// The names that a group's retry topic for `topic` may have, the one for new copies first.
+pub fn retry_topics(broker: &Broker, group: &str, topic: &str) -> Vec<String> {
+    let name = |version| proto::pop::retry_topic(group, topic, version);
+    match (broker.config.enable_retry_topic_v2, broker.config.retrieve_message_from_pop_retry_topic_v1) {
+        (false, _) => vec![name(RetryVersion::V1)],
+        (true, false) => vec![name(RetryVersion::V2)],
+        (true, true) => vec![name(RetryVersion::V2), name(RetryVersion::V1)],
+    }
+}
+
+/// Its progress is in the table of pops, which [`Broker::load_pops`] loads.
+struct Redelivery;
+
+/// Delivers again what is not acknowledged in time, while this replica is the master or acts for it.
+pub async fn run(broker: Arc<Broker>, stop: CancellationToken) {
+    runner::run::<Redelivery>(broker, stop).await;
+}
+
+impl Kind for Redelivery {
+    const NEEDS_COMPLETE_QUEUES: bool = false;
+    const IS_HANDED_OVER: bool = true;
+
+    fn resume(_: &Broker, _: Epoch) -> Redelivery {
+        Redelivery
+    }
+
+    async fn round(&mut self, broker: &Arc<Broker>) -> Duration {
+        if broker.serves_pops() { redelivery::round(broker).await.min(LONGEST_PAUSE) } else { LONGEST_PAUSE }
+    }
+
+    fn forget(broker: &Broker) {
+        // The epoch first: the role may change in between.
+        let epoch = broker.role.borrow().master_epoch;
+        if !broker.serves_groups() {
+            broker.pops.forget(epoch);
+        }
+    }
+
+    async fn woken(broker: &Broker) {
+        broker.pops.earlier.notified().await;
+    }
+}
+
+/// See [`PopTable::sweep`].
+pub async fn sweep(broker: Arc<Broker>, stop: CancellationToken) {
+    while stop.run_until_cancelled(tokio::time::sleep(SWEEP_INTERVAL)).await.is_some() {
+        let queues = broker.pops.table.lock().queues();
+        for part in queues.chunks(1_000) {
+            for name in part {
+                let first = broker.store.queue_bounds(&name.topic, name.queue_id).map_or(0, |it| it.0);
+                broker.pops.with_offset(&broker.metadata, name, |table, committed| table.sweep(name, committed, first));
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! The messages in flight of one queue. Consecutive messages that were popped together are kept as one run, so a pop
+//! costs the same for 1 message and for 32. Pure.
+
+use crate::waiting::pop::progress::{InFlight, InFlightRun};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct InFlightMessages {
+    /// By their last offsets. Consumers mostly acknowledge from the first one on, which then changes no key.
+    runs: BTreeMap<i64, Run>,
+    /// `visible_at` and last offset of each run that is not being copied.
+    due: BTreeSet<(i64, i64)>,
+    len: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Run {
+    first: i64,
+    pub(super) message: InFlight,
+    /// Its time is over, and the broker copies it to the retry topic.
+    pub(super) is_being_copied: bool,
+}
+
+impl InFlightMessages {
+    pub(super) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    /// The lowest offset.
+    pub(super) fn first(&self) -> Option<i64> {
+        self.runs.first_key_value().map(|(_, run)| run.first)
+    }
+
+    /// The run that has this offset.
+    pub(super) fn get(&self, offset: i64) -> Option<&Run> {
+        self.runs.range(offset..).next().map(|(_, run)| run).filter(|run| run.first <= offset)
+    }
+
+    /// All runs, in the order of the queue.
+    pub(super) fn runs(&self) -> impl Iterator<Item = InFlightRun> {
+        self.runs.iter().map(|(last, it)| InFlightRun {
+            offset: it.first,
+            count: last - it.first + 1,
+            message: it.message,
+        })
+    }
+
+    /// When the first message becomes visible, and when the last one does. Those that are being copied do not count.
+    pub(super) fn visible_at(&self) -> Option<(i64, i64)> {
+        Some((self.due.first()?.0, self.due.last()?.0))
+    }
+
+    pub(super) fn is_any_being_copied(&self) -> bool {
+        self.due.len() < self.runs.len()
+    }
+
+    /// Adds messages, in place of those at the same offsets.
+    pub(super) fn put(&mut self, offsets: Range<i64>, message: InFlight) {
+        if !offsets.is_empty() {
+            self.take_all(offsets.clone());
+            self.len += (offsets.end - offsets.start) as usize;
+            self.insert(offsets.end - 1, Run { first: offsets.start, message, is_being_copied: false });
+        }
+    }
+
+    pub(super) fn take(&mut self, offset: i64) -> Option<InFlight> {
+        let (&last, run) = self.runs.range_mut(offset..).next().filter(|(_, run)| run.first <= offset)?;
+        let whole = *run;
+        if offset < last {
+            run.first = offset + 1;
+        } else {
+            self.runs.remove(&last);
+            self.due.remove(&(whole.message.visible_at, last));
+        }
+        if whole.first < offset {
+            self.insert(offset - 1, whole);
+        }
+        self.len -= 1;
+        Some(whole.message)
+    }
+
+    /// Takes the messages that are in flight at these offsets.
+    pub(super) fn take_all(&mut self, offsets: Range<i64>) -> BTreeMap<i64, InFlight> {
+        let mut taken = BTreeMap::new();
+        while let Some((_, run)) = self.runs.range(offsets.start..).next()
+            && let Some(offset) = Some(run.first.max(offsets.start)).filter(|it| *it < offsets.end)
+        {
+            taken.extend(self.take(offset).map(|it| (offset, it)));
+        }
+        taken
+    }
+
+    /// Marks the longest due message as being copied, if it is visible at `now`. Returns it with its offset.
+    pub(super) fn begin_copy(&mut self, now: i64) -> Option<(i64, InFlight)> {
+        let (_, last) = self.due.first().filter(|it| it.0 <= now)?;
+        let offset = self.runs.get(last)?.first;
+        let message = self.take(offset)?;
+        self.len += 1;
+        self.insert(offset, Run { first: offset, message, is_being_copied: true });
+        Some((offset, message))
+    }
+
+    /// Takes a message that is being copied.
+    pub(super) fn end_copy(&mut self, offset: i64) -> Option<InFlight> {
+        self.get(offset).filter(|it| it.is_being_copied)?;
+        self.take(offset)
+    }
+
+    /// Those that are being copied keep their time.
+    pub(super) fn make_visible_earlier(&mut self, ms: i64) {
+        self.due.clear();
+        for (last, run) in self.runs.iter_mut().filter(|it| !it.1.is_being_copied) {
+            run.message.visible_at = run.message.visible_at.saturating_sub(ms);
+            self.due.insert((run.message.visible_at, *last));
+        }
+    }
+
+    fn insert(&mut self, last: i64, run: Run) {
+        if !run.is_being_copied {
+            self.due.insert((run.message.visible_at, last));
+        }
+        self.runs.insert(last, run);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        /// The model has each message by itself, and whether it is being copied.
+        #[test]
+        fn runs_behave_as_single_messages(steps in proptest::collection::vec((0..6, 0..24_i64, 0..8_i64), 0..60)) {
+            let (mut all, mut model) = (InFlightMessages::default(), BTreeMap::<i64, (InFlight, bool)>::new());
+            for (kind, at, count) in steps {
+                match kind {
+                    0 | 1 => {
+                        let message = InFlight { visible_at: at % 5, ..InFlight::default() };
+                        all.put(at..at + count, message);
+                        model.extend((at..at + count).map(|it| (it, (message, false))));
+                    }
+                    2 => prop_assert_eq!(all.take(at), model.remove(&at).map(|it| it.0)),
+                    3 => {
+                        let taken = (at..at + count).filter_map(|it| Some((it, model.remove(&it)?.0))).collect();
+                        prop_assert_eq!(all.take_all(at..at + count), taken);
+                    }
+                    4 => {
+                        let due = model.iter_mut().filter(|(_, it)| !it.1 && it.0.visible_at <= count);
+                        let first = due.min_by_key(|(offset, it)| (it.0.visible_at, **offset));
+                        let first = first.map(|(offset, it)| (*offset, std::mem::replace(it, (it.0, true)).0));
+                        prop_assert_eq!(all.begin_copy(count), first);
+                    }
+                    _ => {
+                        all.make_visible_earlier(count);
+                        model.values_mut().filter(|it| !it.1).for_each(|it| it.0.visible_at -= count);
+                    }
+                }
+                let has = (0..32).filter_map(|at| all.get(at).map(|it| (at, (it.message, it.is_being_copied))));
+                prop_assert_eq!(&has.collect::<BTreeMap<_, _>>(), &model);
+                prop_assert_eq!((all.len(), all.first()), (model.len(), model.keys().next().copied()));
+                prop_assert_eq!(all.is_any_being_copied(), model.values().any(|it| it.1));
+                let times = || model.values().filter(|it| !it.1).map(|it| it.0.visible_at);
+                prop_assert_eq!(all.visible_at(), times().min().zip(times().max()));
+            }
+        }
+    }
+}

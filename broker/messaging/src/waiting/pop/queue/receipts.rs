@@ -1,0 +1,100 @@
+//! What consumers say about the messages that they have popped from a queue. Pure.
+
+use super::PopQueue;
+use crate::waiting::pop::progress::InFlight;
+
+/// Ranges that may be acknowledged before this master has handed them out. Acknowledgements beyond that are ignored, so
+/// their messages come again.
+const MOST_DONE_AHEAD: usize = 1_000;
+
+/// Which master has issued a receipt handle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Issuer {
+    ThisMaster,
+    /// Its last pops may be unknown here.
+    EarlierMaster,
+    /// An earlier master, for a message that this queue does not have. The queue was cut since, and may have another
+    /// one in its place. Such a handle says nothing about messages that are not known to be in flight.
+    Doubtful,
+}
+
+impl Issuer {
+    /// `began` is when this mastership began. `stored` answers when the message at the receipt's offset was stored, if
+    /// there is one. All times are wall clock in ms.
+    pub fn of(pop_time: i64, began: Option<i64>, stored: impl FnOnce() -> Option<i64>) -> Issuer {
+        match began {
+            Some(began) if pop_time >= began => Issuer::ThisMaster,
+            _ if stored().is_some_and(|it| it <= pop_time) => Issuer::EarlierMaster,
+            _ => Issuer::Doubtful,
+        }
+    }
+}
+
+/// A consumer's statement about a message that it has popped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Receipt {
+    pub offset: i64,
+    pub pop_time: i64,
+    pub issuer: Issuer,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReceiptOutcome {
+    Done,
+    /// The message is acknowledged already, or was popped by another consumer since.
+    Late,
+    /// The message was never handed out.
+    Unknown,
+}
+
+impl PopQueue {
+    pub fn ack(&mut self, receipt: Receipt) -> ReceiptOutcome {
+        match self.check_receipt(receipt) {
+            ReceiptOutcome::Done => drop(self.in_flight.take(receipt.offset)),
+            ReceiptOutcome::Unknown if receipt.issuer == Issuer::EarlierMaster => {
+                self.put_done_ahead(receipt.offset);
+                return ReceiptOutcome::Done;
+            }
+            late => return late,
+        }
+        ReceiptOutcome::Done
+    }
+
+    /// Makes a message visible at another time. `pop_time` is that of its new receipt handle.
+    pub fn change(&mut self, receipt: Receipt, changed: InFlight) -> ReceiptOutcome {
+        let outcome = match self.check_receipt(receipt) {
+            ReceiptOutcome::Unknown if receipt.issuer == Issuer::EarlierMaster => ReceiptOutcome::Done,
+            outcome => outcome,
+        };
+        if outcome == ReceiptOutcome::Done {
+            let attempts = self.in_flight.take(receipt.offset).map_or(0, |it| it.attempts);
+            self.in_flight.put(receipt.offset..receipt.offset + 1, InFlight { attempts, ..changed });
+            self.pass_done();
+        }
+        outcome
+    }
+
+    /// Whether a receipt is valid. [`ReceiptOutcome::Done`] means that its message is in flight.
+    fn check_receipt(&self, receipt: Receipt) -> ReceiptOutcome {
+        match self.in_flight.get(receipt.offset) {
+            Some(run) if run.is_being_copied => ReceiptOutcome::Late,
+            Some(run) if run.message.pop_time == receipt.pop_time => ReceiptOutcome::Done,
+            // The successor may have handed the message out a second time.
+            Some(_) if receipt.issuer == Issuer::EarlierMaster => ReceiptOutcome::Done,
+            Some(_) => ReceiptOutcome::Late,
+            None if self.is_new(receipt.offset) => ReceiptOutcome::Unknown,
+            None => ReceiptOutcome::Late,
+        }
+    }
+
+    fn put_done_ahead(&mut self, offset: i64) {
+        let before = self.done_ahead.range(..=offset).next_back().map(|(begin, end)| (*begin, *end));
+        let end = self.done_ahead.remove(&(offset + 1)).unwrap_or(offset + 1);
+        match before.filter(|it| it.1 == offset) {
+            Some((begin, _)) => drop(self.done_ahead.insert(begin, end)),
+            None if self.done_ahead.len() < MOST_DONE_AHEAD => drop(self.done_ahead.insert(offset, end)),
+            None => {}
+        }
+        self.pass_done();
+    }
+}

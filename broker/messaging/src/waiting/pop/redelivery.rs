@@ -1,0 +1,214 @@
+//! Copies messages whose invisible time is over to the retry topic of their group, which the group pops too.
+//!
+//! A message is done when its copy is confirmed (S3). If the master dies before, its successor makes the copy.
+
+use super::message::retried;
+use super::retry_topics;
+use super::table::{Due, DueMessage, GroupQueue};
+use crate::append::{Appends, InternalAppend, InternalAppendError};
+use crate::broker::Broker;
+use crate::catalog::{Change, Settings, topics};
+use crate::error::ChangeError;
+use crate::quotas::copy_budget;
+use crate::waiting::escape::append_or_send;
+use crate::waiting::runner::RETRY;
+use node::clock::{monotonic_ms, wall_ms};
+use node::log_limiter::LogLimiter;
+use proto::message::Record;
+use proto::topic::RETRY_PREFIX;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Messages that one round copies.
+const BATCH: usize = 256;
+/// Pause while a group does not exist. An operator may create it again.
+const GROUP_RETRY: Duration = Duration::from_secs(60);
+
+static ERRORS: LogLimiter = LogLimiter::new();
+
+#[derive(Debug, thiserror::Error)]
+enum CopyError {
+    #[error(transparent)]
+    Append(#[from] InternalAppendError),
+    #[error("the retry topic cannot be created: {0}")]
+    Topic(#[from] ChangeError),
+    #[error("the retry topic cannot be created")]
+    SameTopic,
+    #[error("the group does not exist: create it, or delete its offsets too")]
+    NoGroup,
+}
+
+impl CopyError {
+    fn pause(&self) -> Duration {
+        if matches!(self, CopyError::NoGroup) { GROUP_RETRY } else { RETRY }
+    }
+}
+
+/// Does what is due. Returns the pause until the next message is due.
+pub(super) async fn round(broker: &Arc<Broker>) -> Duration {
+    if !may_copy(broker) {
+        return Duration::from_millis(copy_budget::PERIOD);
+    }
+    let Due { messages, free } = broker.pops.with_table(|it| it.due(wall_ms(), BATCH));
+    for queue in free {
+        broker.pops.wake(&queue);
+    }
+    if !messages.is_empty() {
+        copy_all(broker, messages).await;
+    }
+    let next = broker.pops.with_table(|it| it.next_due());
+    next.map_or(Duration::MAX, |at| Duration::from_millis((at - wall_ms()).max(0) as u64))
+}
+
+/// A pop of a few bytes may cause a copy of megabytes.
+fn may_copy(broker: &Broker) -> bool {
+    broker.pops.copies.lock().has_room(monotonic_ms())
+}
+
+/// The name and the queue of a retry topic. `None` if the message's topic is gone.
+type RetryQueue = Option<(String, i32)>;
+
+/// What became of the messages of a round.
+#[derive(Default)]
+struct Round {
+    done: Vec<DueMessage>,
+    /// With the pauses before the next attempts.
+    failed: Vec<(DueMessage, Duration)>,
+    copies: Appends,
+}
+
+async fn copy_all(broker: &Arc<Broker>, messages: Vec<DueMessage>) {
+    let (mut prepared, mut created) = (Vec::with_capacity(messages.len()), BTreeMap::new());
+    for due in messages {
+        let retry = ensure_topic(broker, &due, &mut created).await;
+        prepared.push((due, retry));
+    }
+    // Old messages come from the disk, and each may have megabytes.
+    let appending = broker.clone();
+    let appended = node::task::blocking(move || append_all(&appending, prepared)).await;
+    let Ok(Round { done, failed, copies }) = appended else { return };
+    if !broker.all_confirmed(&copies).await {
+        // The mastership has ended. The next one knows what is in flight.
+        return;
+    }
+    let now = wall_ms();
+    broker.pops.with_table(|table| {
+        done.iter().for_each(|it| table.copied(it));
+        failed.iter().for_each(|(it, pause)| table.not_copied(it, now + pause.as_millis() as i64));
+    });
+}
+
+fn append_all(broker: &Broker, prepared: Vec<(DueMessage, Result<RetryQueue, CopyError>)>) -> Round {
+    let mut round = Round::default();
+    for (due, retry) in prepared {
+        if !may_copy(broker) {
+            round.failed.push((due, Duration::ZERO));
+            continue;
+        }
+        match retry.and_then(|retry| copy(broker, &due, retry)) {
+            Ok(put) => {
+                round.done.push(due);
+                put.into_iter().for_each(|it| round.copies.add(it));
+            }
+            Err(error) => {
+                let (group, topic) = (&due.queue.group, &due.queue.topic);
+                ERRORS.log(|_| tracing::warn!(%group, %topic, %error, "popped messages cannot be delivered again yet"));
+                round.failed.push((due, error.pause()));
+            }
+        }
+    }
+    round
+}
+
+/// How many queues the topic of a popped message has. `None` if the topic is gone, and its messages with it. If only
+/// the group is gone, its offsets may be there still, and so are its messages.
+fn queues(settings: &Settings, popped: &GroupQueue) -> Result<Option<i32>, CopyError> {
+    let Some(config) = settings.topics.config(&popped.topic) else { return Ok(None) };
+    match settings.groups.get(&popped.group) {
+        Some(_) => Ok(Some(config.read_queue_nums)),
+        None => Err(CopyError::NoGroup),
+    }
+}
+
+/// The retry topic for a message, and the queue of its copy. `None` if the message's topic is gone. `created` has the
+/// topics that this round had to create, and whether that worked.
+async fn ensure_topic(
+    broker: &Broker,
+    due: &DueMessage,
+    created: &mut BTreeMap<String, bool>,
+) -> Result<RetryQueue, CopyError> {
+    let (group, topic) = (&due.queue.group, &due.queue.topic);
+    let Some(queues) = queues(&broker.metadata.settings(), &due.queue)? else { return Ok(None) };
+    let queues = if broker.live().use_separate_retry_queue { queues.max(1) } else { 1 };
+    // What was popped from a retry topic stays there.
+    let retry = match topic.starts_with(RETRY_PREFIX) {
+        true => topic.to_string(),
+        false => retry_topics(broker, group, topic).swap_remove(0),
+    };
+    if !broker.is_master() {
+        // The master that takes the copy creates the retry topic.
+        return Ok(Some((retry, 0)));
+    }
+    let known = {
+        let settings = broker.metadata.settings();
+        settings.topics.get(&retry).map(|it| (it.config.read_queue_nums, broker.metadata.is_replicated(it.created)))
+    };
+    if !known.is_some_and(|(_, is_replicated)| is_replicated) {
+        match created.get(&retry) {
+            Some(true) => {}
+            Some(false) => return Err(CopyError::SameTopic),
+            None => {
+                let create = Change::CreateTopic(topics::derived(retry.clone(), queues));
+                let changed = broker.change(vec![create]).await;
+                created.insert(retry.clone(), changed.is_ok());
+                changed?;
+            }
+        }
+    }
+    let queues = known.map_or(queues, |(queues, _)| queues).max(1);
+    let queue_id = if broker.live().use_separate_retry_queue { due.queue.queue_id % queues } else { 0 };
+    Ok(Some((retry, queue_id)))
+}
+
+/// Appends the copy of a message. `None` if there is nothing to deliver any more.
+fn copy(broker: &Broker, due: &DueMessage, retry: RetryQueue) -> Result<Option<InternalAppend>, CopyError> {
+    let Some((retry, queue_id)) = retry else { return Ok(None) };
+    let (topic, queue) = (&due.queue.topic, due.queue.queue_id);
+    let not_now = |error: store::StoreError| InternalAppendError::NotNow(error.to_string());
+    let entries = broker.store.entries(topic, queue, due.offset, 1).map_err(not_now)?;
+    let Some(entry) = entries.first() else { return Ok(None) };
+    // Another replica may have what this disk cannot read. If none has it, a filler soon takes its place (`repair`).
+    let record = broker.store.waiting_record((topic, queue, due.offset), entry).map_err(not_now)?;
+    broker.pops.copies.lock().spend(record.as_deref().map_or(0, <[u8]>::len));
+    let record = record.as_deref().and_then(|it| Record::decode(it).ok());
+    let Some(message) = record.map(|it| retried(&it, due, retry, queue_id, broker.store_host)) else { return Ok(None) };
+    match append_or_send(broker, message, Some(&due.queue.group)) {
+        Ok(put) => Ok(put),
+        Err(InternalAppendError::Illegal(why)) => {
+            let offset = due.offset;
+            tracing::error!(%topic, queue, offset, why, "a popped message cannot be delivered again; it is skipped");
+            Ok(None)
+        }
+        Err(not_now) => Err(not_now.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::{Stamp, groups};
+
+    #[test]
+    fn messages_of_a_group_that_is_gone_are_kept_until_their_topic_is_gone_too() {
+        let mut settings = Settings::default();
+        let at = Stamp { epoch: 1, settings: 1, now_ms: 1 };
+        let popped = GroupQueue { topic: "T".into(), group: "G".into(), queue_id: 0 };
+        settings.apply(Change::PutTopic(topics::derived("T".into(), 4)), at);
+        assert!(matches!(queues(&settings, &popped), Err(error @ CopyError::NoGroup) if error.pause() == GROUP_RETRY));
+        settings.apply(Change::PutGroup(groups::auto_created("G")), at);
+        assert!(matches!(queues(&settings, &popped), Ok(Some(4))));
+        settings.apply(Change::RemoveTopic("T".into()), at);
+        assert!(matches!(queues(&settings, &popped), Ok(None)));
+    }
+}

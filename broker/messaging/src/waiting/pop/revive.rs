@@ -1,0 +1,229 @@
+//! Takes over what a RocketMQ master has popped. Its groups' offsets have run ahead of the messages in flight, which
+//! only its records name ([`super::checkpoints`]).
+//!
+//! A new master reads all records that its predecessors have left, once. From then on these messages are in flight as
+//! if this master had handed them out. The offsets of `CID_RMQ_SYS_REVIVE_GROUP` say how far the records are read. A
+//! Baton master writes none, so its successor finds nothing new.
+
+use super::checkpoints::{OpenMessage, PopRecord, PopRecords, Unfinished};
+use crate::broker::Broker;
+use node::clock::wall_ms;
+use proto::body::PopCheckPoint;
+use proto::message::Record;
+use proto::topic::{REVIVE_GROUP, TIMER_TOPIC, revive_topic};
+use proto::{Epoch, properties};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use store::StoreError;
+use tokio_util::sync::CancellationToken;
+
+/// Time between two looks at the revive topic.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The timer topic is read from so long ago. An older record is read when a timer has brought it to the revive topic.
+const WINDOW_MS: i64 = 3 * 3_600_000;
+/// Records of one tick of RocketMQ's timers come to the revive topic in any order.
+const TICK_MS: i64 = 2_000;
+/// Entries that are read at a time.
+const BATCH: i64 = 1_024;
+/// Records before the last finished one that are looked at, to find the other finished ones of the same tick.
+const MOST_FINISHED: i64 = 20_000;
+
+/// Reads the records once in each mastership, and what timers deliver later.
+pub async fn run(broker: Arc<Broker>, stop: CancellationToken) {
+    let mut done = None;
+    loop {
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => return,
+            () = tokio::time::sleep(INTERVAL) => {}
+        }
+        if !broker.serves_pops() {
+            // With fixed roles each time as acting master has the same epoch.
+            done = None;
+            continue;
+        }
+        let epoch = broker.role.borrow().master_epoch;
+        let reading = broker.clone();
+        let read = match done == Some(epoch) {
+            true => node::task::blocking(move || read_late_ones(&reading)).await,
+            false => node::task::blocking(move || take_over(&reading, epoch)).await,
+        };
+        match read {
+            Ok(Ok(())) => done = Some(epoch),
+            Ok(Err(error)) => tracing::warn!(%error, "what a RocketMQ master has popped is not taken over yet"),
+            Err(error) => tracing::warn!(%error, "what a RocketMQ master has popped is not taken over yet"),
+        }
+    }
+}
+
+/// A queue of the revive topic, and how far it is read.
+struct ReviveQueue {
+    id: i32,
+    /// The last record that was handled, as RocketMQ counts; −1 if there is none.
+    last: i64,
+    end: i64,
+    /// When the last handled record was due.
+    last_due: i64,
+}
+
+/// Reads the records that a RocketMQ master has left in the revive topic and in the timer topic. Messages without an
+/// acknowledgement are then in flight here, unless the mastership has ended meanwhile.
+fn take_over(broker: &Broker, epoch: Epoch) -> Result<(), StoreError> {
+    let topic = revive_topic(&broker.config.broker_cluster_name);
+    let (mut records, mut queues) = (PopRecords::default(), BTreeMap::new());
+    for mut queue in revive_queues(broker, &topic) {
+        read(broker, &topic, queue.id, queue.last + 1, queue.end, &mut |kind, record| records.add(kind, record.body))?;
+        read(broker, &topic, queue.id, queue.last, queue.last + 1, &mut |_, record| queue.last_due = due(record))?;
+        let earlier = (queue.last - MOST_FINISHED).max(0);
+        read(broker, &topic, queue.id, earlier, queue.last + 1, &mut |kind, record| {
+            if kind == PopRecord::CheckPoint && due(record) >= queue.last_due - TICK_MS {
+                records.add_finished(record.body);
+            }
+        })?;
+        queues.insert(queue.id, queue);
+    }
+    let timers = unread_timers(broker);
+    read(broker, TIMER_TOPIC, 0, timers.start, timers.end, &mut |kind, record| {
+        let property = |name| properties::get(record.properties, name);
+        let queue_id = property(properties::REAL_QUEUE_ID).and_then(|it| it.parse::<i32>().ok());
+        let is_finished = queue_id.and_then(|it| queues.get(&it)).is_some_and(|it| due(record) < it.last_due - TICK_MS);
+        if property(properties::REAL_TOPIC) == Some(&topic) && !is_finished && !is_late(kind, record.body) {
+            records.add(kind, record.body);
+        }
+    })?;
+    let is_still_master = broker.serves_groups() && broker.role.borrow().master_epoch == epoch;
+    if is_still_master {
+        put_in_flight(broker, records);
+        broker.pops.with_table(|it| it.end_take_over());
+        let mut offsets = broker.metadata.offsets();
+        for queue in queues.values().filter(|it| it.end > 0) {
+            offsets.commit(REVIVE_GROUP, &topic, queue.id, queue.end - 1);
+        }
+        if timers.end > 0 {
+            offsets.commit(REVIVE_GROUP, TIMER_TOPIC, 0, timers.end);
+        }
+    }
+    Ok(())
+}
+
+/// Reads the records that timers have brought to the revive topic in this mastership. [`take_over`] has found nearly
+/// all of them in the timer topic.
+fn read_late_ones(broker: &Broker) -> Result<(), StoreError> {
+    let topic = revive_topic(&broker.config.broker_cluster_name);
+    for queue in revive_queues(broker, &topic).into_iter().filter(|it| it.last + 1 < it.end) {
+        let mut records = PopRecords::default();
+        read(broker, &topic, queue.id, queue.last + 1, queue.end, &mut |kind, record| {
+            if kind == PopRecord::Ack || is_late(kind, record.body) {
+                records.add(kind, record.body);
+            }
+        })?;
+        put_in_flight(broker, records);
+        broker.metadata.offsets().commit(REVIVE_GROUP, &topic, queue.id, queue.end - 1);
+    }
+    // This master writes no records, so its successor need not read the timers of this time.
+    let end = unread_timers(broker).end;
+    if end > 0 {
+        broker.metadata.offsets().commit(REVIVE_GROUP, TIMER_TOPIC, 0, end);
+    }
+    Ok(())
+}
+
+fn revive_queues(broker: &Broker, topic: &str) -> Vec<ReviveQueue> {
+    let of_topic = broker.store.queues().into_iter().filter(|it| *it.0 == *topic);
+    let queue = |(_, id): (Arc<str>, i32)| {
+        let (min, end) = broker.store.queue_bounds(topic, id).unwrap_or((0, 0));
+        let last = broker.metadata.offsets().get(REVIVE_GROUP, topic, id).unwrap_or(-1);
+        ReviveQueue { id, last: last.clamp(min - 1, (end - 1).max(min - 1)), end, last_due: i64::MIN / 2 }
+    };
+    of_topic.map(queue).collect()
+}
+
+/// The part of the timer topic that may have records of a RocketMQ master.
+fn unread_timers(broker: &Broker) -> std::ops::Range<i64> {
+    let (min, end) = broker.store.queue_bounds(TIMER_TOPIC, 0).unwrap_or((0, 0));
+    let read = broker.metadata.offsets().get(REVIVE_GROUP, TIMER_TOPIC, 0).unwrap_or(min).clamp(min, end);
+    let begin = if read < end { broker.store.offset_by_time(TIMER_TOPIC, 0, wall_ms() - WINDOW_MS) } else { end };
+    read.max(begin).min(end)..end
+}
+
+/// Calls `each` for the records of pops in a part of a queue.
+fn read(
+    broker: &Broker,
+    topic: &str,
+    queue_id: i32,
+    from: i64,
+    to: i64,
+    each: &mut dyn FnMut(PopRecord, &Record<'_>),
+) -> Result<(), StoreError> {
+    let mut at = from;
+    while at < to {
+        let entries = broker.store.entries(topic, queue_id, at, BATCH.min(to - at))?;
+        if entries.is_empty() {
+            return Ok(());
+        }
+        for entry in entries.iter().filter(|it| !it.is_pre_blank() && PopRecord::may_be(it.tags_code)) {
+            let record = broker.record_at(entry.offset)?;
+            let Some(record) = record.as_deref().and_then(|it| Record::decode(it).ok()) else { continue };
+            let tags = properties::get(record.properties, properties::TAGS).unwrap_or_default();
+            if let Some(kind) = PopRecord::tagged(tags) {
+                each(kind, &record);
+            }
+        }
+        at += entries.len() as i64;
+    }
+    Ok(())
+}
+
+/// When a timer brings a record to the revive topic.
+fn due(record: &Record<'_>) -> i64 {
+    let property = |name| properties::get(record.properties, name).and_then(|it| it.parse().ok());
+    property(properties::TIMER_OUT_MS).or_else(|| property(properties::TIMER_DELIVER_MS)).unwrap_or(0)
+}
+
+/// Whether a checkpoint may be too old for the window: it waits for long, or no broker has run when it was due.
+fn is_late(kind: PopRecord, body: &[u8]) -> bool {
+    let is_old = |it: PopCheckPoint| it.invisible_time.max(wall_ms().saturating_sub(it.pop_time)) >= WINDOW_MS;
+    kind == PopRecord::CheckPoint && proto::json::from_request(body).is_ok_and(is_old)
+}
+
+fn put_in_flight(broker: &Broker, records: PopRecords) {
+    let Unfinished { open, again_from } = records.unfinished();
+    for (queue, from) in again_from {
+        let committed = broker.metadata.offsets().get(&queue.group, &queue.topic, queue.queue_id);
+        if let Some(from) = committed.map(|it| it.min(from)) {
+            tracing::warn!(
+                ?queue,
+                from,
+                "a RocketMQ master had too much in flight: the group pops these messages again"
+            );
+            broker.pops.reset(&broker.metadata, &queue, from);
+        }
+    }
+    if open.is_empty() {
+        return;
+    }
+    tracing::info!(messages = open.len(), "taken over from a RocketMQ master: popped and not acknowledged");
+    for OpenMessage { queue, offset, message } in open {
+        broker.pops.with_offset(&broker.metadata, &queue, |table, committed| {
+            if let Some(committed) = committed {
+                table.take_over(&queue, committed, offset, message);
+            }
+        });
+    }
+    broker.pops.publish_all(&broker.metadata);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_checkpoint_from_before_a_long_pause_counts_when_its_timer_brings_it() {
+        let late = |age_ms: i64, invisible_time| {
+            let checkpoint = PopCheckPoint { pop_time: wall_ms() - age_ms, invisible_time, ..Default::default() };
+            is_late(PopRecord::CheckPoint, &proto::json::to_vec(&checkpoint))
+        };
+        assert_eq!([late(60_000, 60_000), late(0, WINDOW_MS), late(WINDOW_MS, 60_000)], [false, true, true]);
+    }
+}

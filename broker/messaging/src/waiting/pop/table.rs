@@ -1,0 +1,480 @@
+//! All queues that groups pop, and when something is due in one of them. Pure.
+
+use super::progress::{InFlight, PopProgress};
+use super::queue::{Claim, Issuer, PopOrder, PopQueue, ReadMessages, Receipt, ReceiptOutcome};
+use crate::limit::Limit;
+use crate::waiting::clock_set_back::SetBackDetector;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Messages in flight of all groups. They take some 100 MB.
+const MOST: Limit<usize> = Limit { usual: 1_000_000, small: 40 };
+/// Beyond [`MOST`] a queue with so many messages in flight hands out no more. The others still do, so a group that
+/// acknowledges nothing does not stop them.
+const ORDINARY: Limit<usize> = Limit { usual: 1_000, small: 20 };
+/// Beyond this no queue hands out more.
+const MOST_IN_ALL: Limit<usize> = Limit { usual: 2 * MOST.usual, small: 2 * MOST.small };
+/// Runs of messages in flight that slaves get, of all queues. A run is a row of messages that were popped together.
+/// These runs take some 7 MB in the answer to a new slave, which reads 16 MB at most.
+const MOST_RUNS_IN_ALL: Limit<usize> = Limit { usual: 100_000, small: 10 };
+
+/// Ranges of all queues that are acknowledged before this master has handed them out. They take some 4 MB. Further
+/// acknowledgements of that kind are ignored, so their messages come again.
+const MOST_DONE_AHEAD_IN_ALL: Limit<usize> = Limit { usual: 100_000, small: 10 };
+
+/// A queue of a topic, as one group pops it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct GroupQueue {
+    pub topic: Arc<str>,
+    pub group: Arc<str>,
+    pub queue_id: i32,
+}
+
+/// The answer to a pop that wants to read a queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Read {
+    From(i64),
+    /// See [`Claim::Busy`] and [`Claim::Blocked`].
+    Busy,
+    Blocked,
+    /// Too many messages of this queue are in flight.
+    Full,
+    /// The group has no offset in this queue yet.
+    NoOffset,
+}
+
+/// A message whose time is over. It has to be copied to the retry topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DueMessage {
+    pub queue: GroupQueue,
+    pub offset: i64,
+    pub message: InFlight,
+}
+
+/// What is to be done now.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Due {
+    pub messages: Vec<DueMessage>,
+    /// Queues that are popped in order, and whose messages may be delivered again.
+    pub free: Vec<GroupQueue>,
+}
+
+/// Stands for an offset that others have set. No group commits it, so the next offset always counts as changed.
+const NO_OFFSET: i64 = -1;
+
+#[derive(Clone, Debug, Default)]
+struct Entry {
+    queue: PopQueue,
+    /// The group's offset in the table of consumer offsets, when this was last compared with it.
+    committed: i64,
+    /// When to look at this queue again, at the latest. Each queue has one place in the schedule.
+    look_at: Option<i64>,
+    /// The progress may be passed on from then on: monotonic clock in ms. A long one is passed on less often.
+    publish_at: i64,
+    /// Runs of messages in flight that were passed on last.
+    published_runs: usize,
+    /// Whether a pop was refused because too many messages are in flight.
+    has_refused: bool,
+}
+
+/// Acknowledgements that are kept until the records of a RocketMQ master are read.
+const MOST_EARLY: usize = 100_000;
+
+#[derive(Debug, Default)]
+pub struct PopTable {
+    queues: BTreeMap<GroupQueue, Entry>,
+    schedule: BTreeSet<(i64, GroupQueue)>,
+    changed: BTreeSet<GroupQueue>,
+    /// Queues that have refused a pop and may serve one now.
+    freed: Vec<GroupQueue>,
+    in_flight: usize,
+    /// The sum of [`PopQueue::ranges_done_ahead`].
+    done_ahead: usize,
+    /// The sum of [`Entry::published_runs`].
+    published_runs: usize,
+    clock: SetBackDetector,
+    /// Acknowledged messages of an earlier master that are not known to be in flight. `None` once the records of a
+    /// RocketMQ master are read.
+    acked_early: Option<BTreeSet<(GroupQueue, i64)>>,
+}
+
+impl PopTable {
+    pub fn restored(queues: impl IntoIterator<Item = (GroupQueue, i64, PopProgress)>) -> PopTable {
+        let mut table = PopTable { acked_early: Some(BTreeSet::new()), ..PopTable::default() };
+        let mut newest = 0;
+        for (name, committed, progress) in queues {
+            let published_runs = progress.in_flight.len();
+            newest = progress.in_flight.iter().map(|it| it.message.pop_time).fold(newest, i64::max);
+            let entry = Entry { queue: PopQueue::restored(progress), committed, published_runs, ..Entry::default() };
+            table.in_flight += entry.queue.in_flight();
+            table.published_runs += published_runs;
+            table.queues.insert(name.clone(), entry);
+            table.reschedule(&name);
+        }
+        // The clock of the last master may have been ahead of this one.
+        table.clock = SetBackDetector::since(newest);
+        table
+    }
+
+    /// Messages in flight of each topic and group.
+    pub fn in_flight_by_group(&self) -> BTreeMap<(Arc<str>, Arc<str>), usize> {
+        let mut all = BTreeMap::new();
+        for (name, entry) in self.queues.iter().filter(|it| it.1.queue.in_flight() > 0) {
+            *all.entry((name.topic.clone(), name.group.clone())).or_default() += entry.queue.in_flight();
+        }
+        all
+    }
+
+    /// Messages in flight in one queue.
+    pub fn in_flight_in(&self, name: &GroupQueue) -> usize {
+        self.queues.get(name).map_or(0, |it| it.queue.in_flight())
+    }
+
+    /// When something is due next.
+    pub fn next_due(&self) -> Option<i64> {
+        self.schedule.first().map(|(at, _)| *at)
+    }
+
+    // ---- pops
+
+    /// Lets a pop read a queue, if nobody else does. `committed` is the group's offset in the table of consumer
+    /// offsets. `most` is the number of messages that may be in flight in one queue.
+    pub fn claim(
+        &mut self,
+        name: &GroupQueue,
+        committed: Option<i64>,
+        order: &PopOrder,
+        most: usize,
+        now: i64,
+    ) -> Read {
+        let Some(committed) = committed else {
+            self.offset_was_set(name);
+            return Read::NoOffset;
+        };
+        let all = self.in_flight;
+        let entry = self.entry(name, committed);
+        let in_flight = entry.queue.in_flight();
+        let is_full = match order {
+            PopOrder::Any => {
+                in_flight >= most || all >= MOST_IN_ALL.get() || (all >= MOST.get() && in_flight >= ORDINARY.get())
+            }
+            // A queue that is popped in order delivers the same messages again.
+            PopOrder::InOrder { .. } => in_flight == 0 && all >= MOST_IN_ALL.get(),
+        };
+        let claim = if is_full { None } else { Some(entry.queue.claim(order, now)) };
+        entry.has_refused |= is_full;
+        if *order == PopOrder::Any {
+            // What was popped in order before has to be copied now.
+            entry.queue.end_order();
+            self.reschedule(name);
+        }
+        match claim {
+            Some(Claim::From(from)) => Read::From(from),
+            Some(Claim::Busy) => Read::Busy,
+            Some(Claim::Blocked) => Read::Blocked,
+            None => {
+                self.forget_idle(name);
+                Read::Full
+            }
+        }
+    }
+
+    /// An operator has set the group's offset. What is in flight does not come again, unless it lies behind that.
+    pub fn reset(&mut self, name: &GroupQueue, offset: i64) {
+        self.update(name, |queue| queue.moved(offset));
+        self.offset_was_set(name);
+        // Only a pop may store progress, which ends the reset. The group may pull by now, and has yet to hear of it.
+        self.changed.remove(name);
+        if self.queues.get(name).is_some_and(|it| it.queue.is_idle()) {
+            self.forget(name);
+        }
+    }
+
+    /// A new group of this name must not go on where this one was.
+    pub fn offsets_were_deleted(&mut self, group: &str) {
+        self.queues.iter_mut().filter(|it| &*it.0.group == group).for_each(|it| it.1.committed = NO_OFFSET);
+    }
+
+    pub fn topic_was_deleted(&mut self, topic: &str) {
+        let names: Vec<GroupQueue> = self.queues.keys().filter(|it| &*it.topic == topic).cloned().collect();
+        names.iter().for_each(|it| self.sweep(it, None, 0));
+    }
+
+    /// Others have set or deleted the group's offset. It counts as changed, also if the next one is the same number.
+    fn offset_was_set(&mut self, name: &GroupQueue) {
+        if let Some(entry) = self.queues.get_mut(name) {
+            entry.committed = NO_OFFSET;
+        }
+    }
+
+    /// The entry of a queue. It follows a group's offset that others have changed.
+    fn entry(&mut self, name: &GroupQueue, committed: i64) -> &mut Entry {
+        let is_moved = self.queues.get(name).is_some_and(|it| it.committed != committed);
+        if is_moved {
+            self.update(name, |queue| queue.moved(committed));
+        }
+        let entry = self
+            .queues
+            .entry(name.clone())
+            .or_insert_with(|| Entry { queue: PopQueue::new(committed), ..Entry::default() });
+        entry.committed = committed;
+        entry
+    }
+
+    /// See [`PopQueue::hand_out`].
+    pub fn hand_out(
+        &mut self,
+        name: &GroupQueue,
+        order: &PopOrder,
+        read: ReadMessages<'_>,
+        pop_time: i64,
+        visible_at: i64,
+    ) -> Vec<(i64, i32)> {
+        self.update(name, |queue| queue.hand_out(order, read, pop_time, visible_at)).unwrap_or_default()
+    }
+
+    /// Ends the read of a claim without a message.
+    pub fn release(&mut self, name: &GroupQueue) {
+        if let Some(entry) = self.queues.get_mut(name) {
+            entry.queue.release();
+            self.forget_idle(name);
+        }
+    }
+
+    /// Continues a group where the queue begins or ends. See [`PopQueue::move_into_bounds`].
+    pub fn move_into_bounds(&mut self, name: &GroupQueue, from: i64, to: i64) {
+        self.update(name, |queue| queue.move_into_bounds(from, to));
+    }
+
+    /// The queues whose waiting pops the caller has to wake.
+    pub fn take_freed(&mut self) -> Vec<GroupQueue> {
+        std::mem::take(&mut self.freed)
+    }
+
+    /// The next message that a pop reads. `None` if the table does not have the queue: the pop then reads from the
+    /// group's committed offset on.
+    pub fn next(&self, name: &GroupQueue, order: &PopOrder) -> Option<i64> {
+        self.queues.get(name).map(|it| it.queue.begin(order))
+    }
+
+    pub fn is_blocked(&self, name: &GroupQueue, order: &PopOrder, now: i64) -> bool {
+        self.queues.get(name).is_some_and(|it| it.queue.is_blocked(order, now))
+    }
+
+    // ---- receipts
+
+    /// Acknowledges messages of one queue. Returns what became of each.
+    pub fn ack(&mut self, name: &GroupQueue, committed: i64, receipts: &[Receipt]) -> Vec<ReceiptOutcome> {
+        self.entry(name, committed);
+        let has_room = self.done_ahead < MOST_DONE_AHEAD_IN_ALL.get();
+        let ack = |queue: &mut PopQueue, it: &Receipt| match it.issuer {
+            Issuer::EarlierMaster if !has_room => queue.ack(Receipt { issuer: Issuer::Doubtful, ..*it }),
+            _ => queue.ack(*it),
+        };
+        let ack_all = |queue: &mut PopQueue| receipts.iter().map(|it| ack(queue, it)).collect::<Vec<_>>();
+        let outcomes = self.update(name, ack_all).unwrap_or_default();
+        if let Some(early) = self.acked_early.as_mut() {
+            let is_early = |it: &(&Receipt, &ReceiptOutcome)| {
+                it.0.issuer == Issuer::EarlierMaster && *it.1 == ReceiptOutcome::Late
+            };
+            let room = MOST_EARLY.saturating_sub(early.len());
+            let acked = receipts.iter().zip(&outcomes).filter(is_early).take(room);
+            early.extend(acked.map(|(receipt, _)| (name.clone(), receipt.offset)));
+        }
+        outcomes
+    }
+
+    /// See [`PopQueue::keep_order`]. Call this before [`PopTable::change`] if the handle is of a pop in order.
+    pub fn keep_order(&mut self, name: &GroupQueue, committed: i64) {
+        self.entry(name, committed).queue.keep_order();
+    }
+
+    pub fn change(&mut self, name: &GroupQueue, committed: i64, receipt: Receipt, changed: InFlight) -> ReceiptOutcome {
+        // A handle from an earlier master may add a message that is not known to be in flight. A doubtful one adds
+        // none, so the table stays bounded.
+        let issuer = if self.in_flight >= MOST_IN_ALL.get() { Issuer::Doubtful } else { receipt.issuer };
+        self.entry(name, committed);
+        self.update(name, |queue| queue.change(Receipt { issuer, ..receipt }, changed)).unwrap_or(ReceiptOutcome::Late)
+    }
+
+    /// Takes over a message that a RocketMQ master has popped, unless it was acknowledged meanwhile.
+    pub fn take_over(&mut self, name: &GroupQueue, committed: i64, offset: i64, message: InFlight) {
+        if self.acked_early.as_ref().is_none_or(|it| !it.contains(&(name.clone(), offset))) {
+            self.entry(name, committed);
+            self.update(name, |queue| queue.take_over(offset, message));
+        }
+    }
+
+    /// Everything that a RocketMQ master has popped is taken over. So the table forgets the early acknowledgements.
+    pub fn end_take_over(&mut self) {
+        self.acked_early = None;
+    }
+
+    // ---- messages whose time is over
+
+    /// At most `most` messages to copy to the retry topic, the longest due first.
+    pub fn due(&mut self, now: i64, most: usize) -> Due {
+        let mut due = Due::default();
+        self.follow_clock(now);
+        while due.messages.len() < most
+            && let Some((_, name)) = self.schedule.first().filter(|it| it.0 <= now).cloned()
+        {
+            let Some(entry) = self.queues.get_mut(&name) else {
+                self.schedule.pop_first();
+                continue;
+            };
+            if entry.queue.is_orderly() {
+                due.free.push(name.clone());
+            } else {
+                let taken = entry.queue.take_due(now, most - due.messages.len()).into_iter();
+                due.messages.extend(taken.map(|(offset, message)| DueMessage { queue: name.clone(), offset, message }));
+            }
+            self.unschedule(&name);
+            // A queue that is popped in order stays free until its next pop.
+            if self.queues.get(&name).is_some_and(|it| !it.queue.is_orderly() || it.queue.next_due() > Some(now)) {
+                self.reschedule(&name);
+            }
+        }
+        due
+    }
+
+    /// If the clock was set back, messages would stay invisible for as much longer. Call this at least once a second,
+    /// because it compares the clock with that of the last call.
+    pub fn follow_clock(&mut self, now: i64) {
+        if let Some(set_back) = self.clock.set_back_by(now) {
+            let names: Vec<GroupQueue> = self.queues.keys().cloned().collect();
+            for name in &names {
+                self.update(name, |queue| queue.clock_was_set_back(set_back));
+            }
+        }
+    }
+
+    /// The copy is confirmed.
+    pub fn copied(&mut self, due: &DueMessage) {
+        self.update(&due.queue, |queue| queue.copied(due.offset));
+    }
+
+    /// There is no copy. Tries again at `at`.
+    pub fn not_copied(&mut self, due: &DueMessage, at: i64) {
+        self.update(&due.queue, |queue| queue.not_copied(due.offset, at));
+    }
+
+    // ---- messages that will never come again
+
+    /// Whether so many messages are in flight that no queue hands out more.
+    pub fn is_full(&self) -> bool {
+        self.in_flight >= MOST_IN_ALL.get()
+    }
+
+    pub fn queues(&self) -> Vec<GroupQueue> {
+        self.queues.keys().cloned().collect()
+    }
+
+    /// Forgets what is in flight although it has expired, or its group or topic is deleted. It may never be due, and
+    /// would count against the limits of all groups. `first` is the queue's first offset.
+    pub fn sweep(&mut self, name: &GroupQueue, committed: Option<i64>, first: i64) {
+        let Some(entry) = self.queues.get(name).filter(|it| !it.queue.is_reading()) else { return };
+        match committed {
+            None => self.forget(name),
+            // New progress would end a reset that the group has yet to hear of.
+            Some(committed) if committed != entry.committed => {}
+            Some(_) if entry.queue.in_flight() == 0 || entry.queue.committed() >= first => {}
+            Some(_) => _ = self.update(name, |queue| queue.forget_expired(first)),
+        }
+    }
+
+    // ---- progress
+
+    /// The queues whose progress has changed and may be passed on. `now` is the monotonic clock in ms, or `i64::MAX`
+    /// for all that have changed.
+    pub fn take_changed(&mut self, now: i64) -> Vec<GroupQueue> {
+        let is_ready = |it: &GroupQueue| self.queues.get(it).is_none_or(|it| it.publish_at <= now);
+        let (ready, later): (Vec<_>, Vec<_>) = std::mem::take(&mut self.changed).into_iter().partition(is_ready);
+        self.changed = later.into_iter().collect();
+        ready
+    }
+
+    /// The group's offset and progress in a queue, as slaves get them. `committed` is the offset in the table of
+    /// consumer offsets, and `now` the monotonic clock in ms. Returns `None` if `committed` is `None`, because the
+    /// topic or the group was deleted.
+    pub fn progress(
+        &mut self,
+        name: &GroupQueue,
+        committed: Option<i64>,
+        now: i64,
+    ) -> Option<(i64, Option<PopProgress>)> {
+        let Some(committed) = committed else {
+            self.forget(name);
+            return None;
+        };
+        let runs_of_others = self.published_runs - self.queues.get(name).map_or(0, |it| it.published_runs);
+        let entry = self.entry(name, committed);
+        let progress = entry.queue.progress(MOST_RUNS_IN_ALL.get().saturating_sub(runs_of_others));
+        entry.committed = entry.queue.committed();
+        entry.published_runs = progress.as_ref().map_or(0, |it| it.in_flight.len());
+        // A long state is sent less often. All queues together send some 10,000 runs a second, but each may send 2,000.
+        let sending_ms = (runs_of_others + entry.published_runs).div_ceil(10).min(entry.published_runs / 2);
+        // A million messages in flight take 20 ms to look at.
+        entry.publish_at = now + sending_ms.max(entry.queue.in_flight() / 1_000) as i64;
+        let answer = (entry.committed, progress);
+        self.published_runs = runs_of_others + entry.published_runs;
+        self.changed.remove(name);
+        self.forget_idle(name);
+        Some(answer)
+    }
+
+    /// Forgets a queue if the table of consumer offsets says all about it.
+    fn forget_idle(&mut self, name: &GroupQueue) {
+        if self.queues.get(name).is_some_and(|it| it.queue.is_idle() && it.queue.next() == it.committed) {
+            self.forget(name);
+        }
+    }
+
+    fn forget(&mut self, name: &GroupQueue) {
+        self.unschedule(name);
+        if let Some(forgotten) = self.queues.remove(name) {
+            self.in_flight -= forgotten.queue.in_flight();
+            self.done_ahead -= forgotten.queue.ranges_done_ahead();
+            self.published_runs -= forgotten.published_runs;
+        }
+    }
+
+    fn update<T>(&mut self, name: &GroupQueue, change: impl FnOnce(&mut PopQueue) -> T) -> Option<T> {
+        let entry = self.queues.get_mut(name)?;
+        let (before, ranges_before) = (entry.queue.in_flight(), entry.queue.ranges_done_ahead());
+        let result = change(&mut entry.queue);
+        self.done_ahead = self.done_ahead + entry.queue.ranges_done_ahead() - ranges_before;
+        let after = entry.queue.in_flight();
+        self.in_flight = self.in_flight + after - before;
+        if after < before && std::mem::take(&mut entry.has_refused) {
+            self.freed.push(name.clone());
+        }
+        if !self.changed.contains(name) {
+            self.changed.insert(name.clone());
+        }
+        self.reschedule(name);
+        Some(result)
+    }
+
+    /// Gives the queue an earlier place in the schedule if it needs one. A place that is too early does no harm.
+    fn reschedule(&mut self, name: &GroupQueue) {
+        let Some(entry) = self.queues.get_mut(name) else { return };
+        let Some(at) = entry.queue.next_due() else { return };
+        if entry.look_at.is_some_and(|it| it <= at) {
+            return;
+        }
+        if let Some(before) = entry.look_at.replace(at) {
+            self.schedule.remove(&(before, name.clone()));
+        }
+        self.schedule.insert((at, name.clone()));
+    }
+
+    fn unschedule(&mut self, name: &GroupQueue) {
+        if let Some(at) = self.queues.get_mut(name).and_then(|it| it.look_at.take()) {
+            self.schedule.remove(&(at, name.clone()));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,88 @@
+//! Drives one kind of waiting messages while this replica is the master, or acts for it. Begin with [`run`].
+
+use super::hand_over::begin_delivery;
+use crate::broker::Broker;
+use futures_util::FutureExt;
+use proto::{Epoch, Offset};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// Time between two looks whether a new master's queues are complete.
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(5);
+/// After a stop a round may finish what it has begun for so long. What it does not record is repeated after the
+/// restart.
+const LAST_ROUND: Duration = Duration::from_secs(1);
+/// Pause after a failure, such as a full disk or a set that is too small.
+pub(super) const RETRY: Duration = Duration::from_secs(1);
+
+/// A value is the progress of one kind in one mastership, and is dropped with it.
+pub(super) trait Kind: Send + Sized {
+    /// Whether it resumes only when the queues have all that the log had when the mastership began.
+    const NEEDS_COMPLETE_QUEUES: bool;
+    /// Whether a planned change pauses its rounds, and waits for the progress of the last one (S10).
+    const IS_HANDED_OVER: bool;
+
+    /// Goes on where the last master has stopped.
+    fn resume(broker: &Broker, epoch: Epoch) -> Self;
+
+    /// Delivers what is due, and records the progress once that is confirmed. Returns the pause before the next round.
+    fn round(&mut self, broker: &Arc<Broker>) -> impl Future<Output = Duration> + Send;
+
+    /// Drops what it shares with clients' operations, because this replica delivers nothing.
+    fn forget(_: &Broker) {}
+
+    /// Ends a pause early.
+    fn woken(_: &Broker) -> impl Future<Output = ()> + Send {
+        std::future::pending()
+    }
+}
+
+struct Turn<K> {
+    epoch: Epoch,
+    /// Where the log ended when the mastership began.
+    log_end: Offset,
+    /// `None` until it has resumed.
+    kind: Option<K>,
+}
+
+pub(super) async fn run<K: Kind>(broker: Arc<Broker>, stop: CancellationToken) {
+    let (mut role, mut turn) = (broker.role.clone(), None);
+    loop {
+        let pause = match broker.delivers_due_messages() {
+            true => tokio::select! {
+                biased;
+                () = stop.cancelled().then(|()| tokio::time::sleep(LAST_ROUND)) => return,
+                pause = step::<K>(&broker, &mut turn) => pause,
+            },
+            false => {
+                turn = None;
+                K::forget(&broker);
+                broker.idle_pause()
+            }
+        };
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => return,
+            changed = role.changed() => if changed.is_err() { return },
+            () = K::woken(&broker) => {}
+            () = tokio::time::sleep(pause) => {}
+        }
+    }
+}
+
+async fn step<K: Kind>(broker: &Arc<Broker>, turn: &mut Option<Turn<K>>) -> Duration {
+    let delivery = if K::IS_HANDED_OVER { begin_delivery(broker).await } else { None };
+    if K::IS_HANDED_OVER && delivery.is_none() {
+        return Duration::ZERO;
+    }
+    let epoch = broker.role.borrow().master_epoch;
+    let turn = match turn {
+        Some(turn) if turn.epoch == epoch => turn,
+        _ => turn.insert(Turn { epoch, log_end: broker.log_end_for_deliveries(), kind: None }),
+    };
+    if K::NEEDS_COMPLETE_QUEUES && turn.kind.is_none() && broker.store.dispatched_offset() < turn.log_end {
+        return CATCH_UP_INTERVAL;
+    }
+    turn.kind.get_or_insert_with(|| K::resume(broker, epoch)).round(broker).await
+}

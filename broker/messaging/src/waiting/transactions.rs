@@ -1,0 +1,447 @@
+//! Transactional messages. A prepared message waits until its producer commits it or rolls it back. The master asks the
+//! producer if it does neither. Begin with [`run`], which asks; `produce/end_transaction` has the answers.
+//!
+//! ```text
+//! send, TRAN_MSG ──▶ RMQ_SYS_TRANS_HALF_TOPIC ──commit──▶ the real topic, and RMQ_SYS_TRANS_OP_HALF_TOPIC
+//! ```
+//! The two topics are RocketMQ's, so a RocketMQ broker can take over, and the reverse. Here the op entry is appended
+//! together with the committed message. So a failover between the two, which would commit the message again, is all but
+//! impossible.
+//!
+//! A producer's answer and the task here may end the same transaction at once. So each of them first claims it
+//! ([`Claim`]), and appends only if the claim is granted.
+//!
+//! A transaction that was given up can still be ended once, as in RocketMQ. Its op entry has a mark, so every master
+//! that reads the entry knows this.
+//!
+//! A slave that acts for its master cannot end a transaction. It passes the prepared message on to another master,
+//! which asks the producer.
+
+mod check_window;
+pub mod claims;
+mod message;
+mod open;
+
+pub use message::{committed, given_up_at, half, is_prepared, producer_group, resumed};
+pub use open::{Claim, ClaimedFor};
+
+use super::escape::send_to_other_master;
+use super::runner::{self, Kind, RETRY};
+use crate::append::InternalAppendError;
+use crate::broker::Broker;
+use crate::catalog::{Change, deletions, topics};
+use crate::clients::ConnectionId;
+use message::{given_up, marked, moved, named_by, prepared, question, read_half};
+use node::clock::{monotonic_ms, wall_ms};
+use node::log_limiter::LogLimiter;
+use open::{CheckPolicy, Due, HalfRead, Step};
+use proto::message::{Message, Record};
+use proto::queue_entry::QueueEntry;
+use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC, TRANSACTION_GROUP};
+use proto::{Epoch, Offset};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use store::{LogSlice, StoreError};
+use tokio_util::sync::CancellationToken;
+
+/// Time between two scans, unless a scan leaves something to do.
+const SCAN_INTERVAL: Duration = Duration::from_millis(100);
+/// Time between two scans when more than a batch is due.
+const BUSY_INTERVAL: Duration = Duration::from_millis(10);
+/// Entries of a queue, and due transactions, that are processed at a time.
+const BATCH: i64 = 256;
+/// Bytes of half messages after which a batch ends. The thread serves clients, too. One message of the default
+/// `maxMessageSize` does not fill it, so a producer that does not read costs one copy for all its checks.
+const BATCH_BYTES: usize = 6 << 20;
+
+static ERRORS: LogLimiter = LogLimiter::new();
+static GIVEN_UP: LogLimiter = LogLimiter::new();
+
+/// The op entry that ends a transaction. `half_offsets` are all queue offsets that the half message has had, from its
+/// [`Claim`].
+pub fn op_entry(broker: &Broker, half_offsets: &[i64]) -> Message {
+    message::op_entry(half_offsets, broker.store_host, wall_ms())
+}
+
+/// Whether a commit or rollback comes too late, because the message's immunity time is over
+/// (`CHECK_IMMUNITY_TIME_IN_SECONDS`). From then on only the answer to a check ends the transaction.
+///
+/// Here the time is at least `transactionTimeOut` (`EndTransactionProcessor#rejectCommitOrRollback`). For the first
+/// check it is not (`TransactionalMessageServiceImpl#getImmunityTime`).
+pub fn is_late(broker: &Broker, half: &Record<'_>, now: i64) -> bool {
+    let age_ms = now.saturating_sub(half.store_timestamp);
+    message::immunity_ms(half.properties).is_some_and(|it| age_ms > it.max(policy(broker).timeout_ms))
+}
+
+/// Whether a transaction that is not open may have been given up, although this master does not know it. `position` is
+/// where the log has its half message.
+pub fn may_be_given_up(broker: &Broker, half_offset: i64, position: Offset) -> bool {
+    let last_given_up = || {
+        let (_, end) = broker.store.queue_bounds(TRANS_CHECK_MAX_TIME_TOPIC, 0).filter(|(min, end)| min < end)?;
+        Some(broker.store.entries(TRANS_CHECK_MAX_TIME_TOPIC, 0, end - 1, 1).ok()?.first()?.offset)
+    };
+    broker.waiting.transactions.has_forgotten(half_offset) && last_given_up() > Some(position)
+}
+
+/// The position in the log of the first half message that may be open. Each replica keeps the log from there on, until
+/// the transaction is given up.
+pub fn first_position(broker: &Broker) -> Offset {
+    let Some((min, _)) = broker.store.queue_bounds(TRANS_HALF_TOPIC, 0) else {
+        return Offset::MAX;
+    };
+    let first_open = broker.metadata.offsets().get(TRANSACTION_GROUP, TRANS_HALF_TOPIC, 0).unwrap_or(min);
+    crate::waiting::delay::log_position(broker.store.entries(TRANS_HALF_TOPIC, 0, first_open.max(min), BATCH))
+}
+
+/// The mastership in which the task reads the queues.
+struct Reading(Epoch);
+
+/// Follows the queues of transactions while this replica is the master, and asks producers.
+pub async fn run(broker: Arc<Broker>, stop: CancellationToken) {
+    runner::run::<Reading>(broker, stop).await;
+}
+
+impl Kind for Reading {
+    const NEEDS_COMPLETE_QUEUES: bool = true;
+    const IS_HANDED_OVER: bool = false;
+
+    fn resume(broker: &Broker, epoch: Epoch) -> Reading {
+        let topics = [TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC];
+        // Read both at once. With an older half offset, ended transactions would seem open.
+        let known = {
+            let offsets = broker.metadata.offsets();
+            topics.map(|it| (it, offsets.get(TRANSACTION_GROUP, it, 0)))
+        };
+        let [half, op] = known.map(|(topic, known)| broker.resume_at(topic, 0, known));
+        broker.waiting.transactions.begin(half, op);
+        Reading(epoch)
+    }
+
+    async fn round(&mut self, broker: &Arc<Broker>) -> Duration {
+        follow(broker, &policy(broker), self.0).await.unwrap_or_else(|error| {
+            ERRORS.log(|_| tracing::warn!(%error, "transactions wait until the broker can go on with them"));
+            RETRY
+        })
+    }
+
+    fn forget(broker: &Broker) {
+        broker.waiting.transactions.forget();
+    }
+}
+
+fn policy(broker: &Broker) -> CheckPolicy {
+    let ms = |it: u64| i64::try_from(it).unwrap_or(i64::MAX);
+    let config = broker.live();
+    CheckPolicy {
+        timeout_ms: ms(config.transaction_time_out),
+        interval_ms: ms(config.transaction_check_interval),
+        most_checks: i32::try_from(config.transaction_check_max).unwrap_or(i32::MAX),
+        reserved_ms: ms(config.file_reserved_time.max(1).saturating_mul(3_600_000)),
+    }
+}
+
+/// Reads both queues to their ends, and stores from where a successor has to read. Then moves half messages, and checks
+/// transactions that are due.
+async fn follow(broker: &Broker, policy: &CheckPolicy, epoch: Epoch) -> Result<Duration, ScanError> {
+    while !read_on(broker, policy)? {
+        tokio::task::yield_now().await;
+    }
+    {
+        let (half_offset, op_offset) = broker.waiting.transactions.caught_up(epoch);
+        let mut offsets = broker.metadata.offsets();
+        offsets.commit(TRANSACTION_GROUP, TRANS_HALF_TOPIC, 0, half_offset);
+        offsets.commit(TRANSACTION_GROUP, TRANS_OP_HALF_TOPIC, 0, op_offset);
+    }
+    let appends = broker.is_master();
+    if !appends && !broker.is_acting_master() {
+        // The mastership has ended during the scan. The successor has the same transactions open.
+        return Ok(SCAN_INTERVAL);
+    }
+    let to_move = if appends { broker.waiting.transactions.open.lock().to_move(BATCH as usize) } else { Vec::new() };
+    let (mut moves, mut batch) = (Batch::default(), Batch::default());
+    for (half_offset, position) in to_move {
+        move_half(broker, epoch, half_offset, moves.read(broker, position)?)?;
+        if moves.is_full() {
+            break;
+        }
+    }
+    let asked_before = monotonic_ms().saturating_sub(policy.interval_ms.unsigned_abs());
+    broker.waiting.transactions.unanswered.lock().expire(asked_before);
+    let due = broker.waiting.transactions.open.lock().due(policy, wall_ms(), BATCH as usize);
+    for transaction in &due {
+        match transaction.step {
+            _ if !appends => pass_on(broker, policy, transaction, &mut batch)?,
+            Step::Check => check(broker, policy, transaction, &mut batch)?,
+            Step::GiveUp => give_up(broker, epoch, transaction, &mut batch).await?,
+        }
+        if batch.is_full() {
+            return Ok(BUSY_INTERVAL);
+        }
+    }
+    Ok(if due.len() as i64 == BATCH { BUSY_INTERVAL } else { SCAN_INTERVAL })
+}
+
+/// The half messages that one scan reads.
+#[derive(Default)]
+struct Batch {
+    bytes: usize,
+    /// Producers that have had no room for a question. A further copy for them would be in vain.
+    not_reading: BTreeSet<ConnectionId>,
+}
+
+impl Batch {
+    fn read(&mut self, broker: &Broker, position: Offset) -> Result<Option<LogSlice>, StoreError> {
+        Ok(broker.record_at(position)?.inspect(|it| self.bytes += it.len()))
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes > BATCH_BYTES
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum ScanError {
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Append(#[from] InternalAppendError),
+    #[error("the topic {TRANS_CHECK_MAX_TIME_TOPIC} cannot be created: {0}")]
+    Topic(#[from] crate::error::ChangeError),
+}
+
+/// Reads a part of both queues. Returns true at their ends. The op queue comes first: what it names is in the half
+/// queue already, and half messages that it names need not be read.
+fn read_on(broker: &Broker, policy: &CheckPolicy) -> Result<bool, ScanError> {
+    let transactions = &broker.waiting.transactions;
+    let from = transactions.open.lock().next_op();
+    let (ops, has_more) = entries(broker, TRANS_OP_HALF_TOPIC, from)?;
+    for (op_offset, entry) in (from..).zip(&ops) {
+        let record = broker.store.waiting_record((TRANS_OP_HALF_TOPIC, 0, op_offset), entry)?;
+        let record = record.as_deref().and_then(|it| Record::decode(it).ok());
+        let named = record.as_ref().map(|it| named_by(it.body)).unwrap_or_default();
+        match record.as_ref().and_then(given_up_at) {
+            Some(_) => transactions.open.lock().on_given_up(op_offset, &named),
+            None => transactions.open.lock().on_op(op_offset, &named),
+        }
+    }
+    if has_more {
+        return Ok(false);
+    }
+    let from = transactions.open.lock().next_half();
+    let (halves, has_more) = entries(broker, TRANS_HALF_TOPIC, from)?;
+    let mut batch = Batch::default();
+    for (half_offset, entry) in (from..).zip(&halves) {
+        if batch.is_full() {
+            return Ok(false);
+        }
+        if !transactions.open.lock().wants_next_half() {
+            continue;
+        }
+        let record = broker.store.waiting_record((TRANS_HALF_TOPIC, 0, half_offset), entry)?;
+        batch.bytes += record.as_ref().map_or(0, |it| it.len());
+        let half = record.as_deref().and_then(|it| Record::decode(it).ok()).map(|it| read_half(&it));
+        let Some(half) = half else {
+            transactions.open.lock().skip_half();
+            continue;
+        };
+        let read = transactions.open.lock().on_half(half, policy, wall_ms());
+        if read == HalfRead::EndedBefore {
+            end_copy(broker, half_offset);
+        }
+    }
+    Ok(!has_more)
+}
+
+/// At most [`BATCH`] entries of a queue from `from` on, and whether it has more. There are fewer where one of its files
+/// ends.
+fn entries(broker: &Broker, topic: &str, from: i64) -> Result<(Vec<QueueEntry>, bool), StoreError> {
+    let (_, end) = broker.store.queue_bounds(topic, 0).unwrap_or_default();
+    let entries = broker.store.entries(topic, 0, from, BATCH)?;
+    let has_more = !entries.is_empty() && from + (entries.len() as i64) < end;
+    Ok((entries, has_more))
+}
+
+/// Ends a transaction whose topic was deleted after it began. False for any other one.
+fn end_orphan(broker: &Broker, due: &Due, record: &[u8]) -> bool {
+    let is_orphan = Record::decode(record).is_ok_and(|half| matches!(deletions::is_orphan(broker, &half), Ok(true)));
+    if is_orphan {
+        end_copy(broker, due.half_offset);
+    }
+    is_orphan
+}
+
+/// Ends the transaction of a copy whose original has ended. If that fails, its producer is asked.
+fn end_copy(broker: &Broker, half_offset: i64) {
+    if !broker.is_master() {
+        broker.waiting.transactions.open.lock().close(half_offset);
+        return;
+    }
+    let claim = broker.waiting.transactions.open.lock().claim(half_offset, ClaimedFor::End);
+    if let Claim::Granted { half_offsets, .. } = claim
+        && broker.put(op_entry(broker, &half_offsets)).is_err()
+    {
+        broker.waiting.transactions.release(half_offset);
+    }
+}
+
+/// Appends a copy of a half message that has many others behind it. Otherwise a successor would have to read them all.
+/// The copy replaces the old one when this task reads it from the queue. By then it is confirmed.
+fn move_half(broker: &Broker, epoch: Epoch, half_offset: i64, record: Option<LogSlice>) -> Result<(), ScanError> {
+    let Some(record) = record else {
+        broker.waiting.transactions.open.lock().close(half_offset);
+        return Ok(());
+    };
+    let claim = broker.waiting.transactions.claim(epoch, half_offset, ClaimedFor::Move);
+    let Some(Claim::Granted { half_offsets, checks }) = claim else { return Ok(()) };
+    let original = half_offsets.first().copied().unwrap_or(half_offset);
+    let half = Record::decode(&record).map_err(|error| InternalAppendError::Illegal(error.to_string()));
+    let put = half.and_then(|half| broker.put(deletions::marked_copy(broker, &half, moved(&half, original, checks))?));
+    match put {
+        Ok(_) => Ok(()),
+        // The half message stays where it is, for example because its properties have no room for the old queue offset.
+        Err(InternalAppendError::Illegal(why)) => {
+            broker.waiting.transactions.open.lock().keep_in_place(half_offset);
+            broker.waiting.transactions.release(half_offset);
+            ERRORS.log(|_| tracing::warn!(half_offset, why, "a new master will read all transactions behind this one"));
+            Ok(())
+        }
+        Err(error) => {
+            broker.waiting.transactions.release(half_offset);
+            Err(error.into())
+        }
+    }
+}
+
+/// The connection of any one producer of a group that may write to the topic. It will see a message of that topic, and
+/// every user may say that he is a producer of the group.
+fn producer(broker: &Broker, group: &str, topic: &str) -> Option<ConnectionId> {
+    /// Producers to look at, so that a large group of strangers takes no time.
+    const TRIES: usize = 16;
+    let some = broker.clients.lock().some_producers(group, TRIES, rand::random_range(0..usize::MAX));
+    // One user's thousands of connections must not hide the real producers.
+    let others = std::iter::once_with(|| broker.clients.lock().producer_of_each_user(group)).flatten();
+    let settings = broker.metadata.settings();
+    some.into_iter().chain(others).find(|(id, user)| broker.links.may_write(&settings, *id, user, topic)).map(|it| it.0)
+}
+
+/// Asks one of the group's producers. It answers with END_TRANSACTION.
+fn check(broker: &Broker, policy: &CheckPolicy, due: &Due, batch: &mut Batch) -> Result<(), StoreError> {
+    let producer = producer(broker, &due.producer_group, &due.topic);
+    let Some(producer) = producer.filter(|it| !batch.not_reading.contains(it)) else {
+        broker.waiting.transactions.open.lock().not_checked(due.half_offset, policy, wall_ms());
+        return Ok(());
+    };
+    if !broker.waiting.transactions.unanswered.lock().admit(
+        &due.producer_group,
+        producer,
+        due.half_offset,
+        monotonic_ms(),
+    ) {
+        broker.waiting.transactions.open.lock().postpone(due.half_offset, policy, wall_ms());
+        return Ok(());
+    }
+    let Some(record) = batch.read(broker, due.position)? else {
+        close_expired(broker, due);
+        return Ok(());
+    };
+    if end_orphan(broker, due, &record) {
+        return Ok(());
+    }
+    let checks = due.checks.saturating_add(1);
+    let asked = Record::decode(&record)
+        .map_err(|error| error.to_string())
+        .and_then(|half| question(&half, checks).map_err(|error| error.to_string()))
+        .map(|question| broker.links.ask(producer, question, &broker.config.broker_name));
+    if asked != Ok(true) {
+        broker.waiting.transactions.end_check(&due.producer_group, due.half_offset);
+    }
+    let mut open = broker.waiting.transactions.open.lock();
+    match asked {
+        Ok(true) => open.checked(due.half_offset, policy, wall_ms()),
+        Ok(false) => {
+            batch.not_reading.insert(producer);
+            open.not_checked(due.half_offset, policy, wall_ms());
+        }
+        Err(why) => {
+            open.checked(due.half_offset, policy, wall_ms());
+            ERRORS.log(|_| tracing::warn!(half_offset = due.half_offset, why, "no producer can be asked about this"));
+        }
+    }
+    Ok(())
+}
+
+/// Passes a prepared message on to another master, and forgets its transaction here.
+fn pass_on(broker: &Broker, policy: &CheckPolicy, due: &Due, batch: &mut Batch) -> Result<(), ScanError> {
+    let Some(record) = batch.read(broker, due.position)? else {
+        close_expired(broker, due);
+        return Ok(());
+    };
+    if end_orphan(broker, due, &record) {
+        return Ok(());
+    }
+    let message = Record::decode(&record).map_err(|error| error.to_string());
+    let message = message.and_then(|half| prepared(&half).map_err(|error| error.to_string()));
+    let passed = message.map_err(InternalAppendError::Illegal).and_then(|it| send_to_other_master(broker, it, None));
+    let mut open = broker.waiting.transactions.open.lock();
+    match passed {
+        Ok(()) => _ = open.close(due.half_offset),
+        Err(InternalAppendError::Illegal(why)) => {
+            open.close(due.half_offset);
+            let half_offset = due.half_offset;
+            ERRORS.log(|_| tracing::error!(half_offset, why, "no other master takes this message; it is skipped"));
+        }
+        Err(error) => {
+            open.not_checked(due.half_offset, policy, wall_ms());
+            return Err(error.into());
+        }
+    }
+    Ok(())
+}
+
+/// Moves a half message to the topic of those that were given up. RESUME_CHECK_HALF_MESSAGE brings it back.
+async fn give_up(broker: &Broker, epoch: Epoch, due: &Due, batch: &mut Batch) -> Result<(), ScanError> {
+    if broker.metadata.settings().topics.get(TRANS_CHECK_MAX_TIME_TOPIC).is_none() {
+        let topic = topics::derived(TRANS_CHECK_MAX_TIME_TOPIC.to_owned(), 1);
+        broker.change(vec![Change::CreateTopic(topic)]).await?;
+    }
+    let Some(record) = batch.read(broker, due.position)? else {
+        close_expired(broker, due);
+        return Ok(());
+    };
+    if end_orphan(broker, due, &record) {
+        return Ok(());
+    }
+    let claim = broker.waiting.transactions.claim(epoch, due.half_offset, ClaimedFor::GiveUp);
+    let Some(Claim::Granted { half_offsets, checks }) = claim else { return Ok(()) };
+    let kept = Record::decode(&record).ok().map(|half| marked(given_up(&half, checks), due.half_offset));
+    let op = || marked(op_entry(broker, &half_offsets), due.half_offset);
+    let appends: Vec<Message> = kept.into_iter().chain([op()]).collect();
+    let put = match broker.put_together(&appends) {
+        // The message stays in its own topic only. If this was repeated, no other transaction would be checked.
+        Err(InternalAppendError::Illegal(why)) => {
+            let half_offset = due.half_offset;
+            ERRORS.log(|_| tracing::error!(half_offset, why, "no copy is kept of a transaction that was given up"));
+            broker.put(op())
+        }
+        put => put,
+    };
+    if let Err(error) = put {
+        broker.waiting.transactions.release(due.half_offset);
+        return Err(error.into());
+    }
+    let (group, half_offset) = (&*due.producer_group, due.half_offset);
+    GIVEN_UP.log(|suppressed| {
+        let advice = "look why its producers answer neither commit nor rollback; the message is in \
+                      TRANS_CHECK_MAX_TIME_TOPIC";
+        tracing::warn!(group, half_offset, checks, suppressed, advice, "a transaction was given up");
+    });
+    Ok(())
+}
+
+/// Closes a transaction whose half message has left the log.
+fn close_expired(broker: &Broker, due: &Due) {
+    broker.waiting.transactions.open.lock().close(due.half_offset);
+    let (group, half_offset) = (&*due.producer_group, due.half_offset);
+    ERRORS.log(|_| tracing::warn!(group, half_offset, "the message of an open transaction is not in the log any more"));
+}

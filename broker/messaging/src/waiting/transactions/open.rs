@@ -1,0 +1,486 @@
+//! Decides which transactions are open, which are due for a check, and where a successor has to read on. Pure.
+//!
+//! ```text
+//! half queue   0  1  2  3  4      a prepared message waits in each place
+//! op queue     "0,"  "2,"  "3,"   each entry names half messages whose transactions have ended
+//! ```
+//! Here 1 and 4 are open. A successor reads the half queue from 1 and the op queue from "2,".
+//!
+//! The state comes from these queues, which only have confirmed messages (S3). So the two offsets never pass an end
+//! that a failover could take back.
+//!
+//! A transaction that stays open for long would make a successor read everything behind it. So its half message is
+//! moved: a copy at the end of the queue replaces it, and names the place of the first one.
+
+mod given_up;
+
+use crate::limit::Limit;
+use crate::waiting::clock_set_back::SetBackDetector;
+use given_up::GivenUp;
+use proto::Offset;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+/// Open transactions of all topics. They take some 100 MB.
+const MOST: Limit<usize> = Limit { usual: 500_000, small: 3 };
+/// Beyond [`MOST`] no message is prepared for a topic that has so many open transactions. So a producer that ends none
+/// does not stop the others.
+const ORDINARY: Limit<usize> = Limit { usual: 1_000, small: 2 };
+/// Beyond this no message is prepared.
+const MOST_IN_ALL: Limit<usize> = Limit { usual: 2 * MOST.usual, small: 2 * MOST.small };
+/// Pause before a producer group without a connected member is looked for again, in ms. After a failover the producers
+/// take some seconds to find the new master.
+const ABSENT_RETRY_MS: i64 = 1_000;
+
+/// Half messages behind an open one from which on it is moved. A successor reads so many in some 100 ms. Where more
+/// transactions are open, it is four times their number, so that no message is copied all the time.
+const LONGEST_SPAN: Limit<i64> = Limit { usual: 100_000, small: 4 };
+
+/// Half messages whose positions are kept until they are read. Only a queue that cannot be read has more.
+const MOST_UNREAD: usize = 100_000;
+
+/// When producers are asked about their transactions. All times are in ms.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CheckPolicy {
+    /// Time until the first check, unless the message has an immunity time (`transactionTimeOut`).
+    pub timeout_ms: i64,
+    /// Time between two checks (`transactionCheckInterval`).
+    pub interval_ms: i64,
+    /// Checks after which the broker gives up (`transactionCheckMax`).
+    pub most_checks: i32,
+    /// Age at which the broker gives up, because the log may lose the message (`fileReservedTime`).
+    pub reserved_ms: i64,
+}
+
+/// What the checks need to know of a half message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HalfMessage {
+    pub position: Offset,
+    /// The topic that the message is for.
+    pub topic: Arc<str>,
+    pub producer_group: Arc<str>,
+    /// When the waiting time of the transaction began: wall clock in ms.
+    pub since: i64,
+    /// When this record was stored: wall clock in ms.
+    pub stored: i64,
+    /// `CHECK_IMMUNITY_TIME_IN_SECONDS`, in ms.
+    pub immunity_ms: Option<i64>,
+    /// How often the producer was asked before this record was stored.
+    pub checks: i32,
+    /// The place of the first half message, if this is a copy. RocketMQ's brokers make such copies, too.
+    pub original: Option<i64>,
+}
+
+#[derive(Clone, Debug)]
+struct OpenTransaction {
+    position: Offset,
+    topic: Arc<str>,
+    producer_group: Arc<str>,
+    checks: i32,
+    /// When the next check became due, or will.
+    due: i64,
+    /// When to try that check; later than `due` if no producer was connected.
+    next_try: i64,
+    expires: i64,
+    /// Earlier places of the half message.
+    former: Vec<i64>,
+    claim: Option<ClaimedFor>,
+    is_movable: bool,
+}
+
+/// What this master has appended, or is about to, and has not read from the queues yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClaimedFor {
+    /// An op entry.
+    End,
+    /// A copy that replaces the half message.
+    Move,
+    /// An op entry after which the producer may still end the transaction.
+    GiveUp,
+}
+
+/// Whether the caller may end or move a transaction.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Claim {
+    Granted {
+        /// Every queue offset of the half message, the present one last. The op entry has to name them all.
+        half_offsets: Vec<i64>,
+        /// How often the producer was asked.
+        checks: i32,
+    },
+    /// The transaction has ended, or is ending.
+    Ended,
+    /// The half message is being moved or given up. This takes an acknowledgement and a scan.
+    Moving,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    Check,
+    /// The producer was asked too often, or the message is too old.
+    GiveUp,
+}
+
+/// A transaction for which something is to be done now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Due {
+    pub half_offset: i64,
+    pub position: Offset,
+    /// The topic that the message is for.
+    pub topic: Arc<str>,
+    pub producer_group: Arc<str>,
+    /// Checks so far.
+    pub checks: i32,
+    pub step: Step,
+}
+
+/// What a half message turned out to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HalfRead {
+    Open,
+    /// It is a copy of a half message whose transaction has ended. No op entry names the copy.
+    EndedBefore,
+}
+
+/// The transactions of one mastership.
+#[derive(Debug, Default)]
+pub struct OpenTransactions {
+    next_half: i64,
+    next_op: i64,
+    /// By the place in the half queue.
+    open: BTreeMap<i64, OpenTransaction>,
+    /// `next_try` and place of each open transaction that nobody has claimed.
+    schedule: BTreeSet<(i64, i64)>,
+    /// Half messages that op entries name and that were not read yet.
+    ended: BTreeSet<i64>,
+    /// Half messages whose end this master has appended, and that were not read yet or were given up.
+    ending: BTreeSet<i64>,
+    /// Half messages that this master has appended and that were not read yet, each with its position in the log.
+    unread: BTreeMap<i64, Offset>,
+    /// From each former place of a half message to the present one.
+    moved: BTreeMap<i64, i64>,
+    given_up: GivenUp,
+    /// Op entries that a successor needs, each with the highest half offset that it names.
+    needed_ops: VecDeque<(i64, i64)>,
+    /// Open transactions of each topic. Equal names share their memory.
+    topics: BTreeMap<Arc<str>, usize>,
+    groups: BTreeSet<Arc<str>>,
+    clock: SetBackDetector,
+}
+
+impl OpenTransactions {
+    /// Begins to read at these offsets of the half queue and the op queue.
+    pub fn new(next_half: i64, next_op: i64) -> OpenTransactions {
+        OpenTransactions { next_half, next_op, given_up: GivenUp::new(next_half), ..OpenTransactions::default() }
+    }
+
+    pub fn next_half(&self) -> i64 {
+        self.next_half
+    }
+
+    pub fn next_op(&self) -> i64 {
+        self.next_op
+    }
+
+    pub fn is_full(&self, topic: &str) -> bool {
+        let of_topic = || self.topics.get(topic).is_some_and(|it| *it >= ORDINARY.get());
+        self.open.len() >= MOST_IN_ALL.get() || (self.open.len() >= MOST.get() && of_topic())
+    }
+
+    /// The number of open transactions of each topic that has had any.
+    pub fn by_topic(&self) -> impl Iterator<Item = (&str, usize)> {
+        self.topics.iter().map(|(topic, count)| (&**topic, *count))
+    }
+
+    // ---- reading the queues
+
+    /// Takes the op entry at `op_offset`, which names half messages. Pass the entries in the order of their queue.
+    pub fn on_op(&mut self, op_offset: i64, named: &[i64]) {
+        self.next_op = op_offset + 1;
+        self.needed_ops.extend(named.iter().max().map(|highest| (op_offset, *highest)));
+        for half_offset in named {
+            self.ending.remove(half_offset);
+            if !self.close(*half_offset) {
+                self.ended.insert(*half_offset);
+                self.given_up.remove(*half_offset);
+            }
+        }
+    }
+
+    /// As [`OpenTransactions::on_op`], for an op entry with which a master has given a transaction up.
+    pub fn on_given_up(&mut self, op_offset: i64, named: &[i64]) {
+        self.on_op(op_offset, named);
+        self.given_up.add(named);
+    }
+
+    /// Whether the half message at the next offset has to be read. Otherwise its transaction has ended, and this passes
+    /// it.
+    pub fn wants_next_half(&mut self) -> bool {
+        let is_open = !self.ended.contains(&self.next_half);
+        self.next_half += i64::from(!is_open);
+        is_open
+    }
+
+    /// Passes a place of the half queue whose message cannot be read.
+    pub fn skip_half(&mut self) {
+        self.ending.remove(&self.next_half);
+        self.next_half += 1;
+    }
+
+    /// Takes the half message at the next offset.
+    pub fn on_half(&mut self, half: HalfMessage, policy: &CheckPolicy, now: i64) -> HalfRead {
+        self.follow_clock(now);
+        let half_offset = self.next_half;
+        self.next_half += 1;
+        let before = half.original.map(|it| self.present(it));
+        let replaced = before.and_then(|it| self.take(it));
+        let due = first_check(&half, policy, now);
+        let mut transaction = OpenTransaction {
+            position: half.position,
+            topic: self.counted(half.topic),
+            producer_group: self.shared(half.producer_group),
+            checks: half.checks,
+            due,
+            next_try: due,
+            expires: half.since.min(now).saturating_add(policy.reserved_ms),
+            former: half.original.into_iter().collect(),
+            claim: self.ending.remove(&half_offset).then_some(ClaimedFor::End),
+            is_movable: true,
+        };
+        if let Some(replaced) = replaced {
+            let OpenTransaction { checks, due, next_try, expires, former, .. } = replaced;
+            let former = former.into_iter().chain(before).collect();
+            transaction = OpenTransaction { checks, due, next_try, expires, former, ..transaction };
+        }
+        self.moved.extend(transaction.former.iter().map(|it| (*it, half_offset)));
+        if transaction.claim.is_none() {
+            self.schedule.insert((transaction.next_try, half_offset));
+        }
+        self.open.insert(half_offset, transaction);
+        match half.original.is_some_and(|it| self.ended.contains(&it)) {
+            true => HalfRead::EndedBefore,
+            false => HalfRead::Open,
+        }
+    }
+
+    /// Both queues have been read to their ends.
+    pub fn caught_up(&mut self) {
+        // An op entry follows its half messages in the log, so no half message to come has ended.
+        self.ended = self.ended.split_off(&self.next_half);
+        self.unread = self.unread.split_off(&self.next_half);
+        if self.groups.len() > self.open.len() {
+            self.groups.retain(|it| Arc::strong_count(it) > 1);
+        }
+    }
+
+    /// The offsets of the half queue and the op queue from which a successor has to read.
+    pub fn progress(&mut self) -> (i64, i64) {
+        let first_open = self.open.first_key_value().map_or(self.next_half, |it| *it.0);
+        while self.needed_ops.front().is_some_and(|(_, highest)| *highest < first_open) {
+            self.needed_ops.pop_front();
+        }
+        (first_open, self.needed_ops.front().map_or(self.next_op, |it| it.0))
+    }
+
+    // ---- ending and moving transactions
+
+    /// This master has appended a half message.
+    pub fn appended(&mut self, half_offset: i64, position: Offset) {
+        if self.unread.len() < MOST_UNREAD {
+            self.unread.insert(half_offset, position);
+        }
+    }
+
+    /// Whether the half message at `half_offset` is known to be at this position of the log. If this is false, only the
+    /// queue tells.
+    pub fn is_at(&self, half_offset: i64, position: Offset) -> bool {
+        let read = self.open.get(&half_offset).map(|it| it.position);
+        read.or_else(|| self.unread.get(&half_offset).copied()) == Some(position)
+    }
+
+    /// Claims a transaction for the caller, who then appends its end or a copy of its half message. `half_offset` may
+    /// be a former place.
+    pub fn claim(&mut self, half_offset: i64, what: ClaimedFor) -> Claim {
+        let half_offset = self.present(half_offset);
+        if half_offset >= self.next_half {
+            let is_open = !self.ended.contains(&half_offset) && self.ending.insert(half_offset);
+            return if is_open { Claim::Granted { half_offsets: vec![half_offset], checks: 0 } } else { Claim::Ended };
+        }
+        let Some(transaction) = self.open.get_mut(&half_offset) else {
+            return if what == ClaimedFor::End { self.claim_given_up(half_offset) } else { Claim::Ended };
+        };
+        match transaction.claim {
+            Some(ClaimedFor::End) => return Claim::Ended,
+            Some(ClaimedFor::Move | ClaimedFor::GiveUp) => return Claim::Moving,
+            None => transaction.claim = Some(what),
+        }
+        self.schedule.remove(&(transaction.next_try, half_offset));
+        let half_offsets = transaction.former.iter().copied().chain([half_offset]).collect();
+        Claim::Granted { half_offsets, checks: transaction.checks }
+    }
+
+    pub fn is_open(&self, half_offset: i64) -> bool {
+        self.open.contains_key(&half_offset)
+    }
+
+    /// Claims the end of a transaction, but only if it was given up.
+    pub fn claim_given_up(&mut self, half_offset: i64) -> Claim {
+        match self.given_up.places(half_offset) {
+            Some(all @ [.., last]) if self.ending.insert(*last) => {
+                Claim::Granted { half_offsets: all.to_vec(), checks: 0 }
+            }
+            _ => Claim::Ended,
+        }
+    }
+
+    /// Whether [`Claim::Ended`] may hide that the transaction was given up: before this mastership, or long ago.
+    pub fn has_forgotten(&self, half_offset: i64) -> bool {
+        !self.given_up.covers(self.present(half_offset)) && self.given_up.places(half_offset).is_none()
+    }
+
+    /// Nothing was appended for a claim.
+    pub fn release(&mut self, half_offset: i64) {
+        let given_up = self.given_up.places(half_offset).and_then(|it| it.last().copied());
+        let half_offset = given_up.unwrap_or_else(|| self.present(half_offset));
+        self.ending.remove(&half_offset);
+        if let Some(transaction) = self.open.get_mut(&half_offset) {
+            transaction.claim = None;
+            self.schedule.insert((transaction.next_try, half_offset));
+        }
+    }
+
+    /// Forgets a transaction whose half message is not in the log any more. Returns whether it was open.
+    pub fn close(&mut self, half_offset: i64) -> bool {
+        let closed = self.take(half_offset);
+        for former in closed.iter().flat_map(|it| &it.former) {
+            self.moved.remove(former);
+        }
+        closed.is_some()
+    }
+
+    fn take(&mut self, half_offset: i64) -> Option<OpenTransaction> {
+        let transaction = self.open.remove(&half_offset)?;
+        self.schedule.remove(&(transaction.next_try, half_offset));
+        if let Some(count) = self.topics.get_mut(&transaction.topic) {
+            *count -= 1;
+        }
+        Some(transaction)
+    }
+
+    /// The present place of a half message that may have been moved.
+    fn present(&self, half_offset: i64) -> i64 {
+        self.moved.get(&half_offset).copied().unwrap_or(half_offset)
+    }
+
+    /// At most `most` half messages that have to be moved, each with its position in the log.
+    pub fn to_move(&self, most: usize) -> Vec<(i64, Offset)> {
+        let longest = LONGEST_SPAN.get().max(4 * self.open.len() as i64);
+        let far = self.open.iter().take_while(|(half_offset, _)| self.next_half - **half_offset > longest);
+        far.filter(|it| it.1.claim.is_none() && it.1.is_movable).take(most).map(|it| (*it.0, it.1.position)).collect()
+    }
+
+    /// The store takes no copy of this half message.
+    pub fn keep_in_place(&mut self, half_offset: i64) {
+        self.open.entry(half_offset).and_modify(|it| it.is_movable = false);
+    }
+
+    // ---- checks
+
+    /// If the clock was set back, checks would be late by as much. Every function that takes the time calls this first,
+    /// because a new time must not move with the old ones.
+    fn follow_clock(&mut self, now: i64) {
+        if let Some(set_back) = self.clock.set_back_by(now) {
+            self.schedule = self.schedule.iter().map(|(next_try, offset)| (next_try - set_back, *offset)).collect();
+            for transaction in self.open.values_mut() {
+                (transaction.due, transaction.next_try) = (transaction.due - set_back, transaction.next_try - set_back);
+            }
+        }
+    }
+
+    /// At most `most` transactions for which something is to be done, the longest due first.
+    pub fn due(&mut self, policy: &CheckPolicy, now: i64, most: usize) -> Vec<Due> {
+        self.follow_clock(now);
+        let due = self.schedule.iter().take_while(|(next_try, _)| *next_try <= now).take(most);
+        due.filter_map(|(_, half_offset)| {
+            let it = self.open.get(half_offset)?;
+            let is_over = it.checks >= policy.most_checks || now >= it.expires;
+            Some(Due {
+                half_offset: *half_offset,
+                position: it.position,
+                topic: it.topic.clone(),
+                producer_group: it.producer_group.clone(),
+                checks: it.checks,
+                step: if is_over { Step::GiveUp } else { Step::Check },
+            })
+        })
+        .collect()
+    }
+
+    /// A producer was asked.
+    pub fn checked(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
+        self.follow_clock(now);
+        self.reschedule(half_offset, |it| {
+            it.checks += 1;
+            it.due = now.saturating_add(policy.interval_ms);
+            it.next_try = it.due;
+        });
+    }
+
+    /// No producer of the group could be asked. It counts as a check when the time for it is over, as in RocketMQ.
+    pub fn not_checked(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
+        self.follow_clock(now);
+        self.reschedule(half_offset, |it| {
+            if now >= it.due.saturating_add(policy.interval_ms) {
+                it.checks += 1;
+                it.due = now;
+            }
+            it.next_try = now.saturating_add(ABSENT_RETRY_MS.min(policy.interval_ms));
+        });
+    }
+
+    /// The producer is busy with other checks. This wait never counts as a check.
+    pub fn postpone(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
+        self.follow_clock(now);
+        let later = now.saturating_add(ABSENT_RETRY_MS.min(policy.interval_ms));
+        self.reschedule(half_offset, |it| (it.due, it.next_try) = (later, later));
+    }
+
+    pub fn forget_checks(&mut self, half_offset: i64) {
+        self.reschedule(self.present(half_offset), |it| it.checks = 0);
+    }
+
+    fn reschedule(&mut self, half_offset: i64, change: impl FnOnce(&mut OpenTransaction)) {
+        let Some(transaction) = self.open.get_mut(&half_offset).filter(|it| it.claim.is_none()) else { return };
+        self.schedule.remove(&(transaction.next_try, half_offset));
+        change(transaction);
+        self.schedule.insert((transaction.next_try, half_offset));
+    }
+
+    fn counted(&mut self, topic: Arc<str>) -> Arc<str> {
+        let known = self.topics.get_key_value(&topic).map(|it| it.0.clone()).unwrap_or(topic);
+        *self.topics.entry(known.clone()).or_default() += 1;
+        known
+    }
+
+    fn shared(&mut self, group: Arc<str>) -> Arc<str> {
+        if let Some(known) = self.groups.get(&group) {
+            return known.clone();
+        }
+        self.groups.insert(group.clone());
+        group
+    }
+}
+
+/// When the producer is first asked by this master. A time in the future means that clocks differ, so the time runs
+/// from `now` at most.
+fn first_check(half: &HalfMessage, policy: &CheckPolicy, now: i64) -> i64 {
+    let (since, wait) = match half.immunity_ms {
+        Some(immunity) => (half.since, immunity.min(policy.reserved_ms)),
+        None if half.checks > 0 => (half.stored, policy.interval_ms),
+        None => (half.stored, policy.timeout_ms),
+    };
+    since.min(now).saturating_add(wait)
+}
+
+#[cfg(test)]
+mod tests;

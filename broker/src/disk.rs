@@ -1,0 +1,7 @@
+//! Looks after the store's folder: whose it is, which format it has, and which files may go.
+
+pub(crate) mod deleted_waiting;
+pub(crate) mod dledger_store;
+pub(crate) mod retention;
+pub(crate) mod store_format;
+pub(crate) mod store_owner;

@@ -1,0 +1,39 @@
+//! Notices messages that still wait for their delivery, and whose log files this replica lacks.
+//!
+//! As master it skips them. The other replicas copy its progress, so they skip them too, although they may have them.
+
+use messaging::Broker;
+use node::log_limiter::LogLimiter;
+use proto::topic::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC, TRANSACTION_GROUP};
+
+/// Logs such messages. Call this regularly, and at a promotion.
+pub fn warn(broker: &Broker) {
+    static WARNINGS: LogLimiter = LogLimiter::new();
+    // A replica that still copies has an old progress.
+    let is_member = {
+        let role = broker.role.borrow();
+        role.sync_state_set.contains(&role.broker_id)
+    };
+    let at_most = if is_member && broker.config.has_controllers() { count(broker) } else { 0 };
+    if at_most > 0 {
+        let advice = "follow `Copy a replica anew` in docs/RECOVERY.md";
+        let what = "this replica lacks the log files of delayed messages, timers or open transactions. As master it \
+                    skips them for its whole set";
+        WARNINGS.log(|_| tracing::warn!(at_most, advice, "{what}"));
+    }
+}
+
+/// How many entries lie between the set's progress and the beginnings of this replica's queues.
+fn count(broker: &Broker) -> i64 {
+    let mut progress = Vec::new();
+    {
+        let offsets = broker.metadata.offsets();
+        progress.push((TIMER_TOPIC, 0, offsets.delays().timers().first_open));
+        progress.push((TRANS_HALF_TOPIC, 0, offsets.get(TRANSACTION_GROUP, TRANS_HALF_TOPIC, 0)));
+        let levels = 1..=broker.waiting.delay_levels.max();
+        progress.extend(levels.map(|it| (SCHEDULE_TOPIC, it - 1, Some(offsets.delays().get(it)))));
+    }
+    let lacking =
+        |(topic, queue_id, at): (_, _, Option<i64>)| Some(broker.store.queue_bounds(topic, queue_id)?.0 - at?);
+    progress.into_iter().filter_map(lacking).filter(|it| *it > 0).sum()
+}

@@ -1,0 +1,6 @@
+//! What operators see over HTTP. Begin with [`status`].
+
+mod lag;
+pub(crate) mod metrics;
+mod page;
+pub(crate) mod status;

@@ -1,0 +1,99 @@
+//! Metrics of how far consumer groups are behind, with a sample for each group and topic. Only the master has them,
+//! because its slaves would repeat the same samples.
+
+use messaging::Broker;
+use messaging::counters::metrics::labels;
+use node::clock::wall_ms;
+use node::metrics::{Gauges, Labels};
+use proto::light_queue;
+use proto::topic::{RETRY_PREFIX, TRANSACTION_GROUP};
+use std::cmp::Reverse;
+
+/// Most pairs of group and topic that get a sample. Clients may create many pairs, so only those furthest behind are
+/// shown.
+const MOST: usize = 1_000;
+
+/// The lag of a group in a topic in which it has an offset.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Lag {
+    topic: String,
+    group: String,
+    messages: i64,
+    /// Age of the oldest message that the group has not read; 0 if it has read all.
+    age_ms: i64,
+}
+
+impl Lag {
+    fn labels(&self) -> Labels {
+        let is_retry = self.topic.starts_with(RETRY_PREFIX).to_string();
+        let own = [("consumer_group", self.group.clone()), ("is_retry", is_retry)];
+        labels(&self.topic).into_iter().chain(own).collect()
+    }
+}
+
+pub(super) fn write_gauges(gauges: &mut Gauges, broker: &Broker) {
+    let (told, left_out) = if broker.is_master() { furthest_behind(all(broker), MOST) } else { (Vec::new(), 0) };
+    // Dead letters count for the topic that they come from, which is no retry topic and no light queue.
+    for it in told.iter().filter(|it| !it.topic.starts_with(RETRY_PREFIX) && !light_queue::is_light(&it.topic)) {
+        // Create the counter at 0. Prometheus' `increase` does not see the first event of a counter that begins with
+        // it.
+        broker.metrics.dead_letters_of(&it.topic, &it.group);
+    }
+    let each = |value: fn(&Lag) -> i64| told.iter().map(move |it| (it.labels(), value(it) as f64));
+    gauges.many("rocketmq_consumer_lag_messages", "Messages that a group has not consumed", each(|it| it.messages));
+    let help = "Age of the oldest message that a group has not consumed";
+    gauges.many("rocketmq_consumer_lag_latency_milliseconds", help, each(|it| it.age_ms));
+    let help = "Pairs of group and topic without a sample of their lag: there are too many, and these are less behind";
+    gauges.one("baton_consumer_lag_left_out", help, left_out as f64);
+}
+
+fn all(broker: &Broker) -> Vec<Lag> {
+    // Copy the table, so that commits do not wait while the queues are read.
+    let table = broker.metadata.offsets().newer_than(None);
+    let now = wall_ms();
+    let mut all = Vec::with_capacity(table.len());
+    for key in table.keys() {
+        // The offsets of transactions are no consumer's. `rocketmq_half_messages` has the open ones.
+        let Some((topic, group)) = key.split_once('@').filter(|it| it.1 != TRANSACTION_GROUP) else { continue };
+        let mut lag = Lag { topic: topic.to_owned(), group: group.to_owned(), ..Lag::default() };
+        for (queue_id, at) in crate::remoting::groups::progress(broker, group, topic).into_iter().flatten() {
+            if at.lag() > 0 {
+                lag.messages += at.lag();
+                let stored = broker.store.store_time(topic, queue_id, at.consumer_offset).unwrap_or(now);
+                lag.age_ms = lag.age_ms.max(now - stored);
+            }
+        }
+        all.push(lag);
+    }
+    all
+}
+
+/// The `most` groups that are furthest behind, and how many are left out.
+fn furthest_behind(mut all: Vec<Lag>, most: usize) -> (Vec<Lag>, usize) {
+    let left_out = all.len().saturating_sub(most);
+    if left_out > 0 {
+        all.sort_by_key(|it| Reverse(it.messages));
+        all.truncate(most);
+    }
+    (all, left_out)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_furthest_behind_are_told_when_there_are_too_many() {
+        let lag = |messages| Lag { messages, ..Lag::default() };
+        let all = || [3, 9, 1].map(lag).to_vec();
+        assert_eq!(furthest_behind(all(), 2), ([9, 3].map(lag).to_vec(), 1));
+        assert_eq!(furthest_behind(all(), 3), (all(), 0));
+    }
+
+    #[test]
+    fn samples_have_rocketmqs_labels() {
+        let lag = Lag { topic: "%RETRY%g".into(), group: "g".into(), ..Lag::default() };
+        let names: Vec<&str> = lag.labels().iter().map(|(name, _)| *name).collect();
+        assert_eq!(names, ["topic", "is_system", "consumer_group", "is_retry"]);
+    }
+}

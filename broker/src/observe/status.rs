@@ -1,0 +1,137 @@
+//! Serves HTTP on the broker's port: health, role checks, `/metrics` and `/status.json`.
+
+use super::page;
+use crate::server::Server;
+use axum::Router;
+use axum::http::header::CONTENT_TYPE;
+use axum::routing::get;
+use ha::{HaStatus, Role, SlaveStatus};
+use messaging::Broker;
+use node::shared_page::SharedPage;
+use node::task;
+use serde::Serialize;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Slave {
+    broker_id: i64,
+    in_sync: bool,
+    lag_bytes: i64,
+    copied_bytes_per_second: i64,
+    /// Until a slave that is far behind has caught up.
+    seconds_left: Option<i64>,
+}
+
+impl Slave {
+    fn of(status: &HaStatus, it: &SlaveStatus) -> Slave {
+        Slave {
+            broker_id: it.id,
+            in_sync: it.in_sync,
+            lag_bytes: (status.master_max_offset - it.ack_offset).max(0),
+            copied_bytes_per_second: it.progress.bytes_per_second,
+            seconds_left: it.progress.seconds_left,
+        }
+    }
+}
+
+pub fn router(server: Arc<Server>) -> Router {
+    let (ready, master, slave, counted) = (server.clone(), server.clone(), server.clone(), server.clone());
+    let (statuses, figures) = (SharedPage::default(), SharedPage::default());
+    // Both pages look at all topics, groups and clients, which may take as long as thousands of sends.
+    let text = move || ([(CONTENT_TYPE, "application/json")], proto::json::to_vec(&status(&server.broker)));
+    let status = move || async move { statuses.get(async move { task::blocking(text).await }).await };
+    let metrics =
+        move || async move { figures.get(async move { task::blocking(move || page::answer(&counted)).await }).await };
+    node::health::router(move || own_address(&ready).and(readiness(&ready)).and_then(|it| found(&ready, it)))
+        .merge(node::health::role("/role/master", move || has_role(&master, "master")))
+        .merge(node::health::role("/role/slave", move || has_role(&slave, "slave")))
+        .merge(Router::new().route("/status.json", get(status)).route("/metrics", get(metrics)))
+}
+
+/// For load balancers. A broker that is stopping has no role any more.
+fn has_role(server: &Server, wanted: &str) -> Result<String, String> {
+    let is = readiness(server)?;
+    if is == wanted { Ok(is) } else { Err(is) }
+}
+
+fn readiness(server: &Server) -> Result<String, String> {
+    if server.presence.leaving.load(Ordering::Acquire) {
+        return Err("stopping".into());
+    }
+    match server.broker.role.borrow().role {
+        Role::Unassigned => Err("no role yet: waiting for the controllers".into()),
+        Role::Master => Ok("master".into()),
+        Role::Slave { .. } => Ok("slave".into()),
+    }
+}
+
+/// Comes before the role, because a replica with its master's address never gets one.
+fn own_address(server: &Server) -> Result<(), String> {
+    match server.presence.is_address_taken.load(Ordering::Relaxed) {
+        true => Err(format!("another broker has answered at {}: correct `brokerIP1`", server.broker.address)),
+        false => Ok(()),
+    }
+}
+
+/// A broker is ready only when a nameserver has registered it, because clients find it there. It stays ready if the
+/// nameservers fail later.
+fn found(server: &Server, role: String) -> Result<String, String> {
+    let nameservers = server.broker.live().nameservers();
+    if nameservers.is_empty() || server.presence.announced.load(Ordering::Acquire) {
+        return Ok(role);
+    }
+    Err(format!("{role}, but not registered with any nameserver yet: {}", nameservers.join(", ")))
+}
+
+fn status(broker: &Broker) -> serde_json::Value {
+    let role = broker.role.borrow().clone();
+    let store = &broker.store;
+    let (name, master) = match &role.role {
+        Role::Unassigned => ("unassigned", None),
+        Role::Master => ("master", Some(broker.address.clone())),
+        Role::Slave { master } => ("slave", Some(master.address.clone())),
+    };
+    let replication = broker.replication.status();
+    let settings = broker.metadata.settings();
+    let ((producers, consumers), consumer_conflicts) = {
+        let clients = broker.clients.lock();
+        (clients.count(), clients.conflicts())
+    };
+    serde_json::json!({
+        "cluster": broker.config.broker_cluster_name,
+        "brokerName": broker.config.broker_name,
+        "brokerId": role.broker_id,
+        "address": broker.address,
+        "haAddress": broker.replication.ha_address(),
+        "version": proto::VERSION_NAME,
+        "role": name,
+        "master": master,
+        "masterEpoch": role.master_epoch,
+        // Wall clock of when this master opened its writes.
+        "promotedMs": broker.promoted_ms(),
+        "syncStateSet": role.sync_state_set,
+        "syncStateSetEpoch": role.sync_state_set_epoch,
+        "durability": broker.config.durability_in_words(),
+        "minOffset": store.min_offset(),
+        "maxOffset": store.max_offset(),
+        "flushedOffset": store.flushed_offset(),
+        "confirmOffset": store.confirm_offset(),
+        "dispatchBehind": store.dispatch_behind(),
+        "diskProbeAgeMs": store.disk_probe_age_ms(),
+        // Places where the disk has lost or changed the commit log, as long as no replica has repaired them.
+        "damage": store.damages().iter().map(ToString::to_string).collect::<Vec<_>>(),
+        "slaves": replication.slaves.iter().map(|it| Slave::of(&replication, it)).collect::<Vec<_>>(),
+        "topics": settings.topics.count(),
+        "groups": settings.groups.count(),
+        "producers": producers,
+        "consumers": consumers,
+        // Consumer groups that are deployed wrongly.
+        "consumerConflicts": consumer_conflicts,
+        "heldPulls": broker.consumption.long_polling.count(),
+        "putMessages": broker.statistics.all_sent.messages(),
+        "putTps": broker.statistics.rates(node::clock::monotonic_ms()).put[0],
+        "gotMessages": broker.statistics.all_fetched.messages(),
+    })
+}

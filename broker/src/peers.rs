@@ -1,0 +1,12 @@
+//! What the broker does with nameservers, with the other replicas of its set, and with other broker sets.
+
+pub(crate) mod acting;
+pub(crate) mod address_check;
+pub(crate) mod alias;
+pub(crate) mod copies;
+pub(crate) mod long_answers;
+pub(crate) mod other_brokers;
+pub(crate) mod registration;
+pub(crate) mod repair;
+pub(crate) mod routes;
+pub(crate) mod sync;

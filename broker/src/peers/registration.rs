@@ -1,0 +1,302 @@
+//! Registers this broker and its topics with the nameservers. Begin with [`run`]. `addresses` resolves the configured
+//! names, `alias` registers the set's alias (`enableFailoverAlias`), and `requests` encodes a registration.
+//!
+//! Each nameserver has a task of its own, so that an unreachable one delays no other. The task registers in each
+//! period, when something has changed, and when the connection is lost, because a restarted nameserver has forgotten
+//! everything. After a failure it soon tries again. A replica without a role does not register, because clients cannot
+//! use it yet.
+
+mod addresses;
+mod alias;
+mod requests;
+
+use crate::server::Server;
+use ha::Role;
+use messaging::Broker;
+use messaging::config::Config;
+use node::remoting::{CallError, Client, ClientConnection};
+use proto::alias::HAS_ALIAS;
+use proto::code::{request, response};
+use proto::header::{BrokerHeartbeatRequest, RegisterBrokerRequest, RegisterBrokerResponse, UnregisterBrokerRequest};
+use proto::network::ADDRESS_BY_NETWORK;
+use proto::{Command, MASTER_ID};
+use requests::{LARGEST, Requests, requests};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+/// Pause after a failed registration. It is short, because clients wait for the routes of a restarted nameserver.
+const RETRY: Duration = Duration::from_millis(250);
+/// A replica that has just got its role is registered by then.
+const REGISTERS_WITHIN: Duration = Duration::from_secs(2);
+/// Time between two heartbeats of a broker whose slave may have to act for it.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
+/// How long the nameservers keep such a broker without a heartbeat, in ms. RocketMQ's default is the same.
+const SILENCE_MS: i64 = 10_000;
+/// How long a broker that stops waits for a nameserver.
+const UNREGISTER_TIMEOUT: Duration = Duration::from_secs(1);
+/// A deposed master has learnt its new role by then. If a newer master still has its place, two sets may have one name.
+const FAILOVER: Duration = Duration::from_secs(10);
+
+/// What a nameserver has made of a registration.
+enum Answer {
+    Registered,
+    /// A master with a newer epoch has the place. The text names both addresses.
+    Superseded(String),
+}
+
+/// Runs until cancelled, then unregisters everywhere at once. Follows the changes of `namesrv_addr`.
+pub async fn run(
+    server: Arc<Server>,
+    client: Client,
+    mut namesrv_addr: watch::Receiver<Option<String>>,
+    stop: CancellationToken,
+) {
+    let mut tasks = JoinSet::new();
+    tasks.spawn(report_to_controllers(server.clone(), stop.clone()));
+    let apart = client.with_own_connections();
+    let one = move |server: Arc<Server>, nameserver: String, stop: CancellationToken| {
+        let (client, apart) = (client.clone(), apart.clone());
+        async move {
+            let registered = keep_registered(server.clone(), client, nameserver.clone(), stop.clone());
+            match server.broker.config.enable_failover_alias {
+                true => drop(tokio::join!(registered, alias::keep_announced(server, apart, nameserver, stop))),
+                false => drop(tokio::join!(registered, keep_alive(server.broker.clone(), apart, nameserver, stop))),
+            }
+        }
+    };
+    let mut followed = BTreeMap::<String, CancellationToken>::new();
+    loop {
+        let names = server.broker.live().nameservers();
+        for (_, stop) in followed.extract_if(.., |name, _| !names.contains(name)) {
+            stop.cancel();
+            // Another name may stand for the same nameserver, so register again after this one has unregistered.
+            tasks.join_next().await;
+            server.broker.standing.registration.send_modify(|it| *it += 1);
+        }
+        for name in names {
+            followed.entry(name.clone()).or_insert_with(|| {
+                let stop = stop.child_token();
+                tasks.spawn(addresses::follow(server.clone(), name, stop.clone(), one.clone()));
+                stop
+            });
+        }
+        let Some(Ok(())) = stop.run_until_cancelled(namesrv_addr.changed()).await else { break };
+        let _turn = server.configuring.lock().await;
+        let namesrv_addr = namesrv_addr.borrow_and_update().clone();
+        server.broker.set_live(Config { namesrv_addr, ..Config::clone(&server.broker.live()) });
+    }
+    while tasks.join_next().await.is_some() {}
+}
+
+async fn keep_registered(server: Arc<Server>, client: Client, nameserver: String, stop: CancellationToken) {
+    let broker = &server.broker;
+    let mut changed = broker.standing.registration.subscribe();
+    let period = Duration::from_millis(broker.config.register_name_server_period);
+    let mut registered = false;
+    let mut failing = false;
+    let mut superseded_since = None;
+    let mut connection = None;
+    loop {
+        changed.mark_unchanged();
+        let mut pause = period;
+        if let Some(Requests { commands, size }) = registration(&server) {
+            if server.metrics.registration_bytes.swap(size, Ordering::Relaxed) <= LARGEST && size > LARGEST {
+                let advice = "the topics of this broker outgrow what one request to a nameserver can hold: delete \
+                              unused ones, or spread them over more broker sets";
+                tracing::error!(size, largest = LARGEST, parts = commands.len(), advice, "registration too large");
+            }
+            let registering = register(broker, &client, &nameserver, commands);
+            let Some(outcome) = stop.run_until_cancelled(registering).await else {
+                // The nameserver may have taken it.
+                registered = true;
+                break;
+            };
+            match outcome.is_ok() {
+                true => server.presence.reached_nameservers.lock().insert(nameserver.clone()),
+                false => server.presence.reached_nameservers.lock().remove(&nameserver),
+            };
+            match outcome {
+                Ok((Answer::Superseded(why), carrier)) => {
+                    let since = *superseded_since.get_or_insert_with(Instant::now);
+                    if registered && since.elapsed() < FAILOVER {
+                        tracing::info!(nameserver, why, "not registered; this is normal after a failover");
+                    } else {
+                        tracing::warn!(nameserver, why, "not registered: another broker has this name");
+                    }
+                    // No quick retry: a deposed master must not hurry to take the place of a successor that has died.
+                    (failing, connection) = (false, Some(carrier));
+                }
+                Ok((Answer::Registered, carrier)) => {
+                    if superseded_since.take().is_some() || !registered || failing {
+                        tracing::info!(nameserver, "registered: clients find this broker");
+                    }
+                    server.presence.announced.store(true, Ordering::Release);
+                    (registered, failing, connection) = (true, false, Some(carrier));
+                }
+                Err(why) => {
+                    if !failing {
+                        tracing::warn!(nameserver, why, "not registered; trying again four times a second");
+                    }
+                    (failing, connection, pause) = (true, None, RETRY);
+                }
+            }
+        }
+        let is_lost = tokio::select! {
+            _ = changed.changed() => false,
+            () = tokio::time::sleep(pause) => false,
+            () = lost(connection.as_deref()) => true,
+            () = stop.cancelled() => break,
+        };
+        if is_lost {
+            tracing::info!(nameserver, "connection lost, registering again");
+            connection = None;
+        }
+    }
+    server.presence.reached_nameservers.lock().remove(&nameserver);
+    // A nameserver unregisters by address, and would remove the broker that owns it.
+    if registered && !server.presence.is_address_taken.load(Ordering::Relaxed) {
+        unregister(broker, &client, &nameserver).await;
+    }
+}
+
+/// Lets the controllers know while clients would not find this replica as master.
+async fn report_to_controllers(server: Arc<Server>, stop: CancellationToken) {
+    let mut failing_since = None;
+    while stop.run_until_cancelled(tokio::time::sleep(RETRY)).await.is_some() {
+        // A wrong address is reported as such. The nameservers are not its cause.
+        if !server.presence.reached_nameservers.lock().is_empty()
+            || server.presence.is_address_taken.load(Ordering::Relaxed)
+        {
+            failing_since = None;
+        } else if server.broker.role.borrow().role != Role::Unassigned {
+            failing_since.get_or_insert_with(Instant::now);
+        }
+        server
+            .broker
+            .replication
+            .report_no_nameserver(failing_since.is_some_and(|it| it.elapsed() >= REGISTERS_WITHIN));
+    }
+}
+
+/// Lets the nameserver notice soon that this broker's host is lost, so that a slave acts for it.
+async fn keep_alive(broker: Arc<Broker>, client: Client, nameserver: String, stop: CancellationToken) {
+    if !broker.config.acting_master_enabled() {
+        return;
+    }
+    let header = BrokerHeartbeatRequest {
+        cluster_name: broker.config.broker_cluster_name.clone(),
+        broker_addr: broker.address.clone(),
+        broker_name: broker.config.broker_name.clone(),
+        ..Default::default()
+    };
+    while stop.run_until_cancelled(tokio::time::sleep(HEARTBEAT_INTERVAL)).await.is_some() {
+        let heartbeat = Command::request(request::BROKER_HEARTBEAT).with_header(&header);
+        // The registration warns if the nameserver cannot be reached.
+        let _lost = client.call(&nameserver, heartbeat, HEARTBEAT_INTERVAL).await;
+    }
+}
+
+/// Waits until the connection is lost. Waits forever if there is none.
+async fn lost(connection: Option<&ClientConnection>) {
+    match connection {
+        Some(connection) => connection.closed().await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Sends a registration. Also returns the connection whose end means that the nameserver may have forgotten it.
+async fn register(
+    broker: &Broker,
+    client: &Client,
+    nameserver: &str,
+    commands: Vec<Command>,
+) -> Result<(Answer, Arc<ClientConnection>), String> {
+    let timeout = Duration::from_millis(broker.config.register_broker_timeout_mills);
+    let why = |error: CallError| error.to_string();
+    // Take the connection before the call. If the call opens another one, the broker registers once too often, and
+    // never once too rarely.
+    let connection = client.connection(nameserver).await.map_err(why)?;
+    for command in commands {
+        let answer = client.call(nameserver, command, timeout).await.map_err(why)?;
+        match answer.code {
+            response::SUCCESS => {
+                // Only Baton's nameserver has this field.
+                if let Ok(RegisterBrokerResponse { superseded_by: Some(holder), .. }) = answer.header() {
+                    let why = answer.remark.unwrap_or(holder);
+                    return Ok((Answer::Superseded(why), connection));
+                }
+            }
+            response::REQUEST_CODE_NOT_SUPPORTED => {
+                return Err("no nameserver, but something else, answers there; see `namesrvAddr`".to_owned());
+            }
+            code => return Err(format!("code {code}: {}", answer.remark.unwrap_or_default())),
+        }
+    }
+    Ok((Answer::Registered, connection))
+}
+
+/// The requests that register this replica; `None` without a role, and for a slave with another broker's address.
+fn registration(server: &Server) -> Option<Requests> {
+    let broker = &server.broker;
+    let id = {
+        let role = broker.role.borrow();
+        match role.role {
+            Role::Unassigned => return None,
+            Role::Master => MASTER_ID,
+            // A nameserver lists an address once. It would drop the owner of this one, which may be the master.
+            Role::Slave { .. } if server.presence.is_address_taken.load(Ordering::Relaxed) => return None,
+            Role::Slave { .. } => role.broker_id,
+        }
+    };
+    let config = &broker.config;
+    let header = RegisterBrokerRequest {
+        cluster_name: config.broker_cluster_name.clone(),
+        broker_name: config.broker_name.clone(),
+        broker_addr: broker.address.clone(),
+        broker_id: id,
+        ha_server_addr: Some(broker.replication.ha_address().to_owned()),
+        heartbeat_timeout_millis: config.acting_master_enabled().then_some(SILENCE_MS),
+        enable_acting_master: Some(config.acting_master_enabled()),
+        compressed: Some(false),
+        body_crc32: Some(0),
+        zone_name: config.broker_zone.clone(),
+    };
+    let settings = broker.metadata.settings();
+    let (mut topics, broker_permission) = (settings.topics.configs(), broker.live().broker_permission);
+    for topic in topics.values_mut() {
+        // A route shows what the broker itself permits (`brokerPermission`).
+        topic.perm &= broker_permission | !6;
+    }
+    let mut all = requests(&header, settings.topics.version, topics, LARGEST);
+    let with_alias = |it: Command| if config.enable_failover_alias { it.with_ext(HAS_ALIAS, true) } else { it };
+    all.commands = all.commands.into_iter().map(|it| with_alias(with_addresses(broker, it))).collect();
+    Some(all)
+}
+
+/// Adds the addresses for clients in other networks to a registration.
+fn with_addresses(broker: &Broker, command: Command) -> Command {
+    match broker.config.address_by_network(broker.store_host.port()) {
+        Ok(it) if !it.is_empty() => command.with_ext(ADDRESS_BY_NETWORK, it),
+        // A broker with a wrong entry does not start.
+        _ => command,
+    }
+}
+
+async fn unregister(broker: &Broker, client: &Client, nameserver: &str) {
+    let header = UnregisterBrokerRequest {
+        cluster_name: broker.config.broker_cluster_name.clone(),
+        broker_name: broker.config.broker_name.clone(),
+        broker_addr: broker.address.clone(),
+        broker_id: broker.public_id(),
+    };
+    let command = Command::request(request::UNREGISTER_BROKER).with_header(&header);
+    if let Err(error) = client.call(nameserver, command, UNREGISTER_TIMEOUT).await {
+        tracing::info!(nameserver, %error, "not unregistered; the nameserver finds out by itself");
+    }
+}

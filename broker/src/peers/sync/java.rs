@@ -1,0 +1,380 @@
+//! Copies a master's tables as Java's slaves do: polls them, and applies those that have changed.
+
+use super::withheld::{add_first_offsets, withhold_progress};
+use super::{FollowedMaster, SyncError, apply, delete_topics, parse, raise_queue_ends, succeeded, wait_for_log};
+use auth::Directory;
+use messaging::Broker;
+use messaging::catalog::metadata::sync_protocol::{DELETED_TOPICS, SyncBody, SyncVersion};
+use messaging::catalog::metadata::timer_checkpoint;
+use messaging::catalog::offsets::{ByQueue, OffsetFile, WITH_POPS};
+use messaging::catalog::topics::TopicFile;
+use messaging::waiting::pop::progress::PopProgress;
+use node::remoting::Client;
+use proto::body::{
+    DelayOffsetTable, KvTable, MessageRequestModeTable, SubscriptionGroupWrapper, TimerProgress,
+    TopicConfigSerializeWrapper, TopicStatsTable,
+};
+use proto::code::{request, response};
+use proto::header::GetTopicStatsInfoRequest;
+use proto::timer::TimerCheckpoint;
+use proto::{Command, Offset};
+use serde::de::DeserializeOwned;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use store::{QueueEnd, Store};
+
+const JAVA_PERIOD: Duration = Duration::from_secs(3);
+/// Time between two looks whether the logs are compared.
+const LINK_PERIOD: Duration = Duration::from_millis(20);
+const JAVA_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a slave may need for what its master had when it told its progress.
+const LOG_FOLLOWS: Duration = Duration::from_secs(1);
+/// Fewer polls in a row may fail while a master starts again.
+const FAILURES_UNTIL_WARNING: u32 = 10;
+
+/// What earlier polls of a master have told.
+#[derive(Default)]
+pub(super) struct Polled {
+    /// When the master's process started, as it says.
+    master_since: Option<String>,
+    /// Where this log ended when the master was asked for its queue ends. `None` before the first whole answer.
+    counted: Option<Offset>,
+    /// Progress that was ahead of this log, and where the master's log ended then.
+    withheld: Option<(Offset, DeliveryProgress)>,
+}
+
+impl Polled {
+    /// Leaves in `progress` the newest one that this log has reached. False if there is none. A slave that stays behind
+    /// thereby follows the progress as late as the log.
+    fn choose_progress(&mut self, progress: &mut DeliveryProgress, masters_end: Offset, own_end: Offset) -> bool {
+        match &mut self.withheld {
+            _ if own_end >= masters_end => self.withheld = None,
+            Some((end, older)) if own_end >= *end => {
+                *end = masters_end;
+                std::mem::swap(older, progress);
+                // The older table would erase the first offsets that this slave has taken since.
+                if let Some((chosen, newer)) = progress.offsets.as_mut().zip(older.offsets.as_ref()) {
+                    add_first_offsets(&mut chosen.offset_table, &newer.offset_table);
+                }
+            }
+            withheld => {
+                withheld.get_or_insert_with(|| (masters_end, progress.clone()));
+                return false;
+            }
+        }
+        true
+    }
+}
+
+/// Polls the master until the caller drops this future.
+pub(super) async fn follow_java(broker: &Arc<Broker>, client: &Client, following: &FollowedMaster) {
+    let (mut polled, mut failures) = (Polled::default(), 0_u32);
+    loop {
+        let did_copy = broker.replication.copies_master();
+        let failed = poll_java(broker, client, following, &mut polled).await.err();
+        let has_copied = did_copy && broker.replication.copies_master();
+        let awaits_link = !has_copied && matches!(failed, Some(SyncError::NoCopy));
+        failures = if failed.is_some() { failures.saturating_add(1) } else { 0 };
+        // A master that is down for hours is two lines.
+        let (master, what) = (&following.master.address, "topics and offsets are not copied");
+        match failed {
+            Some(error) if failures == 1 => tracing::info!(master, %error, "{what}"),
+            Some(error) if failures == FAILURES_UNTIL_WARNING => tracing::warn!(master, %error, "{what}"),
+            _ => {}
+        }
+        // RocketMQ's master may add this slave to its set as soon as the logs are compared.
+        let has_link = async {
+            while !broker.replication.copies_master() {
+                tokio::time::sleep(LINK_PERIOD).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = has_link, if awaits_link => {}
+            () = tokio::time::sleep(JAVA_PERIOD) => {}
+        }
+    }
+}
+
+/// Polls all tables once. A Java master's answers have no epoch, so the tables count for the epoch that this replica
+/// follows.
+pub(super) async fn poll_java(
+    broker: &Arc<Broker>,
+    client: &Client,
+    following: &FollowedMaster,
+    polled: &mut Polled,
+) -> Result<(), SyncError> {
+    // Later messages may belong to a topic that the answer lacks and that has been created again since.
+    let (before, log_end) = (broker.store.dispatched_offset(), broker.store.max_offset());
+    let master = &following.master.address;
+    let topics: TopicConfigSerializeWrapper = ask(client, master, request::GET_ALL_TOPIC_CONFIG).await?;
+    let groups: SubscriptionGroupWrapper = ask(client, master, request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG).await?;
+    let mut progress = ask_progress(client, master).await?;
+    let modes: Option<MessageRequestModeTable> = match ask(client, master, request::GET_ALL_MESSAGE_REQUEST_MODE).await
+    {
+        Ok(modes) => Some(modes),
+        Err(SyncError::Refused { .. }) => None,
+        Err(error) => return Err(error),
+    };
+    let directory = match broker.config.has_users() {
+        true => ask_directory(broker, client, following).await?,
+        false => None,
+    };
+    let mut is_behind = false;
+    if broker.config.is_fixed_slave() || broker.config.has_controllers() {
+        // Not earlier: the tables may come from a new process of the master.
+        let mut figures = check_copy(broker, client, master, log_end).await?;
+        // This slave may have been away from before a topic's deletion until it was created again.
+        if let Some(deleted) = figures.table.get(DELETED_TOPICS) {
+            delete_topics(&broker.store, &parse(deleted.as_bytes())?).await?;
+        }
+        let master_since = figures.table.remove("bootTimestamp");
+        if polled.master_since != master_since {
+            *polled = Polled { master_since, ..Polled::default() };
+        }
+        let masters_end = log_end_of(&figures).unwrap_or(0);
+        wait_for_log(&broker.store, masters_end, LOG_FOLLOWS).await;
+        is_behind = !polled.choose_progress(&mut progress, masters_end, broker.store.max_offset());
+    }
+    let DeliveryProgress { offsets, delays, timers } = progress;
+    broker.waiting.timers.has_rocketmq.store(true, Ordering::Relaxed);
+    let own = broker.metadata.offsets().delays().to_file();
+    let delays = with_timers(own, delays, timers);
+    let settings = broker.metadata.settings();
+    let same_topics = settings.topics.version == topics.data_version;
+    let same_groups = settings.groups.version == groups.data_version;
+    // A RocketMQ master does not know these topics. If this replica becomes the master, it finishes their deletion.
+    let mut being_deleted = settings.topics.being_deleted().clone();
+    being_deleted.retain(|name, _| !topics.topic_config_table.contains_key(name));
+    let deleted_below = settings.topics.deleted_below().clone();
+    drop(settings);
+    // A replica that has lost a table needs all of them.
+    let is_lost = broker.metadata.is_lost();
+    let (data_version, topic_config_table) = (topics.data_version, topics.topic_config_table);
+    let topics = TopicFile { data_version, topic_config_table, being_deleted, deleted_below };
+    let (whole_offsets, offsets) = (offsets.is_some(), offsets.unwrap_or_default());
+    let mut body = SyncBody {
+        topics: (!same_topics || is_lost).then_some(topics),
+        groups: (!same_groups || is_lost).then_some(groups),
+        request_modes: modes,
+        directory: directory.map(Arc::new),
+        whole_offsets,
+        offsets: offsets.offset_table,
+        popped: of_own_messages(&broker.store, offsets.pop_table),
+        reset_queues: Some(offsets.reset_queues).filter(|it| !it.is_empty()),
+        delays,
+        ..SyncBody::default()
+    };
+    if is_behind {
+        withhold_progress(&mut body, &broker.metadata.offsets());
+    }
+    let version = SyncVersion { master_epoch: following.epoch, settings: 0, offsets: 0 };
+    let removed = apply(broker, version, body).await?;
+    broker.waiting.timers.has_rocketmqs_progress.fetch_or(!is_behind, Ordering::Relaxed);
+    // The first answer of a process proves no deletion: it may have lost its tables.
+    if polled.counted.is_some() {
+        delete_topics(&broker.store, &removed.into_iter().map(|topic| (topic, before)).collect()).await?;
+    }
+    // Ask for the queue ends once in each mastership, and again if this log has begun again since.
+    let own_end = broker.store.max_offset();
+    if polled.counted.is_none_or(|it| broker.store.min_offset() > it) {
+        raise_queue_ends(broker, ask_queue_ends(broker, client, following).await?).await?;
+        polled.counted = Some(own_end);
+    }
+    Ok(())
+}
+
+/// Leaves out the pops of queues in which this slave lacks a popped message. It would take that for expired.
+fn of_own_messages(store: &Store, mut popped: ByQueue<PopProgress>) -> ByQueue<PopProgress> {
+    for (key, queues) in &mut popped {
+        let topic = key.split('@').next().unwrap_or_default();
+        queues.retain(|queue_id, it| store.queue_bounds(topic, *queue_id).is_some_and(|(_, end)| it.next <= end));
+    }
+    popped
+}
+
+/// Fails unless this slave's log, which ended at `log_end`, is a copy of the master's. A master whose disk was replaced
+/// has no topics. With its tables this slave would delete their messages. Returns the master's figures.
+async fn check_copy(broker: &Broker, client: &Client, master: &str, log_end: Offset) -> Result<KvTable, SyncError> {
+    let question = Command::request(request::GET_BROKER_RUNTIME_INFO).with_ext(DELETED_TOPICS, "true");
+    let figures: KvTable = parse(&succeeded(client.call(master, question, JAVA_TIMEOUT).await?)?.body)?;
+    let is_copy = broker.replication.copies_master() && log_end_of(&figures) >= Some(log_end);
+    if is_copy { Ok(figures) } else { Err(SyncError::NoCopy) }
+}
+
+fn log_end_of(figures: &KvTable) -> Option<Offset> {
+    figures.table.get("commitLogMaxOffset")?.parse().ok()
+}
+
+/// Asks for the users and policies of the master, which RocketMQ's own slaves do not copy. `None` if it has none.
+async fn ask_directory(
+    broker: &Broker,
+    client: &Client,
+    following: &FollowedMaster,
+) -> Result<Option<Directory>, SyncError> {
+    let users = ask_list(client, following, request::AUTH_LIST_USER).await?;
+    let acls = ask_list(client, following, request::AUTH_LIST_ACL).await?;
+    let Some((users, acls)) = users.zip(acls) else { return Ok(None) };
+    let secret = broker.config.credentials().ok().flatten();
+    Directory::listed(users, acls, secret.as_ref()).map(Some).map_err(|error| SyncError::Unreadable(error.to_string()))
+}
+
+/// An empty list has no body.
+async fn ask_list<T: DeserializeOwned>(
+    client: &Client,
+    following: &FollowedMaster,
+    code: i32,
+) -> Result<Option<Vec<T>>, SyncError> {
+    match succeeded(client.call(&following.master.address, Command::request(code), JAVA_TIMEOUT).await?) {
+        Ok(answer) if answer.body.is_empty() => Ok(Some(Vec::new())),
+        Ok(answer) => parse(&answer.body).map(Some),
+        Err(SyncError::Refused { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// How far a broker's consumers and its own deliveries are. `None` if it has nothing of the kind.
+#[derive(Clone)]
+pub(super) struct DeliveryProgress {
+    pub offsets: Option<OffsetFile>,
+    pub delays: Option<DelayOffsetTable>,
+    pub timers: Option<TimerProgress>,
+}
+
+pub(super) async fn ask_progress(client: &Client, address: &str) -> Result<DeliveryProgress, SyncError> {
+    let question = Command::request(request::GET_ALL_CONSUMER_OFFSET).with_ext(WITH_POPS, "true");
+    let offsets = match succeeded(client.call(address, question, JAVA_TIMEOUT).await?) {
+        Ok(answer) => Some(parse(&answer.body)?),
+        // Java answers this for an empty table.
+        Err(SyncError::Refused { code: response::SYSTEM_ERROR, .. }) => None,
+        Err(error) => return Err(error),
+    };
+    let delays = match ask(client, address, request::GET_ALL_DELAY_OFFSET).await {
+        Ok(delays) => Some(delays),
+        // Java answers this for a table that was never written.
+        Err(SyncError::Refused { code: response::SYSTEM_ERROR, .. }) => None,
+        Err(error) => return Err(error),
+    };
+    Ok(DeliveryProgress { offsets, delays, timers: ask_timers(client, address).await? })
+}
+
+/// Asks how far a broker has delivered its timers. `None` if it has none.
+async fn ask_timers(client: &Client, address: &str) -> Result<Option<TimerProgress>, SyncError> {
+    let command = Command::request(request::GET_TIMER_CHECK_POINT);
+    match succeeded(client.call(address, command, JAVA_TIMEOUT).await?) {
+        Ok(answer) => Ok(TimerCheckpoint::decode(&answer.body).as_ref().map(timer_checkpoint::progress)),
+        Err(SyncError::Refused { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// The delay levels with the progress of the timers, which this replica keeps together. A master without timers knows
+/// nothing of their progress, so this replica's own stays. `None` if the master has neither.
+fn with_timers(
+    own: DelayOffsetTable,
+    delays: Option<DelayOffsetTable>,
+    timers: Option<TimerProgress>,
+) -> Option<DelayOffsetTable> {
+    if delays.is_none() && timers.is_none() {
+        return None;
+    }
+    // Only a Baton master's table says which timer is the first one that waits, and so which files have to stay.
+    let timers = delays.as_ref().and_then(|it| it.timers.clone()).or(timers).or_else(|| own.timers.clone());
+    Some(DelayOffsetTable { timers, ..delays.unwrap_or(own) })
+}
+
+/// Asks a master for its queue ends, if its answers do not have them: GET_TOPIC_STATS_INFO for each topic.
+pub(super) async fn ask_queue_ends(
+    broker: &Arc<Broker>,
+    client: &Client,
+    following: &FollowedMaster,
+) -> Result<Vec<QueueEnd>, SyncError> {
+    let topics: Vec<_> = broker.metadata.settings().topics.names().cloned().collect();
+    let mut ends = Vec::new();
+    for topic in topics {
+        let header = GetTopicStatsInfoRequest { topic: topic.to_string() };
+        let command = Command::request(request::GET_TOPIC_STATS_INFO).with_header(&header);
+        let answer = match succeeded(client.call(&following.master.address, command, JAVA_TIMEOUT).await?) {
+            Ok(answer) => answer,
+            // The topic has been deleted meanwhile.
+            Err(SyncError::Refused { .. }) => continue,
+            Err(error) => return Err(error),
+        };
+        let stats: TopicStatsTable = parse(&answer.body)?;
+        ends.extend(stats.offset_table.into_iter().filter(|it| it.1.max_offset > 0).map(|(queue, offsets)| QueueEnd {
+            topic: topic.to_string(),
+            queue_id: queue.queue_id,
+            end: offsets.max_offset,
+        }));
+    }
+    Ok(ends)
+}
+
+async fn ask<T: DeserializeOwned>(client: &Client, address: &str, code: i32) -> Result<T, SyncError> {
+    let answer = client.call(address, Command::request(code), JAVA_TIMEOUT).await?;
+    parse(&succeeded(answer)?.body)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use messaging::catalog::OffsetTable;
+    use proto::topic::TRANSACTION_GROUP;
+
+    #[test]
+    fn a_slave_that_is_behind_takes_only_the_offsets_of_groups_that_it_does_not_know() {
+        let mut own = OffsetTable::default();
+        own.commit("known", "T", 0, 3);
+        let keys = ["T@known".to_owned(), "T@new".to_owned(), format!("H@{TRANSACTION_GROUP}")];
+        let offsets = keys.map(|key| (key, [(0, 9)].into())).into();
+        let delays = Some(DelayOffsetTable::default());
+        let mut body = SyncBody { offsets, whole_offsets: true, delays, ..SyncBody::default() };
+        withhold_progress(&mut body, &own);
+        assert_eq!(body.offsets.keys().collect::<Vec<_>>(), ["T@new"]);
+        assert!(!body.whole_offsets && body.delays.is_none());
+    }
+
+    #[test]
+    fn a_slave_that_stays_behind_takes_the_progress_that_its_log_has_reached() {
+        let mut polled = Polled::default();
+        let mut taken = |masters_end, own_end| {
+            let timers = Some(TimerProgress { read_to: masters_end, ..TimerProgress::default() });
+            let mut progress = DeliveryProgress { offsets: None, delays: None, timers };
+            polled.choose_progress(&mut progress, masters_end, own_end).then_some(progress.timers?.read_to)
+        };
+        let polls = [(100, 50), (200, 90), (300, 150), (400, 310), (500, 500)];
+        assert_eq!(polls.map(|(masters, own)| taken(masters, own)), [None, None, Some(100), Some(300), Some(500)]);
+    }
+
+    #[test]
+    fn a_slave_that_stays_behind_keeps_the_first_offset_of_a_new_group() {
+        let of = |offsets: &[(&str, i64)]| {
+            let offset_table = offsets.iter().map(|(key, it)| (key.to_string(), [(0, *it)].into())).collect();
+            let offsets = Some(OffsetFile { offset_table, ..OffsetFile::default() });
+            DeliveryProgress { offsets, delays: None, timers: None }
+        };
+        let (mut polled, mut newer) = (Polled::default(), of(&[("T@old", 9), ("T@new", 2)]));
+        assert!(!polled.choose_progress(&mut of(&[("T@old", 1)]), 100, 50));
+        assert!(polled.choose_progress(&mut newer, 200, 100));
+        let table = |it: DeliveryProgress| it.offsets.map(|it| it.offset_table);
+        assert_eq!(table(newer), table(of(&[("T@old", 1), ("T@new", 2)])));
+    }
+
+    #[test]
+    fn a_master_without_timers_leaves_their_progress_as_it_is() {
+        let progress = |read_to| TimerProgress { read_to, ..TimerProgress::default() };
+        let table = |offset, timers| DelayOffsetTable {
+            offset_table: [(3, offset)].into(),
+            timers,
+            ..DelayOffsetTable::default()
+        };
+        let own = || table(1, Some(progress(10)));
+        let both = |offset, read_to| Some(table(offset, Some(progress(read_to))));
+        assert_eq!(with_timers(own(), None, None), None);
+        assert_eq!(with_timers(own(), Some(table(2, None)), None), both(2, 10));
+        assert_eq!(with_timers(own(), None, Some(progress(20))), both(1, 20));
+        assert_eq!(with_timers(own(), Some(table(2, None)), Some(progress(20))), both(2, 20));
+        assert_eq!(with_timers(own(), both(2, 30), Some(progress(20))), both(2, 30), "the checkpoint tells less");
+    }
+}

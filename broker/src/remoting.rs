@@ -1,0 +1,173 @@
+//! Serves the remoting requests on the broker's port. Begin with [`requests`], which has the handler of each. Those of
+//! producers and consumers are in [`crate::wire`], those of operators and replicas in the sub-modules.
+//!
+//! The handlers of a connection run in the order of arrival and must not block. Work that waits for disks, replicas or
+//! time goes into [`Reply::Later`].
+
+mod access_check;
+mod accounts;
+mod assignment;
+mod cleaning;
+mod clients;
+mod configuration;
+mod connections;
+pub(crate) mod groups;
+mod ha;
+mod locks;
+mod progress;
+mod queries;
+mod queues;
+mod quirks;
+pub(crate) mod reply;
+mod requests;
+mod runtime;
+mod slave_sync;
+mod statistics;
+mod topics;
+mod truncated;
+mod unserved;
+mod users;
+mod work;
+
+use crate::forward::{self, ClientRequest, OrderGuard, Route};
+use crate::peers::alias;
+use crate::server::Server;
+use crate::wire::{BROKER_SET, Handled, produce, refuse};
+use node::access::Access;
+use node::audit::{self, Admission};
+use node::remoting::{Connection, Handler, Reply};
+use proto::Command;
+use proto::code::{request, response};
+use quirks::{ignored_error, refused_query, waiting_pop};
+use requests::{Exemption, Request};
+use std::sync::Arc;
+use std::time::Instant;
+use work::blocking;
+
+/// The broker as the listener sees it.
+pub struct Rpc {
+    pub server: Arc<Server>,
+    /// Checks the signatures of controllers and slaves, if these are required.
+    pub access: Access,
+}
+
+impl Handler for Rpc {
+    fn handle(&self, connection: &Arc<Connection>, command: Command) -> Reply {
+        let (request, began) = (requests::of(command.code), Instant::now());
+        let (ignores_errors, asker) =
+            (ignored_error::is_sender_of(&command), refused_query::Asker::of(connection, &command));
+        let reply = self.answer(connection, command, request);
+        let reply = match asker {
+            Some(asker) => asker.watch(reply),
+            None if ignores_errors => ignored_error::delay_refusal(reply),
+            None => reply,
+        };
+        match reply {
+            Reply::Now(answer) => {
+                count(&self.server, request, &answer, began);
+                Reply::Now(answer)
+            }
+            Reply::Later(answer) => {
+                let server = self.server.clone();
+                Reply::Later(Box::pin(async move {
+                    let answer = answer.await;
+                    count(&server, request, &answer, began);
+                    answer
+                }))
+            }
+            Reply::None => Reply::None,
+        }
+    }
+
+    fn waits_for_reader(&self, code: i32) -> bool {
+        use request::{LITE_PULL_MESSAGE, POP_LITE_MESSAGE, POP_MESSAGE, PULL_MESSAGE};
+        // The answer to a forwarded pop is built whether the client reads or not, so it has to count at once.
+        matches!(code, PULL_MESSAGE | LITE_PULL_MESSAGE | request::NOTIFICATION)
+            || (matches!(code, POP_MESSAGE | POP_LITE_MESSAGE) && self.server.broker.is_master())
+            || (code == POP_MESSAGE && self.server.broker.is_acting_master())
+    }
+
+    fn outlives_connection(&self, code: i32) -> bool {
+        requests::of(code).outlives_connection
+    }
+
+    fn is_exempt(&self, code: i32, answer: Option<&Command>) -> bool {
+        use response::{INVALID_PARAMETER, MESSAGE_ILLEGAL, NO_PERMISSION, SYSTEM_ERROR};
+        let is_refused =
+            |it: &Command| matches!(it.code, NO_PERMISSION | MESSAGE_ILLEGAL | INVALID_PARAMETER | SYSTEM_ERROR);
+        match requests::of(code).exemption {
+            _ if answer.is_some_and(is_refused) => false,
+            Exemption::Never => false,
+            Exemption::Always => true,
+            Exemption::OnSuccess => answer.is_some_and(|it| it.code == response::SUCCESS),
+            Exemption::WithMessages => answer.is_some_and(|it| !it.body.is_empty()),
+        }
+    }
+
+    fn closed(&self, connection: &Arc<Connection>) {
+        self.server.connection_closed(connection.id);
+    }
+}
+
+/// Counts an answer for metrics and statistics.
+fn count(server: &Server, request: Request, answer: &Command, began: Instant) {
+    let took = began.elapsed();
+    if let Some(name) = request.metric {
+        server.metrics.answered(name, answer.code, took);
+    }
+    if matches!(request.handler, requests::Handler::Send) {
+        server.metrics.send_answered(took);
+        server.broker.statistics.put_took(took);
+    }
+}
+
+impl Rpc {
+    fn answer(&self, connection: &Arc<Connection>, command: Command, request: Request) -> Reply {
+        let route = |command| self.route(connection, command, request).unwrap_or_else(Reply::Now);
+        match self.admit(connection, &command, request) {
+            Ok(admission) => audit::logged(connection, command, admission, route),
+            Err(answer) => audit::logged(connection, command, Admission::Refused, |_| Reply::Now(answer)),
+        }
+    }
+
+    /// Executes an admitted request here, or forwards it to the master.
+    fn route(&self, connection: &Arc<Connection>, command: Command, request: Request) -> Handled {
+        let (server, broker) = (&self.server, &self.server.broker);
+        // If the set is another one, the sender's route is old, and this process has the address of that set's replica.
+        if let Some(named) = command.ext.get(BROKER_SET).filter(|_| request.has_offsets) {
+            broker.check_set(named).map_err(|why| refuse(response::SERVICE_NOT_AVAILABLE, why))?;
+        }
+        refused_query::check(connection, &command)?;
+        let forwarding = match request.forwarding {
+            Some(it) if matches!(forward::route(server, connection, &command, it)?, Route::Forwarded) => it,
+            _ => return Ok(self.dispatch(connection, command, None)),
+        };
+        if self.guards_stored_users(command.code) {
+            return users::forward_signed(server, command);
+        }
+        users::check_forwarded(broker, &command)?;
+        alias::note_use(server, connection, &command);
+        let command = waiting_pop::with_short_wait(&broker.consumption.long_polling, command);
+        let code = command.code;
+        Ok(refused_query::with_copy(broker, ClientRequest::new(server, connection, command, None)?, |it| {
+            waiting_pop::until_stop(broker, code, forward::forward(server, it, forwarding))
+        }))
+    }
+
+    /// Executes a request on this replica, in any role.
+    pub(crate) fn dispatch(&self, connection: &Arc<Connection>, command: Command, guard: Option<OrderGuard>) -> Reply {
+        use requests::Handler;
+        let (server, broker) = (&self.server, &self.server.broker);
+        let handled = match requests::of(command.code).handler {
+            Handler::Send => Ok(produce::send(server, connection, command, guard)),
+            Handler::Now(handle) => handle(broker, &command).map(Reply::Now),
+            Handler::Blocking(kind, handle) => blocking(broker, kind, connection, move |it| handle(it, &command)),
+            Handler::Later(handle) => handle(broker, &command),
+            Handler::Connected(handle) => handle(server, connection, command),
+        };
+        handled.unwrap_or_else(Reply::Now)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,78 @@
+//! Decides first of all whether a request may be executed.
+//!
+//! Controllers and replicas of the set prove with a secret who they are ([`node::access`]). Clients and operators need
+//! a user or an account if the broker's file says so ([`crate::access_control`]). A replica that forwards a client's
+//! request has checked the client's rights, and signs the request itself.
+
+use super::Rpc;
+use super::requests::Request;
+use crate::wire::{refuse, success};
+use node::audit::Admission;
+use node::remoting::Connection;
+use proto::Command;
+use proto::code::{request, response};
+
+impl Rpc {
+    /// An `Err` is the answer to a request that is not executed. Call this in order of arrival, because signed requests
+    /// are numbered.
+    pub(super) fn admit(
+        &self,
+        connection: &Connection,
+        command: &Command,
+        request: Request,
+    ) -> Result<Admission, Command> {
+        let control = &self.server.access_control;
+        if command.code == request::BATON_CHALLENGE && control.is_on() && !self.access.knows(command) {
+            let why =
+                "this access key is not the one of the set's replicas: sign each request as RocketMQ's clients do";
+            return Err(refuse(response::NO_PERMISSION, why));
+        }
+        if let Some(challenge) = self.access.challenge(connection, command) {
+            return Err(challenge);
+        }
+        if request.is_for_replicas {
+            let refusal = match control.is_on() && self.access.is_open() {
+                true => Some(refuse(response::NO_PERMISSION, "this broker has access control, and no replicas")),
+                false => self.access.refuse(connection, command),
+            };
+            return refusal.map_or(Ok(Admission::Signed), |refusal| Err(self.unproven(command, refusal)));
+        }
+        if self.guards_stored_users(command.code) {
+            return self.access.refuse(connection, command).map_or(Ok(Admission::Signed), |it| Err(for_tools(it)));
+        }
+        if !control.is_on() {
+            return Ok(Admission::Unsigned);
+        }
+        if self.access.has_signed(connection, command) {
+            return Ok(Admission::Signed);
+        }
+        control.admit(&self.server.broker, connection, command).map_err(|refusal| {
+            // A peer with a wrong shared secret names no user, so the users' refusal would mislead.
+            let has_failed = self.access.has_asked_for_challenge(connection) && !connection.is_trusted();
+            has_failed.then(|| self.access.refuse(connection, command)).flatten().unwrap_or(refusal)
+        })
+    }
+
+    /// Whether this request needs the shared secret because it is about users, who are kept while they are off. A
+    /// stranger could read their passwords, or add one for later.
+    pub(super) fn guards_stored_users(&self, code: i32) -> bool {
+        super::users::is_about_users(code) && !self.server.access_control.is_on() && !self.access.is_open()
+    }
+
+    /// The answer to a request that only controllers and replicas may send, and whose sender has not proved to be one.
+    /// RocketMQ's controllers never sign. So their news of a new master is not believed, but looked into at once.
+    fn unproven(&self, command: &Command, refusal: Command) -> Command {
+        let must_sign = self.server.broker.config.access.controller_acl_enable;
+        if command.code != request::NOTIFY_BROKER_ROLE_CHANGED || must_sign {
+            return refusal;
+        }
+        self.server.broker.replication.ask_controllers();
+        success()
+    }
+}
+
+/// `tools.yml` alone does not make Baton's `mqadmin` sign for brokers.
+fn for_tools(refusal: Command) -> Command {
+    let why = refusal.remark.unwrap_or_default();
+    refuse(refusal.code, format!("{why}. Baton's tool signs it with `mqadmin --sign-for-brokers COMMAND`"))
+}

@@ -1,0 +1,234 @@
+//! Handles requests about consumer groups: UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200), …_LIST (225),
+//! DELETE_SUBSCRIPTIONGROUP (207), GET_SUBSCRIPTIONGROUP_CONFIG (352), GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201),
+//! GET_CONSUME_STATS (208), QUERY_TOPICS_BY_CONSUMER (343).
+
+use super::progress::keep_offsets;
+use super::topics::{
+    MOST_QUEUES, changed, check_attributes, last_of_each, only_on_master, page, queue, queues_from, settings_of,
+};
+use super::work::after;
+use crate::peers::other_brokers::WITHOUT_NEW;
+use crate::wire::{Answer, Handled, body, header, json, later, refusal, refuse, success};
+use messaging::Broker;
+use messaging::catalog::Change;
+use messaging::error::group_missing;
+use node::clock::monotonic_ms;
+use proto::Command;
+use proto::body::{ConsumeStats, OffsetWrapper, SubscriptionGroupConfig, SubscriptionGroupWrapper, TopicList};
+use proto::code::response;
+use proto::command::MAX_FRAME;
+use proto::header::{
+    DeleteSubscriptionGroupRequest, GetAllSubscriptionGroupRequest, GetAllSubscriptionGroupResponse,
+    GetConsumeStatsRequest, GetSubscriptionGroupConfigRequest, QueryTopicsByConsumerRequest,
+};
+use proto::topic::{is_system_group, retry_topic, validate_group};
+use serde::Deserialize;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Most bytes of a group with its subscriptions and retry policies. Each slave copies all groups at once.
+const LARGEST_GROUP: usize = 64 << 10;
+/// Least bytes of one queue's progress in an answer, without the names of topic and broker set.
+const SHORTEST_ROW: usize = 110;
+
+pub(super) fn put(broker: &Arc<Broker>, command: &Command) -> Handled {
+    let checked = only_on_master(broker).and_then(|()| body(command)).and_then(|group| change(broker, group));
+    after(broker, vec![checked?], success())
+}
+
+fn change(broker: &Broker, group: SubscriptionGroupConfig) -> Result<Change, Command> {
+    validate_group(&group.group_name).map_err(|error| refuse(response::INVALID_PARAMETER, error.to_string()))?;
+    if group.retry_queue_nums > MOST_QUEUES {
+        let remark = format!("retryQueueNums is {}: want at most {MOST_QUEUES}", group.retry_queue_nums);
+        return Err(refuse(response::INVALID_PARAMETER, remark));
+    }
+    let settings = broker.metadata.settings();
+    let current = settings.groups.get(&group.group_name).map(|it| &it.attributes);
+    let attributes = changed(current, &group.attributes)?;
+    check_attributes(&attributes)?;
+    if let Some((key, value)) = attributes.iter().find(|(key, value)| is_unserved(key, value)) {
+        let remark = format!("{key}={value}: this broker's groups share lite topics among all clients that read them");
+        return Err(refuse(response::INVALID_PARAMETER, remark));
+    }
+    let group = SubscriptionGroupConfig { attributes, ..group };
+    let size = proto::json::to_vec(&group).len();
+    if size > LARGEST_GROUP {
+        return Err(refuse(
+            response::INVALID_PARAMETER,
+            format!("a group of {size} bytes: want at most {LARGEST_GROUP}"),
+        ));
+    }
+    Ok(Change::PutGroup(group))
+}
+
+/// Whether an attribute asks for a way to read lite topics that this broker does not have.
+fn is_unserved(key: &str, value: &str) -> bool {
+    key.starts_with("lite.sub.") && (key, value) != ("lite.sub.model", "Shared")
+}
+
+/// Body of UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST (225).
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct GroupConfigList {
+    group_config_list: Vec<SubscriptionGroupConfig>,
+}
+
+pub(super) fn put_list(broker: &Arc<Broker>, command: &Command) -> Handled {
+    only_on_master(broker)?;
+    let groups = last_of_each(body::<GroupConfigList>(command)?.group_config_list, |it| it.group_name.clone());
+    after(broker, groups.map(|it| change(broker, it)).collect::<Result<_, _>>()?, success())
+}
+
+/// Deletes a group. With `cleanOffset` its offsets are deleted too.
+pub(super) fn delete(broker: &Arc<Broker>, command: &Command) -> Handled {
+    only_on_master(broker)?;
+    let request: DeleteSubscriptionGroupRequest = header(command)?;
+    if is_system_group(&request.group_name) {
+        let remark = format!("the group[{}] is one that every broker has", request.group_name);
+        return Err(refuse(response::INVALID_PARAMETER, remark));
+    }
+    let clean = request.clean_offset.unwrap_or(false);
+    let broker = broker.clone();
+    later(async move {
+        broker.change(vec![Change::RemoveGroup(request.group_name.clone())]).await.map_err(refusal)?;
+        if !clean {
+            return Ok(success());
+        }
+        broker.metadata.offsets().remove_group(&request.group_name);
+        broker.pops.with_table(|it| it.offsets_were_deleted(&request.group_name));
+        broker.metadata.publish_offsets();
+        keep_offsets(&broker).await.map(|()| success())
+    })
+}
+
+pub(super) fn get(broker: &Broker, command: &Command) -> Answer {
+    let request: GetSubscriptionGroupConfigRequest = header(command)?;
+    let settings = broker.metadata.settings();
+    settings.groups.get(&request.group).map(|it| json(&**it)).ok_or_else(|| refusal(group_missing(&request.group)))
+}
+
+pub(super) fn all(broker: &Broker, command: &Command) -> Answer {
+    broker.check_tables().map_err(refusal)?;
+    let request: GetAllSubscriptionGroupRequest = header(command)?;
+    let settings = broker.metadata.settings();
+    let total = settings.groups.count();
+    let version = settings.groups.version;
+    let range = page(request.group_seq, request.max_group_num, request.data_version.as_deref(), version, total);
+    let wrapper: SubscriptionGroupWrapper = settings.groups.page(range.unwrap_or(0..total));
+    let header = GetAllSubscriptionGroupResponse { total_group_num: Some(total as i32) };
+    Ok(json(&wrapper).with_header(&header))
+}
+
+/// Answers a group's progress in one topic, in the named topics, or in all topics for which it has offsets.
+pub(super) fn stats(broker: &Broker, command: &Command) -> Answer {
+    let request: GetConsumeStatsRequest = header(command)?;
+    let group = &request.consumer_group;
+    check_asked_name(group)?;
+    let named = |it: &Option<String>| it.clone().filter(|it| !it.is_empty());
+    let mut topics: BTreeSet<String> = match (named(&request.topic), named(&request.topic_list)) {
+        (Some(topic), _) => BTreeSet::from([topic]),
+        (None, Some(list)) => list.split(';').map(str::to_owned).collect(),
+        (None, None) => broker.metadata.offsets().topics_of(group),
+    };
+    leave_out_unsubscribed(broker, group, &mut topics);
+    count_rows(broker, &topics, 0)?;
+    let mut stats = ConsumeStats::default();
+    for of_topic in topics.iter().filter_map(|it| stats_of(broker, group, it)) {
+        stats.consume_tps += of_topic.consume_tps;
+        stats.offset_table.extend(of_topic.offset_table);
+    }
+    Ok(json(&stats))
+}
+
+/// Refuses a name that is far longer than any group's. The look-up of each queue's offset would copy it.
+pub(super) fn check_asked_name(group: &str) -> Result<(), Command> {
+    const LONGEST: usize = 1024;
+    match group.len() {
+        0..=LONGEST => Ok(()),
+        len => Err(refuse(response::SYSTEM_ERROR, format!("a group's name of {len} bytes: want at most {LONGEST}"))),
+    }
+}
+
+/// Adds the least size of the progress in these topics to the `bytes` of an answer. Refuses an answer that no frame
+/// can hold, before it fills the memory.
+pub(super) fn count_rows(broker: &Broker, topics: &BTreeSet<String>, bytes: usize) -> Result<usize, Command> {
+    let size = |topic: &String| {
+        let queues = settings_of(broker, topic).map_or(0, |it| it.read_queue_nums.max(0));
+        let rows = queues as usize + queues_from(broker, topic, queues).count();
+        rows * (SHORTEST_ROW + topic.len() + broker.config.broker_name.len())
+    };
+    let bytes = bytes + topics.iter().map(size).sum::<usize>();
+    if bytes > MAX_FRAME {
+        let remark = "too many queues for one answer: ask with `mqadmin consumerProgress -g GROUP -t TOPIC`";
+        return Err(refuse(response::SYSTEM_ERROR, remark));
+    }
+    Ok(bytes)
+}
+
+/// While a group is connected, topics that it no longer subscribes to are left out.
+pub(super) fn leave_out_unsubscribed(broker: &Broker, group: &str, topics: &mut BTreeSet<String>) {
+    let retry = retry_topic(group);
+    if let Some(consumers) = broker.clients.lock().consumers(group) {
+        let subscribed = consumers.topics();
+        // What a group has popped and not acknowledged waits in a retry topic for each of its topics.
+        let is_popped = |it: &str| it.strip_prefix(['_', '+']).is_some_and(|it| subscribed.contains(it));
+        topics
+            .retain(|it| *it == retry || subscribed.contains(&**it) || it.strip_prefix(&retry).is_some_and(is_popped));
+    }
+}
+
+/// A group's progress in a topic; `None` if there is no such topic.
+pub(super) fn stats_of(broker: &Broker, group: &str, topic: &str) -> Option<ConsumeStats> {
+    let row = |(queue_id, at): (i32, OffsetWrapper)| {
+        let last = (at.consumer_offset > 0).then(|| broker.store.store_time(topic, queue_id, at.consumer_offset - 1));
+        (queue(broker, topic, queue_id), OffsetWrapper { last_timestamp: last.flatten().unwrap_or(0).max(0), ..at })
+    };
+    let offset_table = progress(broker, group, topic)?.into_iter().map(row).collect();
+    Some(ConsumeStats { consume_tps: broker.statistics.fetched.tps(topic, group), offset_table })
+}
+
+/// Where a group is in each queue of a topic, without times. All figures of its lag come from here. The group goes on
+/// behind what has expired.
+pub(crate) fn progress(broker: &Broker, group: &str, topic: &str) -> Option<Vec<(i32, OffsetWrapper)>> {
+    let (settings, committed) = (settings_of(broker, topic)?, broker.metadata.offsets().of(group, topic));
+    let of_queue = |queue_id| {
+        let (min, max) = broker.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
+        let next = committed.get(&queue_id).map_or(min, |it| min.max(*it)).max(0);
+        let fetched = match broker.pops.in_flight_in(group, topic, queue_id) {
+            0 => broker.statistics.fetched.fetched_to(topic, group, queue_id).unwrap_or(0),
+            popped => next.saturating_add(popped as i64),
+        };
+        let (broker_offset, pull_offset) = (max.max(0), next.max(fetched.min(max)));
+        (queue_id, OffsetWrapper { broker_offset, consumer_offset: next, pull_offset, last_timestamp: 0 })
+    };
+    // What the group has begun to read counts, although no consumer gets the rest. So does a queue that producers still
+    // write to.
+    let is_unread = |(id, at): &(i32, OffsetWrapper)| match committed.contains_key(id) {
+        true => at.lag() > 0,
+        false => *id < settings.write_queue_nums,
+    };
+    let beyond = queues_from(broker, topic, settings.read_queue_nums).map(of_queue).filter(is_unread);
+    Some((0..settings.read_queue_nums).map(of_queue).chain(beyond).collect())
+}
+
+/// The change that creates a group which an operator's request names, unless it exists.
+pub(super) fn created_on_demand(broker: &Broker, group: &str) -> Result<Option<Change>, Command> {
+    if broker.metadata.settings().groups.get(group).is_some() {
+        return Ok(None);
+    }
+    if !broker.live().auto_create_subscription_group || validate_group(group).is_err() {
+        return Err(refusal(group_missing(group)));
+    }
+    Ok(Some(Change::CreateGroup(messaging::catalog::groups::auto_created(group))))
+}
+
+pub(super) fn topics(broker: &Broker, command: &Command) -> Answer {
+    let request: QueryTopicsByConsumerRequest = header(command)?;
+    let mut topics = broker.metadata.offsets().topics_of(&request.group);
+    if command.ext.contains_key(WITHOUT_NEW) {
+        let (new, now) = (broker.consumption.new_groups.lock(), monotonic_ms());
+        topics.retain(|it| !new.is_new(now, it, &request.group));
+    }
+    let topic_list = topics.into_iter().collect();
+    Ok(json(&TopicList { broker_addr: None, topic_list }))
+}

@@ -1,0 +1,107 @@
+//! Handles requests that look for one message: QUERY_MESSAGE (12), VIEW_MESSAGE_BY_ID (33), CONSUME_MESSAGE_DIRECTLY
+//! (309). Every replica answers them from its own log and index.
+
+use super::clients;
+use crate::server::Server;
+use crate::wire::{Answer, Handled, header, refusal, refuse, success};
+use bytes::{Bytes, BytesMut};
+use messaging::Broker;
+use node::remoting::Connection;
+use proto::code::response;
+use proto::header::{ConsumeMessageDirectlyRequest, QueryMessageRequest, QueryMessageResponse, ViewMessageRequest};
+use proto::message::{Record, parse_offset_message_id, replace_store_host};
+use proto::{Command, Offset};
+use std::sync::Arc;
+use store::LogSlice;
+
+/// Most messages with one key, as RocketMQ's `maxMsgsNumBatch`.
+const MOST: usize = 64;
+/// Most messages with one unique key, as RocketMQ's `defaultQueryMaxNum`.
+const MOST_UNIQUE: usize = 32;
+/// Most bytes of an answer, unless one message is longer.
+const MOST_BYTES: usize = 4 << 20;
+/// An index that lacks more bytes than this does not prove that a key is missing.
+/// A complete index counts its last message as lacking, and that is shorter.
+const INDEX_LAG: Offset = 32 << 20;
+
+pub(super) fn by_key(broker: &Broker, command: &Command) -> Answer {
+    let request: QueryMessageRequest = header(command)?;
+    let is_unique = request.unique_key_query == Some(true);
+    let most = if is_unique { MOST_UNIQUE } else { usize::try_from(request.max_num).unwrap_or(0).min(MOST) };
+    let times = request.begin_timestamp..=request.end_timestamp;
+    let found = broker.store.query(&request.topic, &request.key, most, MOST_BYTES, times).map_err(refusal)?;
+    let header = QueryMessageResponse {
+        index_last_update_timestamp: found.last_timestamp,
+        index_last_update_phyoffset: found.last_offset,
+    };
+    if !found.messages.is_empty() {
+        return Ok(success().with_header(&header).with_body(copied(broker, &found.messages)));
+    }
+    if found.unindexed_bytes > INDEX_LAG {
+        let why =
+            format!("the index is being built, and lacks {} MiB of the log: ask again", found.unindexed_bytes >> 20);
+        return Err(refuse(response::SYSTEM_BUSY, why).with_header(&header));
+    }
+    let (code, why) = match broker.config.message_index_enable {
+        true if found.is_incomplete => {
+            (response::SYSTEM_ERROR, "the search has ended early: too many keys have a similar hash")
+        }
+        true => (response::QUERY_NOT_FOUND, "can not find message, maybe time range not correct"),
+        // The message may be here. `truncatedMessages` would send it again.
+        false => (response::SYSTEM_ERROR, "can not find message: this broker has no index (messageIndexEnable=false)"),
+    };
+    Err(refuse(code, why).with_header(&header))
+}
+
+pub(super) fn by_id(broker: &Broker, command: &Command) -> Answer {
+    let request: ViewMessageRequest = header(command)?;
+    Ok(success().with_body(copied(broker, &[record(broker, request.offset)?])))
+}
+
+/// Copies messages for an answer, and names this replica as their store host. They are at the same offsets here.
+/// RocketMQ's tools ask the store host to have a message consumed again, and compare it with the master. The replica
+/// that stored the message may be gone.
+fn copied(broker: &Broker, messages: &[LogSlice]) -> Bytes {
+    let mut body = BytesMut::with_capacity(messages.iter().map(|it| it.len()).sum());
+    for message in messages {
+        let begin = body.len();
+        body.extend_from_slice(message);
+        replace_store_host(&mut body[begin..], &broker.store_host);
+    }
+    body.freeze()
+}
+
+/// Only confirmed messages are found, because others may still be cut (S3).
+fn record(broker: &Broker, offset: Offset) -> Result<LogSlice, Command> {
+    let confirmed = offset >= 0 && offset < broker.store.confirm_offset();
+    let found = broker.store.message_at(offset).map_err(refusal)?;
+    let missing = || refuse(response::SYSTEM_ERROR, format!("can not find message by offset: {offset}"));
+    let is_deleted = |it: Record<'_>| offset < broker.store.deleted_below(it.topic);
+    let found = found.filter(|it| !Record::decode(it).is_ok_and(is_deleted)).ok_or_else(missing)?;
+    // A new master has acknowledged messages that it confirms only when its slaves are connected again.
+    let early =
+        || refuse(response::SYSTEM_BUSY, format!("the message at offset {offset} is not confirmed yet: ask again"));
+    confirmed.then_some(found).ok_or_else(early)
+}
+
+/// Lets a consumer consume one message now, and answers what came of it. The group's progress does not change.
+pub(super) fn consume_directly(server: &Arc<Server>, _: &Arc<Connection>, command: Command) -> Handled {
+    let (request, question) = directly(&server.broker, &command)?;
+    clients::ask_consumer(server, &request.consumer_group, &request.client_id.unwrap_or_default(), question)
+}
+
+fn directly(broker: &Broker, command: &Command) -> Result<(ConsumeMessageDirectlyRequest, Command), Command> {
+    let mut request: ConsumeMessageDirectlyRequest = header(command)?;
+    let id = request.msg_id.as_deref().unwrap_or_default();
+    let bad_id = || refuse(response::SYSTEM_ERROR, format!("msgId `{id}` names no place in a commit log"));
+    let (_, offset) = parse_offset_message_id(id).ok_or_else(bad_id)?;
+    let record = record(broker, offset)?;
+    let settings = broker.metadata.settings();
+    let topic = request.topic.as_deref().and_then(|it| settings.topics.config(it));
+    request.topic_sys_flag = topic.map(|it| it.topic_sys_flag);
+    request.group_sys_flag = settings.groups.get(&request.consumer_group).map(|it| it.group_sys_flag);
+    request.broker_name = Some(broker.config.broker_name.clone());
+    // The consumer may read the message late or never, so this makes no copy of it.
+    let question = Command::request(command.code).with_header(&request).with_body(Bytes::from_owner(record));
+    Ok((request, question))
+}

@@ -1,0 +1,99 @@
+//! Handles requests about the messages of a queue: GET_MAX_OFFSET (30), GET_MIN_OFFSET (31), SEARCH_OFFSET_BY_TIMESTAMP
+//! (29), GET_EARLIEST_MSG_STORETIME (32), QUERY_CONSUME_QUEUE (321).
+
+use super::connections::subscribed;
+use crate::wire::{Answer, Handled, header, json, later, refusal, refuse, success};
+use messaging::Broker;
+use messaging::broker::LONGEST_DISPATCH;
+use messaging::filter::subscription::{TagFilter, is_tag};
+use node::remoting::Reply;
+use proto::Command;
+use proto::body::{ConsumeQueueData, QueryConsumeQueueResponseBody, SubscriptionData};
+use proto::code::response;
+use proto::header::{
+    GetEarliestMsgStoretimeResponse, GetMaxOffsetRequest, GetMinOffsetRequest, OffsetResponse,
+    QueryConsumeQueueRequest, SearchOffsetRequest,
+};
+use proto::queue_entry::QueueEntry;
+use std::sync::Arc;
+
+/// Most entries of a queue that an answer shows.
+const MOST_ENTRIES: i64 = 1_000;
+
+fn bounds(broker: &Broker, topic: &str, queue_id: i32) -> (i64, i64) {
+    broker.store.queue_bounds(topic, queue_id).unwrap_or((0, 0))
+}
+
+/// Answers once the queues have every message that was acknowledged before the request.
+pub(super) fn max_offset(broker: &Arc<Broker>, command: &Command) -> Handled {
+    let request: GetMaxOffsetRequest = header(command)?;
+    let answer = move |broker: &Broker| {
+        success().with_header(&OffsetResponse { offset: bounds(broker, &request.topic, request.queue_id).1 })
+    };
+    let Some(end) = broker.undispatched() else { return Ok(Reply::Now(answer(broker))) };
+    let broker = broker.clone();
+    later(async move {
+        broker.wait_dispatched(end, LONGEST_DISPATCH).await;
+        Ok(answer(&broker))
+    })
+}
+
+pub(super) fn min_offset(broker: &Broker, command: &Command) -> Answer {
+    let request: GetMinOffsetRequest = header(command)?;
+    let (offset, _) = bounds(broker, &request.topic, request.queue_id);
+    Ok(success().with_header(&OffsetResponse { offset }))
+}
+
+/// Finds a message by its store time. `lower`, the default, is the first message that is not older. `upper` is the last
+/// one that is not newer.
+pub(super) fn offset_by_time(broker: &Broker, command: &Command) -> Answer {
+    let request: SearchOffsetRequest = header(command)?;
+    let (topic, queue_id, timestamp) = (&request.topic, request.queue_id, request.timestamp);
+    let upper = request.boundary_type.as_deref().is_some_and(|it| it.eq_ignore_ascii_case("upper"));
+    let offset = if upper {
+        // The message before the first newer one; 0 if all are newer.
+        (broker.store.offset_by_time(topic, queue_id, timestamp.saturating_add(1)) - 1).max(0)
+    } else {
+        broker.store.offset_by_time(topic, queue_id, timestamp)
+    };
+    Ok(success().with_header(&OffsetResponse { offset }))
+}
+
+pub(super) fn earliest_time(broker: &Broker, command: &Command) -> Answer {
+    let request: GetMinOffsetRequest = header(command)?;
+    let (min, _) = bounds(broker, &request.topic, request.queue_id);
+    let timestamp = broker.store.store_time(&request.topic, request.queue_id, min).unwrap_or(-1);
+    Ok(success().with_header(&GetEarliestMsgStoretimeResponse { timestamp }))
+}
+
+/// Shows a queue's entries, and with a group which of them its tags let pass.
+pub(super) fn entries(broker: &Broker, command: &Command) -> Answer {
+    let request: QueryConsumeQueueRequest = header(command)?;
+    let QueryConsumeQueueRequest { topic, queue_id, index, count, consumer_group: group } = request;
+    let missing = || refuse(response::SYSTEM_ERROR, format!("{queue_id}@{topic} is not exist!"));
+    let (min_queue_index, max_queue_index) = broker.store.queue_bounds(&topic, queue_id).ok_or_else(missing)?;
+    let count = i64::from(count).clamp(0, MOST_ENTRIES);
+    let entries = broker.store.entries(&topic, queue_id, index.max(min_queue_index), count).map_err(refusal)?;
+    let subscription_data = group.as_ref().and_then(|it| subscribed(broker, it, &topic));
+    let offline = group.filter(|_| subscription_data.is_none()).map(|it| format!("{it}@{topic} is not online!"));
+    let tags = subscription_data.as_ref().and_then(tags);
+    let shown = |it: QueueEntry| ConsumeQueueData {
+        eval: tags.as_ref().is_some_and(|tags| tags.wants(it.tags_code)),
+        physic_offset: it.offset,
+        physic_size: it.size,
+        tags_code: it.tags_code,
+    };
+    let queue_data = entries.into_iter().filter(|it| !it.is_pre_blank()).map(shown).collect();
+    let body = QueryConsumeQueueResponseBody {
+        filter_data: offline,
+        max_queue_index,
+        min_queue_index,
+        queue_data,
+        subscription_data,
+    };
+    Ok(json(&body))
+}
+
+fn tags(subscription: &SubscriptionData) -> Option<TagFilter> {
+    is_tag(Some(&subscription.expression_type)).then(|| TagFilter::parse(&subscription.sub_string))?
+}

@@ -1,0 +1,140 @@
+//! Handles SEND_REPLY_MESSAGE (324, 325): gives a reply to the client that waits for it, and stores it.
+//!
+//! Java's producers connect to masters only, and read their routes every 30 s. So after a change of the master a
+//! requester may still be connected to the old one. The new master then asks its slaves to pass the reply on.
+
+use crate::forward::ClientRequest;
+use crate::server::Server;
+use crate::wire::{Handled, answered, header, later, produce, refusal, refuse, success, with_send_fields};
+use futures_util::future::{BoxFuture, select_ok};
+use messaging::error::topic_missing;
+use messaging::produce::send::check_size;
+use node::clock::wall_ms;
+use node::remoting::Connection;
+use proto::code::{request, response};
+use proto::header::{PushReplyMessageRequest, SendMessageRequest, SendMessageResponse};
+use proto::{Command, properties, topic};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a requester may take to confirm a reply. A replier waits as long by default.
+const PUSH_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) fn reply(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+    let push = push_request(server, connection, &command);
+    let (queue_id, push) = push.map_err(|refused| with_send_fields(&server.broker, refused))?;
+    let (server, connection) = (server.clone(), connection.clone());
+    later(async move {
+        let (broker, pushed) = (&server.broker, push_to_requester(&server, push).await);
+        // Every user may reply, also one that may write nothing.
+        let has_policies = broker.config.authorization_enabled || broker.config.acl_enable;
+        let is_stored = broker.live().store_reply_message_enable && !has_policies;
+        let stored = match is_stored {
+            true => Some(store(&server, &connection, command).await),
+            false => None,
+        };
+        let answer = match (pushed, stored) {
+            (Err(why), _) => refuse(response::SYSTEM_ERROR, why),
+            (Ok(()), Some(stored)) if stored.code == response::SUCCESS => return Ok(stored),
+            // The requester has its reply. Clients cannot read an answer without these fields.
+            (Ok(()), _) => {
+                success().with_header(&SendMessageResponse { msg_id: "0".into(), queue_id, ..Default::default() })
+            }
+        };
+        Ok(with_send_fields(broker, answer))
+    })
+}
+
+/// Checks a reply. Returns its queue, and the request that gives it to the requester.
+fn push_request(server: &Server, connection: &Arc<Connection>, command: &Command) -> Result<(i32, Command), Command> {
+    let broker = &server.broker;
+    let born_host = ClientRequest::new(server, connection, command.clone(), None)?.born_host();
+    let reply: SendMessageRequest = match command.code {
+        request::SEND_REPLY_MESSAGE => SendMessageRequest::read_v1(&command.ext)
+            .map_err(|error| refuse(response::SYSTEM_ERROR, error.to_string()))?,
+        _ => header(command)?,
+    };
+    topic::validate_topic(&reply.topic).map_err(|error| refuse(response::INVALID_PARAMETER, error.to_string()))?;
+    if broker.metadata.settings().topics.get(&reply.topic).is_none() {
+        return Err(refusal(topic_missing(&reply.topic)));
+    }
+    check_size(broker, command.body.len()).map_err(refusal)?;
+    let now = wall_ms();
+    let given = reply.properties.unwrap_or_default();
+    let push = PushReplyMessageRequest {
+        producer_group: reply.producer_group,
+        topic: reply.topic,
+        default_topic: reply.default_topic,
+        default_topic_queue_nums: reply.default_topic_queue_nums,
+        queue_id: reply.queue_id,
+        sys_flag: reply.sys_flag,
+        born_timestamp: reply.born_timestamp,
+        flag: reply.flag,
+        properties: Some(properties::set(&given, properties::PUSH_REPLY_TIME, &now.to_string())),
+        reconsume_times: reply.reconsume_times,
+        unit_mode: reply.unit_mode,
+        born_host: born_host.to_string(),
+        store_host: broker.store_host.to_string(),
+        store_timestamp: now,
+    };
+    let push = Command::request(request::PUSH_REPLY_MESSAGE_TO_CLIENT).with_header(&push);
+    Ok((reply.queue_id.max(0), push.with_body(command.body.clone())))
+}
+
+/// The id of the client that waits for a reply.
+fn requester(push: &Command) -> Result<String, String> {
+    let header: PushReplyMessageRequest = push.header().map_err(|error| error.to_string())?;
+    let id = header.properties.as_deref().and_then(|it| properties::get(it, properties::REPLY_TO_CLIENT));
+    id.map(str::to_owned).ok_or_else(|| format!("reply message properties[{}] is null", properties::REPLY_TO_CLIENT))
+}
+
+async fn push_to_requester(server: &Server, push: Command) -> Result<(), String> {
+    let client = requester(&push)?;
+    let own = server.client_connections(&client);
+    let connections = if own.is_empty() { server.slave_connections() } else { own };
+    if connections.is_empty() {
+        return Err(not_found(&client));
+    }
+    // Two clients may have chosen the same id. The one without such a request ignores the reply.
+    let calls = connections.into_iter().map(|connection| -> BoxFuture<'_, Result<(), String>> {
+        let push = push.clone();
+        Box::pin(async move {
+            let answer = connection.call(push, PUSH_TIMEOUT).await.map_err(|error| error.to_string())?;
+            match answer.code {
+                response::SUCCESS => Ok(()),
+                code => Err(answer.remark.unwrap_or_else(|| format!("it answered {code}"))),
+            }
+        })
+    });
+    select_ok(calls).await.map(|_| ()).map_err(|why| format!("push reply message to {client} fail: {why}"))
+}
+
+fn not_found(client: &str) -> String {
+    format!(
+        "push reply message fail, channel of <{client}> not found: the requester has ended, or has not connected to \
+         this broker set yet"
+    )
+}
+
+/// Appends the reply to its topic, as if it had been sent there.
+async fn store(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Command {
+    let code = match command.code {
+        request::SEND_REPLY_MESSAGE => request::SEND_MESSAGE,
+        _ => request::SEND_MESSAGE_V2,
+    };
+    answered(produce::send(server, connection, Command { code, ..command }, None)).await
+}
+
+/// Answers a master's PUSH_REPLY_MESSAGE_TO_CLIENT (326) on a slave. The slave does not wait for its client's answer.
+pub(crate) fn pass_on(server: &Server, push: &Command) -> Command {
+    if push.code != request::PUSH_REPLY_MESSAGE_TO_CLIENT {
+        let remark = format!(" request type {} not supported", push.code);
+        return refuse(response::REQUEST_CODE_NOT_SUPPORTED, remark);
+    }
+    let client = match requester(push) {
+        Ok(client) => client,
+        Err(why) => return refuse(response::SYSTEM_ERROR, why),
+    };
+    let pushed = server.client_connections(&client).iter().filter(|it| it.push(push.clone())).count();
+    if pushed > 0 { success() } else { refuse(response::SYSTEM_ERROR, not_found(&client)) }
+}

@@ -1,0 +1,222 @@
+//! All facts about each request that the broker serves: its handler, who may send and answer it, and how it counts.
+//! Begin with [`of`].
+
+use super::{
+    accounts, assignment, cleaning, clients, configuration, connections, groups, ha, locks, progress, queries, queues,
+    runtime, slave_sync, statistics, topics, truncated, unserved, users,
+};
+use crate::forward::{Fallback, Forwarding, Idempotency};
+use crate::server::Server;
+use crate::wire::{Answer, Handled, consume, produce};
+use messaging::Broker;
+use messaging::quotas::LongWork;
+use node::remoting::Connection;
+use proto::Command;
+use proto::code::request::*;
+use std::sync::Arc;
+
+#[derive(Clone, Copy)]
+pub(super) struct Request {
+    pub handler: Handler,
+    /// `None` if every replica answers it itself.
+    pub forwarding: Option<Forwarding>,
+    /// Whether only controllers and slaves of this set may send it. Its sender could make this broker a slave, stop its
+    /// writes, or copy its messages, topics and groups.
+    pub is_for_replicas: bool,
+    /// Whether it has offsets, which mean other messages in another broker set.
+    pub has_offsets: bool,
+    /// Whether it is executed even if its connection closes first.
+    pub outlives_connection: bool,
+    pub exemption: Exemption,
+    /// The label of its latency; `None` if it may be held. Most share one, so that peers cannot create metrics.
+    pub metric: Option<&'static str>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Handler {
+    /// Neither changes settings nor waits for anything.
+    Now(fn(&Broker, &Command) -> Answer),
+    /// Runs on a blocking thread.
+    Blocking(LongWork, fn(&Broker, &Command) -> Answer),
+    Later(fn(&Arc<Broker>, &Command) -> Handled),
+    /// Needs the connection, or more of the process than the broker.
+    Connected(fn(&Arc<Server>, &Arc<Connection>, Command) -> Handled),
+    /// Keeps the order of its connection, also across a change of the master.
+    Send,
+}
+
+/// When a request does not count for its peer's quota. One that is refused as illegal always counts.
+#[derive(Clone, Copy)]
+pub(super) enum Exemption {
+    Never,
+    Always,
+    OnSuccess,
+    WithMessages,
+}
+
+const REPEATABLE: Forwarding = Forwarding::REPEATABLE;
+const ONCE: Forwarding = Forwarding { idempotency: Idempotency::Append, ..REPEATABLE };
+const WAITING: Forwarding = Forwarding { waits_for_clients: true, ..REPEATABLE };
+const READ: Forwarding = Forwarding { fallback: Fallback::AnySlave, ..REPEATABLE };
+const OFFSET: Forwarding = Forwarding { is_about_progress: true, ..READ };
+const GROUP_STATE: Forwarding = Forwarding { fallback: Fallback::ActingSlave, ..REPEATABLE };
+const RECEIPT: Forwarding = Forwarding { is_about_progress: true, ..GROUP_STATE };
+const POP: Forwarding = Forwarding { waits_for_clients: true, ..RECEIPT };
+
+/// Only the master has the newest consumer offsets, queue locks and ends of queues. It also knows all consumers of a
+/// group. A replica that has just started knows few of them, and a consumer that believed it would take the others'
+/// queues. Most changes by operators are not forwarded, because their tools know the master.
+pub(super) fn of(code: i32) -> Request {
+    use Exemption::{Always, OnSuccess, WithMessages};
+    use Handler::{Blocking, Connected, Later, Now};
+    use LongWork::{LogReads, Peeks, Queries, Statistics, Tables};
+    let send = Request { outlives_connection: true, exemption: Always, ..master(Handler::Send, Forwarding::SEND) };
+    let held = |it| Request { exemption: WithMessages, metric: None, ..it };
+    let offset = |handler| Request { has_offsets: true, ..master(handler, OFFSET) };
+    let for_replicas = |handler| Request { is_for_replicas: true, ..any(handler) };
+    match code {
+        SEND_MESSAGE => send.named("send_message"),
+        SEND_MESSAGE_V2 => send.named("send_message_v2"),
+        SEND_BATCH_MESSAGE => send.named("send_batch_message"),
+        // A requester ignores a reply that comes twice.
+        SEND_REPLY_MESSAGE | SEND_REPLY_MESSAGE_V2 => {
+            Request { exemption: Always, ..master(Connected(super::reply::reply), WAITING) }
+        }
+        // Its refusal may come seconds later.
+        CONSUMER_SEND_MSG_BACK => {
+            let once = master(Later(produce::send_back), Forwarding { fallback: Fallback::ActingSlave, ..ONCE });
+            Request { has_offsets: true, exemption: OnSuccess, ..once }.named("consumer_send_msg_back")
+        }
+        // Every master knows which transactions have ended, and ends none a second time. It may recall a timer twice.
+        END_TRANSACTION => {
+            Request { outlives_connection: true, exemption: Always, ..master(Connected(produce::end), REPEATABLE) }
+        }
+        RECALL_MESSAGE => master(Connected(produce::recall), REPEATABLE),
+        RESUME_CHECK_HALF_MESSAGE => any(Later(produce::resume)),
+
+        PULL_MESSAGE | LITE_PULL_MESSAGE => held(Request { has_offsets: true, ..any(Connected(consume::pull)) }),
+        QUERY_CONSUMER_OFFSET => offset(Connected(consume::query_offset)).named("query_consumer_offset"),
+        UPDATE_CONSUMER_OFFSET => {
+            Request { outlives_connection: true, ..offset(Now(consume::update_offset)) }.named("update_consumer_offset")
+        }
+        GET_MAX_OFFSET => master(Later(queues::max_offset), READ),
+        GET_MIN_OFFSET => master(Now(queues::min_offset), READ),
+        SEARCH_OFFSET_BY_TIMESTAMP => master(Now(queues::offset_by_time), READ),
+        GET_CONSUMER_LIST_BY_GROUP => master(Connected(clients::consumer_list), READ),
+        QUERY_ASSIGNMENT => master(Connected(assignment::query), READ),
+        LOCK_BATCH_MQ => master(Now(locks::lock), GROUP_STATE).named("lock_batch_mq"),
+        UNLOCK_BATCH_MQ => Request { outlives_connection: true, ..master(Now(locks::unlock), GROUP_STATE) },
+
+        // A pop whose answer is lost is repeated. Its first messages come again when their time is over.
+        POP_MESSAGE => held(master(Connected(consume::pop), POP)),
+        POP_LITE_MESSAGE => held(master(Connected(consume::pop), Forwarding { fallback: Fallback::Nobody, ..POP })),
+        LITE_SUBSCRIPTION_CTL => master(Now(consume::subscribe_lite), REPEATABLE),
+        ACK_MESSAGE => Request { exemption: Always, ..master(Later(consume::ack), RECEIPT) },
+        // Its JSON takes long to read.
+        BATCH_ACK_MESSAGE => Request { exemption: OnSuccess, ..master(Connected(consume::ack_batch), RECEIPT) },
+        CHANGE_MESSAGE_INVISIBLETIME => {
+            Request { exemption: Always, ..master(Later(consume::change_invisible_time), RECEIPT) }
+        }
+        NOTIFICATION => {
+            let forwarding = Forwarding { waits_for_clients: true, ..GROUP_STATE };
+            Request { metric: None, ..master(Connected(consume::notification), forwarding) }
+        }
+        PEEK_MESSAGE => master(Blocking(Peeks, consume::peek), GROUP_STATE),
+        POLLING_INFO => master(Now(consume::polling_info), GROUP_STATE),
+
+        HEART_BEAT => any(Connected(clients::heartbeat)).named("heart_beat"),
+        UNREGISTER_CLIENT => any(Connected(clients::unregister)),
+        CHECK_CLIENT_CONFIG => any(Now(clients::check_config)),
+        GET_CONSUMER_RUNNING_INFO => any(Connected(clients::running_info)),
+        GET_CONSUMER_CONNECTION_LIST => any(Blocking(Statistics, connections::of_consumers)),
+        GET_PRODUCER_CONNECTION_LIST => any(Blocking(Statistics, connections::of_producers)),
+        GET_ALL_PRODUCER_INFO => any(Blocking(Statistics, |it, _| connections::all_producers(it))),
+        QUERY_SUBSCRIPTION_BY_CONSUMER => any(Now(connections::subscription)),
+
+        NOTIFY_BROKER_ROLE_CHANGED => for_replicas(Now(ha::role_changed)),
+        BATON_HOLD_WRITES => for_replicas(Later(ha::hold_writes)),
+        BATON_RELEASE_WRITES => for_replicas(Later(ha::release_writes)),
+        BATON_READ_LOG => for_replicas(Blocking(LogReads, ha::read_log)),
+        BATON_METADATA_SYNC => {
+            Request { has_offsets: true, exemption: Always, ..for_replicas(Connected(slave_sync::baton)) }
+        }
+        GET_BROKER_EPOCH_CACHE => any(Now(|it, _| ha::epochs(it))),
+        GET_BROKER_HA_STATUS => any(Now(|it, _| ha::status(it))),
+        EXCHANGE_BROKER_HA_INFO => any(Now(ha::exchange)),
+        GET_ALL_CONSUMER_OFFSET => any(Blocking(Tables, slave_sync::consumer_offsets)),
+        GET_ALL_DELAY_OFFSET => any(Now(|it, _| slave_sync::delay_offsets(it))),
+        GET_ALL_MESSAGE_REQUEST_MODE => any(Now(|it, _| slave_sync::request_modes(it))),
+        GET_TIMER_METRICS => any(Now(|it, _| slave_sync::timer_metrics(it))),
+        GET_TIMER_CHECK_POINT => any(Connected(slave_sync::timer_check_point)),
+
+        UPDATE_AND_CREATE_TOPIC => any(Later(topics::put)).named("update_and_create_topic"),
+        UPDATE_AND_CREATE_TOPIC_LIST => any(Later(topics::put_list)),
+        // RocketMQ's tools send this to every replica. A late repetition would delete a topic that was created again.
+        DELETE_TOPIC_IN_BROKER => master(Connected(topics::delete), ONCE),
+        GET_TOPIC_CONFIG => any(Now(topics::get)),
+        GET_ALL_TOPIC_CONFIG => any(Blocking(Tables, topics::all)),
+        GET_SYSTEM_TOPIC_LIST_FROM_BROKER => any(Now(|it, _| topics::system(it))),
+        GET_TOPIC_STATS_INFO => any(Blocking(Statistics, topics::stats)),
+        QUERY_TOPIC_CONSUME_BY_WHO => any(Blocking(Statistics, topics::consumed_by)),
+
+        UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => any(Later(groups::put)),
+        UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST => any(Later(groups::put_list)),
+        DELETE_SUBSCRIPTIONGROUP => any(Later(groups::delete)),
+        GET_SUBSCRIPTIONGROUP_CONFIG => any(Now(groups::get)),
+        GET_ALL_SUBSCRIPTIONGROUP_CONFIG => any(Blocking(Tables, groups::all)),
+        GET_CONSUME_STATS => any(Blocking(Statistics, groups::stats)),
+        QUERY_TOPICS_BY_CONSUMER => any(Blocking(Statistics, groups::topics)),
+        SET_MESSAGE_REQUEST_MODE => any(Later(assignment::set_mode)),
+        INVOKE_BROKER_TO_RESET_OFFSET => any(Connected(progress::reset)),
+        INVOKE_BROKER_TO_GET_CONSUMER_STATUS => any(Connected(progress::consumer_status)),
+        CLONE_GROUP_OFFSET => any(Later(progress::clone_offsets)),
+        QUERY_CORRECTION_OFFSET => any(Blocking(Statistics, progress::correction)),
+
+        // RocketMQ's tools send these to every replica.
+        AUTH_CREATE_USER | AUTH_UPDATE_USER | AUTH_DELETE_USER | AUTH_CREATE_ACL | AUTH_UPDATE_ACL
+        | AUTH_DELETE_ACL => master(Later(users::change), REPEATABLE),
+        AUTH_GET_USER => any(Now(users::get)),
+        AUTH_LIST_USER => any(Now(users::list)),
+        AUTH_GET_ACL => any(Now(users::get_acl)),
+        AUTH_LIST_ACL => any(Now(users::list_acls)),
+        UPDATE_AND_CREATE_ACL_CONFIG..=GET_BROKER_CLUSTER_ACL_CONFIG => any(Connected(accounts::handle)),
+
+        QUERY_MESSAGE => any(Blocking(Queries, queries::by_key)),
+        VIEW_MESSAGE_BY_ID => any(Now(queries::by_id)),
+        CONSUME_MESSAGE_DIRECTLY => any(Connected(queries::consume_directly)),
+        QUERY_CONSUME_QUEUE => any(Blocking(Queries, queues::entries)),
+        GET_EARLIEST_MSG_STORETIME => any(Now(queues::earliest_time)),
+        BATON_TRUNCATED_MESSAGES => any(Blocking(Queries, truncated::messages)),
+        VIEW_BROKER_STATS_DATA => any(Now(statistics::view)),
+        GET_BROKER_CONSUME_STATS => any(Blocking(Statistics, statistics::consumption)),
+        QUERY_CONSUME_TIME_SPAN => any(Blocking(Statistics, statistics::time_span)),
+        GET_BROKER_RUNTIME_INFO => any(Now(runtime::info)),
+        GET_BROKER_CONFIG => any(Now(|it, _| configuration::get(it))),
+        UPDATE_BROKER_CONFIG => any(Connected(configuration::update)),
+        CLEAN_EXPIRED_CONSUMEQUEUE | CLEAN_UNUSED_TOPIC | DELETE_EXPIRED_COMMITLOG => any(Later(cleaning::clean)),
+        _ => any(Now(|_, command| Err(unserved::refuse(command.code)))),
+    }
+}
+
+/// A request that every replica answers.
+fn any(handler: Handler) -> Request {
+    Request {
+        handler,
+        forwarding: None,
+        is_for_replicas: false,
+        has_offsets: false,
+        outlives_connection: false,
+        exemption: Exemption::Never,
+        metric: Some("other"),
+    }
+}
+
+fn master(handler: Handler, forwarding: Forwarding) -> Request {
+    Request { forwarding: Some(forwarding), ..any(handler) }
+}
+
+impl Request {
+    fn named(self, metric: &'static str) -> Request {
+        Request { metric: Some(metric), ..self }
+    }
+}

@@ -1,0 +1,211 @@
+//! Handles the requests with which slaves copy their master's tables. A Baton slave sends one long poll (S13). A Java
+//! slave sends GET_ALL_CONSUMER_OFFSET (43), GET_ALL_DELAY_OFFSET (45), GET_ALL_MESSAGE_REQUEST_MODE (402),
+//! GET_TIMER_METRICS (61) and GET_TIMER_CHECK_POINT (60). It also sends 21 and 201, which `topics` and `groups` handle.
+
+use crate::peers::long_answers::PART;
+use crate::server::{MOST_SLAVES, Server};
+use crate::wire::{Answer, Handled, header, json, later, refusal, refuse, success};
+use ha::Role;
+use messaging::Broker;
+use messaging::catalog::metadata::sync_protocol::{
+    Long, MASTER_BOOT_ID, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted,
+};
+use messaging::catalog::metadata::timer_checkpoint;
+use messaging::catalog::offsets::WITH_POPS;
+use messaging::quotas::LongWork;
+use node::clock::{monotonic_ms, wall_ms};
+use node::remoting::{Connection, Reply};
+use proto::Command;
+use proto::body::{DataVersion, TimerMetrics, TimingCount};
+use proto::code::response;
+use proto::command::MAX_FRAME;
+use proto::timer::TimerCheckpoint;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use store::QueueEnd;
+use tokio::time::Instant;
+
+/// Longest time that a poll may wait, so that a dead connection is noticed.
+const LONGEST_HOLD: Duration = Duration::from_secs(30);
+
+/// RocketMQ's brokers know no timer that was due earlier, in ms.
+const LONGEST_TIMER_MS: i64 = 7 * 86_400_000;
+
+/// BATON_METADATA_SYNC: records what the slave has, and answers what it lacks.
+pub(super) fn baton(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+    let broker = &server.broker;
+    let request: SyncRequest = header(&command)?;
+    if !broker.is_master() {
+        return Err(refusal(broker.not_master()));
+    }
+    // A process with a store from other controllers may lead at the same epoch. Its tables must replace nobody's (S13).
+    if command.ext.get(MASTER_BOOT_ID).is_some_and(|it| Some(it.as_str()) != broker.replication.boot_id()) {
+        let remark = "the slave's controllers have elected another process at this address";
+        return Err(refuse(response::SERVICE_NOT_AVAILABLE, remark));
+    }
+    if let Wanted::Rest { answer, from } = request.wants {
+        let part = server.long_answers.lock().part(answer, from);
+        let gone =
+            || refuse(response::SYSTEM_ERROR, format!("answer {answer} has no part at {from} any more: ask anew"));
+        return Ok(Reply::Now(success().with_body(part.ok_or_else(gone)?)));
+    }
+    if !server.track_slave(request.broker_id, connection) {
+        let remark = format!("this master has {MOST_SLAVES} slaves; if you do not know them, set a shared secret");
+        return Err(refuse(response::SYSTEM_BUSY, remark));
+    }
+    // The slave has this secret, or only the former one. Then it must not learn this one.
+    let secret = broker.config.wanted_credentials().ok().flatten().map(|it| it.1);
+    let server = server.clone();
+    later(async move { Ok(answer(&server, request, secret).await) })
+}
+
+async fn answer(server: &Arc<Server>, request: SyncRequest, secret: Option<String>) -> Command {
+    let broker = &server.broker;
+    let deadline = Instant::now() + LONGEST_HOLD.min(Duration::from_millis(request.wait));
+    let mut versions = broker.metadata.versions();
+    let mut role = broker.role.clone();
+    let current = *versions.borrow_and_update();
+    broker.metadata_replication.note(&broker.replication, request.broker_id, request.has, current);
+    let lacks_settings =
+        |it: SyncVersion| (request.has.master_epoch, request.has.settings) != (it.master_epoch, it.settings);
+    loop {
+        // Whole tables take megabytes until they are packed, so only a few slaves get them at a time.
+        let whole = lacks_settings(*versions.borrow());
+        let permit = if whole {
+            Some(broker.quotas.long_work[LongWork::Sync as usize].acquire(request.broker_id).await)
+        } else {
+            None
+        };
+        let (is_master, epoch) = {
+            let role = role.borrow_and_update();
+            (role.role == Role::Master, role.master_epoch)
+        };
+        if !is_master {
+            return refusal(broker.not_master());
+        }
+        let current = *versions.borrow_and_update();
+        // This mastership owns the tables a moment after the role has changed. Until then they belong to an older one.
+        let ours = current.master_epoch == epoch;
+        let log_end = broker.store.max_offset();
+        if let Some((version, mut body)) = broker.metadata.newer_than(request.has).filter(|_| ours) {
+            body.confirm_offset = Some(broker.store.confirm_offset());
+            if body.topics.is_some() {
+                if let Some(secret) = secret {
+                    body.hide_secret(&secret);
+                }
+                body.log_end = Some(log_end);
+                body.log_file_size = Some(broker.store.log_file_size());
+                body.deleted_topics = broker.store.deleted_topics().into_iter().collect();
+                body.log_begin = Some(broker.store.min_offset());
+            }
+            if request.has.master_epoch != version.master_epoch {
+                body.queue_ends = by_topic(broker.store.queue_ends());
+                body.queue_begins = by_topic(broker.store.queue_begins());
+            } else if let Some(topics) = &body.topics {
+                // The slave may have forgotten the numbers of a deleted topic that is created again.
+                let mut ends = broker.store.ends_at_deletion();
+                ends.retain(|it| topics.topic_config_table.contains_key(&it.topic));
+                body.queue_ends = by_topic(ends);
+                body.queue_begins = by_topic(broker.store.queue_begins());
+                body.queue_begins.retain(|topic, _| topics.topic_config_table.contains_key(topic));
+            }
+            // Encode on a blocking thread, because some 14,000 topics take a while.
+            let server = server.clone();
+            let packed = node::task::computing(move || (packed(&server, &body, version, &request), permit)).await;
+            return packed.map(|it| it.0).unwrap_or_else(|error| refuse(response::SYSTEM_ERROR, error.to_string()));
+        }
+        drop(permit);
+        tokio::select! {
+            biased;
+            _ = versions.changed() => {}
+            _ = role.changed() => {}
+            () = tokio::time::sleep_until(deadline) => {
+                let version = if ours { current } else { request.has };
+                return packed(server, &SyncBody::default(), version, &request);
+            }
+        }
+    }
+}
+
+/// Encodes an answer. One that is longer than [`PART`] is sent in parts. A slave that does not know parts gets an error
+/// if the answer does not fit one frame. Otherwise the slave would close the connection.
+fn packed(server: &Server, body: &SyncBody, version: SyncVersion, request: &SyncRequest) -> Command {
+    /// Bytes for everything but the body.
+    const HEADER: usize = 4096;
+    let (packing, body) = match request.takes.pack(proto::json::to_vec(body)) {
+        Ok(packed) => packed,
+        Err(error) => return refuse(response::SYSTEM_ERROR, format!("topics, groups and offsets: {error}")),
+    };
+    if request.wants == Wanted::Beginning && body.len() > PART {
+        let (beginning, size) = (body.slice(..PART), body.len() as i64);
+        let answer = server.long_answers.lock().keep(monotonic_ms(), body);
+        let header = SyncResponse { version, packing, begins: Some(Long { answer, size }) };
+        return success().with_body(beginning).with_header(&header);
+    }
+    if body.len() > MAX_FRAME - HEADER {
+        let remark = format!(
+            "topics, groups and offsets take {} bytes, a frame has at most {MAX_FRAME}; delete unused topics, \
+             and run the same version on all replicas",
+            body.len()
+        );
+        tracing::error!(remark, "no slave can join the SyncStateSet");
+        return refuse(response::SYSTEM_ERROR, remark);
+    }
+    success().with_body(body).with_header(&SyncResponse { version, packing, begins: None })
+}
+
+fn by_topic(all: Vec<QueueEnd>) -> BTreeMap<String, BTreeMap<i32, i64>> {
+    let mut ends: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+    for QueueEnd { topic, queue_id, end } in all {
+        ends.entry(topic).or_default().insert(queue_id, end);
+    }
+    ends
+}
+
+pub(super) fn consumer_offsets(broker: &Broker, command: &Command) -> Answer {
+    broker.check_tables().map_err(refusal)?;
+    // Pulls wait for the table's lock, so the copy is encoded without it.
+    if command.ext.contains_key(WITH_POPS) {
+        let table = broker.metadata.offsets().to_file();
+        return Ok(json(&table));
+    }
+    let table = broker.metadata.offsets().to_java();
+    Ok(json(&table))
+}
+
+pub(super) fn delay_offsets(broker: &Broker) -> Answer {
+    Ok(json(&broker.metadata.offsets().delays().to_file()))
+}
+
+pub(super) fn request_modes(broker: &Broker) -> Answer {
+    Ok(json(&broker.metadata.settings().modes))
+}
+
+pub(super) fn timer_metrics(broker: &Broker) -> Answer {
+    let (offsets, now) = (broker.metadata.offsets(), wall_ms());
+    let waiting = &offsets.delays().timers().waiting;
+    let of_topic = |(topic, count): (&String, &u64)| (topic.clone(), TimingCount { count: *count, time_stamp: now });
+    let timing_count = waiting.iter().map(of_topic).collect();
+    // A slave takes the numbers if their version is another one than its own.
+    let data_version = DataVersion { counter: offsets.delays().changes() as i64, ..offsets.delays().version };
+    Ok(json(&TimerMetrics { data_version, timing_count }))
+}
+
+/// Only RocketMQ's slaves ask for this.
+pub(super) fn timer_check_point(server: &Arc<Server>, connection: &Arc<Connection>, _: Command) -> Handled {
+    let broker = &server.broker;
+    if broker.replication.is_replica(connection.source.ip()) {
+        broker.waiting.timers.has_rocketmq.store(true, Ordering::Relaxed);
+    }
+    let (offsets, now) = (broker.metadata.offsets(), wall_ms());
+    let known = timer_checkpoint::of(offsets.delays());
+    drop(offsets);
+    // While no timer is due, none is delivered. The time moves on all the same. A slave that became master would
+    // otherwise look at each second since then, or since 1970.
+    let delivered_before =
+        broker.waiting.timers.schedule.lock().delivered_before(now).unwrap_or(now - LONGEST_TIMER_MS);
+    let last_read_ms = timer_checkpoint::whole_second(delivered_before).max(known.last_read_ms);
+    Ok(Reply::Now(success().with_body(TimerCheckpoint { last_read_ms, ..known }.encode().to_vec())))
+}

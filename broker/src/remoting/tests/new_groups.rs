@@ -1,0 +1,201 @@
+//! Groups that begin to read a topic: at its first message, or where their consumers want to.
+
+use super::*;
+use node::listener::{Limits, Listener};
+use node::remoting::{Connection, Handler, Reply};
+use parking_lot::Mutex;
+use std::sync::Arc;
+
+/// Longer than the time before a consumer's first heartbeat from which it still wants messages.
+const LONG_AGO: Duration = Duration::from_millis(150);
+
+const LAST: &str = "CONSUME_FROM_LAST_OFFSET";
+
+fn heartbeat(group: &str, from: &str) -> Command {
+    let subscription = SubscriptionData { topic: "T".into(), sub_string: "*".into(), ..Default::default() };
+    let consumer = ConsumerData {
+        group_name: group.into(),
+        message_model: "CLUSTERING".into(),
+        consume_type: "CONSUME_PASSIVELY".into(),
+        consume_from_where: from.into(),
+        subscription_data_set: vec![subscription],
+        ..Default::default()
+    };
+    let data = HeartbeatData { client_id: group.into(), consumer_data_set: vec![consumer], ..Default::default() };
+    Command::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data))
+}
+
+/// The offset at which a connected group begins.
+async fn first_offset(broker: &Fixture, group: &str) -> i64 {
+    let query = QueryConsumerOffsetRequest { consumer_group: group.into(), topic: "T".into(), ..Default::default() };
+    broker.ask(request::QUERY_CONSUMER_OFFSET, &query).await.header::<OffsetResponse>().expect("an offset").offset
+}
+
+/// A broker with a message from long before these consumers connect, and one from after that.
+async fn with_history(consumers: &[Command], change: impl FnOnce(&mut Config)) -> Fixture {
+    let broker = Fixture::start_with(change).await;
+    assert_eq!(broker.send("T", 0, "old").await.code, response::SUCCESS);
+    tokio::time::sleep(LONG_AGO).await;
+    for heartbeat in consumers {
+        assert_eq!(broker.call(heartbeat.clone()).await.code, response::SUCCESS);
+    }
+    assert_eq!(broker.send("T", 0, "new").await.code, response::SUCCESS);
+    broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
+    broker
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_group_skips_the_history_of_a_young_topic_only_if_it_wants_to() {
+    let consumers = [heartbeat("first", "CONSUME_FROM_FIRST_OFFSET"), heartbeat("last", LAST)];
+    let broker = with_history(&consumers, |_| {}).await;
+    assert_eq!([first_offset(&broker, "first").await, first_offset(&broker, "last").await], [0, 1]);
+    tokio::time::sleep(LONG_AGO).await;
+    assert_eq!(broker.send("T", 0, "later").await.code, response::SUCCESS);
+    let broker = Fixture::start_on(broker.stop().await, |_| {}).await;
+    assert_eq!(broker.call(heartbeat("last", LAST)).await.code, response::SUCCESS);
+    assert_eq!(first_offset(&broker, "last").await, 1, "its consumers may end before they commit anything");
+    broker.stop().await;
+}
+
+/// A nameserver that registers everybody, and routes every topic to the same brokers.
+#[derive(Default)]
+struct Nameserver(Mutex<TopicRouteData>);
+
+impl Handler for Nameserver {
+    fn handle(&self, _: &Arc<Connection>, request: Command) -> Reply {
+        let answer = Command::response(response::SUCCESS);
+        Reply::Now(match request.code {
+            request::GET_ROUTEINFO_BY_TOPIC => answer.with_body(proto::json::to_vec(&*self.0.lock())),
+            _ => answer,
+        })
+    }
+
+    fn closed(&self, _: &Arc<Connection>) {}
+}
+
+/// RocketMQ's clients give up after 3 s.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_silent_nameserver_keeps_no_consumer_from_its_queues() {
+    let (silent, stop) = (std::net::TcpListener::bind("127.0.0.1:0").expect("a port"), CancellationToken::new());
+    let listener = Listener::bind("127.0.0.1:0").await.expect("a port");
+    let addresses = format!("{};{}", silent.local_addr().expect("bound"), listener.local);
+    tokio::spawn(listener.serve(Arc::new(Nameserver::default()), None, Limits::default(), stop.clone()));
+    let broker = Fixture::start_with(|it| it.namesrv_addr = Some(addresses)).await;
+    let question = QueryAssignmentRequest { topic: "T".into(), ..Default::default() };
+    let question = Command::request(request::QUERY_ASSIGNMENT).with_body(proto::json::to_vec(&question));
+    let answer = tokio::time::timeout(Duration::from_millis(2_900), broker.call(question)).await;
+    assert_eq!(answer.expect("in time").code, response::SUCCESS);
+    drop(silent);
+    broker.stop().await;
+    stop.cancel();
+}
+
+/// The question would go over the connection that holds the broker's registration.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_nameserver_is_not_asked_for_a_topic_that_cannot_exist() {
+    let (a, b) = two_sets(&[]).await;
+    let has_queues = async |topic: String| {
+        let question = QueryAssignmentRequest { topic, message_model: "BROADCASTING".into(), ..Default::default() };
+        let answer =
+            a.call(Command::request(request::QUERY_ASSIGNMENT).with_body(proto::json::to_vec(&question))).await;
+        String::from_utf8_lossy(&answer.body).contains("queueId")
+    };
+    // This nameserver has a route for every name.
+    assert_eq!([has_queues("T".repeat(255)).await, has_queues("T".repeat(256)).await], [true, false]);
+    a.stop().await;
+    b.stop().await;
+}
+
+/// The broker sets `a` and `b`, both [`with_history`], and a nameserver that runs as long as the test's runtime.
+async fn two_sets(consumers: &[Command]) -> (Fixture, Fixture) {
+    let nameserver = Arc::new(Nameserver::default());
+    let listener = Listener::bind("127.0.0.1:0").await.expect("a port");
+    let address = listener.local.to_string();
+    tokio::spawn(listener.serve(nameserver.clone(), None, Limits::default(), CancellationToken::new()));
+    let named = |name: &'static str| {
+        let address = address.clone();
+        move |it: &mut Config| {
+            (it.broker_name, it.namesrv_addr) = (name.into(), Some(address));
+            it.init_pop_offset_by_check_msg_in_mem = false;
+            (it.file_reserved_time, it.flush_disk_type) = (0, messaging::config::FlushDiskType::SyncFlush);
+        }
+    };
+    let (a, b) = tokio::join!(with_history(consumers, named("a")), with_history(consumers, named("b")));
+    let set = |name: &str, it: &Fixture| BrokerData {
+        broker_name: name.into(),
+        broker_addrs: [(0, it.address.clone())].into(),
+        ..Default::default()
+    };
+    let queues = QueueData { broker_name: "a".into(), read_queue_nums: 1, perm: 6, ..Default::default() };
+    let broker_datas = vec![set("a", &a), set("b", &b)];
+    *nameserver.0.lock() = TopicRouteData { broker_datas, queue_datas: vec![queues], ..Default::default() };
+    (a, b)
+}
+
+/// A topic that has just come to another broker set: the group has to read all of it there.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_with_progress_on_another_broker_set_skips_nothing() {
+    let (a, b) = two_sets(&[heartbeat("new", LAST), heartbeat("old", LAST)]).await;
+    assert_eq!([first_offset(&a, "new").await, first_offset(&b, "new").await], [1, 1], "it is new to both");
+    let commit =
+        UpdateConsumerOffsetRequest { consumer_group: "old".into(), topic: "T".into(), queue_id: 0, commit_offset: 1 };
+    assert_eq!(a.ask(request::UPDATE_CONSUMER_OFFSET, &commit).await.code, response::SUCCESS);
+    assert_eq!(first_offset(&b, "old").await, 0);
+    a.stop().await;
+    b.stop().await;
+}
+
+/// The bodies that a group pops which wants the last offset.
+async fn pop(broker: &Fixture, group: &str) -> Vec<String> {
+    let (consumer_group, topic, init_mode) = (group.into(), "T".into(), proto::pop::INIT_MODE_MAX);
+    let pop = PopMessageRequest { consumer_group, topic, init_mode, max_msg_nums: 32, ..Default::default() };
+    bodies(&broker.ask(request::POP_MESSAGE, &PopMessageRequest { invisible_time: 600_000, ..pop }).await)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_popping_group_with_progress_on_another_broker_set_skips_nothing() {
+    let (a, b) = two_sets(&[]).await;
+    assert_eq!([pop(&a, "new").await, pop(&b, "new").await], [["new"], ["new"]], "it is new to both");
+    let commit =
+        UpdateConsumerOffsetRequest { consumer_group: "old".into(), topic: "T".into(), queue_id: 0, commit_offset: 1 };
+    assert_eq!(a.call(heartbeat("old", LAST)).await.code, response::SUCCESS);
+    assert_eq!(a.ask(request::UPDATE_CONSUMER_OFFSET, &commit).await.code, response::SUCCESS);
+    assert_eq!(pop(&b, "old").await, ["old", "new"]);
+    a.stop().await;
+    b.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_an_answer_of_the_other_sets_a_new_group_reads_only_a_young_history() {
+    let (a, b) = two_sets(&[heartbeat("pulls", LAST)]).await;
+    a.stop().await;
+    assert_eq!(first_offset(&b, "pulls").await, 0);
+    assert!(!b.keeps_first_file().await);
+    for body in ["history", "last"] {
+        assert_eq!(b.send("T", 0, body).await.code, response::SUCCESS);
+    }
+    b.until(|it| it.contains("\"dispatchBehind\":0")).await;
+    assert_eq!(pop(&b, "pops").await, ["last"]);
+    b.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_consumer_that_returns_after_an_outage_gets_what_came_just_before_it() {
+    let root = with_history(&[heartbeat("last", LAST)], |_| {}).await.stop().await;
+    tokio::time::sleep(LONG_AGO).await;
+    let broker = Fixture::start_on(root, |_| {}).await;
+    assert_eq!(broker.call(heartbeat("last", LAST)).await.code, response::SUCCESS);
+    assert_eq!(first_offset(&broker, "last").await, 1);
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_consumer_that_connects_again_gets_what_came_since_its_first_connection() {
+    let broker = with_history(&[heartbeat("last", LAST)], |_| {}).await;
+    let leave = Command::request(request::UNREGISTER_CLIENT).with_ext("clientID", "last");
+    assert_eq!(broker.call(leave.with_ext("consumerGroup", "last")).await.code, response::SUCCESS);
+    tokio::time::sleep(LONG_AGO).await;
+    assert_eq!(broker.call(heartbeat("last", LAST)).await.code, response::SUCCESS);
+    assert_eq!(first_offset(&broker, "last").await, 1);
+    broker.stop().await;
+}

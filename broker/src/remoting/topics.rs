@@ -1,0 +1,353 @@
+//! Handles requests about topics: UPDATE_AND_CREATE_TOPIC (17), …_LIST (18), DELETE_TOPIC_IN_BROKER (215),
+//! GET_TOPIC_CONFIG (351), GET_ALL_TOPIC_CONFIG (21), GET_TOPIC_STATS_INFO (202), QUERY_TOPIC_CONSUME_BY_WHO (300),
+//! GET_SYSTEM_TOPIC_LIST_FROM_BROKER (305).
+
+use super::work::{after, detached};
+use crate::server::Server;
+use crate::wire::{Answer, Handled, body, header, json, refusal, refuse, success};
+use messaging::Broker;
+use messaging::catalog::deletions::{self, DeletionError};
+use messaging::catalog::{Change, Settings, topics};
+use messaging::error::topic_missing;
+use node::remoting::Connection;
+use proto::body::{
+    DataVersion, GroupList, MessageQueue, TopicConfig, TopicConfigSerializeWrapper, TopicList, TopicOffset,
+    TopicStatsTable,
+};
+use proto::code::response;
+use proto::header::{
+    CreateTopicRequest, DeleteTopicRequest, GetAllTopicConfigRequest, GetAllTopicConfigResponse, GetTopicConfigRequest,
+    GetTopicStatsInfoRequest, QueryTopicConsumeByWhoRequest,
+};
+use proto::pop::{RetryVersion, retry_topic};
+use proto::topic::{RETRY_PREFIX, is_system_topic, reply_topic, validate_topic};
+use proto::{Command, light_queue};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Topics per answer to 21 and groups per answer to 201 (`splitMetadataSize`).
+pub(super) const PAGE: usize = 2000;
+
+/// Most queues that a topic may have.
+pub(super) const MOST_QUEUES: i32 = 65_536;
+/// Most bytes of the name of a topic's folder.
+const LONGEST_NAME: usize = 255;
+/// Attributes of topics that this broker does not serve. It would store their messages as ordinary ones.
+const UNSERVED: [(&str, &str, &str); 3] = [
+    ("queue.type", "BatchCQ", "a batch takes one place in a queue"),
+    ("cleanup.policy", "COMPACTION", "only the newest message of each key is kept"),
+    ("message.type", "PRIORITY", "messages overtake others"),
+];
+/// All values that this broker serves. RocketMQ's proxy cannot read a topic with another one, such as `Delay`.
+const VALUES: [(&str, &[&str]); 3] = [
+    ("queue.type", &["SimpleCQ"]),
+    ("cleanup.policy", &["DELETE"]),
+    ("message.type", &["UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED", "LITE"]),
+];
+/// After so many minutes RocketMQ deletes an idle lite topic. -1: never.
+const LITE_EXPIRATION: &str = "lite.topic.expiration";
+/// Most bytes of a topic's attributes. Nameservers and slaves get them with every topic.
+const MOST_ATTRIBUTES: usize = 4096;
+
+pub(super) fn put(broker: &Arc<Broker>, command: &Command) -> Handled {
+    after(broker, vec![Change::PutTopic(requested(broker, command)?)], success())
+}
+
+fn requested(broker: &Broker, command: &Command) -> Result<TopicConfig, Command> {
+    only_on_master(broker)?;
+    let request: CreateTopicRequest = header(command)?;
+    let settings = broker.metadata.settings();
+    let current = settings.topics.config(&request.topic).map(|it| it.attributes.clone()).unwrap_or_default();
+    let changes = request.attributes.as_deref().unwrap_or("");
+    let attributes = topics::apply_attributes(&current, changes).map_err(|why| refuse(response::SYSTEM_ERROR, why))?;
+    let config = TopicConfig {
+        attributes,
+        order: request.order.unwrap_or(false),
+        perm: request.perm,
+        read_queue_nums: request.read_queue_nums,
+        topic_filter_type: request.topic_filter_type.unwrap_or_else(|| "SINGLE_TAG".into()),
+        topic_name: request.topic,
+        topic_sys_flag: request.topic_sys_flag.unwrap_or(0),
+        write_queue_nums: request.write_queue_nums,
+    };
+    validate(broker, &config)?;
+    Ok(config)
+}
+
+/// The settings of a topic. A light queue has none, and counts as a topic with one queue.
+pub(super) fn settings_of(broker: &Broker, topic: &str) -> Option<TopicConfig> {
+    if light_queue::is_light(topic) && broker.has_queue(topic, light_queue::QUEUE_ID) {
+        return Some(topics::derived(topic.to_owned(), 1));
+    }
+    broker.metadata.settings().topics.config(topic).cloned()
+}
+
+/// Refuses changes of settings on a slave, which copies its master's. The code is not the one for sends, which clients
+/// retry, so that operators see the refusal.
+pub(super) fn only_on_master(broker: &Broker) -> Result<(), Command> {
+    if broker.is_master() {
+        return Ok(());
+    }
+    let remark = "topics and subscription groups are changed on the master, this replica is a slave";
+    Err(refuse(response::SYSTEM_ERROR, remark))
+}
+
+fn validate(broker: &Broker, config: &TopicConfig) -> Result<(), Command> {
+    validate_topic(&config.topic_name).map_err(|error| refuse(response::INVALID_PARAMETER, error.to_string()))?;
+    if is_system_topic(&config.topic_name) {
+        let remark = format!("The topic[{}] is conflict with system topic.", config.topic_name);
+        return Err(refuse(response::INVALID_PARAMETER, remark));
+    }
+    let queues = 0..=MOST_QUEUES;
+    if !queues.contains(&config.read_queue_nums) || !queues.contains(&config.write_queue_nums) {
+        let (read, write) = (config.read_queue_nums, config.write_queue_nums);
+        let remark = format!("readQueueNums {read}, writeQueueNums {write}: want 0 to 65536");
+        return Err(refuse(response::INVALID_PARAMETER, remark));
+    }
+    if !["SINGLE_TAG", "MULTI_TAG"].contains(&&*config.topic_filter_type) {
+        return Err(refuse(response::INVALID_PARAMETER, "topicFilterType: want SINGLE_TAG or MULTI_TAG"));
+    }
+    check_attributes(&config.attributes)?;
+    for (key, value, meaning) in UNSERVED {
+        if config.attributes.get(key).is_some_and(|it| it.eq_ignore_ascii_case(value)) {
+            let remark =
+                format!("{key}={value}: this broker has no topics in which {meaning}; leave the attribute out");
+            return Err(refuse(response::INVALID_PARAMETER, remark));
+        }
+    }
+    for (key, values) in VALUES {
+        if let Some(value) = config.attributes.get(key).filter(|it| !values.contains(&it.as_str())) {
+            return Err(refuse(response::INVALID_PARAMETER, format!("{key}={value}: want {}", values.join(", "))));
+        }
+    }
+    if light_queue::is_parent(config) && !broker.config.serves_light_queues() {
+        let remark = "message.type=LITE: set enableLmq=true and enableMultiDispatch=true in the file of each replica";
+        return Err(refuse(response::INVALID_PARAMETER, remark));
+    }
+    if let Some(minutes) = config.attributes.get(LITE_EXPIRATION).filter(|it| *it != "-1") {
+        let remark = format!(
+            "{LITE_EXPIRATION}={minutes}: idle lite topics stay here; leave the attribute out, and delete the light \
+             queues %LMQ%$TOPIC$NAME"
+        );
+        return Err(refuse(response::INVALID_PARAMETER, remark));
+    }
+    if !(0..16).contains(&config.perm) {
+        let remark = format!("perm {}: want a sum of 4 (read), 2 (write), 1 (inherit)", config.perm);
+        return Err(refuse(response::INVALID_PARAMETER, remark));
+    }
+    Ok(())
+}
+
+/// Fails if the attributes of a topic or group would take too much memory.
+pub(super) fn check_attributes(attributes: &BTreeMap<String, String>) -> Result<(), Command> {
+    /// Each entry takes memory, however short it is.
+    const MOST_KEYS: usize = 32;
+    let bytes: usize = attributes.iter().map(|(key, value)| key.len() + value.len()).sum();
+    let remark = match attributes.len() {
+        _ if bytes > MOST_ATTRIBUTES => format!("attributes of {bytes} bytes: want at most {MOST_ATTRIBUTES}"),
+        keys if keys > MOST_KEYS => format!("{keys} attributes: want at most {MOST_KEYS}"),
+        _ => return Ok(()),
+    };
+    Err(refuse(response::INVALID_PARAMETER, remark))
+}
+
+/// The entries of a list that no later one replaces. Each change copies the attributes that the broker has stored.
+pub(super) fn last_of_each<T>(list: Vec<T>, name: fn(&T) -> String) -> impl Iterator<Item = T> {
+    list.into_iter().map(|it| (name(&it), it)).collect::<BTreeMap<_, _>>().into_values()
+}
+
+/// Body of UPDATE_AND_CREATE_TOPIC_LIST (18).
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct CreateTopicList {
+    topic_config_list: Vec<TopicConfig>,
+}
+
+pub(super) fn put_list(broker: &Arc<Broker>, command: &Command) -> Handled {
+    only_on_master(broker)?;
+    let (list, settings) = (body::<CreateTopicList>(command)?.topic_config_list, broker.metadata.settings());
+    let change = |topic: TopicConfig| -> Result<Change, Command> {
+        let current = settings.topics.config(&topic.topic_name).map(|it| &it.attributes);
+        let topic = TopicConfig { attributes: changed(current, &topic.attributes)?, ..topic };
+        validate(broker, &topic)?;
+        Ok(Change::PutTopic(topic))
+    };
+    after(broker, last_of_each(list, |it| it.topic_name.clone()).map(change).collect::<Result<_, _>>()?, success())
+}
+
+/// The attributes of a topic or group after the changes in a list or in a group's settings.
+pub(super) fn changed(
+    current: Option<&BTreeMap<String, String>>,
+    changes: &BTreeMap<String, String>,
+) -> Result<BTreeMap<String, String>, Command> {
+    let none = BTreeMap::new();
+    topics::apply_signed(current.unwrap_or(&none), changes).map_err(|why| refuse(response::SYSTEM_ERROR, why))
+}
+
+/// Deletes a topic with its messages, see [`deletions`]. After that it can be created again.
+pub(super) fn delete(server: &Arc<Server>, _: &Arc<Connection>, command: Command) -> Handled {
+    let broker = &server.broker;
+    let request: DeleteTopicRequest = header(&command)?;
+    let topic = request.topic;
+    if topic.trim().is_empty() {
+        return Err(refuse(response::INVALID_PARAMETER, "The specified topic is blank."));
+    }
+    if topic.len() > LONGEST_NAME {
+        let remark = format!("the topic's name has {} bytes: want at most {LONGEST_NAME}", topic.len());
+        return Err(refuse(response::INVALID_PARAMETER, remark));
+    }
+    if is_system_topic(&topic) {
+        return Err(refuse(response::INVALID_PARAMETER, format!("The topic[{topic}] is conflict with system topic.")));
+    }
+    only_on_master(broker)?;
+    detached(&server.deletion_tasks, remove(broker.clone(), topic))
+}
+
+/// Deletes a topic, and the retry topics in which messages of it wait that groups have popped.
+async fn remove(broker: Arc<Broker>, topic: String) -> Answer {
+    let clears = broker.live().clear_retry_topic_when_delete_topic;
+    let mut topics = if clears { pop_retry_topics(&broker.metadata.settings(), &topic) } else { Vec::new() };
+    topics.push(topic);
+    match deletions::delete(&broker, topics).await {
+        Ok(()) => Ok(success()),
+        Err(DeletionError::Change(error)) => Err(refusal(error)),
+        Err(error) => Err(refuse(response::SYSTEM_ERROR, error.to_string())),
+    }
+}
+
+/// The retry topics of a topic that belong to no other one. The groups `a` and `a_b` have the same retry topic for the
+/// topics `b_c` and `c`. It is also where a group `a_b_c` that pulls gets its messages again.
+fn pop_retry_topics(settings: &Settings, topic: &str) -> Vec<String> {
+    let names = |group| [RetryVersion::V1, RetryVersion::V2].map(|version| retry_topic(group, topic, version));
+    let has_another = |name: &str| {
+        let name = name.strip_prefix(RETRY_PREFIX).unwrap_or_default();
+        let pairs = name.match_indices('_').map(|(at, _)| (&name[..at], &name[at + 1..]));
+        let mut others = pairs.filter(|it| it.1 != topic);
+        settings.groups.get(name).is_some()
+            || others.any(|(group, topic)| settings.groups.get(group).is_some() && settings.topics.get(topic).is_some())
+    };
+    let names = settings.groups.names().flat_map(names);
+    names.filter(|it| settings.topics.get(it).is_some() && !has_another(it)).collect()
+}
+
+pub(super) fn get(broker: &Broker, command: &Command) -> Answer {
+    let request: GetTopicConfigRequest = header(command)?;
+    let settings = broker.metadata.settings();
+    settings.topics.config(&request.topic).map(json).ok_or_else(|| refusal(topic_missing(&request.topic)))
+}
+
+/// Answers the whole table, or with `topicSeq` a page of it. If the table has changed since the last page, the first
+/// page comes again.
+pub(super) fn all(broker: &Broker, command: &Command) -> Answer {
+    broker.check_tables().map_err(refusal)?;
+    let request: GetAllTopicConfigRequest = header(command)?;
+    let settings = broker.metadata.settings();
+    let version = settings.topics.version;
+    let total = settings.topics.count();
+    let range = page(request.topic_seq, request.max_topic_num, request.data_version.as_deref(), version, total);
+    let table = settings.topics.page(range.unwrap_or(0..total));
+    let wrapper =
+        TopicConfigSerializeWrapper { data_version: version, topic_config_table: table, ..Default::default() };
+    let header = GetAllTopicConfigResponse { total_topic_num: Some(total as i32) };
+    Ok(json(&wrapper).with_header(&header))
+}
+
+/// The entries that a paged request wants; `None` for all. Java stops asking when one entry is left, so a single last
+/// one comes with the page before.
+pub(super) fn page(
+    seq: Option<i32>,
+    most: Option<i32>,
+    known: Option<&str>,
+    version: DataVersion,
+    total: usize,
+) -> Option<std::ops::Range<usize>> {
+    let seq = seq?;
+    let same = known.and_then(|it| proto::json::from_slice::<DataVersion>(it.as_bytes()).ok()) == Some(version);
+    let start = if same { seq.max(0) as usize } else { 0 };
+    let size = most.filter(|it| *it > 0).map_or(PAGE, |it| (it as usize).min(PAGE));
+    Some(start..start + size + usize::from(start + size + 1 == total))
+}
+
+pub(super) fn stats(broker: &Broker, command: &Command) -> Answer {
+    let request: GetTopicStatsInfoRequest = header(command)?;
+    let topic = request.topic;
+    let config = settings_of(broker, &topic).ok_or_else(|| refusal(topic_missing(&topic)))?;
+    let topic_put_tps = broker.statistics.sent.tps(&topic, "");
+    let mut table = TopicStatsTable { topic_put_tps, ..Default::default() };
+    let queues = config.read_queue_nums.max(config.write_queue_nums);
+    for queue_id in (0..queues).chain(queues_from(broker, &topic, queues)) {
+        let (min, max) = broker.store.queue_bounds(&topic, queue_id).unwrap_or((0, 0));
+        let last = if max > min { broker.store.store_time(&topic, queue_id, max - 1) } else { None };
+        let offset = TopicOffset {
+            last_update_timestamp: last.unwrap_or(0).max(0),
+            max_offset: max.max(0),
+            min_offset: min.max(0),
+        };
+        table.offset_table.push((queue(broker, &topic, queue_id), offset));
+    }
+    Ok(json(&table))
+}
+
+/// The queues from `first` on that still have messages. Consumers no longer read them after the topic got fewer queues.
+pub(super) fn queues_from(broker: &Broker, topic: &str, first: i32) -> impl Iterator<Item = i32> + use<> {
+    broker.store.queues_with_messages(topic).into_iter().filter(move |it| *it >= first)
+}
+
+pub(super) fn queue(broker: &Broker, topic: &str, queue_id: i32) -> MessageQueue {
+    MessageQueue { broker_name: broker.config.broker_name.clone(), queue_id, topic: topic.to_owned() }
+}
+
+pub(super) fn consumed_by(broker: &Broker, command: &Command) -> Answer {
+    let request: QueryTopicConsumeByWhoRequest = header(command)?;
+    let mut group_list = broker.clients.lock().groups_subscribed_to(&request.topic);
+    group_list.extend(broker.metadata.offsets().groups_of(&request.topic));
+    Ok(json(&GroupList { group_list }))
+}
+
+pub(super) fn system(broker: &Broker) -> Answer {
+    let settings = broker.metadata.settings();
+    let cluster = &broker.config.broker_cluster_name;
+    let own = [cluster, &broker.config.broker_name, &reply_topic(cluster)];
+    let topic_list = settings
+        .topics
+        .names()
+        .filter(|it| is_system_topic(it) || own.iter().any(|own| own.as_str() == &***it))
+        .map(|it| it.to_string())
+        .collect();
+    Ok(json(&TopicList { broker_addr: None, topic_list }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use messaging::catalog::{Stamp, groups};
+
+    #[test]
+    fn a_reader_that_stops_when_one_entry_is_left_gets_all() {
+        let version = DataVersion::default();
+        let known = String::from_utf8(proto::json::to_vec(&version)).expect("JSON");
+        for total in [1, PAGE, PAGE + 1, PAGE + 2, 2 * PAGE + 1] {
+            let mut read = 0;
+            while read == 0 || read < total - 1 {
+                read = page(Some(read as i32), None, Some(&known), version, total).expect("a page").end.min(total);
+            }
+            assert_eq!(read, total);
+        }
+    }
+
+    #[test]
+    fn a_retry_topic_goes_with_its_topic_unless_others_use_it() {
+        let mut settings = Settings::default();
+        let at = Stamp { epoch: 1, settings: 1, now_ms: 1 };
+        for topic in ["payment", "%RETRY%order_payment", "%RETRY%billing_payment"] {
+            settings.apply(Change::PutTopic(topics::derived(topic.into(), 1)), at);
+        }
+        for group in ["order", "billing"] {
+            settings.apply(Change::PutGroup(groups::auto_created(group)), at);
+        }
+        assert_eq!(pop_retry_topics(&settings, "payment"), ["%RETRY%billing_payment", "%RETRY%order_payment"]);
+        settings.apply(Change::PutGroup(groups::auto_created("order_payment")), at);
+        assert_eq!(pop_retry_topics(&settings, "payment"), ["%RETRY%billing_payment"], "the other is a group's own");
+    }
+}

@@ -1,0 +1,173 @@
+//! Handles requests about users and policies: AUTH_CREATE_USER (3001) to AUTH_LIST_ACL (3010).
+
+use super::work::after;
+use crate::forward::call_master;
+use crate::server::Server;
+use crate::wire::{Answer, Handled, body, header, json, later, refuse, success};
+use auth::{Change, Refused, User, UserType};
+use messaging::{Broker, catalog};
+use proto::Command;
+use proto::acl::ACCESS_KEY;
+use proto::body::{AclInfo, UserInfo};
+use proto::code::{request, response};
+use proto::header::{AclRequest, DeleteAclRequest, ListAclsRequest, ListUsersRequest, UserRequest};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The user that has signed the request. A request without a name comes from somebody who needs none, and who may do
+/// everything. Fails if the user is gone: a slave that does not know this yet may have passed the request on.
+fn caller(broker: &Broker, command: &Command) -> Result<Option<Arc<User>>, Command> {
+    let Some(name) = command.ext.get(ACCESS_KEY) else { return Ok(None) };
+    match broker.metadata.settings().directory.user(name).cloned() {
+        None if broker.config.has_users() => Err(refused(Refused::NoUser)),
+        user => Ok(user),
+    }
+}
+
+pub(super) fn change(broker: &Arc<Broker>, command: &Command) -> Handled {
+    let change = requested(command)?;
+    keep_initial_users(broker, &change)?;
+    let caller = caller(broker, command)?;
+    broker.metadata.settings().directory.check(&change, caller.as_deref()).map_err(refused)?;
+    after(broker, vec![catalog::Change::Directory(change)], success())
+}
+
+pub(super) fn is_about_users(code: i32) -> bool {
+    (request::AUTH_CREATE_USER..=request::AUTH_LIST_ACL).contains(&code)
+}
+
+/// Passes on a change that was signed with the shared secret, and signs it again. The usual connection for forwarding
+/// signs nothing until this replica checks its clients.
+pub(super) fn forward_signed(server: &Server, command: Command) -> Handled {
+    /// Two replicas that take each other for the master must not pass a request back and forth.
+    const PASSED_ON: &str = "batonPassedOn";
+    const ANSWER: Duration = Duration::from_secs(4);
+    let changing = || refuse(response::SERVICE_NOT_AVAILABLE, "the master is changing: repeat the command");
+    if command.ext.contains_key(PASSED_ON) {
+        return Err(changing());
+    }
+    let (role, peers) = (server.broker.role.clone(), server.client.clone());
+    later(async move {
+        match call_master(role, &peers, command.with_ext(PASSED_ON, true), ANSWER).await {
+            Some(Ok(answer)) if answer.code != response::GO_AWAY => Ok(answer),
+            Some(Err(why)) => Err(refuse(response::SERVICE_NOT_AVAILABLE, format!("the master: {why}"))),
+            _ => Err(changing()),
+        }
+    })
+}
+
+/// Checks a change before this replica forwards it. Only super users change one another. A RocketMQ master would take
+/// the request for this replica's own, and so for a super user's.
+pub(super) fn check_forwarded(broker: &Broker, command: &Command) -> Result<(), Command> {
+    let changes_user =
+        matches!(command.code, request::AUTH_CREATE_USER | request::AUTH_UPDATE_USER | request::AUTH_DELETE_USER);
+    if !changes_user {
+        return Ok(());
+    }
+    let change = requested(command)?;
+    keep_initial_users(broker, &change)?;
+    match caller(broker, command)? {
+        Some(caller) if caller.kind != UserType::Super => {
+            broker.metadata.settings().directory.check(&change, Some(&caller)).map_err(refused)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Refuses what each start and each new master would undo, because this broker's file names the user.
+fn keep_initial_users(broker: &Broker, change: &Change) -> Result<(), Command> {
+    let secret = broker.config.credentials().ok().flatten();
+    if let (Change::CreateUser(user) | Change::UpdateUser(user), Some((name, secret))) = (change, &secret)
+        && user.username.as_ref() == Some(name)
+        && user.password.as_ref().is_some_and(|it| !it.is_empty() && it != secret)
+    {
+        let remark = format!("the password of {name} is the shared secret: change that in all servers' files");
+        return Err(refuse(response::NO_PERMISSION, remark));
+    }
+    let Change::DeleteUser(name) = change else { return Ok(()) };
+    if !broker.config.init_users().unwrap_or_default().iter().any(|it| it.0 == *name) {
+        return Ok(());
+    }
+    if secret.is_some_and(|it| it.0 == *name) {
+        let remark =
+            format!("{name} is the name of the shared secret: to lock it out, change that in all servers' files");
+        return Err(refuse(response::NO_PERMISSION, remark));
+    }
+    let remark = format!(
+        "the broker's file names {name}, so the user would return with the next master: run `mqadmin updateUser -u \
+         {name} -s disable`, or first remove it from the files of all replicas and restart them"
+    );
+    Err(refuse(response::NO_PERMISSION, remark))
+}
+
+fn requested(command: &Command) -> Result<Change, Command> {
+    Ok(match command.code {
+        request::AUTH_CREATE_USER => Change::CreateUser(user_in(command)?),
+        request::AUTH_UPDATE_USER => Change::UpdateUser(user_in(command)?),
+        request::AUTH_DELETE_USER => Change::DeleteUser(name_in(command)?),
+        request::AUTH_DELETE_ACL => {
+            let DeleteAclRequest { subject, policy_type, resource } = header(command)?;
+            Change::DeleteAcl { subject: subject.unwrap_or_default(), policy_type, resource }
+        }
+        _ => {
+            let (acl, header): (AclInfo, AclRequest) = (body(command)?, header(command)?);
+            Change::PutAcl(AclInfo { subject: acl.subject.or(header.subject), ..acl })
+        }
+    })
+}
+
+fn user_in(command: &Command) -> Result<UserInfo, Command> {
+    let username = Some(name_in(command)?);
+    Ok(UserInfo { username, ..body(command)? })
+}
+
+fn name_in(command: &Command) -> Result<String, Command> {
+    let request: UserRequest = header(command)?;
+    request.username.filter(|it| !it.trim().is_empty()).ok_or_else(|| refused(Refused::BlankName))
+}
+
+fn refused(why: Refused) -> Command {
+    let code = match why {
+        Refused::BlankName => response::INVALID_PARAMETER,
+        Refused::CreatesSuper | Refused::Word { key: "subject", .. } => response::SYSTEM_ERROR,
+        _ => response::NO_PERMISSION,
+    };
+    refuse(code, why.to_string())
+}
+
+/// Only super users see passwords. A user who may ask for the cluster's figures could otherwise become any other one.
+/// Nobody sees the shared secret, which also opens controllers and nameservers.
+fn told(broker: &Broker, user: &User, caller: Option<&User>) -> UserInfo {
+    let info = user.info();
+    let sees = caller.is_none_or(|it| it.kind == UserType::Super);
+    let secret = broker.config.access.secret(broker.config.credentials().unwrap_or_default());
+    let is_secret = |password: &str| secret.iter().flat_map(|it| it.accepted()).any(|it| it == password);
+    UserInfo { password: info.password.filter(|it| sees && !is_secret(it)), ..info }
+}
+
+/// `copyUser` takes an answer without a body for a user that does not exist.
+pub(super) fn get(broker: &Broker, command: &Command) -> Answer {
+    let (name, caller) = (name_in(command)?, caller(broker, command)?);
+    let settings = broker.metadata.settings();
+    Ok(settings.directory.user(&name).map_or_else(success, |it| json(&told(broker, it, caller.as_deref()))))
+}
+
+pub(super) fn list(broker: &Broker, command: &Command) -> Answer {
+    let request: ListUsersRequest = header(command)?;
+    let (settings, caller) = (broker.metadata.settings(), caller(broker, command)?);
+    let users = settings.directory.users(request.filter.as_deref().unwrap_or_default());
+    Ok(json(&users.map(|it| told(broker, it, caller.as_deref())).collect::<Vec<_>>()))
+}
+
+pub(super) fn get_acl(broker: &Broker, command: &Command) -> Answer {
+    let request: AclRequest = header(command)?;
+    let subject = request.subject.unwrap_or_default();
+    let acl = broker.metadata.settings().directory.acl_info(&subject).map_err(refused)?;
+    Ok(acl.map_or_else(success, |it| json(&it)))
+}
+
+pub(super) fn list_acls(broker: &Broker, command: &Command) -> Answer {
+    let ListAclsRequest { subject_filter, resource_filter } = header(command)?;
+    let (subject, resource) = (subject_filter.unwrap_or_default(), resource_filter.unwrap_or_default());
+    Ok(json(&broker.metadata.settings().directory.acl_infos(&subject, &resource)))
+}

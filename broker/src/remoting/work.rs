@@ -1,0 +1,53 @@
+//! The ways in which a handler lets its answer wait: for a thread, for the slaves, or beyond its connection.
+
+use crate::wire::{Answer, Handled, later, refusal, refuse};
+use futures_util::FutureExt;
+use messaging::Broker;
+use messaging::catalog::Change;
+use messaging::quotas::LongWork;
+use node::remoting::Connection;
+use proto::Command;
+use proto::code::response;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+/// Computes an answer on a blocking thread, a few of each kind at a time. The threads that serve sends stay free.
+pub(crate) fn blocking(
+    broker: &Arc<Broker>,
+    kind: LongWork,
+    connection: &Connection,
+    work: impl FnOnce(&Broker) -> Answer + Send + 'static,
+) -> Handled {
+    let (broker, from, quota) = (broker.clone(), connection.source.ip(), connection.long_work.clone());
+    later(async move {
+        let reservation = if kind.has_quota() { quota.reserve().await } else { Default::default() };
+        let working = broker.clone();
+        let work = move || reservation.metered(|| work(&working));
+        broker.quotas.computed(kind, Some(from), work).await.map_err(refusal)?
+    })
+}
+
+pub(crate) async fn long_work<T: Send + 'static>(
+    broker: &Broker,
+    kind: LongWork,
+    work: impl FnOnce() -> Result<T, Command> + Send + 'static,
+) -> Result<T, Command> {
+    broker.quotas.computed(kind, None, work).await.map_err(refusal)?
+}
+
+/// Does work that goes on if the client hangs up. It begins with one of `permits`, because the limits of the connection
+/// no longer count it then.
+pub(crate) fn detached(permits: &Arc<Semaphore>, work: impl Future<Output = Answer> + Send + 'static) -> Handled {
+    let begin = |permit| node::task::spawn(async move { (work.await, permit).0 });
+    let done = match permits.clone().try_acquire_owned() {
+        Ok(permit) => begin(Ok(permit)).left_future(),
+        Err(_) => permits.clone().acquire_owned().then(begin).right_future(),
+    };
+    later(async move { done.await.map_err(|error| refuse(response::SYSTEM_ERROR, error.to_string()))? })
+}
+
+/// Changes settings, waits for the slaves, and answers `then`.
+pub(crate) fn after(broker: &Arc<Broker>, changes: Vec<Change>, then: Command) -> Handled {
+    let broker = broker.clone();
+    later(async move { broker.change(changes).await.map(|_| then).map_err(refusal) })
+}

@@ -1,0 +1,109 @@
+//! Translates between remoting frames and the operations of [`messaging`]. [`refusal`] has the code of each error.
+
+pub(crate) mod consume;
+pub(crate) mod produce;
+
+use messaging::Broker;
+use messaging::error::OperationError;
+use node::remoting::Reply;
+use proto::Command;
+use proto::code::response;
+use proto::header::{Header, MSG_REGION, PullMessageResponse, TRACE_ON};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// The field in which a request names the broker set that it is meant for.
+pub(crate) const BROKER_SET: &str = "bname";
+/// The field that marks a consumer offset that came with a pull. No other offset ends a reset.
+pub const FROM_PULL: &str = "batonFromPull";
+
+/// The answer of a handler. A refusal is an answer too; as an `Err` it lets `?` end the handler early.
+pub(crate) type Answer = Result<Command, Command>;
+/// The same for a handler that may answer later.
+pub(crate) type Handled = Result<Reply, Command>;
+
+/// The answer to a request that another one had to precede.
+pub(crate) async fn answered(reply: Reply) -> Command {
+    match reply {
+        Reply::Now(answer) => answer,
+        Reply::Later(answer) => answer.await,
+        Reply::None => refuse(response::SYSTEM_ERROR, "the request was not answered"),
+    }
+}
+
+pub(crate) fn refuse(code: i32, remark: impl Into<String>) -> Command {
+    Command::error(code, remark)
+}
+
+/// Reads the header of a request. The error is Java's answer to a header that it cannot read.
+pub(crate) fn header<H: Header>(command: &Command) -> Result<H, Command> {
+    command.header().map_err(|error| refuse(response::SYSTEM_ERROR, error.to_string()))
+}
+
+pub(crate) fn body<T: DeserializeOwned>(command: &Command) -> Result<T, Command> {
+    decoded(command).map_err(refusal)
+}
+
+fn decoded<T: DeserializeOwned>(command: &Command) -> Result<T, OperationError> {
+    let read =
+        if proto::audit::action(command).is_some() { proto::json::from_change } else { proto::json::from_request };
+    read(&command.body).map_err(|error| OperationError::Failed(format!("the request's body cannot be read: {error}")))
+}
+
+/// Adds the two fields that clients read of every answer to a send. Clients fail without them.
+pub(crate) fn with_send_fields(broker: &Broker, answer: Command) -> Command {
+    answer.with_ext(MSG_REGION, &broker.config.region_id).with_ext(TRACE_ON, broker.live().trace_on)
+}
+
+pub(crate) fn success() -> Command {
+    Command::response(response::SUCCESS)
+}
+
+pub(crate) fn json(value: &impl Serialize) -> Command {
+    match proto::json::to_answer(value) {
+        Ok(body) => success().with_body(body),
+        Err(error) => refuse(response::SYSTEM_ERROR, error.why),
+    }
+}
+
+/// The answer to a refused operation.
+pub(crate) fn refusal(error: impl Into<OperationError>) -> Command {
+    use OperationError as Error;
+    const FAQ: &str = "See https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.";
+    let (code, remark) = match error.into() {
+        Error::NotMaster(why) | Error::Unavailable(why) => (response::SERVICE_NOT_AVAILABLE, why),
+        Error::MustWait => (response::SYSTEM_BUSY, "the send has to wait for its topic; send it again".into()),
+        Error::Busy(why) => (response::SYSTEM_BUSY, why),
+        Error::Failed(why) => (response::SYSTEM_ERROR, why),
+        Error::Forbidden(why) => (response::NO_PERMISSION, why),
+        Error::PullForbidden(by, why) => {
+            let header = PullMessageResponse { forbidden_type: Some(by as i32), ..Default::default() };
+            return refuse(response::NO_PERMISSION, why).with_header(&header);
+        }
+        Error::InvalidArgument(why) => (response::INVALID_PARAMETER, why),
+        Error::IllegalMessage(why) => (response::MESSAGE_ILLEGAL, why),
+        Error::IllegalOperation(why) => (response::ILLEGAL_OPERATION, why),
+        Error::TopicMissing(topic) => {
+            (response::TOPIC_NOT_EXIST, format!("topic[{topic}] not exist, apply first please!\n{FAQ}"))
+        }
+        Error::TopicNotCreated(why) => (response::TOPIC_NOT_EXIST, why),
+        Error::GroupMissing(group) => {
+            let why = format!("subscription group [{group}] does not exist: create it with `mqadmin updateSubGroup`");
+            (response::SUBSCRIPTION_GROUP_NOT_EXIST, why)
+        }
+        Error::GroupNotCreated(why) => (response::SUBSCRIPTION_GROUP_NOT_EXIST, why),
+        Error::OffsetMissing => (response::QUERY_NOT_FOUND, "Not found, maybe this group consumer boot first".into()),
+        Error::MessageMissing(why) => (response::NO_MESSAGE, why),
+        Error::SubscriptionMissing(why) => (response::SUBSCRIPTION_NOT_EXIST, why),
+        Error::SubscriptionOutdated(why) => (response::SUBSCRIPTION_NOT_LATEST, why),
+        Error::BadExpression(why) => (response::SUBSCRIPTION_PARSE_FAILED, why),
+        Error::FilterMissing(why) => (response::FILTER_DATA_NOT_EXIST, why),
+        Error::TooManyLightQueues(why) => (response::LMQ_QUOTA_EXCEEDED, why),
+        Error::TooManyLiteTopics(why) => (response::LITE_SUBSCRIPTION_QUOTA_EXCEEDED, why),
+    };
+    refuse(code, remark)
+}
+
+pub(crate) fn later(answer: impl Future<Output = Answer> + Send + 'static) -> Handled {
+    Ok(Reply::Later(Box::pin(async move { answer.await.unwrap_or_else(|refused| refused) })))
+}

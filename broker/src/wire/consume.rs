@@ -1,0 +1,201 @@
+//! The requests of consumers: pulls, pops with their receipts, and offsets.
+
+use super::{Answer, BROKER_SET, FROM_PULL, Handled, body, decoded, header, later, refusal, refuse, success};
+use crate::connection_state::ConnectionState;
+use crate::server::Server;
+use bytes::{Bytes, BytesMut};
+use messaging::Broker;
+use messaging::clients::ConnectionId;
+use messaging::consume::offsets::CommittedBy;
+use messaging::consume::pop::{self, PollResult, Polled, lite, peek};
+use messaging::consume::pop_check::check_set;
+use messaging::consume::pull::{self, NO_MEMORY, PullCause, Pulled};
+use messaging::consume::pull_decision::PullOutcome;
+use messaging::consume::{offsets, receipts};
+use messaging::operation::{self, Caller, Outcome};
+use node::clock::wall_ms;
+use node::remoting::{Connection, Reply};
+use proto::code::{request, response};
+use proto::header::{NotificationResponse, OffsetResponse, PollingInfoResponse, PopMessageResponse};
+use proto::{Command, light_queue};
+use std::net::IpAddr;
+use std::sync::Arc;
+use store::{GetStatus, LogSlice};
+use tokio::sync::Notify;
+
+const NO_MESSAGE: &str = "NO_MESSAGE_IN_QUEUE";
+
+/// A connection as the operations see it.
+struct Consumer(Arc<Connection>);
+
+impl Caller for Consumer {
+    fn id(&self) -> ConnectionId {
+        self.0.id
+    }
+
+    fn address(&self) -> IpAddr {
+        self.0.source.ip()
+    }
+
+    fn heartbeat_received(&self) -> &Notify {
+        &ConnectionState::of(&self.0).heartbeat_received
+    }
+
+    fn lacks_memory(&self) -> bool {
+        self.0.output.is_exhausted()
+    }
+
+    fn admits(&self, bytes: usize) -> bool {
+        self.0.output.admits(bytes)
+    }
+
+    fn reserve(&self, bytes: usize) -> Box<dyn Send> {
+        Box::new(self.0.output.reserve(bytes))
+    }
+}
+
+// With its header, the answer to a small read has to be one that is always sent.
+const _: () = assert!(pull::SMALL_READ <= node::remoting::SMALL / 2);
+
+fn caller(connection: &Arc<Connection>) -> Arc<dyn Caller> {
+    Arc::new(Consumer(connection.clone()))
+}
+
+fn reply<T: 'static>(outcome: Outcome<T>, encode: fn(T) -> Command) -> Handled {
+    match outcome.map_err(refusal)? {
+        operation::Answer::Ready(value) => Ok(Reply::Now(encode(value))),
+        operation::Answer::Pending(value) => later(async move { value.await.map(encode).map_err(refusal) }),
+    }
+}
+
+/// PULL_MESSAGE (11), LITE_PULL_MESSAGE (361).
+pub(crate) fn pull(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+    reply(pull::pull(&server.broker, &caller(connection), header(&command)?), pulled)
+}
+
+fn pulled(pulled: Pulled) -> Command {
+    let code = match pulled.outcome {
+        PullOutcome::Found => response::SUCCESS,
+        PullOutcome::NotFound => response::PULL_NOT_FOUND,
+        PullOutcome::Retry => response::PULL_RETRY_IMMEDIATELY,
+        PullOutcome::Moved => response::PULL_OFFSET_MOVED,
+    };
+    let remark = match pulled.cause {
+        PullCause::Read(status) => remark(status),
+        PullCause::Reset => "OFFSET_RESET",
+        PullCause::NoMemory => NO_MEMORY,
+    };
+    let answer = Command { remark: Some(remark.to_owned()), ..Command::response(code) };
+    answer.with_header(&pulled.header).with_body(concatenated(&pulled.messages))
+}
+
+/// Records one after another, as clients decode them.
+fn concatenated(messages: &[LogSlice]) -> Bytes {
+    let mut body = BytesMut::with_capacity(messages.iter().map(|it| it.len()).sum());
+    node::task::copying(body.capacity(), || messages.iter().for_each(|it| body.extend_from_slice(it)));
+    body.freeze()
+}
+
+fn remark(status: GetStatus) -> &'static str {
+    match status {
+        GetStatus::Found => "FOUND",
+        GetStatus::NoMatchedMessage => "NO_MATCHED_MESSAGE",
+        GetStatus::MessageWasRemoving => "MESSAGE_WAS_REMOVING",
+        GetStatus::OffsetFoundNull => "OFFSET_FOUND_NULL",
+        GetStatus::OffsetOverflowBadly => "OFFSET_OVERFLOW_BADLY",
+        GetStatus::OffsetOverflowOne => "OFFSET_OVERFLOW_ONE",
+        GetStatus::OffsetTooSmall => "OFFSET_TOO_SMALL",
+        GetStatus::NoMatchedLogicQueue => "NO_MATCHED_LOGIC_QUEUE",
+        GetStatus::NoMessageInQueue => "NO_MESSAGE_IN_QUEUE",
+    }
+}
+
+/// POP_MESSAGE (200050), POP_LITE_MESSAGE (200070).
+pub(crate) fn pop(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+    let (broker, caller) = (&server.broker, &caller(connection));
+    // The client writes this name into its receipt handles.
+    check_set(broker, command.ext.get(BROKER_SET).map_or("", String::as_str)).map_err(refusal)?;
+    match command.code {
+        request::POP_LITE_MESSAGE => reply(lite::pop(broker, caller, header(&command)?), polled),
+        _ => reply(pop::pop(broker, caller, header(&command)?), polled),
+    }
+}
+
+/// Clients read the header of an answer without messages, too.
+pub(crate) fn polled(Polled { result, header, messages }: Polled) -> Command {
+    match result {
+        PollResult::HasMessages => found(messages),
+        PollResult::Nothing => refuse(response::POLLING_TIMEOUT, NO_MESSAGE),
+        PollResult::Full => refuse(response::POLLING_FULL, NO_MESSAGE),
+    }
+    .with_header(&header)
+}
+
+fn found(messages: Bytes) -> Command {
+    Command { remark: Some("FOUND".to_owned()), ..success() }.with_body(messages)
+}
+
+/// NOTIFICATION (200054).
+pub(crate) fn notification(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+    reply(peek::notification(&server.broker, connection.id, header(&command)?), notified)
+}
+
+pub(crate) fn notified(result: PollResult) -> Command {
+    let (has_msg, is_full) = (result == PollResult::HasMessages, result == PollResult::Full);
+    success().with_header(&NotificationResponse { has_msg, polling_full: Some(is_full) })
+}
+
+/// PEEK_MESSAGE (200052).
+pub(crate) fn peek(broker: &Broker, command: &Command) -> Answer {
+    let (messages, rest_num) = peek::peek(broker, &header(command)?).map_err(refusal)?;
+    let answer = match messages.is_empty() {
+        true => refuse(response::PULL_NOT_FOUND, NO_MESSAGE),
+        false => found(concatenated(&messages)),
+    };
+    Ok(answer.with_header(&PopMessageResponse { pop_time: wall_ms(), rest_num, ..Default::default() }))
+}
+
+/// POLLING_INFO (200055).
+pub(crate) fn polling_info(broker: &Broker, command: &Command) -> Answer {
+    let polling_num = peek::count_waiting(broker, &header(command)?).map_err(refusal)? as i32;
+    Ok(success().with_header(&PollingInfoResponse { polling_num }))
+}
+
+/// LITE_SUBSCRIPTION_CTL (200071).
+pub(crate) fn subscribe_lite(broker: &Broker, command: &Command) -> Answer {
+    lite::subscribe(broker, body(command)?).map(|()| success()).map_err(refusal)
+}
+
+/// ACK_MESSAGE (200051).
+pub(crate) fn ack(broker: &Arc<Broker>, command: &Command) -> Handled {
+    reply(receipts::ack(broker, header(command)?, lite_topic(command)), |()| success())
+}
+
+/// BATCH_ACK_MESSAGE (200151).
+pub(crate) fn ack_batch(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+    let size = command.body.len();
+    let read = move || if size == 0 { Ok(Default::default()) } else { decoded(&command) };
+    reply(receipts::ack_batch(&server.broker, connection.source.ip(), size, read), |()| success())
+}
+
+/// CHANGE_MESSAGE_INVISIBLETIME (200053).
+pub(crate) fn change_invisible_time(broker: &Arc<Broker>, command: &Command) -> Handled {
+    let changed = receipts::change_invisible_time(broker, header(command)?, lite_topic(command));
+    reply(changed, |it| success().with_header(&it))
+}
+
+fn lite_topic(command: &Command) -> Option<String> {
+    command.ext.get(light_queue::LITE_TOPIC_FIELD).filter(|it| !it.is_empty()).cloned()
+}
+
+/// QUERY_CONSUMER_OFFSET (14).
+pub(crate) fn query_offset(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+    let offset = offsets::query(&server.broker, connection.source.ip(), header(&command)?);
+    reply(offset, |offset| success().with_header(&OffsetResponse { offset }))
+}
+
+/// UPDATE_CONSUMER_OFFSET (15).
+pub(crate) fn update_offset(broker: &Broker, command: &Command) -> Answer {
+    let by = if command.ext.contains_key(FROM_PULL) { CommittedBy::Pull } else { CommittedBy::Request };
+    offsets::update(broker, &header(command)?, by).map(|()| success()).map_err(refusal)
+}
