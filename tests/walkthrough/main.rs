@@ -149,7 +149,7 @@ fn the_pages_can_be_typed_as_they_stand() {
 }
 
 fn a_replica_comes_and_one_goes(pages: &mut Pages, machines: &mut Vec<Terminal>, folder: &Path) {
-    // "Give the new machine the same file with its own addresses and an empty store".
+    // "give the new machine the same file with its own addresses and an empty store".
     let start = pages.block(TUTORIAL, "A cluster of your own", 0).replace("HERE=$A ID=n0", "HERE=127.0.0.4");
     let broker = start.split("cat > broker.conf").nth(1).expect("the broker's file");
     let broker: String = broker.lines().filter(|it| !it.starts_with("mqnamesrv")).map(|it| format!("{it}\n")).collect();
