@@ -84,10 +84,10 @@ fn finish(has_passed: bool, unshown: &[Log], all: &[Log]) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Runs each lane to its end on a thread of its own.
-fn all_pass<const N: usize>(lanes: [&(dyn Fn() -> bool + Sync); N]) -> bool {
+/// Runs each job to its end on a thread of its own.
+fn all_pass<const N: usize>(jobs: [&(dyn Fn() -> bool + Sync); N]) -> bool {
     std::thread::scope(|scope| {
-        let running = lanes.map(|it| scope.spawn(it));
+        let running = jobs.map(|it| scope.spawn(it));
         count_failures(running.into_iter().map(|it| it.join().unwrap_or(false))) == 0
     })
 }
@@ -120,7 +120,7 @@ fn log_folder() -> PathBuf {
     target_folder().join("test-logs")
 }
 
-/// The output of one lane.
+/// The output of one job.
 struct Log {
     path: PathBuf,
     file: File,
