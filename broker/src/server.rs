@@ -4,7 +4,7 @@
 use crate::access_control::AccessControl;
 use crate::forward::inbox::Forward;
 use crate::observe::metrics::ServerMetrics;
-use crate::peers::copies::Copies;
+use crate::peers::copies::OtherCopies;
 use crate::peers::long_answers::LongAnswers;
 use crate::peers::other_brokers::OtherBrokers;
 use crate::peers::routes::Routes;
@@ -43,7 +43,7 @@ pub struct Server {
     /// The connections over which slaves copy this master's settings.
     slaves: Mutex<BTreeMap<BrokerId, Arc<Connection>>>,
     pub long_answers: Mutex<LongAnswers>,
-    pub copies: Copies,
+    pub copies: OtherCopies,
     pub metrics: ServerMetrics,
     pub presence: Presence,
     /// Held while an operator changes the configuration.
@@ -107,7 +107,7 @@ impl Server {
         let mut metrics = ServerMetrics::new(&parts.config);
         let broker = Broker::new(parts, Metrics::new(&mut metrics.registry), links.clone(), Box::new(peers));
         Arc::new(Server {
-            copies: Copies::new(&broker.config),
+            copies: OtherCopies::new(&broker.config),
             namesrv_addr: watch::Sender::new(broker.config.namesrv_addr.clone()),
             broker,
             access_control,

@@ -12,8 +12,8 @@ pub mod metadata;
 pub mod offsets;
 pub mod on_demand;
 pub mod owner;
-pub mod replica_versions;
-pub mod resets;
+pub(crate) mod replica_versions;
+pub(crate) mod resets;
 pub mod settings;
 pub mod topics;
 

@@ -5,7 +5,7 @@ mod commit;
 pub mod lite_topics;
 mod locks;
 pub mod long_polling;
-pub mod new_groups;
+pub(crate) mod new_groups;
 pub mod offsets;
 mod page_cache;
 pub mod pop;

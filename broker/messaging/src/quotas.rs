@@ -1,7 +1,7 @@
 //! Limits what small requests can make the broker do.
 
 mod coming_queues;
-pub mod copy_budget;
+pub(crate) mod copy_budget;
 pub mod creations;
 
 use crate::error::OperationError;

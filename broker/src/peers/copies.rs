@@ -12,15 +12,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// How long a replica that has left the SyncStateSet may take to start again and to catch up, in ms.
 const LONGEST_ABSENCE_MS: Millis = 600_000;
 
-pub struct Copies {
+pub struct OtherCopies {
     /// Until when a replica that was in sync may come back, on the monotonic clock in ms. The largest number while
     /// others are in sync.
     until: AtomicU64,
     members: Mutex<Members>,
 }
 
-impl Copies {
-    pub fn new(config: &Config) -> Copies {
+impl OtherCopies {
+    pub fn new(config: &Config) -> OtherCopies {
         // A master with a fixed role knows only the slaves that have connected. The slaves of a SYNC_MASTER may still
         // be starting.
         let until = AtomicU64::new(match config.fixed_role() {
@@ -28,7 +28,7 @@ impl Copies {
             Some(FixedRole::SyncMaster) => monotonic_ms() + LONGEST_ABSENCE_MS,
             Some(FixedRole::AsyncMaster | FixedRole::Slave(_)) => 0,
         });
-        Copies { until, members: Mutex::default() }
+        OtherCopies { until, members: Mutex::default() }
     }
 
     /// Whether another replica may have what this disk cannot read: one that is in sync, or that was lately. It may be

@@ -305,22 +305,20 @@ impl Sent {
                 ack = &mut acknowledged => (None, ack),
                 early = &mut flushed => (Some(early), acknowledged.await),
             };
-            let flushed = match early {
+            let copied = match ack {
+                Ack::Acknowledged => Durability::Confirmed,
+                Ack::Timeout => Durability::CopyTimeout,
+                Ack::SlaveNotAvailable => Durability::NoSlave,
                 // The flush does not matter then, because what this disk has may still be cut.
-                _ if ack == Ack::Deposed => return Ok(Durability::Deposed),
-                Some(flushed) => flushed,
-                None => flushed.await,
+                Ack::Deposed => return Ok(Durability::Deposed),
             };
-            match (ack, flushed) {
+            match (copied, if let Some(early) = early { early } else { flushed.await }) {
                 // Java's consumers send a failed message to their retry topic if the broker has not taken it back. They
                 // take a timeout for success, although a successor may cut the message.
-                (Ack::Timeout, _) if is_retry => Err(OperationError::Failed("FLUSH_SLAVE_TIMEOUT".into())),
+                (Durability::CopyTimeout, _) if is_retry => Err(OperationError::Failed("FLUSH_SLAVE_TIMEOUT".into())),
                 (_, Flushed::Failed(why)) => Err(OperationError::Failed(format!("flush failed: {why}"))),
-                (Ack::Timeout, _) => Ok(Durability::CopyTimeout),
-                (Ack::SlaveNotAvailable, _) => Ok(Durability::NoSlave),
-                (Ack::Deposed, _) => Ok(Durability::Deposed),
-                (Ack::Acknowledged, Flushed::Timeout) => Ok(Durability::FlushTimeout),
-                (Ack::Acknowledged, Flushed::Yes) => Ok(Durability::Confirmed),
+                (Durability::Confirmed, Flushed::Timeout) => Ok(Durability::FlushTimeout),
+                (copied, _) => Ok(copied),
             }
         })
     }

@@ -23,6 +23,7 @@ const FIRST_LEVEL: i32 = 3;
 /// `topicSysFlag` of a retry topic in unit mode.
 const UNIT_SUBSCRIPTION: i32 = 1 << 1;
 
+/// Stores the message again. A consumer that is refused sends a copy itself, so this is not left to the next master.
 pub async fn send_back(broker: &Broker, request: &ConsumerSendMsgBackRequest) -> Result<(), OperationError> {
     broker.check_master()?;
     let group = broker.metadata.settings().groups.get(&request.group).cloned();

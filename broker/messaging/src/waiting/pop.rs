@@ -9,7 +9,7 @@
 //! A group's committed offset is the lowest message that is not done. Slaves get it together with what is in flight
 //! above it (S13), so a new master delivers again only what was popped or acknowledged in the last 100 ms.
 
-pub mod checkpoints;
+pub(crate) mod checkpoints;
 mod message;
 pub(crate) mod pops;
 pub mod progress;
@@ -17,7 +17,7 @@ pub mod queue;
 mod redelivery;
 pub mod revive;
 pub mod table;
-pub mod waiting_pops;
+pub(crate) mod waiting_pops;
 
 pub use message::with_handle;
 

@@ -18,7 +18,7 @@
 //! which asks the producer.
 
 mod check_window;
-pub mod claims;
+pub(crate) mod claims;
 mod message;
 mod open;
 
