@@ -231,6 +231,7 @@ mod tests {
         assert!(late.starts_with("nothing was changed: `listenPort` is read only at the start"), "{late}");
         let with_file = Config { file: Some("namesrv.conf".into()), ..Config::default() };
         assert_eq!(with_file.updated("listenPort=1234").expect("saved").0.listen_port, 1234);
+        assert!(with_file.updated("enableControllerInNamesrv=true").is_err(), "the next start would fail");
     }
 
     #[test]

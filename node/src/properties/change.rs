@@ -87,6 +87,7 @@ pub fn may_be_saved(key: &str) -> bool {
         "dLegerGroup",
         "dLegerPeers",
         "dLegerSelfId",
+        "enableControllerInNamesrv",
         "enableControllerMode",
         "enableDLegerCommitLog",
         "haTrustedAddresses",

@@ -75,7 +75,7 @@ impl Config {
         let is_changeable =
             |key: &str| Config::is_read_anew(key) || self.file.is_some() && properties::may_be_saved(key);
         let (_, settings) = properties::update(self, text, &self.config_black_list, is_changeable)?;
-        if settings.iter().any(|(key, value)| key == "namesrvAddr" && value.is_empty()) {
+        if settings.iter().any(|(key, value)| key == "namesrvAddr" && properties::list(value).next().is_none()) {
             return Err(NotChanged::Unfit(
                 "`namesrvAddr=`: want nameservers, or no client finds this broker".to_owned(),
             ));
@@ -135,7 +135,7 @@ mod tests {
             ("haListenPort=7", "`haListenPort=7` equals `listenPort`"),
             ("storePathRootDir=/x", "is read only at the start"),
             ("brokerName=other", "is read only at the start"),
-            ("namesrvAddr=", "want nameservers"),
+            ("namesrvAddr=;", "want nameservers"),
             ("haTrustedAddresses=*", "is read only at the start"),
             ("initAuthenticationUser={}", "is read only at the start"),
         ] {

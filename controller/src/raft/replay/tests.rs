@@ -103,6 +103,17 @@ fn a_change_that_fits_only_the_state_of_format_2_gives_that_release_away() {
 }
 
 #[test]
+fn so_does_the_removal_of_a_dead_member() {
+    // Both releases have elected replica 1 again, at different epochs. Each sees the expansion that fits its own.
+    let by_format_2 = Log::with_incident(2).replay().unwrap();
+    let (epoch, set_epoch) = by_format_2.get("a").map(|it| (it.master_epoch, it.sync_state_set_epoch)).unwrap();
+    let log = Log::with_incident(1).expand(1, 2, 2).expand(1, epoch, set_epoch);
+    let dead = json!({ "ids": [2], "master_epoch": epoch, "sync_state_set_epoch": set_epoch + 1 });
+    assert_eq!(log.outcome(), (1, 2, vec![1, 2]));
+    assert!(log.add(2, 1, "RemoveDead", dead).replay().is_err());
+}
+
+#[test]
 fn only_an_entry_raises_the_version_and_only_to_a_known_one() {
     let raised = |to: u32| Log::with_incident(1).add(2, 1, "RaiseVersion", json!({ "to": to }));
     assert_eq!(raised(2).expand(2, 2, 2).outcome(), (2, 2, vec![1, 2]));
