@@ -64,7 +64,7 @@ const READ_ANEW: &[&str] = &[
 impl Config {
     /// Whether a change by `updateBrokerConfig` has an effect without a restart.
     pub fn is_read_anew(key: &str) -> bool {
-        // The broker has this one in `Broker::namesrv_addr`, where SIGHUP puts it too.
+        // The process has this one in `Server::namesrv_addr`, where SIGHUP puts it too.
         READ_ANEW.contains(&key) || key == "namesrvAddr"
     }
 
