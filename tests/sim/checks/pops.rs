@@ -32,14 +32,15 @@ struct Hidden {
     since: u64,
     /// The same moment by the master's wall clock, in ms.
     since_wall: i64,
-    /// Whether every possible master knows of it.
+    /// Whether every possible successor knows of it.
     is_known: bool,
 }
 
 impl Hidden {
-    /// Whether the master of this epoch has to know that the message is hidden at this time.
+    /// Whether the master of this epoch has to know that the message is hidden at this time. An earlier master, which
+    /// is cut off and has not heard of its successor, cannot.
     fn binds(&self, epoch: Epoch, wall: i64) -> bool {
-        wall < self.by.visible_at && (self.by.epoch == epoch || self.is_known)
+        wall < self.by.visible_at && (self.by.epoch == epoch || (self.is_known && self.by.epoch < epoch))
     }
 }
 
