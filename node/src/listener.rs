@@ -267,9 +267,10 @@ async fn accept(
             }
         };
         let serving = serving.clone();
+        // Each stage and each protocol is boxed, so that an idle connection keeps only the state of its own.
         connections.spawn(async move {
             let opened = match arrival {
-                Arrival::New(stream) => serving.opened(stream, peer, &permit.share).await,
+                Arrival::New(stream) => Box::pin(serving.opened(stream, peer, &permit.share)).await,
                 Arrival::Waited(opened) => Some(*opened),
             };
             if let Some(opened) = opened {
@@ -350,6 +351,7 @@ impl Serving {
                     let limit = HttpLimit::new(share.clone());
                     let served =
                         http::serve(socket, opening.input, local, router.clone(), header, self.versions, limit.clone());
+                    let served = Box::pin(served);
                     if self.until_silent(share.http_connections().until_evicted(&limit, served)).await == Some(None) {
                         let why = "this address has too many HTTP connections";
                         BAD_CONNECTIONS.log(|suppressed| warn!(%peer, why, suppressed, "connection closed"));
@@ -371,8 +373,8 @@ impl Serving {
                     self.stop.child_token(),
                     self.graceful_stop.clone(),
                 );
-                server::serve(socket, opening.input, connection, outbound, handler.clone(), self.limits.clone(), share)
-                    .await;
+                let (handler, limits) = (handler.clone(), self.limits.clone());
+                Box::pin(server::serve(socket, opening.input, connection, outbound, handler, limits, share)).await;
             }
         }
     }

@@ -76,6 +76,6 @@ async fn run(
     cluster.server().connection_closed(connection.id);
     // A client that was sent to another replica still works on its messages.
     if !stop.is_cancelled() {
-        renewals.release(cluster, connection).await;
+        Box::pin(renewals.release(cluster, connection)).await;
     }
 }
