@@ -89,6 +89,7 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
     config.validate()?;
     // This resolves host names, which may take seconds.
     let Addressed { config, why, ip } = tokio::task::spawn_blocking(|| config.addressed()).await?;
+    node::ownership::check(&config.root())?;
     store_format::check(&config.root())?;
     let dledger = dledger_store::find(&config)?;
     metadata::missing_tables::check(&config.root())?;
@@ -120,7 +121,7 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
     listener.while_starting("it asks the master for its settings", check).await?;
     let opening = open(config, dledger, stop.clone());
     let (config, store, recovery, metadata) = listener.while_starting("it opens its store", opening).await?;
-    disk_space::capped_levels(&config).for_each(|it| tracing::warn!("{it}"));
+    disk_space::capped_levels(&config).chain(disk_space::too_small(&config)).for_each(|it| tracing::warn!("{it}"));
     for cut in &recovery.cut {
         tracing::warn!(cut, "recovery cut the log");
     }

@@ -1,5 +1,6 @@
 //! What operators see over HTTP. Begin with [`status`].
 
+mod health;
 mod lag;
 pub(crate) mod metrics;
 mod page;

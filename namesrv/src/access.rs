@@ -4,12 +4,13 @@
 //! Reading needs no signature, because clients look up routes. With `authenticationEnabled` only users of the brokers
 //! may do that, and their super users may administer their own clusters. Brokers always need the shared secret.
 
+use crate::on_demand;
 use crate::registry::Registry;
 use crate::users::{Scope, Users};
 use auth::only_reads;
 use node::access::Access;
 use node::audit::{self, Admission};
-use node::remoting::{Connection, Handler, Reply};
+use node::remoting::{Client, Connection, Handler, Reply};
 use proto::Command;
 use proto::code::request::*;
 use proto::code::response;
@@ -24,6 +25,8 @@ pub(crate) struct Guard {
     /// `None`: everybody may read.
     pub users: Option<Arc<Users>>,
     pub registry: Registry,
+    /// Asks brokers for the topics of [`on_demand`].
+    pub creates_topics: Option<Client>,
 }
 
 impl Handler for Guard {
@@ -89,8 +92,11 @@ impl Guard {
     }
 
     fn execute(&self, connection: &Arc<Connection>, request: Command, scope: Scope) -> Reply {
-        match scope {
-            Scope::Clusters(clusters) if request.code == DELETE_TOPIC_IN_NAMESRV => {
+        match (scope, &self.creates_topics) {
+            (_, Some(client)) if request.code == GET_ROUTEINFO_BY_TOPIC => {
+                on_demand::route(&self.registry, client, connection, request)
+            }
+            (Scope::Clusters(clusters), _) if request.code == DELETE_TOPIC_IN_NAMESRV => {
                 self.delete_topic(connection, &request, clusters)
             }
             _ => self.registry.handle(connection, request),

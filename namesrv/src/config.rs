@@ -14,6 +14,9 @@ pub struct Config {
     /// The file that this was read from, if any; not a key. `updateNamesrvConfig` writes into it.
     #[serde(skip)]
     pub file: Option<PathBuf>,
+    /// Whether a client's question for an unknown topic creates it; not a key. Only `baton dev` does that.
+    #[serde(skip)]
+    pub creates_topics: bool,
 
     // # Address
     /// Brokers, clients, tools and health checks connect to this port. 0 lets the system choose.
@@ -75,6 +78,7 @@ impl Default for Config {
     fn default() -> Config {
         Config {
             file: None,
+            creates_topics: false,
             listen_port: 9876,
             bind_address: "0.0.0.0".into(),
             server_channel_max_idle_time_seconds: 120,

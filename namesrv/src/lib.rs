@@ -8,6 +8,7 @@ mod access;
 mod config;
 mod kv;
 mod metrics;
+mod on_demand;
 mod published;
 mod registration;
 mod registry;
@@ -18,6 +19,7 @@ mod saved;
 mod status;
 mod tools;
 mod users;
+mod warm_up;
 
 pub use config::Config;
 
@@ -86,16 +88,19 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
     let wanted = if users.is_some() { access.secret(credentials) } else { access.wanted(credentials) };
     let access = Access::new(wanted, access.published().collect());
     access.warn_if_open(address, "register brokers, lead clients to them and delete routes");
+    let (warm, longest_wait) = (CancellationToken::new(), config.wait_seconds_for_service.saturating_mul(1000));
+    let creates_topics = config.creates_topics.then(|| Client::new(options.clone()));
     let mut nameserver = rpc::Nameserver { config, kv: Arc::new(kv), started: monotonic_ms(), ..Default::default() };
     nameserver.apply_kv();
     let (registry, inbox) = registry::channel(nameserver);
-    let http = status::router(registry.clone());
+    let http = status::router(registry.clone(), warm.clone());
     let limits = Limits { idle, in_flight: CHANGES, ..Limits::default() };
     let mut tasks = vec![tokio::spawn(registry::run(inbox, stop.clone()))];
+    tasks.push(tokio::spawn(warm_up::run(registry.clone(), longest_wait, warm, stop.clone())));
     if let Some(users) = users.clone() {
         tasks.push(tokio::spawn(users.follow(registry.clone(), Client::new(options), stop.clone())));
     }
-    let guard = Arc::new(access::Guard { access, users, registry });
+    let guard = Arc::new(access::Guard { access, users, registry, creates_topics });
     tasks.push(tokio::spawn(listener.serve(guard, Some(http), limits, stop)));
     tracing::info!(%address, kv_config = %kv_path.display(), "nameserver serves");
     Ok(Running { address, tasks })

@@ -75,7 +75,7 @@ mod tests {
     #[test]
     fn a_list_is_encoded_once_and_an_unknown_cluster_s_is_not_kept() {
         let published = Published::new(Nameserver::default());
-        let asker = Asker { ip: [10, 0, 0, 9].into(), connection: 1 };
+        let asker = Asker { ip: [10, 0, 0, 9].into(), reached: [10, 0, 0, 1].into(), connection: 1 };
         let all = Command::request(GET_ALL_TOPIC_LIST_FROM_NAMESERVER);
         let [first, second] = [0, 1].map(|now| published.answer(now, asker, &all).unwrap().body);
         assert_eq!((&first[..], first.as_ptr()), (&br#"{"topicList":[]}"#[..], second.as_ptr()));
@@ -97,7 +97,7 @@ mod tests {
         nameserver.table.register(0, &registration, Rules::default());
         let published = Published::new(nameserver);
         let list = |ip: [u8; 4], connection| {
-            let asker = Asker { ip: ip.into(), connection };
+            let asker = Asker { ip: ip.into(), reached: [10, 0, 0, 1].into(), connection };
             published.answer(0, asker, &Command::request(GET_BROKER_CLUSTER_INFO)).unwrap().body
         };
         let names = |list: &[u8], address: &str| String::from_utf8_lossy(list).contains(address);

@@ -259,7 +259,7 @@ impl Handler for Registry {
 }
 
 fn asker(connection: &Connection) -> Asker {
-    Asker { ip: connection.peer.ip().to_canonical(), connection: connection.id }
+    Asker { ip: connection.peer.ip().to_canonical(), reached: connection.local.ip(), connection: connection.id }
 }
 
 fn overloaded() -> Command {

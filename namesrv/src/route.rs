@@ -111,6 +111,8 @@ pub(crate) struct MasterAddress {
 pub(crate) struct Asker {
     /// Canonical: an IPv4 address from an IPv6 socket has its own form.
     pub(crate) ip: IpAddr,
+    /// The address of this host that it has connected to.
+    pub(crate) reached: IpAddr,
     pub(crate) connection: ConnectionId,
 }
 

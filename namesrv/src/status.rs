@@ -1,4 +1,4 @@
-//! Serves `/health/live`, `/health/ready`, `/metrics` and `/status.json` on the nameserver's port.
+//! Serves health checks, `/metrics` and `/status.json` on the nameserver's port.
 
 use crate::metrics::metrics;
 use crate::registry::Registry;
@@ -11,6 +11,7 @@ use axum::routing::get;
 use proto::Millis;
 use proto::body::ClusterInfo;
 use serde::Serialize;
+use tokio_util::sync::CancellationToken;
 
 /// The content of `/status.json`.
 #[derive(Debug, Serialize)]
@@ -38,9 +39,13 @@ impl Status {
     }
 }
 
-pub(crate) fn router(registry: Registry) -> Router {
+pub(crate) fn router(registry: Registry, warm: CancellationToken) -> Router {
+    let in_sync = move || match warm.is_cancelled() {
+        true => Ok("in sync".to_owned()),
+        false => Err("waiting for the brokers to register".to_owned()),
+    };
     let (ready, counted) = (registry.clone(), registry.clone());
-    Router::new()
+    node::health::role("/health/in-sync", in_sync)
         .route("/health/live", get(|| async { "ok\n" }))
         .route("/health/ready", get(move || is_ready(ready)))
         .route("/metrics", get(move || metrics(counted)))

@@ -64,7 +64,7 @@ mod tests {
     /// later.
     #[test]
     fn a_new_connection_counts_as_a_tools_if_its_address_has_one() {
-        let asker = |host, connection| Asker { ip: [10, 0, 0, host].into(), connection };
+        let asker = |host, connection| Asker { ip: [10, 0, 0, host].into(), reached: [10, 0, 0, 1].into(), connection };
         let mut tools = Tools::default();
         tools.insert(asker(1, 7), Language::JAVA);
         tools.insert(asker(2, 9), Language::RUST);

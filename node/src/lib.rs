@@ -15,6 +15,7 @@ pub mod listener;
 pub mod log_limiter;
 pub mod memory;
 pub mod metrics;
+pub mod ownership;
 pub mod parent;
 pub mod properties;
 pub mod remoting;

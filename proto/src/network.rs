@@ -12,6 +12,9 @@ pub const ADDRESS_BY_NETWORK: &str = "batonAddressByNetwork";
 /// connection than it registers over, because it registers with each address of a nameserver's name.
 pub const REGISTERED_ADDRESSES: &str = "batonRegisteredAddresses";
 
+/// As the host of an address: the one at which the client has reached the nameserver.
+pub const NAMESERVERS_HOST: &str = "*";
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
     text: String,

@@ -74,8 +74,8 @@ pub struct Config {
     /// host's address on the way to the nameservers.
     #[serde(rename = "brokerIP1")]
     pub broker_ip1: Option<String>,
-    /// Clients in these networks are told another address than `brokerIP1`. Needs Baton's nameservers (DEPLOYMENT.md).
-    /// Default: none.
+    /// Clients in these networks are told another address than `brokerIP1`; `*` is the one at which they reach the
+    /// nameserver. Needs Baton's nameservers (DEPLOYMENT.md). Default: none.
     pub broker_address_by_network: String,
     /// The broker tells slaves this address for replication. Default: `brokerIP1`.
     #[serde(rename = "brokerIP2")]

@@ -29,6 +29,19 @@ pub fn capped_levels(config: &Config) -> impl Iterator<Item = String> {
     })
 }
 
+/// A broker allocates the log's next file before it needs it.
+pub fn too_small(config: &Config) -> Option<String> {
+    let (folder, file) = (config.store().commit_log, config.mapped_file_size_commit_log);
+    let total = Some(space(&folder).total).filter(|it| (1..2 * file).contains(it))?;
+    Some(format!(
+        "{}: sends will be refused, because this disk of {} has no room for two files of the commit log, of {} each. \
+         Give it more, or start with an empty store and `mappedFileSizeCommitLog=16777216`",
+        folder.display(),
+        human(total),
+        human(file)
+    ))
+}
+
 impl Space {
     /// The used share, from 0 to 1; -1 if it is unknown, as in Java.
     pub fn used_ratio(self) -> f64 {

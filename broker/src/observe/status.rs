@@ -1,6 +1,6 @@
 //! Serves HTTP on the broker's port: health, role checks, `/metrics` and `/status.json`.
 
-use super::page;
+use super::{health, page};
 use crate::server::Server;
 use axum::Router;
 use axum::http::header::CONTENT_TYPE;
@@ -11,7 +11,6 @@ use node::shared_page::SharedPage;
 use node::task;
 use serde::Serialize;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -37,52 +36,14 @@ impl Slave {
 }
 
 pub fn router(server: Arc<Server>) -> Router {
-    let (ready, master, slave, counted) = (server.clone(), server.clone(), server.clone(), server.clone());
+    let (checks, counted) = (health::router(&server), server.clone());
     let (statuses, figures) = (SharedPage::default(), SharedPage::default());
     // Both pages look at all topics, groups and clients, which may take as long as thousands of sends.
     let text = move || ([(CONTENT_TYPE, "application/json")], proto::json::to_vec(&status(&server.broker)));
     let status = move || async move { statuses.get(async move { task::blocking(text).await }).await };
     let metrics =
         move || async move { figures.get(async move { task::blocking(move || page::answer(&counted)).await }).await };
-    node::health::router(move || own_address(&ready).and(readiness(&ready)).and_then(|it| found(&ready, it)))
-        .merge(node::health::role("/role/master", move || has_role(&master, "master")))
-        .merge(node::health::role("/role/slave", move || has_role(&slave, "slave")))
-        .merge(Router::new().route("/status.json", get(status)).route("/metrics", get(metrics)))
-}
-
-/// For load balancers. A broker that is stopping has no role any more.
-fn has_role(server: &Server, wanted: &str) -> Result<String, String> {
-    let is = readiness(server)?;
-    if is == wanted { Ok(is) } else { Err(is) }
-}
-
-fn readiness(server: &Server) -> Result<String, String> {
-    if server.presence.leaving.load(Ordering::Acquire) {
-        return Err("stopping".into());
-    }
-    match server.broker.role.borrow().role {
-        Role::Unassigned => Err("no role yet: waiting for the controllers".into()),
-        Role::Master => Ok("master".into()),
-        Role::Slave { .. } => Ok("slave".into()),
-    }
-}
-
-/// Comes before the role, because a replica with its master's address never gets one.
-fn own_address(server: &Server) -> Result<(), String> {
-    match server.presence.is_address_taken.load(Ordering::Relaxed) {
-        true => Err(format!("another broker has answered at {}: correct `brokerIP1`", server.broker.address)),
-        false => Ok(()),
-    }
-}
-
-/// A broker is ready only when a nameserver has registered it, because clients find it there. It stays ready if the
-/// nameservers fail later.
-fn found(server: &Server, role: String) -> Result<String, String> {
-    let nameservers = server.broker.live().nameservers();
-    if nameservers.is_empty() || server.presence.announced.load(Ordering::Acquire) {
-        return Ok(role);
-    }
-    Err(format!("{role}, but not registered with any nameserver yet: {}", nameservers.join(", ")))
+    checks.route("/status.json", get(status)).route("/metrics", get(metrics))
 }
 
 fn status(broker: &Broker) -> serde_json::Value {

@@ -281,7 +281,7 @@ fn registration(server: &Server) -> Option<Requests> {
 
 /// Adds the addresses for clients in other networks to a registration.
 fn with_addresses(broker: &Broker, command: Command) -> Command {
-    match broker.config.address_by_network(broker.store_host.port()) {
+    match broker.live().address_by_network(broker.store_host.port()) {
         Ok(it) if !it.is_empty() => command.with_ext(ADDRESS_BY_NETWORK, it),
         // A broker with a wrong entry does not start.
         _ => command,

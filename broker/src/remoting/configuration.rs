@@ -44,7 +44,11 @@ async fn change(server: Arc<Server>, command: Command) -> Answer {
     for (key, _) in settings.iter().filter(|it| new.origins.get(&it.0) == Some(&Origin::CommandLine)) {
         notes.push(format!("remove `{key}` from the broker's command line, which overrides its file at each start"));
     }
-    notes.extend(saved_for_restart(&settings, Config::is_read_anew));
+    if settings.iter().any(|it| new.is_only_announced(&it.0)) {
+        notes.push("the broker listens as before, and Baton's nameservers tell clients the new address".to_owned());
+    }
+    let is_in_force = settings.iter().all(|it| Config::is_read_anew(&it.0));
+    notes.extend(saved_for_restart(&settings, |it| Config::is_read_anew(it) || new.is_only_announced(it)));
     if settings.iter().any(|it| it.0 == "namesrvAddr") {
         server.namesrv_addr.send_replace(new.namesrv_addr.clone());
     }
@@ -62,12 +66,17 @@ async fn change(server: Arc<Server>, command: Command) -> Answer {
     let path = file.display().to_string();
     let written = tokio::task::spawn_blocking(move || write_settings(&file, &settings)).await;
     match written.map_err(std::io::Error::other).and_then(|it| it) {
-        Ok(()) => Ok(success().with_body(notes.join("; "))),
+        Ok(()) => {}
+        // A ConfigMap is read-only.
+        Err(why) if is_in_force => {
+            notes.push(format!("changed until the broker is started again, but not written into {path}: {why}"));
+        }
         Err(why) => {
-            let remark = format!("changed until the broker is started again, but not written into {path}: {why}");
-            Err(refuse(response::SYSTEM_ERROR, remark))
+            let remark = format!("not saved for the next start, because it cannot be written into {path}: {why}");
+            return Err(refuse(response::SYSTEM_ERROR, remark));
         }
     }
+    Ok(success().with_body(notes.join("; ")))
 }
 
 /// Neither needs the slaves nor waits for them, unlike [`Broker::change`]. The settings are this replica's own, and

@@ -3,8 +3,10 @@
 use super::{Asker, BrokerSet, PERM_READ_WRITE, PERM_WRITE, Queues, RouteTable, Rules};
 use proto::MASTER_ID;
 use proto::body::{BrokerData, BrokerMemberGroup, ClusterInfo, QueueData, TopicRouteData};
+use proto::network::{AddressByNetwork, NAMESERVERS_HOST};
 use proto::topic::RETRY_PREFIX;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// Bits of `topicSysFlag`.
@@ -30,6 +32,16 @@ pub(crate) enum UnitTopics {
     Unit,
     UnitSub,
     UnitSubButNotUnit,
+}
+
+impl Asker {
+    fn chooses(self, addresses: &AddressByNetwork) -> Option<String> {
+        let address = addresses.address_for(self.ip)?;
+        Some(match address.split_once(':') {
+            Some((NAMESERVERS_HOST, port)) => SocketAddr::new(self.reached, port.parse().ok()?).to_string(),
+            _ => address.to_owned(),
+        })
+    }
 }
 
 impl RouteTable {
@@ -126,7 +138,7 @@ impl RouteTable {
         for set in sets {
             for address in set.broker_addrs.values_mut() {
                 if let Some(other) = self.address_for(asker, &set.cluster, address) {
-                    *address = other.to_owned();
+                    *address = other;
                 }
             }
         }
@@ -134,13 +146,13 @@ impl RouteTable {
 
     /// The address at which the asker reaches a replica. `None`: the registered one. Brokers always use that, because
     /// an address for clients may lead through a proxy.
-    fn address_for(&self, asker: Asker, cluster: &str, registered: &str) -> Option<&str> {
+    fn address_for(&self, asker: Asker, cluster: &str, registered: &str) -> Option<String> {
         if self.connections.contains_key(&asker.connection) {
             return None;
         }
         let live = |cluster: &str| self.live.get(&(cluster.to_owned(), registered.to_owned()));
         // A master may stand behind an alias that it has not registered.
-        live(cluster).or_else(|| live(proto::alias::parse_cluster(cluster)?))?.address_by_network.address_for(asker.ip)
+        asker.chooses(&live(cluster).or_else(|| live(proto::alias::parse_cluster(cluster)?))?.address_by_network)
     }
 
     /// Whether answers depend on the asker.
@@ -154,7 +166,7 @@ impl RouteTable {
             return String::new();
         }
         let several = self.live.values().map(|it| &it.address_by_network).filter(|it| !it.is_empty());
-        several.flat_map(|it| [it.address_for(asker.ip).unwrap_or_default(), ";"]).collect()
+        several.map(|it| asker.chooses(it).unwrap_or_default() + ";").collect()
     }
 
     pub(crate) fn aliases(&self) -> usize {

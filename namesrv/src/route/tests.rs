@@ -204,7 +204,8 @@ impl goldenscript::Runner for Nameserver {
                 let rules = Rules { support_acting_master: *acting_masters, ..Rules::default() };
                 let Some(mut route) = self.table.route(topic, rules, Aliases::Shown) else { return Ok("none".into()) };
                 if let Some(from) = from {
-                    let asker = Asker { ip: from.parse()?, connection: conn.unwrap_or(NOBODYS) };
+                    let asker =
+                        Asker { ip: from.parse()?, reached: [10, 0, 0, 1].into(), connection: conn.unwrap_or(NOBODYS) };
                     self.table.replace_addresses(&mut route.broker_datas, asker);
                 }
                 if let Some(zone) = zone {
@@ -233,7 +234,7 @@ impl goldenscript::Runner for Nameserver {
                 lines(lists.into_iter().map(|it| format!("{it:?}: {}", self.table.unit_topics(it).join(" "))))
             }
             Step::System => {
-                let asker = Asker { ip: [10, 0, 0, 9].into(), connection: NOBODYS };
+                let asker = Asker { ip: [10, 0, 0, 9].into(), reached: [10, 0, 0, 1].into(), connection: NOBODYS };
                 format!("{:?}", self.table.system_topics(asker))
             }
             Step::Wipe { set } => {

@@ -10,7 +10,7 @@ impl Nameserver {
     /// Does what the registry does, if no broker contests a name.
     fn answer(&mut self, now: Millis, from: ConnectionId, request: &Command) -> Answer {
         if request.code != request::REGISTER_BROKER {
-            let asker = Asker { ip: [10, 0, 0, 9].into(), connection: from };
+            let asker = Asker { ip: [10, 0, 0, 9].into(), reached: [10, 0, 0, 1].into(), connection: from };
             return self.read(now, asker, request).map_or_else(|| self.change(now, request), Answer::from);
         }
         match Registration::decode(request, from).map(|it| self.register_broker(now, it)) {

@@ -8,7 +8,7 @@ use super::{Config, ConfigProblem};
 use ha::Acknowledgement;
 use node::properties::list;
 use node::socket::source_towards;
-use proto::network::AddressByNetwork;
+use proto::network::{AddressByNetwork, NAMESERVERS_HOST};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 
 /// A configuration that names the broker's address, which has been found if the file does not name it.
@@ -80,11 +80,27 @@ impl Config {
     pub fn address_by_network(&self, port: u16) -> Result<AddressByNetwork, ConfigProblem> {
         let with_port = |entry: &str| {
             let (network, host) = entry.split_once('=')?;
-            Some(format!("{network}={}", Host::parse(host)?.with_port(port)))
+            let host = if host == NAMESERVERS_HOST { Host { name: host, port: None } } else { Host::parse(host)? };
+            Some(format!("{network}={}", host.with_port(port)))
         };
-        let entries: Option<Vec<_>> = list(&self.broker_address_by_network).map(with_port).collect();
+        let entries: Option<Vec<_>> = match self.announced_address(port) {
+            Some(address) => Some(vec![format!("0.0.0.0/0={address}"), format!("::/0={address}")]),
+            None => list(&self.broker_address_by_network).map(with_port).collect(),
+        };
         let read = entries.and_then(|it| AddressByNetwork::parse(it.iter().map(String::as_str)));
         read.ok_or_else(|| ConfigProblem::AddressByNetwork(self.broker_address_by_network.clone()))
+    }
+
+    /// Whether `updateBrokerConfig` changes with this key only what clients are told. Testcontainers' recipe names a
+    /// container's published port in that way. A broker with a file saves these keys for its next start instead.
+    pub fn is_only_announced(&self, key: &str) -> bool {
+        self.file.is_none() && ["brokerIP1", "listenPort"].contains(&key)
+    }
+
+    fn announced_address(&self, port: u16) -> Option<String> {
+        self.saved.keys().find(|it| self.is_only_announced(it))?;
+        let host = Host::parse(self.saved.get("brokerIP1").or(self.broker_ip1.as_ref())?)?;
+        Some(host.with_port(self.saved.get("listenPort").and_then(|it| it.parse().ok()).unwrap_or(port)))
     }
 
     /// `host:port` that slaves are told. A port of `brokerIP1` is that of clients.

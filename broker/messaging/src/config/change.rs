@@ -74,8 +74,11 @@ impl Config {
     /// need a restart keep their values until then. RocketMQ ignores unknown keys and wrong values, and answers
     /// "success".
     pub fn updated(&self, text: &str) -> Result<(Config, Vec<(String, String)>), NotChanged> {
-        let is_changeable =
-            |key: &str| Config::is_read_anew(key) || self.file.is_some() && properties::may_be_saved(key);
+        let is_changeable = |key: &str| {
+            Config::is_read_anew(key)
+                || self.is_only_announced(key)
+                || self.file.is_some() && properties::may_be_saved(key)
+        };
         let (_, settings) = properties::update(self, text, &self.config_black_list, is_changeable)?;
         if settings.iter().any(|(key, value)| key == "namesrvAddr" && properties::list(value).next().is_none()) {
             return Err(NotChanged::Unfit(

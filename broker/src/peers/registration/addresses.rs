@@ -6,13 +6,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// Time between two tries to resolve a name without an address.
+/// Time between two look-ups while a nameserver may be moving to another address.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// Runs `one` for each address of `name` until cancelled. Resolves the name again in each period of registration, and
-/// ends `one` for addresses that the name has lost.
+/// Runs `one` for each address of `name` until cancelled. Ends it for addresses that the name has lost.
+///
+/// The name is resolved in each period of registration. After a failure it is resolved often for a whole period,
+/// because a name with several addresses loses the old one of a nameserver before it gets the new one.
 pub(super) async fn follow<F: Future<Output = ()> + Send + 'static>(
     server: Arc<Server>,
     name: String,
@@ -30,6 +33,7 @@ pub(super) async fn follow<F: Future<Output = ()> + Send + 'static>(
     let period = Duration::from_millis(server.broker.config.register_name_server_period);
     let mut tasks = JoinSet::new();
     let (mut known, mut unresolved) = (BTreeMap::<String, CancellationToken>::new(), false);
+    let mut watchful_until = Instant::now() + period;
     loop {
         // A resolver that does not answer must not delay the end of the broker.
         let Some(found) = stop.run_until_cancelled(tokio::net::lookup_host(&name)).await else { break };
@@ -55,9 +59,15 @@ pub(super) async fn follow<F: Future<Output = ()> + Send + 'static>(
                 stop
             });
         }
-        tokio::select! {
-            () = tokio::time::sleep(if unresolved { RETRY } else { period }) => {}
-            () = stop.cancelled() => break,
+        let due = Instant::now() + period;
+        while stop.run_until_cancelled(tokio::time::sleep(RETRY.min(period))).await.is_some() {
+            let (reached, now) = (server.presence.reached_nameservers.lock(), Instant::now());
+            if unresolved || known.keys().any(|it| !reached.contains(it)) {
+                watchful_until = now + period;
+            }
+            if now < watchful_until || now >= due {
+                break;
+            }
         }
         while tasks.try_join_next().is_some() {}
     }
