@@ -1,6 +1,7 @@
 //! Tools for operators. [`mqadmin`] has RocketMQ's commands and texts. [`mqbench`] makes load, measures failovers, and
-//! starts a demonstration cluster. Both also work with RocketMQ's own servers.
+//! starts a demonstration cluster. [`brief`] has the short commands of `baton`. All also work with RocketMQ's servers.
 
+pub mod brief;
 mod mqadmin;
 pub mod mqbench;
 

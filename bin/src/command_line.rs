@@ -113,7 +113,11 @@ impl ServerArgs {
         if let Some(path) = &self.config_file {
             sources.file(path).map_err(|it| Mistakes::new(vec![it]))?;
         }
-        for setting in &self.settings {
+        ServerArgs::add_settings(&self.settings, sources)
+    }
+
+    pub(crate) fn add_settings(settings: &[String], sources: &mut Sources) -> Result<(), Mistakes> {
+        for setting in settings {
             let text = || match setting.as_str() {
                 "&" => "`&` means something only to a shell: remove it from the command".to_owned(),
                 _ if setting.rsplit_once(':').is_some_and(|it| it.1.parse::<u16>().is_ok()) => {

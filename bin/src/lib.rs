@@ -5,9 +5,12 @@
 //! server cannot start or fails. It is 130 if a second SIGINT cuts the stop short.
 
 pub mod command_line;
+mod dev;
 pub mod dledger;
 pub mod ignored_keys;
 pub mod notify;
+mod offline;
+pub mod programs;
 pub mod proxy;
 mod proxy_file;
 pub mod supervise;
@@ -25,6 +28,11 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
+
+/// The system's allocator would never return a third of the memory of large answers, and take a fifth more processor
+/// time for small values that other threads free. Huge pages are off: they would cost an idle controller 10 MiB.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Logs warnings about a configuration that is good enough to start with. `unknown` has the keys that none of
 /// `programs` reads. Without a warning they would silently do nothing.
@@ -79,6 +87,7 @@ pub fn print_unmissed(programs: &[Program], unknown: &[UnknownKey]) -> anyhow::R
 pub fn serving(line: &str) {
     // Whoever waits for the line finds the log of the start before it.
     node::telemetry::flush();
+    node::telemetry::copy_to_file(line);
     if let Ok(stdout) = BackgroundWriter::start("stdout", std::io::stdout(), |_| ()) {
         stdout.write(format!("{line}\n").into_bytes());
     }

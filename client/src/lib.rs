@@ -5,6 +5,10 @@
 //! Begin with [`Producer`] and [`PullConsumer`].
 //!
 //! It does not support rebalancing (the caller assigns queues), transactions and pop consumption.
+//!
+//! ```no_run
+#![doc = include_str!("../examples/send_and_read.rs")]
+//! ```
 
 mod admin;
 mod consumer;

@@ -29,7 +29,7 @@ fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
         for entry in std::fs::read_dir(&folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display())) {
             let path = entry.expect("a folder's entry").path();
             let name = path.file_name().and_then(|it| it.to_str()).unwrap_or_default();
-            if path.is_dir() && !name.starts_with('.') && name != "target" {
+            if path.is_dir() && !path.is_symlink() && !name.starts_with('.') && name != "target" {
                 folders.push(path);
             } else if name.ends_with(ending) {
                 found.push(path);

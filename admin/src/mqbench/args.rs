@@ -175,7 +175,7 @@ pub struct DemoArgs {
 
 #[derive(Debug, Clone, ClapArgs)]
 pub struct Programs {
-    /// Folder of mqcontroller, mqnamesrv and mqbroker [default: where mqbench is]
+    /// Folder of mqcontroller, mqnamesrv and mqbroker [default: that of this program]
     #[arg(long, value_name = "FOLDER")]
     pub bin_dir: Option<PathBuf>,
 }
@@ -185,7 +185,7 @@ pub struct UpArgs {
     #[command(flatten)]
     pub programs: Programs,
     /// Folder for configuration, data and logs
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "FOLDER", default_value = "baton-cluster")]
     pub dir: PathBuf,
     /// What decides which broker is master
     #[arg(long, value_enum, default_value_t)]
@@ -198,7 +198,7 @@ pub struct UpArgs {
 #[derive(Debug, Clone, ClapArgs)]
 pub struct DownArgs {
     /// The folder given to `up`
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "FOLDER", default_value = "baton-cluster")]
     pub dir: PathBuf,
 }
 

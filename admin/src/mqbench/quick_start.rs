@@ -26,21 +26,21 @@ pub const REPLICAS: usize = 3;
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 const CONTROLLER_CONF: [&str; REPLICAS] = [
-    include_str!("../../../conf/controller/quick-start/controller-n0.conf"),
-    include_str!("../../../conf/controller/quick-start/controller-n1.conf"),
-    include_str!("../../../conf/controller/quick-start/controller-n2.conf"),
+    include_str!("../../conf/controller/quick-start/controller-n0.conf"),
+    include_str!("../../conf/controller/quick-start/controller-n1.conf"),
+    include_str!("../../conf/controller/quick-start/controller-n2.conf"),
 ];
 const BROKER_CONF: [&str; REPLICAS] = [
-    include_str!("../../../conf/controller/quick-start/broker-n0.conf"),
-    include_str!("../../../conf/controller/quick-start/broker-n1.conf"),
-    include_str!("../../../conf/controller/quick-start/broker-n2.conf"),
+    include_str!("../../conf/controller/quick-start/broker-n0.conf"),
+    include_str!("../../conf/controller/quick-start/broker-n1.conf"),
+    include_str!("../../conf/controller/quick-start/broker-n2.conf"),
 ];
 const DLEDGER_CONF: [&str; REPLICAS] = [
-    include_str!("../../../conf/dledger/broker-n0.conf"),
-    include_str!("../../../conf/dledger/broker-n1.conf"),
-    include_str!("../../../conf/dledger/broker-n2.conf"),
+    include_str!("../../conf/dledger/broker-n0.conf"),
+    include_str!("../../conf/dledger/broker-n1.conf"),
+    include_str!("../../conf/dledger/broker-n2.conf"),
 ];
-const NAMESRV_CONF: &str = include_str!("../../../conf/controller/quick-start/namesrv.conf");
+const NAMESRV_CONF: &str = include_str!("../../conf/controller/quick-start/namesrv.conf");
 const ANY_DISK: &str = "# A trial also runs on a disk that is 90 % full.\ndiskSpaceWarningLevelRatio=100\n";
 
 /// What decides which broker is master.

@@ -1,8 +1,7 @@
 //! `mqcontroller backup | restore | force-new-cluster`, which work on the data directory of a stopped controller.
 
+use crate::print_line;
 use anyhow::{Context, bail};
-use baton::print_line;
-use baton_rocksdb::RocksDb;
 use clap::{Parser, Subcommand};
 use controller::raft::offline;
 use database::{Engine, Redb};
@@ -60,18 +59,20 @@ pub fn is_offline() -> bool {
     std::env::args().nth(1).is_some_and(|it| ["backup", "restore", "force-new-cluster"].contains(&it.as_str()))
 }
 
-pub fn run(command: Offline) -> anyhow::Result<()> {
+pub fn run(command: Offline, rocksdb: &'static dyn Engine) -> anyhow::Result<()> {
     match command.tool {
-        Tool::Backup { dir, to } => print_line(&format!("backed up {}", offline::backup(engine_of(&dir), &dir, &to)?)),
+        Tool::Backup { dir, to } => {
+            print_line(&format!("backed up {}", offline::backup(engine_of(&dir, rocksdb), &dir, &to)?))
+        }
         Tool::Restore { from, dir, id, address, confirm } => {
             let what = "This begins a new group with what the backup knows; what happened since is forgotten. No \
                         controller of the old group may ever run again.";
             agree(what, confirm)?;
-            let told = offline::restore(&from, &RocksDb, &dir, &id, &address)?;
+            let told = offline::restore(&from, rocksdb, &dir, &id, &address)?;
             print_line(&format!("restored {told}\n{NEXT_STEPS}"))
         }
         Tool::ForceNewCluster { dir, confirm } => {
-            print_line(&format!("{}: {}", dir.display(), offline::describe(engine_of(&dir), &dir)?))?;
+            print_line(&format!("{}: {}", dir.display(), offline::describe(engine_of(&dir, rocksdb), &dir)?))?;
             let (elections, next) = match Redb.has_written(&dir) {
                 true => (ELECTIONS_OF_DLEDGER, NEXT_STEPS_OF_DLEDGER),
                 false => (ELECTIONS, NEXT_STEPS),
@@ -81,15 +82,15 @@ pub fn run(command: Offline) -> anyhow::Result<()> {
                  No other controller of the old group may ever run again."
             );
             agree(&what, confirm)?;
-            let told = offline::force_new_cluster(engine_of(&dir), &dir)?;
+            let told = offline::force_new_cluster(engine_of(&dir, rocksdb), &dir)?;
             print_line(&format!("done: {told}\n{next}"))
         }
     }
 }
 
 /// The engine that has written a data directory, or RocksDB for a new one. It may be that of a DLedger group's broker.
-pub fn engine_of(directory: &Path) -> &'static dyn Engine {
-    if Redb.has_written(directory) { &Redb } else { &RocksDb }
+pub fn engine_of(directory: &Path, rocksdb: &'static dyn Engine) -> &'static dyn Engine {
+    if Redb.has_written(directory) { &Redb } else { rocksdb }
 }
 
 /// Who becomes master after `force-new-cluster`.

@@ -1,16 +1,12 @@
 //! `mqnamesrv`: tells clients which broker has which topic. With `enableControllerInNamesrv=true` it also runs a
 //! controller, which reads the same file.
 
-use baton::{Program, ServerArgs, notify, parse, print_config, print_unmissed, report, runtime, serve, serving};
-use baton_rocksdb::RocksDb;
+use crate::{Program, ServerArgs, notify, parse, print_config, print_unmissed, report, runtime, serve, serving};
+use database::Engine;
 use node::properties::{Loaded, Mistakes, Sources, UnknownKey};
 use std::process::ExitCode;
 
-/// This allocator returns the memory of a large registration to the system.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
-fn main() -> ExitCode {
+pub fn main(rocksdb: &'static dyn Engine) -> ExitCode {
     let args: ServerArgs = parse("mqnamesrv", "Tells clients which broker has which topic.");
     node::telemetry::init();
     serve("mqnamesrv", 2, async |stop| {
@@ -32,9 +28,10 @@ fn main() -> ExitCode {
         let controller = match embedded {
             Some(Loaded { config, .. }) => {
                 let config = controller::Config { file: args.config_file.clone(), ..config };
+                node::ownership::check(&config.store_path())?;
                 // These threads end with the process.
                 let threads = Box::leak(Box::new(runtime(2)?));
-                let starting = controller::start_announcing_wait(config, &RocksDb, stop.clone(), notify::ready);
+                let starting = controller::start_announcing_wait(config, rocksdb, stop.clone(), notify::ready);
                 let running = threads.spawn(starting).await??;
                 Some(threads.spawn(running.finished()))
             }

@@ -1,0 +1,45 @@
+//! `baton`: a server for development, a cluster for a trial, and short commands for people.
+
+use crate::dev::{self, DevArgs};
+use crate::{finish, parse};
+use admin::brief::{self, SendArgs, StatusArgs, TailArgs};
+use admin::mqbench::args::{DemoArgs, DownArgs, UpArgs};
+use admin::mqbench::demo;
+use std::process::ExitCode;
+
+#[derive(Debug, clap::Parser)]
+pub enum Args {
+    /// Run nameserver, broker, gRPC and console in this process, for development and tests
+    Dev(DevArgs),
+    /// Send a message, or each line of the standard input
+    Send(SendArgs),
+    /// Print the last messages of a topic, and those that follow
+    Tail(TailArgs),
+    /// Show brokers, topics and consumer groups
+    Status(StatusArgs),
+    /// Start a cluster of three replicas, kill its master under load, and account for every message
+    Demo(DemoArgs),
+    /// Start such a cluster and leave it running; a broker that dies is started again
+    #[command(mut_arg("supervised", |it| it.default_value("true").hide(true)))]
+    Up(UpArgs),
+    /// Stop the cluster that `up` has started
+    Down(DownArgs),
+}
+
+pub fn main() -> ExitCode {
+    let done = |outcome: anyhow::Result<()>| outcome.map(|()| ExitCode::SUCCESS);
+    let outcome = match parse("baton", "RocketMQ 5, whose masters can die unnoticed. Begin with `baton dev`.") {
+        Args::Dev(args) => return dev::main(&args),
+        Args::Send(args) => done(block_on(brief::send(args))),
+        Args::Tail(args) => done(block_on(brief::tail(args))),
+        Args::Status(args) => done(block_on(brief::status(args))),
+        Args::Demo(args) => block_on(demo::run(args)),
+        Args::Up(args) => block_on(demo::up(args)),
+        Args::Down(args) => demo::down(&args),
+    };
+    outcome.unwrap_or_else(|error| finish("baton", Err(anyhow::Error::msg(brief::one_line(&format!("{error:#}"))))))
+}
+
+fn block_on<T>(command: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    tokio::runtime::Runtime::new()?.block_on(command)
+}

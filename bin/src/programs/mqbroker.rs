@@ -1,0 +1,133 @@
+//! `mqbroker`: one replica of a broker set. With `enableDLegerCommitLog=true` it also runs a controller, which reads
+//! the same file.
+
+use crate::dledger::{self, EmbeddedController};
+use crate::ignored_keys;
+use crate::{BrokerArgs, Program, finish, parse, print_config, print_unmissed, report, serve, serving, supervise};
+use node::properties::{Loaded, Mistakes, UnknownKey, with_origins};
+use std::process::ExitCode;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::watch;
+
+pub fn main() -> ExitCode {
+    let args: BrokerArgs = parse("mqbroker", "Stores messages and serves them; one replica of a broker set.");
+    node::telemetry::init();
+    if args.supervised && args.server.prints().is_none() {
+        return supervised(&args);
+    }
+    let workers = std::thread::available_parallelism().map_or(2, |it| it.get().max(2));
+    serve("mqbroker", workers, async |stop| {
+        let read = Configuration::read(&args)?;
+        let programs = &[Program::Broker, Program::Controller][..1 + read.controller.iter().len()];
+        let ignored = read.ignored();
+        report(programs, &read.broker.remarks, &ignored);
+        let Configuration { broker: mut loaded, controller } = read.checked()?;
+        if let Some(what) = args.server.prints() {
+            loaded.config = loaded.config.in_force();
+            print_config(what, &loaded)?;
+            controller.iter().try_for_each(|it| print_config(what, it))?;
+            return print_unmissed(programs, &ignored);
+        }
+        args.warn_about_java();
+        loaded.config.file = args.server.config_file.clone();
+        loaded.config.origins = loaded.origins.clone();
+        let (name, nameservers) = (loaded.config.broker_name.clone(), loaded.config.nameservers().join(";"));
+        if nameservers.is_empty() {
+            tracing::warn!("`namesrvAddr` is not set: this broker registers nowhere, and clients do not find it");
+        }
+        let hangup = signal(SignalKind::hangup())?;
+        let started = broker::start(loaded.config, stop.clone()).await;
+        let running = started.map_err(|why| anyhow::Error::msg(with_origins(&format!("{why:#}"), &loaded.origins)))?;
+        tokio::spawn(follow_nameservers(args, hangup, running.namesrv_addr.clone()));
+        let controller = match controller {
+            None => None,
+            Some(it) => match EmbeddedController::start(it.config, running.role.clone(), &stop).await {
+                Ok(Some(controller)) => Some(controller),
+                Ok(None) => return running.finished().await,
+                Err(why) => {
+                    stop.cancel();
+                    running.finished().await?;
+                    return Err(why);
+                }
+            },
+        };
+        // A later line in the log says when the broker is registered.
+        let registers = if nameservers.is_empty() { "" } else { ", it registers with name server " };
+        let booted = format!("The broker[{name}, {}] boot success. serializeType=JSON", running.address);
+        serving(&format!("{booted}{registers}{nameservers}"));
+        match controller {
+            Some(controller) => controller.finished(running, stop).await,
+            None => running.finished().await,
+        }
+    })
+}
+
+/// Reads the configuration again on each SIGHUP, and gives the broker its `namesrvAddr`.
+async fn follow_nameservers(args: BrokerArgs, mut hangup: Signal, broker: watch::Sender<Option<String>>) {
+    while hangup.recv().await.is_some() {
+        match Configuration::read(&args).and_then(Configuration::checked).map(|it| it.broker.config) {
+            // A file that is being written may be empty.
+            Ok(config) if config.nameservers().is_empty() => {
+                tracing::warn!("the nameservers stay as they are: `namesrvAddr` is not set");
+            }
+            Ok(config) => {
+                tracing::info!(nameservers = config.nameservers().join(";"), "`namesrvAddr` was read again");
+                broker.send_replace(config.namesrv_addr);
+            }
+            Err(mistakes) => tracing::warn!("the nameservers stay as they are: {mistakes}"),
+        }
+    }
+}
+
+/// The configuration of the broker, and that of the controller in its process if it belongs to a DLedger group.
+struct Configuration {
+    broker: Loaded<broker::Config>,
+    controller: Option<Loaded<controller::Config>>,
+}
+
+impl Configuration {
+    fn read(args: &BrokerArgs) -> Result<Configuration, Mistakes> {
+        let sources = args.sources()?;
+        let mut broker = sources.read::<broker::Config>();
+        broker.config = broker.config.named();
+        broker.remarks.extend(broker.config.remarks());
+        broker.remarks.extend(broker.config.beyond_limits());
+        broker.config = broker.config.within_limits();
+        let root = broker.config.root();
+        broker.remarks.extend(broker.unknown.iter().filter_map(|it| ignored_keys::misplaced(it, &root)));
+        let controller = dledger::read(&sources, &broker);
+        Ok(Configuration { broker, controller })
+    }
+
+    /// The keys that neither the broker nor its controller knows.
+    fn ignored(&self) -> Vec<UnknownKey> {
+        let is_ignored = |key: &&UnknownKey| {
+            self.controller.as_ref().is_none_or(|it| it.unknown.iter().any(|other| other.origin == key.origin))
+        };
+        self.broker.unknown.iter().filter(is_ignored).cloned().collect()
+    }
+
+    /// Fails with the mistakes of both configurations, each only once.
+    fn checked(self) -> Result<Configuration, Mistakes> {
+        let Configuration { mut broker, controller } = self;
+        let mut problems: Vec<_> = broker.config.problems().iter().map(ToString::to_string).collect();
+        problems.extend(broker.config.check_new_broker(&broker.origins).err().map(|it| it.to_string()));
+        broker.mistakes.extend(ignored_keys::transactions_in_rocksdb(&broker.unknown));
+        if let Some(embedded) = &controller {
+            // Many of the controller's values follow from the broker's, and are as wrong as these.
+            if problems.is_empty() {
+                problems = dledger::problems(&embedded.config);
+            }
+            let theirs: Vec<_> = embedded.mistakes.iter().filter(|it| !broker.mistakes.contains(it)).cloned().collect();
+            broker.mistakes.extend(theirs);
+            broker.origins.extend(embedded.origins.clone());
+        }
+        Ok(Configuration { broker: broker.checked(problems)?, controller })
+    }
+}
+
+/// Runs the supervisor. The child reads the file again, and logs the warnings about it.
+fn supervised(args: &BrokerArgs) -> ExitCode {
+    let run = || supervise::run(&Configuration::read(args)?.checked()?.broker.config.addressed().config);
+    run().inspect(|_| node::telemetry::flush()).unwrap_or_else(|error| finish("mqbroker", Err(error)))
+}
