@@ -113,7 +113,8 @@ fn a_switchover_repeats_no_delivery_and_keeps_the_last_offset() {
     let cluster = cluster("1s");
     cluster.create_group("billing");
     let (mut wanted, mut checked) = (BTreeSet::new(), 0);
-    wait_until("three switchovers have passed on the progress in time", 3 * TIMEOUT, || {
+    // Slaves also copy offsets every 50 ms, which hides a fault in a slow switchover. So there are many.
+    wait_until("enough switchovers have passed on the progress in time", 3 * TIMEOUT, || {
         let epoch = cluster.wait_whole().master_epoch;
         let master = &cluster.brokers[cluster.wait_master()];
         let end = || queries::queue_end(&master.address, "orders", 0).unwrap_or(0);
@@ -121,11 +122,13 @@ fn a_switchover_repeats_no_delivery_and_keeps_the_last_offset() {
         let given_up = || master.output().matches("a slave lacks the newest offsets").count();
         let (first, begin, given_up_before) = (wanted.len(), end(), given_up());
         let stored_before = queries::queue_end(&master.address, "SCHEDULE_TOPIC_XXXX", 0);
-        let new: Vec<String> = (first..first + 100).map(|i| format!("message {i}")).collect();
+        let count = if checked < 3 { 100 } else { 0 };
+        let new: Vec<String> = (first..first + count).map(|i| format!("message {i}")).collect();
         new.iter().for_each(|it| send(&cluster, it, 1));
         wanted.extend(new.iter().cloned());
         let leader = &cluster.controllers[cluster.wait_leader()].address;
-        let offset = wait_for("deliveries begin", TIMEOUT, || Some(end()).filter(|it| *it > begin));
+        wait_until("deliveries begin", TIMEOUT, || count == 0 || end() > begin);
+        let offset = checked + 1;
         let committed = queries::commit_offset(&master.address, "billing", "orders", 0, offset);
         assert_eq!(committed.expect("an answer").code, queries::OK);
         // Slaves would copy the offset by themselves while `mqadmin` starts.
@@ -134,7 +137,7 @@ fn a_switchover_repeats_no_delivery_and_keeps_the_last_offset() {
         let successor = cluster.wait_whole().master_address;
         let found = wait_delivered(&cluster, "orders", &wanted);
         let stored = queries::queue_end(&successor, "SCHEDULE_TOPIC_XXXX", 0);
-        let was_sent_once = stored.zip(stored_before).is_some_and(|(now, before)| now - before == 100);
+        let was_sent_once = stored.zip(stored_before).is_some_and(|(now, before)| now - before == count as i64);
         let was_planned = has_switched && cluster.wait_whole().master_epoch == epoch + 1;
         if was_sent_once && was_planned && given_up() == given_up_before {
             assert_eq!(found.iter().filter(|it| new.contains(it)).count(), new.len());
@@ -142,7 +145,7 @@ fn a_switchover_repeats_no_delivery_and_keeps_the_last_offset() {
             assert_eq!(kept, offset);
             checked += 1;
         }
-        checked == 3
+        checked == 12
     });
 }
 
