@@ -21,7 +21,7 @@ mod queues;
 mod quirks;
 pub(crate) mod reply;
 mod requests;
-mod runtime;
+pub(crate) mod runtime;
 mod slave_sync;
 mod statistics;
 mod topics;

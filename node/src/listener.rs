@@ -29,7 +29,7 @@ use crate::remoting::{Connection, Handler, server};
 use crate::socket::{Rewound, Socket, unmapped};
 use crate::tls::ServerTls;
 use connection_limit::{ConnectionLimit, LimitReached};
-pub use connection_limit::{SharedConnections, raise_file_limit};
+pub use connection_limit::{SharedConnections, file_limit, raise_file_limit};
 use http::Versions;
 use preface::{Preface, Protocol, read_preface};
 use starting::Waiting;

@@ -17,7 +17,7 @@ pub const PREFIX: &str = "%LMQ%";
 pub const QUEUE_ID: i32 = 0;
 pub(crate) const NAMES: &str = "INNER_MULTI_DISPATCH";
 pub(crate) const OFFSETS: &str = "INNER_MULTI_QUEUE_OFFSET";
-pub(crate) const LITE_TOPIC: &str = "__LITE_TOPIC";
+pub const LITE_TOPIC: &str = "__LITE_TOPIC";
 /// Field of ACK_MESSAGE and CHANGE_MESSAGE_INVISIBLETIME: the lite topic from which the message was popped.
 pub const LITE_TOPIC_FIELD: &str = "liteTopic";
 /// Most bytes of a lite topic's name, as in RocketMQ's proxy.

@@ -24,3 +24,13 @@ fn prometheus_fires_the_alerts_that_are_wanted() {
     let said = [result.stdout, result.stderr].concat();
     assert!(result.status.success(), "{}", String::from_utf8_lossy(&said));
 }
+
+#[test]
+fn each_alert_fires_in_some_situation() {
+    let rules = include_str!("../../conf/prometheus/baton.rules.yml").lines();
+    let fired: Vec<_> = include_str!("alerts.yml").lines().filter(|it| it.contains("exp_samples: [{")).collect();
+    let (tried, untried): (Vec<_>, Vec<_>) = rules
+        .filter_map(|it| it.trim().strip_prefix("- alert: "))
+        .partition(|name| fired.iter().any(|it| it.contains(&format!(r#""{name}", alertstate="firing""#))));
+    assert!(untried.is_empty() && !tried.is_empty(), "{untried:?}");
+}

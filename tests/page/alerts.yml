@@ -1,4 +1,4 @@
-# What the rules for Prometheus do in nine situations. `promtool test rules tests/page/alerts.yml` runs this.
+# What the rules for Prometheus do in each situation. `promtool test rules tests/page/alerts.yml` runs this.
 
 rule_files: [../../conf/prometheus/baton.rules.yml]
 evaluation_interval: 10s
@@ -125,3 +125,38 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="BatonMasterNotRegistered", alertstate="firing"})', eval_time: 4m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="BatonFixedMasterDown", alertstate="firing"})', eval_time: 15m, exp_samples: [{value: 1}]}
+
+  - name: figures stay at their limits for ten minutes, and then pass them
+    interval: 1m
+    input_series:
+      - {series: 'role{instance="a"}', values: '3x260'}
+      - {series: 'baton_raft_follower_heard{instance="a"}', values: '1x9 0x250'}
+      - {series: 'baton_broker_sets_below_min_in_sync{instance="a"}', values: '0x9 1x250'}
+      - {series: 'baton_replica_lag_seconds{instance="a"}', values: '30x9 31x250'}
+      - {series: 'baton_broker_sets_flapping{instance="a"}', values: '0x9 1x250'}
+      - {series: 'baton_unclean_elections_total{instance="a"}', values: '0x9 1x250'}
+      - {series: 'baton_replicas_drained{instance="a"}', values: '0x9 1x250'}
+      - {series: 'baton_broker_sets_paused{instance="a"}', values: '0x9 1x250'}
+      - {series: 'baton_slave_copies_nothing{instance="a"}', values: '0x9 1x250'}
+      - {series: 'baton_disk_probe_age_seconds{instance="a"}', values: '5x9 6x250'}
+      - {series: 'baton_damaged_places{instance="a", state="lost"}', values: '0x9 1x250'}
+      - {series: 'baton_disk_used_ratio{instance="a"}', values: '0.85x9 0.86x250'}
+      - {series: 'rocketmq_consumer_lag_latency_milliseconds{instance="a", is_system="false"}', values: '600000x9 600001x250'}
+      - {series: 'baton_groups_with_same_client_ids{instance="a"}', values: '0x9 1x250'}
+      - {series: 'baton_table_frame_ratio{instance="a"}', values: '0.5x9 0.6x250'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS)', eval_time: 9m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="BatonControllerDown", alertstate="firing"})', eval_time: 11m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonBelowMinInSync", alertstate="firing"})', eval_time: 11m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonReplicaLags", alertstate="firing"})', eval_time: 15m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonMasterFlaps", alertstate="firing"})', eval_time: 10m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonUncleanElection", alertstate="firing"})', eval_time: 10m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonDrainForgotten", alertstate="firing"})', eval_time: 250m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonPauseForgotten", alertstate="firing"})', eval_time: 70m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonSlaveCopiesNothing", alertstate="firing"})', eval_time: 15m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonDiskHangs", alertstate="firing"})', eval_time: 11m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonLogDamaged", alertstate="firing"})', eval_time: 10m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonDiskFull", alertstate="firing"})', eval_time: 25m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonConsumerBehind", alertstate="firing"})', eval_time: 15m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonConsumersDisagree", alertstate="firing"})', eval_time: 25m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonTableTooLarge", alertstate="firing"})', eval_time: 70m, exp_samples: [{value: 1}]}

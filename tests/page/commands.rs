@@ -16,8 +16,8 @@ const ATTEMPTS: usize = 10;
 
 /// These look for servers: a topic's brokers, all brokers, the controllers' leader.
 const LOOK_UPS: [i32; 3] = [105, 106, 1005];
-/// Commands that need another controller. `tests/walkthrough/group.rs` runs them.
-const ELSEWHERE: [&str; 2] = ["addController", "removeController"];
+/// Commands that need another cluster. `tests/walkthrough/group.rs` and `doctor.rs` run them.
+const ELSEWHERE: [&str; 3] = ["addController", "removeController", "doctor"];
 /// Baton's brokers have nothing to reset.
 const REFUSED: &str = "resetMasterFlushOffset";
 /// It repeats until its output is closed.

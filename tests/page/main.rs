@@ -2,9 +2,12 @@
 
 mod access_control;
 mod alerts;
+mod board;
 mod browser;
 mod catch_up;
 mod commands;
+mod dev;
+mod doctor;
 mod metrics;
 mod mistakes;
 mod probes;

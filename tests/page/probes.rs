@@ -5,6 +5,8 @@ use baton_tests::{Cluster, ClusterSpec, TIMEOUT, three_at_a_time, wait_until};
 
 const LIVE: &str = "/health/live";
 const READY: &str = "/health/ready";
+const IN_SYNC: &str = "/health/in-sync";
+const REDUNDANT: &str = "/health/redundant";
 
 /// Waits until the process answers each path with this status.
 #[track_caller]
@@ -64,4 +66,28 @@ fn every_process_says_in_every_state_what_it_is_good_for() {
     expect("the last controller", &cluster.controllers[last].address, &no_leader);
     // S8: its replicas are connected, so it is still master.
     expect("a master that lost the controllers", &successor, &is_master);
+}
+
+#[test]
+fn a_rolling_update_learns_when_it_may_go_on() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 2, ..ClusterSpec::one_controller() });
+    cluster.nameservers[0].set_keys(&["waitSecondsForService=1000"]);
+    cluster.nameservers.iter_mut().chain(&mut cluster.controllers).for_each(|it| it.start());
+    expect("an empty nameserver", cluster.nameserver(), &[(READY, 200), (IN_SYNC, 503)]);
+    let [first, second] = [0, 1].map(|it| cluster.brokers[it].address.clone());
+    // No slave can copy from this master.
+    cluster.brokers[0].set_keys(&[&format!("brokerIP2=127.0.0.1:{}", baton_tests::cluster::free_port())]);
+    cluster.brokers[0].start();
+    cluster.wait_whole();
+    cluster.brokers[1].start();
+    expect("a slave that copies nothing", &second, &[(READY, 200), (IN_SYNC, 503), (REDUNDANT, 200)]);
+    expect("the last in-sync replica", &first, &[(IN_SYNC, 200), (REDUNDANT, 503)]);
+    expect("a nameserver with its brokers", cluster.nameserver(), &[(IN_SYNC, 200)]);
+    cluster.brokers[0].kill();
+    cluster.brokers[0].set_keys(&["brokerIP2=127.0.0.1"]);
+    cluster.brokers[0].start();
+    for replica in [first, second] {
+        expect("a whole set", &replica, &[(IN_SYNC, 200), (REDUNDANT, 200)]);
+    }
 }

@@ -22,6 +22,11 @@ pub fn promtool() -> Option<Command> {
     command(FOUND.get_or_init(|| find("promtool", "usr/bin/promtool", &downloads)), "the alerts were not tried")
 }
 
+/// Runs Prometheus. `None`, after a warning, if this machine cannot have it.
+pub fn prometheus() -> Option<Command> {
+    command(&find("prometheus", "usr/bin/prometheus", &[&["download", "prometheus"]]), "the board was not tried")
+}
+
 struct Program {
     file: PathBuf,
     /// The search path for the libraries that it needs and the system lacks.

@@ -13,6 +13,7 @@ mod consumer_status;
 mod consumers;
 mod controller;
 mod controllers;
+mod doctor;
 mod existing;
 mod explain_consumer;
 mod export;
@@ -118,6 +119,7 @@ pub(crate) const THEMES: &[(&str, &[Command])] = &[
         "Brokers",
         &[
             cluster::LIST,
+            doctor::DOCTOR,
             brokers::STATUS,
             brokers::HA_STATUS,
             brokers::EPOCH,

@@ -409,6 +409,11 @@ impl Replication {
         self.controllers.as_ref().map(|it| it.boot_id())
     }
 
+    /// How many writes wait for replicas.
+    pub fn unconfirmed_writes(&self) -> usize {
+        self.shared.published.pending_acks.sweep()
+    }
+
     /// Whether this slave copies its master's log at present, and both logs have the same messages so far.
     pub fn copies_master(&self) -> bool {
         self.shared.copying_from.load().is_some() && self.log_matched_master()

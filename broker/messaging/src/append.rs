@@ -89,7 +89,7 @@ impl Broker {
         })?;
         for message in messages.iter() {
             self.statistics.put(&message.topic, 1, message.body.len());
-            self.metrics.put(&message.topic, 1, message.body.len());
+            self.metrics.put(&message.topic, std::slice::from_ref(message));
         }
         Ok(InternalAppend { permit, end: appended.end })
     }

@@ -21,6 +21,9 @@ struct Lag {
     messages: i64,
     /// Age of the oldest message that the group has not read; 0 if it has read all.
     age_ms: i64,
+    /// The same for the messages that no consumer has got yet.
+    ready: i64,
+    ready_age_ms: i64,
 }
 
 impl Lag {
@@ -43,6 +46,10 @@ pub(super) fn write_gauges(gauges: &mut Gauges, broker: &Broker) {
     gauges.many("rocketmq_consumer_lag_messages", "Messages that a group has not consumed", each(|it| it.messages));
     let help = "Age of the oldest message that a group has not consumed";
     gauges.many("rocketmq_consumer_lag_latency_milliseconds", help, each(|it| it.age_ms));
+    let help = "Messages that no consumer of a group has got";
+    gauges.many("rocketmq_consumer_ready_messages", help, each(|it| it.ready));
+    let help = "Age of the oldest message that no consumer of a group has got";
+    gauges.many("rocketmq_consumer_queueing_latency_milliseconds", help, each(|it| it.ready_age_ms));
     let help = "Pairs of group and topic without a sample of their lag: there are too many, and these are less behind";
     gauges.one("baton_consumer_lag_left_out", help, left_out as f64);
 }
@@ -57,10 +64,14 @@ fn all(broker: &Broker) -> Vec<Lag> {
         let Some((topic, group)) = key.split_once('@').filter(|it| it.1 != TRANSACTION_GROUP) else { continue };
         let mut lag = Lag { topic: topic.to_owned(), group: group.to_owned(), ..Lag::default() };
         for (queue_id, at) in crate::remoting::groups::progress(broker, group, topic).into_iter().flatten() {
+            let age_ms = |offset| now - broker.store.store_time(topic, queue_id, offset).unwrap_or(now);
             if at.lag() > 0 {
                 lag.messages += at.lag();
-                let stored = broker.store.store_time(topic, queue_id, at.consumer_offset).unwrap_or(now);
-                lag.age_ms = lag.age_ms.max(now - stored);
+                lag.age_ms = lag.age_ms.max(age_ms(at.consumer_offset));
+            }
+            if at.lag() > at.in_flight() {
+                lag.ready += at.lag() - at.in_flight();
+                lag.ready_age_ms = lag.ready_age_ms.max(age_ms(at.pull_offset));
             }
         }
         all.push(lag);

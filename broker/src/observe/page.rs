@@ -6,6 +6,7 @@ use ha::Role;
 use messaging::catalog::metadata::table_sizes;
 use messaging::counters::metrics::labels;
 use messaging::{Broker, disk_space};
+use node::clock::wall_ms;
 use node::metrics::{Gauges, Labels, page};
 use node::shared_page::Headers;
 use proto::command::MAX_FRAME;
@@ -56,6 +57,9 @@ pub(crate) fn answer(server: &Server) -> (Headers, String) {
     gauges.many("rocketmq_consumer_inflight_messages", help, in_flight);
     let help = "Requests on their way to the master, or waiting for one";
     gauges.one("baton_forward_waiting", help, server.forward.count() as f64);
+    let waiting = [("send", broker.replication.unconfirmed_writes()), ("forward", server.forward.count())];
+    let waiting = waiting.map(|(name, count)| (vec![("processor", name.to_owned())], count as f64));
+    gauges.many("rocketmq_processor_watermark", "Requests that wait for replicas, or for the master", waiting);
     let table = |(name, share): (&str, f64)| (vec![("table", name.to_owned())], share);
     let help = "Share of a remoting frame that a table fills; from 1 on RocketMQ's slaves and tools do not get it";
     gauges.many("baton_table_frame_ratio", help, table_sizes::shares(&broker.config.root()).map(table));
@@ -127,6 +131,8 @@ fn storage(gauges: &mut Gauges, broker: &Broker) {
     gauges.one("baton_confirm_behind_bytes", "Bytes that consumers may not read yet", behind(store.confirm_offset()));
     gauges.one("rocketmq_storage_size_bytes", "Bytes of messages kept", (max - min) as f64);
     gauges.one("rocketmq_storage_flush_behind_bytes", "Bytes not flushed", behind(store.flushed_offset()));
+    let kept = Some(crate::remoting::runtime::earliest(broker)).filter(|it| *it > 0).map_or(0, |it| wall_ms() - it);
+    gauges.one("rocketmq_storage_message_reserve_time_milliseconds", "Age of the oldest message", kept as f64);
     let dispatch = store.dispatch_behind() as f64;
     gauges.one("rocketmq_storage_dispatch_behind_bytes", "Bytes that are in no consume queue yet", dispatch);
     let age = store.disk_probe_age_ms() as f64 / 1000.0;

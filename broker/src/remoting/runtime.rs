@@ -57,6 +57,7 @@ fn put_store(broker: &Broker, table: &mut BTreeMap<String, String>) {
     put(table, "getTransferedTps", three(rates.got));
     let space = disk_space::space(&broker.config.store().commit_log);
     put(table, "commitLogDiskRatio", space.used_ratio());
+    put(table, "batonDiskFree", space.free);
     put(table, &format!("commitLogDiskRatio_{}", broker.config.store().commit_log.display()), space.used_ratio());
     put(table, "consumeQueueDiskRatio", disk_space::space(&disk_space::queue_folder(&broker.config)).used_ratio());
     put(
@@ -101,7 +102,7 @@ fn put_timers(broker: &Broker, table: &mut BTreeMap<String, String>) {
 }
 
 /// Store time of the log's first record; -1 without one.
-fn earliest(broker: &Broker) -> i64 {
+pub(crate) fn earliest(broker: &Broker) -> i64 {
     let first = broker.store.record_at(broker.store.min_offset());
     first.ok().flatten().and_then(|it| proto::message::store_timestamp(&it)).unwrap_or(-1)
 }
@@ -111,6 +112,9 @@ fn put_broker(broker: &Broker, table: &mut BTreeMap<String, String>) {
     put(table, "brokerActive", broker.serves_groups());
     put(table, "brokerVersionDesc", proto::VERSION_NAME);
     put(table, "brokerVersion", proto::VERSION);
+    put(table, "batonBuild", proto::release::Release::own().build);
+    put(table, "batonClock", wall_ms());
+    put(table, "batonFileLimit", node::listener::file_limit());
     put(table, "startAcceptSendRequestTimeStamp", 0);
     let midnights = statistics.midnights();
     let now = Totals { put: statistics.all_sent.messages(), got: statistics.all_fetched.messages() };

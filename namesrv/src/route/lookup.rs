@@ -223,7 +223,8 @@ impl RouteTable {
         let sets = || self.sets.iter().filter(|(_, it)| it.alias_of.is_none());
         let clusters: BTreeSet<_> = sets().map(|(_, it)| it.cluster.clone()).collect();
         let registered = sets().find_map(|(_, it)| Some((&it.cluster, it.addresses.values().next()?)));
-        let address = registered.map(|(cluster, it)| self.address_for(asker, cluster, it).unwrap_or(it).to_owned());
+        let address =
+            registered.map(|(cluster, it)| self.address_for(asker, cluster, it).unwrap_or_else(|| it.clone()));
         (clusters.into_iter().chain(sets().map(|(name, _)| name.clone())).collect(), address)
     }
 

@@ -119,6 +119,11 @@ pub fn raise_file_limit() -> usize {
     files - files / KEEP_ONE_IN
 }
 
+/// How many files and connections this process may have open.
+pub fn file_limit() -> u64 {
+    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
+}
+
 /// `None` is no limit. macOS reports that as its maximum, but may refuse more than its `OPEN_MAX`.
 fn highest_allowed(limit: Rlimit) -> Option<u64> {
     const OPEN_MAX: u64 = 10_240;

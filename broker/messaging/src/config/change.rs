@@ -118,7 +118,7 @@ mod tests {
             ("traceOn=false", "Can not update config in black list."),
             ("brokerConfigPath=/x", "Can not update config in black list."),
             ("traceOn=false\nlistenPort=1", "Can not update config in black list."),
-            ("maxMessageSize=1024\nlistenPort=1", "nothing was changed: `listenPort` is read only at the start; write"),
+            ("maxMessageSize=1024\nhaListenPort=1", "nothing was changed: `haListenPort` is read only at the start;"),
             ("sendThreadPoolNums=8", "nothing was changed: this server has no key `sendThreadPoolNums`"),
             ("fileReservdTime=8", "nothing was changed: this server has no key `fileReservdTime` (did you mean `file"),
             ("fileReservedTime=long", "nothing was changed: `fileReservedTime=long`: want an integer"),

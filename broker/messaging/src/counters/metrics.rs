@@ -1,9 +1,13 @@
 //! The metrics of messages. Those that RocketMQ also has keep its names; all others begin with `baton_`.
 
+mod appended;
+
+use appended::Appended;
 use node::metrics::{Counters, Labels, Latencies, Registry, as_micros, micros};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
 use proto::light_queue;
+use proto::message::Message;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -13,8 +17,7 @@ const MOST_PAIRS: usize = 50_000;
 /// Counters and histograms that operations update.
 #[derive(Debug)]
 pub struct Metrics {
-    messages_in: Counters,
-    throughput_in: Counters,
+    appended: Appended,
     messages_out: Counters,
     throughput_out: Counters,
     /// How many pairs of a topic and a group have asked for a series.
@@ -41,8 +44,7 @@ fn ages() -> Histogram {
 impl Metrics {
     pub fn new(registry: &mut Registry) -> Metrics {
         let it = Metrics {
-            messages_in: Counters::default(),
-            throughput_in: Counters::default(),
+            appended: Appended::new(registry),
             messages_out: Counters::default(),
             throughput_out: Counters::default(),
             pairs: AtomicUsize::new(0),
@@ -54,8 +56,6 @@ impl Metrics {
             commit_latency: Latencies::new_with_constructor(ages),
             get_latency: micros(),
         };
-        registry.register("rocketmq_messages_in", "Messages appended", it.messages_in.clone());
-        registry.register("rocketmq_throughput_in", "Bytes appended", it.throughput_in.clone());
         registry.register("rocketmq_messages_out", "Messages handed to consumers", it.messages_out.clone());
         registry.register("rocketmq_throughput_out", "Bytes handed to consumers", it.throughput_out.clone());
         let help = "Delayed messages that were delivered to their topics";
@@ -73,16 +73,16 @@ impl Metrics {
         it
     }
 
-    pub fn put(&self, topic: &str, messages: usize, bytes: usize) {
-        let labels = labels(topic);
-        self.messages_in.get_or_create(&labels).inc_by(messages as u64);
-        self.throughput_in.get_or_create(&labels).inc_by(bytes as u64);
+    /// All of `messages` count as the type of the first.
+    pub fn put(&self, topic: &str, messages: &[Message]) {
+        self.appended.count(topic, messages, || labels(topic));
     }
 
     /// Removes the series of a deleted topic. `groups` are those that may have read it.
     pub fn forget<'a>(&self, topic: &str, groups: impl Iterator<Item = &'a str>) {
         let mut labels = labels(topic);
-        for counters in [&self.messages_in, &self.throughput_in, &self.commits, &self.rollbacks] {
+        self.appended.forget(topic);
+        for counters in [&self.commits, &self.rollbacks] {
             counters.remove(&labels);
         }
         self.commit_latency.remove(&labels);

@@ -233,7 +233,7 @@ impl Send {
         let (topic, messages, bytes) = (encoded.counted_for(&self.topic), encoded.messages.len(), encoded.bytes());
         // A message that waits in a system topic counts for its own topic when it is delivered, as in RocketMQ.
         broker.statistics.put(encoded.messages.first().map_or(topic, |it| &it.topic), messages, bytes);
-        broker.metrics.put(topic, messages, bytes);
+        broker.metrics.put(topic, &encoded.messages);
         let ids: Vec<String> = appended.offsets.iter().map(|it| offset_message_id(&broker.store_host, *it)).collect();
         let response = SendMessageResponse {
             msg_id: ids.join(","),

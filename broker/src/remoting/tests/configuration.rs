@@ -40,7 +40,7 @@ async fn what_cannot_change_is_refused_by_name_and_nothing_changes() {
     let broker = Fixture::start().await;
     for (text, code, words) in [
         ("rocketmqHome=/x", response::NO_PERMISSION, "Can not update config in black list."),
-        ("traceOn=false\nlistenPort=1", response::SYSTEM_ERROR, "`listenPort` is read only at the start"),
+        ("traceOn=false\nhaListenPort=1", response::SYSTEM_ERROR, "`haListenPort` is read only at the start"),
         ("traceOn=false\nsendThreadPoolNums=1", response::SYSTEM_ERROR, "no key `sendThreadPoolNums`"),
     ] {
         let refused = update(&broker, text).await;
@@ -58,6 +58,18 @@ async fn what_cannot_change_is_refused_by_name_and_nothing_changes() {
         assert_eq!(refused.code, response::REQUEST_CODE_NOT_SUPPORTED);
         assert!(refused.remark.as_deref().is_some_and(|it| it.contains("this broker")), "{:?}", refused.remark);
     }
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_file_that_cannot_be_written_fails_only_what_needs_a_restart() {
+    let broker = Fixture::start_with(|it| it.file = Some("/dev/null/broker.conf".into())).await;
+    let live = update(&broker, "maxMessageSize=5").await;
+    assert!(
+        live.code == response::SUCCESS && live.body.starts_with(b"changed until the broker is started"),
+        "{live:?}"
+    );
+    assert_eq!(update(&broker, "listenPort=3").await.code, response::SYSTEM_ERROR);
     broker.stop().await;
 }
 

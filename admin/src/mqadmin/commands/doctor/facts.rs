@@ -1,0 +1,155 @@
+//! Asks all servers that the nameservers lead to. A server that does not answer is a fact, too.
+
+use crate::mqadmin::Context;
+use client::{Admin, AdminError, AdminOptions};
+use futures_util::future::join_all;
+use node::clock::wall_ms;
+use proto::body::{ClusterInfo, ReplicasInfo};
+use rustix::process::{Resource, getrlimit};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+pub(super) type Answer<T> = Result<T, AdminError>;
+
+#[derive(Default)]
+pub(super) struct Facts {
+    pub nameservers: Vec<Nameserver>,
+    pub sets: BTreeMap<String, Vec<Replica>>,
+    pub controllers: Vec<Controllers>,
+    /// Of this host: the hard limit of open files, and `vm.max_map_count`.
+    pub file_limit: Option<u64>,
+    pub map_limit: Option<u64>,
+}
+
+pub(super) struct Nameserver {
+    pub address: String,
+    pub cluster: Answer<ClusterInfo>,
+}
+
+pub(super) struct Replica {
+    pub address: String,
+    pub is_master: bool,
+    /// `None` if it was not asked: it has told a nameserver on another host a loopback address.
+    pub report: Option<Answer<Report>>,
+}
+
+pub(super) struct Report {
+    /// Its settings and its runtime information.
+    pub values: Values,
+    /// This host's clock at the question and at the answer.
+    pub asked: RangeInclusive<i64>,
+}
+
+/// One Raft group.
+pub(super) struct Controllers {
+    /// Whether each of those that brokers name knows a leader.
+    pub named: Vec<(String, Answer<bool>)>,
+    /// The rest is what the leader says.
+    pub members: usize,
+    pub settings: Values,
+    pub sets: BTreeMap<String, ReplicasInfo>,
+}
+
+#[derive(Default)]
+pub(super) struct Values(pub BTreeMap<String, String>);
+
+impl Values {
+    pub fn parse(text: &str) -> Values {
+        Values(text.lines().filter_map(|it| it.split_once('=')).map(|(key, it)| (key.into(), it.into())).collect())
+    }
+
+    pub fn text(&self, key: &str) -> &str {
+        self.0.get(key).map_or("", String::as_str)
+    }
+
+    pub fn is_on(&self, key: &str) -> bool {
+        self.text(key) == "true"
+    }
+
+    pub fn number(&self, key: &str) -> Option<f64> {
+        self.text(key).parse().ok()
+    }
+
+    pub fn controllers(&self) -> BTreeSet<String> {
+        let list = |key| node::properties::list(self.text(key));
+        match self.is_on("enableDLegerCommitLog") {
+            true => list("dLegerPeers").filter_map(|it| Some(it.split_once('-')?.1.to_owned())).collect(),
+            false => list("controllerAddr").filter(|_| self.is_on("enableControllerMode")).map(Into::into).collect(),
+        }
+    }
+}
+
+impl Replica {
+    pub fn values(&self) -> Option<&Values> {
+        Some(&self.report.as_ref()?.as_ref().ok()?.values)
+    }
+}
+
+pub(super) fn is_loopback(address: &str) -> bool {
+    ["127.", "localhost", "[::1]", "::1"].iter().any(|it| address.starts_with(it))
+}
+
+pub(super) async fn gather(context: &Context) -> Answer<Facts> {
+    let admin = &context.admin;
+    admin.namesrv().first().ok_or(AdminError::NoNameserver)?;
+    admin.namesrv().iter().try_for_each(|it| Admin::check_address(it))?;
+    let nameserver = async |address: &String| {
+        let only = Admin::new(AdminOptions { namesrv: vec![address.clone()], ..admin.options().clone() });
+        Nameserver { address: address.clone(), cluster: only.cluster_info().await }
+    };
+    let nameservers = join_all(admin.namesrv().iter().map(nameserver)).await;
+    let sets = sets(admin, &nameservers).await;
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for (name, replicas) in &sets {
+        let named = replicas.iter().filter_map(Replica::values).map(Values::controllers).find(|it| !it.is_empty());
+        named.into_iter().for_each(|it| groups.entry(it).or_default().push(name.clone()));
+    }
+    // Brokers name these controllers, so they get signatures only if brokers do.
+    let credentials = admin.options().credentials.clone().filter(|_| context.credentials.is_some());
+    let admin = Admin::new(AdminOptions { credentials, ..admin.options().clone() });
+    let controllers = join_all(groups.iter().map(|(named, sets)| controllers(&admin, named, sets))).await;
+    let map_limit = std::fs::read_to_string("/proc/sys/vm/max_map_count").ok().and_then(|it| it.trim().parse().ok());
+    Ok(Facts { nameservers, sets, controllers, file_limit: getrlimit(Resource::Nofile).maximum, map_limit })
+}
+
+async fn sets(admin: &Admin, nameservers: &[Nameserver]) -> BTreeMap<String, Vec<Replica>> {
+    let mut registered = BTreeMap::<&String, BTreeMap<&String, bool>>::new();
+    for (name, set) in nameservers.iter().flat_map(|it| &it.cluster).flat_map(|it| &it.broker_addr_table) {
+        registered.entry(name).or_default().extend(set.broker_addrs.iter().map(|it| (it.1, *it.0 == proto::MASTER_ID)));
+    }
+    let is_local = nameservers.iter().any(|it| is_loopback(&it.address));
+    let replica = async |(address, is_master): (&String, bool)| {
+        let report = if is_local || !is_loopback(address) { Some(report(admin, address).await) } else { None };
+        Replica { address: address.clone(), is_master, report }
+    };
+    let set =
+        async |(name, all): (&String, BTreeMap<_, _>)| (name.clone(), join_all(all.into_iter().map(&replica)).await);
+    join_all(registered.into_iter().map(set)).await.into_iter().collect()
+}
+
+async fn report(admin: &Admin, broker: &str) -> Answer<Report> {
+    let (mut values, began) = (Values::parse(&admin.broker_config(broker).await?), wall_ms());
+    values.0.extend(admin.broker_runtime_info(broker).await?);
+    Ok(Report { values, asked: began..=wall_ms() })
+}
+
+async fn controllers(admin: &Admin, named: &BTreeSet<String>, sets: &[String]) -> Controllers {
+    let mut group = Controllers { named: Vec::new(), members: 0, settings: Values::default(), sets: BTreeMap::new() };
+    for (address, answer) in named.iter().zip(join_all(named.iter().map(|it| admin.controller_metadata(it))).await) {
+        let knows_leader = async {
+            let metadata = answer?;
+            let leader = if metadata.is_leader { Some(address.clone()) } else { metadata.controller_leader_address };
+            let Some(leader) = leader.filter(|it| !it.is_empty()) else { return Ok(false) };
+            if group.members == 0 {
+                group.sets = admin.sync_state_data(&leader, sets).await?.replicas_info_table;
+                group.members = node::properties::list(&metadata.peers.unwrap_or_default()).count();
+                // Only those with the controllers' secret may read this.
+                group.settings = Values::parse(&admin.controller_config(&leader).await.unwrap_or_default());
+            }
+            Ok(true)
+        };
+        let knows_leader = knows_leader.await;
+        group.named.push((address.clone(), knows_leader));
+    }
+    group
+}

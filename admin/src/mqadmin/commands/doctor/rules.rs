@@ -1,0 +1,271 @@
+//! Finds the problems in the facts. Pure.
+
+use super::facts::{Controllers, Facts, Replica, Report, Values, is_loopback};
+use client::AdminError;
+use proto::body::ClusterInfo;
+use proto::code::response;
+use std::collections::{BTreeMap, BTreeSet};
+
+const CLOCK_SKEW_MS: f64 = 1_000.0;
+/// A disk is reported so many percent before its broker refuses sends.
+const DISK_MARGIN: f64 = 10.0;
+const FEWEST_FILES: u64 = 4_096;
+/// Linux's default.
+const FEWEST_MAPS: u64 = 65_530;
+const MORE_FILES: &str = "raise the hard limit: LimitNOFILE in a unit, --ulimit nofile in Docker, else limits.conf";
+
+/// Clients would notice a failover if replicas differed in these.
+const EQUAL_IN_A_SET: [&str; 20] = [
+    "aclEnable",
+    "authenticationEnabled",
+    "authorizationEnabled",
+    "autoCreateSubscriptionGroup",
+    "autoCreateTopicEnable",
+    "brokerPermission",
+    "enableFailoverAlias",
+    "enableLmq",
+    "enableMultiDispatch",
+    "enablePropertyFilter",
+    "enableRetryTopicV2",
+    "fileReservedTime",
+    "maxMessageSize",
+    "messageDelayLevel",
+    "messageIndexEnable",
+    "recallMessageEnable",
+    "rejectTransactionMessage",
+    "timerMaxDelaySec",
+    "timerWheelEnable",
+    "transactionCheckMax",
+];
+/// These matter only on a master, so slaves with a fixed role may differ.
+const EQUAL_IF_ELECTED: [&str; 3] = ["flushDiskType", "minInSyncReplicas", "inSyncReplicas"];
+
+#[derive(Debug, serde::Serialize)]
+pub(super) struct Finding {
+    /// A name for scripts.
+    pub check: &'static str,
+    pub subjects: Vec<String>,
+    pub problem: String,
+    pub cure: String,
+}
+
+#[derive(Default)]
+struct Findings(Vec<Finding>);
+
+pub(super) fn diagnose(facts: &Facts) -> Vec<Finding> {
+    let mut found = Findings::default();
+    found.nameservers(facts);
+    facts.controllers.iter().for_each(|it| found.controllers(it, facts));
+    for (name, replicas) in &facts.sets {
+        found.set(name, replicas);
+        replicas.iter().for_each(|it| found.replica(name, it));
+    }
+    let replicas = || facts.sets.values().flatten();
+    if let Some(versions) = differing(replicas(), "brokerVersionDesc").or(differing(replicas(), "batonBuild")) {
+        found.add("versions", "brokers", format!("versions differ: {versions}"), "finish the upgrade (UPGRADING.md)");
+    }
+    if let Some(limit) = facts.file_limit.filter(|it| *it < FEWEST_FILES) {
+        found.add("host-files", "this host", format!("a server started here can open only {limit} files"), MORE_FILES);
+    }
+    if let Some(limit) = facts.map_limit.filter(|it| *it < FEWEST_MAPS) {
+        let problem = format!("a broker here can map only {limit} files");
+        found.add("host-maps", "this host", problem, "run `sysctl vm.max_map_count=262144`");
+    }
+    found.0
+}
+
+/// Each value of a key with its replicas, if there are several values.
+fn differing<'a>(replicas: impl Iterator<Item = &'a Replica>, key: &str) -> Option<String> {
+    let mut by_value = BTreeMap::<_, Vec<_>>::new();
+    for (replica, values) in replicas.filter_map(|it| Some((it, it.values()?))) {
+        by_value.entry(values.0.get(key).map_or("none", String::as_str)).or_default().push(&*replica.address);
+    }
+    let each: Vec<_> = by_value.iter().map(|(value, at)| format!("{value} at {}", at.join(", "))).collect();
+    (each.len() > 1).then(|| each.join("; "))
+}
+
+impl Findings {
+    fn add(&mut self, check: &'static str, subject: &str, problem: impl Into<String>, cure: impl Into<String>) {
+        let (problem, cure) = (problem.into(), cure.into());
+        match self.0.iter_mut().find(|it| it.problem == problem && it.cure == cure) {
+            Some(same) => same.subjects.push(subject.to_owned()),
+            None => self.0.push(Finding { check, subjects: vec![subject.to_owned()], problem, cure }),
+        }
+    }
+
+    fn unanswered(&mut self, check: &'static str, subject: &str, why: &AdminError, cure: &str) {
+        if why.code() == Some(response::NO_PERMISSION) {
+            let cure =
+                "put a super user into $ROCKETMQ_HOME/conf/tools.yml, and run `mqadmin --sign-for-brokers doctor`";
+            return self.add("not-examined", subject, "not examined, because this user may not ask", cure);
+        }
+        self.add(check, subject, format!("no answer: {why}"), cure);
+    }
+
+    fn nameservers(&mut self, facts: &Facts) {
+        // One replica may have another address at each nameserver (`brokerAddressByNetwork`).
+        let count = |it: &ClusterInfo, set| it.broker_addr_table.get(set).map_or(0, |it| it.broker_addrs.len());
+        let most = |set| facts.nameservers.iter().flat_map(|it| &it.cluster).map(|it| count(it, set)).max();
+        let cure = "start the brokers with all nameservers in `namesrvAddr`; their logs say why a registration fails";
+        for nameserver in &facts.nameservers {
+            let subject = &format!("nameserver {}", nameserver.address);
+            match &nameserver.cluster {
+                Err(why) => self.unanswered("nameserver-down", subject, why, "start it, or correct its address"),
+                Ok(_) if facts.sets.is_empty() => self.add("no-brokers", subject, "no broker is registered", cure),
+                Ok(cluster) => {
+                    for set in facts.sets.keys().filter(|it| Some(count(cluster, *it)) < most(*it)) {
+                        self.add(
+                            "routes-differ",
+                            subject,
+                            format!("it lacks replicas of {set} that others know"),
+                            cure,
+                        );
+                    }
+                }
+            }
+        }
+    }
+
+    fn controllers(&mut self, group: &Controllers, facts: &Facts) {
+        for (address, knows_leader) in &group.named {
+            let subject = &format!("controller {address}");
+            match knows_leader {
+                Err(why) => self.unanswered("controller-down", subject, why, "start it, or correct `controllerAddr`"),
+                Ok(false) => {
+                    let cure = "start a majority of the controllers, and let them reach each other (CONTROLLER.md)";
+                    self.add("no-leader", subject, "it knows no leader, without which no master is replaced", cure);
+                }
+                Ok(true) => {}
+            }
+        }
+        let subject = &format!("controllers {}", group.named.iter().map(|it| &*it.0).collect::<Vec<_>>().join(";"));
+        if (1..3).contains(&group.members) {
+            let problem = format!("a group of {} replaces no master once one of them fails", group.members);
+            self.add("few-controllers", subject, problem, "run three: `mqadmin addController` (CONTROLLER.md)");
+        }
+        if group.settings.is_on("enableElectUncleanMaster") {
+            let problem = "they may elect a replica that lacks acknowledged messages";
+            self.add("unclean-elections", subject, problem, "set `enableElectUncleanMaster=false`");
+        }
+        for (name, set) in &group.sets {
+            let replicas = facts.sets.get(name).into_iter().flatten().filter_map(|it| Some((it, it.values()?)));
+            let learners: BTreeSet<_> =
+                replicas.clone().filter(|it| it.1.is_on("asyncLearner")).map(|it| &it.0.address).collect();
+            for it in set.not_in_sync_replicas.iter().filter(|it| !learners.contains(&it.broker_address)) {
+                let (problem, cure) = match it.alive {
+                    true => ("it is not in sync, so it cannot take over", "`mqadmin explain` says what it waits for"),
+                    false => ("it is down", "start it, or if it is gone for good run `mqadmin removeReplica`"),
+                };
+                self.add("out-of-sync", &format!("{name} {}", it.broker_address), problem, cure);
+            }
+            let wanted = replicas.filter(|it| it.0.is_master).find_map(|it| it.1.number("minInSyncReplicas"));
+            if let Some(wanted) = wanted.filter(|it| *it > set.in_sync_replicas.len() as f64) {
+                let problem = format!("it refuses sends: fewer replicas are in sync than `minInSyncReplicas={wanted}`");
+                self.add("below-minimum", name, problem, "start more replicas, or lower that key");
+            }
+        }
+    }
+
+    fn set(&mut self, name: &str, replicas: &[Replica]) {
+        if !replicas.iter().any(|it| it.is_master) {
+            let cure = "start its last master; with controllers, `mqadmin explain` says why nobody is elected";
+            self.add("no-master", name, "it has no master, and takes no sends", cure);
+        }
+        let groups: BTreeSet<_> = replicas.iter().filter_map(Replica::values).map(Values::controllers).collect();
+        if groups.len() > 1 {
+            self.add("controllers-differ", name, "its replicas name different controllers", "give all the same list");
+        }
+        let is_elected = groups.iter().any(|it| !it.is_empty());
+        for key in EQUAL_IN_A_SET.iter().chain(EQUAL_IF_ELECTED.iter().filter(|_| is_elected)) {
+            if let Some(values) = differing(replicas.iter(), key) {
+                let cure = format!("give all replicas the same `{key}`, or a failover changes it");
+                self.add("settings-differ", name, format!("`{key}` is {values}"), cure);
+            }
+        }
+    }
+
+    fn replica(&mut self, set: &str, replica: &Replica) {
+        let subject = &format!("{set} {}", replica.address);
+        let cure = "set `brokerIP1` or `brokerAddressByNetwork` to an address that clients reach, and open its port";
+        match &replica.report {
+            None => self.add("loopback-address", subject, "clients on other hosts cannot reach this address", cure),
+            Some(Err(why)) => self.unanswered("unreachable-address", subject, why, cure),
+            Some(Ok(it)) if it.values.text("brokerName") != set => {
+                let problem = format!("this address leads to a replica of {}", it.values.text("brokerName"));
+                self.add("foreign-address", subject, problem, cure);
+            }
+            Some(Ok(report)) => {
+                self.machine(subject, report);
+                self.settings(subject, &report.values);
+            }
+        }
+    }
+
+    fn machine(&mut self, subject: &str, Report { values, asked }: &Report) {
+        let skew = |clock: f64| (clock - *asked.end() as f64).max(*asked.start() as f64 - clock);
+        if let Some(ms) = values.number("batonClock").map(skew).filter(|it| *it > CLOCK_SKEW_MS) {
+            let problem = format!("its clock is {:.0} s from this host's, so timers come early or late", ms / 1000.0);
+            self.add("clock", subject, problem, "run chrony or systemd-timesyncd on both hosts");
+        }
+        let used = ["commitLogDiskRatio", "consumeQueueDiskRatio"].iter().filter_map(|it| values.number(it));
+        let used = 100.0 * used.fold(0.0, f64::max);
+        let level = values.number("diskSpaceWarningLevelRatio").filter(|it| *it < 100.0).map(|it| it.clamp(35.0, 90.0));
+        let cure = "enlarge the disk, or lower `fileReservedTime`";
+        if let Some(level) = level.filter(|it| used >= it - DISK_MARGIN) {
+            self.add("disk-full", subject, format!("its disk is {used:.0} % full; from {level} % on sends fail"), cure);
+        }
+        if values.number("batonDiskFree").zip(values.number("mappedFileSizeCommitLog")).is_some_and(|it| it.0 < it.1) {
+            self.add("disk-small", subject, "its disk has no room for another file of the commit log", cure);
+        }
+        if let Some(limit) = values.number("batonFileLimit").filter(|it| *it < FEWEST_FILES as f64) {
+            self.add("open-files", subject, format!("it can open only {limit} files and connections"), MORE_FILES);
+        }
+    }
+
+    fn settings(&mut self, subject: &str, values: &Values) {
+        let (is_exposed, is_elected) = (!is_loopback(values.text("bindAddress")), !values.controllers().is_empty());
+        if is_exposed && !values.is_on("authenticationEnabled") && !values.is_on("aclEnable") {
+            let problem = "anybody who reaches the port can read, send and delete";
+            self.add("no-users", subject, problem, "create users, and set `authenticationEnabled=true` (SECURITY.md)");
+        }
+        if is_exposed && is_elected && !values.is_on("controllerAclEnable") {
+            let cure = "give all servers a shared secret, with `controllerAclEnable=true` (SECURITY.md)";
+            self.add("no-secret", subject, "anybody who reaches the port can pose as a controller or a slave", cure);
+        }
+        if is_elected && values.text("allAckInSyncStateSet") == "false" {
+            let cure = "set `allAckInSyncStateSet=true` (GUARANTEES.md)";
+            self.add("relaxed", subject, "a failover can lose acknowledged messages", cure);
+        }
+        if values.is_on("cleanFileForciblyEnable") {
+            let problem = "on a full disk it deletes messages before their time, consumed or not";
+            self.add("forced-deletion", subject, problem, "set `cleanFileForciblyEnable=false`");
+        }
+        if let Some(permission) = values.number("brokerPermission").filter(|it| *it as i32 & 6 != 6) {
+            let problem = format!("`brokerPermission={permission}` keeps producers or consumers away");
+            self.add("permission", subject, problem, "set it to 6 with `mqadmin updateBrokerConfig`");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `tests/page/doctor.rs` plants the others in real processes.
+    #[test]
+    fn versions_and_the_limits_of_this_host_are_compared() {
+        let facts = |build: &str, map_limit| {
+            let replica = |build: &str| {
+                let values =
+                    Values::parse(&format!("brokerName=a\nbindAddress=::1\nbatonBuild={build}\nbatonClock=2500"));
+                // A slow answer is no wrong clock.
+                let report = Some(Ok(Report { values, asked: 0..=5_000 }));
+                Replica { address: "h:1".into(), is_master: true, report }
+            };
+            Facts { sets: [("a".into(), vec![replica("1"), replica(build)])].into(), map_limit, ..Facts::default() }
+        };
+        let checks = |it| diagnose(&it).iter().map(|it| it.check).collect::<Vec<_>>();
+        assert_eq!(checks(facts("1", Some(FEWEST_MAPS))), [""; 0]);
+        assert_eq!(checks(facts("2", Some(1_000))), ["versions", "host-maps"]);
+    }
+}

@@ -1,0 +1,131 @@
+//! `baton dev`, and the short commands for people.
+
+use baton_tests::netns::Network;
+use baton_tests::process::{Process, binary};
+use baton_tests::{TIMEOUT, three_at_a_time, wait_for, wait_until, wire};
+use proto::grpc::v2;
+use serde_json::{Value, json};
+use std::path::Path;
+use std::process::{Command, Output};
+
+struct Dev {
+    process: Process,
+    namesrv: String,
+    grpc: String,
+}
+
+impl Dev {
+    /// Its temporary files are in `folder/tmp`.
+    fn start(mut baton: Command, folder: &Path, arguments: &[&str]) -> Dev {
+        std::fs::create_dir_all(folder.join("tmp")).unwrap();
+        baton.args(["dev", "--port", "0"]).args(arguments).current_dir(folder).env("TMPDIR", folder.join("tmp"));
+        let process = Process::start("baton dev", baton, &folder.join(rand::random::<u64>().to_string()));
+        let ports = || process.output().lines().find_map(|it| serde_json::from_str::<Value>(it).ok());
+        let ports = wait_for("it prints its ports", TIMEOUT, ports);
+        let [namesrv, grpc] = ["namesrv", "grpc"].map(|it| ports[it].as_str().unwrap().to_owned());
+        Dev { process, namesrv, grpc }
+    }
+
+    fn command(&self, program: &str, line: &str) -> Command {
+        let mut command = Command::new(binary(program));
+        command.args(line.split(' ')).env("NAMESRV_ADDR", &self.namesrv);
+        command
+    }
+
+    #[track_caller]
+    fn says(&self, line: &str) -> String {
+        printed(self.command("baton", line).output().unwrap())
+    }
+
+    fn topics(&self) -> Value {
+        serde_json::from_str::<Value>(&self.says("status --json")).unwrap()["topics"].take()
+    }
+}
+
+fn baton() -> Command {
+    Command::new(binary("baton"))
+}
+
+#[track_caller]
+fn printed(output: Output) -> String {
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Asks as RocketMQ's clients do.
+fn route(nameserver: &str, topic: &str) -> String {
+    let answer = wire::call(nameserver, proto::Command::request(105).with_ext("topic", topic), TIMEOUT).unwrap();
+    String::from_utf8_lossy(&answer.body).into_owned()
+}
+
+#[test]
+fn messages_are_sent_followed_and_counted() {
+    let (_turn, folder) = (three_at_a_time(), tempfile::tempdir().unwrap());
+    let dev = Dev::start(baton(), folder.path(), &[]);
+    let mut tail = Process::start("tail", dev.command("baton", "tail orders"), &folder.path().join("tail"));
+    tail.wait_for_output("there is no topic orders; waiting", TIMEOUT);
+    assert_eq!(dev.topics(), json!({}));
+    dev.says("send orders \x1b[2Jfirst --tag paid");
+    tail.wait_for_output("\n\\u{1b}[2Jfirst\t(", TIMEOUT);
+
+    let lines = folder.path().join("lines");
+    std::fs::write(&lines, b"\xef\xbb\xbfone\r\n\r\ntwo\n\xff").unwrap();
+    printed(dev.command("baton", "send orders").stdin(std::fs::File::open(lines).unwrap()).output().unwrap());
+    tail.wait_for_output("\n\\xff\t", TIMEOUT);
+    let last = dev.says("tail orders --last 3 --no-follow --json");
+    let bodies: Vec<_> = last.lines().filter_map(|it| it.split(',').next()).collect();
+    assert_eq!(bodies, [r#"{"body":"one""#, r#"{"body":"two""#, r#"{"bodyBase64":"/w==""#]);
+    assert_eq!(dev.topics(), json!({ "orders": { "queues": 4, "messages": 4 } }));
+    assert!(dev.says("status").lines().all(|it| it.len() <= 60));
+    assert_eq!(printed(dev.command("mqadmin", "doctor").output().unwrap()), "");
+}
+
+#[test]
+fn a_topic_appears_when_a_client_of_either_protocol_asks_for_it() {
+    let (_turn, folder) = (three_at_a_time(), tempfile::tempdir().unwrap());
+    let dev = Dev::start(baton(), folder.path(), &[]);
+    wait_until("there is a route", TIMEOUT, || route(&dev.namesrv, "old").contains(&dev.grpc));
+    let question = v2::QueryRouteRequest { topic: Some(v2::Resource::named("new")), endpoints: None };
+    let ask = async || {
+        let client = node::grpc::Client::connect(&dev.grpc, "one", &Default::default()).await.unwrap();
+        client.unary::<v2::QueryRouteResponse>("QueryRoute", &question).await.unwrap().message_queues.len()
+    };
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    wait_until("there are queues", TIMEOUT, || runtime.block_on(ask()) == 4);
+    let strict = Dev::start(baton(), folder.path(), &["autoCreateTopicEnable=false"]);
+    assert_eq!(route(&strict.namesrv, "old"), "");
+}
+
+#[test]
+fn nothing_is_kept_unless_a_folder_is_named() {
+    let (_turn, folder) = (three_at_a_time(), tempfile::tempdir().unwrap());
+    let start = |arguments| Dev::start(baton(), folder.path(), arguments);
+    let temporary = || std::fs::read_dir(folder.path().join("tmp")).unwrap().count();
+    let (mut killed, mut first) = (start(&[]), start(&[]));
+    killed.process.kill();
+    let mut second = start(&[]);
+    assert_eq!(temporary(), 2);
+    assert!(first.process.terminate(TIMEOUT).success() && second.process.terminate(TIMEOUT).success());
+    assert_eq!(temporary(), 0);
+
+    start(&["--dir", "data"]).says("send orders kept");
+    assert!(start(&["--dir", "data"]).says("tail orders --no-follow").starts_with("kept\t"));
+    let size = printed(Command::new("du").arg("-sb").arg(folder.path()).output().unwrap());
+    assert!(size.split('\t').next().unwrap().parse::<u64>().unwrap() < 50_000_000, "{size}");
+}
+
+#[test]
+fn a_client_is_told_the_address_by_which_it_came_or_the_one_that_was_announced() {
+    let (_turn, folder) = (three_at_a_time(), tempfile::tempdir().unwrap());
+    let Some(network) = Network::of(&["laptop"]) else { return };
+    let dev = Dev::start(network.command("laptop", &binary("baton")), folder.path(), &["--bind", "0.0.0.0"]);
+    let [namesrv, broker] = [&dev.namesrv, &dev.grpc].map(|it| it.replace("127.0.0.1", network.ip("laptop")));
+    assert!(route(&namesrv, "TBW102").contains(&broker));
+    let local = network.command("laptop", &binary("baton")).args(["status", "-n", &dev.namesrv]).output().unwrap();
+    assert!(printed(local).contains(&dev.grpc));
+    for setting in ["brokerIP1 -v localhost", "listenPort -v 32768"] {
+        let line = format!("updateBrokerConfig -n {namesrv} -b {broker} -k {setting}");
+        printed(dev.command("mqadmin", &line).output().unwrap());
+    }
+    wait_until("the route has it", TIMEOUT, || route(&namesrv, "TBW102").contains("localhost:32768"));
+}

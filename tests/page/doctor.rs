@@ -1,0 +1,89 @@
+//! Plants mistakes in real clusters, and asks `mqadmin doctor`.
+
+use baton_tests::cluster::free_port;
+use baton_tests::process::binary;
+use baton_tests::small_disk::on_small_disk;
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, holds_within, three_at_a_time};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::process::Command;
+
+fn with_file_limit(program: &str, limit: u32) -> Command {
+    let mut command = Command::new("sh");
+    command.args(["-c", &format!(r#"ulimit -n {limit} && exec "$@""#), "sh"]).arg(binary(program));
+    command
+}
+
+/// Waits until exactly these checks fail.
+#[track_caller]
+fn finds(nameservers: &str, file_limit: u32, planted: &[&str]) {
+    let mut findings = Vec::<Value>::new();
+    let has_found = holds_within(TIMEOUT, || {
+        let mut doctor = with_file_limit("mqadmin", file_limit);
+        let output =
+            doctor.args(["doctor", "-o", "json", "-n", nameservers]).env_remove("ROCKETMQ_HOME").output().unwrap();
+        findings = serde_json::from_slice(&output.stdout).unwrap();
+        assert_eq!(output.status.code(), Some(i32::from(!findings.is_empty())));
+        findings.iter().filter_map(|it| it["check"].as_str()).collect::<BTreeSet<_>>()
+            == planted.iter().copied().collect()
+    });
+    assert!(has_found, "wanted {planted:?}, found {:#}", Value::from(findings));
+}
+
+#[test]
+fn it_is_silent_on_a_sound_cluster_and_follows_its_decay() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::start(ClusterSpec::default().broker_key("minInSyncReplicas=3"));
+    let nameserver = &cluster.nameserver_list();
+    finds(nameserver, 4096, &[]);
+    finds(&format!("{nameserver};127.0.0.1:{}", free_port()), 1024, &["nameserver-down", "host-files"]);
+    let master = cluster.wait_master();
+    cluster.brokers[(master + 1) % 3].kill();
+    cluster.controllers[0].kill();
+    finds(nameserver, 4096, &["out-of-sync", "below-minimum", "controller-down"]);
+    let master = cluster.wait_master();
+    cluster.controllers[1].kill();
+    cluster.brokers[master].kill();
+    finds(nameserver, 4096, &["controller-down", "no-leader", "no-master"]);
+    cluster.brokers.iter_mut().filter(|it| it.runs()).for_each(|it| it.kill());
+    finds(nameserver, 4096, &["no-brokers"]);
+}
+
+#[test]
+fn it_finds_mistakes_in_settings_and_machines() {
+    let _turn = three_at_a_time();
+    let spec = ClusterSpec { nameservers: 2, brokers: 2, ..ClusterSpec::one_controller() };
+    let mut cluster = Cluster::prepare(&spec.controller_key("enableElectUncleanMaster=true"));
+    cluster.brokers[0].set_keys(&["allAckInSyncStateSet=false", "maxMessageSize=1000000"]);
+    cluster.brokers[0].run_with(|| with_file_limit("mqbroker", 1024));
+    cluster.brokers[1].interpose();
+    cluster.launch_all();
+    cluster.brokers[1].interposed().set_clock(60_000);
+    // These register with one nameserver only.
+    let told = |address: &str| format!("brokerAddressByNetwork=127.0.0.0/8={address}");
+    let mut others = [
+        cluster.prepare_broker("b", "b", &["brokerPermission=4", "cleanFileForciblyEnable=true"]),
+        cluster.prepare_broker("c", "c", &[&told(&format!("127.0.0.1:{}", free_port()))]),
+        cluster.prepare_broker("d", "d", &[&told(&cluster.brokers[0].address)]),
+    ];
+    let mut planted = vec!["few-controllers", "unclean-elections", "relaxed", "settings-differ", "open-files", "clock"];
+    planted.extend(["routes-differ", "permission", "forced-deletion", "unreachable-address", "foreign-address"]);
+    if let Some(small) = on_small_disk("19m", &others[0].store()) {
+        others[0].run_with(move || small(&binary("mqbroker")));
+        others[0].set_keys(&["diskSpaceWarningLevelRatio=90"]);
+        planted.extend(["disk-full", "disk-small"]);
+    }
+    others.iter_mut().for_each(|it| it.start());
+    finds(&cluster.nameserver_list(), 4096, &planted);
+    assert_eq!(others[0].output().contains("no room for two files"), planted.contains(&"disk-small"));
+}
+
+#[test]
+fn it_finds_what_other_hosts_can_and_cannot_reach() {
+    let _turn = three_at_a_time();
+    let Some(spec) = (ClusterSpec { brokers: 2, ..ClusterSpec::one_controller() }).on_a_network() else { return };
+    let mut cluster = Cluster::prepare(&spec);
+    cluster.brokers[1].set_keys(&["brokerAddressByNetwork=0.0.0.0/0=127.0.0.1"]);
+    cluster.launch_all();
+    finds(cluster.nameserver(), 4096, &["few-controllers", "no-users", "no-secret", "loopback-address"]);
+}
