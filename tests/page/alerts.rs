@@ -31,6 +31,6 @@ fn each_alert_fires_in_some_situation() {
     let fired: Vec<_> = include_str!("alerts.yml").lines().filter(|it| it.contains("exp_samples: [{")).collect();
     let (tried, untried): (Vec<_>, Vec<_>) = rules
         .filter_map(|it| it.trim().strip_prefix("- alert: "))
-        .partition(|name| fired.iter().any(|it| it.contains(&format!(r#""{name}", alertstate="firing""#))));
+        .partition(|name| fired.iter().any(|it| it.contains(&format!(r#"ALERTS{{alertname="{name}""#))));
     assert!(untried.is_empty() && !tried.is_empty(), "{untried:?}");
 }

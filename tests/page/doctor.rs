@@ -74,6 +74,10 @@ fn it_finds_mistakes_in_settings_and_machines() {
         planted.extend(["disk-full", "disk-small"]);
     }
     others.iter_mut().for_each(|it| it.start());
+    if planted.contains(&"disk-full") {
+        let ballast = format!("/proc/{}/root{}/ballast", others[0].process().id(), others[0].store().display());
+        let _until_it_is_full = std::fs::write(ballast, vec![1; 16 << 20]);
+    }
     finds(&cluster.nameserver_list(), 4096, &planted);
     assert_eq!(others[0].output().contains("no room for two files"), planted.contains(&"disk-small"));
 }
