@@ -10,7 +10,7 @@
 //! RocketMQ's prints a stack trace and ends with 0.
 
 mod command;
-mod commands;
+pub(crate) mod commands;
 mod help;
 mod java_text;
 mod options;

@@ -61,13 +61,14 @@ async fn run(args: &DevArgs, folder: &Path, stop: CancellationToken) -> anyhow::
         creates_topics: config.auto_create_topic_enable,
         ..namesrv::Config::default()
     };
+    let console = crate::console::of_broker(&config)?;
     // The broker unregisters when it stops, so the nameserver has to outlast it.
     let last = CancellationToken::new();
-    let nameserver = namesrv::start(nameserver, last.clone()).await?;
+    let nameserver = namesrv::start_with(nameserver, console.clone(), last.clone()).await?;
     let namesrv = SocketAddr::new(args.own_ip(), nameserver.address.port());
     config.namesrv_addr = Some(namesrv.to_string());
     let grpc_port = config.grpc_port();
-    let running = broker::start(config, stop).await?;
+    let running = broker::start_with(config, console, stop).await?;
     tokio::time::timeout(REGISTERS_WITHIN, registered(namesrv)).await.context("the broker has not registered")??;
     let grpc = grpc_port.map_or_else(|| running.address.clone(), |it| SocketAddr::new(args.own_ip(), it).to_string());
     serving(&args.announcement(namesrv, &running.address, &grpc));

@@ -158,7 +158,8 @@ async fn serve(
     role: &watch::Receiver<RoleState>,
     serves: oneshot::Sender<()>,
 ) -> anyhow::Result<()> {
-    let mut running = controller::start_announcing_wait(config, &database::Redb, stop, crate::notify::ready).await?;
+    let console = crate::console::of_controller(&config)?;
+    let mut running = controller::start_with(config, &database::Redb, console, stop, crate::notify::ready).await?;
     let _unheard = serves.send(());
     loop {
         let raft = running.raft.clone();

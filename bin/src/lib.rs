@@ -5,6 +5,7 @@
 //! server cannot start or fails. It is 130 if a second SIGINT cuts the stop short.
 
 pub mod command_line;
+mod console;
 mod dev;
 pub mod dledger;
 pub mod ignored_keys;

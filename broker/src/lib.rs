@@ -40,7 +40,7 @@ use messaging::config::address::Addressed;
 use messaging::waiting::{delay, pop, timers, transactions};
 use messaging::{Parts, config, disk_space};
 use node::access::Access;
-use node::listener::{Limits, Listener};
+use node::listener::{ExtraRoutes, Limits, Listener};
 use node::remoting::{Client, ClientOptions};
 use proto::Command;
 use proto::topic::SCHEDULE_TOPIC;
@@ -85,6 +85,11 @@ impl Running {
 /// Fails if the configuration is wrong, a port is in use, or the store cannot be opened. Also fails if a live master
 /// has other settings than this replica.
 pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Running> {
+    start_with(config, ExtraRoutes::default(), stop).await
+}
+
+/// Like [`start`], and serves `routes` over HTTP too.
+pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationToken) -> anyhow::Result<Running> {
     let config = config.named().within_limits();
     config.validate()?;
     // This resolves host names, which may take seconds.
@@ -164,7 +169,7 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
     let server = Server::new(parts, access_control, client.clone());
     let role = server.broker.role.clone();
     let (namesrv_addr, nameservers) = (server.namesrv_addr.clone(), server.namesrv_addr.subscribe());
-    let main = tokio::spawn(run(server, listener, others, client, nameservers, stop, inner));
+    let main = tokio::spawn(run(server, (listener, routes), others, client, nameservers, stop, inner));
     Ok(Running { address, role, namesrv_addr, main })
 }
 
@@ -286,7 +291,7 @@ fn services(rpc: &Arc<Rpc>, client: &Client, stop: &CancellationToken) -> Vec<Bo
 
 async fn run(
     server: Arc<Server>,
-    listener: Listener,
+    (listener, routes): (Listener, ExtraRoutes),
     others: Vec<Listener>,
     client: Client,
     namesrv_addr: watch::Receiver<Option<String>>,
@@ -306,7 +311,7 @@ async fn run(
         access.warn_if_open(listener.local, anybody);
     }
     let handler = Arc::new(Rpc { server: server.clone(), access });
-    let http = status::router(server.clone());
+    let http = routes.added_to(status::router(server.clone()));
     let (mut listening, graceful_stop) = (JoinSet::new(), CancellationToken::new());
     let limits = Limits::default();
     let grpc = grpc::FrontEnd::new(handler.clone());

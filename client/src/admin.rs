@@ -6,6 +6,7 @@
 mod broker;
 mod consumers;
 mod controller;
+mod delegation;
 mod messages;
 mod namesrv;
 mod pages;
@@ -67,6 +68,10 @@ pub enum AdminError {
     NoAddress { address: String },
     #[error("{address}: no nameserver, but something else, answers there; nameservers listen on 9876 by default")]
     OtherThanNameserver { address: String },
+    #[error("{address} does not answer, or is a broker of RocketMQ or of an older Baton, for which you need mqadmin")]
+    NoDelegation { address: String },
+    #[error("{why}")]
+    IllegalMessage { why: String },
     #[error(transparent)]
     Call(#[from] CallError),
     /// The server has answered with an error.
@@ -110,6 +115,7 @@ pub struct Admin {
     /// For controllers and nameservers. Their addresses come from the operator or from another controller.
     client: Client,
     brokers: Client,
+    delegation: Option<delegation::Delegation>,
 }
 
 impl Admin {
@@ -120,7 +126,7 @@ impl Admin {
             Client::new(ClientOptions { credentials, signing, tls, ..ClientOptions::default() })
         };
         let brokers = client(&options.broker_credentials, options.broker_signing());
-        Admin { client: client(&options.credentials, options.signing), brokers, options }
+        Admin { client: client(&options.credentials, options.signing), brokers, options, delegation: None }
     }
 
     pub fn options(&self) -> &AdminOptions {
@@ -150,6 +156,7 @@ impl Admin {
     pub async fn call(&self, address: &str, request: Command) -> Result<Command> {
         Admin::check_address(address)?;
         let code = request.code;
+        let request = self.delegated(address, request)?;
         let client = if is_for_brokers(code) { &self.brokers } else { &self.client };
         let answer = client.call(address, request, self.options.timeout).await?;
         if answer.code == response::REQUEST_CODE_NOT_SUPPORTED && is_for_nameservers(code) {

@@ -102,7 +102,27 @@ impl MessageView {
         }
         let body = compression::decompress(record.body, record.sys_flag)
             .map_err(|why| format!("body of {} bytes at offset {}: {why}", record.body.len(), record.queue_offset))?;
-        Ok(MessageView {
+        Ok(MessageView::with_body(record, broker_name, body))
+    }
+
+    /// Decodes every record. Compressed bodies share `budget` bytes. One that needs more or is damaged stays empty.
+    pub(crate) fn decode_within(
+        buf: &[u8],
+        broker_name: &str,
+        budget: u64,
+    ) -> Result<Vec<MessageView>, CorruptMessage> {
+        let limit = budget / proto::message::records(buf).count().max(1) as u64;
+        let views = proto::message::records(buf).enumerate().map(|(at, record)| {
+            let record = record.map_err(|why| CorruptMessage { at, why: why.to_string() })?;
+            let body = Some(record.body).filter(|it| proto::message::body_crc(it) == record.body_crc);
+            let body = body.and_then(|it| compression::decompress_within(it, record.sys_flag, limit).ok());
+            Ok(MessageView::with_body(&record, broker_name, body.unwrap_or_default()))
+        });
+        views.collect()
+    }
+
+    fn with_body(record: &Record<'_>, broker_name: &str, body: Bytes) -> MessageView {
+        MessageView {
             topic: record.topic.to_owned(),
             broker_name: broker_name.to_owned(),
             queue_id: record.queue_id,
@@ -120,7 +140,7 @@ impl MessageView {
             prepared_transaction_offset: record.prepared_transaction_offset,
             body,
             properties: record.properties.to_owned(),
-        })
+        }
     }
 
     pub fn property(&self, name: &str) -> Option<&str> {

@@ -26,7 +26,7 @@ use proto::acl::is_refusal;
 use proto::body::MessageQueue;
 use proto::code::response;
 use proto::topic::AUTO_CREATE_TOPIC_KEY_TOPIC;
-use request::Prepared;
+pub(crate) use request::Prepared;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;

@@ -32,7 +32,7 @@ use anyhow::Context;
 use arc_swap::ArcSwap;
 use database::Engine;
 use node::fair_semaphore::FairSemaphore;
-use node::listener::Listener;
+use node::listener::{ExtraRoutes, Listener};
 use node::log_limiter::LogLimiter;
 use node::remoting::{Client, ClientOptions, Signing};
 use node::tls::Tls;
@@ -56,6 +56,7 @@ pub struct Running {
     pub raft: raft::Raft,
     config: Arc<ArcSwap<Config>>,
     engine: &'static dyn Engine,
+    routes: ExtraRoutes,
     ended: JoinHandle<Option<String>>,
     server: JoinHandle<()>,
     stop: CancellationToken,
@@ -88,7 +89,7 @@ impl Running {
     /// Waits until the controller has stopped, and returns `None`. If the others refuse it because its disk is new, it
     /// joins them as a new member, and this returns it as soon as it serves again. Fails if it had to give up.
     pub async fn rejoined(self) -> anyhow::Result<Option<Running>> {
-        let Running { raft, config, engine, mut ended, server, stop, stop_for_good, .. } = self;
+        let Running { raft, config, engine, routes, mut ended, server, stop, stop_for_good, .. } = self;
         let why = tokio::select! {
             why = &mut ended => why,
             () = stop.cancelled() => {
@@ -102,7 +103,9 @@ impl Running {
         let config = Config::clone(&config.load());
         match why.context("the controller's task panicked")? {
             None => Ok(None),
-            Some(_) if raft.was_refused_without_log() => start_as_new_member(config, engine, stop_for_good).await,
+            Some(_) if raft.was_refused_without_log() => {
+                start_as_new_member(config, engine, routes, stop_for_good).await
+            }
             Some(why) => anyhow::bail!("controller stopped: {why}"),
         }
     }
@@ -113,13 +116,14 @@ impl Running {
 async fn start_as_new_member(
     config: Config,
     engine: &'static dyn Engine,
+    routes: ExtraRoutes,
     stop: CancellationToken,
 ) -> anyhow::Result<Option<Running>> {
     warn!("the others know this controller with another disk: it joins them as a new member and copies their state");
     let path = config.store_path();
     let forgotten = tokio::task::spawn_blocking(move || raft::DataDirectory::forget_identity(engine, &path)).await;
     forgotten.context("emptying the data directory")??;
-    match start(Config { controller_join: true, ..config }, engine, stop.clone()).await {
+    match start_with(Config { controller_join: true, ..config }, engine, routes, stop.clone(), || ()).await {
         Err(_) if stop.is_cancelled() => Ok(None),
         started => started.map(Some),
     }
@@ -128,14 +132,15 @@ async fn start_as_new_member(
 /// Checks the configuration, binds the port, opens the data directory with `engine` and starts Raft. Fails if one of
 /// these fails. The controller serves requests when this returns, and the group may elect a leader a moment later.
 pub async fn start(config: Config, engine: &'static dyn Engine, stop: CancellationToken) -> anyhow::Result<Running> {
-    start_announcing_wait(config, engine, stop, || ()).await
+    start_with(config, engine, ExtraRoutes::default(), stop, || ()).await
 }
 
-/// Like [`start`]. Calls `waits` before the controller waits to join its group, which may last until an operator adds
-/// it.
-pub async fn start_announcing_wait(
+/// Like [`start`], and serves `routes` over HTTP too. Calls `waits` before the controller waits to join its group,
+/// which may last until an operator adds it.
+pub async fn start_with(
     config: Config,
     engine: &'static dyn Engine,
+    routes: ExtraRoutes,
     stop: CancellationToken,
     waits: fn(),
 ) -> anyhow::Result<Running> {
@@ -214,9 +219,9 @@ pub async fn start_announcing_wait(
         questions: FairSemaphore::new(rpc::QUESTIONS),
         large_questions: FairSemaphore::new(1),
     });
-    let router = status::routes(router, service.clone());
+    let router = routes.added_to(status::routes(router, service.clone()));
     let server = tokio::spawn(listener.serve(Arc::new(rpc::Rpc(service)), Some(router), rpc::limits(), stop.clone()));
-    let running = Running { local, raft, config, engine, ended, server, stop, stop_for_good };
+    let running = Running { local, raft, config, engine, routes, ended, server, stop, stop_for_good };
     match second_group {
         Some(check) => running.without_second_group(check).await,
         None => Ok(running),

@@ -1,4 +1,4 @@
-//! Serves health, role, metrics and status over HTTP on the controller's port, and a page that shows the status.
+//! Serves health, role, metrics and status over HTTP on the controller's port.
 
 mod timeline;
 
@@ -23,10 +23,8 @@ use std::sync::atomic::Ordering;
 
 /// How many broker sets without a working master `/health/ready` names.
 const SETS_NAMED: usize = 10;
-/// The page for browsers. It needs no other file, and asks for `/status.json` once a second.
-const PAGE: &str = include_str!("status/page.html");
 
-/// Adds `/`, `/status.json`, `/metrics`, `/health/*` and `/role/*` to the router for gRPC.
+/// Adds `/status.json`, `/metrics`, `/health/*` and `/role/*` to the router for gRPC.
 pub(crate) fn routes(router: axum::Router, service: Arc<Service>) -> axum::Router {
     let (leader, follower) = (service.raft.clone(), service.raft.clone());
     let (counted, unserved) = (service.clone(), service.clone());
@@ -45,7 +43,6 @@ pub(crate) fn routes(router: axum::Router, service: Arc<Service>) -> axum::Route
             "/status.json",
             get(move || async move { statuses.get(async move { Ok(status(&service).await) }).await }),
         )
-        .route("/", get(|| async { ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], PAGE) }))
 }
 
 /// Answers 404 to requests that are not gRPC. The gRPC service answers every path with 200, so a health check with a
@@ -113,6 +110,8 @@ async fn status(service: &Service) -> ([(HeaderName, &'static str); 1], String) 
     status["formatVersion"] = service.raft.versions.current().into();
     let release = |(id, it): (&u64, &Member)| (it.name.clone(), json!(service.raft.versions.release_of(*id)));
     status["releases"] = members.members.iter().map(release).collect();
+    let config = service.config.load_full();
+    status["demandsSecret"] = (config.access.controller_acl_enable || config.authentication_enabled).into();
     status["nowMs"] = wall_ms().into();
     if let Some(seen) = service.monitor.query_all(snapshot::of_all).await {
         status["brokerSets"] = seen.iter().map(broker_set).collect();

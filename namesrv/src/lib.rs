@@ -26,7 +26,7 @@ pub use config::Config;
 use anyhow::Context;
 use node::access::Access;
 use node::clock::monotonic_ms;
-use node::listener::{Limits, Listener};
+use node::listener::{ExtraRoutes, Limits, Listener};
 use node::remoting::{Client, ClientOptions};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -61,6 +61,11 @@ impl Running {
 /// Starts a nameserver, which is ready when this returns. Brokers register within their next period. Fails if a file
 /// cannot be read, a setting is missing, or the port cannot be bound.
 pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Running> {
+    start_with(config, ExtraRoutes::default(), stop).await
+}
+
+/// Like [`start`], and serves `routes` over HTTP too.
+pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationToken) -> anyhow::Result<Running> {
     let tls = node::tls::Tls::new(&config.tls)?;
     let kv_path = std::path::absolute(config.kv_path()).unwrap_or_else(|_| config.kv_path());
     let kv = saved::load_kv(&kv_path)?;
@@ -93,7 +98,7 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
     let mut nameserver = rpc::Nameserver { config, kv: Arc::new(kv), started: monotonic_ms(), ..Default::default() };
     nameserver.apply_kv();
     let (registry, inbox) = registry::channel(nameserver);
-    let http = status::router(registry.clone(), warm.clone());
+    let http = routes.added_to(status::router(registry.clone(), warm.clone()));
     let limits = Limits { idle, in_flight: CHANGES, ..Limits::default() };
     let mut tasks = vec![tokio::spawn(registry::run(inbox, stop.clone()))];
     tasks.push(tokio::spawn(warm_up::run(registry.clone(), longest_wait, warm, stop.clone())));

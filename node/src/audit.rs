@@ -28,6 +28,31 @@ pub enum Admission {
     Refused,
 }
 
+impl Admission {
+    /// See [`Budget::take`].
+    fn take_line(self) -> Option<u64> {
+        match self {
+            Admission::Signed => Some(0),
+            Admission::Unsigned => UNSIGNED.lock().take(monotonic_ms()),
+            Admission::Refused => REFUSED.lock().take(monotonic_ms()),
+        }
+    }
+}
+
+/// Writes the line of a change that this server has asked of another one for `peer`. `code` is that of the answer.
+pub fn relayed(
+    user: &str,
+    peer: SocketAddr,
+    action: &'static str,
+    object: String,
+    admission: Admission,
+    code: Option<i32>,
+) {
+    if let Some(suppressed) = admission.take_line() {
+        drop(Line { user: printable(user), peer, action, object, admission, code, suppressed });
+    }
+}
+
 /// Has `execute` answer the request. If that is an administrative change, its line is written with the answer.
 pub fn logged(
     connection: &Connection,
@@ -62,11 +87,7 @@ const LONGEST_REFUSED_BODY: usize = 4096;
 impl Line {
     fn of(connection: &Connection, request: &Command, admission: Admission) -> Option<Line> {
         let action = proto::audit::action(request)?;
-        let suppressed = match admission {
-            Admission::Signed => 0,
-            Admission::Unsigned => UNSIGNED.lock().take(monotonic_ms())?,
-            Admission::Refused => REFUSED.lock().take(monotonic_ms())?,
-        };
+        let suppressed = admission.take_line()?;
         let user = match (admission, request.ext.get(ACCESS_KEY)) {
             (Admission::Signed | Admission::Refused, Some(name)) => printable(name),
             // A signature for the connection names nobody.

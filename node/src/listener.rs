@@ -16,7 +16,7 @@ mod starting;
 mod write_timeout;
 
 pub use bind::{BindError, bind_socket, is_of_this_host};
-pub use http::LocalAddress;
+pub use http::{ExtraRoutes, LocalAddress, PeerAddress};
 pub(crate) use http_limit::HttpConnections;
 pub use http_limit::HttpLimit;
 pub(crate) use read_limit::ReadSchedule;
@@ -348,9 +348,9 @@ impl Serving {
             (Protocol::Http, Some(router), _) => {
                 let header = self.limits.opening.min(self.limits.idle);
                 if self.until_silent(share.http().prepay(HTTP_CONNECTION)).await.is_some() {
-                    let limit = HttpLimit::new(share.clone());
+                    let (limit, ends) = (HttpLimit::new(share.clone()), (LocalAddress(local), PeerAddress(peer)));
                     let served =
-                        http::serve(socket, opening.input, local, router.clone(), header, self.versions, limit.clone());
+                        http::serve(socket, opening.input, ends, router.clone(), header, self.versions, limit.clone());
                     let served = Box::pin(served);
                     if self.until_silent(share.http_connections().until_evicted(&limit, served)).await == Some(None) {
                         let why = "this address has too many HTTP connections";

@@ -9,11 +9,12 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Fields of headers and of JSON bodies that say what is changed.
-const SHOWN: [&str; 40] = [
+const SHOWN: [&str; 41] = [
     "accessKey",
     "action",
     "actions",
     "batonBornHost",
+    "batonOnBehalfOf",
     "brokerControllerIdsToClean",
     "brokerId",
     "brokerName",

@@ -11,6 +11,9 @@ pub const ADDRESS_BY_NETWORK: &str = "batonAddressByNetwork";
 /// Field of GET_ROUTEINFO_BY_TOPIC (105) with which a broker asks for the registered addresses. It may ask over another
 /// connection than it registers over, because it registers with each address of a nameserver's name.
 pub const REGISTERED_ADDRESSES: &str = "batonRegisteredAddresses";
+/// Field of any request: the IP address of the browser for which a console asks. Anybody can claim one, so it only
+/// takes rights away: access control has to admit both this address and the connection's.
+pub const ON_BEHALF_OF: &str = "batonOnBehalfOf";
 
 /// As the host of an address: the one at which the client has reached the nameserver.
 pub const NAMESERVERS_HOST: &str = "*";

@@ -6,10 +6,10 @@ use baton_tests::process::binary;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until};
 use std::process::{Command, Output};
 
-const INNER: (&str, &str) = ("inner", "inner-secret");
-const ADMIN: (&str, &str) = ("admin", "admin-secret");
+pub const INNER: (&str, &str) = ("inner", "inner-secret");
+pub const ADMIN: (&str, &str) = ("admin", "admin-secret");
 
-fn start() -> Cluster {
+pub fn start() -> Cluster {
     let keys = |more: &[&str]| {
         let secret = ["controllerAclEnable=true", "controllerAccessKey=inner", "controllerSecretKey=inner-secret"];
         secret.iter().chain(more).map(|it| (*it).to_owned()).collect()
@@ -40,7 +40,7 @@ fn run(cluster: &Cluster, (name, password): (&str, &str), line: &str) -> Output 
 }
 
 #[track_caller]
-fn succeeds(cluster: &Cluster, by: (&str, &str), line: &str) {
+pub fn succeeds(cluster: &Cluster, by: (&str, &str), line: &str) {
     let ran = run(cluster, by, line);
     assert!(ran.status.success(), "{line}: {}", text(&ran));
 }

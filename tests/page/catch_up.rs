@@ -1,6 +1,6 @@
 //! What operators see of a replica that is far behind, and how they limit its rate.
 
-use crate::browser;
+use crate::console::browser::Browser;
 use baton_tests::cluster::CLUSTER_NAME;
 use baton_tests::java::text;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, queries, three_at_a_time, wait_for, wait_until, wire};
@@ -11,7 +11,7 @@ const LIMIT: f64 = 100_000.0;
 #[test]
 fn a_new_replica_keeps_to_the_limit_and_its_time_left_is_shown_everywhere() {
     // Fetching it may take longer than the copy.
-    let has_browser = browser::is_available();
+    let browser = Browser::start();
     let _turn = three_at_a_time();
     let spec = ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() };
     let spec = spec.broker_key("haFlowControlEnable=true").broker_key(&format!("maxHaTransferByteInSecond={LIMIT}"));
@@ -35,8 +35,9 @@ fn a_new_replica_keeps_to_the_limit_and_its_time_left_is_shown_everywhere() {
         text(&cluster.mqadmin_by_nameserver(&["haStatus", "-c", CLUSTER_NAME])).contains(" s left")
     });
     cluster.brokers[0].process().wait_for_output("seconds_left=", TIMEOUT);
-    if has_browser {
-        browser::page_with(&cluster.controllers[0].address, &["Replica 2 catches up: ".to_owned()]);
+    if let Some(mut browser) = browser {
+        browser.open(&cluster.controllers[0].address, "");
+        browser.sees(".notice", "Replica 2 catches up: ");
     }
 
     let lift = ["updateBrokerConfig", "-b", &master, "-k", "haFlowControlEnable", "-v", "false"];

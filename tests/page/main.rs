@@ -1,11 +1,11 @@
-//! What operators see of real processes: the status page in a browser, health checks, metrics, alerts, and mqadmin.
+//! What operators see of real processes: the console in a browser, health checks, metrics, alerts, and mqadmin.
 
 mod access_control;
 mod alerts;
 mod board;
-mod browser;
 mod catch_up;
 mod commands;
+mod console;
 mod dev;
 mod doctor;
 mod metrics;

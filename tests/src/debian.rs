@@ -11,7 +11,7 @@ pub fn chromium() -> Option<Command> {
     static FOUND: OnceLock<Result<Program, String>> = OnceLock::new();
     let download: &[&str] = &["install", "--download-only", "--no-install-recommends", "chromium-headless-shell"];
     let found = FOUND.get_or_init(|| find("chromium", "usr/lib/chromium/chromium-headless-shell", &[download]));
-    command(found, "the status page was not looked at")
+    command(found, "the console was not looked at")
 }
 
 /// Runs Prometheus' tool for rules. `None`, after a warning, if this machine cannot have it.

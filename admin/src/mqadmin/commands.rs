@@ -15,9 +15,9 @@ mod controller;
 mod controllers;
 mod doctor;
 mod existing;
-mod explain_consumer;
+pub(crate) mod explain_consumer;
 mod export;
-mod find_message;
+pub(crate) mod find_message;
 mod group_settings;
 mod groups;
 mod history;
@@ -28,11 +28,11 @@ mod members;
 mod message_details;
 mod message_trace;
 mod order;
-mod planned;
+pub(crate) mod planned;
 mod print_messages;
 mod queue_reader;
 mod replicas;
-mod reset_offset;
+pub(crate) mod reset_offset;
 mod send_message;
 mod send_times;
 mod settings;
@@ -207,7 +207,7 @@ pub(crate) const THEMES: &[(&str, &[Command])] = &[
 ];
 
 /// Returns the address of a set's master, or of any replica if there is no master.
-fn any_address(data: &BrokerData) -> Option<&str> {
+pub(crate) fn any_address(data: &BrokerData) -> Option<&str> {
     let addresses = &data.broker_addrs;
     addresses.get(&MASTER_ID).or_else(|| addresses.values().next()).map(String::as_str)
 }

@@ -1,8 +1,8 @@
 //! Reads status pages with HTTP/1.0.
 
+use node::tls::ClientTls;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 /// Slower answers are ignored.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -12,14 +12,20 @@ const LIMIT: u64 = 16 << 20;
 /// Returns the body of an answer with status 200, and `None` otherwise. RocketMQ's servers, for example, do not speak
 /// HTTP.
 pub async fn get(address: &str, path: &str) -> Option<Vec<u8>> {
-    tokio::time::timeout(TIMEOUT, fetch(address, path)).await.ok()?.ok()?
+    tokio::time::timeout(TIMEOUT, fetch(address, path, None, LIMIT)).await.ok()?.ok()?
 }
 
-async fn fetch(address: &str, path: &str) -> std::io::Result<Option<Vec<u8>>> {
-    let mut stream = TcpStream::connect(address).await?;
+/// The same without a timeout. It reads `limit` bytes at most.
+pub async fn fetch(address: &str, path: &str, tls: Option<&ClientTls>, limit: u64) -> std::io::Result<Option<Vec<u8>>> {
+    let stream = node::resolver::connect(address).await?;
+    let mut stream = match tls {
+        Some(tls) => tls.connect(stream, address).await?,
+        None => stream.into(),
+    };
     stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: {address}\r\nConnection: close\r\n\r\n").as_bytes()).await?;
+    stream.flush().await?;
     let mut answer = Vec::new();
-    stream.take(LIMIT).read_to_end(&mut answer).await?;
+    stream.take(limit).read_to_end(&mut answer).await?;
     Ok(body(&answer).map(<[u8]>::to_vec))
 }
 

@@ -36,7 +36,10 @@ pub fn main() -> ExitCode {
             tracing::warn!("`namesrvAddr` is not set: this broker registers nowhere, and clients do not find it");
         }
         let hangup = signal(SignalKind::hangup())?;
-        let started = broker::start(loaded.config, stop.clone()).await;
+        let started = match crate::console::of_broker(&loaded.config) {
+            Ok(console) => broker::start_with(loaded.config, console, stop.clone()).await,
+            Err(why) => Err(why),
+        };
         let running = started.map_err(|why| anyhow::Error::msg(with_origins(&format!("{why:#}"), &loaded.origins)))?;
         tokio::spawn(follow_nameservers(args, hangup, running.namesrv_addr.clone()));
         let controller = match controller {

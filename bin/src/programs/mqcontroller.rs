@@ -28,7 +28,8 @@ pub fn main(rocksdb: &'static dyn Engine) -> ExitCode {
         node::ownership::check(&loaded.config.store_path())?;
         // With the directory of a DLedger group's broker, this process goes on as the same member of that group.
         let engine = offline::engine_of(&loaded.config.store_path(), rocksdb);
-        let running = controller::start_announcing_wait(loaded.config, engine, stop, notify::ready).await?;
+        let console = crate::console::of_controller(&loaded.config)?;
+        let running = controller::start_with(loaded.config, engine, console, stop, notify::ready).await?;
         serving("The Controller Server boot success. serializeType=JSON");
         running.finished().await
     })

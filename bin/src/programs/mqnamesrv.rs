@@ -24,14 +24,16 @@ pub fn main(rocksdb: &'static dyn Engine) -> ExitCode {
         }
         args.warn_about_nameservers();
         let config = namesrv::Config { file: args.config_file.clone(), ..namesrv.config };
-        let running = namesrv::start(config, stop.clone()).await?;
+        let console = crate::console::of_nameserver(&config)?;
+        let running = namesrv::start_with(config, console, stop.clone()).await?;
         let controller = match embedded {
             Some(Loaded { config, .. }) => {
                 let config = controller::Config { file: args.config_file.clone(), ..config };
                 node::ownership::check(&config.store_path())?;
                 // These threads end with the process.
                 let threads = Box::leak(Box::new(runtime(2)?));
-                let starting = controller::start_announcing_wait(config, rocksdb, stop.clone(), notify::ready);
+                let console = crate::console::of_controller(&config)?;
+                let starting = controller::start_with(config, rocksdb, console, stop.clone(), notify::ready);
                 let running = threads.spawn(starting).await??;
                 Some(threads.spawn(running.finished()))
             }

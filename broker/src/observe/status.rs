@@ -6,7 +6,7 @@ use axum::Router;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use ha::{HaStatus, Role, SlaveStatus};
-use messaging::Broker;
+use messaging::disk_space;
 use node::shared_page::SharedPage;
 use node::task;
 use serde::Serialize;
@@ -39,14 +39,15 @@ pub fn router(server: Arc<Server>) -> Router {
     let (checks, counted) = (health::router(&server), server.clone());
     let (statuses, figures) = (SharedPage::default(), SharedPage::default());
     // Both pages look at all topics, groups and clients, which may take as long as thousands of sends.
-    let text = move || ([(CONTENT_TYPE, "application/json")], proto::json::to_vec(&status(&server.broker)));
+    let text = move || ([(CONTENT_TYPE, "application/json")], proto::json::to_vec(&status(&server)));
     let status = move || async move { statuses.get(async move { task::blocking(text).await }).await };
     let metrics =
         move || async move { figures.get(async move { task::blocking(move || page::answer(&counted)).await }).await };
     checks.route("/status.json", get(status)).route("/metrics", get(metrics))
 }
 
-fn status(broker: &Broker) -> serde_json::Value {
+fn status(server: &Server) -> serde_json::Value {
+    let broker = &server.broker;
     let role = broker.role.borrow().clone();
     let store = &broker.store;
     let (name, master) = match &role.role {
@@ -60,6 +61,8 @@ fn status(broker: &Broker) -> serde_json::Value {
         let clients = broker.clients.lock();
         (clients.count(), clients.conflicts())
     };
+    let nameservers = server.namesrv_addr.borrow().clone().unwrap_or_default();
+    let by_network = broker.live().address_by_network(broker.store_host.port()).unwrap_or_default();
     serde_json::json!({
         "cluster": broker.config.broker_cluster_name,
         "brokerName": broker.config.broker_name,
@@ -67,6 +70,13 @@ fn status(broker: &Broker) -> serde_json::Value {
         "address": broker.address,
         "haAddress": broker.replication.ha_address(),
         "version": proto::VERSION_NAME,
+        "build": proto::release::Release::own().build,
+        "addressByNetwork": by_network.to_string(),
+        "nameservers": node::properties::list(&nameservers).collect::<Vec<_>>(),
+        "controllers": broker.config.controllers(),
+        // Consoles use only brokers with this field, because others ignore `proto::network::ON_BEHALF_OF`.
+        "accessControl": server.access_control.is_on(),
+        "diskUsedRatio": disk_space::fullest(&broker.config).0.used_ratio(),
         "role": name,
         "master": master,
         "masterEpoch": role.master_epoch,

@@ -143,8 +143,11 @@ impl Admin {
         let address = || broker.to_owned();
         Ok(match answer.code {
             response::SUCCESS => PullOutcome::Found {
-                messages: MessageView::decode_all(&answer.body, &queue.broker_name)
-                    .map_err(|e| AdminError::Unreadable { address: address(), request: code, why: e.to_string() })?,
+                messages: self.decode(&answer.body, &queue.broker_name).map_err(|e| AdminError::Unreadable {
+                    address: address(),
+                    request: code,
+                    why: e.to_string(),
+                })?,
                 next: read()?.next_begin_offset,
                 max_offset: read()?.max_offset,
             },

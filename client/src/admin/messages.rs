@@ -1,9 +1,10 @@
-//! Requests to one broker that look for messages.
+//! Requests to one broker that look for messages, or send one.
 
 use super::{Admin, AdminError, Result, bad_header};
-use crate::message::MessageView;
+use crate::message::{Message, MessageView};
+use crate::producer::{Prepared, ProducerOptions};
 use proto::Command;
-use proto::body::{ConsumeMessageDirectlyResult, TruncatedParts};
+use proto::body::{ConsumeMessageDirectlyResult, MessageQueue, TruncatedParts};
 use proto::code::{request, response};
 use proto::header::{
     ConsumeMessageDirectlyRequest, QueryMessageRequest, TruncatedMessagesRequest, TruncatedMessagesResponse,
@@ -11,12 +12,20 @@ use proto::header::{
 };
 
 impl Admin {
+    /// SEND_MESSAGE_V2 (310): sends a message once, and returns its id. Applications use a [`crate::Producer`].
+    pub async fn send(&self, broker: &str, queue: &MessageQueue, message: &Message) -> Result<String> {
+        let prepared = Prepared::single(message, &ProducerOptions::default());
+        let prepared = prepared.map_err(|why| AdminError::IllegalMessage { why: why.to_string() })?;
+        self.succeed(broker, prepared.command(queue)).await?;
+        Ok(prepared.msg_id)
+    }
+
     /// QUERY_MESSAGE (12): returns the newest messages with a key, oldest first. The caller compares their keys,
     /// because RocketMQ's brokers also return messages whose keys have the same hash.
     pub async fn query_message(&self, broker: &str, header: &QueryMessageRequest) -> Result<Vec<MessageView>> {
         let code = request::QUERY_MESSAGE;
         match self.succeed(broker, Command::request(code).with_header(header)).await {
-            Ok(answer) => decode(&answer, broker, code),
+            Ok(answer) => decode(self, &answer, broker, code),
             Err(error) if error.code() == Some(response::QUERY_NOT_FOUND) => Ok(Vec::new()),
             Err(error) => Err(error),
         }
@@ -26,7 +35,7 @@ impl Admin {
     pub async fn view_message(&self, broker: &str, offset: i64) -> Result<MessageView> {
         let code = request::VIEW_MESSAGE_BY_ID;
         let request = Command::request(code).with_header(&ViewMessageRequest { topic: None, offset });
-        let found = decode(&self.succeed(broker, request).await?, broker, code)?;
+        let found = decode(self, &self.succeed(broker, request).await?, broker, code)?;
         let why = || "it holds no message".to_owned();
         found.into_iter().next().ok_or_else(|| unreadable(broker, code, why()))
     }
@@ -74,8 +83,8 @@ impl Admin {
     }
 }
 
-fn decode(answer: &Command, broker: &str, request: i32) -> Result<Vec<MessageView>> {
-    MessageView::decode_all(&answer.body, "").map_err(|error| unreadable(broker, request, error.to_string()))
+fn decode(admin: &Admin, answer: &Command, broker: &str, request: i32) -> Result<Vec<MessageView>> {
+    admin.decode(&answer.body, "").map_err(|error| unreadable(broker, request, error.to_string()))
 }
 
 fn unreadable(broker: &str, request: i32, why: String) -> AdminError {

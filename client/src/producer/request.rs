@@ -18,9 +18,9 @@ use proto::topic::AUTO_CREATE_TOPIC_KEY_TOPIC;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::OnceLock;
 
-pub(super) struct Prepared {
+pub(crate) struct Prepared {
     pub(super) topic: String,
-    pub(super) msg_id: String,
+    pub(crate) msg_id: String,
     code: i32,
     /// Everything except the queue.
     header: SendMessageRequest,
@@ -28,7 +28,7 @@ pub(super) struct Prepared {
 }
 
 impl Prepared {
-    pub(super) fn single(message: &Message, options: &ProducerOptions) -> Result<Prepared, SendError> {
+    pub(crate) fn single(message: &Message, options: &ProducerOptions) -> Result<Prepared, SendError> {
         check(message, options)?;
         let msg_id = unique_key::next(own_address());
         let (body, flags) = compressed(&message.body, options);
@@ -83,7 +83,7 @@ impl Prepared {
         })
     }
 
-    pub(super) fn command(&self, queue: &MessageQueue) -> Command {
+    pub(crate) fn command(&self, queue: &MessageQueue) -> Command {
         let header = SendMessageRequest {
             queue_id: queue.queue_id,
             broker_name: Some(queue.broker_name.clone()),

@@ -39,6 +39,12 @@ pub struct Received<'a> {
 }
 
 impl<'a> Received<'a> {
+    /// The canonical addresses that all need the rights: the connection's, and that of a console's browser.
+    pub(crate) fn sources(&self) -> impl Iterator<Item = IpAddr> {
+        let browser = self.command.ext.get(proto::network::ON_BEHALF_OF).and_then(|it| it.parse().ok());
+        browser.into_iter().chain([self.from]).map(|it| it.to_canonical())
+    }
+
     /// A request to a process without messages and topics.
     pub fn without_store(command: &'a Command, from: IpAddr) -> Received<'a> {
         Received {

@@ -87,9 +87,13 @@ impl PlainAcl {
     }
 
     pub fn admit(&self, received: &Received<'_>) -> Result<(), PlainRefusal> {
+        received.sources().try_for_each(|from| self.admit_from(from, received))
+    }
+
+    fn admit_from(&self, from: IpAddr, received: &Received<'_>) -> Result<(), PlainRefusal> {
         let request = received.command;
         let name = request.ext.get(ACCESS_KEY).map_or("", String::as_str);
-        let account = self.authenticate(request.code, name, received.from, |key| has_signed(key, request))?;
+        let account = self.authenticate(request.code, name, from, |key| has_signed(key, request))?;
         let Some(account) = account.filter(|_| !is_trace(request)) else { return Ok(()) };
         if only_for_admins(request.code) {
             return Err(PlainRefusal::NeedsAdmin { code: request.code, access_key: name.to_owned() });

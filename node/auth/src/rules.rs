@@ -75,7 +75,9 @@ impl Rules {
         let signer = || authenticate(directory, name, |it| it.has_signed(request));
         self.decide(request.code, signer, |user, cluster| {
             let checks = permissions_of(received, cluster).map_err(|_| Refusal::Undecodable)?;
-            checks.iter().try_for_each(|check| authorize(directory, user, check, received.from.to_canonical()))
+            received
+                .sources()
+                .try_for_each(|from| checks.iter().try_for_each(|it| authorize(directory, user, it, from)))
         })
     }
 

@@ -11,6 +11,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::service::TowerToHyperService;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use tower::Layer;
 use tracing::debug;
@@ -39,11 +40,35 @@ pub(super) enum Versions {
 #[derive(Clone, Copy, Debug)]
 pub struct LocalAddress(pub SocketAddr);
 
+/// The address from which it comes, in the same way. It is never that of a PROXY header.
+#[derive(Clone, Copy, Debug)]
+pub struct PeerAddress(pub SocketAddr);
+
+/// Routes that a program adds to those of a server. By default there are none.
+#[derive(Clone)]
+pub struct ExtraRoutes(Arc<dyn Fn(Router) -> Router + Send + Sync>);
+
+impl ExtraRoutes {
+    pub fn new(add: impl Fn(Router) -> Router + Send + Sync + 'static) -> ExtraRoutes {
+        ExtraRoutes(Arc::new(add))
+    }
+
+    pub fn added_to(&self, router: Router) -> Router {
+        (self.0)(router)
+    }
+}
+
+impl Default for ExtraRoutes {
+    fn default() -> ExtraRoutes {
+        ExtraRoutes::new(|router| router)
+    }
+}
+
 /// `header` limits how long a request's header may take, and how long a connection may wait for its next request.
 pub(super) async fn serve(
     stream: Socket,
     input: BytesMut,
-    local: SocketAddr,
+    (local, peer): (LocalAddress, PeerAddress),
     router: Router,
     header: Duration,
     versions: Versions,
@@ -52,8 +77,9 @@ pub(super) async fn serve(
     let (reader, writer) = tokio::io::split(WriteTimeout::new(Rewound { input, stream }, UNREAD_FOR));
     let reader = LimitedReader::new(reader, limit.lifted.clone(), limit.address.http_reads());
     let io = TokioIo::new(tokio::io::join(reader, writer));
-    let service =
-        TowerToHyperService::new((axum::Extension(limit.clone()), axum::Extension(LocalAddress(local))).layer(router));
+    let service = TowerToHyperService::new(
+        (axum::Extension(limit.clone()), axum::Extension(local), axum::Extension(peer)).layer(router),
+    );
     let mut builder = auto::Builder::new(limit.clone());
     builder.http1().timer(TokioTimer::new()).header_read_timeout(header).max_buf_size(HEADERS as usize);
     builder

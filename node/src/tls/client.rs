@@ -40,6 +40,14 @@ impl ClientTls {
         ClientTls::new(&Settings { enable: true, ..loaded.config }.with_file()?)
     }
 
+    /// For requests that a server makes for others: it trusts the same servers, and shows no certificate. `None` if
+    /// it neither connects with TLS nor demands it.
+    pub fn anonymous(settings: &Settings) -> Result<Option<ClientTls>, TlsError> {
+        let enable = settings.enable || settings.server_mode == super::Mode::Enforcing;
+        let Settings { client_trust, .. } = settings.with_file()?;
+        ClientTls::new(&Settings { enable, client_trust, ..Settings::default() })
+    }
+
     /// False if every server's certificate is accepted.
     pub fn checks_servers(&self) -> bool {
         !self.settings.client_trust.is_empty()

@@ -55,7 +55,21 @@ pub(super) const EXPLAIN: Command = Command {
 };
 
 async fn explain(context: &Context, given: &Given) -> anyhow::Result<()> {
-    let (admin, group, topic) = (&context.admin, given.required("g"), given.required("t"));
+    print(&facts(&context.admin, given.required("g"), given.required("t"), note).await?.text(&TimeZone::system()))
+}
+
+/// The same answer as pairs of a reason and its cure.
+pub(crate) async fn reasons(
+    admin: &Admin,
+    group: &str,
+    topic: &str,
+    zone: &TimeZone,
+) -> anyhow::Result<Vec<[String; 2]>> {
+    Ok(facts(admin, group, topic, |_| ()).await?.reasons(zone).into_iter().map(|it| [it.0, it.1]).collect())
+}
+
+/// `note` is told what could not be counted.
+async fn facts(admin: &Admin, group: &str, topic: &str, note: fn(&str)) -> anyhow::Result<Facts> {
     let route = match admin.topic_route(topic).await {
         Err(error) if Admin::is_no_topic(&error) => bail!(no_topic(admin, topic).await),
         found => found?,
@@ -64,11 +78,11 @@ async fn explain(context: &Context, given: &Given) -> anyhow::Result<()> {
     let mut facts = Facts { now_ms, group: group.to_owned(), topic: topic.to_owned(), ..Facts::default() };
     for set in &route.broker_datas {
         let Some(address) = any_address(set) else { continue };
-        look_at(admin, &mut facts, address).await.with_context(|| format!("broker set {}", set.broker_name))?;
+        look_at(admin, &mut facts, address, note).await.with_context(|| format!("broker set {}", set.broker_name))?;
         let waits_for_replica = waits_for_replica(admin, address).await;
         facts.sets.push(Set { waits_for_replica, ..set_of(set, &route, address) });
     }
-    print(&facts.text(&TimeZone::system()))
+    Ok(facts)
 }
 
 async fn no_topic(admin: &Admin, topic: &str) -> String {
@@ -107,7 +121,7 @@ async fn waits_for_replica(admin: &Admin, address: &str) -> bool {
 }
 
 /// Adds what one broker set knows.
-async fn look_at(admin: &Admin, facts: &mut Facts, address: &str) -> anyhow::Result<()> {
+async fn look_at(admin: &Admin, facts: &mut Facts, address: &str, note: fn(&str)) -> anyhow::Result<()> {
     let (group, topic) = (facts.group.clone(), facts.topic.clone());
     if let Some(settings) = admin.group_config(address, &group).await? {
         facts.is_known = true;
@@ -143,7 +157,7 @@ async fn look_at(admin: &Admin, facts: &mut Facts, address: &str) -> anyhow::Res
     groups.ask(admin, &[address]).await;
     // With `_` a retry topic may belong to a group of that name, or to the pops of a group with a shorter one.
     if !groups.lacks(&group) {
-        facts.failed += failed(admin, address, &group).await?;
+        facts.failed += failed(admin, address, &group, note).await?;
     }
     for retry in [RetryVersion::V1, RetryVersion::V2].map(|it| pop::retry_topic(&group, &topic, it)) {
         if !groups.has(&retry[RETRY_PREFIX.len()..]) {
@@ -179,7 +193,7 @@ async fn tags(admin: &Admin, address: &str, queue: &MessageQueue, max: i64) -> a
 
 /// Returns how many messages the consumers of this group have sent back. It counts those that still wait for their
 /// delay, as far as they are checked, and those that were delivered again and not consumed yet.
-async fn failed(admin: &Admin, address: &str, group: &str) -> anyhow::Result<i64> {
+async fn failed(admin: &Admin, address: &str, group: &str, note: fn(&str)) -> anyhow::Result<i64> {
     let retry = retry_topic(group);
     let mut failed = behind(admin, address, group, &retry).await?;
     let delivered = match admin.delay_offsets(address).await {

@@ -29,7 +29,7 @@ use std::path::Path;
 /// The folder for the bodies of messages, as in RocketMQ.
 const BODIES: &str = "/tmp/rocketmq/msgbodys";
 /// Most messages that a broker returns for one key, whatever `-m` says.
-const MOST_BY_KEY: i32 = 64;
+pub(crate) const MOST_BY_KEY: i32 = 64;
 
 pub(super) const BY_ID: Command = Command {
     name: "queryMsgById",
@@ -126,7 +126,7 @@ pub(super) const BY_OFFSET: Command = Command {
 
 const FOUND: Layout = Layout::new(&["#Message ID", "#QID", "#Offset"], "%-50s %4s %40s");
 
-pub(super) fn id_query(topic: &str, id: &str, stored: Range<i64>) -> QueryMessageRequest {
+pub(crate) fn id_query(topic: &str, id: &str, stored: Range<i64>) -> QueryMessageRequest {
     let (topic, key, begin_timestamp, end_timestamp) = (topic.to_owned(), id.to_owned(), stored.start, stored.end);
     QueryMessageRequest { topic, key, max_num: 32, begin_timestamp, end_timestamp, unique_key_query: Some(true) }
 }
@@ -437,17 +437,23 @@ fn save_body(folder: &Path, message: &MessageView, index: usize) -> anyhow::Resu
     Ok(path)
 }
 
-/// Sends a copy of a message, which gets an id of its own and waits for nothing. The copy of a dead letter goes to the
-/// retry topic of its group, on the same broker set: that one certainly has the topic that the group reads.
-async fn send_again(context: &Context, message: &MessageView, id: &str) -> anyhow::Result<()> {
+/// The message to send in place of a stored one, and whether the stored one is a dead letter.
+pub(crate) fn copy_of(message: &MessageView) -> (Message, bool) {
     let (topic, _) = super::truncated_messages::destination(message);
     let retry = topic.strip_prefix(DLQ_PREFIX).map(retry_topic);
     let mut copy = Message::new(retry.as_deref().unwrap_or(topic), message.body.clone());
     copy.flag = message.flag;
     let own = message.properties().filter(|(name, _)| !OF_DELIVERY.contains(name));
     copy.properties = own.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    (copy, retry.is_some())
+}
+
+/// Sends a copy of a message, which gets an id of its own and waits for nothing. The copy of a dead letter goes to the
+/// retry topic of its group, on the same broker set: that one certainly has the topic that the group reads.
+async fn send_again(context: &Context, message: &MessageView, id: &str) -> anyhow::Result<()> {
+    let (copy, is_dead_letter) = copy_of(message);
     let producer = context.producer("ReSendMsgById")?;
-    let queues = if retry.is_some() { producer.queues(&copy.topic).await.unwrap_or_default() } else { Vec::new() };
+    let queues = if is_dead_letter { producer.queues(&copy.topic).await.unwrap_or_default() } else { Vec::new() };
     let sent = super::send_message::sent(&match queues.iter().find(|it| it.broker_name == message.broker_name) {
         Some(queue) => producer.send_to(&copy, queue).await?,
         None => producer.send(&copy).await?,

@@ -132,8 +132,8 @@ fn duration(text: &str) -> Result<Duration, UsageError> {
 
 const LACKS_FILES: &str = "the successor lacks the oldest log files: consumers skip their messages while it is master";
 
-fn dry_run_text(broker_set: &str, response: &SwitchoverResponse) -> String {
-    let risk = if response.lacks_files == Some(true) {
+pub(crate) fn risk(response: &SwitchoverResponse) -> String {
+    if response.lacks_files == Some(true) {
         LACKS_FILES.to_owned()
     } else if response.in_sync_others < response.min_in_sync_replicas.max(1) {
         format!(
@@ -144,7 +144,11 @@ fn dry_run_text(broker_set: &str, response: &SwitchoverResponse) -> String {
         "no third copy: while one of the two is away there is a single one".to_owned()
     } else {
         "none known".to_owned()
-    };
+    }
+}
+
+fn dry_run_text(broker_set: &str, response: &SwitchoverResponse) -> String {
+    let risk = risk(response);
     format!(
         "{broker_set}: would make {} at {} the master in place of {} (dry run: nothing was changed)\n\
          lag: {} bytes by the last heartbeats\nrisk: {risk}\n",

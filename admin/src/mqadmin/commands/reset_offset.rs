@@ -163,23 +163,39 @@ struct Rollback {
     now: i64,
 }
 
+/// Moves a group in all queues of a topic to a time, or without one to their ends.
+pub(crate) async fn move_group(admin: &Admin, group: &str, topic: &str, time: Option<i64>) -> anyhow::Result<()> {
+    let (group, topic, timestamp) = (group.to_owned(), topic.to_owned(), time.unwrap_or(END));
+    let reset = ResetOffsetRequest { group, topic, queue_id: None, offset: None, timestamp, is_force: Some(true) };
+    match reset_all(admin, &reset, None).await? {
+        Moved::ByBrokers(_, outcome) => outcome.result(),
+        Moved::ByCommits(_) => Ok(()),
+    }
+}
+
 /// `parent` is the topic of a light queue. Nameservers know only that one.
 async fn reset_all(admin: &Admin, reset: &ResetOffsetRequest, parent: Option<&str>) -> anyhow::Result<Moved> {
     let parent = parent.filter(|_| light_queue::is_light(&reset.topic));
     let route = admin.topic_route(parent.unwrap_or(&reset.topic)).await?;
     let (mut offsets, mut outcome) = (BTreeMap::new(), Outcome::default());
+    let mut first_error = None;
     for address in route.broker_datas.iter().filter_map(any_address) {
         match admin.reset_offset(address, reset).await {
             Err(error) if error.code() == Some(response::CONSUMER_NOT_ONLINE) => {
                 return Ok(Moved::ByCommits(commit_all(admin, reset, &route).await?));
             }
-            answer => offsets.extend(outcome.add(address, answer).unwrap_or_default()),
+            answer => {
+                first_error = first_error.or_else(|| answer.as_ref().err().cloned());
+                offsets.extend(outcome.add(address, answer).unwrap_or_default());
+            }
         }
     }
-    if outcome.done.is_empty() {
-        outcome.clone().result()?;
+    // One error keeps its type, by which callers tell a refusal from a failure.
+    match (first_error.filter(|_| outcome.done.is_empty()), outcome.failed.as_slice()) {
+        (None, _) => Ok(Moved::ByBrokers(offsets, outcome)),
+        (Some(error), [] | [_]) => Err(error.into()),
+        (Some(error), [_, others @ ..]) => Err(anyhow::Error::new(error).context(others.join("; "))),
     }
-    Ok(Moved::ByBrokers(offsets, outcome))
 }
 
 async fn commit_all(

@@ -126,7 +126,7 @@ fn names<'a>(queues: impl Iterator<Item = &'a MessageQueue>) -> String {
 }
 
 /// The reason, and what to do about it.
-struct Reason(String, String);
+pub(super) struct Reason(pub String, pub String);
 
 impl Facts {
     pub fn text(&self, zone: &TimeZone) -> String {
@@ -149,7 +149,7 @@ impl Facts {
         out
     }
 
-    fn reasons(&self, zone: &TimeZone) -> Vec<Reason> {
+    pub(super) fn reasons(&self, zone: &TimeZone) -> Vec<Reason> {
         let mut found: Vec<Reason> = self.sets.iter().filter_map(|it| self.of_set(it)).collect();
         found.extend(self.sets.iter().filter_map(|it| self.unreadable(it)));
         if self.is_disabled {

@@ -1,0 +1,135 @@
+//! The calls of the page, and for whom they are executed.
+
+use super::changes::{self, Change};
+use super::listing::Listing;
+use super::messages::{self, Cursor, Place};
+use super::topology::{Server, Topology};
+use super::{Failure, Mode, TIMEOUT, groups, topics};
+use crate::mqadmin::commands::any_address;
+use axum::body::Bytes;
+use axum::http::StatusCode;
+use client::{Admin, AdminOptions, Signing};
+use node::tls::ClientTls;
+use proto::Command;
+use proto::code::request;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+pub(super) type Answer<T = Value> = Result<T, Failure>;
+
+#[derive(Deserialize)]
+pub(super) struct Request {
+    pub user: Option<Credentials>,
+    #[serde(flatten)]
+    pub call: Call,
+}
+
+#[derive(Clone, Deserialize)]
+pub(super) struct Credentials {
+    pub name: String,
+    pub password: String,
+}
+
+#[derive(Deserialize)]
+#[serde(tag = "call", rename_all = "camelCase")]
+pub(super) enum Call {
+    Cluster,
+    SignIn,
+    Topics(Listing),
+    Topic { topic: String },
+    Groups(Listing),
+    Group { group: String },
+    Explain { group: String, topic: String, zone: Option<String> },
+    Browse(Cursor),
+    Find { topic: String, text: String, until: Option<i64> },
+    Message(Place),
+    Change(Change),
+}
+
+impl Call {
+    pub fn needs(&self) -> Mode {
+        match self {
+            Call::Cluster => Mode::Overview,
+            Call::Change(_) => Mode::Full,
+            _ => Mode::ReadOnly,
+        }
+    }
+}
+
+/// A browser's user, with the connections for one call.
+pub(super) struct Caller {
+    pub admin: Admin,
+    pub topology: Arc<Topology>,
+    pub peer: SocketAddr,
+    /// `None` also if no broker would check the name.
+    pub user: Option<String>,
+}
+
+impl Caller {
+    pub fn new(topology: Arc<Topology>, tls: Option<ClientTls>, peer: SocketAddr, user: Option<Credentials>) -> Caller {
+        let credentials = user.clone().map(|it| (it.name, it.password));
+        let admin = Admin::new(AdminOptions {
+            namesrv: topology.nameservers(tls.as_ref()),
+            broker_credentials: credentials.clone(),
+            credentials,
+            signing: Signing::RocketMq,
+            tls,
+            ..AdminOptions::default()
+        });
+        let admin = admin.on_behalf_of(peer.ip(), topology.brokers().map(|it| it.address.clone()).collect());
+        let user = user.map(|it| it.name).filter(|_| topology.brokers().any(Server::checks_users));
+        Caller { admin, topology, peer, user }
+    }
+
+    pub async fn execute(&self, call: Call) -> Answer<Bytes> {
+        let answer = match call {
+            Call::Cluster => return Ok(self.topology.json.clone()),
+            Call::SignIn => in_time(self.sign_in()).await,
+            Call::Topics(listing) => in_time(topics::list(self, &listing)).await,
+            Call::Topic { topic } => in_time(topics::one(self, &topic)).await,
+            Call::Groups(listing) => in_time(groups::list(self, &listing)).await,
+            Call::Group { group } => in_time(groups::one(self, &group)).await,
+            Call::Explain { group, topic, zone } => in_time(groups::explain(self, &group, &topic, zone)).await,
+            Call::Browse(cursor) => in_time(messages::browse(self, cursor)).await,
+            Call::Find { topic, text, until } => in_time(messages::find(self, &topic, &text, until)).await,
+            Call::Message(place) => in_time(messages::one(self, &place)).await,
+            Call::Change(change) => changes::audited(self, &change).await,
+        };
+        Ok(answer?.to_string().into())
+    }
+
+    /// Tries the password with a request that needs no right. Each set has its own users, and one is enough.
+    async fn sign_in(&self) -> Answer {
+        let mut failure = Failure::not_found("No running broker checks users.");
+        for broker in self.topology.sets().into_values().filter(|it| it.checks_users()) {
+            let check = Command::request(request::CHECK_CLIENT_CONFIG).with_body("{}".to_owned());
+            failure = match self.admin.succeed(&broker.address, check).await.map_err(Failure::from) {
+                Ok(_) => return Ok(json!({})),
+                Err(it) if it.status == StatusCode::FORBIDDEN => {
+                    Failure::forbidden("The brokers refuse this name or password.")
+                }
+                Err(other) => other,
+            };
+        }
+        Err(failure)
+    }
+
+    /// The name of each broker set with this topic, and the address of its master, or else of a slave.
+    pub async fn sets_of(&self, topic: &str) -> Answer<Vec<(String, String)>> {
+        let sets = self.admin.topic_route(topic).await?.broker_datas;
+        Ok(sets.iter().filter_map(|it| Some((it.broker_name.clone(), any_address(it)?.to_owned()))).collect())
+    }
+
+    pub fn address_of(&self, set: &str) -> Answer<&str> {
+        let found = self.topology.sets().get(set).map(|it| it.address.as_str());
+        found.ok_or_else(|| Failure::not_found(format!("No replica of {} answers.", proto::printable(set))))
+    }
+}
+
+pub(super) async fn in_time(work: impl Future<Output = Answer>) -> Answer {
+    let late =
+        |_| Failure::new(StatusCode::GATEWAY_TIMEOUT, format!("The cluster has not answered within {TIMEOUT:?}"));
+    tokio::time::timeout(TIMEOUT, Box::pin(work)).await.map_err(late)?
+}

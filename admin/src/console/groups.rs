@@ -1,0 +1,98 @@
+//! Consumer groups with their backlog, clients and dead letters.
+
+use super::call::{Answer, Caller};
+use super::listing::{DETAILS, Listing};
+use super::{Failure, topics};
+use crate::mqadmin::commands::explain_consumer;
+use axum::http::StatusCode;
+use jiff::tz::TimeZone;
+use proto::body::{ConsumeStats, ConsumerConnection};
+use proto::topic::{dlq_topic, is_system_group, validate_topic};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(super) async fn list(caller: &Caller, listing: &Listing) -> Answer {
+    let (brokers, mut names) = (brokers(caller), BTreeSet::new());
+    for address in &brokers {
+        names.extend(caller.admin.all_group_config(address).await?.subscription_group_table.into_keys());
+    }
+    let figures = async |group: &str| {
+        let mut row = Progress::of(caller, &brokers, group, None).await?.sums();
+        row["deadLetters"] = dead_letters(caller, group).await;
+        Ok(row)
+    };
+    Ok(listing.page(&names, is_system_group, figures).await)
+}
+
+pub(super) async fn one(caller: &Caller, group: &str) -> Answer {
+    let (brokers, mut settings) = (brokers(caller), None);
+    for address in &brokers {
+        settings = settings.or(caller.admin.group_config(address, group).await?);
+    }
+    let settings = settings.ok_or_else(|| Failure::not_found("No running broker knows this group. Check its name."))?;
+    let progress = Progress::of(caller, &brokers, group, None).await?;
+    let (queues, subscriptions) = (&progress.stats.offset_table, &progress.connection.subscription_table);
+    let mut backlogs: BTreeMap<_, _> = subscriptions.keys().map(|topic| (topic, 0)).collect();
+    queues.iter().for_each(|(queue, at)| *backlogs.entry(&queue.topic).or_default() += at.lag());
+    let topic = |(name, backlog): (&String, i64)| {
+        let filter = subscriptions.get(name).map(|it| &it.sub_string);
+        json!({ "name": name, "backlog": backlog, "filter": filter })
+    };
+    let mut answer = progress.sums();
+    answer["topics"] = backlogs.into_iter().take(DETAILS).map(topic).collect();
+    answer["offsets"] = json!(queues.iter().take(DETAILS).collect::<Vec<_>>());
+    answer["clients"] = json!(progress.connection.connection_set.iter().take(DETAILS).collect::<Vec<_>>());
+    answer["deadLetters"] = dead_letters(caller, group).await;
+    answer["retries"] = settings.retry_max_times.into();
+    Ok(answer)
+}
+
+/// `zone` is the browser's time zone.
+pub(super) async fn explain(caller: &Caller, group: &str, topic: &str, zone: Option<String>) -> Answer {
+    // A missing topic's name is compared with all others, so it must be short.
+    validate_topic(topic).map_err(|why| Failure::new(StatusCode::BAD_REQUEST, why.to_string()))?;
+    let zone = zone.and_then(|it| TimeZone::get(&it).ok()).unwrap_or(TimeZone::UTC);
+    Ok(json!({ "reasons": explain_consumer::reasons(&caller.admin, group, topic, &zone).await? }))
+}
+
+fn brokers(caller: &Caller) -> Vec<&str> {
+    caller.topology.sets().into_values().map(|it| it.address.as_str()).collect()
+}
+
+/// Null if they cannot be counted, as without the right for their topic.
+async fn dead_letters(caller: &Caller, group: &str) -> Value {
+    match topics::queues(caller, &dlq_topic(group)).await {
+        Ok(queues) => topics::sums(&queues)["messages"].take(),
+        Err(why) => (why.status == StatusCode::NOT_FOUND).then_some(0).into(),
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Progress {
+    stats: ConsumeStats,
+    connection: ConsumerConnection,
+}
+
+impl Progress {
+    /// In one topic, or in all.
+    pub async fn of(caller: &Caller, brokers: &[&str], group: &str, topic: Option<&str>) -> Answer<Progress> {
+        let mut all = Progress::default();
+        for address in brokers {
+            let stats = caller.admin.consume_stats(address, group, topic).await?;
+            all.stats.consume_tps += stats.consume_tps;
+            all.stats.offset_table.extend(stats.offset_table);
+            let connection = caller.admin.consumer_connection(address, group).await?.unwrap_or_default();
+            all.connection = std::cmp::max_by_key(all.connection, connection, |it| it.connection_set.len());
+        }
+        all.stats.offset_table.sort_by(|a, b| a.0.cmp(&b.0));
+        Ok(all)
+    }
+
+    pub fn sums(&self) -> Value {
+        json!({
+            "backlog": self.stats.offset_table.iter().map(|it| it.1.lag()).sum::<i64>(),
+            "consumers": self.connection.connection_set.len(),
+            "rate": self.stats.consume_tps,
+        })
+    }
+}

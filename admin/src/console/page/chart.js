@@ -1,0 +1,57 @@
+// Graphs of what the page has seen since it was opened. The servers keep no history for them.
+
+import { h, redraw } from "./dom.js";
+import { span, timeInSeconds } from "./format.js";
+
+const SHORTEST_MS = 30000, LONGEST_MS = 15 * 60000;
+/** After a longer time without samples, as in a hidden tab, the line begins anew. */
+const GAP_MS = 15000;
+
+export class Chart {
+  #points = [];
+  #counters = null;
+  /** Where the pointer is, from 0 to 1. */
+  #pointer = null;
+
+  /** Without a `top` the scale follows the values. */
+  constructor(title, format, tone, top) {
+    Object.assign(this, { title, format, tone, top });
+  }
+
+  add(at, value) {
+    this.#points = [...this.#points.filter(it => it.at < at && it.at > at - LONGEST_MS), { at, value }];
+  }
+
+  /** Adds by how much named counters have grown in a second. One that is new or has restarted adds nothing. */
+  addRate(at, counters) {
+    const last = this.#counters;
+    this.#counters = { at, values: new Map(counters) };
+    if (!last || at <= last.at) return;
+    const growth = counters.map(([name, value]) => Math.max(0, value - (last.values.get(name) ?? value)));
+    this.add(at, growth.reduce((sum, it) => sum + it, 0) * 1000 / (at - last.at));
+  }
+
+  render(remark) {
+    const points = this.#points, last = points.at(-1), peak = Math.max(0, ...points.map(it => it.value));
+    const width = Math.max(SHORTEST_MS, last ? last.at - points[0].at : 0);
+    const x = it => 100 - (last.at - it.at) * 100 / width;
+    const y = it => 98 - it.value * 96 / (this.top ?? (peak * 1.1 || 1));
+    const runs = [];
+    points.forEach((it, i) => (i && it.at - points[i - 1].at < GAP_MS ? runs.at(-1).push(it) : runs.push([it])));
+    const line = run => `M${run.map(it => `${x(it).toFixed(2)} ${y(it).toFixed(1)}`).join("L")}`;
+    const pointed = this.#pointer === null ? null : points.find(it => x(it) >= this.#pointer * 100);
+    const point = ({ type, clientX, currentTarget }) => {
+      const box = currentTarget.getBoundingClientRect();
+      this.#pointer = type === "pointermove" ? (clientX - box.left) / box.width : null;
+      redraw();
+    };
+    return h(`section.card.chart.${this.tone}`,
+      h("h2", this.title),
+      h("div.row", h("b.figure", this.format((pointed ?? last)?.value)),
+        h("span.dim", pointed ? `at ${timeInSeconds(pointed.at)}` : remark ?? `peak ${this.format(peak)}`)),
+      h("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none", onpointermove: point, onpointerleave: point },
+        h("path.area", { d: runs.map(run => `${line(run)}V100H${x(run[0])}Z`).join("") }),
+        h("path", { d: runs.map(line).join("") + (pointed ? `M${x(pointed)} 0V100` : "") })),
+      h("div.row.axis", h("span", `${span(width)} ago`), h("span", "now")));
+  }
+}

@@ -1,0 +1,126 @@
+// The first view: traffic, broker sets, nameservers, controllers and the timeline. It needs no user.
+
+import { charts, cluster } from "./cluster.js";
+import { sendDialog, statusDialog, switchoverDialog } from "./dialogs.js";
+import { badge, button, card, empty, h, heading, notice, redraw, table } from "./dom.js";
+import { bytes, counted, percent, span } from "./format.js";
+import { timeline } from "./timeline.js";
+
+const SETS_SHOWN = 30;
+const HEALTH = { bad: "trouble", warn: "degraded", good: "healthy" };
+
+/** A log without files begins at -1. */
+const logSize = broker => broker.maxOffset - Math.max(0, broker.minOffset);
+const toneOf = set => set.problems[0]?.[0] ?? "good";
+const rankOf = set => Object.keys(HEALTH).indexOf(toneOf(set));
+
+export function overview() {
+  const state = { filter: "", onlyProblems: false, limit: SETS_SHOWN };
+  const choose = changes => {
+    Object.assign(state, changes);
+    redraw();
+  };
+  const matches = set => (!state.onlyProblems || set.problems.length)
+    && [set.brokerName, set.clusterName, ...set.replicas.map(it => it.address)]
+      .some(it => it.toLowerCase().includes(state.filter));
+  const filters = () => h("div.row",
+    h("input", {
+      type: "search", placeholder: "Filter by set, cluster or address", "aria-label": "Filter broker sets",
+      oninput: ({ target }) => choose({ filter: target.value.trim().toLowerCase() }),
+    }),
+    h("label", h("input", { type: "checkbox", oninput: it => choose({ onlyProblems: it.target.checked }) }),
+      "Only problems"));
+
+  function render() {
+    const sets = cluster.sets.filter(matches), names = new Set(sets.map(it => it.brokerName));
+    sets.sort((a, b) => rankOf(a) - rankOf(b) || a.brokerName.localeCompare(b.brokerName, "en", { numeric: true }));
+    const masters = cluster.brokers.filter(it => it.role === "master");
+    const stored = masters.reduce((sum, it) => sum + logSize(it), 0);
+    return [
+      heading("Overview", summary()),
+      h("div.tiles", charts.sent.render(), charts.fetched.render(), charts.disk.render(`${bytes(stored)} of messages`)),
+      h("div.columns",
+        h("div.stack",
+          masters.length > 0 && !stored && firstMessage(),
+          cluster.sets.length > 1 && filters(),
+          sets.slice(0, state.limit).map(brokerSet),
+          sets.length > state.limit && button("Show more", () => choose({ limit: state.limit + SETS_SHOWN })),
+          !sets.length && h("section.card", cluster.sets.length
+            ? empty("No broker set matches", "Change the filter to see the others.")
+            : empty("No broker is registered", "Start `mqbroker` with this server's address, and it appears here.")),
+          h("div.tiles", nameservers(), controllers())),
+        cluster.events.length > 0 && timeline(cluster.events.filter(it => names.has(it.brokerName)))),
+    ];
+  }
+  return { title: "Overview", render };
+}
+
+function summary() {
+  const { sets } = cluster, replicas = sets.flatMap(it => it.replicas);
+  const refusing = sets.filter(it => !it.served || it.belowMinInSync).length;
+  const alive = `${replicas.filter(it => it.alive).length} of ${counted(replicas.length, "replica")} alive`;
+  return [
+    refusing > 0 && badge("bad", `${counted(refusing, "set")} without writes`),
+    h("span.dim", `${counted(sets.length, "broker set")} · ${alive}`),
+  ];
+}
+
+function firstMessage() {
+  return h("section.card", empty("Ready for the first message",
+    "Give a client the address of a nameserver below, or try `baton send orders hello`.",
+    cluster.mayChange && !cluster.checksUsers && button("Send a test message", () => sendDialog(), "primary")));
+}
+
+function brokerSet(set) {
+  const isMaster = it => it.brokerId === set.masterBrokerId;
+  const role = it => !it.alive ? ["bad", "down"] : isMaster(it) ? ["good", "master"]
+    : set.syncStateSet.includes(it.brokerId) ? ["info", "in sync"] : ["warn", "behind"];
+  const lag = it => !it.alive ? (it.heardMsAgo === null ? "never heard" : `silent ${span(it.heardMsAgo)}`)
+    : isMaster(it) ? "–" : bytes(it.lagBytes) + (it.lagMs > 2000 ? `, ${span(it.lagMs)}` : "");
+  const status = it => (it.alive ? it.server?.status : null);
+  const disk = used => [used != null && h("progress", { value: used, "aria-label": "Disk used" }), percent(used)];
+  const successors = set.replicas.filter(it => role(it)[1] === "in sync");
+  return h("section.card", { "data-set": set.brokerName },
+    h("h2", set.brokerName, badge(toneOf(set), HEALTH[toneOf(set)]),
+      cluster.mayChange && set.group && successors.length > 0
+        && button("Switch master", () => switchoverDialog(set, successors), "end")),
+    h("p.dim", `Cluster ${set.clusterName}`, set.group && ` · master epoch ${set.masterEpoch}`
+      + ` · SyncStateSet {${set.syncStateSet.join(", ")}} · minimum in sync ${set.minInSyncReplicas}`),
+    h("div", set.problems.map(it => notice(...it))),
+    table([
+      ["Replica", it => [h("b.id", it.brokerId), badge(...role(it))]],
+      ["Address", it => [address(it.server ?? it), otherAddresses(status(it))], "name"],
+      ["Behind by", lag, "number"],
+      ["Log size", it => bytes(status(it) && logSize(status(it))), "number.wide"],
+      ["Disk", it => disk(status(it)?.diskUsedRatio), "number.wide"],
+      ["Version", it => status(it)?.build ?? it.release?.build ?? "–", "dim.wide.number"],
+    ], set.replicas, it => ({ "data-replica": it.brokerId })));
+}
+
+function address(server) {
+  if (!server.status) return h("span.mono", server.address);
+  return button(server.address, () => statusDialog(server), "link.mono");
+}
+
+function otherAddresses(status) {
+  const entries = (status?.addressByNetwork ?? "").split(";").filter(Boolean).map(it => it.split("="));
+  const line = ([network, address]) => `for clients${network.endsWith("/0") ? "" : ` in ${network}`}: `
+    + address.replace("*:", "the nameserver's host, port ");
+  return [...new Set(entries.map(line))].map(it => h("small", it));
+}
+
+function nameservers() {
+  return card("Nameservers",
+    h("ul.servers", cluster.nameservers.map(it =>
+      h("li", { title: it.error }, address(it), it.status ? badge("good", "serving") : badge("bad", "no answer")))),
+    h("p.dim", cluster.nameservers.length
+      ? "Clients connect to these addresses. gRPC clients connect to a broker's."
+      : "No broker names one, so clients find no routes."));
+}
+
+function controllers() {
+  return card("Controllers", cluster.controllers.length
+    ? h("ul.servers", cluster.controllers.map(it => h("li", { "data-controller": it.id },
+      h("span", h("b.id", it.id), address(it), it.term && h("span.dim", ` · term ${it.term}`)), badge(...it.state))))
+    : h("p.dim", "No broker names one. Without controllers the roles are fixed, and no slave replaces a dead master."));
+}

@@ -1,0 +1,33 @@
+//! Sets a server's console up from its configuration and the environment.
+
+use admin::console::{Mode, Options};
+use anyhow::{Context, bail};
+use node::listener::ExtraRoutes;
+use node::tls::{ClientTls, Settings};
+
+pub fn of_nameserver(config: &namesrv::Config) -> anyhow::Result<ExtraRoutes> {
+    routes(&config.tls, config.access.published())
+}
+
+pub fn of_broker(config: &broker::Config) -> anyhow::Result<ExtraRoutes> {
+    routes(&config.tls, config.access.published().chain(config.broker_ip1.clone()))
+}
+
+pub fn of_controller(config: &controller::Config) -> anyhow::Result<ExtraRoutes> {
+    routes(&config.tls, config.access.published().chain([config.peers()?.own_address().to_owned()]))
+}
+
+fn routes(tls: &Settings, names: impl Iterator<Item = String>) -> anyhow::Result<ExtraRoutes> {
+    let variable = |name| std::env::var_os(name).filter(|it| !it.is_empty());
+    let mode = match variable("BATON_CONSOLE").as_ref().map(|it| it.to_string_lossy()).as_deref() {
+        None | Some("full") => Mode::Full,
+        Some("read-only") => Mode::ReadOnly,
+        Some("overview") => Mode::Overview,
+        Some(other) => bail!("BATON_CONSOLE is {other:?}: want full, read-only or overview"),
+    };
+    let tls = match variable("BATON_CONSOLE_TLS") {
+        Some(file) => ClientTls::from_file(Some(file.as_ref())).context("BATON_CONSOLE_TLS")?,
+        None => ClientTls::anonymous(tls)?,
+    };
+    Ok(admin::console::routes(Options { mode, tls, names: names.collect() }))
+}
