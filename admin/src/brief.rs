@@ -1,9 +1,11 @@
-//! `baton send`, `tail` and `status`: short commands for people. `mqadmin` has to keep RocketMQ's wide output.
+//! `baton send`, `tail`, `status` and `health`: short commands. `mqadmin` has to keep RocketMQ's wide output.
 
+mod health;
 mod send;
 mod status;
 mod tail;
 
+pub use health::{HealthArgs, health};
 pub use send::{SendArgs, send};
 pub use status::{StatusArgs, status};
 pub use tail::{TailArgs, tail};

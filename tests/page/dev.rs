@@ -129,3 +129,16 @@ fn a_client_is_told_the_address_by_which_it_came_or_the_one_that_was_announced()
     }
     wait_until("the route has it", TIMEOUT, || route(&namesrv, "TBW102").contains("localhost:32768"));
 }
+
+#[test]
+fn health_succeeds_only_if_the_check_passes() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(baton(), folder.path(), &["tls.test.mode.enable=true"]);
+    for scheme in ["http", "https"] {
+        assert_eq!(dev.says(&format!("health {scheme}://{}/role/master", dev.grpc)), "master\n");
+    }
+    for (path, why) in [("/role/slave", "the check fails"), ("", "want a URL"), ("/\r\nx:y", "want a URL")] {
+        let failed = dev.command("baton", &format!("health http://{}{path}", dev.grpc)).output().unwrap();
+        assert!(failed.status.code() == Some(1) && String::from_utf8_lossy(&failed.stderr).contains(why), "{failed:?}");
+    }
+}

@@ -2,7 +2,7 @@
 
 use crate::dev::{self, DevArgs};
 use crate::{finish, parse};
-use admin::brief::{self, SendArgs, StatusArgs, TailArgs};
+use admin::brief::{self, HealthArgs, SendArgs, StatusArgs, TailArgs};
 use admin::mqbench::args::{DemoArgs, DownArgs, UpArgs};
 use admin::mqbench::demo;
 use std::process::ExitCode;
@@ -17,6 +17,8 @@ pub enum Args {
     Tail(TailArgs),
     /// Show brokers, topics and consumer groups
     Status(StatusArgs),
+    /// Ask a server's health check, and exit with 0 if it passes
+    Health(HealthArgs),
     /// Start a cluster of three replicas, kill its master under load, and account for every message
     Demo(DemoArgs),
     /// Start such a cluster and leave it running; a broker that dies is started again
@@ -33,6 +35,7 @@ pub fn main() -> ExitCode {
         Args::Send(args) => done(block_on(brief::send(args))),
         Args::Tail(args) => done(block_on(brief::tail(args))),
         Args::Status(args) => done(block_on(brief::status(args))),
+        Args::Health(args) => done(block_on(brief::health(args))),
         Args::Demo(args) => block_on(demo::run(args)),
         Args::Up(args) => block_on(demo::up(args)),
         Args::Down(args) => demo::down(&args),
