@@ -10,6 +10,9 @@ DEBUG := $(TARGET)/debug
 DIR ?= $(TARGET)/quick-start
 # What `make demo` and `make up` start: `controllers` and brokers, or the brokers of a `dledger` group.
 FORM ?= controllers
+# Where the packages go, and the program in them. With PROGRAM=path nothing is compiled.
+DIST ?= $(TARGET)/dist
+PACKED = $(or $(PROGRAM),$(TARGET)/release/baton)
 # Runs the targets that are more than a line or two. `cargo run` would give it variables that make cargo build anew.
 XTASK := cargo build -q -p xtask && "$(DEBUG)/xtask"
 # The commit of the release that `make upgrade` begins with.
@@ -40,18 +43,24 @@ endif
 # What `tools` prepares: the programs in a folder of TARGET, or something else.
 BUILT := other
 programs: BUILT := debug
-build bench: BUILT := release
+build bench packed-program: BUILT := release
 
 .PHONY: bench chaos fuzz failover grpc-cost model help build programs test interop-long lint demo up down sim mutants tools
 .PHONY: fast-try regressions on-linux lint-tools check upgrade release-fixtures released-programs
+.PHONY: dev picture dist image dist-test packed-program
 
 help:
+	@echo "make dev     build and run baton dev: nameserver, broker, gRPC and console in one process"
 	@echo "make demo    build, run a cluster of 3 controllers and 3 brokers, kill its master under load, show what became of every message"
 	@echo "make up      build and leave such a cluster running; DIR=folder for its files"
 	@echo "             FORM=dledger: the same two with a DLedger group, which needs no controllers"
 	@echo "make fast-try  make up FORM=dledger, by the name of RocketMQ's script"
 	@echo "make down    stop it"
 	@echo "make build   optimized programs in $(TARGET)/release, for production and for measuring"
+	@echo "make dist    a tarball and a .deb in $(DIST); PROGRAM=path packs that baton and compiles nothing"
+	@echo "make image   a container image in the same folder, for docker load"
+	@echo "make dist-test  install and run the packages; as root. ONLY='tarball deb image compose chart cargo' for some"
+	@echo "make picture take the README's picture of the console"
 	@echo "make bench   baton-bench, which measures the figures of docs/BENCHMARKS.md, and how clients fare while another one attacks"
 	@echo "make check   before a commit: format, lints and the crates' own tests, without clusters"
 	@echo "make test    format, lints and all tests, with some seconds of mutations for each of the targets of make fuzz"
@@ -71,8 +80,24 @@ help:
 	@echo "make regressions  plant the faults that Baton once had into a copy of the source: a test has to notice each; BUG=name"
 
 # The programs report the commit with their version.
+BUILD_RELEASE := BATON_COMMIT=$$(git describe --always --dirty 2>/dev/null) cargo build --release --workspace --exclude xtask
+
 build: tools
-	BATON_COMMIT=$$(git describe --always --dirty 2>/dev/null) cargo build --release --workspace --exclude xtask --bins
+	$(BUILD_RELEASE) --bins
+
+packed-program: $(if $(PROGRAM),,tools)
+	$(if $(PROGRAM),,$(BUILD_RELEASE) --bin baton)
+
+dist: packed-program
+	@sh dist/tarball/build.sh "$(PACKED)" "$(DIST)"
+	@sh dist/deb/build.sh "$(PACKED)" "$(DIST)"
+
+image: packed-program
+	@sh dist/image/build.sh "$(PACKED)" "$(DIST)"
+
+dist-test: export BATON_CARGO_TARGET ?= $(TARGET)/cargo-install
+dist-test: dist image
+	@sh tests/dist/run.sh "$(DIST)" $(ONLY)
 
 bench: build
 	@"$(TARGET)/release/baton-bench" --help
@@ -129,6 +154,12 @@ mutants: tools
 
 regressions: tools
 	BATON_BUGS=$(BUG) cargo test --workspace --exclude baton-sim --test planted -- --ignored --nocapture
+
+picture: programs
+	cargo test -p baton-tests --test page -- --ignored console::picture
+
+dev: programs
+	@"$(DEBUG)/baton" dev
 
 demo: programs
 	@"$(DEBUG)/mqbench" demo --form $(FORM)
