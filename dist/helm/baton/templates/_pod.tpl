@@ -1,0 +1,114 @@
+{{/* The spec of a server's pods. */}}
+{{- define "baton.pod" -}}
+{{- $values := .root.Values }}
+{{- $image := mergeOverwrite (deepCopy $values.image) (.server.image | default dict) }}
+{{- $tls := $values.tls.existingSecret }}
+{{- $auth := and (ne .role "proxy") $values.auth.existingSecret }}
+{{- $scheme := ternary "http" "https" (empty $tls) -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+terminationGracePeriodSeconds: {{ .server.terminationGracePeriodSeconds | default (add $values.drainSeconds 30) | int }}
+imagePullSecrets: {{ toJson $values.imagePullSecrets }}
+{{- with pick .server "nodeSelector" "tolerations" "priorityClassName" }}
+{{ toYaml . }}
+{{- end }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 3000
+  runAsGroup: 3000
+  fsGroup: 3000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+affinity:
+  podAntiAffinity:
+    {{- if eq $values.antiAffinity "required" }}
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - topologyKey: kubernetes.io/hostname
+        labelSelector: {matchLabels: {{ .labels }}}
+    {{- end }}
+    preferredDuringSchedulingIgnoredDuringExecution:
+      {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+      - weight: 100
+        podAffinityTerm:
+          topologyKey: {{ . }}
+          labelSelector: {matchLabels: {{ $.labels }}}
+      {{- end }}
+containers:
+  - name: {{ .role }}
+    image: {{ printf "%s:%s" $image.repository ($image.tag | default .root.Chart.AppVersion) | quote }}
+    imagePullPolicy: {{ quote $image.pullPolicy }}
+    command: [sh, /etc/baton/config/start.sh, {{ .role }}]
+    {{- if eq .role "broker" }}
+    {{- /* A name may still lead to the pod before this one. But a certificate cannot know a pod's address. */}}
+    args:
+      - brokerIP1={{ if $tls }}$(POD_NAME).{{ include "baton.domain" .root }}{{ else }}$(POD_IP){{ end }}
+      - brokerIP2=$(POD_IP)
+    {{- end }}
+    env:
+      - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+      - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+      - {name: ROCKETMQ_HOME, value: /tmp}
+      - {name: BATON_LOG_FILE, value: ""}
+      - name: NAMESRV_ADDR
+        value: {{ include "baton.addresses" (dict "root" .root "role" "nameserver") }}
+      - name: CONTROLLER_ADDR
+        value: {{ include "baton.addresses" (dict "root" .root "role" "controller") }}
+    ports:
+      - {name: main, containerPort: {{ include "baton.port" .role }}}
+      {{- if eq .role "broker" }}
+      - {name: replication, containerPort: 10912}
+      - {name: vip, containerPort: 10909}
+      {{- end }}
+    livenessProbe:
+      httpGet: {path: /health/live, port: main, scheme: {{ upper $scheme }}}
+      timeoutSeconds: 5
+      failureThreshold: 6
+      terminationGracePeriodSeconds: 10
+    readinessProbe:
+      httpGet:
+        path: /health/{{ has .role (list "broker" "nameserver") | ternary "in-sync" "ready" }}
+        port: main
+        scheme: {{ upper $scheme }}
+      periodSeconds: 2
+      timeoutSeconds: 2
+      {{- if eq .role "nameserver" }}
+      {{- /* Its routes lack the brokers whose DNS cache still has the old address. */}}
+      initialDelaySeconds: {{ $values.drainSeconds }}
+      {{- end }}
+    lifecycle:
+      preStop:
+        exec:
+          {{- if and (eq .role "broker") (gt (int .server.replicaCount) 1) }}
+          command: [sh, /etc/baton/config/pre-stop.sh, {{ quote .server.name }}, {{ $scheme }}, {{ quote $values.drainSeconds }}]
+          {{- else }}
+          command: [sleep, {{ quote $values.drainSeconds }}]
+          {{- end }}
+    resources: {{ toJson .server.resources }}
+    terminationMessagePolicy: FallbackToLogsOnError
+    securityContext:
+      readOnlyRootFilesystem: true
+      allowPrivilegeEscalation: false
+      capabilities: {drop: [ALL]}
+    volumeMounts:
+      - {name: store, mountPath: /home/rocketmq/store}
+      - {name: tmp, mountPath: /tmp}
+      - {name: config, mountPath: /etc/baton/config, readOnly: true}
+      {{- if $auth }}
+      - {name: auth, mountPath: /etc/baton/auth, readOnly: true}
+      {{- end }}
+      {{- if $tls }}
+      - {name: tls, mountPath: /etc/baton/tls, readOnly: true}
+      {{- end }}
+volumes:
+  {{- if not (.server.persistence).enabled }}
+  - {name: store, emptyDir: {}}
+  {{- end }}
+  - {name: tmp, emptyDir: {medium: Memory}}
+  - {name: config, configMap: {name: {{ .name }}}}
+  {{- with $auth }}
+  - {name: auth, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
+  {{- end }}
+  {{- with $tls }}
+  - {name: tls, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
+  {{- end }}
+{{- end }}
