@@ -27,6 +27,11 @@ pub fn prometheus() -> Option<Command> {
     command(&find("prometheus", "usr/bin/prometheus", &[&["download", "prometheus"]]), "the board was not tried")
 }
 
+/// Runs the linter of shell scripts. `None`, after a warning, if this machine cannot have it.
+pub fn shellcheck() -> Option<Command> {
+    command(&find("shellcheck", "usr/bin/shellcheck", &[&["download", "shellcheck"]]), "no shell script was checked")
+}
+
 struct Program {
     file: PathBuf,
     /// The search path for the libraries that it needs and the system lacks.

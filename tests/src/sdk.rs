@@ -78,12 +78,17 @@ impl Sdk {
 
 /// Runs ruff and mypy on the Python programs. An error has their findings.
 pub fn lint_python() -> Result<(), String> {
-    let Some(Sdk { language, folder }) = Sdk::find(Language::Python) else { return Ok(()) };
+    lint_python_files(&drivers("pyproject.toml"), &Language::Python.sources())
+}
+
+/// The same for other files.
+pub fn lint_python_files(pyproject: &Path, files: &[PathBuf]) -> Result<(), String> {
+    let Some(Sdk { folder, .. }) = Sdk::find(Language::Python) else { return Ok(()) };
     let lints = ["ruff format --diff --no-cache --config", "ruff check --no-cache --config", "mypy --config-file"];
     lints.into_iter().try_for_each(|lint| {
         let mut python = Command::new(folder.join("bin/python"));
-        python.current_dir(folder).arg("-m").args(lint.split(' ')).arg(drivers("pyproject.toml"));
-        succeeds(python.args(language.sources()))
+        python.current_dir(folder).arg("-m").args(lint.split(' ')).arg(pyproject);
+        succeeds(python.args(files))
     })
 }
 

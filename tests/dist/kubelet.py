@@ -1,0 +1,160 @@
+"""Plays scheduler, kubelet and cluster DNS: runs each pod at a new address, with its volumes, probes and hook."""
+
+import base64
+import os
+import re
+import time
+from collections import deque
+from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
+from threading import Event
+from typing import Any
+
+from containers import Container, Engine
+from control_plane import CORE, ControlPlane
+from harness import get
+
+# A pod's name leads to its old address for so many seconds, as from a cache.
+DNS_DELAY = 2
+DOMAIN = "mq.svc.cluster.local"
+
+
+class Kubelet:
+    def __init__(self, api: ControlPlane, engine: Engine) -> None:
+        self.api, self.engine = api, engine
+        self.pods: dict[str, Pod] = {}
+        # Pods with these names stay pending.
+        self.unschedulable: set[str] = set()
+        # The pods that got SIGTERM while no other one of their StatefulSet passed its readiness probe.
+        self.stopped_last: list[str] = []
+        self.ended, self._threads = Event(), ThreadPoolExecutor(max_workers=64)
+        api.call("POST", "/api/v1/nodes", {"metadata": {"name": "node"}})
+        self._tasks: list[Future[None]] = []
+        self._tasks += [self._threads.submit(self._follow_pods), self._threads.submit(self._follow_endpoints)]
+
+    def check(self) -> None:
+        """Raises what has gone wrong in the background, such as a container that has ended by itself."""
+        for task in self._tasks:
+            if task.done():
+                task.result()
+
+    def close(self) -> None:
+        self.ended.set()
+        self._threads.shutdown()
+        self.check()
+
+    def _follow_pods(self) -> None:
+        deleted: dict[str, Event] = {}
+        while not self.ended.wait(0.5):
+            for pod in self.api.call("GET", f"{CORE}/pods")["items"]:
+                uid = pod["metadata"]["uid"]
+                if uid not in deleted and pod["metadata"]["name"] not in self.unschedulable:
+                    deleted[uid] = Event()
+                    self._tasks.append(self._threads.submit(self._run, pod, deleted[uid]))
+                if uid in deleted and "deletionTimestamp" in pod["metadata"]:
+                    deleted[uid].set()
+
+    def _follow_endpoints(self) -> None:
+        """There is no kube-proxy, so the name of a Service leads straight to its ready pods."""
+        history: deque[tuple[float, dict[str, list[str]]]] = deque()
+        while not self.ended.wait(0.5):
+            names: dict[str, list[str]] = {}
+            for part in self.api.endpoint_slices():
+                service = f"{part['metadata']['labels']['kubernetes.io/service-name']}.{DOMAIN}"
+                for it in part["endpoints"] or []:
+                    if it["conditions"]["ready"]:
+                        name = f"{it['hostname']}.{service}" if "hostname" in it else service
+                        names.setdefault(name, []).extend(it["addresses"])
+            history.append((time.monotonic(), names))
+            while history[0][0] < time.monotonic() - DNS_DELAY:
+                self.engine.network.names = history.popleft()[1]
+
+    def _run(self, manifest: Any, deleted: Event) -> None:
+        name = manifest["metadata"]["name"]
+        path = f"{CORE}/pods/{name}"
+        self.api.call("POST", f"{path}/binding", {"metadata": {"name": name}, "target": {"name": "node"}})
+        pod = self.pods[name] = Pod(self.api, self.engine, manifest)
+        container, probe = pod.container, pod.spec["readinessProbe"]
+
+        def report(ready: bool) -> None:
+            since = time.strftime("%FT%TZ", time.gmtime())
+            conditions = [{"type": "Ready", "status": str(ready), "lastTransitionTime": since}]
+            status = {"phase": "Running", "podIP": container.host, "conditions": conditions}
+            self.api.call("PATCH", f"{path}/status", {"status": status})
+
+        report(ready := False)
+        deleted.wait(probe.get("initialDelaySeconds", 0))
+        failures = 0
+        while not deleted.wait(probe["periodSeconds"]):
+            if self.ended.is_set():
+                return
+            assert container.is_running(), container.log()
+            failures = 0 if pod.passes("readinessProbe") else failures + 1
+            if failures == (probe["failureThreshold"] if ready else 0):
+                report(ready := not ready)
+
+        command = pod.spec["lifecycle"]["preStop"]["exec"]["command"]
+        hook = self.engine.test.start(container.id, "runc", "exec", container.id, *command)
+        while hook.poll() is None:
+            if self.ended.wait(0.1):
+                return
+        assert hook.returncode == 0, container.log()
+        others = [it for it in list(self.pods.values()) if it.owner == pod.owner and it is not pod]
+        if not any(it.passes("readinessProbe") for it in others):
+            self.stopped_last.append(name)
+        del self.pods[name]
+        assert container.stop() == 0, container.log()
+        self.engine.network.unplug(container.host)
+        self.api.call("DELETE", f"{path}?gracePeriodSeconds=0")
+
+
+class Pod:
+    def __init__(self, api: ControlPlane, engine: Engine, manifest: Any) -> None:
+        self.api, metadata, spec = api, manifest["metadata"], manifest["spec"]
+        self.owner, [self.spec] = metadata["generateName"], spec["containers"]
+        assert self.spec["image"] == engine.tag
+        assert "{runAsUser}:{runAsGroup}".format(**spec["securityContext"]) == engine.config["User"]
+        name, host = metadata["name"], engine.network.add_host()
+        fields = {"metadata.name": name, "status.podIP": host}
+        env = {
+            it["name"]: fields[it["valueFrom"]["fieldRef"]["fieldPath"]] if "valueFrom" in it else it.get("value", "")
+            for it in self.spec["env"]
+        }
+        self.folder = engine.test.folder / metadata["uid"]
+        folders = {it["name"]: self._volume(it, spec["securityContext"].get("fsGroup", 0)) for it in spec["volumes"]}
+        hosts = self.folder / "hosts"
+        hosts.write_text(f"127.0.0.1 localhost\n{host} {name}.{spec['subdomain']}.{DOMAIN} {name}\n")
+        self.container = Container(
+            engine,
+            name,
+            *(re.sub(r"\$\((\w+)\)", lambda found: env[found[1]], it) for it in self.spec.get("args", [])),
+            entrypoint=self.spec["command"],
+            env=env,
+            volumes={"/etc/hosts": hosts} | {it["mountPath"]: folders[it["name"]] for it in self.spec["volumeMounts"]},
+            read_only=self.spec["securityContext"]["readOnlyRootFilesystem"],
+            host=host,
+        )
+
+    def passes(self, probe: str) -> bool:
+        http, timeout = self.spec[probe]["httpGet"], self.spec[probe]["timeoutSeconds"]
+        [port] = (it["containerPort"] for it in self.spec["ports"] if it["name"] == http["port"])
+        return get(f"{http['scheme'].lower()}://{self.container.host}:{port}{http['path']}", timeout) is not None
+
+    def _volume(self, volume: Any, group: int) -> Path:
+        """Every volume belongs to root, and is open only to the pod's fsGroup."""
+        folder, files = Path(self.folder, volume["name"]), {}
+        if source := volume.get("persistentVolumeClaim"):
+            folder = self.folder.with_name(source["claimName"])
+            (folder / "lost+found").mkdir(0o700, parents=True, exist_ok=True)
+        elif source := volume.get("configMap"):
+            files = self.api.call("GET", f"{CORE}/configmaps/{source['name']}")["data"]
+        elif source := volume.get("secret"):
+            data = self.api.call("GET", f"{CORE}/secrets/{source['secretName']}")["data"]
+            files = {name: base64.b64decode(it).decode() for name, it in data.items()}
+        folder.mkdir(parents=True, exist_ok=True)
+        os.chown(folder, 0, group)
+        folder.chmod(0o2750 if files else 0o2770)
+        for name, text in files.items():
+            (folder / name).write_text(text)
+            (folder / name).chmod(source["defaultMode"])
+        return folder

@@ -1,0 +1,46 @@
+"""Cargo's own ways to Baton. BATON_CARGO_TARGET names a target folder whose dependencies may be reused."""
+
+import json
+import os
+from pathlib import Path
+
+from harness import CHECKOUT, Test, run, wait
+
+PROGRAMS = ["baton", "mqadmin", "mqbench", "mqbroker", "mqcontroller", "mqnamesrv", "mqproxy"]
+
+
+class Cargo(Test):
+    def setUp(self) -> None:
+        super().setUp()
+        self.target = Path(os.environ.get("BATON_CARGO_TARGET", self.folder / "target"))
+
+    def cargo(self, *arguments: str | Path, cwd: Path) -> str:
+        env = {key: it for key, it in os.environ.items() if not key.startswith("ROCKSDB_")}
+        return run("cargo", *arguments, "--locked", "--target-dir", self.target, cwd=cwd, env=env, timeout=None)
+
+    def test_install(self) -> None:
+        """Installs the last commit, outside of the checkout and its .cargo/config.toml."""
+        source = ["--git", CHECKOUT.as_uri(), "--rev", run("git", "rev-parse", "HEAD", cwd=CHECKOUT).strip(), "baton"]
+        said = self.cargo(
+            "install", *source, "--debug", "--root", self.folder, "--message-format=json", cwd=self.folder
+        )
+        scripts = [it for it in map(json.loads, said.splitlines()) if it["reason"] == "build-script-executed"]
+        [rocksdb] = (Path(it["out_dir"]) for it in scripts if "librocksdb-sys" in it["package_id"])
+        self.assertEqual(list(rocksdb.rglob("*.[oa]")), [], "librocksdb-sys has compiled C++")
+
+        baton = self.folder / "bin/baton"
+        self.assertCountEqual(os.listdir(baton.parent), PROGRAMS)
+        self.start("dev", baton, "dev", "--port", "0", "--dir", self.folder / "dev")
+        [ports] = wait("the ports", lambda: [it for it in self.log("dev").splitlines() if it.startswith("{")])
+        env = {"NAMESRV_ADDR": json.loads(ports)["namesrv"]}
+        run(baton, "send", "orders", "hello", env=env)
+        self.assertIn("hello", run(baton, "tail", "orders", "--no-follow", env=env))
+        # Its controllers use RocksDB.
+        report = run(baton, "demo", "--before", "1s", "--after", "1s", "--json", cwd=self.folder)
+        self.assertEqual(json.loads(report.splitlines()[-1])["lost"], 0)
+
+    def test_package(self) -> None:
+        """Cargo also builds each crate from its archive."""
+        self.cargo("package", "--workspace", "--allow-dirty", cwd=CHECKOUT)
+        archive = max(self.target.glob("package/client-*.crate"), key=lambda it: it.stat().st_mtime)
+        self.assertIn("/examples/", run("tar", "-tf", archive))
