@@ -4,8 +4,7 @@ use crate::{DEPLOYMENT, OPERATING, blocks};
 use std::path::Path;
 
 /// How each block begins that no test types, and why.
-const CANNOT_BE_TYPED: [(&str, &str); 3] = [
-    ("useradd --system", "it needs root and a running systemd, and changes the machine"),
+const CANNOT_BE_TYPED: [(&str, &str); 2] = [
     ("brokerIP1=10.244.1.7", "these are lines of a file, with the addresses of other networks"),
     ("mqbench send", "it loads the machine for half a minute, and kills a process that the reader names"),
 ];
