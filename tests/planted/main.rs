@@ -79,10 +79,14 @@ impl FaultyWorkspace {
         let files = output(Command::new("git").args(["ls-files", "-co", "--exclude-standard"]).current_dir(root()));
         for file in files.lines().map(Path::new).filter(|it| root().join(it).exists()) {
             let (from, to) = (root().join(file), folder.join(file));
+            std::fs::create_dir_all(to.parent().expect("a folder")).expect("a folder of the copy");
+            if let Ok(target) = from.read_link() {
+                let _exists_after_the_first_run = std::os::unix::fs::symlink(target, &to);
+                continue;
+            }
             let sound = || std::fs::read(&from).expect("a file of the workspace");
             let bytes = planted.get(file).map_or_else(sound, |it| it.clone().into_bytes());
             if std::fs::read(&to).ok().as_ref() != Some(&bytes) {
-                std::fs::create_dir_all(to.parent().expect("a folder")).expect("a folder of the copy");
                 // Copying keeps the permissions of scripts.
                 std::fs::copy(&from, &to).and_then(|_| std::fs::write(&to, bytes)).expect("a file of the copy");
             }

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-#[path = "../preload/src/control.rs"]
 mod control;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

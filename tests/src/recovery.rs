@@ -6,7 +6,7 @@ use crate::{TIMEOUT, wait_until};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const PAGE: &str = include_str!("../../docs/RECOVERY.md");
+const PAGE: &str = include_str!("recovery.txt");
 
 /// Returns the code block below a heading of the page. `nth` counts from 0.
 #[track_caller]

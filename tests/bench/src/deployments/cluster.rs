@@ -20,12 +20,12 @@ const POLL: Duration = Duration::from_millis(10);
 
 /// The files of a master and its slave.
 const ASYNC_PAIR: [&str; 2] = [
-    include_str!("../../../../conf/2m-2s-async/broker-a.properties"),
-    include_str!("../../../../conf/2m-2s-async/broker-a-s.properties"),
+    include_str!("../../conf/2m-2s-async/broker-a.properties"),
+    include_str!("../../conf/2m-2s-async/broker-a-s.properties"),
 ];
 const SYNC_PAIR: [&str; 2] = [
-    include_str!("../../../../conf/2m-2s-sync/broker-a.properties"),
-    include_str!("../../../../conf/2m-2s-sync/broker-a-s.properties"),
+    include_str!("../../conf/2m-2s-sync/broker-a.properties"),
+    include_str!("../../conf/2m-2s-sync/broker-a-s.properties"),
 ];
 
 /// What decides which broker is master.

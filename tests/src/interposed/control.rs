@@ -1,0 +1,1 @@
+../../preload/src/control.rs
