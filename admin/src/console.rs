@@ -63,6 +63,8 @@ pub struct Options {
     pub tls: Option<ClientTls>,
     /// Host names of this server, with or without a port.
     pub names: Vec<String>,
+    /// Whether users may sign in although anybody can register a broker, which would get their signatures.
+    pub signs_for_any_broker: bool,
 }
 
 struct Console {
@@ -109,9 +111,9 @@ async fn answer(
         SCHEDULING.with_borrow_mut(|it| it.set(true));
         let (_turn, rest) = (turn, sleep(SHORTEST_TURN));
         let topology = console.topology.get(local, &console.options).await;
-        let caller = Caller::new(topology, console.options.tls.clone(), peer, request.user);
-        let _has_hung_up = done.send(caller.execute(request.call).await);
-        drop(caller);
+        let user = request.user.filter(|_| request.call.needs() > Mode::Overview);
+        let answer = async { Caller::new(topology, &console.options, peer, user)?.execute(request.call).await };
+        let _has_hung_up = done.send(answer.await);
         rest.await;
     });
     let answer = answer.await.map_err(|_| Failure::new(StatusCode::SERVICE_UNAVAILABLE, "The server is stopping."))?;

@@ -29,5 +29,6 @@ fn routes(tls: &Settings, names: impl Iterator<Item = String>) -> anyhow::Result
         Some(file) => ClientTls::from_file(Some(file.as_ref())).context("BATON_CONSOLE_TLS")?,
         None => ClientTls::anonymous(tls)?,
     };
-    Ok(admin::console::routes(Options { mode, tls, names: names.collect() }))
+    let signs_for_any_broker = variable("BATON_CONSOLE_SIGN_FOR_BROKERS").is_some_and(|it| it == "true");
+    Ok(admin::console::routes(Options { mode, tls, names: names.collect(), signs_for_any_broker }))
 }

@@ -18,6 +18,8 @@ use tokio_util::sync::CancellationToken;
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Status {
     version: &'static str,
+    bind_address: String,
+    demands_secret: bool,
     pub(crate) uptime_ms: Millis,
     pub(crate) live_replicas: usize,
     /// Failover aliases. No other figure here includes them.
@@ -30,6 +32,8 @@ impl Status {
     pub(crate) fn of(nameserver: &Nameserver, now: Millis) -> Status {
         Status {
             version: proto::VERSION_NAME,
+            bind_address: nameserver.config.bind_address.clone(),
+            demands_secret: nameserver.config.access.controller_acl_enable || nameserver.config.rights().is_some(),
             uptime_ms: now.saturating_sub(nameserver.started),
             live_replicas: nameserver.table.live_replicas(),
             aliases: nameserver.table.aliases(),

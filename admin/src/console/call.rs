@@ -4,12 +4,11 @@ use super::changes::{self, Change};
 use super::listing::Listing;
 use super::messages::{self, Cursor, Place};
 use super::topology::{Server, Topology};
-use super::{Failure, Mode, TIMEOUT, groups, topics};
+use super::{Failure, Mode, Options, TIMEOUT, groups, topics};
 use crate::mqadmin::commands::any_address;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use client::{Admin, AdminOptions, Signing};
-use node::tls::ClientTls;
 use proto::Command;
 use proto::code::request;
 use serde::Deserialize;
@@ -68,7 +67,20 @@ pub(super) struct Caller {
 }
 
 impl Caller {
-    pub fn new(topology: Arc<Topology>, tls: Option<ClientTls>, peer: SocketAddr, user: Option<Credentials>) -> Caller {
+    pub fn new(
+        topology: Arc<Topology>,
+        options: &Options,
+        peer: SocketAddr,
+        user: Option<Credentials>,
+    ) -> Answer<Caller> {
+        if let Some(open) = topology.open_registry().filter(|_| user.is_some() && !options.signs_for_any_broker) {
+            return Err(Failure::forbidden(format!(
+                "Anybody can register a broker at {}, and use the signatures that it gets. Give the servers a shared \
+                 secret, or if you trust the network start this one with BATON_CONSOLE_SIGN_FOR_BROKERS=true.",
+                proto::printable(&open.address)
+            )));
+        }
+        let tls = options.tls.clone();
         let credentials = user.clone().map(|it| (it.name, it.password));
         let admin = Admin::new(AdminOptions {
             namesrv: topology.nameservers(tls.as_ref()),
@@ -80,7 +92,7 @@ impl Caller {
         });
         let admin = admin.on_behalf_of(peer.ip(), topology.brokers().map(|it| it.address.clone()).collect());
         let user = user.map(|it| it.name).filter(|_| topology.brokers().any(Server::checks_users));
-        Caller { admin, topology, peer, user }
+        Ok(Caller { admin, topology, peer, user })
     }
 
     pub async fn execute(&self, call: Call) -> Answer<Bytes> {

@@ -27,6 +27,9 @@ const REST_PER_SERVER: Duration = Duration::from_millis(10);
 const TIMEOUT: Duration = Duration::from_millis(1500);
 const DEADLINE: Duration = Duration::from_secs(5);
 const CONNECTIONS: usize = 32;
+/// Bytes that all statuses may take when they are parsed, and about those of one value in them.
+const MEMORY: usize = 64 << 20;
+const VALUE: usize = 128;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -75,6 +78,12 @@ impl Server {
         all.filter_map(|(kind, address)| Some((kind, address.as_str()?.to_owned()))).collect()
     }
 
+    /// Whether other hosts can register a broker there without the shared secret.
+    fn is_open(&self) -> bool {
+        let listens = self.status["bindAddress"].as_str().unwrap_or(&self.address);
+        self.status["demandsSecret"] == false && !listens.starts_with("127.")
+    }
+
     pub fn checks_users(&self) -> bool {
         self.status["accessControl"] == true
     }
@@ -108,6 +117,10 @@ impl Topology {
 
     pub fn own(&self) -> &Server {
         &self.servers[0]
+    }
+
+    pub fn open_registry(&self) -> Option<&Server> {
+        self.servers.iter().find(|it| it.is_open())
     }
 
     fn all(&self, kind: Kind) -> impl Iterator<Item = &Server> {
@@ -194,9 +207,10 @@ impl Cache {
 
 async fn discover(own: Server, mut named: Vec<(Kind, String)>, tls: Option<&ClientTls>) -> Vec<Server> {
     let (deadline, connections) = (Instant::now() + DEADLINE, &Semaphore::new(CONNECTIONS));
+    let memory = &Semaphore::new(MEMORY);
     let ask = |kind, address: String| async move {
         let _connection = connections.acquire().await;
-        let status = timeout_at(deadline.min(Instant::now() + TIMEOUT), status_of(kind, &address, tls)).await;
+        let status = timeout_at(deadline.min(Instant::now() + TIMEOUT), status_of(kind, &address, tls, memory)).await;
         let status = status.unwrap_or_else(|_| Err("no answer in time".to_owned()));
         Server { kind, address, error: status.as_ref().err().cloned(), status: status.unwrap_or_default() }
     };
@@ -215,8 +229,10 @@ async fn discover(own: Server, mut named: Vec<(Kind, String)>, tls: Option<&Clie
     }
 }
 
-async fn status_of(kind: Kind, address: &str, tls: Option<&ClientTls>) -> Result<Value, String> {
+async fn status_of(kind: Kind, address: &str, tls: Option<&ClientTls>, memory: &Semaphore) -> Result<Value, String> {
     let body = http::fetch(address, PATH, tls, kind.limits().1).await.map_err(|it| it.to_string())?;
+    let size: usize = body.iter().flatten().map(|it| if b",[{".contains(it) { VALUE } else { 1 }).sum();
+    memory.try_acquire_many(size as u32).map_err(|_| "the statuses are too large for the console")?.forget();
     let status = body.and_then(|it| serde_json::from_slice(&it).ok()).filter(|it| Kind::of(it) == Some(kind));
     status.ok_or_else(|| "it tells no status; it is starting, or is RocketMQ's".to_owned())
 }

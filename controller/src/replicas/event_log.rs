@@ -2,7 +2,7 @@
 //! role change lists all candidates, and why each of them lost. The log is replicated. So any later leader can answer
 //! "why did the master change at 12:03?".
 //!
-//! `mqadmin history`, `mqadmin explain` and the status page show this log. No decision depends on it, because the
+//! `mqadmin history`, `mqadmin explain` and the console show this log. No decision depends on it, because the
 //! number of events and their size are bounded. A refusal that repeats is counted, and not recorded again.
 
 use super::candidate::{CandidateReport, Eligibility};

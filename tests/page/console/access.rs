@@ -181,3 +181,16 @@ fn an_operator_can_switch_changes_and_reading_off() {
         api.fails(&send("orders"), 403, "BATON_CONSOLE");
     }
 }
+
+#[test]
+fn nobody_signs_in_where_strangers_can_register_brokers() {
+    let _turn = three_at_a_time();
+    let Some(spec) = (ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() }).on_a_network() else {
+        return;
+    };
+    let mut cluster = Cluster::prepare(&spec);
+    cluster.launch_all();
+    let admin = Api { from: [0; 4], user: Some(ADMIN), ..Api::at(cluster.nameserver()) };
+    admin.fails(&json!({ "call": "signIn" }), 403, "Anybody can register a broker");
+    admin.succeeds(&json!({ "call": "cluster" }));
+}

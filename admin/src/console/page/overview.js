@@ -114,13 +114,13 @@ function nameservers() {
     h("ul.servers", cluster.nameservers.map(it =>
       h("li", { title: it.error }, address(it), it.status ? badge("good", "serving") : badge("bad", "no answer")))),
     h("p.dim", cluster.nameservers.length
-      ? "Clients connect to these addresses. gRPC clients connect to a broker's."
-      : "No broker names one, so clients find no routes."));
+      ? "Clients connect to these addresses. The gRPC SDKs connect to a broker instead."
+      : "There is no nameserver, so clients find no routes."));
 }
 
 function controllers() {
   return card("Controllers", cluster.controllers.length
     ? h("ul.servers", cluster.controllers.map(it => h("li", { "data-controller": it.id },
       h("span", h("b.id", it.id), address(it), it.term && h("span.dim", ` · term ${it.term}`)), badge(...it.state))))
-    : h("p.dim", "No broker names one. Without controllers the roles are fixed, and no slave replaces a dead master."));
+    : h("p.dim", "There are no controllers, so the roles are fixed, and no slave replaces a dead master."));
 }
