@@ -1,4 +1,4 @@
-"""Sends a message, receives it and acknowledges it. Create the topic `orders` first (docs/GRPC.md).
+"""Sends a message, receives it and acknowledges it. Only `baton dev` creates the topic `orders` by itself.
 
 pip install -r requirements.txt
 python orders.py 127.0.0.1:10911

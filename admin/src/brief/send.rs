@@ -32,7 +32,9 @@ fn property(text: &str) -> Result<(String, String), &'static str> {
 }
 
 pub async fn send(args: SendArgs) -> anyhow::Result<()> {
-    let client::AdminOptions { namesrv, credentials, tls, .. } = args.common.connect().await?.0.options().clone();
+    let (admin, cluster) = args.common.connect().await?;
+    ensure!(!cluster.broker_addr_table.is_empty(), "no broker is registered at {}: start one", args.common.namesrv);
+    let client::AdminOptions { namesrv, credentials, tls, .. } = admin.options().clone();
     let options = ProducerOptions { namesrv, credentials, tls, ..ProducerOptions::default() };
     let (largest, producer) = (options.max_message_size as u64, Producer::start(options));
     if let Some(body) = &args.body {

@@ -59,7 +59,8 @@ pub async fn status(args: StatusArgs) -> anyhow::Result<()> {
     status.problems.extend(status.brokers.is_empty().then(|| "no broker is registered".to_owned()));
     status.problems.dedup();
     print(&if args.common.json { serde_json::to_string(&status)? + "\n" } else { status.text() })?;
-    anyhow::ensure!(status.problems.is_empty(), "{}; `mqadmin doctor` looks for the cause", status.problems.join("; "));
+    let (problems, namesrv) = (status.problems.join("; "), &args.common.namesrv);
+    anyhow::ensure!(problems.is_empty(), "{problems}; `mqadmin doctor -n '{namesrv}'` looks for the cause");
     Ok(())
 }
 

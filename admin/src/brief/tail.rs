@@ -12,14 +12,15 @@ use std::time::Duration;
 
 /// One question to each broker set finds new messages, queues and masters, which a long poll of each queue would not.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// Messages of one queue in one round.
-const MOST: i64 = 10_000;
+const MOST_STORED: i64 = 10_000;
+/// New messages of one queue in one round.
+const MOST_NEW: i64 = 512;
 
 #[derive(Debug, clap::Args)]
 pub struct TailArgs {
     topic: String,
     /// Begin with so many of the stored messages
-    #[arg(long, default_value_t = 10, value_name = "N", value_parser = 0..=MOST)]
+    #[arg(long, default_value_t = 10, value_name = "N", value_parser = 0..=MOST_STORED)]
     last: i64,
     /// End after these, and wait for no others
     #[arg(long)]
@@ -28,12 +29,17 @@ pub struct TailArgs {
     common: Common,
 }
 
-/// The next offset of each queue.
-type Positions = BTreeMap<MessageQueue, i64>;
+#[derive(Clone)]
+struct Positions {
+    next: BTreeMap<MessageQueue, i64>,
+    /// The store time at which other queues begin: new ones, and those of a set that was away.
+    since: i64,
+}
 
 pub async fn tail(args: TailArgs) -> anyhow::Result<()> {
     let (admin, _) = args.common.connect().await?;
-    let (mut positions, mut last, mut obstacle) = (Positions::new(), Some(args.last), None);
+    let mut positions = Positions { next: BTreeMap::new(), since: node::clock::wall_ms() };
+    let (mut last, mut obstacle) = (Some(args.last), None);
     while has_reader() {
         match read(&admin, &args.topic, positions.clone(), last).await {
             Ok((messages, next)) => {
@@ -49,6 +55,7 @@ pub async fn tail(args: TailArgs) -> anyhow::Result<()> {
                     Some(response::NO_PERMISSION) => return Err(error),
                     Some(response::TOPIC_NOT_EXIST) => {
                         last = None;
+                        positions.next.clear();
                         format!("there is no topic {}", args.topic)
                     }
                     _ => error.to_string(),
@@ -73,12 +80,16 @@ async fn read(
 ) -> anyhow::Result<(Vec<MessageView>, Positions)> {
     let (route, mut messages) = (admin.topic_route(topic).await?, Vec::new());
     for set in &route.broker_datas {
-        let address = set.broker_addrs.values().next().context("a broker set has no address")?;
+        let (id, address) = set.broker_addrs.iter().next().context("a broker set has no address")?;
         for (queue, bounds) in admin.topic_stats(address, topic).await?.offset_table {
-            // A queue that ends before the position belongs to a new topic of the same name.
-            let known = positions.get(&queue).copied().filter(|it| *it <= bounds.max_offset);
-            let mut next = known.or(last.map(|it| bounds.max_offset - it)).unwrap_or(0).max(bounds.min_offset);
-            let end = bounds.max_offset.min(next + MOST);
+            // A slave may be behind. If the master is, these are other messages.
+            let known = positions.next.get(&queue).filter(|it| **it <= bounds.max_offset || *id != proto::MASTER_ID);
+            let mut next = match known.copied().or(last.map(|it| bounds.max_offset - it)) {
+                Some(offset) => offset.max(bounds.min_offset),
+                None if bounds.last_update_timestamp < positions.since => bounds.max_offset,
+                None => admin.search_offset(address, topic, queue.queue_id, positions.since).await?,
+            };
+            let end = bounds.max_offset.min(next + last.unwrap_or(MOST_NEW));
             while next < end {
                 let pulled =
                     admin.pull(address, &queue, next, (end - next).min(32) as i32, Subscription::default()).await?;
@@ -88,11 +99,12 @@ async fn read(
                 next = pulled.next();
                 messages.extend(pulled.into_messages());
             }
-            positions.insert(queue, next);
+            positions.next.insert(queue, next);
             messages.sort_by_key(|it: &MessageView| (it.store_timestamp, it.physical_offset));
             messages.drain(..last.map_or(0, |it| messages.len().saturating_sub(it as usize)));
         }
     }
+    positions.since = messages.last().map_or(0, |it| it.store_timestamp + 1).max(positions.since);
     Ok((messages, positions))
 }
 

@@ -177,7 +177,7 @@ pub async fn up(args: UpArgs) -> anyhow::Result<ExitCode> {
     if !running.is_empty() {
         let names: Vec<String> = running.into_iter().map(|(name, _)| name).collect();
         bail!(
-            "{} already run in {}; stop them with `mqbench down --dir {}` (make down)",
+            "{} already run in {}; stop them with `baton down --dir {}`",
             names.join(", "),
             folder.display(),
             args.dir.display()
@@ -197,18 +197,23 @@ fn how_to_talk(cluster: &QuickStart, dir: &Path) -> String {
     let namesrv = cluster.ports.namesrv_address();
     let controllers = cluster.ports.controller_addresses().join(";");
     let (programs, broker_set) = (cluster.programs.display(), cluster.form.broker_set());
+    let moved = match cluster.ports.namesrv == Ports::DEFAULT.namesrv {
+        true => "",
+        false => "The usual ports were taken when this folder was first used, so it keeps these.\n",
+    };
     format!(
         "The cluster runs. Nameserver: {namesrv}   controllers: {controllers}   brokers: {}
-
+Console: http://{namesrv}/   gRPC SDKs connect to a broker, and need `mqadmin updateTopic` for a new topic.
+{moved}
   export NAMESRV_ADDR={namesrv}
-  {programs}/mqadmin clusterList
+  {programs}/baton status
+  {programs}/baton send {TOPIC} hello
+  {programs}/baton tail {TOPIC}
   {programs}/mqadmin getSyncStateSet -a '{controllers}' -b {broker_set}
-  {programs}/mqadmin sendMessage -t {TOPIC} -p hello
-  {programs}/mqadmin consumeMessage -t {TOPIC}
   {programs}/mqbench send --topic {TOPIC}
 
 Logs: {}   data: {}
-Stop it: mqbench down --dir {} (make down)
+Stop it: {programs}/baton down --dir {}
 ",
         cluster.ports.broker_addresses().join(";"),
         cluster.folder.join("logs").display(),
@@ -219,8 +224,11 @@ Stop it: mqbench down --dir {} (make down)
 
 /// Stops the processes that `up` started. Their data stay.
 pub fn down(args: &DownArgs) -> anyhow::Result<ExitCode> {
-    let folder =
-        args.dir.canonicalize().with_context(|| format!("{}: nothing was started there", args.dir.display()))?;
+    let folder = args
+        .dir
+        .canonicalize()
+        .ok()
+        .with_context(|| format!("{}: nothing was started there; see --dir", args.dir.display()))?;
     let running = quick_start::detached(&folder);
     for (name, pid) in &running {
         quick_start::end(*pid).with_context(|| format!("cannot stop {name}"))?;

@@ -21,7 +21,7 @@ pub enum Args {
     Health(HealthArgs),
     /// Start a cluster of three replicas, kill its master under load, and account for every message
     Demo(DemoArgs),
-    /// Start such a cluster and leave it running; a broker that dies is started again
+    /// Start a cluster of three replicas and leave it running; a broker that dies is started again
     #[command(mut_arg("supervised", |it| it.default_value("true").hide(true)))]
     Up(UpArgs),
     /// Stop the cluster that `up` has started
@@ -30,16 +30,17 @@ pub enum Args {
 
 pub fn main() -> ExitCode {
     let done = |outcome: anyhow::Result<()>| outcome.map(|()| ExitCode::SUCCESS);
-    let outcome = match parse("baton", "RocketMQ 5, whose masters can die unnoticed. Begin with `baton dev`.") {
-        Args::Dev(args) => return dev::main(&args),
-        Args::Send(args) => done(block_on(brief::send(args))),
-        Args::Tail(args) => done(block_on(brief::tail(args))),
-        Args::Status(args) => done(block_on(brief::status(args))),
-        Args::Health(args) => done(block_on(brief::health(args))),
-        Args::Demo(args) => block_on(demo::run(args)),
-        Args::Up(args) => block_on(demo::up(args)),
-        Args::Down(args) => demo::down(&args),
-    };
+    let outcome =
+        match parse("baton", "RocketMQ 5 in Rust. Begin with `baton dev`; operators' commands are in `mqadmin`.") {
+            Args::Dev(args) => return dev::main(&args),
+            Args::Send(args) => done(block_on(brief::send(args))),
+            Args::Tail(args) => done(block_on(brief::tail(args))),
+            Args::Status(args) => done(block_on(brief::status(args))),
+            Args::Health(args) => done(block_on(brief::health(args))),
+            Args::Demo(args) => block_on(demo::run(args)),
+            Args::Up(args) => block_on(demo::up(args)),
+            Args::Down(args) => demo::down(&args),
+        };
     outcome.unwrap_or_else(|error| finish("baton", Err(anyhow::Error::msg(brief::one_line(&format!("{error:#}"))))))
 }
 

@@ -130,7 +130,11 @@ impl Findings {
         for (address, knows_leader) in &group.named {
             let subject = &format!("controller {address}");
             match knows_leader {
-                Err(why) => self.unanswered("controller-down", subject, why, "start it, or correct `controllerAddr`"),
+                Err(why) => {
+                    let cure =
+                        "start it, or correct `controllerAddr`; if only brokers reach it, run this on their host";
+                    self.unanswered("controller-down", subject, why, cure);
+                }
                 Ok(false) => {
                     let cure = "start a majority of the controllers, and let them reach each other (CONTROLLER.md)";
                     self.add("no-leader", subject, "it knows no leader, without which no master is replaced", cure);
