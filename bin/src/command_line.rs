@@ -145,6 +145,7 @@ impl BrokerArgs {
         let mut sources = Sources::default();
         sources.variable("NAMESRV_ADDR", "namesrvAddr");
         sources.variable("ROCKETMQ_ZONE", "brokerZone");
+        sources.variable("BATON_ANNOUNCE_ADDRESS_CHANGES", "announceAddressChanges");
         let wants_users = self.proxy_config.as_ref().map(|it| proxy_file::add(&mut sources, it, Reader::Broker));
         self.server.add_to(&mut sources)?;
         // The broker starts all the same. But the proxy's port may be open to networks that only users may come from.

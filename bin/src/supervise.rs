@@ -31,6 +31,8 @@ use tracing::{info, warn};
 
 /// The option that the child does not get.
 const OPTION: &str = "--supervised";
+/// A package that adds that option unasked sets this variable, so that SIGHUP means the same as without a supervisor.
+const PASS_SIGHUP: &str = "BATON_PASS_SIGHUP";
 
 /// The status of a child whose program cannot be started: a shell's exit code 127.
 const NOT_STARTED: i32 = 127 << 8;
@@ -132,7 +134,7 @@ impl Supervisor {
         if told == StopRequest::Stop {
             self.sockets = None;
         }
-        if child.told != StopRequest::Stop {
+        if child.told != StopRequest::Stop && told != StopRequest::None {
             child.told = told;
         }
         let pid = child.child.id().and_then(|it| Pid::from_raw(it as i32));
@@ -240,7 +242,10 @@ impl Signals {
             _ = self.terminate.recv() => (StopRequest::Stop, Signal::TERM),
             _ = self.interrupt.recv() => (StopRequest::Stop, Signal::INT),
             _ = self.restart.recv() => (StopRequest::Restart, Signal::TERM),
-            _ = self.hangup.recv() => (StopRequest::Restart, Signal::TERM),
+            _ = self.hangup.recv() => match std::env::var(PASS_SIGHUP).as_deref() {
+                Ok("true") => (StopRequest::None, Signal::HUP),
+                _ => (StopRequest::Restart, Signal::TERM),
+            },
         }
     }
 }

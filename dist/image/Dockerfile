@@ -7,6 +7,7 @@ LABEL org.opencontainers.image.title=Baton org.opencontainers.image.version=$VER
 ENV HOME=/home/rocketmq \
     ROCKETMQ_VERSION=$ROCKETMQ_VERSION \
     ROCKETMQ_HOME=/home/rocketmq/rocketmq-$ROCKETMQ_VERSION \
+    BATON_ANNOUNCE_ADDRESS_CHANGES=true \
     BATON_LOG_STDERR=true
 ENV PATH=$ROCKETMQ_HOME/bin:/bin
 USER 3000:3000

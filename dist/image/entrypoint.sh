@@ -5,19 +5,22 @@ set -eu
 dev() {
     bind=0.0.0.0 folder=
     ! grep -q " $HOME/store " /proc/self/mounts || folder=$HOME
-    # Clients of a published port come from the gateway, and may not reach the container's own address.
-    gateway=$(ip -4 route | awk '$1 == "default" && $2 == "via" { print $3; exit }')
+    # Only neighbours reach the container's own address. Clients of a published port come from the gateway, from that
+    # address itself or from another network, depending on the engine.
+    networks=$(ip -4 route | awk '$2 == "via" { printf "0.0.0.0/0=127.0.0.1;%s=127.0.0.1;", $3; next }
+        { for (i = 2; i < NF; i++) if ($i == "src" && $1 != "default") printf "%s=*;%s=127.0.0.1;", $1, $(i + 1) }')
+    [ -z "${KUBERNETES_SERVICE_HOST-}" ] || networks=
     for argument; do
         case $argument in
         --bind*) bind= ;;
         --dir*) folder= ;;
-        brokerIP1=* | brokerAddressByNetwork=*) gateway= ;;
+        brokerIP1=* | brokerAddressByNetwork=*) networks= ;;
         esac
     done
     # /dev/shm can be written even if the root is read-only.
     touch -c "${TMPDIR:-/tmp}" 2>/dev/null || export TMPDIR=/dev/shm
     exec baton dev ${bind:+"--bind=$bind"} ${folder:+"--dir=$folder"} \
-        ${gateway:+"brokerAddressByNetwork=$gateway=127.0.0.1"} "$@"
+        ${networks:+"brokerAddressByNetwork=$networks"} "$@"
 }
 
 case ${1-} in

@@ -28,7 +28,8 @@ export BATON_LOG_FILE="${BATON_LOG_FILE-$log}"
 conf=$ROCKETMQ_HOME/conf
 case $name in
 mqbroker)
-    $supervised || set -- --supervised "$@"
+    # A shell that ends sends SIGHUP to its jobs, also under nohup. That must not restart the broker.
+    $supervised || { set -- --supervised "$@" && export BATON_PASS_SIGHUP=true; }
     if $has_proxy; then
         $has_file || [ ! -f "$conf/broker.conf" ] || set -- -c "$conf/broker.conf" "$@"
         # RocketMQ's quick start looks for this broker's `boot success` in proxy.log.

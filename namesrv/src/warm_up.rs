@@ -1,8 +1,8 @@
 //! Says when a new nameserver has the routes that the others have. It cannot know how many brokers there are, so it
-//! waits until no further one comes.
+//! waits until each set that it knows has a master, and no further broker comes.
 
 use crate::registry::Registry;
-use proto::Millis;
+use proto::{MASTER_ID, Millis};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -16,9 +16,10 @@ pub(crate) async fn run(registry: Registry, longest: Millis, warm: CancellationT
     while stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await.is_some() {
         let status = registry.status();
         if status.live_replicas > most {
-            (most, warm_at) = (status.live_replicas, longest.min(status.uptime_ms + QUIET));
+            (most, warm_at) = (status.live_replicas, status.uptime_ms + QUIET);
         }
-        if status.uptime_ms >= warm_at {
+        let has_masters = status.cluster.broker_addr_table.values().all(|it| it.broker_addrs.contains_key(&MASTER_ID));
+        if status.uptime_ms >= longest || (has_masters && status.uptime_ms >= warm_at) {
             return warm.cancel();
         }
     }

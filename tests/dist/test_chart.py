@@ -111,8 +111,10 @@ class Cluster(IsolatedTest):
         self.values |= {"serviceMonitor": {"enabled": True}, "antiAffinity": "required"}
         self.values["broker"]["sets"].append({"name": "broker-b", "replicaCount": 2, "persistence": {"size": "5Gi"}})
         self.install()
+        self.values["nameserver"] |= {"replicaCount": 4, "env": {"BATON_CONSOLE": "overview"}}
         with self.load(), self.update_of_everything():
             pass
+        self.assertIn("BATON_CONSOLE=overview", self.in_pod("env"))
         broker = self.container("broker-a-0")
         assert_port_outlives_broker(broker.pid, broker.host)
 
@@ -121,13 +123,13 @@ class Cluster(IsolatedTest):
         monitor = self.api.call("GET", "/apis/monitoring.coreos.com/v1/namespaces/mq/servicemonitors/baton")["spec"]
         [scrape] = monitor["endpoints"]
         targets = self.endpoints(monitor["selector"]["matchLabels"], scrape["port"])
-        self.assertEqual(["# TYPE" in str(get(f"http://{it}{scrape['path']}")) for it in targets], [True] * 11)
+        self.assertEqual(["# TYPE" in str(get(f"http://{it}{scrape['path']}")) for it in targets], [True] * 12)
 
         self.values["controller"]["replicaCount"] = 5
         self.assertIn("has to stay 3", self.apply(status=1))
         self.api.helm("uninstall", "baton")
         wait("the end of all pods", lambda: not self.api.call("GET", f"{CORE}/pods")["items"])
-        self.assertEqual(len(self.api.call("GET", f"{CORE}/persistentvolumeclaims")["items"]), 11)
+        self.assertEqual(len(self.api.call("GET", f"{CORE}/persistentvolumeclaims")["items"]), 12)
 
     def test_with_secret_and_tls_an_update_waits_for_a_second_in_sync_replica(self) -> None:
         self.add_secrets()
@@ -135,6 +137,7 @@ class Cluster(IsolatedTest):
         self.install()
         last, namesrv = self.container("broker-a-1"), self.container("nameserver-0")
         self.assertIsNone(get(f"http://{last.host}:10911/health/live"))
+        self.assertIn("\nfileReservedTime=99", last.exec("cat", "/tmp/conf/server.conf"))
         change = ["updateKvConfig", "-s", "a", "-k", "b", "-v", "c"]
         unsigned = self.engine.on_host("mqadmin", "--tls", *change, "-n", f"{namesrv.host}:9876", status=1)
         self.assertIn("needs a signature", unsigned)
@@ -177,6 +180,7 @@ class Cluster(IsolatedTest):
                 "accessKey": "operators",
                 "secretKey": "*it's\\n $(a) #secret\n",
                 "otherSecretKey": "the-next-one",
+                "broker.conf": "fileReservedTime=99",
             },
         }
         for name, files in secrets.items():

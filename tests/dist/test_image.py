@@ -64,7 +64,13 @@ class Image(IsolatedTest):
         Container(self.engine, "c", "controller", *keys).wait_for("The Controller Server boot success")
 
     def test_the_recipe_of_testcontainers(self) -> None:
-        both = Container(self.engine, "both", "sh", "-c", "#!/bin/bash\n./mqnamesrv &\n./mqbroker -n localhost:9876")
+        self.follow_recipe("#!/bin/bash\n./mqnamesrv &\n./mqbroker -n localhost:9876")
+
+    def test_that_recipe_with_grpc_and_a_file(self) -> None:
+        self.follow_recipe("sh mqnamesrv & sh mqbroker -n localhost:9876 --enable-proxy -c ../conf/broker.conf")
+
+    def follow_recipe(self, script: str) -> None:
+        both = Container(self.engine, "both", "sh", "-c", script)
         namesrv, broker = (self.network.publish(both.host, it) for it in (9876, 10911))
         # It waits only until the ports are open.
         wait("the ports", lambda: all(f":{it} " in both.exec("netstat", "-ltn") for it in (9876, 10911, 10909)))

@@ -38,6 +38,8 @@ class Tarball(IsolatedTest):
         broker = self.serve("nohup sh bin/mqbroker -n localhost:9876 --enable-proxy", "proxy.log", "broker[broker-a,")
         self.assertIn("boot success", read(self.logs / "broker.log"))
         wait("the registration", get, "http://127.0.0.1:10911/health/ready")
+        self.type(f"kill -HUP {broker}")
+        wait("a reload, and no restart", lambda: "was read again" in read(self.logs / "broker.log"))
 
         self.user["env"]["NAMESRV_ADDR"] = "localhost:9876"
         example = "sh bin/tools.sh org.apache.rocketmq.example.quickstart"

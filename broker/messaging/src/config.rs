@@ -77,6 +77,9 @@ pub struct Config {
     /// Clients in these networks are told another address than `brokerIP1`; `*` is the one at which they reach the
     /// nameserver. Needs Baton's nameservers (DEPLOYMENT.md). Default: none.
     pub broker_address_by_network: String,
+    /// `updateBrokerConfig` of `brokerIP1` and `listenPort` changes what clients are told, and saves nothing, as for a
+    /// broker without a file. Default: the environment's `BATON_ANNOUNCE_ADDRESS_CHANGES`, which the image sets.
+    pub announce_address_changes: bool,
     /// The broker tells slaves this address for replication. Default: `brokerIP1`.
     #[serde(rename = "brokerIP2")]
     pub broker_ip2: Option<String>,
@@ -432,6 +435,7 @@ impl Default for Config {
             bind_address: "0.0.0.0".into(),
             broker_ip1: None,
             broker_address_by_network: String::new(),
+            announce_address_changes: false,
             broker_ip2: None,
             ha_listen_port: 0,
             enable_vip_listener: true,

@@ -33,7 +33,7 @@ pub(super) fn update(server: &Arc<Server>, _: &Arc<Connection>, command: Command
 async fn change(server: Arc<Server>, command: Command) -> Answer {
     let (broker, _turn) = (&server.broker, server.configuring.lock().await);
     let old = broker.live().clone();
-    let (new, settings) = old.updated(&String::from_utf8_lossy(&command.body)).map_err(|why| match why {
+    let (new, mut settings) = old.updated(&String::from_utf8_lossy(&command.body)).map_err(|why| match why {
         NotChanged::BlackListed => refuse(response::NO_PERMISSION, why.to_string()),
         NotChanged::ReadAtStart(_) | NotChanged::Unfit(_) => refuse(response::SYSTEM_ERROR, why.to_string()),
     })?;
@@ -44,11 +44,11 @@ async fn change(server: Arc<Server>, command: Command) -> Answer {
     for (key, _) in settings.iter().filter(|it| new.origins.get(&it.0) == Some(&Origin::CommandLine)) {
         notes.push(format!("remove `{key}` from the broker's command line, which overrides its file at each start"));
     }
-    if settings.iter().any(|it| new.is_only_announced(&it.0)) {
+    if settings.extract_if(.., |it| new.is_only_announced(&it.0)).count() > 0 {
         notes.push("the broker listens as before, and Baton's nameservers tell clients the new address".to_owned());
     }
     let is_in_force = settings.iter().all(|it| Config::is_read_anew(&it.0));
-    notes.extend(saved_for_restart(&settings, |it| Config::is_read_anew(it) || new.is_only_announced(it)));
+    notes.extend(saved_for_restart(&settings, Config::is_read_anew));
     if settings.iter().any(|it| it.0 == "namesrvAddr") {
         server.namesrv_addr.send_replace(new.namesrv_addr.clone());
     }
@@ -59,7 +59,7 @@ async fn change(server: Arc<Server>, command: Command) -> Answer {
     if let Err(why) = change_tables(broker, changes).await {
         notes.push(format!("changed, but the routes do not show it yet ({why}); repeat the command"));
     }
-    let Some(file) = file else {
+    let Some(file) = file.filter(|_| !settings.is_empty()) else {
         notes.push("until the broker is started again; to keep it, write it into its file".to_owned());
         return Ok(success().with_body(notes.join("; ")));
     };

@@ -24,7 +24,7 @@ serviceMonitor:
   interval: 15s
   labels: {}
 
-# Each server also takes image, nodeSelector, tolerations, priorityClassName and podAnnotations.
+# Each server also takes env (NAME: value), image, nodeSelector, tolerations, priorityClassName and podAnnotations.
 # `config` has key=value lines for its file (docs/CONFIGURATION.md).
 controller:
   # Cannot be changed after the installation.
@@ -55,7 +55,7 @@ broker:
   terminationGracePeriodSeconds: 3600
 
 proxy:
-  # With 0 the Service for gRPC leads to the brokers, which serve it themselves.
+  # With 0 the Service for gRPC leads to the brokers, which serve it themselves. Publish it only with proxies.
   replicaCount: 0
   config: ""
   resources:

@@ -18,6 +18,7 @@ controllerSecretKey=$(sed 's/\\/&&/g' $auth/secretKey)
 EOF
     [ ! -f $auth/otherSecretKey ] ||
         printf 'controllerOtherSecretKey=%s\n' "$(sed 's/\\/&&/g' $auth/otherSecretKey)" >>server.conf
+    [ "$role" != broker ] || [ ! -f $auth/broker.conf ] || cat $auth/broker.conf >>server.conf
     cat >tools.yml <<EOF
 controllerAclStrict: true
 accessKey: '$(sed "s/'/&&/g" $auth/accessKey)'

@@ -7,6 +7,8 @@ controllerDLegerPeers={{ include "baton.addresses" (dict "root" .root "role" "co
 controllerStorePath=/home/rocketmq/store/controller
 {{- else if eq .role "nameserver" -}}
 rocketmqHome=/home/rocketmq/store
+# Brokers learn of an added nameserver only as they are replaced.
+waitSecondsForService={{ mul 10 (max 30 $values.drainSeconds) }}
 {{- else if eq .role "broker" -}}
 brokerClusterName={{ $values.clusterName }}
 brokerName={{ .server.name }}

@@ -53,6 +53,9 @@ containers:
         value: {{ include "baton.addresses" (dict "root" .root "role" "nameserver") }}
       - name: CONTROLLER_ADDR
         value: {{ include "baton.addresses" (dict "root" .root "role" "controller") }}
+      {{- range $name, $value := .server.env }}
+      - {name: {{ quote $name }}, value: {{ quote $value }}}
+      {{- end }}
     ports:
       - {name: main, containerPort: {{ include "baton.port" .role }}}
       {{- if eq .role "broker" }}
@@ -78,7 +81,7 @@ containers:
     lifecycle:
       preStop:
         exec:
-          {{- if and (eq .role "broker") (gt (int .server.replicaCount) 1) }}
+          {{- if eq .role "broker" }}
           command: [sh, /etc/baton/config/pre-stop.sh, {{ quote .server.name }}, {{ $scheme }}, {{ quote $values.drainSeconds }}]
           {{- else }}
           command: [sleep, {{ quote $values.drainSeconds }}]

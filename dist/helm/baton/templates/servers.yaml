@@ -36,6 +36,7 @@ metadata:
   name: {{ $name }}
   labels: {{ $labels }}
 data:
+  replicas: {{ quote .server.replicaCount }}
   server.conf: |
     {{- nindent 4 $config }}
   {{- nindent 2 $scripts }}
