@@ -10,5 +10,6 @@ mod dev;
 mod doctor;
 mod metrics;
 mod mistakes;
+mod mqbench;
 mod probes;
 mod sent_again;

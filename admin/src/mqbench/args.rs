@@ -97,6 +97,9 @@ pub struct SendArgs {
     /// Send by gRPC, to the masters that the topic has at the start
     #[arg(long, conflicts_with = "aliases")]
     pub grpc: bool,
+    /// Messages in each send. --rate and the results count messages, --inflight counts sends
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    pub batch: u32,
 }
 
 /// What only senders have.

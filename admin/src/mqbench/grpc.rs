@@ -55,16 +55,17 @@ fn check(status: Option<v2::Status>) -> anyhow::Result<()> {
 }
 
 impl Sender for Endpoint {
-    async fn send(&self, body: Vec<u8>) -> anyhow::Result<String> {
-        let system_properties = Some(v2::SystemProperties {
-            message_id: node::unique_key::next(Ipv4Addr::LOCALHOST.into()),
-            born_timestamp: Some(v2::Timestamp::from_ms(wall_ms())),
-            ..Default::default()
-        });
-        let (topic, body) = (Some(self.topic.clone()), body.into());
-        let request = v2::SendMessageRequest {
-            messages: vec![v2::Message { topic, system_properties, body, ..Default::default() }],
+    async fn send(&self, bodies: impl Iterator<Item = Vec<u8>> + Send) -> anyhow::Result<String> {
+        let message = |body: Vec<u8>| {
+            let system_properties = Some(v2::SystemProperties {
+                message_id: node::unique_key::next(Ipv4Addr::LOCALHOST.into()),
+                born_timestamp: Some(v2::Timestamp::from_ms(wall_ms())),
+                ..Default::default()
+            });
+            let (topic, body) = (Some(self.topic.clone()), body.into());
+            v2::Message { topic, system_properties, body, ..Default::default() }
         };
+        let request = v2::SendMessageRequest { messages: bodies.map(message).collect() };
         let answer: v2::StatusResponse =
             tokio::time::timeout(self.timeout, self.client.unary("SendMessage", &request)).await??;
         check(answer.status).map(|()| self.address.clone())

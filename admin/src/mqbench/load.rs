@@ -1,13 +1,14 @@
 //! Producers. Each keeps a number of sends under way until it is told to stop.
 
 use super::account::Sent;
-use super::body::MessageId;
+use super::body::{MARK_SIZE, MessageId};
 use super::meter::Meter;
 use client::routing::Aliases;
 use client::{Message, MessageQueue, Producer, ProducerOptions, SendStatus};
 use futures_util::StreamExt;
 use futures_util::future::try_join_all;
 use futures_util::stream::FuturesUnordered;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -35,22 +36,24 @@ pub struct Load {
 
 /// One producer, with connections of its own.
 pub(super) trait Sender: Send + Sync + 'static {
-    /// Returns the address that has acknowledged the message.
-    fn send(&self, body: Vec<u8>) -> impl Future<Output = anyhow::Result<String>> + Send;
+    /// Sends the messages in one request. Returns the address that has acknowledged them.
+    fn send(&self, bodies: impl Iterator<Item = Vec<u8>> + Send)
+    -> impl Future<Output = anyhow::Result<String>> + Send;
 }
 
-struct Remoting {
+pub(super) struct Remoting {
     producer: Producer,
     topic: String,
     queue: Option<MessageQueue>,
 }
 
 impl Sender for Remoting {
-    async fn send(&self, body: Vec<u8>) -> anyhow::Result<String> {
-        let message = Message::new(&*self.topic, body);
-        let result = match &self.queue {
-            Some(queue) => self.producer.send_to(&message, queue).await?,
-            None => self.producer.send(&message).await?,
+    async fn send(&self, bodies: impl Iterator<Item = Vec<u8>> + Send) -> anyhow::Result<String> {
+        let messages: Vec<_> = bodies.map(|body| Message::new(&*self.topic, body)).collect();
+        let result = match (messages.as_slice(), self.queue.as_ref()) {
+            ([message], Some(queue)) => self.producer.send_to(message, queue).await?,
+            ([message], None) => self.producer.send(message).await?,
+            (batch, queue) => self.producer.send_batch(batch, queue).await?,
         };
         // Otherwise the message is stored, but not as safely as configured. That is no acknowledgement.
         anyhow::ensure!(result.status == SendStatus::SendOk, "{} answered {:?}", result.address, result.status);
@@ -60,6 +63,10 @@ impl Sender for Remoting {
 
 /// Runs all producers until `stop`, and then waits for the sends under way. The result is ordered by producer.
 pub async fn run(load: Load, meter: Arc<Meter>, stop: CancellationToken) -> anyhow::Result<Vec<Sent>> {
+    run_with(producers(&load), load, 1, meter, stop).await
+}
+
+pub(super) fn producers(load: &Load) -> Vec<Remoting> {
     let options = ProducerOptions {
         namesrv: load.namesrv.clone(),
         group: "mqbench".into(),
@@ -73,17 +80,20 @@ pub async fn run(load: Load, meter: Arc<Meter>, stop: CancellationToken) -> anyh
         topic: load.topic.clone(),
         queue: load.queues.get(number % load.queues.len().max(1)).cloned(),
     };
-    run_with((0..load.producers as usize).map(sender).collect(), load, meter, stop).await
+    (0..load.producers as usize).map(sender).collect()
 }
 
+/// Does what [`run`] does, with these producers and `batch` messages in each send.
 pub(super) async fn run_with(
     senders: Vec<impl Sender>,
     load: Load,
+    batch: u32,
     meter: Arc<Meter>,
     stop: CancellationToken,
 ) -> anyhow::Result<Vec<Sent>> {
     let load = Arc::new(load);
-    let start = |(sender, number)| tokio::spawn(produce(sender, load.clone(), number, meter.clone(), stop.clone()));
+    let start =
+        |(sender, number)| tokio::spawn(produce(sender, load.clone(), batch, number, meter.clone(), stop.clone()));
     let tasks: Vec<_> = senders.into_iter().zip(0..).map(start).collect();
     Ok(try_join_all(tasks).await?)
 }
@@ -91,11 +101,13 @@ pub(super) async fn run_with(
 async fn produce(
     sender: impl Sender,
     load: Arc<Load>,
+    batch: u32,
     number: u32,
     meter: Arc<Meter>,
     stop: CancellationToken,
 ) -> Sent {
-    let mut pace = Pace::new(load.rate.map(|it| it / f64::from(load.producers)));
+    let mut pace = Pace::new(load.rate.map(|it| it / f64::from(load.producers) / f64::from(batch)));
+    let (run, size) = (load.run, load.size.max(MARK_SIZE));
     let mut sent = Sent::default();
     let mut under_way = FuturesUnordered::new();
     loop {
@@ -103,37 +115,48 @@ async fn produce(
         tokio::select! {
             biased;
             () = stop.cancelled() => break,
-            Some((sequence, outcome)) = under_way.next() => record_outcome(&mut sent, &meter, sequence, outcome),
+            Some(outcome) = under_way.next() => record_outcome(&mut sent, &meter, size, outcome),
             since = pace.turn(), if !full => {
                 pace.taken();
-                let sequence = sent.next_sequence;
-                sent.next_sequence += 1;
-                let body = MessageId { run: load.run, producer: number, sequence }.body(load.size);
-                under_way.push(send(&sender, body, sequence, since));
+                let sequences = sent.next_sequence..sent.next_sequence + u64::from(batch);
+                sent.next_sequence = sequences.end;
+                let body = move |sequence| MessageId { run, producer: number, sequence }.body(size);
+                under_way.push(send(&sender, sequences, body, since));
             }
         }
     }
-    while let Some((sequence, outcome)) = under_way.next().await {
-        record_outcome(&mut sent, &meter, sequence, outcome);
+    while let Some(outcome) = under_way.next().await {
+        record_outcome(&mut sent, &meter, size, outcome);
     }
     sent
 }
 
-/// Who has acknowledged a send, with its latency and body size, or an error.
-type Outcome = Result<(String, Duration, usize), String>;
-
-async fn send(sender: &impl Sender, body: Vec<u8>, sequence: u64, since: Instant) -> (u64, Outcome) {
-    let size = body.len();
-    (sequence, sender.send(body).await.map(|address| (address, since.elapsed(), size)).map_err(|it| it.to_string()))
+/// What became of the messages of one send.
+struct Outcome {
+    sequences: Range<u64>,
+    acknowledged_by: anyhow::Result<String>,
+    latency: Duration,
 }
 
-fn record_outcome(sent: &mut Sent, meter: &Meter, sequence: u64, outcome: Outcome) {
-    match outcome {
-        Ok((address, latency, size)) => {
-            meter.acknowledged(latency, size, &address);
-            sent.acknowledged.push(sequence);
+async fn send(
+    sender: &impl Sender,
+    sequences: Range<u64>,
+    body: impl Fn(u64) -> Vec<u8> + Send,
+    since: Instant,
+) -> Outcome {
+    let acknowledged_by = sender.send(sequences.clone().map(body)).await;
+    Outcome { sequences, acknowledged_by, latency: since.elapsed() }
+}
+
+fn record_outcome(sent: &mut Sent, meter: &Meter, size: usize, outcome: Outcome) {
+    for sequence in outcome.sequences {
+        match &outcome.acknowledged_by {
+            Ok(address) => {
+                meter.acknowledged(outcome.latency, size, address);
+                sent.acknowledged.push(sequence);
+            }
+            Err(error) => meter.failed(error.to_string()),
         }
-        Err(error) => meter.failed(error),
     }
 }
 

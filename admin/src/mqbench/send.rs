@@ -33,9 +33,9 @@ pub async fn run(args: SendArgs) -> anyhow::Result<ExitCode> {
     let stop = node::shutdown::on_signals();
     let sending = if args.grpc {
         let endpoints = grpc::connect(&route, &load.topic, producers as usize, load.send_timeout).await?;
-        tokio::spawn(load::run_with(endpoints, load, meter.clone(), stop.clone()))
+        tokio::spawn(load::run_with(endpoints, load, args.batch, meter.clone(), stop.clone()))
     } else {
-        tokio::spawn(load::run(load, meter.clone(), stop.clone()))
+        tokio::spawn(load::run_with(load::producers(&load), load, args.batch, meter.clone(), stop.clone()))
     };
     live(&meter, "acked", common.duration.unwrap_or(Duration::from_secs(10)), &stop).await;
     let took = meter.elapsed();

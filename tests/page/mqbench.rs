@@ -1,0 +1,24 @@
+//! What `mqbench` counts, compared with what a broker has stored.
+
+use baton_tests::process::binary;
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, three_at_a_time, wait_until};
+use std::process::Command;
+
+#[test]
+fn each_message_of_a_batch_is_counted_and_stored() {
+    let _turn = three_at_a_time();
+    let cluster = Cluster::start(ClusterSpec::one_controller());
+    let count = |line: &str| {
+        let mut mqbench = Command::new(binary("mqbench"));
+        mqbench.args(line.split(' ')).args(["--json", "-n", &cluster.nameservers[0].address]);
+        let run = mqbench.output().expect("mqbench starts");
+        let result: serde_json::Value = serde_json::from_slice(&run.stdout).unwrap_or_else(|_| panic!("{run:?}"));
+        ["acked", "errors"].map(|it| result[it].as_u64().expect("a count"))
+    };
+    // At this rate only the first send of each producer is due.
+    let send = "send --batch 7 --producers 2 --rate 0.1 --duration 1s --send-timeout 20s";
+    assert_eq!(count(send), [14, 0]);
+    assert_eq!(count(&format!("{send} --grpc")), [14, 0]);
+    assert_eq!(count(&format!("{send} --size 1000000")), [0, 14], "each message fits into a request, but not all");
+    wait_until("all messages are read", TIMEOUT, || count("consume --size 1024") == [28, 0]);
+}
