@@ -144,7 +144,10 @@ fn without_effect() -> String {
     let mut text =
         "\n## Keys of RocketMQ without effect\n\n| Keys | Server | Warning | Why |\n|---|---|---|---|\n".to_owned();
     for row in rows {
-        let keys = row.keys.iter().map(|it| format!("`{it}`")).collect::<Vec<_>>().join(", ");
+        // `-p` gives the reason for each key of a file.
+        let (named, others) = row.keys.split_at(if row.warned || row.keys.len() < 4 { row.keys.len() } else { 2 });
+        let others = (!others.is_empty()).then(|| format!("and {} like them", others.len()));
+        let keys = named.iter().map(|it| format!("`{it}`")).chain(others).collect::<Vec<_>>().join(", ");
         let warning = if row.warned { "yes" } else { "" };
         let _ = writeln!(text, "| {keys} | {} | {warning} | {} |", row.servers.join(", "), cell(row.reason));
     }

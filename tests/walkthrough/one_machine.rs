@@ -98,8 +98,8 @@ fn fast_try_leaves_a_dledger_group_running_until_it_is_stopped() {
     let line = |with: &str| advice.lines().find(|it| it.contains(with)).unwrap_or_else(|| panic!("{with}: {advice}"));
     terminal.types(line("export NAMESRV_ADDR"));
     terminal.until(line("getSyncStateSet"), |said| (1..=3).all(|id| is_in_sync(said, id)));
-    terminal.until(line("sendMessage"), |said| said.contains("SEND_OK"));
-    terminal.until(line("consumeMessage"), |said| said.contains("BODY: hello"));
+    terminal.until(line("baton send"), |said| said.contains("sent to"));
+    terminal.until(&format!("{} --no-follow", line("baton tail")), |said| said.contains("hello"));
     terminal.types("mqbench down --dir ..");
     assert_eq!(quick_start::detached(folder.path()), []);
 }

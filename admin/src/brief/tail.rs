@@ -54,7 +54,8 @@ pub async fn tail(args: TailArgs) -> anyhow::Result<()> {
                 let why = match error.downcast_ref::<AdminError>().and_then(AdminError::code) {
                     Some(response::NO_PERMISSION) => return Err(error),
                     Some(response::TOPIC_NOT_EXIST) => {
-                        last = None;
+                        // All messages of a topic that is still to come are new, whatever the clocks say.
+                        positions.since = last.take().map_or(positions.since, |_| 0);
                         positions.next.clear();
                         format!("there is no topic {}", args.topic)
                     }
@@ -78,7 +79,7 @@ async fn read(
     mut positions: Positions,
     last: Option<i64>,
 ) -> anyhow::Result<(Vec<MessageView>, Positions)> {
-    let (route, mut messages) = (admin.topic_route(topic).await?, Vec::new());
+    let (route, mut messages, mut has_all) = (admin.topic_route(topic).await?, Vec::new(), true);
     for set in &route.broker_datas {
         let (id, address) = set.broker_addrs.iter().next().context("a broker set has no address")?;
         for (queue, bounds) in admin.topic_stats(address, topic).await?.offset_table {
@@ -99,12 +100,13 @@ async fn read(
                 next = pulled.next();
                 messages.extend(pulled.into_messages());
             }
+            has_all &= next >= bounds.max_offset;
             positions.next.insert(queue, next);
             messages.sort_by_key(|it: &MessageView| (it.store_timestamp, it.physical_offset));
             messages.drain(..last.map_or(0, |it| messages.len().saturating_sub(it as usize)));
         }
     }
-    positions.since = messages.last().map_or(0, |it| it.store_timestamp + 1).max(positions.since);
+    positions.since = messages.last().filter(|_| has_all).map_or(0, |it| it.store_timestamp + 1).max(positions.since);
     Ok((messages, positions))
 }
 

@@ -81,7 +81,8 @@ impl Server {
     /// Whether other hosts can register a broker there without the shared secret.
     fn is_open(&self) -> bool {
         let listens = self.status["bindAddress"].as_str().unwrap_or(&self.address);
-        self.status["demandsSecret"] == false && !listens.starts_with("127.")
+        let registers = self.kind != Kind::Broker && self.error.is_none();
+        registers && self.status["demandsSecret"] != true && !listens.starts_with("127.")
     }
 
     pub fn checks_users(&self) -> bool {

@@ -77,8 +77,9 @@ pub struct Config {
     /// Clients in these networks are told another address than `brokerIP1`; `*` is the one at which they reach the
     /// nameserver. Needs Baton's nameservers (DEPLOYMENT.md). Default: none.
     pub broker_address_by_network: String,
-    /// `updateBrokerConfig` of `brokerIP1` and `listenPort` changes what clients are told, and saves nothing, as for a
-    /// broker without a file. Default: the environment's `BATON_ANNOUNCE_ADDRESS_CHANGES`, which the image sets.
+    /// Without controllers, `updateBrokerConfig` of `brokerIP1` and `listenPort` changes what clients are told, and
+    /// saves nothing, as for a broker without a file. Default: the environment's `BATON_ANNOUNCE_ADDRESS_CHANGES`,
+    /// which the image sets.
     pub announce_address_changes: bool,
     /// The broker tells slaves this address for replication. Default: `brokerIP1`.
     #[serde(rename = "brokerIP2")]

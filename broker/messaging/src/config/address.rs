@@ -94,7 +94,9 @@ impl Config {
     /// Whether `updateBrokerConfig` changes with this key only what clients are told. Testcontainers' recipe names a
     /// container's published port in that way. Other brokers save these keys for their next start.
     pub fn is_only_announced(&self, key: &str) -> bool {
-        (self.announce_address_changes || self.file.is_none()) && ["brokerIP1", "listenPort"].contains(&key)
+        (self.announce_address_changes || self.file.is_none())
+            && !self.has_controllers()
+            && ["brokerIP1", "listenPort"].contains(&key)
     }
 
     fn announced_address(&self, port: u16) -> Option<String> {

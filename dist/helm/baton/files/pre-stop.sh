@@ -22,7 +22,7 @@ wait_until_redundant() {
     misses=0
     until answers $self/health/redundant; do
         # This file follows an upgrade that shrinks the set.
-        [ "$(cat /etc/baton/config/replicas)" -gt 1 ] || exit 0
+        [ "$(cat /etc/baton/config/replicas)" -gt 1 ] || [ "${POD_NAME##*-}" != 0 ] || exit 0
         if answers $self/health/live && has_controller; then misses=0; else misses=$((misses + 1)); fi
         [ $misses -le "$drain" ] || exit 0
         echo "pre-stop: waiting for another in-sync replica of $broker_set" >>/proc/1/fd/1
