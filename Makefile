@@ -47,7 +47,7 @@ build bench packed-program: BUILT := release
 
 .PHONY: bench chaos fuzz failover grpc-cost model help build programs test interop-long lint demo up down sim mutants tools
 .PHONY: fast-try regressions on-linux lint-tools check upgrade release-fixtures released-programs
-.PHONY: dev picture dist image dist-test packed-program
+.PHONY: dev picture dist image dist-test packed-program versus
 
 help:
 	@echo "make dev     build and run baton dev: nameserver, broker, gRPC and console in one process"
@@ -62,6 +62,9 @@ help:
 	@echo "make dist-test  install and run the packages; as root. ONLY='tarball deb image compose chart cargo' for some"
 	@echo "make picture take the README's picture of the console"
 	@echo "make bench   baton-bench, which measures the figures of docs/BENCHMARKS.md, and how clients fare while another one attacks"
+	@echo "make versus  Baton beside RocketMQ, Kafka, NATS and the machine's limit; needs Linux, Python, Maven, Go and 15 GB in OUT=folder"
+	@echo "             ROUNDS=5 of SECONDS=5, after at most WARM=180 seconds for each JVM; PROGRAM=path compiles no baton"
+	@echo "             ONLY='shapes batch read queues sync' for some scenarios, ONLY='4x16 nats' for one shape and one peer"
 	@echo "make check   before a commit: format, lints and the crates' own tests, without clusters"
 	@echo "make test    format, lints and all tests, with some seconds of mutations for each of the targets of make fuzz"
 	@echo "make interop-long  the longer tests with RocketMQ's own programs, some of them with its servers for comparison"
@@ -101,6 +104,10 @@ dist-test: dist image
 
 bench: build
 	@"$(TARGET)/release/baton-bench" --help
+
+versus: packed-program
+	@python3 -Bu tests/versus/versus.py "$(PACKED)" "$(or $(OUT),$(TARGET)/versus)" --only "$(ONLY)" \
+		--rounds $(or $(ROUNDS),5) --seconds $(or $(SECONDS),5) --warm $(or $(WARM),180)
 
 # Unoptimized programs, which are built quickly.
 programs: tools

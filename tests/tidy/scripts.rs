@@ -1,7 +1,8 @@
-//! Lints the scripts that make the packages, are in them, or test them.
+//! Lints the scripts that make the packages, are in them, or test them, and those of `make versus`.
 
 use crate::{files, root};
 use baton_tests::{debian, sdk};
+use std::process::Command;
 
 #[test]
 fn the_scripts_of_the_packages_pass_shellcheck() {
@@ -14,7 +15,21 @@ fn the_scripts_of_the_packages_pass_shellcheck() {
 }
 
 #[test]
-fn the_tests_of_the_packages_pass_ruff_and_mypy() {
-    let folder = root().join("tests/dist");
-    sdk::lint_python_files(&folder.join("pyproject.toml"), &files(&folder, ".py")).unwrap_or_else(|it| panic!("{it}"));
+fn the_python_scripts_pass_ruff_and_mypy() {
+    for folder in ["tests/dist", "tests/versus"].map(|it| root().join(it)) {
+        let linted = sdk::lint_python_files(&folder.join("pyproject.toml"), &files(&folder, ".py"));
+        linted.unwrap_or_else(|it| panic!("{it}"));
+    }
+}
+
+/// The file belongs to no crate, so cargo does not see it.
+#[test]
+fn the_limit_of_make_versus_passes_rustfmt_and_clippy() {
+    let out = tempfile::tempdir().expect("temporary folder");
+    let (mut rustfmt, mut clippy) = (Command::new("rustfmt"), Command::new("clippy-driver"));
+    clippy.args(["-Dwarnings", "--emit=metadata", "--out-dir"]).arg(out.path());
+    for lint in [rustfmt.arg("--check"), &mut clippy] {
+        let run = lint.args(["--edition=2024", "tests/versus/limit.rs"]).current_dir(root()).output().expect("it runs");
+        assert!(run.status.success(), "{}", String::from_utf8_lossy(&[run.stdout, run.stderr].concat()));
+    }
 }
