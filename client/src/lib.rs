@@ -6,6 +6,8 @@
 //!
 //! It does not support rebalancing (the caller assigns queues), transactions and pop consumption.
 //!
+//! Depend on it with `client = { git = "URL" }`. The crate of this name on crates.io is another one.
+//!
 //! ```no_run
 #![doc = include_str!("../examples/send_and_read.rs")]
 //! ```
