@@ -10,6 +10,7 @@
 
 mod assets;
 mod call;
+mod caller;
 mod changes;
 mod failure;
 mod groups;
@@ -25,7 +26,8 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use axum::routing::post;
 use axum::{Extension, Router};
-use call::{Caller, Request};
+use call::Request;
+use caller::Caller;
 use failure::Failure;
 use node::fair_semaphore::FairSemaphore;
 use node::listener::{ExtraRoutes, LocalAddress, PeerAddress};

@@ -1,34 +1,18 @@
-//! The calls of the page, and for whom they are executed.
+//! The calls of the page.
 
+use super::caller::{Answer, Caller, Credentials, in_time};
 use super::changes::{self, Change};
 use super::listing::Listing;
 use super::messages::{self, Cursor, Place};
-use super::topology::{Server, Topology};
-use super::{Failure, Mode, Options, TIMEOUT, groups, topics};
-use crate::mqadmin::commands::any_address;
+use super::{Mode, groups, topics};
 use axum::body::Bytes;
-use axum::http::StatusCode;
-use client::{Admin, AdminOptions, Signing};
-use proto::Command;
-use proto::code::request;
 use serde::Deserialize;
-use serde_json::{Value, json};
-use std::net::SocketAddr;
-use std::sync::Arc;
-
-pub(super) type Answer<T = Value> = Result<T, Failure>;
 
 #[derive(Deserialize)]
 pub(super) struct Request {
     pub user: Option<Credentials>,
     #[serde(flatten)]
     pub call: Call,
-}
-
-#[derive(Clone, Deserialize)]
-pub(super) struct Credentials {
-    pub name: String,
-    pub password: String,
 }
 
 #[derive(Deserialize)]
@@ -57,44 +41,7 @@ impl Call {
     }
 }
 
-/// A browser's user, with the connections for one call.
-pub(super) struct Caller {
-    pub admin: Admin,
-    pub topology: Arc<Topology>,
-    pub peer: SocketAddr,
-    /// `None` also if no broker would check the name.
-    pub user: Option<String>,
-}
-
 impl Caller {
-    pub fn new(
-        topology: Arc<Topology>,
-        options: &Options,
-        peer: SocketAddr,
-        user: Option<Credentials>,
-    ) -> Answer<Caller> {
-        if let Some(open) = topology.open_registry().filter(|_| user.is_some() && !options.signs_for_any_broker) {
-            return Err(Failure::forbidden(format!(
-                "Anybody can register a broker at {}, and use the signatures that it gets. Give the servers a shared \
-                 secret, or if you trust the network start this one with BATON_CONSOLE_SIGN_FOR_BROKERS=true.",
-                proto::printable(&open.address)
-            )));
-        }
-        let tls = options.tls.clone();
-        let credentials = user.clone().map(|it| (it.name, it.password));
-        let admin = Admin::new(AdminOptions {
-            namesrv: topology.nameservers(tls.as_ref()),
-            broker_credentials: credentials.clone(),
-            credentials,
-            signing: Signing::RocketMq,
-            tls,
-            ..AdminOptions::default()
-        });
-        let admin = admin.on_behalf_of(peer.ip(), topology.brokers().map(|it| it.address.clone()).collect());
-        let user = user.map(|it| it.name).filter(|_| topology.brokers().any(Server::checks_users));
-        Ok(Caller { admin, topology, peer, user })
-    }
-
     pub async fn execute(&self, call: Call) -> Answer<Bytes> {
         let answer = match call {
             Call::Cluster => return Ok(self.topology.json.clone()),
@@ -111,37 +58,4 @@ impl Caller {
         };
         Ok(answer?.to_string().into())
     }
-
-    /// Tries the password with a request that needs no right. Each set has its own users, and one is enough.
-    async fn sign_in(&self) -> Answer {
-        let mut failure = Failure::not_found("No running broker checks users.");
-        for broker in self.topology.sets().into_values().filter(|it| it.checks_users()) {
-            let check = Command::request(request::CHECK_CLIENT_CONFIG).with_body("{}".to_owned());
-            failure = match self.admin.succeed(&broker.address, check).await.map_err(Failure::from) {
-                Ok(_) => return Ok(json!({})),
-                Err(it) if it.status == StatusCode::FORBIDDEN => {
-                    Failure::forbidden("The brokers refuse this name or password.")
-                }
-                Err(other) => other,
-            };
-        }
-        Err(failure)
-    }
-
-    /// The name of each broker set with this topic, and the address of its master, or else of a slave.
-    pub async fn sets_of(&self, topic: &str) -> Answer<Vec<(String, String)>> {
-        let sets = self.admin.topic_route(topic).await?.broker_datas;
-        Ok(sets.iter().filter_map(|it| Some((it.broker_name.clone(), any_address(it)?.to_owned()))).collect())
-    }
-
-    pub fn address_of(&self, set: &str) -> Answer<&str> {
-        let found = self.topology.sets().get(set).map(|it| it.address.as_str());
-        found.ok_or_else(|| Failure::not_found(format!("No replica of {} answers.", proto::printable(set))))
-    }
-}
-
-pub(super) async fn in_time(work: impl Future<Output = Answer>) -> Answer {
-    let late =
-        |_| Failure::new(StatusCode::GATEWAY_TIMEOUT, format!("The cluster has not answered within {TIMEOUT:?}"));
-    tokio::time::timeout(TIMEOUT, Box::pin(work)).await.map_err(late)?
 }

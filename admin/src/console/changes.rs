@@ -1,7 +1,7 @@
 //! What the console can change. Each attempt gets a line in the audit log, with the browser's address.
 
 use super::Failure;
-use super::call::{Answer, Caller, Credentials, in_time};
+use super::caller::{Answer, Caller, Credentials, in_time};
 use super::messages::{self, Place};
 use super::topology::Kind;
 use crate::mqadmin::commands::{find_message, planned, reset_offset};

@@ -1,6 +1,6 @@
 //! Consumer groups with their backlog, clients and dead letters.
 
-use super::call::{Answer, Caller};
+use super::caller::{Answer, Caller};
 use super::listing::{DETAILS, Listing};
 use super::{Failure, topics};
 use crate::mqadmin::commands::explain_consumer;

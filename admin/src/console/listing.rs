@@ -1,6 +1,6 @@
 //! One page of topics or groups. Only its rows cost the brokers work, however many names there are.
 
-use super::call::Answer;
+use super::caller::Answer;
 use futures_util::{StreamExt, stream};
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -1,6 +1,6 @@
 //! Lists, finds and reads messages. It joins no group and commits no offset, so consumers do not notice it.
 
-use super::call::{Answer, Caller};
+use super::caller::{Answer, Caller};
 use super::listing::ROWS;
 use crate::mqadmin::commands::find_message::{MOST_BY_KEY, id_query};
 use base64::prelude::{BASE64_STANDARD, Engine};

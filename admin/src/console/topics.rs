@@ -1,6 +1,6 @@
 //! Topics with their queues, settings and consumer groups.
 
-use super::call::{Answer, Caller};
+use super::caller::{Answer, Caller};
 use super::groups;
 use super::listing::{DETAILS, Listing};
 use proto::body::TopicStatsTable;
