@@ -45,6 +45,7 @@ mod truncated_messages;
 mod update_topic;
 mod user_differences;
 mod users;
+mod values;
 
 use super::command::Command;
 use super::options::{Given, Opt, UsageError};

@@ -1,5 +1,6 @@
 //! The settings of brokers, nameservers and controllers, and the key-value settings that nameservers keep for clients.
 
+use super::values::Values;
 use crate::mqadmin::command::{Action, Change, Command, request as fields};
 use crate::mqadmin::options::{Given, Opt, refused};
 use crate::mqadmin::servers::{Server, Servers};
@@ -212,14 +213,10 @@ pub(super) async fn note_replicas_that_are_down(context: &Context, given: &Given
 async fn replicas_that_are_down(context: &Context, running: &[Server]) -> anyhow::Result<Vec<String>> {
     let Server { address, broker_set, .. } = &running[0];
     let config = context.admin.broker_config(address).await?;
-    let value = |key: &str| config.lines().find_map(|it| it.strip_prefix(key)?.strip_prefix('=')).unwrap_or_default();
-    let controllers = if value("enableDLegerCommitLog") == "true" {
-        value("dLegerPeers").split(';').filter_map(|it| Some(it.split_once('-')?.1)).collect::<Vec<_>>().join(";")
-    } else if value("enableControllerMode") == "true" {
-        value("controllerAddr").to_owned()
-    } else {
+    let controllers = Vec::from_iter(Values::parse(&config).controllers()).join(";");
+    if controllers.is_empty() {
         return Ok(Vec::new());
-    };
+    }
     // A broker names these controllers, so they get signatures only if brokers do.
     let admin = match context.credentials {
         Some(_) => context.admin.clone(),

@@ -1,6 +1,7 @@
 //! Asks all servers that the nameservers lead to. A server that does not answer is a fact, too.
 
 use crate::mqadmin::Context;
+use crate::mqadmin::commands::values::Values;
 use client::{Admin, AdminError, AdminOptions};
 use futures_util::future::join_all;
 use node::clock::wall_ms;
@@ -48,35 +49,6 @@ pub(super) struct Controllers {
     pub members: usize,
     pub settings: Values,
     pub sets: BTreeMap<String, ReplicasInfo>,
-}
-
-#[derive(Default)]
-pub(super) struct Values(pub BTreeMap<String, String>);
-
-impl Values {
-    pub fn parse(text: &str) -> Values {
-        Values(text.lines().filter_map(|it| it.split_once('=')).map(|(key, it)| (key.into(), it.into())).collect())
-    }
-
-    pub fn text(&self, key: &str) -> &str {
-        self.0.get(key).map_or("", String::as_str)
-    }
-
-    pub fn is_on(&self, key: &str) -> bool {
-        self.text(key) == "true"
-    }
-
-    pub fn number(&self, key: &str) -> Option<f64> {
-        self.text(key).parse().ok()
-    }
-
-    pub fn controllers(&self) -> BTreeSet<String> {
-        let list = |key| node::properties::list(self.text(key));
-        match self.is_on("enableDLegerCommitLog") {
-            true => list("dLegerPeers").filter_map(|it| Some(it.split_once('-')?.1.to_owned())).collect(),
-            false => list("controllerAddr").filter(|_| self.is_on("enableControllerMode")).map(Into::into).collect(),
-        }
-    }
 }
 
 impl Replica {

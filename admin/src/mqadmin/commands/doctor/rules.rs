@@ -1,6 +1,7 @@
 //! Finds the problems in the facts. Pure.
 
-use super::facts::{Controllers, Facts, Replica, Report, Values, is_loopback};
+use super::facts::{Controllers, Facts, Replica, Report, is_loopback};
+use crate::mqadmin::commands::values::Values;
 use client::AdminError;
 use proto::body::ClusterInfo;
 use proto::code::response;
