@@ -64,7 +64,9 @@ fn the_alias_is_handed_on_and_the_queues_of_the_route_stay() {
     cluster.brokers[master].kill();
     let slave = wait_for("the remaining slave carries it", TIMEOUT, || {
         let (slave, new) = (wait_slave_carries(&cluster, None), cluster.replicas()?.master_address);
-        (new != cluster.brokers[master].address && new != cluster.brokers[slave].address).then_some(slave)
+        // The controllers know the successor first. Until it has registered, only the carrier keeps the set's route.
+        let is_routed = route(&cluster, TOPIC)?["brokerDatas"][0]["brokerAddrs"]["0"] == new;
+        (is_routed && new != cluster.brokers[master].address && new != cluster.brokers[slave].address).then_some(slave)
     });
 
     cluster.brokers[slave].kill();
