@@ -31,7 +31,11 @@ pub async fn mqadmin() -> ExitCode {
     admin::mqadmin(std::env::args().skip(1).collect()).await
 }
 
-#[tokio::main]
-pub async fn mqbench() -> ExitCode {
-    admin::mqbench(std::env::args_os().collect()).await
+pub fn mqbench() -> ExitCode {
+    // The servers often run on the same machine.
+    let threads = std::thread::available_parallelism().map_or(1, |it| it.get().div_ceil(2));
+    match tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build() {
+        Ok(runtime) => runtime.block_on(admin::mqbench(std::env::args_os().collect())),
+        Err(error) => crate::finish("mqbench", Err(error.into())),
+    }
 }

@@ -8,7 +8,7 @@ use messaging::error::OperationError;
 use node::remoting::Reply;
 use proto::Command;
 use proto::code::response;
-use proto::header::{Header, MSG_REGION, PullMessageResponse, TRACE_ON};
+use proto::header::{Header, MSG_REGION, Member, PullMessageResponse, TRACE_ON};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -51,8 +51,10 @@ fn decoded<T: DeserializeOwned>(command: &Command) -> Result<T, OperationError> 
 }
 
 /// Adds the two fields that clients read of every answer to a send. Clients fail without them.
-pub(crate) fn with_send_fields(broker: &Broker, answer: Command) -> Command {
-    answer.with_ext(MSG_REGION, &broker.config.region_id).with_ext(TRACE_ON, broker.live().trace_on)
+pub(crate) fn with_send_fields(broker: &Broker, mut answer: Command) -> Command {
+    broker.config.region_id.put(&mut answer.ext, MSG_REGION);
+    broker.live().trace_on.put(&mut answer.ext, TRACE_ON);
+    answer
 }
 
 pub(crate) fn success() -> Command {

@@ -176,7 +176,7 @@ impl PullConsumer {
         let (next, max_offset) = (header.next_begin_offset, header.max_offset);
         Ok(match answer.code {
             response::SUCCESS => {
-                let messages = MessageView::decode_all(&answer.body, &queue.broker_name);
+                let messages = MessageView::decode_shared(&answer.body, &queue.broker_name);
                 PullOutcome::Found {
                     messages: messages.map_err(|source| PullError::Corrupt { address, source })?,
                     next,

@@ -44,7 +44,8 @@ impl Message {
     }
 }
 
-/// A message that a consumer received. Its body is decompressed.
+/// A message that a consumer received. Its body is decompressed. It may share its memory with the other bodies of
+/// its pull, so copy one that you keep for long.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageView {
     pub topic: String,
@@ -85,20 +86,36 @@ impl MessageView {
 
     /// Like [`MessageView::decode_all`], but goes on behind a message whose body cannot be read.
     pub fn decode_each(buf: &[u8], broker_name: &str) -> impl Iterator<Item = Result<MessageView, CorruptMessage>> {
-        let decode = |(at, record): (usize, Result<Record, proto::message::RecordError>)| {
-            let view = record.map_err(|e| e.to_string()).and_then(|it| MessageView::of(&it, broker_name));
+        MessageView::decode_with(buf, broker_name, Bytes::copy_from_slice)
+    }
+
+    /// Like [`MessageView::decode_all`]. Bodies that were not compressed share the memory of the answer.
+    pub(crate) fn decode_shared(answer: &Bytes, broker_name: &str) -> Result<Vec<MessageView>, CorruptMessage> {
+        MessageView::decode_with(answer, broker_name, |body| answer.slice_ref(body)).collect()
+    }
+
+    fn decode_with(
+        buf: &[u8],
+        broker_name: &str,
+        keep: impl Fn(&[u8]) -> Bytes,
+    ) -> impl Iterator<Item = Result<MessageView, CorruptMessage>> {
+        let decode = move |(at, record): (usize, Result<Record, proto::message::RecordError>)| {
+            let view = record.map_err(|e| e.to_string()).and_then(|it| MessageView::of(&it, broker_name, &keep));
             view.map_err(|why| CorruptMessage { at, why })
         };
         proto::message::records(buf).enumerate().map(decode)
     }
 
-    fn of(record: &Record<'_>, broker_name: &str) -> Result<MessageView, String> {
+    fn of(record: &Record<'_>, broker_name: &str, keep: impl Fn(&[u8]) -> Bytes) -> Result<MessageView, String> {
         if proto::message::body_crc(record.body) != record.body_crc {
             return Err(format!(
                 "body of {} bytes at offset {} does not match its checksum",
                 record.body.len(),
                 record.queue_offset
             ));
+        }
+        if record.sys_flag & proto::message::sys_flag::COMPRESSED == 0 {
+            return Ok(MessageView::with_body(record, broker_name, keep(record.body)));
         }
         let body = compression::decompress(record.body, record.sys_flag)
             .map_err(|why| format!("body of {} bytes at offset {}: {why}", record.body.len(), record.queue_offset))?;

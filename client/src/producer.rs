@@ -147,6 +147,8 @@ struct Shared {
     turn: AtomicUsize,
 }
 
+type Delivery<'a> = std::pin::Pin<Box<dyn Future<Output = Result<SendResult, SendError>> + Send + 'a>>;
+
 /// The queue that the caller wants, if any.
 #[derive(Clone, Copy)]
 enum Target<'a> {
@@ -216,12 +218,12 @@ impl Producer {
 
     /// Sends a message without asking for an answer. It is never repeated, and a loss is not noticed.
     pub async fn send_one_way(&self, message: &Message) -> Result<(), SendError> {
-        let prepared = self.prepare(std::slice::from_ref(message))?;
-        let turn = self.next_turn();
-        let (queue, address) = self.select_queue(&prepared.topic, Target::Any, turn, None, self.deadline()).await?;
+        let mut prepared = self.prepare(std::slice::from_ref(message))?;
+        let (entry, turn) = (self.shared.routes.topic(prepared.topic()), self.next_turn());
+        let (queue, address) = self.select_queue(&entry, Target::Any, turn, None, self.deadline()).await?;
         let sent = self.shared.client.notify(&address, prepared.command(&queue).one_way()).await;
         sent.map_err(|e| SendError::Deadline {
-            topic: prepared.topic,
+            topic: prepared.topic().to_owned(),
             timeout_ms: self.shared.options.send_timeout.as_millis() as u64,
             attempts: 1,
             maybe_stored: true,
@@ -237,16 +239,21 @@ impl Producer {
         Prepared::batch(messages, &self.shared.options)
     }
 
-    async fn deliver(&self, prepared: Prepared, target: Target<'_>) -> Result<SendResult, SendError> {
+    /// The box keeps the caller's future small, and has this code compiled with this crate's optimizations.
+    #[inline(never)]
+    fn deliver<'a>(&'a self, prepared: Prepared, target: Target<'a>) -> Delivery<'a> {
+        Box::pin(self.attempts(prepared, target))
+    }
+
+    async fn attempts(&self, mut prepared: Prepared, target: Target<'_>) -> Result<SendResult, SendError> {
         let deadline = self.deadline();
         let timeout_ms = self.shared.options.send_timeout.as_millis() as u64;
-        let turn = self.next_turn();
+        let (entry, turn) = (self.shared.routes.topic(prepared.topic()), self.next_turn());
         let mut failed: Option<Failed> = None;
         let (mut attempts, mut maybe_stored) = (0, false);
         let mut refusing = Vec::new();
         loop {
-            let selected =
-                self.select_queue(&prepared.topic, target, turn + attempts as usize, failed.as_ref(), deadline).await;
+            let selected = self.select_queue(&entry, target, turn + attempts as usize, failed.as_ref(), deadline).await;
             let (queue, address) = match (selected, failed) {
                 (Ok(selected), _) => selected,
                 (Err(e), None) => return Err(e.into()),
@@ -256,7 +263,7 @@ impl Producer {
                         _ => failed.why,
                     };
                     return Err(SendError::Deadline {
-                        topic: prepared.topic,
+                        topic: prepared.topic().to_owned(),
                         timeout_ms,
                         attempts,
                         maybe_stored,
@@ -265,12 +272,17 @@ impl Producer {
                 }
             };
             attempts += 1;
-            let entry = self.shared.routes.topic(&prepared.topic);
             let attempt =
                 attempt::run(&self.shared, &entry, prepared.command(&queue), &queue, &address, deadline).await;
             let (why, refusing) = match attempt {
                 Attempt::Stored(answer) => {
-                    return answer.result(prepared.msg_id, &prepared.topic, queue, address, attempts);
+                    return answer.result(
+                        std::mem::take(&mut prepared.msg_id),
+                        prepared.topic(),
+                        queue,
+                        address,
+                        attempts,
+                    );
                 }
                 Attempt::Answered { code, remark } if is_retriable(code) && !is_refusal(code, &remark) => {
                     // A slave also answers so if it has passed the message on and then lost the master. A master whose
@@ -280,7 +292,7 @@ impl Producer {
                 }
                 Attempt::Answered { code, remark } => {
                     let may_pass_elsewhere = is_retriable_elsewhere(code) || is_refusal(code, &remark);
-                    let (topic, address) = (prepared.topic.clone(), address.clone());
+                    let (topic, address) = (prepared.topic().to_owned(), address.clone());
                     let refused = SendError::Refused { topic, address, attempts, code, remark };
                     refusing.push(queue.broker_name.clone());
                     if !may_pass_elsewhere || !self.has_other_set(&entry, target, &refusing) {
@@ -295,10 +307,10 @@ impl Producer {
                 }
             };
             if Instant::now() >= deadline {
-                let topic = prepared.topic;
+                let topic = prepared.topic().to_owned();
                 return Err(SendError::Deadline { topic, timeout_ms, attempts, maybe_stored, last: why });
             }
-            tracing::debug!(topic = prepared.topic, why, attempts, "send failed, looking for the master");
+            tracing::debug!(topic = prepared.topic(), why, attempts, "send failed, looking for the master");
             failed = Some(Failed { broker_name: queue.broker_name, address, at: Instant::now(), why, refusing });
             if attempts > 1 && matches!(target, Target::Any) {
                 self.wait_for_lookup(&entry, deadline).await;
@@ -309,13 +321,12 @@ impl Producer {
     /// Returns the queue and the address for the next attempt. If there is no master, waits for one until the deadline.
     async fn select_queue(
         &self,
-        topic: &str,
+        entry: &Topic,
         target: Target<'_>,
         turn: usize,
         failed: Option<&Failed>,
         deadline: Instant,
     ) -> Result<(MessageQueue, String), RouteError> {
-        let entry = self.shared.routes.topic(topic);
         let retry_same_address_after = self.shared.options.pause_before_retry();
         let mut missing = None;
         let found = entry.wait(Urgency::Hunt, deadline, |it| {

@@ -122,7 +122,7 @@ const LONGEST_FIELD: usize = 1_024;
 /// Refuses a request with a field that is too long or not printable. Names and addresses are shown in logs, files and
 /// on screens.
 fn unfit(request: &Command) -> Option<Command> {
-    let unfit = |value: &String| value.len() > LONGEST_FIELD || value.chars().any(char::is_control);
+    let unfit = |value: &str| value.len() > LONGEST_FIELD || value.chars().any(char::is_control);
     let (field, value) = request.ext.iter().find(|it| unfit(it.1))?;
     let field = proto::printable(field);
     let text = match value.len() {

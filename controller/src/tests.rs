@@ -213,7 +213,7 @@ async fn a_dead_master_is_replaced_though_the_leader_died_before() {
     assert!(took < Duration::from_secs(15), "took {took:?}");
     let deadline = Instant::now() + TIMEOUT;
     let told = |code: i32| {
-        brokers[1].notified.lock().expect("as above").iter().any(|it| it.code == code && it.ext["masterEpoch"] == "2")
+        brokers[1].notified.lock().expect("as above").iter().any(|it| it.code == code && &it.ext["masterEpoch"] == "2")
     };
     while !told(1008) {
         assert!(Instant::now() < deadline, "the new master was not notified");

@@ -19,7 +19,7 @@ pub fn remoting(data: &[u8]) {
     for mut command in whole.into_iter().flatten() {
         is_read_again(&command, Command::encode);
         // In the binary form an empty text is a missing one.
-        command.ext.retain(|key, value| !key.is_empty() && !value.is_empty());
+        command.ext = command.ext.iter().filter(|(key, value)| !key.is_empty() && !value.is_empty()).collect();
         command.remark.take_if(|it| it.is_empty());
         is_read_again(&command, Command::encode_binary);
     }
@@ -101,7 +101,7 @@ pub fn headers(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let mut command = Command::request(0);
     for (key, value) in text.lines().filter_map(|it| it.split_once('=')) {
-        command.ext.insert(key.into(), value.into());
+        command.ext.insert(key, value);
     }
     READ_ALL.iter().for_each(|it| (it.1)(&command.ext));
 }

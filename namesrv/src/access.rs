@@ -86,7 +86,7 @@ impl Guard {
             WIPE_WRITE_PERM_OF_BROKER | ADD_WRITE_PERM_OF_BROKER => {
                 self.registry.cluster_of(request.ext.get("brokerName")?)
             }
-            DELETE_TOPIC_IN_NAMESRV => request.ext.get(CLUSTER).filter(|it| !it.is_empty()).cloned(),
+            DELETE_TOPIC_IN_NAMESRV => request.ext.get(CLUSTER).filter(|it| !it.is_empty()).map(str::to_owned),
             _ => None,
         }
     }

@@ -42,7 +42,7 @@ pub(crate) fn route(registry: &Registry, client: &Client, from: &Arc<Connection>
 fn creation(question: &Command) -> Option<Command> {
     let name = question.ext.get("topic").filter(|it| !it.starts_with('%') && !topic::is_system_topic(it))?;
     let header = CreateTopicRequest {
-        topic: name.clone(),
+        topic: name.to_owned(),
         read_queue_nums: QUEUES,
         write_queue_nums: QUEUES,
         perm: perm::READ | perm::WRITE,

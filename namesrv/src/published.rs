@@ -47,7 +47,7 @@ impl Published {
     /// The key of the list that answers the request; `None` if the answer is not kept. Peers cannot make many such
     /// keys: unknown clusters and namespaces have none.
     fn list(&self, asker: Asker, request: &Command) -> Option<List> {
-        let field = |key: &str| request.ext.get(key).cloned().unwrap_or_default();
+        let field = |key: &str| request.ext.get(key).map(str::to_owned).unwrap_or_default();
         let view = || if self.depends_on_asker { self.nameserver.table.view_of(asker) } else { String::new() };
         let of = match request.code {
             GET_SYSTEM_TOPIC_LIST_FROM_NS => view(),

@@ -97,7 +97,7 @@ impl Registration {
                 [_, true] => Extent::Exact,
                 _ => Extent::Whole,
             },
-            alias_of: request.ext.get(ALIAS_OF).cloned(),
+            alias_of: request.ext.get(ALIAS_OF).map(str::to_owned),
             has_alias: request.ext.contains_key(HAS_ALIAS),
             connection,
         })
@@ -105,7 +105,7 @@ impl Registration {
 }
 
 fn address_by_network(request: &Command) -> Result<AddressByNetwork, RegistrationError> {
-    let text = request.ext.get(ADDRESS_BY_NETWORK).map_or("", String::as_str);
+    let text = request.ext.get(ADDRESS_BY_NETWORK).unwrap_or("");
     AddressByNetwork::parse(list(text)).ok_or(RegistrationError::AddressByNetwork)
 }
 

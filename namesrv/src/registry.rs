@@ -228,7 +228,8 @@ impl Handler for Registry {
         } else if code == request::GET_ROUTEINFO_BY_TOPIC {
             let first = *connection.state::<OnceLock<Millis>>().get_or_init(|| now);
             if self.tools.read().may_include(asker, request.language, now.saturating_sub(first)) {
-                request.ext.entry(WITH_ALIASES.to_owned()).or_insert_with(|| "false".to_owned());
+                let wanted = request.ext.remove(WITH_ALIASES);
+                request.ext.insert(WITH_ALIASES, wanted.as_deref().unwrap_or("false"));
             }
         }
         let answer = self.published.load().answer(now, asker, &request);

@@ -227,7 +227,7 @@ async fn key_value_settings_survive_a_restart() {
     let path = dir.path().join("namesrv/kvConfig.json").display().to_string();
     let ns = Fixture::start(Config { kv_config_path: path, ..Config::default() }).await;
     let get = Command::request(101).with_ext("namespace", "N").with_ext("key", "k");
-    assert_eq!(client().call(&ns.address, get, LONG).await.unwrap().ext["value"], "v");
+    assert_eq!(&client().call(&ns.address, get, LONG).await.unwrap().ext["value"], "v");
     ns.stop().await;
 }
 

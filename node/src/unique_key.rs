@@ -5,6 +5,7 @@
 //! ```
 
 use crate::clock::wall_ms;
+use bytes::BufMut;
 use jiff::Timestamp;
 use jiff::tz::Offset;
 use proto::upper_hex;
@@ -18,18 +19,24 @@ const DAY_MS: i64 = 86_400_000;
 pub fn next(ip: IpAddr) -> String {
     static COUNTER: AtomicU16 = AtomicU16::new(0);
     // Java uses the hash of its class loader to tell apart clients within a process. A random number does the same.
-    static LOADER: OnceLock<u32> = OnceLock::new();
-    let loader = *LOADER.get_or_init(rand::random);
-    key(ip, std::process::id() as u16, loader, wall_ms(), COUNTER.fetch_add(1, Ordering::Relaxed))
+    static ORIGIN: OnceLock<(u16, u32)> = OnceLock::new();
+    let (process, loader) = *ORIGIN.get_or_init(|| (std::process::id() as u16, rand::random()));
+    key(ip, process, loader, wall_ms(), COUNTER.fetch_add(1, Ordering::Relaxed))
 }
 
 fn key(ip: IpAddr, process: u16, loader: u32, now_ms: i64, counter: u16) -> String {
-    let ip = match ip {
-        IpAddr::V4(it) => it.octets().to_vec(),
-        IpAddr::V6(it) => it.octets().to_vec(),
-    };
-    let ms = ((now_ms - month_start_ms(now_ms)) as u32).to_be_bytes();
-    upper_hex(&[&ip[..], &process.to_be_bytes(), &loader.to_be_bytes(), &ms, &counter.to_be_bytes()].concat())
+    let mut bytes = [0; 28];
+    let mut free = &mut bytes[..];
+    match ip {
+        IpAddr::V4(it) => free.put_slice(&it.octets()),
+        IpAddr::V6(it) => free.put_slice(&it.octets()),
+    }
+    free.put_u16(process);
+    free.put_u32(loader);
+    free.put_u32((now_ms - month_start_ms(now_ms)) as u32);
+    free.put_u16(counter);
+    let unused = free.len();
+    upper_hex(&bytes[..bytes.len() - unused])
 }
 
 /// First millisecond of the month that `now_ms` is in. Java counts from local midnight, Baton from UTC's.

@@ -53,7 +53,7 @@ impl Scripted {
 
 impl Handler for Scripted {
     fn handle(&self, connection: &Arc<Connection>, request: Command) -> Reply {
-        self.seen.lock().push(request.ext.get("n").cloned().unwrap_or_default());
+        self.seen.lock().push(request.ext.get("n").map(str::to_owned).unwrap_or_default());
         match request.code {
             ECHO => Reply::Now(Command::response(0).with_body(request.body)),
             WAIT | COMMIT => {
@@ -582,7 +582,7 @@ async fn a_server_may_ask_its_client() {
     let told = Mutex::new(Some(told));
     let client = client().with_handler(Arc::new(move |_address, request| match request.code {
         41 => {
-            let n = request.ext.get("n").cloned();
+            let n = request.ext.get("n").map(str::to_owned);
             told.lock().take().map(|it| it.send(n));
             Some(Command::response(0)) // one-way: not sent
         }
@@ -604,7 +604,7 @@ async fn requests_are_signed_when_there_are_credentials() {
     client.notify(&address, request).await.unwrap();
     let (mut stream, _) = listener.accept().await.unwrap();
     let request = next_frame(&mut stream, &mut BytesMut::new()).await;
-    assert_eq!(request.ext["Signature"], "SQR3Dv19a6EOORYlXMesozmhUDw=");
+    assert_eq!(&request.ext["Signature"], "SQR3Dv19a6EOORYlXMesozmhUDw=");
 }
 
 #[tokio::test]

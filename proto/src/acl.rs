@@ -29,9 +29,9 @@ pub fn is_refusal(code: i32, remark: &str) -> bool {
 
 /// Adds access key and signature. All other extension fields must be there already.
 pub fn sign(request: &mut Command, access_key: &str, secret: &str) {
-    request.ext.insert(ACCESS_KEY.to_owned(), access_key.to_owned());
+    request.ext.insert(ACCESS_KEY, access_key);
     let signature = signature(&request.ext, &request.body, secret);
-    request.ext.insert(SIGNATURE.to_owned(), signature);
+    request.ext.insert(SIGNATURE, signature);
 }
 
 /// Whether the request has the right signature. The comparison takes as long for a wrong one.
@@ -75,7 +75,7 @@ impl SigningKey {
 
     fn mac(&self, ext: &ExtFields, body: &[u8], unsigned: &[&str]) -> Hmac<Sha1> {
         let mut mac = self.0.clone();
-        for (_, value) in ext.iter().filter(|(key, _)| *key != SIGNATURE && !unsigned.contains(&key.as_str())) {
+        for (_, value) in ext.iter().filter(|(key, _)| *key != SIGNATURE && !unsigned.contains(key)) {
             mac.update(value.as_bytes());
         }
         mac.update(body);
@@ -102,7 +102,7 @@ mod tests {
             .with_ext(SIGNATURE, "of an earlier attempt")
             .with_body("body");
         sign(&mut request, "ak", "12345678");
-        assert_eq!(request.ext[SIGNATURE], "SQR3Dv19a6EOORYlXMesozmhUDw=");
+        assert_eq!(&request.ext[SIGNATURE], "SQR3Dv19a6EOORYlXMesozmhUDw=");
         assert!(verify(&request, "12345678"));
         assert!(!verify(&request, "12345679"));
     }

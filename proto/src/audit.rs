@@ -66,7 +66,7 @@ const LONGEST: usize = 512;
 /// The name of the change, which is that of `mqadmin`'s command. `None` if the request is no administrative change.
 pub fn action(request: &Command) -> Option<&'static str> {
     let has = |field: &str, value: &str| request.ext.get(field).is_some_and(|it| it == value);
-    let is_set = |field: &str| request.ext.get(field).and_then(|it| Field::parse(it)) == Some(true);
+    let is_set = |field: &str| request.ext.get(field).and_then(Field::parse) == Some(true);
     Some(match request.code {
         UPDATE_AND_CREATE_TOPIC => "updateTopic",
         UPDATE_AND_CREATE_TOPIC_LIST => "updateTopicList",

@@ -58,7 +58,7 @@ pub fn encode(messages: &[BatchMessage]) -> Result<Vec<u8>, BatchError> {
 /// Decodes a batch. The bodies share the memory of `batch`. Fails if a length is wrong, if properties are not UTF-8,
 /// or if it has more than 10,000 messages.
 pub fn decode(batch: &Bytes) -> Result<Vec<BatchMessage>, BatchError> {
-    let mut input = Input { at: 0, total: batch.len(), rest: batch.clone() };
+    let mut input = Input { at: 0, batch, rest: batch };
     let mut messages = Vec::new();
     while !input.rest.is_empty() {
         if messages.len() == MOST_MESSAGES {
@@ -70,7 +70,7 @@ pub fn decode(batch: &Bytes) -> Result<Vec<BatchMessage>, BatchError> {
 }
 
 fn decode_one(input: &mut Input) -> Result<BatchMessage, BatchError> {
-    input.at = input.total - input.rest.len();
+    input.at = input.batch.len() - input.rest.len();
     let size = input.take("size", 4)?.get_i32();
     input.take("magic and crc", 8)?;
     let flag = input.take("flag", 4)?.get_i32();
@@ -82,24 +82,22 @@ fn decode_one(input: &mut Input) -> Result<BatchMessage, BatchError> {
     if i64::from(size) != parts as i64 {
         return Err(BatchError::Size { at: input.at, size, parts });
     }
-    let properties = std::str::from_utf8(&properties).map_err(|_| BatchError::Text { at: input.at })?.to_owned();
-    Ok(BatchMessage { flag, body, properties })
+    let properties = std::str::from_utf8(properties).map_err(|_| BatchError::Text { at: input.at })?.to_owned();
+    Ok(BatchMessage { flag, body: input.batch.slice_ref(body), properties })
 }
 
-struct Input {
+struct Input<'a> {
     /// Where the current message begins.
     at: usize,
-    total: usize,
-    rest: Bytes,
+    batch: &'a Bytes,
+    rest: &'a [u8],
 }
 
-impl Input {
-    fn take(&mut self, what: &'static str, need: i64) -> Result<Bytes, BatchError> {
+impl<'a> Input<'a> {
+    fn take(&mut self, what: &'static str, need: i64) -> Result<&'a [u8], BatchError> {
         let have = self.rest.len();
-        match usize::try_from(need) {
-            Ok(size) if size <= have => Ok(self.rest.split_to(size)),
-            _ => Err(BatchError::Short { at: self.at, what, need, have }),
-        }
+        let taken = usize::try_from(need).ok().and_then(|size| self.rest.split_off(..size));
+        taken.ok_or(BatchError::Short { at: self.at, what, need, have })
     }
 }
 

@@ -9,12 +9,15 @@
 //! Baton reads both forms. It writes JSON, as a Java process does by default.
 
 mod binary_header;
+mod ext_fields;
 mod json_header;
+
+pub use ext_fields::ExtFields;
 
 use crate::VERSION;
 use crate::code::request::{PUT_KV_CONFIG, REGISTER_BROKER};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use std::collections::BTreeMap;
+use std::fmt::{Display, Write};
 
 /// Largest frame a Java decoder accepts, including the 4-byte length field (`NettyDecoder.FRAME_MAX_LENGTH`).
 pub const MAX_FRAME: usize = 16 * 1024 * 1024;
@@ -24,11 +27,8 @@ pub const MAX_HEADER: usize = 64 * 1024;
 /// Largest header of a response, a registration and a key-value setting, in bytes.
 pub const MAX_LONG_HEADER: usize = 1024 * 1024;
 
-/// Most custom fields of a header. No command has more than some dozens, and each costs two allocations.
+/// Most custom fields of a header. No command has more than some dozens.
 pub const MAX_FIELDS: usize = 256;
-
-/// Custom header fields: names and values as text.
-pub type ExtFields = BTreeMap<String, String>;
 
 /// Serialize types: the top byte of the header's length.
 const JSON: u32 = 0;
@@ -73,6 +73,12 @@ impl Language {
 
     pub fn name(self) -> &'static str {
         Self::NAMES.get(self.0 as usize).copied().unwrap_or("OTHER")
+    }
+
+    /// Reads a name or a number.
+    fn parse(text: &str) -> Language {
+        // Convert the number through its name, so that an unknown one becomes OTHER.
+        Language::from_name(text.parse().map_or(text, |code| Language(code).name()))
     }
 
     pub fn from_name(name: &str) -> Language {
@@ -136,8 +142,8 @@ impl Command {
     }
 
     /// Adds one custom field.
-    pub fn with_ext(mut self, key: &str, value: impl ToString) -> Command {
-        self.ext.insert(key.to_owned(), value.to_string());
+    pub fn with_ext(mut self, key: &str, value: impl Display) -> Command {
+        self.ext.insert_with(key, |text| write!(text, "{value}")).expect("a String grows");
         self
     }
 
@@ -163,10 +169,9 @@ impl Command {
 
     /// About how many bytes of memory the header's fields and remark take.
     pub fn header_memory(&self) -> usize {
-        /// For the two strings of a field, and its place in the map.
+        /// What a field takes beyond its text, once a handler has made strings of it.
         const FIELD: usize = 96;
-        let fields: usize = self.ext.iter().map(|(key, value)| key.len() + value.len() + FIELD).sum();
-        fields + self.remark.as_ref().map_or(0, String::len)
+        self.ext.text_size() + self.ext.len() * FIELD + self.remark.as_ref().map_or(0, String::len)
     }
 
     /// Decodes the custom header. Fails if a field is missing or has the wrong type ([`crate::header::HeaderError`]).
@@ -236,9 +241,18 @@ impl Command {
                 Ok(None)
             }
             Decoded::Complete((), size) => {
-                let mut frame = buf.split_to(size);
-                frame.advance(4);
-                Self::decode_body(frame.freeze()).map(Some)
+                let head = Self::decode_head(&buf[4..size]);
+                let body = head.as_ref().map_or(0, |it| it.1);
+                buf.advance(size - body);
+                let mut command = head?.0;
+                if body > 0 && (command.is_response() || body >= RESERVE) {
+                    command.body = buf.split_to(body).freeze();
+                } else {
+                    // While a request waits, its small body would keep the whole buffer, and count for far less.
+                    command.body = Bytes::copy_from_slice(&buf[..body]);
+                    buf.advance(body);
+                }
+                Ok(Some(command))
             }
         }
     }
@@ -254,25 +268,24 @@ impl Command {
         Ok(if buf.len() < size { Decoded::NeedMore(size) } else { Decoded::Complete((), size) })
     }
 
-    /// `frame` starts after the length field.
-    fn decode_body(mut frame: Bytes) -> Result<Command, FrameError> {
+    /// `frame` starts after the length field. Returns the command without its body, and the body's size.
+    fn decode_head(mut frame: &[u8]) -> Result<(Command, usize), FrameError> {
         let length = frame.len();
         let mark = frame.get_u32();
         let header = (mark & 0xFF_FFFF) as usize;
         if header > frame.len() {
             return Err(FrameError::HeaderLength { length, header });
         }
-        let head = frame.split_to(header);
+        let (head, body) = frame.split_at(header);
         if header > MAX_HEADER {
-            Self::allow_long(&head, mark >> 24)?;
+            Self::allow_long(head, mark >> 24)?;
         }
-        let mut command = match mark >> 24 {
-            JSON => json_header::decode(&head)?,
-            BINARY => binary_header::decode(&head)?,
+        let command = match mark >> 24 {
+            JSON => json_header::decode(head)?,
+            BINARY => binary_header::decode(head)?,
             other => return Err(FrameError::SerializeType(other as u8)),
         };
-        command.body = frame;
-        Ok(command)
+        Ok((command, body.len()))
     }
 
     /// Refuses a long header, unless its command may have one. This happens before the fields are decoded, because

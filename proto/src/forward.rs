@@ -95,7 +95,7 @@ mod tests {
         let mut ext = ExtFields::new();
         assert_eq!(ForwardHeader::read(&ext), Ok(None));
         mark.write(&mut ext);
-        assert_eq!(ext.get("batonBornHost").map(String::as_str), Some("10.0.0.7:50123"));
+        assert_eq!(ext.get("batonBornHost"), Some("10.0.0.7:50123"));
         assert_eq!(ForwardHeader::read(&ext), Ok(Some(mark)));
     }
 
@@ -105,8 +105,8 @@ mod tests {
             let mut ext = ExtFields::new();
             ForwardHeader { by: 3, born_host: SocketAddr::from(([10, 0, 0, 7], 1)), epoch: 12 }.write(&mut ext);
             match value {
-                Some(value) => ext.insert(field.to_owned(), value.to_owned()),
-                None => ext.remove(field),
+                Some(value) => ext.insert(field, value),
+                None => drop(ext.remove(field)),
             };
             assert!(ForwardHeader::read(&ext).is_err(), "{field} {value:?}");
         }

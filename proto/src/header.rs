@@ -41,7 +41,7 @@ pub enum HeaderError {
 pub trait Field: Sized {
     const WANT: &'static str;
     fn parse(text: &str) -> Option<Self>;
-    fn text(&self) -> String;
+    fn write(&self, text: &mut String);
 }
 
 macro_rules! integer_field {
@@ -49,7 +49,7 @@ macro_rules! integer_field {
         impl Field for $t {
             const WANT: &'static str = $want;
             fn parse(text: &str) -> Option<Self> { text.parse().ok() }
-            fn text(&self) -> String { self.to_string() }
+            fn write(&self, text: &mut String) { text.push_str(itoa::Buffer::new().format(*self)) }
         }
     )*};
 }
@@ -60,8 +60,8 @@ impl Field for String {
     fn parse(text: &str) -> Option<Self> {
         Some(text.to_owned())
     }
-    fn text(&self) -> String {
-        self.clone()
+    fn write(&self, text: &mut String) {
+        text.push_str(self);
     }
 }
 
@@ -73,8 +73,8 @@ impl Field for bool {
     fn parse(text: &str) -> Option<Self> {
         Some(text == "1" || text.eq_ignore_ascii_case("true"))
     }
-    fn text(&self) -> String {
-        self.to_string()
+    fn write(&self, text: &mut String) {
+        text.push_str(if *self { "true" } else { "false" });
     }
 }
 
@@ -89,7 +89,7 @@ impl<T: Field> Member for T {
         Option::<T>::get(ext, header, field)?.ok_or(HeaderError::Missing { header, field })
     }
     fn put(&self, ext: &mut ExtFields, field: &'static str) {
-        ext.insert(field.to_owned(), self.text());
+        ext.insert_with(field, |text| self.write(text));
     }
 }
 
@@ -99,13 +99,13 @@ impl<T: Field> Member for Option<T> {
         T::parse(text).map(Some).ok_or_else(|| HeaderError::IllTyped {
             header,
             field,
-            value: text.clone(),
+            value: text.to_owned(),
             want: T::WANT,
         })
     }
     fn put(&self, ext: &mut ExtFields, field: &'static str) {
         if let Some(value) = self {
-            ext.insert(field.to_owned(), value.text());
+            value.put(ext, field);
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::topic::{DLQ_PREFIX, RETRY_PREFIX, is_system_topic};
 pub const PREFIX: &str = "%LMQ%";
 pub const QUEUE_ID: i32 = 0;
 pub(crate) const NAMES: &str = "INNER_MULTI_DISPATCH";
-pub(crate) const OFFSETS: &str = "INNER_MULTI_QUEUE_OFFSET";
+pub const OFFSETS: &str = "INNER_MULTI_QUEUE_OFFSET";
 pub const LITE_TOPIC: &str = "__LITE_TOPIC";
 /// Field of ACK_MESSAGE and CHANGE_MESSAGE_INVISIBLETIME: the lite topic from which the message was popped.
 pub const LITE_TOPIC_FIELD: &str = "liteTopic";

@@ -14,7 +14,7 @@
 //! Records are encoded before the append lock is taken. [`patch`] writes their final positions under the lock.
 
 use crate::{Offset, upper_hex};
-use bytes::Bytes;
+use bytes::{BufMut, Bytes};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 use std::sync::Arc;
@@ -208,20 +208,22 @@ pub fn body_crc(body: &[u8]) -> i32 {
     (crc32fast::hash(body) & 0x7FFF_FFFF) as i32
 }
 
-fn push_host(out: &mut Vec<u8>, host: &SocketAddr) {
+fn push_host(out: &mut impl BufMut, host: &SocketAddr) {
     match host.ip() {
-        IpAddr::V4(ip) => out.extend_from_slice(&ip.octets()),
-        IpAddr::V6(ip) => out.extend_from_slice(&ip.octets()),
+        IpAddr::V4(ip) => out.put_slice(&ip.octets()),
+        IpAddr::V6(ip) => out.put_slice(&ip.octets()),
     }
-    out.extend_from_slice(&i32::from(host.port()).to_be_bytes());
+    out.put_i32(host.port().into());
 }
 
 /// The id that a broker gives a message: store host and physical offset in upper-case hex, 32 digits (56 for IPv6).
 pub fn offset_message_id(store_host: &SocketAddr, offset: Offset) -> String {
-    let mut bytes = Vec::with_capacity(28);
-    push_host(&mut bytes, store_host);
-    bytes.extend_from_slice(&offset.to_be_bytes());
-    upper_hex(&bytes)
+    let mut bytes = [0; 28];
+    let mut free = &mut bytes[..];
+    push_host(&mut free, store_host);
+    free.put_i64(offset);
+    let unused = free.len();
+    upper_hex(&bytes[..bytes.len() - unused])
 }
 
 /// Store host and physical offset of an [`offset_message_id`]; `None` for any other text.

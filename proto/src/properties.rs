@@ -3,6 +3,7 @@
 //! Reading follows RocketMQ's decoder, which skips pairs without a name or without a value. Writing ends each pair with
 //! `\x02`.
 
+use smallvec::SmallVec;
 use std::borrow::Cow;
 
 /// Between a name and its value.
@@ -133,14 +134,22 @@ pub fn get<'a>(properties: &'a str, name: &str) -> Option<&'a str> {
 
 /// The usable pairs of a property string. Parse it once if there are several questions about it.
 #[derive(Clone, Debug)]
-pub struct Pairs<'a>(Vec<(&'a str, &'a str)>);
+pub struct Pairs<'a>(SmallVec<[(&'a str, &'a str); 10]>);
 
 impl<'a> Pairs<'a> {
     pub fn of(properties: &'a str) -> Pairs<'a> {
-        // Most messages have fewer.
-        let mut all = Vec::with_capacity(16);
-        all.extend(pairs(properties));
-        Pairs(all)
+        Pairs(pairs(properties).collect())
+    }
+
+    /// Like [`stored`] for the text of these pairs, with room for so many more bytes.
+    pub fn stored(&self, text: &str, room: usize) -> String {
+        let mut stored = String::with_capacity(text.len() + room);
+        if self.0.iter().all(|it| is_stored(it.0)) {
+            stored.push_str(text);
+        } else {
+            self.0.iter().filter(|it| is_stored(it.0)).for_each(|(name, value)| push(&mut stored, name, value));
+        }
+        stored
     }
 
     /// Like [`get`].
@@ -151,7 +160,7 @@ impl<'a> Pairs<'a> {
 
 /// The string of these pairs. The caller keeps `\x01` and `\x02` out of names and values.
 pub fn build<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
-    let mut out = String::new();
+    let mut out = String::with_capacity(128);
     for (name, value) in pairs {
         push(&mut out, name, value);
     }
@@ -188,7 +197,11 @@ pub fn stored(properties: &str) -> Cow<'_, str> {
     if ![WAIT, POP_CK, TRANSIENT_PREFIX].iter().any(|it| properties.contains(it)) {
         return Cow::Borrowed(properties);
     }
-    retain(properties, |name| name != WAIT && name != POP_CK && !name.starts_with(TRANSIENT_PREFIX))
+    retain(properties, is_stored)
+}
+
+fn is_stored(name: &str) -> bool {
+    name != WAIT && name != POP_CK && !name.starts_with(TRANSIENT_PREFIX)
 }
 
 /// Whether the producer waits for the flush and for replicas. It does not if `WAIT` is `false`.
@@ -213,7 +226,16 @@ pub fn tags_code(tags: Option<&str>) -> i64 {
 
 /// Java's `String.hashCode`: over UTF-16 units, wrapping.
 pub fn java_hash(text: &str) -> i32 {
-    text.encode_utf16().fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)))
+    java_hash_of_parts(&[text])
+}
+
+/// The [`java_hash`] of the parts, one after the other.
+pub fn java_hash_of_parts(parts: &[&str]) -> i32 {
+    let step = |hash: i32, unit: u16| hash.wrapping_mul(31).wrapping_add(unit.into());
+    parts.iter().fold(0, |hash, part| match part.is_ascii() {
+        true => part.bytes().map(u16::from).fold(hash, step),
+        false => part.encode_utf16().fold(hash, step),
+    })
 }
 
 #[cfg(test)]

@@ -47,7 +47,7 @@ impl Release {
     /// The release of the Baton process that has sent a registration or a heartbeat.
     pub fn of_sender(request: &Command) -> Release {
         let number = |name| request.ext.get(name).and_then(|it| it.parse().ok()).unwrap_or(0);
-        let build = request.ext.get(BUILD_FIELD).map_or("", String::as_str);
+        let build = request.ext.get(BUILD_FIELD).unwrap_or("");
         Release::reported(number(OLDEST_FIELD), number(NEWEST_FIELD), build)
     }
 

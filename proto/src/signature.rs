@@ -109,9 +109,9 @@ impl Session {
     /// Adds number and signature. Requests must be sent in the order in which they were signed.
     pub fn sign(&mut self, request: &mut Command) {
         self.number += 1;
-        request.ext.insert(NUMBER.to_owned(), self.number.to_string());
+        request.ext.insert(NUMBER, self.number.to_string());
         let signature = self.mac(request).finalize().into_bytes();
-        request.ext.insert(SIGNATURE.to_owned(), STANDARD.encode(signature));
+        request.ext.insert(SIGNATURE, STANDARD.encode(signature));
     }
 
     /// Checks the signature and the number of a request. The comparison takes as long for a wrong signature as for the

@@ -47,7 +47,7 @@ fn a_send_to_a_slave_is_stored_once_as_the_clients() {
     cluster.create_topic("orders", 2);
     let mut connection = open(&cluster.brokers[a_slave(&cluster)]);
     let answer = connection.call(queries::send_request("orders", 1, "hello"), TIMEOUT).expect("an answer");
-    assert_eq!((answer.code, answer.ext.get("queueOffset").map(String::as_str)), (OK, Some("0")), "{answer:?}");
+    assert_eq!((answer.code, answer.ext.get("queueOffset")), (OK, Some("0")), "{answer:?}");
     assert!(!answer.ext.keys().any(|it| it.starts_with("baton")), "what replicas tell each other: {answer:?}");
     let stored = read_all(&cluster, "orders", 1);
     assert_eq!(stored.len(), 1);
@@ -318,7 +318,7 @@ fn batches_old_names_and_one_way_sends_are_passed_on_as_they_are() {
         ["a", "b", "c", "d", "e", "f", "g", "h"],
     );
     let new = queries::send_request("orders", 1, "old names");
-    let ext = long.iter().zip(short).map(|(long, short)| ((*long).to_owned(), new.ext[short].clone())).collect();
+    let ext = long.iter().zip(short).map(|(long, short)| ((*long).to_owned(), new.ext[short].to_owned())).collect();
     let answer = connection.call(Command { code: 10, ext, ..new }, TIMEOUT).expect("an answer");
     assert_eq!(answer.code, OK, "{answer:?}");
     assert_eq!(bodies(&cluster, 1), ["old names"]);
@@ -446,7 +446,7 @@ fn what_was_passed_on_once_is_not_passed_on_again() {
             .with_ext("batonBornHost", "10.1.2.3:4567")
             .with_ext("batonMasterEpoch", epoch)
     };
-    let not_appended = |answer: &Command| answer.ext.get("batonNotAppended").map(String::as_str) == Some("true");
+    let not_appended = |answer: &Command| answer.ext.get("batonNotAppended") == Some("true");
     let mut slave = open(&cluster.brokers[a_slave(&cluster)]);
     let answer = slave.call(forwarded(epoch), TIMEOUT).expect("an answer");
     is_refused(&answer, "not the master");
@@ -488,7 +488,7 @@ fn without_a_master_an_old_client_gets_the_slaves_copy_of_its_offset() {
         // The ordinal of a version before 5.0.
         let query = Command { language: Language::from_name(language), version: 401, ..query.clone() };
         let answer = wire::call(&cluster.brokers[slave].address, query, TIMEOUT).expect("an answer");
-        assert_eq!(answer.ext.get("offset").map(String::as_str), Some("1"), "{language}: {:?}", answer.remark);
+        assert_eq!(answer.ext.get("offset"), Some("1"), "{language}: {:?}", answer.remark);
     }
 }
 

@@ -60,7 +60,7 @@ fn replicas(cluster: &Cluster, count: i64) -> Vec<Stub> {
 /// Makes the first replica master, and `members` its SyncStateSet.
 fn first_leads(cluster: &Cluster, stubs: &[Stub], members: &[i64]) -> Replicas {
     let answer = elect(cluster, &stubs[0], &[OK]);
-    assert_eq!(answer.ext["masterEpoch"], "1");
+    assert_eq!(&answer.ext["masterEpoch"], "1");
     if members != [1] {
         let set = serde_json::json!({ "syncStateSet": members, "syncStateSetEpoch": 1 });
         // The controller leader must have heard every new member.
@@ -91,8 +91,8 @@ fn f1_three_controllers_have_one_leader_and_elect_through_it(form: ControllerFor
     let before = first_leads(&cluster, &stubs, &[1, 2, 3]);
     assert_eq!((before.master_epoch, before.sync_state_set_epoch), (1, 2));
     let refused = elect(&cluster, &stubs[1], &[MASTER_STILL_EXIST]);
-    assert_eq!((refused.ext["masterBrokerId"].as_str(), refused.ext["masterEpoch"].as_str()), ("1", "1"));
-    assert_eq!(refused.ext["masterAddress"], stubs[0].address);
+    assert_eq!((&refused.ext["masterBrokerId"], &refused.ext["masterEpoch"]), ("1", "1"));
+    assert_eq!(&refused.ext["masterAddress"], stubs[0].address);
     stubs.remove(0).die();
     let after = wait_for("another master", TIMEOUT, || cluster.replicas().filter(|it| it.master_epoch == 2));
     assert!(after.master_id == 2 || after.master_id == 3, "{after:?}");
@@ -137,7 +137,7 @@ fn f3_without_unclean_election_nobody_follows_until_the_member_returns(form: Con
     // The replica asks for an election itself, unless the controllers were faster: they elect a master for such a set
     // by themselves.
     let answer = elect(&cluster, &back, &[OK, MASTER_STILL_EXIST]);
-    assert_eq!((answer.ext["masterBrokerId"].as_str(), answer.ext["masterEpoch"].as_str()), ("1", "3"));
+    assert_eq!((&answer.ext["masterBrokerId"], &answer.ext["masterEpoch"]), ("1", "3"));
 }
 
 fn f4_with_unclean_election_another_is_elected_alone(form: ControllerForm) {
@@ -167,7 +167,7 @@ fn f6_a_master_whose_heartbeats_stop_is_replaced(form: ControllerForm) {
     let stubs = replicas(&cluster, 2);
     first_leads(&cluster, &stubs, &[1, 2]);
     let answer = elect(&cluster, &stubs[1], &[MASTER_STILL_EXIST]);
-    assert_eq!(answer.ext["masterBrokerId"], "1");
+    assert_eq!(&answer.ext["masterBrokerId"], "1");
     stubs[0].fall_silent();
     let after = wait_for("another master", TIMEOUT, || cluster.replicas().filter(|it| it.master_id == 2));
     assert_eq!(after.master_epoch, 2);

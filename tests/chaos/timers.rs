@@ -39,7 +39,7 @@ fn delayed_timer(body: &str, delay_ms: i64) -> Command {
 fn send(cluster: &Cluster, replica: usize, timer: &Command) -> String {
     wait_for("a timer is acknowledged", TIMEOUT, || {
         let answer = call(&cluster.brokers[replica].address, timer.clone(), PROMPT).ok()?;
-        answer.ext.get("recallHandle").filter(|_| answer.code == queries::OK).cloned()
+        answer.ext.get("recallHandle").filter(|_| answer.code == queries::OK).map(str::to_owned)
     })
 }
 

@@ -27,17 +27,17 @@ fn call(address: &str, request: Request) -> Request {
 fn cut(signed: &Request, code: i32, name: &str) -> Request {
     let mut cut = Request::request(code);
     let mut before = String::new();
-    for (key, value) in &signed.ext {
-        match key.as_str() {
-            "AccessKey" | "Signature" => drop(cut.ext.insert(key.clone(), value.clone())),
+    for (key, value) in signed.ext.iter() {
+        match key {
+            "AccessKey" | "Signature" => drop(cut.ext.insert(key, value)),
             key if key == name => {
-                cut.ext.insert("a".to_owned(), std::mem::take(&mut before));
-                cut.ext.insert(name.to_owned(), value.clone());
+                cut.ext.insert("a", std::mem::take(&mut before));
+                cut.ext.insert(name, value);
             }
             _ => before += value,
         }
     }
-    cut.ext.insert("z".to_owned(), before);
+    cut.ext.insert("z", before);
     cut
 }
 

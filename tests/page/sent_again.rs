@@ -35,7 +35,7 @@ fn a_dead_letter_reaches_its_group_at_once_whatever_it_had_waited_for() {
         // As a consumer sends a message back after its last attempt.
         let properties = waited.replace('=', "\u{1}").replace('|', "\u{2}");
         let failed = queries::send_request(retry, 0, "failed").with_ext("i", properties).with_ext("j", 17);
-        let id = succeeds(&cluster, failed).ext["msgId"].clone();
+        let id = succeeds(&cluster, failed).ext["msgId"].to_owned();
         wait_for("the dead letters have a route", TIMEOUT, || queries::route(cluster.nameserver(), dead, BROKER_SET));
         says(&cluster, &format!("queryMsgById -t {dead} -i {id} -s true"), 0, "SEND_OK");
         wait_until(waited, TIMEOUT, || queries::queue_end(master, retry, 0) == Some(sent));

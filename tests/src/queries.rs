@@ -41,7 +41,7 @@ pub struct Epochs {
 /// CONTROLLER_GET_METADATA_INFO (1005): returns the address of the leader that this controller names.
 pub fn leader_according_to(controller: &str) -> Option<String> {
     let answer = ask(controller, Command::request(1005))?;
-    answer.ext.get("controllerLeaderAddress").filter(|it| !it.is_empty()).cloned()
+    answer.ext.get("controllerLeaderAddress").filter(|it| !it.is_empty()).map(str::to_owned)
 }
 
 /// CONTROLLER_GET_SYNC_STATE_DATA (1006): asks the controller leader.

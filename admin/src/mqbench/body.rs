@@ -24,12 +24,11 @@ pub struct MessageId {
 impl MessageId {
     /// Returns a body of `size` bytes, but at least [`MARK_SIZE`].
     pub fn body(self, size: usize) -> Vec<u8> {
-        let mut out = Vec::with_capacity(size.max(MARK_SIZE));
-        out.extend_from_slice(MAGIC);
-        out.extend_from_slice(&self.run.to_be_bytes());
-        out.extend_from_slice(&self.producer.to_be_bytes());
-        out.extend_from_slice(&self.sequence.to_be_bytes());
-        out.resize(size.max(MARK_SIZE), FILLING);
+        let mut out = vec![FILLING; size.max(MARK_SIZE)];
+        out[..4].copy_from_slice(MAGIC);
+        out[4..8].copy_from_slice(&self.run.to_be_bytes());
+        out[8..12].copy_from_slice(&self.producer.to_be_bytes());
+        out[12..MARK_SIZE].copy_from_slice(&self.sequence.to_be_bytes());
         out
     }
 

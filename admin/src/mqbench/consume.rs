@@ -113,9 +113,8 @@ impl Reader {
         let since = Instant::now();
         match self.consumer.pull(queue, offset, self.batch, wait).await {
             Ok(PullOutcome::Found { messages, next, .. }) => {
-                for message in &messages {
-                    self.meter.read(since.elapsed(), message.body.len(), self.size, &queue.broker_name);
-                }
+                let sizes = messages.iter().map(|it| it.body.len());
+                self.meter.read(since.elapsed(), sizes, self.size, &queue.broker_name);
                 Some(next)
             }
             Ok(PullOutcome::NoNewMessage { .. }) if self.to_the_end => None,

@@ -96,7 +96,7 @@ impl Endpoint {
             match answer.content {
                 Some(Content::Status(status)) => check(Some(status))?,
                 Some(Content::Message(message)) => {
-                    meter.read(since.elapsed(), message.body.len(), size, &self.broker_set);
+                    meter.read(since.elapsed(), [message.body.len()], size, &self.broker_set);
                     let it = message.system_properties.unwrap_or_default();
                     entries.push(v2::AckMessageEntry {
                         message_id: it.message_id,

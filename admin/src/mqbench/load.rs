@@ -110,12 +110,13 @@ async fn produce(
     let (run, size) = (load.run, load.size.max(MARK_SIZE));
     let mut sent = Sent::default();
     let mut under_way = FuturesUnordered::new();
+    let mut stopped = std::pin::pin!(stop.cancelled());
     loop {
         let full = under_way.len() >= load.inflight;
         tokio::select! {
             biased;
-            () = stop.cancelled() => break,
             Some(outcome) = under_way.next() => record_outcome(&mut sent, &meter, size, outcome),
+            () = &mut stopped => break,
             since = pace.turn(), if !full => {
                 pace.taken();
                 let sequences = sent.next_sequence..sent.next_sequence + u64::from(batch);
@@ -149,14 +150,13 @@ async fn send(
 }
 
 fn record_outcome(sent: &mut Sent, meter: &Meter, size: usize, outcome: Outcome) {
-    for sequence in outcome.sequences {
-        match &outcome.acknowledged_by {
-            Ok(address) => {
-                meter.acknowledged(outcome.latency, size, address);
-                sent.acknowledged.push(sequence);
-            }
-            Err(error) => meter.failed(error.to_string()),
+    match outcome.acknowledged_by {
+        Ok(address) => {
+            let messages = outcome.sequences.end - outcome.sequences.start;
+            meter.count(messages, outcome.latency, messages as usize * size, &address);
+            outcome.sequences.for_each(|it| sent.acknowledged.push(it));
         }
+        Err(error) => outcome.sequences.for_each(|_| meter.failed(error.to_string())),
     }
 }
 

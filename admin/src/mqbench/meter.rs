@@ -1,6 +1,6 @@
 //! Counts acknowledged or consumed messages, for each second and in total.
 
-use super::report::{Summary, latencies, record};
+use super::report::{Summary, latencies};
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
@@ -54,9 +54,14 @@ impl Meter {
 
     /// Counts a message of `bytes` bytes that `address` has acknowledged or delivered.
     pub fn acknowledged(&self, latency: Duration, bytes: usize, address: &str) {
+        self.count(1, latency, bytes, address);
+    }
+
+    /// Like [`Meter::acknowledged`], for so many messages of one request, which have `bytes` bytes together.
+    pub(super) fn count(&self, messages: u64, latency: Duration, bytes: usize, address: &str) {
         let mut state = self.state.lock();
         let now = Instant::now(); // taken under the lock, so that times never go back
-        record(&mut state.second, latency);
+        state.second.saturating_record_n((latency.as_micros() as u64).max(1), messages);
         state.bytes += bytes as u64;
         state.longest_gap = state.longest_gap.max(now - state.last_ack);
         state.last_ack = now;
@@ -65,11 +70,17 @@ impl Meter {
         }
     }
 
-    /// Counts a message that was read. One whose body has not the `wanted` size is an error.
-    pub fn read(&self, latency: Duration, size: usize, wanted: Option<usize>, from: &str) {
-        match wanted.filter(|it| *it != size) {
-            Some(wanted) => self.failed(format!("body of {size} bytes, want {wanted}")),
-            None => self.acknowledged(latency, size, from),
+    /// Counts the messages of one read by the sizes of their bodies. One that has not the `wanted` size is an error.
+    pub fn read(&self, latency: Duration, sizes: impl IntoIterator<Item = usize>, wanted: Option<usize>, from: &str) {
+        let (mut messages, mut bytes) = (0, 0);
+        for size in sizes {
+            match wanted.filter(|it| *it != size) {
+                Some(wanted) => self.failed(format!("body of {size} bytes, want {wanted}")),
+                None => (messages, bytes) = (messages + 1, bytes + size),
+            }
+        }
+        if messages > 0 {
+            self.count(messages, latency, bytes, from);
         }
     }
 

@@ -140,6 +140,7 @@ impl Replication {
         let shared = Arc::new(Shared::new(config, store, epochs, published));
         let end = CancellationToken::new();
         close_gate_on(stop, end.clone(), shared.clone());
+        complete_writes(&shared, end.clone());
 
         let (events, inbox) = mpsc::channel(EVENT_QUEUE);
         let (runtime, asking) = controllers::thread::start(end.clone()).map_err(no_thread)?;
@@ -191,6 +192,7 @@ impl Replication {
         let controllers = Arc::new(Controllers::new(config.clone(), client.with_own_connections(), boot_id));
         let shared = Arc::new(Shared::new(config, store, EpochFile::detached(), published));
         let (end, threads) = (CancellationToken::new(), Mutex::default());
+        complete_writes(&shared, end.clone());
         let (roles, runtime) = (RoleSource::Controllers(controllers.clone()), tokio::runtime::Handle::current());
         let requests =
             RoleRequests::start(shared.clone(), roles, promised, runtime.clone(), events.clone(), end.clone());
@@ -326,15 +328,10 @@ impl Replication {
             Some(ack) => AckState::Known(ack),
             None => self.shared.published.pending_acks.add(permit.mastership_id, end),
         };
-        let timeout = Duration::from_millis(config.slave_timeout_ms);
         async move {
-            let receiver = match standing {
-                AckState::Known(ack) => return ack,
-                AckState::Waits(receiver) => receiver,
-            };
-            match tokio::time::timeout(timeout, receiver).await {
-                Ok(ack) => ack.unwrap_or(Ack::Deposed),
-                Err(_) => Ack::Timeout,
+            match standing {
+                AckState::Known(ack) => ack,
+                AckState::Waits(receiver) => receiver.await.unwrap_or(Ack::Deposed),
             }
         }
     }
@@ -596,6 +593,12 @@ fn bind_or_choose(config: &mut HaConfig) -> Result<std::net::TcpListener, HaErro
 fn advertised(configured: &str, socket: &std::net::TcpListener) -> Result<String, HaError> {
     let local = socket.local_addr().map_err(|e| BindError { address: configured.to_owned(), why: e.to_string() })?;
     Ok(configured.strip_suffix(":0").map_or_else(|| configured.to_owned(), |host| format!("{host}:{}", local.port())))
+}
+
+/// Starts the task that answers waiting writes. Call this on the runtime that serves clients.
+fn complete_writes(shared: &Shared, end: CancellationToken) {
+    let (published, timeout) = (shared.published.clone(), Duration::from_millis(shared.config.slave_timeout_ms));
+    node::task::spawn(async move { end.run_until_cancelled(published.pending_acks.run(timeout)).await });
 }
 
 /// Refuses writes as soon as the process is asked to stop. Connections stay open until [`Replication::shutdown`].

@@ -117,7 +117,8 @@ impl Broker {
             return Flushed::Yes;
         }
         let limit = Duration::from_millis(self.config.sync_flush_timeout);
-        match tokio::time::timeout(limit, self.store.wait_flushed(end)).await {
+        // The box keeps the future of every other send small.
+        match Box::pin(tokio::time::timeout(limit, self.store.wait_flushed(end))).await {
             Ok(Ok(())) => Flushed::Yes,
             Ok(Err(error)) => Flushed::Failed(error.to_string()),
             Err(_) => Flushed::Timeout,

@@ -71,8 +71,8 @@ impl Operation for Append {
         // The calls of a connection have no order, so each may wait.
         let (born_host, from) = (connection.peer, connection.source.ip());
         let request = SendRequest { header, body, born_host, from, epoch: None, may_wait: true };
-        let sent = send::send(broker, request)?.wait().await?;
-        let Some(durability) = sent.durability(broker) else { return Ok(sent.response) };
+        let mut sent = send::send(broker, request)?.wait().await?;
+        let Some(durability) = sent.durability() else { return Ok(sent.response) };
         let answer = match wire::produce::code_of(durability.await?) {
             Some(response::SUCCESS) => return Ok(sent.response),
             Some(code) => Command::response(code),
@@ -203,7 +203,7 @@ macro_rules! of_receipt {
 
             fn encode(&self) -> Command {
                 let mut frame = Command::request(Self::CODE).with_header(&self.0);
-                frame.ext.extend(self.1.clone().map(|it| (LITE_TOPIC_FIELD.to_owned(), it)));
+                proto::header::Member::put(&self.1, &mut frame.ext, LITE_TOPIC_FIELD);
                 frame
             }
 

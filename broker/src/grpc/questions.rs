@@ -51,7 +51,7 @@ fn command(session: &Session, request: &Command) -> Option<Telemetry> {
                 half_offset,
                 position,
                 is_check: true,
-                broker_set: request.ext.get(BROKER_SET)?.clone(),
+                broker_set: request.ext.get(BROKER_SET)?.to_owned(),
             };
             Telemetry::RecoverTransaction(v2::RecoverTransaction {
                 message: message(&half),
@@ -68,7 +68,7 @@ fn command(session: &Session, request: &Command) -> Option<Telemetry> {
             Telemetry::PrintThreadStackTrace(v2::Nonce { nonce })
         }
         request::NOTIFY_UNSUBSCRIBE_LITE => {
-            let lite_topic = request.ext.get(LITE_TOPIC_FIELD)?.clone();
+            let lite_topic = request.ext.get(LITE_TOPIC_FIELD)?.to_owned();
             session.lite.lock().iter_mut().for_each(|it| _ = it.0.lite_topic_set.remove(&lite_topic));
             Telemetry::UnsubscribeLite(v2::UnsubscribeLite { lite_topic })
         }

@@ -4,6 +4,8 @@ use crate::forward::metrics::ForwardMetrics;
 use messaging::config::Config;
 use messaging::counters::metrics::millis;
 use node::metrics::{Latencies, Registry, as_micros, micros};
+use parking_lot::RwLock;
+use std::collections::BTreeMap;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
 use proto::code::response;
@@ -17,6 +19,8 @@ pub struct ServerMetrics {
     pub forward: ForwardMetrics,
     pub alias_sends: Counter,
     rpc_latency: Latencies,
+    /// The series of `rpc_latency`, so that a request builds no labels.
+    rpc_series: RwLock<BTreeMap<(Answer, &'static str), Histogram>>,
     put_latency: Histogram,
     /// Uncompressed size of the last registration with a nameserver.
     pub registration_bytes: AtomicUsize,
@@ -37,31 +41,43 @@ impl ServerMetrics {
         registry.register("rocketmq_rpc_latency_milliseconds", help, rpc_latency.clone());
         let help = "From a send's arrival to its answer, the wait for disks and replicas included";
         registry.register("baton_put_latency_microseconds", help, put_latency.clone());
-        ServerMetrics { registry, constant, forward, alias_sends, rpc_latency, put_latency, registration_bytes }
+        ServerMetrics { registry, constant, forward, alias_sends, rpc_latency, rpc_series: RwLock::default(), put_latency, registration_bytes }
     }
 
     pub fn send_answered(&self, took: Duration) {
         self.put_latency.observe(as_micros(took));
     }
 
-    pub fn answered(&self, name: &str, answer: i32, took: Duration) {
-        let answer = match answer {
-            response::SUCCESS => "success".to_owned(),
-            // RocketMQ's codes. A client that answers for another may send any number.
-            1..=30 | 200..=215 | 604 | 1500 => answer.to_string(),
-            _ => "other".to_owned(),
+    pub fn answered(&self, name: &'static str, answer: i32, took: Duration) {
+        // RocketMQ's codes. A client that answers for another may send any number.
+        let is_known = matches!(answer, 0..=30 | 200..=215 | 604 | 1500);
+        self.observe(name, Answer::Remoting(is_known.then_some(answer)), took);
+    }
+
+    pub fn call_answered(&self, name: &'static str, answer: Code, took: Duration) {
+        self.observe(name, Answer::Grpc(answer), took);
+    }
+
+    fn observe(&self, name: &'static str, answer: Answer, took: Duration) {
+        let ms = took.as_secs_f64() * 1000.0;
+        if let Some(series) = self.rpc_series.read().get(&(answer, name)) {
+            return series.observe(ms);
+        }
+        let (protocol, code) = match answer {
+            Answer::Remoting(Some(response::SUCCESS)) => ("remoting", "success".to_owned()),
+            Answer::Remoting(code) => ("remoting", code.map_or("other".to_owned(), |it| it.to_string())),
+            Answer::Grpc(Code::Ok) => ("grpc", "success".to_owned()),
+            Answer::Grpc(code) => ("grpc", i32::from(code).to_string()),
         };
-        self.observe("remoting", name, answer, took);
+        let labels = vec![("protocol_type", protocol.into()), ("request_code", name.into()), ("response_code", code)];
+        let series = self.rpc_latency.get_or_create_owned(&labels);
+        series.observe(ms);
+        self.rpc_series.write().insert((answer, name), series);
     }
+}
 
-    pub fn call_answered(&self, name: &str, answer: Code, took: Duration) {
-        let answer = if answer == Code::Ok { "success".to_owned() } else { i32::from(answer).to_string() };
-        self.observe("grpc", name, answer, took);
-    }
-
-    fn observe(&self, protocol: &str, name: &str, answer: String, took: Duration) {
-        let labels = [("protocol_type", protocol.to_owned()), ("request_code", name.to_owned())];
-        let labels = labels.into_iter().chain([("response_code", answer)]).collect();
-        self.rpc_latency.get_or_create(&labels).observe(took.as_secs_f64() * 1000.0);
-    }
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Answer {
+    Remoting(Option<i32>),
+    Grpc(Code),
 }

@@ -54,7 +54,7 @@ pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, comm
         address: asker(connection, &command).into(),
         language: command.language.name(),
         version: command.version,
-        user: command.ext.get(ACCESS_KEY).filter(|it| it.len() <= LONGEST_ID).map_or("", String::as_str).into(),
+        user: command.ext.get(ACCESS_KEY).filter(|it| it.len() <= LONGEST_ID).unwrap_or("").into(),
         seen: monotonic_ms(),
     };
     server.links.track(connection);

@@ -42,7 +42,7 @@ pub(super) fn baton(server: &Arc<Server>, connection: &Arc<Connection>, command:
         return Err(refusal(broker.not_master()));
     }
     // A process with a store from other controllers may lead at the same epoch. Its tables must replace nobody's (S13).
-    if command.ext.get(MASTER_BOOT_ID).is_some_and(|it| Some(it.as_str()) != broker.replication.boot_id()) {
+    if command.ext.get(MASTER_BOOT_ID).is_some_and(|it| Some(it) != broker.replication.boot_id()) {
         let remark = "the slave's controllers have elected another process at this address";
         return Err(refuse(response::SERVICE_NOT_AVAILABLE, remark));
     }

@@ -114,7 +114,7 @@ fn remark(status: GetStatus) -> &'static str {
 pub(crate) fn pop(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
     let (broker, caller) = (&server.broker, &caller(connection));
     // The client writes this name into its receipt handles.
-    check_set(broker, command.ext.get(BROKER_SET).map_or("", String::as_str)).map_err(refusal)?;
+    check_set(broker, command.ext.get(BROKER_SET).unwrap_or("")).map_err(refusal)?;
     match command.code {
         request::POP_LITE_MESSAGE => reply(lite::pop(broker, caller, header(&command)?), polled),
         _ => reply(pop::pop(broker, caller, header(&command)?), polled),
@@ -195,7 +195,7 @@ pub(crate) fn dead_letter(broker: &Arc<Broker>, command: &Command) -> Handled {
 }
 
 fn lite_topic(command: &Command) -> Option<String> {
-    command.ext.get(light_queue::LITE_TOPIC_FIELD).filter(|it| !it.is_empty()).cloned()
+    command.ext.get(light_queue::LITE_TOPIC_FIELD).filter(|it| !it.is_empty()).map(str::to_owned)
 }
 
 /// QUERY_CONSUMER_OFFSET (14).

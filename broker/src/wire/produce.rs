@@ -60,18 +60,18 @@ fn start(server: &Server, connection: &Connection, request: &ClientRequest) -> O
 }
 
 fn acknowledge(server: &Arc<Server>, mut request: ClientRequest, sent: Result<Sent, OperationError>) -> Reply {
-    let sent = match sent {
+    let mut sent = match sent {
         Ok(sent) => sent,
         Err(error) => return forward::not_appended(server, request, error),
     };
     let unacked = request.appended();
     let answer = with_send_fields(&server.broker, success().with_header(&sent.response));
-    let Some(durability) = sent.durability(&server.broker) else { return Reply::Now(answer) };
+    let Some(durability) = sent.durability() else { return Reply::Now(answer) };
     let (server, position) = (server.clone(), sent.position);
     Reply::Later(Box::pin(async move {
         match durability.await.map(code_of) {
             Ok(Some(code)) => Command { code, ..answer },
-            Ok(None) => forward::deposed(&server, request, unacked, answer, position).await,
+            Ok(None) => Box::pin(forward::deposed(&server, request, unacked, answer, position)).await,
             Err(error) => with_send_fields(&server.broker, refusal(error)),
         }
     }))

@@ -236,16 +236,6 @@ impl CommitLog {
         }
     }
 
-    /// Has the kernel provide the pages for the next `bytes` of the last file. An append would do so under its lock,
-    /// which takes longer than the copy.
-    pub fn prefault(&self, bytes: usize) {
-        let max = self.max();
-        if let Some(file) = self.find(max) {
-            let at = file.position(max);
-            let _only_slower = node::time_slice::preemptible(|| file.populate(at..file.size().min(at + bytes)));
-        }
-    }
-
     fn add_file(&self, start: Offset) -> io::Result<Arc<MappedFile>> {
         if let Some(last) = self.files.load().last()
             && last.start == start

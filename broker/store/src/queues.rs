@@ -5,6 +5,7 @@ pub(crate) mod delay_levels;
 pub(crate) mod dispatch;
 pub(crate) mod offsets;
 mod open_files;
+mod pace;
 pub(crate) mod queues_at_stop;
 mod read;
 pub(crate) mod topic_limits;

@@ -118,6 +118,10 @@ pub(crate) struct Wakes {
     pub checkpoint: Wake,
     pub probe: Wake,
     pub index: Wake,
+    /// Whether the log has grown since the last [`Shared::announce`].
+    pub is_unannounced: AtomicBool,
+    /// Whether a consumer has read a queue since the dispatch thread last looked.
+    pub is_read: AtomicBool,
 }
 
 impl Shared {

@@ -15,7 +15,7 @@ impl Admin {
     /// SEND_MESSAGE_V2 (310): sends a message once, and returns its id. Applications use a [`crate::Producer`].
     pub async fn send(&self, broker: &str, queue: &MessageQueue, message: &Message) -> Result<String> {
         let prepared = Prepared::single(message, &ProducerOptions::default());
-        let prepared = prepared.map_err(|why| AdminError::IllegalMessage { why: why.to_string() })?;
+        let mut prepared = prepared.map_err(|why| AdminError::IllegalMessage { why: why.to_string() })?;
         self.succeed(broker, prepared.command(queue)).await?;
         Ok(prepared.msg_id)
     }

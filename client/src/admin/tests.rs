@@ -86,7 +86,7 @@ async fn a_topic_is_created_with_javas_fields() {
     let broker = server(|it| {
         assert_eq!(it.code, request::UPDATE_AND_CREATE_TOPIC);
         let fields = ["topic", "readQueueNums", "writeQueueNums", "perm", "topicFilterType", "order", "attributes"];
-        Command::error(1, fields.map(|name| format!("{name}={}", it.ext[name])).join(" "))
+        Command::error(1, fields.map(|name| format!("{name}={}", &it.ext[name])).join(" "))
     })
     .await;
     let topic = TopicConfig {

@@ -19,10 +19,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::OnceLock;
 
 pub(crate) struct Prepared {
-    pub(super) topic: String,
     pub(crate) msg_id: String,
     code: i32,
-    /// Everything except the queue.
+    /// Each attempt sets the queue.
     header: SendMessageRequest,
     body: Bytes,
 }
@@ -39,7 +38,7 @@ impl Prepared {
             batch: Some(false),
             ..header(&message.topic, options)
         };
-        Ok(Prepared { topic: message.topic.clone(), msg_id, code: request::SEND_MESSAGE_V2, header, body })
+        Ok(Prepared { msg_id, code: request::SEND_MESSAGE_V2, header, body })
     }
 
     pub(super) fn batch(messages: &[Message], options: &ProducerOptions) -> Result<Prepared, SendError> {
@@ -74,22 +73,16 @@ impl Prepared {
         let own = properties::build([(properties::UNIQ_KEY, keys[0].as_str()), (properties::WAIT, "true")]);
         let header = SendMessageRequest { properties: Some(own), batch: Some(true), ..header(&first.topic, options) };
         let msg_id = keys.join(",");
-        Ok(Prepared {
-            topic: first.topic.clone(),
-            msg_id,
-            code: request::SEND_BATCH_MESSAGE,
-            header,
-            body: body.into(),
-        })
+        Ok(Prepared { msg_id, code: request::SEND_BATCH_MESSAGE, header, body: body.into() })
     }
 
-    pub(crate) fn command(&self, queue: &MessageQueue) -> Command {
-        let header = SendMessageRequest {
-            queue_id: queue.queue_id,
-            broker_name: Some(queue.broker_name.clone()),
-            ..self.header.clone()
-        };
-        Command::request(self.code).with_header(&header).with_body(self.body.clone())
+    pub(super) fn topic(&self) -> &str {
+        &self.header.topic
+    }
+
+    pub(crate) fn command(&mut self, queue: &MessageQueue) -> Command {
+        (self.header.queue_id, self.header.broker_name) = (queue.queue_id, Some(queue.broker_name.clone()));
+        Command::request(self.code).with_header(&self.header).with_body(self.body.clone())
     }
 }
 

@@ -105,7 +105,7 @@ mod tests {
         assert!(refusal(&signed("operator", "12345679")).unwrap().contains("does not fit the secret"));
         assert!(refusal(&signed("other", "12345678")).unwrap().contains("`other` is not the one wanted here"));
         let mut changed = signed("operator", "12345678");
-        changed.ext.insert("isCleanLivingBroker".into(), "true".into());
+        changed.ext.insert("isCleanLivingBroker", "true");
         assert!(refusal(&changed).is_some());
         expect_test::expect![
             "16 request 1011 needs a signature, and it carries no AccessKey: tools take accessKey and secretKey from \

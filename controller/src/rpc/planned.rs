@@ -38,7 +38,7 @@ impl From<SwitchError> for Failure {
 /// Refuses a field that is neither `true` nor `false`. RocketMQ reads anything but `true` as false. A typing error
 /// could then carry out a change that was only to be shown.
 pub(super) fn flag(request: &Command, field: &str) -> Result<(), Failure> {
-    let is_flag = |it: &String| it.eq_ignore_ascii_case("true") || it.eq_ignore_ascii_case("false");
+    let is_flag = |it: &str| it.eq_ignore_ascii_case("true") || it.eq_ignore_ascii_case("false");
     match request.ext.get(field).filter(|it| !is_flag(it)) {
         None => Ok(()),
         Some(other) => {

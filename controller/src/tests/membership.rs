@@ -180,7 +180,7 @@ async fn three_controllers_become_five_and_three_again() {
     // The others know what the first three have written, and can write without the removed ones.
     group.ask(take_id(3), &[0]).await;
     let next = group.ask(Command::request(1012).with_ext("clusterName", "c").with_ext("brokerName", "a"), &[0]).await;
-    assert_eq!(next.ext["nextBrokerId"], "4");
+    assert_eq!(&next.ext["nextBrokerId"], "4");
     for i in 2..5 {
         group.stop(i).await;
     }
@@ -380,7 +380,7 @@ async fn the_last_disk_of_three_begins_a_new_group() {
     std::fs::rename(&restored, dir(0)).expect("moves");
     group.launch(0, false).await.expect("starts alone");
     let next = group.ask(Command::request(1012).with_ext("clusterName", "c").with_ext("brokerName", "a"), &[0]).await;
-    assert_eq!(next.ext["nextBrokerId"], "3");
+    assert_eq!(&next.ext["nextBrokerId"], "3");
     group.stop(0).await;
 }
 

@@ -291,7 +291,7 @@ impl<'a> Needs<'a> {
     }
 
     fn field(&self, name: &str) -> Option<Cow<'a, str>> {
-        self.ext.get(name).map(|it| Cow::Borrowed(it.as_str()))
+        self.ext.get(name).map(Cow::Borrowed)
     }
 
     /// A retry topic belongs to its group. To write to it, a consumer sends a message back.
@@ -322,7 +322,7 @@ impl<'a> Needs<'a> {
 
     fn both(&mut self, topic: &str, group: &str, any_of: &'static [Action]) {
         if let Some(name) = self.field(topic) {
-            self.topic_of_group(name, self.ext.get(group).map_or("", String::as_str), any_of);
+            self.topic_of_group(name, self.ext.get(group).unwrap_or(""), any_of);
         }
         self.group(group, any_of);
     }
@@ -377,7 +377,7 @@ impl<'a> Needs<'a> {
 
     /// The group gets a copy of a message, which may come from its own retry topics.
     fn sent_back(&mut self, topic: String) {
-        self.topic_of_group(topic.into(), self.ext.get("group").map_or("", String::as_str), SUB);
+        self.topic_of_group(topic.into(), self.ext.get("group").unwrap_or(""), SUB);
     }
 
     fn consumption(&mut self, topic: String, group: String) {
@@ -406,7 +406,7 @@ impl<'a> Needs<'a> {
 
     /// The message also appears in the light queues that its properties name. In a batch each message has its own.
     fn light_queues(&mut self, request: &Command, fields: &SendFields) -> Result<(), JsonError> {
-        let field = |name| self.ext.get(name).map_or("", String::as_str);
+        let field = |name| self.ext.get(name).unwrap_or("");
         // The broker reads the field in the same way, so no message of a batch escapes this check.
         let inner = match bool::parse(field(fields.batch)) {
             // The broker refuses a batch that cannot be read.

@@ -92,7 +92,7 @@ impl PlainAcl {
 
     fn admit_from(&self, from: IpAddr, received: &Received<'_>) -> Result<(), PlainRefusal> {
         let request = received.command;
-        let name = request.ext.get(ACCESS_KEY).map_or("", String::as_str);
+        let name = request.ext.get(ACCESS_KEY).unwrap_or("");
         let account = self.authenticate(request.code, name, from, |key| has_signed(key, request))?;
         let Some(account) = account.filter(|_| !is_trace(request)) else { return Ok(()) };
         if only_for_admins(request.code) {

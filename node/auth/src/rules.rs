@@ -71,7 +71,7 @@ pub enum Refusal {
 impl Rules {
     pub fn admit(&self, directory: &Directory, received: &Received<'_>) -> Result<Caller, Refusal> {
         let request = received.command;
-        let name = request.ext.get(ACCESS_KEY).map_or("", String::as_str);
+        let name = request.ext.get(ACCESS_KEY).unwrap_or("");
         let signer = || authenticate(directory, name, |it| it.has_signed(request));
         self.decide(request.code, signer, |user, cluster| {
             let checks = permissions_of(received, cluster).map_err(|_| Refusal::Undecodable)?;

@@ -91,7 +91,7 @@ impl User {
 }
 
 pub(crate) fn has_signed(key: &SigningKey, request: &Command) -> bool {
-    let is_there = |field: &&str| request.ext.contains_key(*field);
+    let is_there = |field: &&str| request.ext.contains_key(field);
     let fits_without = |fields: &&[&str]| fields.iter().any(is_there) && key.verify(request, fields);
     key.verify(request, &[]) || [&UNSIGNED[1..], &UNSIGNED].iter().any(fits_without)
 }

@@ -17,7 +17,7 @@ use futures_util::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 use proto::Command;
 use proto::code::response;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -99,7 +99,7 @@ pub struct Client {
 struct Pool {
     options: ClientOptions,
     handler: Option<PeerHandler>,
-    slots: Mutex<HashMap<String, Slot>>,
+    slots: Mutex<BTreeMap<String, Slot>>,
     next_attempt: AtomicU64,
 }
 
@@ -144,6 +144,11 @@ impl Client {
         if let Some(connection) = self.pool.open(address) {
             return connection.start(request, timeout).await.inspect(|it| self.pool.on_answer(&connection, it));
         }
+        // The box keeps the future of every other call small.
+        Box::pin(self.connect_and_call(address, request, timeout)).await
+    }
+
+    async fn connect_and_call(&self, address: &str, request: Command, timeout: Duration) -> Result<Command, CallError> {
         let code = request.code;
         let deadline = Instant::now() + timeout;
         let timed_out =

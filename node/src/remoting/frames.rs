@@ -2,7 +2,7 @@
 
 use super::output::Output;
 use crate::socket::Socket;
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, BytesMut};
 use proto::{Command, Decoded, FrameError};
 use std::io;
 use std::pin::Pin;
@@ -95,7 +95,7 @@ impl Frames {
                 if before > KEEP && (left <= KEEP || before - left > KEEP) {
                     self.input = BytesMut::from(&self.input[..]);
                 }
-                Ok(next?.map(with_own_body))
+                Ok(next?)
             }
         }
     }
@@ -173,14 +173,6 @@ impl Frames {
         }
         Ok(true)
     }
-}
-
-/// Copies the small body of a request. While the request waits, it would keep the whole buffer, and count for far less.
-fn with_own_body(mut command: Command) -> Command {
-    if !command.is_response() && command.body.len() < KEEP / 4 {
-        command.body = Bytes::copy_from_slice(&command.body);
-    }
-    command
 }
 
 #[cfg(test)]

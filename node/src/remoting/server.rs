@@ -7,6 +7,7 @@
 mod quota;
 mod task;
 mod turn;
+mod unanswered;
 
 pub use quota::{Quota, Reservation};
 pub use task::counted_size;

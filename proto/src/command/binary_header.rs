@@ -10,6 +10,7 @@
 
 use super::{Command, ExtFields, FrameError, Language, MAX_FIELDS};
 use bytes::{BufMut, BytesMut};
+use std::borrow::Cow;
 
 /// Returns false, and writes nothing, if this form cannot carry the command.
 pub(super) fn encode(command: &Command, out: &mut BytesMut) -> bool {
@@ -40,7 +41,7 @@ pub(super) fn decode(header: &[u8]) -> Result<Command, FrameError> {
     let mut input = Input { rest: header };
     let mut command = fixed(&mut input)?;
     let remark = i32::from_be_bytes(input.array("remark length")?);
-    command.remark = input.text("remark", remark as i64)?;
+    command.remark = input.text("remark", remark as i64)?.map(Cow::into_owned);
     let fields = i32::from_be_bytes(input.array("extFields length")?);
     command.ext = read_fields(Input { rest: input.bytes("extFields", fields as i64)? })?;
     Ok(command)
@@ -74,7 +75,7 @@ fn read_fields(mut input: Input) -> Result<ExtFields, FrameError> {
         let length = i32::from_be_bytes(input.array("value length")?);
         let value = input.text("value", length as i64)?;
         if let (Some(key), Some(value)) = (key, value) {
-            fields.insert(key, value);
+            fields.insert(&key, value);
         }
     }
     Err(FrameError::Fields)
@@ -101,8 +102,8 @@ impl<'a> Input<'a> {
     }
 
     /// Bytes that are not UTF-8 become replacement characters, as in Java.
-    fn text(&mut self, what: &'static str, need: i64) -> Result<Option<String>, FrameError> {
+    fn text(&mut self, what: &'static str, need: i64) -> Result<Option<Cow<'a, str>>, FrameError> {
         let bytes = self.bytes(what, need)?;
-        Ok((!bytes.is_empty()).then(|| String::from_utf8_lossy(bytes).into_owned()))
+        Ok((!bytes.is_empty()).then(|| String::from_utf8_lossy(bytes)))
     }
 }

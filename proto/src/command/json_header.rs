@@ -7,12 +7,13 @@
 //! Reading follows fastjson: it accepts numbers as text and text as numbers, and skips unknown keys and nulls. Every
 //! field is optional.
 
+mod compact;
 mod value;
 
 use super::{Command, FrameError, Language};
-use bytes::{BufMut, BytesMut};
+use bytes::BytesMut;
 use serde::de::{Deserializer, IgnoredAny, MapAccess, Visitor};
-use std::fmt::{self, Write};
+use std::fmt;
 use value::{Extension, Integer, LanguageName, Text};
 
 /// Room for everything but extension fields and remark.
@@ -21,68 +22,86 @@ const FIXED_ESTIMATE: usize = 160;
 const LONGEST_LENIENT: usize = 8 * 1024;
 
 pub(super) fn encode(command: &Command, out: &mut BytesMut) {
-    let fields: usize = command.ext.iter().map(|(key, value)| key.len() + value.len() + 6).sum();
+    let fields = command.ext.text_size() + 6 * command.ext.len();
     out.reserve(FIXED_ESTIMATE + fields + command.remark.as_ref().map_or(0, String::len) + command.body.len());
-    out.put_slice(b"{\"code\":");
+    out.extend_from_slice(b"{\"code\":");
     put_integer(out, command.code);
     // RocketMQ's clients read the fields of a response without checking that there are any.
     if !command.ext.is_empty() || command.is_response() {
-        out.put_slice(b",\"extFields\":{");
+        out.extend_from_slice(b",\"extFields\":{");
         for (at, (key, value)) in command.ext.iter().enumerate() {
             if at > 0 {
-                out.put_u8(b',');
+                out.extend_from_slice(b",");
             }
             put_text(out, key);
-            out.put_u8(b':');
+            out.extend_from_slice(b":");
             put_text(out, value);
         }
-        out.put_u8(b'}');
+        out.extend_from_slice(b"}");
     }
-    out.put_slice(b",\"flag\":");
+    out.extend_from_slice(b",\"flag\":");
     put_integer(out, command.flag);
-    out.put_slice(b",\"language\":\"");
-    out.put_slice(command.language.name().as_bytes());
-    out.put_slice(b"\",\"opaque\":");
+    out.extend_from_slice(b",\"language\":\"");
+    out.extend_from_slice(command.language.name().as_bytes());
+    out.extend_from_slice(b"\",\"opaque\":");
     put_integer(out, command.opaque);
     if let Some(remark) = &command.remark {
-        out.put_slice(b",\"remark\":");
+        out.extend_from_slice(b",\"remark\":");
         put_text(out, remark);
     }
-    out.put_slice(b",\"serializeTypeCurrentRPC\":\"JSON\",\"version\":");
+    out.extend_from_slice(b",\"serializeTypeCurrentRPC\":\"JSON\",\"version\":");
     put_integer(out, command.version);
-    out.put_u8(b'}');
+    out.extend_from_slice(b"}");
 }
 
 fn put_integer(out: &mut BytesMut, value: i32) {
-    write!(out, "{value}").expect("a BytesMut grows");
+    out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
+}
+
+/// How many bytes come before the first one that JSON escapes.
+fn plain_length(text: &[u8]) -> usize {
+    // Eight bytes at a time: a subtraction sets the top bit of the first byte that is below the subtrahend.
+    const ONES: u64 = u64::MAX / 0xFF;
+    let below = |word: u64, byte: u8| word.wrapping_sub(ONES * u64::from(byte)) & !word & (ONES << 7);
+    let equal = |word: u64, byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
+    let (words, rest) = text.as_chunks();
+    for (index, word) in words.iter().map(|it| u64::from_le_bytes(*it)).enumerate() {
+        let found = below(word, b' ') | equal(word, b'"') | equal(word, b'\\');
+        if found != 0 {
+            return 8 * index + found.trailing_zeros() as usize / 8;
+        }
+    }
+    8 * words.len() + rest.iter().take_while(|it| !matches!(it, ..b' ' | b'"' | b'\\')).count()
 }
 
 fn put_text(out: &mut BytesMut, text: &str) {
-    out.put_u8(b'"');
-    let mut rest = text;
-    // Characters that need an escape are ASCII, so a cut beside one is between two characters.
-    while let Some(at) = rest.bytes().position(|it| it < 0x20 || it == b'"' || it == b'\\') {
-        out.put_slice(&rest.as_bytes()[..at]);
-        match rest.as_bytes()[at] {
-            b'"' => out.put_slice(b"\\\""),
-            b'\\' => out.put_slice(b"\\\\"),
-            b'\n' => out.put_slice(b"\\n"),
-            b'\r' => out.put_slice(b"\\r"),
-            b'\t' => out.put_slice(b"\\t"),
+    out.extend_from_slice(b"\"");
+    let mut rest = text.as_bytes();
+    while let (plain, [special, after @ ..]) = rest.split_at(plain_length(rest)) {
+        out.extend_from_slice(plain);
+        match *special {
+            b'"' => out.extend_from_slice(b"\\\""),
+            b'\\' => out.extend_from_slice(b"\\\\"),
+            b'\n' => out.extend_from_slice(b"\\n"),
+            b'\r' => out.extend_from_slice(b"\\r"),
+            b'\t' => out.extend_from_slice(b"\\t"),
             // The properties of a message have many, because these separate them.
             control => {
                 const DIGITS: &[u8; 16] = b"0123456789abcdef";
-                out.put_slice(b"\\u00");
-                out.put_slice(&[control >> 4, control & 15].map(|it| DIGITS[usize::from(it)]));
+                out.extend_from_slice(b"\\u00");
+                out.extend_from_slice(&[control >> 4, control & 15].map(|it| DIGITS[usize::from(it)]));
             }
         }
-        rest = &rest[at + 1..];
+        rest = after;
     }
-    out.put_slice(rest.as_bytes());
-    out.put_u8(b'"');
+    out.extend_from_slice(rest);
+    out.extend_from_slice(b"\"");
 }
 
 pub(super) fn decode(header: &[u8]) -> Result<Command, FrameError> {
+    if let Some(command) = compact::decode(header) {
+        return Ok(command);
+    }
     let strict = match read(header, Fields::All) {
         Ok(command) => return Ok(command),
         Err(e) if e.is_data() || header.len() > LONGEST_LENIENT => return Err(FrameError::Json(e.to_string())),

@@ -117,7 +117,7 @@ fn a_send_request_reads_the_same_under_both_sets_of_names() {
     header.write_v1(&mut long);
     header.write_v2(&mut again);
     assert_eq!(again, short);
-    assert_eq!(long["defaultTopicQueueNums"], "4");
+    assert_eq!(&long["defaultTopicQueueNums"], "4");
     assert_eq!(SendMessageRequest::read_v1(&long), Ok(want));
     let mut old = short;
     old.remove("bname");

@@ -41,16 +41,16 @@ fn nothing_in_a_signed_request_can_be_changed() {
         |it| it.opaque += 1,
         |it| it.body = "Body".into(),
         |it| it.body = bytes::Bytes::new(),
-        |it| drop(it.ext.insert("brokerName".into(), "broker-b".into())),
-        |it| drop(it.ext.insert("added".into(), String::new())),
+        |it| drop(it.ext.insert("brokerName", "broker-b")),
+        |it| drop(it.ext.insert("added", String::new())),
         // The same values in the same order, under other names and with other borders.
         |it| {
             it.ext.remove("brokerName");
-            it.ext.insert("brokerNames".into(), "broker-a".into());
+            it.ext.insert("brokerNames", "broker-a");
         },
         |it| {
-            it.ext.insert("brokerName".into(), "broker-".into());
-            it.ext.insert("brokerName1".into(), "a".into());
+            it.ext.insert("brokerName", "broker-");
+            it.ext.insert("brokerName1", "a");
         },
     ];
     for (index, change) in changes.into_iter().enumerate() {

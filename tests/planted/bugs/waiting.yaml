@@ -104,7 +104,7 @@
   test: remoting::tests::pop::a_pop_for_another_broker_set_takes_nothing
   edits:
     - file: broker/src/wire/consume.rs
-      sound: command.ext.get(BROKER_SET).map_or("", String::as_str)
+      sound: command.ext.get(BROKER_SET).unwrap_or("")
       faulty: '""'
 
 - name: CommitEndsReset

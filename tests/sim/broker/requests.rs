@@ -26,7 +26,7 @@ impl Broker {
             ctx.reaches(Point::Heartbeat, self.node);
         }
         if request.code == request::BROKER_HEARTBEAT && ctx.is(Mutant::AcksBelowMinimum) {
-            request.ext.insert("minInSyncReplicas".into(), ctx.profile.min_in_sync.to_string());
+            request.ext.insert("minInSyncReplicas", ctx.profile.min_in_sync.to_string());
         }
         let hidden: &[&str] = match ctx.mutant {
             Some(Mutant::HidesHostRestart) => &["uncleanShutdown", "lostFlushed"],
@@ -36,7 +36,7 @@ impl Broker {
             Some(Mutant::BeginsLostSetsAnew) => &["promisedEpoch"],
             _ => &[],
         };
-        hidden.iter().for_each(|it| drop(request.ext.remove(*it)));
+        hidden.iter().for_each(|it| drop(request.ext.remove(it)));
     }
 
     /// Called before the replica gets an event from a task.

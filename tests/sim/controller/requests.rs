@@ -167,7 +167,7 @@ fn skip_comparison(command: &mut Command, state: &Replicas) -> Option<()> {
     let proposed: SyncStateSet = proto::json::from_slice(&command.body).ok()?;
     let proposed = SyncStateSet { sync_state_set_epoch: known.sync_state_set_epoch, ..proposed };
     command.body = proto::json::to_vec(&proposed).into();
-    command.ext.insert("masterEpoch".into(), known.master_epoch.to_string());
+    command.ext.insert("masterEpoch", known.master_epoch.to_string());
     Some(())
 }
 

@@ -297,6 +297,8 @@ impl SlaveLink {
         let mut transfer = Transfer::new(store, history, slave, request.await?, heartbeat_ms, monotonic_ms());
         let (mut max, mut limiter, mut ahead) = (store.watch_max(), RateLimiter::default(), ReadAhead::default());
         let mut window = CongestionWindow::new(store.max_offset());
+        // A timer that is only moved to later costs less than a new one for each packet.
+        let mut timer = Box::pin(tokio::time::sleep(Duration::ZERO));
         loop {
             self.transfer_offset.store(transfer.offset(), Ordering::Relaxed);
             let behind = (*max.borrow_and_update() - transfer.offset()).max(0) as usize;
@@ -341,10 +343,15 @@ impl SlaveLink {
                     }
                     anyhow::bail!(why);
                 }
-                Next::Wait(until) => tokio::select! {
-                    changed = max.changed() => changed?,
-                    () = tokio::time::sleep(Duration::from_millis(until.saturating_sub(monotonic_ms()))) => {}
-                },
+                Next::Wait(until) => {
+                    let pause = Duration::from_millis(until.saturating_sub(monotonic_ms()));
+                    timer.as_mut().reset(tokio::time::Instant::now() + pause);
+                    tokio::select! {
+                        biased;
+                        changed = max.changed() => changed?,
+                        () = &mut timer => {}
+                    }
+                }
             }
         }
     }

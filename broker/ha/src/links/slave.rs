@@ -278,7 +278,8 @@ impl MasterLink {
                     {
                         slave.on_oldest(&mut connection, oldest)?;
                     }
-                    buf.reserve(READ_BUFFER / 2);
+                    // Begins at the front again, which is still in the processor's cache.
+                    buf.reserve(READ_BUFFER.saturating_sub(buf.len()).max(READ_BUFFER / 2));
                 }
                 _ = flushed.changed(), if self.shared.config.sync_flush => {}
                 _ = tick.tick() => {
@@ -359,7 +360,8 @@ impl Connection<'_> {
         if std::mem::take(&mut self.wants_poll) {
             let _stopping = self.link.events.send(ReplicaEvent::PollNow).await;
         }
-        let sent = self.stream.write_all(&std::mem::take(&mut self.unsent)).await;
+        let sent = self.stream.write_all(&self.unsent).await;
+        self.unsent.clear();
         step.and(sent.map_err(Into::into))
     }
 }

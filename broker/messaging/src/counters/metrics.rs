@@ -4,6 +4,8 @@ mod appended;
 
 use appended::Appended;
 use node::metrics::{Counters, Labels, Latencies, Registry, as_micros, micros};
+use parking_lot::RwLock;
+use std::collections::BTreeMap;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
 use proto::light_queue;
@@ -20,6 +22,8 @@ pub struct Metrics {
     appended: Appended,
     messages_out: Counters,
     throughput_out: Counters,
+    /// The series of both by topic and group, so that a read builds no labels.
+    out: RwLock<BTreeMap<String, BTreeMap<String, [Counter; 2]>>>,
     /// How many pairs of a topic and a group have asked for a series.
     pairs: AtomicUsize,
     delivered: Counter,
@@ -47,6 +51,7 @@ impl Metrics {
             appended: Appended::new(registry),
             messages_out: Counters::default(),
             throughput_out: Counters::default(),
+            out: RwLock::default(),
             pairs: AtomicUsize::new(0),
             delivered: Counter::default(),
             timer_lateness: millis(),
@@ -82,6 +87,8 @@ impl Metrics {
     pub fn forget<'a>(&self, topic: &str, groups: impl Iterator<Item = &'a str>) {
         let mut labels = labels(topic);
         self.appended.forget(topic);
+        let mut out = self.out.write();
+        out.remove(topic);
         for counters in [&self.commits, &self.rollbacks] {
             counters.remove(&labels);
         }
@@ -135,10 +142,18 @@ impl Metrics {
     pub fn got(&self, topic: &str, group: &str, messages: usize, bytes: usize, took: Duration) {
         self.get_latency.observe(as_micros(took));
         let topic = if light_queue::is_light(topic) { light_queue::PREFIX } else { topic };
-        if messages > 0 {
-            let labels = self.pair_labels(&self.messages_out, topic, group);
-            self.messages_out.get_or_create(&labels).inc_by(messages as u64);
-            self.throughput_out.get_or_create(&labels).inc_by(bytes as u64);
+        if messages == 0 {
+            return;
+        }
+        let count = |series: &[Counter; 2]| _ = (series[0].inc_by(messages as u64), series[1].inc_by(bytes as u64));
+        if let Some(series) = self.out.read().get(topic).and_then(|it| it.get(group)) {
+            return count(series);
+        }
+        let (mut out, labels) = (self.out.write(), self.pair_labels(&self.messages_out, topic, group));
+        let series = [&self.messages_out, &self.throughput_out].map(|it| it.get_or_create_owned(&labels));
+        count(&series);
+        if self.pairs.load(Ordering::Relaxed) < MOST_PAIRS {
+            out.entry(topic.to_owned()).or_default().insert(group.to_owned(), series);
         }
     }
 }

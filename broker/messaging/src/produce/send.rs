@@ -60,6 +60,17 @@ pub struct Sent {
     /// `None` if the producer waits for neither disk nor replicas.
     permit: Option<WritePermit>,
     is_retry: bool,
+    announcement: Option<Announcement>,
+}
+
+/// Tells slaves and disk of an append when it is dropped. A send keeps it until it begins to wait, which is after its
+/// connection has handled all requests at hand. So these share one wake-up, and one packet to each slave.
+struct Announcement(Arc<Broker>);
+
+impl Drop for Announcement {
+    fn drop(&mut self) {
+        self.0.store.announce();
+    }
 }
 
 /// What is known of a message when its producer has waited long enough.
@@ -218,7 +229,7 @@ impl Send {
         Ok(Prerequisite::Create(changes))
     }
 
-    fn append(self, broker: &Broker) -> Result<Sent, OperationError> {
+    fn append(self, broker: &Arc<Broker>) -> Result<Sent, OperationError> {
         let (appended, encoded, permit) = self.try_append(broker).inspect_err(|error| {
             if !matches!(error, OperationError::NotMaster(_)) {
                 broker.statistics.put_failed.fetch_add(1, Ordering::Relaxed);
@@ -234,9 +245,9 @@ impl Send {
         // A message that waits in a system topic counts for its own topic when it is delivered, as in RocketMQ.
         broker.statistics.put(encoded.messages.first().map_or(topic, |it| &it.topic), messages, bytes);
         broker.metrics.put(topic, &encoded.messages);
-        let ids: Vec<String> = appended.offsets.iter().map(|it| offset_message_id(&broker.store_host, *it)).collect();
+        let ids = appended.offsets.iter().map(|it| offset_message_id(&broker.store_host, *it));
         let response = SendMessageResponse {
-            msg_id: ids.join(","),
+            msg_id: ids.reduce(|all, id| all + "," + &id).unwrap_or_default(),
             queue_id: encoded.queue_id,
             queue_offset: appended.queue_offset,
             transaction_id: encoded.unique_key,
@@ -245,10 +256,12 @@ impl Send {
         };
         // With controllers a successor might cut this message (S9). And many producers set `waitStoreMsgOK=false`
         // without knowing it: rocketmq-spring does so by default up to version 2.2.1.
-        let is_answered = !encoded.waits && !broker.config.has_controllers();
+        let waits = || properties::waits_for_store(self.request.header.properties.as_deref().unwrap_or_default());
+        let is_answered = !broker.config.has_controllers() && !waits();
         let position = (appended.epoch, appended.offsets[0]..appended.end);
         let is_retry = self.request.header.topic.starts_with(topic::RETRY_PREFIX);
-        Ok(Sent { response, position, permit: (!is_answered).then_some(permit), is_retry })
+        let announcement = Some(Announcement(broker.clone()));
+        Ok(Sent { response, position, permit: (!is_answered).then_some(permit), is_retry, announcement })
     }
 
     /// Makes the remaining checks and appends. A set that is too small takes no writes (S3).
@@ -264,10 +277,7 @@ impl Send {
             let why = "the disk has reached diskSpaceWarningLevelRatio; free some room, sends resume by themselves";
             return Err(not_stored(PutError::DiskFull(why.to_owned())));
         }
-        let appended = match self.request.epoch {
-            Some(epoch) => broker.store.append_at(epoch, &encoded.messages),
-            None => broker.store.append(&encoded.messages),
-        };
+        let appended = broker.store.append_unannounced(&encoded.messages, self.request.epoch);
         Ok((appended.map_err(not_stored)?, encoded, permit))
     }
 }
@@ -292,14 +302,13 @@ fn not_stored(error: PutError) -> OperationError {
 }
 
 impl Sent {
-    /// Waits for disk and replicas. Call it right after the append. `None` if the producer does not wait.
-    pub fn durability(
-        &self,
-        broker: &Arc<Broker>,
-    ) -> Option<impl Future<Output = Result<Durability, OperationError>> + use<>> {
-        let (end, is_retry) = (self.position.1.end, self.is_retry);
-        let (acknowledged, broker) = (broker.replication.acknowledged(self.permit?, end), broker.clone());
+    /// Waits for disk and replicas. Call it once, right after the append. `None` if the producer does not wait.
+    pub fn durability(&mut self) -> Option<impl Future<Output = Result<Durability, OperationError>> + use<>> {
+        let (end, is_retry, announcement) = (self.position.1.end, self.is_retry, self.announcement.take()?);
+        let acknowledged = announcement.0.replication.acknowledged(self.permit?, end);
         Some(async move {
+            let broker = announcement.0.clone();
+            drop(announcement);
             let (mut flushed, mut acknowledged) = (pin!(broker.flushed(end)), pin!(acknowledged));
             let (early, ack) = tokio::select! {
                 biased;

@@ -30,7 +30,7 @@ pub(crate) fn with_short_wait(polling: &LongPolling, mut command: Command) -> Co
     {
         let longest = age(number("bornTime"), poll_time).max(0).saturating_add(LONGEST_WAIT_MS);
         let shorter = if polling.is_closed() { 0 } else { poll_time.min(longest) };
-        command.ext.insert("pollTime".to_owned(), shorter.to_string());
+        command.ext.insert("pollTime", shorter.to_string());
     }
     command
 }
@@ -65,8 +65,8 @@ mod tests {
         let polling = LongPolling::default();
         let forwarded =
             || with_short_wait(&polling, Command::request(request::POP_MESSAGE).with_ext("pollTime", 15_000));
-        assert_eq!(forwarded().ext["pollTime"], "3000");
+        assert_eq!(&forwarded().ext["pollTime"], "3000");
         polling.close();
-        assert_eq!(forwarded().ext["pollTime"], "0");
+        assert_eq!(&forwarded().ext["pollTime"], "0");
     }
 }

@@ -47,7 +47,7 @@ async fn what_cannot_change_is_refused_by_name_and_nothing_changes() {
         assert_eq!(refused.code, code, "{text}");
         assert!(refused.remark.as_deref().is_some_and(|it| it.contains(words)), "{text}: {:?}", refused.remark);
     }
-    assert_eq!(broker.send("T", 0, "x").await.ext.get(TRACE_ON).map(String::as_str), Some("true"));
+    assert_eq!(broker.send("T", 0, "x").await.ext.get(TRACE_ON), Some("true"));
     for code in [
         request::UPDATE_COLD_DATA_FLOW_CTR_CONFIG,
         request::REMOVE_COLD_DATA_FLOW_CTR_CONFIG,

@@ -19,7 +19,7 @@ pub(super) async fn metrics(broker: &Fixture) -> String {
 async fn a_consumer_is_asked_which_queues_it_has() {
     let broker = Fixture::start().await;
     let consumer = Client::new(ClientOptions::default()).with_handler(Arc::new(|_, asked: Command| {
-        let fields = ["consumerGroup", "clientId"].map(|it| asked.ext.get(it).map_or("", String::as_str));
+        let fields = ["consumerGroup", "clientId"].map(|it| asked.ext.get(it).unwrap_or(""));
         let is_it = asked.code == request::GET_CONSUMER_RUNNING_INFO && fields == ["CG", "c1"];
         let answer = Command::response(response::SUCCESS).with_body(r#"{"mqTable":{}}"#);
         is_it.then(|| Command { remark: Some("fine".to_owned()), ..answer })

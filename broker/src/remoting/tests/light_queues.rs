@@ -288,7 +288,7 @@ async fn a_client_gets_the_messages_of_its_lite_topics_in_order() {
     send("b", "again").await;
     for count in ["0", "1"] {
         let popped = reader.pop(1).await;
-        assert_eq!((bodies(&popped), popped.ext["orderCountInfo"].as_str()), (vec!["again".to_owned()], count));
+        assert_eq!((bodies(&popped), &popped.ext["orderCountInfo"]), (vec!["again".to_owned()], count));
     }
     assert_eq!(reader.subscribe(LiteAction::CompleteRemove, &[]).await, response::SUCCESS);
     broker.stop().await;

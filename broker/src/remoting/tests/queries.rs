@@ -90,7 +90,7 @@ async fn an_operator_has_a_consumer_consume_one_message() {
     let broker = Fixture::start().await;
     let sent: SendMessageResponse = broker.send("T", 0, "again").await.header().expect("a send answer");
     let consumer = Client::new(ClientOptions::default()).with_handler(Arc::new(|_, asked: Command| {
-        let fields = ["brokerName", "topicSysFlag", "groupSysFlag"].map(|it| asked.ext.get(it).cloned());
+        let fields = ["brokerName", "topicSysFlag", "groupSysFlag"].map(|it| asked.ext.get(it).map(str::to_owned));
         let is_it = asked.code == request::CONSUME_MESSAGE_DIRECTLY
             && bodies(&asked) == ["again"]
             && fields == [Some("broker-a".into()), Some("0".into()), Some("0".into())];

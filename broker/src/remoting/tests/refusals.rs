@@ -31,7 +31,7 @@ async fn line(broker: &Fixture, name: &str, command: Command) -> String {
     if answer.code == response::SUCCESS {
         return format!("{name}\n    accepted\n");
     }
-    let fields = answer.ext.iter().filter(|it| !VARYING.contains(&it.0.as_str()));
+    let fields = answer.ext.iter().filter(|it| !VARYING.contains(&it.0));
     let fields: String = fields.map(|(name, value)| format!(" {name}={value}")).collect();
     let remark = answer.remark.unwrap_or_default().replace(&broker.address, "ADDRESS");
     format!("{name}\n    {} {remark:?}{fields}\n", answer.code)

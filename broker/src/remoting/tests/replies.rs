@@ -60,7 +60,7 @@ async fn a_replier_is_told_what_became_of_its_reply() {
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
     assert_eq!(answer.header::<SendMessageResponse>().map(|it| it.msg_id), Ok("0".to_owned()), "not stored");
     assert_eq!(pushed.recv().await.expect("a push").body, "yes");
-    old.ext.insert("topic".into(), "unknown".into());
+    old.ext.insert("topic", "unknown");
     assert_eq!(broker.call(old).await.code, response::TOPIC_NOT_EXIST);
     broker.stop().await;
 }

@@ -254,7 +254,7 @@ async fn consumers_are_told_to_rebalance_when_one_joins() {
     broker.call(heartbeat("c2", &["T"])).await;
     let (code, ext) = wait(&mut notices).await;
     assert_eq!(code, request::NOTIFY_CONSUMER_IDS_CHANGED);
-    assert_eq!(ext.get("consumerGroup").map(String::as_str), Some("CG"));
+    assert_eq!(ext.get("consumerGroup"), Some("CG"));
     broker.stop().await;
 }
 

@@ -10,8 +10,8 @@ async fn what_is_sent_is_pulled_in_order_and_found_by_its_id() {
         assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
         let header: SendMessageResponse = answer.header().expect("a send answer");
         assert_eq!((header.queue_id, header.queue_offset, header.transaction_id.as_deref()), (0, i, Some("k")));
-        assert_eq!(answer.ext.get(MSG_REGION).map(String::as_str), Some("DefaultRegion"));
-        assert_eq!(answer.ext.get(TRACE_ON).map(String::as_str), Some("true"));
+        assert_eq!(answer.ext.get(MSG_REGION), Some("DefaultRegion"));
+        assert_eq!(answer.ext.get(TRACE_ON), Some("true"));
     }
     let (answer, header) = broker.pull("T", 0, "*", DEADLINE).await;
     assert_eq!(answer.code, response::SUCCESS);

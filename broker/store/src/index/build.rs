@@ -129,7 +129,8 @@ impl Shared {
             self.put_keys(index, builder, &batch.keys, last)?;
         }
         builder.position = Some(batch.end);
-        Ok(if batch.end > from { Next::GoOn } else { Next::Pause })
+        // Under load there is always more by now, but a round for a few keys costs as much as one for hundreds.
+        Ok(if batch.end > from && batch.end < limit { Next::GoOn } else { Next::Pause })
     }
 
     /// Reads the keys of whole records. This skips what is no record, or what the disk cannot read: no query could

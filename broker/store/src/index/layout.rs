@@ -163,7 +163,7 @@ pub(crate) struct Key {
 
 /// The hash of a key within its topic. It is never negative.
 pub(crate) fn key_hash(topic: &str, key: &str) -> i32 {
-    properties::java_hash(&format!("{topic}#{key}")).checked_abs().unwrap_or(0)
+    properties::java_hash_of_parts(&[topic, "#", key]).checked_abs().unwrap_or(0)
 }
 
 /// The keys by which a message is found: its unique key, and each word of KEYS. A transaction that was rolled back has

@@ -1,4 +1,4 @@
-//! Makes the next commit log file before it is needed, so that no append waits for the file system.
+//! Makes the next commit log file and the next pages before they are needed, so that no append waits for the kernel.
 
 use crate::disk::Disk;
 use crate::log::mapped_file::MappedFile;
@@ -6,9 +6,12 @@ use crate::wake::Wake;
 use parking_lot::Mutex;
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Weak};
 use tracing::warn;
+
+/// The kernel provides pages in steps of so many bytes.
+const PREFAULT_STEP: usize = 1 << 20;
 
 pub(crate) struct Allocator {
     pub dir: PathBuf,
@@ -19,13 +22,15 @@ pub(crate) struct Allocator {
     ready: Mutex<Option<Arc<MappedFile>>>,
     /// Start of the file that was asked for last; -1 when none.
     wanted: AtomicI64,
+    /// A file, and the position from which it needs pages soon.
+    pages_wanted: Mutex<Option<(Weak<MappedFile>, usize)>>,
     pub wake: Wake,
 }
 
 impl Allocator {
     pub fn new(dir: PathBuf, file_size: u64, disk: Disk) -> Allocator {
         let (ready, wanted) = (Mutex::new(None), AtomicI64::new(-1));
-        Allocator { dir, file_size, disk, ready, wanted, wake: Wake::default() }
+        Allocator { dir, file_size, disk, ready, wanted, pages_wanted: Mutex::default(), wake: Wake::default() }
     }
 
     /// Asks for the file at `start` in the background. Cheap when it was asked for already.
@@ -33,6 +38,21 @@ impl Allocator {
         if self.wanted.swap(start, Ordering::AcqRel) != start {
             self.wake.wake();
         }
+    }
+
+    /// Says that `len` bytes were copied into the map at `at`. The kernel zeroes a page when it is first used, which
+    /// takes longer than the copy, and would happen under the append lock.
+    pub fn request_pages(&self, file: &Arc<MappedFile>, at: usize, len: usize) {
+        if at % PREFAULT_STEP + len >= PREFAULT_STEP {
+            *self.pages_wanted.lock() = Some((Arc::downgrade(file), at + len));
+            self.wake.wake();
+        }
+    }
+
+    fn prefault(&self) {
+        let Some((file, at)) = self.pages_wanted.lock().take() else { return };
+        let Some(file) = file.upgrade() else { return };
+        let _only_slower = node::time_slice::preemptible(|| file.populate(at..file.size().min(at + 2 * PREFAULT_STEP)));
     }
 
     /// The file at `start`: the one made ahead, or made now.
@@ -83,6 +103,7 @@ impl Allocator {
         self.wake.register_thread();
         let mut done = -1;
         while !stopped() {
+            self.prefault();
             let start = self.wanted.load(Ordering::Acquire);
             if start < 0 || start == done {
                 std::thread::park();

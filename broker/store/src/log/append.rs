@@ -4,16 +4,19 @@
 //! map. The gate is checked under the same lock. So once it is closed, no append is under way (S2).
 
 use crate::disk::{At, lacks_descriptor};
-use crate::log::mapped_file::WriteBy;
+use crate::log::mapped_file::{MappedFile, WriteBy};
 use crate::queues::offsets::QueueOffsets;
 use crate::{Appended, PutError, Shared, StoreConfig, StoreError};
 use proto::message::{BLANK_SIZE, Message, patch, sys_flag};
 use proto::{Epoch, Offset, light_queue, properties};
+use smallvec::SmallVec;
 use std::borrow::Cow;
 use std::sync::atomic::Ordering;
 
 /// Longest topic in bytes. `%RETRY%` names may be as long as this.
 const MAX_TOPIC: usize = 255;
+/// From so many bytes on, one system call is quicker than a copy into the map, which faults in and zeroes each page.
+const LARGE_WRITE: usize = 48 << 10;
 
 /// What the append lock guards.
 pub(crate) struct AppendState {
@@ -31,10 +34,24 @@ pub(crate) enum AppendGate {
     Closed(String),
 }
 
+impl AppendGate {
+    /// Fails unless the gate is open, and with `only` unless it is open for that epoch.
+    pub fn epoch(&self, only: Option<Epoch>) -> Result<Epoch, PutError> {
+        let epoch = match self {
+            AppendGate::Open(epoch) => *epoch,
+            AppendGate::Closed(why) => return Err(PutError::Closed(why.clone())),
+        };
+        if let Some(only) = only.filter(|it| *it != epoch) {
+            return Err(PutError::Closed(format!("the epoch is {epoch}, not {only}")));
+        }
+        Ok(epoch)
+    }
+}
+
 /// Encoded records whose positions are not known yet.
 struct Encoded {
     bytes: Vec<u8>,
-    records: Vec<EncodedRecord>,
+    records: SmallVec<[EncodedRecord; 1]>,
 }
 
 struct EncodedRecord {
@@ -51,7 +68,7 @@ fn encode(config: &StoreConfig, messages: &[Message]) -> Result<Encoded, PutErro
         return illegal("no message".into());
     }
     let bytes = Vec::with_capacity(messages.iter().map(Message::encoded_size).sum());
-    let mut encoded = Encoded { bytes, records: Vec::with_capacity(messages.len()) };
+    let mut encoded = Encoded { bytes, records: SmallVec::with_capacity(messages.len()) };
     for message in messages {
         if message.topic.is_empty() || message.topic.len() > MAX_TOPIC {
             return illegal(format!("topic of {} bytes, 1 to {MAX_TOPIC} are allowed", message.topic.len()));
@@ -94,12 +111,21 @@ impl Shared {
     /// Appends messages one after another, all in one file. Each gets the next offset of its queue. The caller has
     /// checked topics and queues. This waits neither for the flush nor for other replicas.
     pub fn append(&self, messages: &[Message]) -> Result<Appended, PutError> {
-        self.append_if(messages, None)
+        self.append_unannounced(messages, None).inspect(|_| self.announce())
     }
 
-    /// Like [`Shared::append`], but fails with [`PutError::Closed`] if the store does not take appends of `epoch`.
-    pub fn append_at(&self, epoch: Epoch, messages: &[Message]) -> Result<Appended, PutError> {
-        self.append_if(messages, Some(epoch))
+    /// The epoch at which [`Shared::append_unannounced`] would append now.
+    pub fn open_epoch(&self, only: Option<Epoch>) -> Result<Epoch, PutError> {
+        self.writer.lock().gate.epoch(only)
+    }
+
+    /// Wakes replication, flush and dispatch, unless they know of all appends.
+    pub fn announce(&self) {
+        let is_due = &self.wakes.is_unannounced;
+        if is_due.load(Ordering::Acquire) && is_due.swap(false, Ordering::AcqRel) {
+            self.log.notify_max();
+            self.on_grown();
+        }
     }
 
     /// Whether the disk or its quota has no room for the commit log file that an append needs.
@@ -119,19 +145,13 @@ impl Shared {
         }
     }
 
-    /// Appends messages without a gap between them. With `only`, fails if the store does not take appends of that
-    /// epoch.
-    fn append_if(&self, messages: &[Message], only: Option<Epoch>) -> Result<Appended, PutError> {
+    /// Like [`Shared::append`], but wakes nobody before [`Shared::announce`]. So many appends share a packet and a
+    /// flush. With `only`, fails with [`PutError::Closed`] if the store does not take appends of that epoch.
+    pub fn append_unannounced(&self, messages: &[Message], only: Option<Epoch>) -> Result<Appended, PutError> {
         let size = messages.iter().map(|it| it.body.len()).sum();
         let mut encoded = node::task::copying(size, || encode(&self.config, messages))?;
         let mut writer = self.writer.lock();
-        let epoch = match &writer.gate {
-            AppendGate::Open(epoch) => *epoch,
-            AppendGate::Closed(why) => return Err(PutError::Closed(why.clone())),
-        };
-        if let Some(only) = only.filter(|it| *it != epoch) {
-            return Err(PutError::Closed(format!("the epoch is {epoch}, not {only}")));
-        }
+        let epoch = writer.gate.epoch(only)?;
         if let Some(why) = self.health.failed.get() {
             return Err(PutError::NotWritable(why.clone()));
         }
@@ -166,12 +186,11 @@ impl Shared {
             }
         }
         let queue_offset = first_queue_offset.unwrap_or(0);
-        file.write(file.position(begin), &encoded.bytes);
+        self.write(&file, file.position(begin), &encoded.bytes);
         let end = begin + at as Offset;
         self.log.set_max(end);
+        self.wakes.is_unannounced.store(true, Ordering::Release);
         drop(writer);
-        self.log.notify_max();
-        self.on_grown();
         Ok(Appended { epoch, offsets, end, queue_offset, store_timestamp })
     }
 
@@ -193,11 +212,7 @@ impl Shared {
             let current = self.log.current(max).inspect_err(|error| self.note_refused(rest.len(), error));
             let (file, at) = current.at(&self.log.dir, "allocate the next commit log file")?;
             let (part, later) = rest.split_at(rest.len().min(file.size() - at));
-            match self.is_far_behind() {
-                // A page fault of the map would have the kernel zero the pages ahead, which the next packet overwrites.
-                true => file.write_by(WriteBy::SystemCall, at, part),
-                false => file.write(at, part),
-            }
+            self.write(&file, at, part);
             self.log.prepare_next(&file, at + part.len());
             max += part.len() as i64;
             self.positions.copied_to.store(max, Ordering::Release);
@@ -207,6 +222,16 @@ impl Shared {
         drop(writer);
         self.on_grown();
         Ok(max)
+    }
+
+    fn write(&self, file: &std::sync::Arc<MappedFile>, at: usize, bytes: &[u8]) {
+        // A page fault of the map has the kernel zero the pages ahead, which a large packet overwrites at once. And it
+        // marks up to megabytes as changed, which each synchronous flush would write again.
+        if bytes.len() >= LARGE_WRITE || self.is_far_behind() || self.config.flush == crate::FlushDiskType::SyncFlush {
+            return file.write_by(WriteBy::SystemCall, at, bytes);
+        }
+        file.write(at, bytes);
+        self.log.allocator.request_pages(file, at, bytes.len());
     }
 
     /// See [`Shared::set_far_behind`].

@@ -163,9 +163,6 @@ impl Shared {
             self.flush_to(covered);
             let begin = Instant::now();
             warn_unless_saved(self.save_noted());
-            if covered - before < CHECKPOINT_BYTES && !self.is_far_behind() {
-                self.log.prefault(2 * (covered - before).max(0) as usize);
-            }
             // Syncing thousands of queues takes long. This thread spends at most a sixth of its time on it.
             let interval = if covered - before < CHECKPOINT_BYTES { CHECKPOINT_INTERVAL } else { Duration::ZERO };
             pause = interval.max(begin.elapsed() * 5);

@@ -30,9 +30,6 @@ pub(crate) const PAGE: usize = 4096;
 /// Bytes that are read at once to find out whether they are blank.
 const CHECKED: usize = 1 << 20;
 
-/// From so many bytes on, one system call is quicker than a copy into the map, which faults in and zeroes each page.
-const LARGE_WRITE: usize = 128 << 10;
-
 /// How bytes get into a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WriteBy {
@@ -133,10 +130,10 @@ impl MappedFile {
 
     /// Copies bytes into the file. The caller holds the append lock and has not published the range to readers yet.
     pub fn write(&self, at: usize, bytes: &[u8]) {
-        self.write_by(if bytes.len() < LARGE_WRITE { WriteBy::Map } else { WriteBy::SystemCall }, at, bytes);
+        self.write_by(WriteBy::Map, at, bytes);
     }
 
-    /// Like [`MappedFile::write`], for a caller that knows better than the length of `bytes` which way is quicker.
+    /// Like [`MappedFile::write`], for a caller that knows which way is quicker.
     pub fn write_by(&self, way: WriteBy, at: usize, bytes: &[u8]) {
         assert!(
             self.ready.load(Ordering::Acquire),

@@ -128,7 +128,7 @@ impl Shared {
 
     /// Where a record that `accepts` begins at `from` or shortly before, or else the file's first one. A slave may ask
     /// for bytes from the middle of a record.
-    fn record_before(&self, file: &MappedFile, from: Offset, accepts: impl Fn(Offset) -> bool) -> Offset {
+    pub(crate) fn record_before(&self, file: &MappedFile, from: Offset, accepts: impl Fn(Offset) -> bool) -> Offset {
         let mut reader = DiskReader::for_slave(0..0);
         let (first, end) = (file.start.max(self.log.min()), self.log.max());
         let distances = std::iter::successors(Some(PAGE as Offset), |it| it.checked_mul(4));
@@ -240,12 +240,32 @@ impl Shared {
         Ok(self.read_log(offset, size)?.filter(|slice| has_size(slice, size)))
     }
 
+    /// Has the disk provide the records of these entries with one system call, if they lie close together in one file.
+    /// Returns the part of the log that needs no further check, which is otherwise empty.
+    pub(crate) fn read_together(&self, entries: &[QueueEntry], max_bytes: usize) -> Range<Offset> {
+        /// The kernel visits the pages of a longer distance between two records no faster than it takes another call.
+        const CLOSE: usize = 32 << 10;
+        let mut bytes = 0;
+        let wanted = entries.iter().take_while(|it| {
+            bytes += it.size.max(0) as usize;
+            bytes <= max_bytes
+        });
+        let wanted @ [first, .., last] = &entries[..wanted.count()] else { return 0..0 };
+        let distance = last.offset.saturating_sub(first.offset).max(0) as usize;
+        let is_worthwhile = distance <= CLOSE * wanted.len() && self.may_be_on_disk_only(first.offset);
+        let part = is_worthwhile.then(|| self.log.slice(first.offset, distance + last.size.max(0) as usize)).flatten();
+        let part = part.filter(|it| it.file.populate(it.at..it.at + it.len).is_ok());
+        part.map_or(0..0, |it| first.offset..first.offset + it.len as Offset)
+    }
+
     /// The record that a queue entry points at. `None` if it is not in the log any more, or is lost. Fails if the disk
-    /// cannot read it or has changed it: another replica may have it.
-    pub(crate) fn record_of(&self, entry: &QueueEntry) -> Result<Option<LogSlice>, StoreError> {
+    /// cannot read it or has changed it: another replica may have it. `read` is from [`Shared::read_together`].
+    pub(crate) fn record_of(&self, entry: &QueueEntry, read: Range<Offset>) -> Result<Option<LogSlice>, StoreError> {
         let (offset, size) = (entry.offset, entry.size.max(0) as usize);
         let was_on_disk = self.may_be_on_disk_only(offset);
-        let found = self.read_log(offset, size)?.filter(|slice| slice.len == size && !filler::covers(slice));
+        let is_read = read.contains(&offset) && offset + size as Offset <= read.end;
+        let found = if is_read { self.log.slice(offset, size) } else { self.read_log(offset, size)? };
+        let found = found.filter(|slice| slice.len == size && !filler::covers(slice));
         let Some(record) = found.filter(|_| size >= MIN_SIZE) else { return Ok(None) };
         let is_intact = if was_on_disk { is_whole(&record, offset) } else { has_size(&record, size) };
         if is_intact {

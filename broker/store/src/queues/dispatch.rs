@@ -8,6 +8,7 @@ use crate::log::mapped_file::MappedFile;
 use crate::log::scan::{Step, Verify};
 use crate::queues::consume_queue::{ConsumeQueue, Staged};
 use crate::queues::offsets::has_queue_offset;
+use crate::queues::pace::Pace;
 use crate::{DelayLevels, Shared, StoreError};
 use node::time_slice::BatchScheduling;
 use proto::message::{MIN_SIZE, Record, sys_flag};
@@ -27,9 +28,6 @@ const ROUND_BYTES: i64 = 1 << 20;
 const RETRY: Duration = Duration::from_millis(200);
 /// Longest sleep of the thread. Every change of the limit wakes it, except one that happens while it starts.
 const IDLE: Duration = Duration::from_secs(1);
-/// Pause after a round on a slave. Without it the thread would wake for each message, and delay the acknowledgement for
-/// which a producer waits. Consumers of a slave get messages this much later.
-const SLAVE_PAUSE: Duration = Duration::from_millis(2);
 /// How far to look for the next record of a queue, in bytes, if a queue offset is in doubt.
 const LOOK_AHEAD: Offset = 16 << 20;
 
@@ -278,16 +276,18 @@ impl Shared {
     /// The dispatch thread: sleeps until the log or the confirm offset moves.
     pub(crate) fn run_dispatch(&self) {
         self.wakes.dispatch.register_thread();
-        let mut batch = BatchScheduling::default();
+        let (mut batch, mut pace) = (BatchScheduling::default(), Pace::default());
         while !self.is_stopped() {
             batch.set(self.is_far_behind());
             if !self.has_to_dispatch() {
                 std::thread::park_timeout(IDLE);
             } else if self.dispatch_once() == Next::Pause {
                 std::thread::park_timeout(RETRY);
-            } else if !self.has_to_dispatch() && self.copies_log() {
-                // Not `park_timeout`: the next packet of the master would end it.
-                std::thread::sleep(SLAVE_PAUSE);
+            } else if self.dispatch_behind() < ROUND_BYTES / 4 {
+                let is_read = self.wakes.is_read.swap(false, Ordering::Relaxed);
+                let pause = pace.pause_after_round(node::clock::monotonic_ms(), self.copies_log(), is_read);
+                // Not `park_timeout`: the next message would end it.
+                std::thread::sleep(Duration::from_millis(pause));
             }
         }
     }

@@ -3,8 +3,9 @@
 use crate::queues::consume_queue::MOST_ENTRIES;
 use crate::queues::topic_limits::TopicLimits;
 use proto::message::{Record, sys_flag};
-use std::collections::HashMap;
 use std::sync::Arc;
+
+type HashMap<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
 
 /// The queue offset of the next message of each queue, counting messages that consumers do not see yet.
 #[derive(Default)]

@@ -83,6 +83,7 @@ impl Shared {
         max_bytes: usize,
         filter: &dyn MessageFilter,
     ) -> GetResult {
+        self.wakes.is_read.store(true, std::sync::atomic::Ordering::Relaxed);
         let mut result = self.compare_offset(topic, queue_id, offset);
         let queue = self.queues.get(topic, queue_id).filter(|_| result.status == GetStatus::NoMatchedMessage);
         let Some(queue) = queue else { return result };
@@ -110,6 +111,9 @@ impl Shared {
                 }
                 break;
             }
+            // A filter that skips most messages must not have the disk read them.
+            let is_wanted = |it: &QueueEntry| filter.wants_tags(it.tags_code);
+            let read = if entries.iter().all(is_wanted) { self.read_together(&entries, max_bytes) } else { 0..0 };
             for entry in entries {
                 if examined >= MOST_EXAMINED_BYTES {
                     break 'scan;
@@ -123,7 +127,7 @@ impl Shared {
                 if !result.messages.is_empty() && bytes + size > max_bytes {
                     break 'scan;
                 }
-                let Ok(record) = self.message_of(&queue, result.next_begin_offset, &entry) else {
+                let Ok(record) = self.message_of(&queue, result.next_begin_offset, &entry, read.clone()) else {
                     // As above: the consumer must not skip acknowledged messages.
                     if result.messages.is_empty() {
                         result.status = GetStatus::OffsetFoundNull;
@@ -176,12 +180,18 @@ impl Shared {
     }
 
     /// The message of an entry. If the disk has changed the entry, this searches the log.
-    fn message_of(&self, queue: &ConsumeQueue, index: i64, entry: &QueueEntry) -> Result<Option<LogSlice>, StoreError> {
+    fn message_of(
+        &self,
+        queue: &ConsumeQueue,
+        index: i64,
+        entry: &QueueEntry,
+        read: std::ops::Range<Offset>,
+    ) -> Result<Option<LogSlice>, StoreError> {
         // The disk may have put a sector of another queue here. A single wrong field is the record's own damage.
-        let is_foreign =
-            |it: Record<'_>| (it.topic, it.queue_id) != (&*queue.topic, queue.id) && it.queue_offset != index;
+        let is_foreign = |it: Record<'_>| (it.topic, it.queue_id) != (&*queue.topic, queue.id);
         let is_checked = self.may_be_on_disk_only(entry.offset) && !light_queue::is_light(&queue.topic);
-        match self.record_of(entry)?.filter(|it| !(is_checked && Record::decode(it).is_ok_and(is_foreign))) {
+        let is_in_doubt = |it: &LogSlice| is_checked && it[proto::message::QUEUE_OFFSET] != index.to_be_bytes();
+        match self.record_of(entry, read)?.filter(|it| !(is_in_doubt(it) && Record::decode(it).is_ok_and(is_foreign))) {
             None => self.search_record(queue, index, entry),
             found => Ok(found),
         }
@@ -202,7 +212,7 @@ impl Shared {
         if let Some(found) = self.search_log(queue, index, before.max(self.log.min())..after.min(self.log.max()))? {
             // If the entry is right after all, the message is damaged.
             self.damages.forget_wrong_entry(found.offset, found.size as usize);
-            if let Some(record) = self.record_of(&found)? {
+            if let Some(record) = self.record_of(&found, 0..0)? {
                 return Ok(Some(record));
             }
         }
@@ -220,7 +230,7 @@ impl Shared {
         }
         // After a cut, a new message may have the same place.
         let is_own = |it: Record<'_>| self.is_at(&it, queue, index);
-        match self.record_of(entry)?.filter(|it| Record::decode(it).is_ok_and(is_own)) {
+        match self.record_of(entry, 0..0)?.filter(|it| Record::decode(it).is_ok_and(is_own)) {
             None => Err(self.report_lost_queue(queue, index, io::Error::other("the disk has changed an entry"))),
             found => Ok(found),
         }

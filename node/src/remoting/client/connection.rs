@@ -7,6 +7,7 @@ use crate::remoting::pending::Pending;
 use crate::socket::Socket;
 use crate::telemetry::REQUESTS;
 use crate::tls::ClientTls;
+use futures_util::future::Either;
 use proto::Command;
 use std::io;
 use std::net::SocketAddr;
@@ -104,7 +105,7 @@ impl ClientConnection {
             self.queue(request)?;
             Ok(waiting)
         });
-        async move { queued?.await }
+        queued.map_or_else(|error| Either::Left(std::future::ready(Err(error))), Either::Right)
     }
 
     /// Answers a request of the server that the [`PeerHandler`] has left open. Dropped if the server does not read.

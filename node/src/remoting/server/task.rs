@@ -1,6 +1,7 @@
 //! The task that owns one accepted connection.
 
 use super::turn::{AddressShare, Turn};
+use super::unanswered::{Later, RequestInfo, Unanswered};
 use super::{Connection, Handler, Reply};
 use crate::log_limiter::LogLimiter;
 use crate::remoting::Limits;
@@ -13,7 +14,6 @@ use crate::socket::Socket;
 use crate::tls::transport::LONGEST_READ;
 use bytes::BytesMut;
 use futures_util::StreamExt;
-use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use proto::code::response;
 use proto::command::{MAX_FRAME, MAX_LONG_HEADER};
@@ -45,8 +45,6 @@ pub fn counted_size(request: &Command) -> usize {
     request.body.len() + request.header_memory().saturating_sub(USUAL_HEADER)
 }
 
-/// After a step of this length, a request that still waits lets other connections have their turn.
-const LONG_STEP: Duration = Duration::from_micros(100);
 /// How long a connection collects answers of pulls and pops, before others have their turn.
 const LONGEST_COLLECTING: Duration = Duration::from_millis(2);
 /// A peer that has read nothing for this time loses its connection, if other connections need the memory.
@@ -85,8 +83,8 @@ pub(crate) async fn serve(
         stop: Box::pin(connection.stop.clone().cancelled_owned()),
         idle: Idle::new(limits.idle),
         frame_timeout: FrameTimeout::new(limits.opening),
-        later: FuturesUnordered::new(),
-        when_read: FuturesUnordered::new(),
+        later: Unanswered::default(),
+        when_read: Unanswered::default(),
         bodies: 0,
         in_flight: limits.in_flight,
         graceful_close: GracefulClose::new(connection.graceful_stop.clone()),
@@ -138,9 +136,9 @@ struct Task {
     handler: Arc<dyn Handler>,
     frames: Frames,
     outbound: mpsc::Receiver<Command>,
-    later: FuturesUnordered<Later>,
+    later: Unanswered,
     /// See [`Handler::waits_for_reader`].
-    when_read: FuturesUnordered<Later>,
+    when_read: Unanswered,
     /// Bytes of the requests in `later` and `when_read`, by [`counted_size`].
     bodies: usize,
     /// The same bytes, in the budget of all connections.
@@ -175,35 +173,6 @@ enum Reading {
     Full,
 }
 
-/// An answer that is not ready, and what the request says about it.
-struct Later {
-    answer: BoxFuture<'static, Command>,
-    request: RequestInfo,
-    /// Bytes of the request's body, which `answer` may keep.
-    body: usize,
-}
-
-#[derive(Clone, Copy)]
-struct RequestInfo {
-    code: i32,
-    opaque: i32,
-    one_way: bool,
-}
-
-impl Future for Later {
-    type Output = (Command, RequestInfo, usize);
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let (request, body, began) = (self.request, self.body, std::time::Instant::now());
-        let polled = self.answer.as_mut().poll(cx);
-        // One message may wake thousands of long polls. `FuturesUnordered` polls them all, unless they wake themselves.
-        if polled.is_pending() && began.elapsed() > LONG_STEP {
-            cx.waker().wake_by_ref();
-        }
-        polled.map(|answer| (answer, request, body))
-    }
-}
-
 impl Task {
     /// Takes one turn: reads and handles requests, collects answers, and writes all of them at once.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<CloseReason> {
@@ -222,7 +191,7 @@ impl Task {
     async fn finish_one_way(self) {
         drop((self.frames, self.when_read, self.share, self.arriving, self.requests));
         let goes_on = |it: &Later| it.request.one_way && self.handler.outlives_connection(it.request.code);
-        let rest: FuturesUnordered<_> = self.later.into_iter().filter(goes_on).collect();
+        let rest: FuturesUnordered<_> = self.later.into_requests().filter(goes_on).collect();
         self.connection.stop.run_until_cancelled(tokio::time::timeout(ONE_WAY_FOR, rest.count())).await;
     }
 
@@ -468,7 +437,7 @@ impl Task {
 
     /// These answers go on whatever the peer does, also between turns. They may hold what other peers wait for.
     fn collect_later(&mut self, cx: &mut Context<'_>) {
-        while let Poll::Ready(Some((answer, asked, body))) = self.later.poll_next_unpin(cx) {
+        while let Some((answer, asked, body)) = self.later.next(cx) {
             self.bodies -= body;
             self.waiting.hold(self.bodies);
             self.write(answer, asked);
@@ -483,7 +452,7 @@ impl Task {
             if !self.may_write() || began.elapsed() > LONGEST_COLLECTING {
                 break true;
             }
-            let Poll::Ready(Some((answer, asked, body))) = self.when_read.poll_next_unpin(cx) else { break false };
+            let Some((answer, asked, body)) = self.when_read.next(cx) else { break false };
             self.bodies -= body;
             self.waiting.hold(self.bodies);
             self.write(answer, asked);

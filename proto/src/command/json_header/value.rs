@@ -89,11 +89,7 @@ fn owned<'de, E>(value: impl ToString) -> Result<Text<'de>, E> {
 impl<'de> Deserialize<'de> for LanguageName {
     fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
         let text = Text::deserialize(input)?.0.unwrap_or(Cow::Borrowed("JAVA"));
-        Ok(LanguageName(match text.parse::<u8>() {
-            // Convert the number through its name, so that an unknown one becomes OTHER.
-            Ok(code) => Language::from_name(Language(code).name()),
-            Err(_) => Language::from_name(&text),
-        }))
+        Ok(LanguageName(Language::parse(&text)))
     }
 }
 
@@ -116,9 +112,9 @@ impl<'de> Deserialize<'de> for Extension {
                 for _ in 0..=MAX_FIELDS {
                     let Some((key, value)) = map.next_entry::<String, Text>()? else { return Ok(Extension(fields)) };
                     match value.0 {
-                        Some(value) => fields.insert(key, value.into_owned()),
-                        None => fields.remove(&key),
-                    };
+                        Some(value) => fields.insert(&key, value),
+                        None => drop(fields.remove(&key)),
+                    }
                 }
                 Err(A::Error::custom(FrameError::Fields))
             }

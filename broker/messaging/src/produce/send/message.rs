@@ -28,8 +28,6 @@ pub(super) struct Encoded {
     pub unique_key: Option<String>,
     /// With this the producer can recall a timer.
     pub recall_handle: Option<String>,
-    /// Whether the producer asks to wait for flush and replicas (`waitStoreMsgOK`).
-    pub waits: bool,
 }
 
 impl Encoded {
@@ -61,16 +59,16 @@ fn illegal_time(error: timers::BadTime) -> OperationError {
 }
 
 /// A message of a lite topic appears in the light queue that stands for it.
-fn with_lite_topic(config: &TopicConfig, given: String) -> Result<String, OperationError> {
+fn with_lite_topic<'a>(config: &TopicConfig, given: &'a str) -> Result<Cow<'a, str>, OperationError> {
     if !light_queue::is_parent(config) {
-        return Ok(given);
+        return Ok(given.into());
     }
-    let Some(name) = light_queue::lite_topic(&given) else { return Ok(given) };
+    let Some(name) = light_queue::lite_topic(given) else { return Ok(given.into()) };
     let Some(queue) = light_queue::of_lite_topic(&config.topic_name, name) else {
         let remark = format!("the message is illegal: lite topic `{name}`: want 1 to 64 letters, digits, `_` or `-`");
         return Err(OperationError::IllegalMessage(remark));
     };
-    Ok(light_queue::naming(&given, &queue))
+    Ok(light_queue::naming(given, &queue).into())
 }
 
 impl Send {
@@ -83,14 +81,11 @@ impl Send {
         let header = &self.request.header;
         let queue_id = self.queue(config)?;
         let properties = header.properties.as_deref().unwrap_or("");
-        let batch = match header.batch {
-            Some(true) => self.inner()?,
-            _ => vec![(header.flag, self.request.body.clone(), properties.to_owned())],
-        };
-        let waits = properties::waits_for_store(properties);
+        let batch = if header.batch == Some(true) { self.inner()? } else { Vec::new() };
+        let single = batch.is_empty().then_some((header.flag, &self.request.body, properties));
         let (mut unique_key, mut new_queues) = (None, BTreeSet::new());
-        let mut messages = Vec::with_capacity(batch.len());
-        for (flag, body, properties) in batch {
+        let mut messages = Vec::with_capacity(batch.len().max(1));
+        for (flag, body, properties) in batch.iter().map(|it| (it.flag, &it.body, &*it.properties)).chain(single) {
             let given = with_lite_topic(config, properties)?;
             let pairs = Pairs::of(&given);
             self.check_light_queues(broker, &given, &mut new_queues)?;
@@ -110,7 +105,7 @@ impl Send {
                 let remark = format!("the message is illegal: one that waits may have {most} bytes of properties");
                 return Err(OperationError::IllegalMessage(remark));
             }
-            let message = self.message(broker.store_host, topic.clone(), queue_id, flag, config, body, stored);
+            let message = self.message(broker.store_host, topic.clone(), queue_id, flag, config, body.clone(), stored);
             let file_size = broker.store.log_file_size();
             // Its commit comes with an op entry, and its copy has a longer topic.
             if !matches!(wait, Wait::Nothing) && (message.encoded_size() + added + ADDED_LATER) as u64 > file_size {
@@ -127,7 +122,7 @@ impl Send {
             }
             _ => None,
         };
-        Ok(Encoded { messages, queue_id, unique_key, recall_handle, waits })
+        Ok(Encoded { messages, queue_id, unique_key, recall_handle })
     }
 
     /// What the message has to wait for. A delay level counts more than a time. A dead letter waits for neither.
@@ -192,7 +187,7 @@ impl Send {
         properties::get(given, properties::PRIORITY)?.parse().ok().filter(|it| *it >= 0)
     }
 
-    fn inner(&self) -> Result<Vec<(i32, Bytes, String)>, OperationError> {
+    fn inner(&self) -> Result<Vec<proto::batch::BatchMessage>, OperationError> {
         if self.topic.len() > proto::topic::MAX_TOPIC {
             let remark = format!("message topic length over limit: {}", self.topic.len());
             return Err(OperationError::IllegalMessage(remark));
@@ -206,20 +201,21 @@ impl Send {
         if inner.iter().flat_map(|it| light_queue::wanted(&self.topic, &it.properties)).nth(most).is_some() {
             return Err(illegal(format!("its messages name more than {most} light queues")));
         }
-        Ok(inner.into_iter().map(|it| (it.flag, it.body, it.properties)).collect())
+        Ok(inner)
     }
 
     /// The properties that are stored: the producer's, and those that the broker adds. `key` is the message's unique
     /// key, which `given` may lack.
     fn stored(&self, broker: &Broker, given: &str, pairs: &Pairs<'_>, key: &str) -> Result<String, OperationError> {
-        let mut stored = properties::stored(given).into_owned();
+        /// Usually enough for what is added here.
+        const ROOM: usize = 96;
+        let mut stored = pairs.stored(given, ROOM);
         if self.dead_letter && pairs.get(properties::DELAY).is_some() {
             stored = properties::set(&stored, properties::DELAY, "-1");
         }
-        let trace_on = broker.live().trace_on.to_string();
         let own = [
             (properties::MSG_REGION, broker.config.region_id.as_str()),
-            (properties::TRACE_ON, trace_on.as_str()),
+            (properties::TRACE_ON, if broker.live().trace_on { "true" } else { "false" }),
             (properties::CLUSTER, broker.config.broker_cluster_name.as_str()),
         ];
         let has_own = own.iter().any(|it| pairs.get(it.0).is_some());

@@ -21,7 +21,7 @@ fn a_usual_registration_is_one_plain_request() {
     let topics = topics(3, |_| {});
     let it = of(&topics, LARGEST);
     let [command] = &it.commands[..] else { panic!("{}", it.commands.len()) };
-    assert_eq!((command.ext["compressed"].as_str(), command.body.len()), ("false", it.size));
+    assert_eq!((&command.ext["compressed"], command.body.len()), ("false", it.size));
     let body: RegisterBrokerBody = proto::json::from_slice(&command.body).unwrap();
     assert_eq!(body.topic_config_serialize_wrapper.topic_config_table, topics);
 }
@@ -29,7 +29,7 @@ fn a_usual_registration_is_one_plain_request() {
 #[test]
 fn a_large_one_is_compressed_unless_that_loses_something() {
     let it = of(&topics(1_000, |_| {}), 50_000);
-    assert_eq!((it.commands.len(), it.commands[0].ext["compressed"].as_str()), (1, "true"));
+    assert_eq!((it.commands.len(), &it.commands[0].ext["compressed"]), (1, "true"));
     assert!(it.commands[0].body.len() <= 50_000 && it.size > 50_000);
     let with_flags = of(&topics(1_000, |it| it.topic_sys_flag = 1), 50_000);
     assert!(with_flags.commands.len() > 1);
