@@ -93,6 +93,8 @@ class Comparison:
             return [time.monotonic(), system.cpu_seconds() + own_cpu_seconds(), system.cpu_seconds(but="load"), waiting]
 
         highest_rate = self.highest_rates.get((system.name, scenario.name), 1)
+        for it in self.systems:
+            it.set_waiting(it is not system)
         system.prepare(scenario)
         # Otherwise the kernel would write one system's pages during another's run.
         output("sync", "--file-system", system.folder)

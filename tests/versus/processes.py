@@ -7,6 +7,7 @@ import subprocess
 import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 
 
@@ -42,6 +43,11 @@ def wait_until(what: str, condition: Callable[[], object], pause: float = 0.1) -
 def listens(port: int) -> bool:
     with socket.socket() as probe:
         return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+@cache
+def can_raise_priority() -> bool:
+    return subprocess.run(["chrt", "-i", "0", "chrt", "-o", "0", "true"], capture_output=True).returncode == 0
 
 
 def cpu_seconds(stats: Iterable[Path], name: str = "") -> float:

@@ -7,11 +7,12 @@ import shutil
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from subprocess import PIPE, Popen
 from typing import TypedDict, cast
 
-from processes import Failure, cpu_seconds, disk_use, listens, output, wait_until
+from processes import Failure, can_raise_priority, cpu_seconds, disk_use, listens, output, wait_until
 from programs import installed
 from scenarios import BATON, DISK, KAFKA, LIMIT, NATS, ROCKETMQ, Scenario
 
@@ -79,6 +80,14 @@ class System(ABC):
     def compiler_seconds(self) -> float:
         threads = (stat for it in self.processes.values() for stat in Path(f"/proc/{it.pid}/task").glob("*/stat"))
         return cpu_seconds(threads, "CompilerThre")
+
+    def set_waiting(self, is_waiting: bool) -> None:
+        """Lets a JVM have only idle time while it waits: it is never quiet. Stopping it would start elections."""
+        if self.is_jvm and can_raise_priority():
+            policy = os.SCHED_IDLE if is_waiting else os.SCHED_OTHER
+            for thread in (name for it in self.processes.values() for name in os.listdir(f"/proc/{it.pid}/task")):
+                with suppress(ProcessLookupError):
+                    os.sched_setscheduler(int(thread), policy, os.sched_param(0))
 
     def configure(self, name: str, settings: Mapping[str, object]) -> Path:
         path = self.folder / f"{name}.conf"
