@@ -284,6 +284,7 @@ fn services(rpc: &Arc<Rpc>, client: &Client, stop: &CancellationToken) -> Vec<Bo
         pop::sweep(broker.clone(), stop.clone()).boxed(),
         pop::revive::run(broker.clone(), stop.clone()).boxed(),
         timers::run(broker.clone(), stop.clone()).boxed(),
+        messaging::produce::deduplication::run(broker.clone(), stop.clone()).boxed(),
         background::wake_pulls(broker.clone(), stop.clone()).boxed(),
         sync::run(broker, client.clone().with_handler(from_master), stop.clone()).boxed(),
     ]

@@ -260,6 +260,13 @@ pub struct Config {
     /// `enableLmqQuota=true`.
     pub max_lmq_consume_queue_num: usize,
 
+    // # Repeated sends
+    /// A send that its client repeats is [stored once](GUARANTEES.md#stored-once). A topic's attribute of this name
+    /// counts more.
+    pub deduplicate_sends: bool,
+    /// Among how many of the last messages a repeat is found. Each takes 40 to 80 bytes of memory.
+    pub deduplication_window_messages: usize,
+
     // # Transactions
     /// The broker refuses transactional messages.
     pub reject_transaction_message: bool,
@@ -505,6 +512,8 @@ impl Default for Config {
             enable_lmq: false,
             enable_multi_dispatch: false,
             max_lmq_consume_queue_num: 20_000,
+            deduplicate_sends: false,
+            deduplication_window_messages: 450_000,
             reject_transaction_message: false,
             transaction_time_out: 6_000,
             transaction_check_interval: 30_000,

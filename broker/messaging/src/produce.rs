@@ -1,5 +1,6 @@
 //! The operations that append messages for clients. Begin with [`send`].
 
+pub mod deduplication;
 pub mod end_transaction;
 pub mod recall;
 pub mod send;

@@ -5,11 +5,11 @@ use messaging::config::Config;
 use messaging::counters::metrics::millis;
 use node::metrics::{Latencies, Registry, as_micros, micros};
 use parking_lot::RwLock;
-use std::collections::BTreeMap;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
 use proto::code::response;
 use proto::grpc::v2::Code;
+use std::collections::BTreeMap;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
@@ -41,7 +41,16 @@ impl ServerMetrics {
         registry.register("rocketmq_rpc_latency_milliseconds", help, rpc_latency.clone());
         let help = "From a send's arrival to its answer, the wait for disks and replicas included";
         registry.register("baton_put_latency_microseconds", help, put_latency.clone());
-        ServerMetrics { registry, constant, forward, alias_sends, rpc_latency, rpc_series: RwLock::default(), put_latency, registration_bytes }
+        ServerMetrics {
+            registry,
+            constant,
+            forward,
+            alias_sends,
+            rpc_latency,
+            rpc_series: RwLock::default(),
+            put_latency,
+            registration_bytes,
+        }
     }
 
     pub fn send_answered(&self, took: Duration) {

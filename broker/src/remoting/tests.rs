@@ -27,6 +27,7 @@ mod priorities;
 mod queries;
 mod redelivery;
 mod refusals;
+mod repeats;
 mod replies;
 mod resets;
 mod second_port;

@@ -1,6 +1,6 @@
 //! State that the store's threads and its callers share: the parts, the locks and the positions.
 //!
-//! Locks are taken in this order: checkpoint, dispatch, writer (the append lock), flush.
+//! Locks are taken in this order: recent messages, checkpoint, dispatch, writer (the append lock), flush.
 //!
 //! These always hold: `dispatched ≤ max`, `flushed ≤ max`, `confirm ≤ max`. A cut lowers all three positions under the
 //! locks.
@@ -17,6 +17,7 @@ use crate::queues::dispatch::{Dispatcher, Next};
 use crate::queues::offsets::QueueOffsets;
 use crate::queues::queues_at_stop::{self, QueuesAtStop, StoppedAt};
 use crate::queues::topic_limits::TopicLimitsFile;
+use crate::recent::Recent;
 use crate::recovery::checkpoint::{self, CheckpointFile};
 use crate::recovery::host_boot;
 use crate::recovery::log_folder;
@@ -41,6 +42,7 @@ pub struct Shared {
     pub(crate) queues: QueueTable,
     /// `None` if `messageIndexEnable` is false.
     pub(crate) index: Option<Index>,
+    pub(crate) recent: Recent,
     pub(crate) checkpoint: CheckpointFile,
     pub(crate) checkpoint_lock: CheckpointLock,
     /// How long a log file is kept (`fileReservedTime`), in hours. Operators change it while the store runs.
@@ -151,6 +153,7 @@ impl Shared {
         let at_stop = at_stop.filter(|_| !known.unclean);
         let shared = Shared {
             index,
+            recent: Recent::new(),
             log: CommitLog::load(config.commit_log.clone(), config.commit_log_file_size, made_with, disk.clone())?,
             queues: QueueTable::load(root.join("consumequeue"), config.consume_queue_file_size, disk.clone(), at_stop)?,
             checkpoint: CheckpointFile::open(&root.join("checkpoint"), disk.clone())?,

@@ -11,6 +11,7 @@ mod folders;
 mod model;
 mod numbering;
 mod recovering;
+mod repeating;
 mod restarting;
 mod torn;
 mod truncating;

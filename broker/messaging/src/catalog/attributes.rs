@@ -1,4 +1,4 @@
-//! The attributes of topics and groups that are about priorities and lite topics. Pure.
+//! The attributes of topics and groups that are about priorities, lite topics and repeated sends. Pure.
 //!
 //! Requests are checked. A wrong value in a table that RocketMQ has written counts as absent.
 
@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 type Attributes = BTreeMap<String, String>;
 
+const DEDUPLICATE: &str = "deduplicateSends";
 const MODEL: &str = "lite.sub.model";
 const WILDCARD: &str = "lite.sub.wildcard";
 const RESET_ON_TAKEOVER: &str = "lite.sub.reset.offset.exclusive";
@@ -50,6 +51,11 @@ pub fn has_priorities(topic: &TopicConfig) -> bool {
     topic.attributes.get("message.type").is_some_and(|it| it == "PRIORITY")
 }
 
+/// Whether the topic stores a repeated send once. `None` if the broker's setting decides.
+pub fn deduplicates(topic: &TopicConfig) -> Option<bool> {
+    topic.attributes.get(DEDUPLICATE)?.parse().ok()
+}
+
 /// The percentage of a group's pops that keep to priorities.
 pub fn priority_factor(group: &SubscriptionGroupConfig) -> i32 {
     PRIORITY_FACTOR.get(&group.attributes).unwrap_or(100)
@@ -61,7 +67,10 @@ pub fn lite_expiration(parent: &TopicConfig) -> Option<i32> {
 }
 
 pub fn check_topic(attributes: &Attributes) -> Result<(), String> {
-    EXPIRATION.check(attributes)
+    match attributes.get(DEDUPLICATE).filter(|it| it.parse::<bool>().is_err()) {
+        Some(value) => Err(format!("{DEDUPLICATE}={value}: want true or false")),
+        None => EXPIRATION.check(attributes),
+    }
 }
 
 pub fn check_group(attributes: &Attributes) -> Result<(), String> {

@@ -25,6 +25,7 @@ const READ_ANEW: &[&str] = &[
     "brokerPermission",
     "traceOn",
     "storeReplyMessageEnable",
+    "deduplicateSends",
     "clearRetryTopicWhenDeleteTopic",
     // Transactions and timers.
     "rejectTransactionMessage",

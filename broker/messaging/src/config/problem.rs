@@ -385,6 +385,7 @@ impl Config {
             ("inSyncReplicas", self.in_sync_replicas.unwrap_or(1) as i64, 1, "at least 1"),
             ("defaultTopicQueueNums", self.default_topic_queue_nums.into(), 1, "at least 1"),
             ("maxMessageSize", self.max_message_size as i64, 1, "bytes, at least 1"),
+            ("deduplicationWindowMessages", self.deduplication_window_messages as i64, 1, "at least 1"),
             ("mappedFileSizeConsumeQueue", self.mapped_file_size_consume_queue as i64, 20, "bytes, at least 20"),
             ("maxHashSlotNum", self.max_hash_slot_num.into(), 1, "at least 1"),
             // One key of each file is never used.

@@ -5,11 +5,11 @@ mod appended;
 use appended::Appended;
 use node::metrics::{Counters, Labels, Latencies, Registry, as_micros, micros};
 use parking_lot::RwLock;
-use std::collections::BTreeMap;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
 use proto::light_queue;
 use proto::message::Message;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -27,6 +27,7 @@ pub struct Metrics {
     /// How many pairs of a topic and a group have asked for a series.
     pairs: AtomicUsize,
     delivered: Counter,
+    pub(crate) repeats: Counter,
     timer_lateness: Histogram,
     dead_letters: Counters,
     commits: Counters,
@@ -54,6 +55,7 @@ impl Metrics {
             out: RwLock::default(),
             pairs: AtomicUsize::new(0),
             delivered: Counter::default(),
+            repeats: Counter::default(),
             timer_lateness: millis(),
             dead_letters: Counters::default(),
             commits: Counters::default(),
@@ -63,6 +65,8 @@ impl Metrics {
         };
         registry.register("rocketmq_messages_out", "Messages handed to consumers", it.messages_out.clone());
         registry.register("rocketmq_throughput_out", "Bytes handed to consumers", it.throughput_out.clone());
+        let help = "Messages that a client has repeated, and that were not stored again";
+        registry.register("baton_deduplicated_messages", help, it.repeats.clone());
         let help = "Delayed messages that were delivered to their topics";
         registry.register("baton_delayed_messages_delivered", help, it.delivered.clone());
         let help = "From the time that a producer has chosen for a message until it is appended to its topic";

@@ -5,7 +5,9 @@
 
 mod message;
 mod pop_retry;
+mod stored;
 
+use super::deduplication;
 use crate::append::Flushed;
 use crate::broker::Broker;
 use crate::catalog::on_demand::may_create;
@@ -15,11 +17,9 @@ use crate::operation::{Answer, Outcome};
 use crate::quotas::creations::Kind;
 use bytes::Bytes;
 use ha::{Ack, Refusal, WritePermit};
-use message::Encoded;
 use node::clock::monotonic_ms;
 use proto::body::TopicConfig;
 use proto::header::{SendMessageRequest, SendMessageResponse};
-use proto::message::offset_message_id;
 use proto::topic::{self, perm};
 use proto::{Epoch, Offset, properties};
 use std::net::{IpAddr, SocketAddr};
@@ -27,7 +27,8 @@ use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use store::{Appended, PutError};
+use store::PutError;
+use stored::Stored;
 
 pub struct SendRequest {
     pub header: SendMessageRequest,
@@ -230,46 +231,26 @@ impl Send {
     }
 
     fn append(self, broker: &Arc<Broker>) -> Result<Sent, OperationError> {
-        let (appended, encoded, permit) = self.try_append(broker).inspect_err(|error| {
+        let (Stored { response, position }, permit) = self.try_append(broker).inspect_err(|error| {
             if !matches!(error, OperationError::NotMaster(_)) {
                 broker.statistics.put_failed.fetch_add(1, Ordering::Relaxed);
             }
         })?;
-        if let ([half], [position]) = (&*encoded.messages, &*appended.offsets)
-            && *half.topic == *topic::TRANS_HALF_TOPIC
-            && let Some(mastership) = broker.mastership().filter(|it| it.epoch == appended.epoch)
-        {
-            mastership.transactions.appended(appended.queue_offset, *position);
-        }
-        let (topic, messages, bytes) = (encoded.counted_for(&self.topic), encoded.messages.len(), encoded.bytes());
-        // A message that waits in a system topic counts for its own topic when it is delivered, as in RocketMQ.
-        broker.statistics.put(encoded.messages.first().map_or(topic, |it| &it.topic), messages, bytes);
-        broker.metrics.put(topic, &encoded.messages);
-        let ids = appended.offsets.iter().map(|it| offset_message_id(&broker.store_host, *it));
-        let response = SendMessageResponse {
-            msg_id: ids.reduce(|all, id| all + "," + &id).unwrap_or_default(),
-            queue_id: encoded.queue_id,
-            queue_offset: appended.queue_offset,
-            transaction_id: encoded.unique_key,
-            batch_uniq_id: None,
-            recall_handle: encoded.recall_handle,
-        };
         // With controllers a successor might cut this message (S9). And many producers set `waitStoreMsgOK=false`
         // without knowing it: rocketmq-spring does so by default up to version 2.2.1.
         let waits = || properties::waits_for_store(self.request.header.properties.as_deref().unwrap_or_default());
         let is_answered = !broker.config.has_controllers() && !waits();
-        let position = (appended.epoch, appended.offsets[0]..appended.end);
         let is_retry = self.request.header.topic.starts_with(topic::RETRY_PREFIX);
         let announcement = Some(Announcement(broker.clone()));
         Ok(Sent { response, position, permit: (!is_answered).then_some(permit), is_retry, announcement })
     }
 
     /// Makes the remaining checks and appends. A set that is too small takes no writes (S3).
-    fn try_append(&self, broker: &Broker) -> Result<(Appended, Encoded, WritePermit), OperationError> {
-        let encoded = {
+    fn try_append(&self, broker: &Broker) -> Result<(Stored, WritePermit), OperationError> {
+        let (encoded, is_stored_once) = {
             let settings = broker.metadata.settings();
             let (name, topic) = settings.topics.entry(&self.topic).ok_or_else(|| topic_missing(&self.topic))?;
-            self.encode(broker, name.clone(), &topic.config)?
+            (self.encode(broker, name.clone(), &topic.config)?, deduplication::applies(broker, &topic.config))
         };
         let permit = broker.replication.admit().map_err(not_admitted)?;
         // The broker's own appends go on: messages that wait have to move before their file can be deleted.
@@ -277,8 +258,11 @@ impl Send {
             let why = "the disk has reached diskSpaceWarningLevelRatio; free some room, sends resume by themselves";
             return Err(not_stored(PutError::DiskFull(why.to_owned())));
         }
-        let appended = broker.store.append_unannounced(&encoded.messages, self.request.epoch);
-        Ok((appended.map_err(not_stored)?, encoded, permit))
+        let stored = match is_stored_once {
+            true => self.store_once(broker, encoded),
+            false => self.store(broker, encoded, self.request.epoch),
+        };
+        Ok((stored.map_err(not_stored)?, permit))
     }
 }
 

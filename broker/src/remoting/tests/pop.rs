@@ -610,7 +610,7 @@ async fn the_waiting_pop_of_a_deleted_group_gets_nothing() {
     assert_eq!(pop(&broker, &waiting).await.len(), 1);
     let deletion = async {
         let polling = PollingInfoRequest { consumer_group: "CG".into(), topic: "T".into(), queue_id: -1 };
-        while broker.ask(request::POLLING_INFO, &polling).await.ext["pollingNum"] == "0" {}
+        while broker.ask(request::POLLING_INFO, &polling).await.ext.get("pollingNum") == Some("0") {}
         let group = DeleteSubscriptionGroupRequest { group_name: "CG".into(), clean_offset: Some(true) };
         assert_eq!(broker.ask(request::DELETE_SUBSCRIPTIONGROUP, &group).await.code, response::SUCCESS);
         broker.send("T", 0, "wakes it").await;

@@ -117,6 +117,7 @@ impl Shared {
                 self.positions.dispatched.store(d.position, Ordering::Release);
             }
             self.cut_index(d.position);
+            self.recent.cut(d.position);
             match self.checkpoint.saved().verified {
                 // Usually nothing is cut that the checkpoint covers. Thousands of queues would take long to sync, and
                 // the new master waits for this replica.
@@ -406,6 +407,7 @@ impl Shared {
         self.positions.dispatched.store(offset, Ordering::Release);
         d.rewind(offset);
         self.cut_index(0);
+        self.recent.cut(0);
         writer.stale = true;
         drop(flush);
         self.save_verified(Verified { dispatched: offset, entries: 0 }, &self.queues.all(), 0)

@@ -16,13 +16,14 @@ const FEWEST_MAPS: u64 = 65_530;
 const MORE_FILES: &str = "raise the hard limit: LimitNOFILE in a unit, --ulimit nofile in Docker, else limits.conf";
 
 /// Clients would notice a failover if replicas differed in these.
-const EQUAL_IN_A_SET: [&str; 20] = [
+const EQUAL_IN_A_SET: [&str; 21] = [
     "aclEnable",
     "authenticationEnabled",
     "authorizationEnabled",
     "autoCreateSubscriptionGroup",
     "autoCreateTopicEnable",
     "brokerPermission",
+    "deduplicateSends",
     "enableFailoverAlias",
     "enableLmq",
     "enableMultiDispatch",

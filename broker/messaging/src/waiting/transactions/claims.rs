@@ -58,6 +58,12 @@ impl Transactions {
         self.is_complete() && open.is_at(half_offset, position)
     }
 
+    /// False as long as this mastership does not know what is open.
+    pub fn has_ended(&self, half_offset: i64) -> bool {
+        let open = self.open.lock();
+        self.is_complete() && open.has_ended(half_offset)
+    }
+
     /// Claims the end of a transaction, so that nobody else appends it. Waits until this mastership knows what is open.
     /// `None` if that takes too long. Call [`Transactions::release`] if nothing is appended.
     pub async fn claim_end(&self, half_offset: i64) -> Option<Claim> {

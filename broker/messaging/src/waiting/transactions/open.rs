@@ -319,6 +319,14 @@ impl OpenTransactions {
         Claim::Granted { half_offsets, checks: transaction.checks }
     }
 
+    /// Whether its end is appended, or is being appended.
+    pub fn has_ended(&self, half_offset: i64) -> bool {
+        match self.present(half_offset) {
+            unread if unread >= self.next_half => self.ended.contains(&unread) || self.ending.contains(&unread),
+            read => self.open.get(&read).is_none_or(|it| it.claim == Some(ClaimedFor::End)),
+        }
+    }
+
     pub fn is_open(&self, half_offset: i64) -> bool {
         self.open.contains_key(&half_offset)
     }

@@ -66,7 +66,7 @@ async fn the_last_subscriber_takes_an_exclusive_lite_topic_and_the_loser_is_told
     assert_eq!(one.subscribe(CompleteAdd, &["a", "b"]).await, response::SUCCESS);
     for _ in 0..2 {
         let notice = tokio::time::timeout(DEADLINE, notices.recv()).await.expect("in time").expect("a notice");
-        assert_eq!(["liteTopic", "consumerGroup", "clientId"].map(|it| notice[it].as_str()), ["a", "LG", "one"]);
+        assert_eq!(["liteTopic", "consumerGroup", "clientId"].map(|it| &notice[it]), ["a", "LG", "one"]);
     }
     put(&broker, "b", "x").await;
     assert_eq!(consume(&one).await, ["x"]);

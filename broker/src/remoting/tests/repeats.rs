@@ -1,0 +1,97 @@
+//! With `deduplicateSends` a repeated send gets the first one's answer, and is not stored again.
+
+use super::transactions::{consumed, end, prepare};
+use super::*;
+use proto::message::sys_flag::{TRANSACTION_COMMIT, TRANSACTION_ROLLBACK};
+
+const KEY: &str = "UNIQ_KEY\u{1}k\u{2}";
+
+fn deduplicating(config: &mut Config) {
+    config.deduplicate_sends = true;
+}
+
+async fn stored(broker: &Fixture, send: Command) -> SendMessageResponse {
+    let answer = broker.call(send).await;
+    assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
+    answer.header().expect("the answer to a send")
+}
+
+#[tokio::test]
+async fn a_repeat_gets_the_first_answer_in_any_queue_and_after_a_restart() {
+    let kinds = ["", "DELAY\u{1}5", "TIMER_DELAY_SEC\u{1}900", "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}PG"];
+    let send_all = async |broker: &Fixture, queue_id| {
+        let mut answers = Vec::new();
+        for kind in kinds {
+            let send = send("T", queue_id, "a", &format!("{KEY}{kind}")).with_ext("g", node::clock::wall_ms());
+            answers.push(stored(broker, send).await);
+        }
+        answers
+    };
+    let broker = Fixture::start_with(deduplicating).await;
+    let first = send_all(&broker, 1).await;
+    assert!(first.is_sorted_by(|a, b| a.msg_id < b.msg_id), "{first:?}");
+    assert_eq!(send_all(&broker, 2).await, first);
+    let broker = Fixture::start_on(broker.stop().await, deduplicating).await;
+    assert_eq!(send_all(&broker, 3).await, first);
+    broker.stop().await;
+}
+
+#[tokio::test]
+async fn an_equal_id_alone_makes_no_repeat() {
+    let broker = Fixture::start_with(deduplicating).await;
+    let with_keys = format!("{KEY}KEYS\u{1}x");
+    // The first two bodies have the same checksum.
+    let sends = [("plumless", KEY), ("buckeroo", KEY), ("plumless", &with_keys), ("no id", ""), ("no id", "")];
+    for ((body, properties), offset) in sends.into_iter().zip(0..) {
+        assert_eq!(stored(&broker, send("T", 0, body, properties)).await.queue_offset, offset);
+    }
+    stored(&broker, send("U", 0, "plumless", KEY)).await;
+    assert_eq!(consumed(&broker, "U", 0, 1).await, ["plumless"]);
+    broker.stop().await;
+}
+
+#[tokio::test]
+async fn the_rest_of_a_batch_follows_its_beginning() {
+    let batch = |queue_id, bodies: &[&'static str]| {
+        let message = |it: &&'static str| batch::BatchMessage { flag: 0, body: (*it).into(), properties: KEY.into() };
+        let body = batch::encode(&Vec::from_iter(bodies.iter().map(message))).expect("a batch");
+        let header = SendMessageRequest { batch: Some(true), ..send_header("T", queue_id, "") };
+        Command::request(request::SEND_BATCH_MESSAGE).with_header(&header).with_body(body)
+    };
+    let broker = Fixture::start_with(deduplicating).await;
+    stored(&broker, batch(1, &["a", "b"])).await;
+    let whole = stored(&broker, batch(2, &["a", "b", "c"])).await;
+    assert_eq!((whole.queue_id, whole.queue_offset, whole.msg_id.split(',').count()), (1, 0, 3));
+    assert_eq!(stored(&broker, batch(3, &["a", "b", "c"])).await, whole);
+    assert_eq!(consumed(&broker, "T", 1, 3).await, ["a", "b", "c"]);
+    broker.stop().await;
+}
+
+#[tokio::test]
+async fn a_message_that_was_rolled_back_can_begin_another_transaction() {
+    let broker = Fixture::start_with(deduplicating).await;
+    let first = prepare(&broker, "a", "").await;
+    end(&broker, &first, TRANSACTION_ROLLBACK).await;
+    let second = prepare(&broker, "a", "").await;
+    assert_ne!(second, first);
+    end(&broker, &second, TRANSACTION_COMMIT).await;
+    assert_eq!(consumed(&broker, "T", 1, 1).await, ["a"]);
+    broker.stop().await;
+}
+
+#[tokio::test]
+async fn a_topics_attribute_counts_more_than_the_brokers_key() {
+    for of_broker in [false, true] {
+        let broker = Fixture::start_with(|it| it.deduplicate_sends = of_broker).await;
+        let create = Command::request(request::UPDATE_AND_CREATE_TOPIC).with_ext("topic", "T").with_ext("perm", 6);
+        let create = create.with_ext("readQueueNums", 1).with_ext("writeQueueNums", 1);
+        let refused = broker.call(create.clone().with_ext("attributes", "+deduplicateSends=yes")).await;
+        assert!(refused.remark.is_some_and(|it| it.contains("want true or false")));
+        broker.call(create.with_ext("attributes", format!("+deduplicateSends={}", !of_broker))).await;
+        for (topic, is_once) in [("T", !of_broker), ("U", of_broker)] {
+            let first = stored(&broker, send(topic, 0, "a", KEY)).await;
+            assert_eq!(stored(&broker, send(topic, 0, "a", KEY)).await == first, is_once, "{topic}");
+        }
+        broker.stop().await;
+    }
+}

@@ -1,0 +1,65 @@
+//! What a message and its repeat have in common. Pure.
+//!
+//! Clients give equal ids to different messages, so the id alone is not enough. Queue, time and address of the producer
+//! do not count, because a client chooses them anew for each attempt.
+
+use proto::light_queue::OFFSETS;
+use proto::message::{Message, Record, body_crc};
+use proto::properties::{self, CLUSTER, MSG_REGION, REAL_QUEUE_ID, REAL_TOPIC, TIMER_OUT_MS, TRACE_ON};
+use proto::topic::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC};
+use std::hash::BuildHasher;
+
+pub(super) struct Identity<'a> {
+    /// The topic that the producer has named, also if the message waits in another one.
+    pub topic: &'a str,
+    flag: i32,
+    reconsume_times: i32,
+    /// They contain the id.
+    properties: &'a str,
+    body: &'a [u8],
+    body_crc: i32,
+}
+
+impl<'a> Identity<'a> {
+    pub fn of_message(message: &'a Message) -> Identity<'a> {
+        let Message { ref topic, flag, reconsume_times, ref properties, ref body, .. } = *message;
+        let (topic, body_crc) = (named_topic(topic, properties), body_crc(body));
+        Identity { topic, flag, reconsume_times, properties, body, body_crc }
+    }
+
+    pub fn of_record(record: &Record<'a>) -> Identity<'a> {
+        let Record { topic, flag, reconsume_times, properties, body, body_crc, .. } = *record;
+        Identity { topic: named_topic(topic, properties), flag, reconsume_times, properties, body, body_crc }
+    }
+
+    /// Equal for equal identities. It does not read the body.
+    pub fn fingerprint(&self, hasher: &impl BuildHasher) -> u64 {
+        let rest = hasher.hash_one((self.topic, self.flag, self.reconsume_times, self.body_crc));
+        // A sum, because the properties have no order.
+        self.given_properties().map(|it| hasher.hash_one(it)).fold(rest, u64::wrapping_add)
+    }
+
+    /// Those that no broker has added.
+    fn given_properties(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
+        properties::pairs(self.properties).filter(|(name, _)| {
+            !matches!(*name, MSG_REGION | TRACE_ON | CLUSTER | REAL_TOPIC | REAL_QUEUE_ID | TIMER_OUT_MS | OFFSETS)
+        })
+    }
+}
+
+impl PartialEq for Identity<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        let all = |it: &Self| {
+            let properties: std::collections::BTreeMap<_, _> = it.given_properties().collect();
+            (it.topic, it.flag, it.reconsume_times, properties, it.body)
+        };
+        all(self) == all(other)
+    }
+}
+
+fn named_topic<'a>(stored: &'a str, text: &'a str) -> &'a str {
+    match stored {
+        SCHEDULE_TOPIC | TIMER_TOPIC | TRANS_HALF_TOPIC => properties::get(text, REAL_TOPIC).unwrap_or(stored),
+        _ => stored,
+    }
+}

@@ -1,0 +1,55 @@
+//! Which of the log's messages count as the first copy of another one.
+
+use super::*;
+use node::clock::{Virtual, simulate};
+
+fn first_copy(store: &Store, count: usize, body: &str) -> Option<i64> {
+    let copy = store.recent_messages(count).first_copy(&message("T", 1, body))?;
+    Some(Record::decode(&copy).unwrap().queue_offset)
+}
+
+fn append(store: &Store, body: &str) -> i64 {
+    store.append(&[message("T", 0, body)]).unwrap().end
+}
+
+#[test]
+fn the_window_ends_by_count_and_by_time() {
+    let root = tempfile::tempdir().unwrap();
+    let (store, now) = (master(config(root.path())), node::clock::wall_ms());
+    let after = |ms| simulate(Virtual { monotonic_ms: 0, wall_ms: now + ms });
+    after(0);
+    (0..100).for_each(|it| _ = append(&store, &it.to_string()));
+    let known: Vec<_> = (0..100).filter_map(|it| first_copy(&store, 30, &it.to_string())).collect();
+    assert_eq!(known, Vec::from_iter(60..100));
+    after(120_000);
+    assert_eq!(first_copy(&store, 30, "99"), Some(99));
+    after(120_001);
+    assert_eq!(first_copy(&store, 30, "99"), None);
+    append(&store, "99");
+    assert_eq!(first_copy(&store, 30, "99"), Some(100));
+}
+
+#[test]
+fn the_table_follows_a_cut() {
+    let root = tempfile::tempdir().unwrap();
+    let store = master(replicated(root.path()));
+    let end = append(&store, "kept");
+    append(&store, "cut off");
+    assert_eq!(first_copy(&store, 10, "cut off"), Some(1));
+    store.close_writes("deposed");
+    store.truncate(end, 2).unwrap();
+    store.seal_tail().unwrap();
+    store.open_writes(3);
+    append(&store, "new");
+    assert_eq!(["kept", "cut off", "new"].map(|it| first_copy(&store, 10, it)), [Some(0), None, Some(1)]);
+}
+
+#[test]
+fn a_new_table_reads_only_the_end_of_a_long_log() {
+    let root = tempfile::tempdir().unwrap();
+    let store = master(StoreConfig { commit_log_file_size: 4 << 20, ..config(root.path()) });
+    let body = |it: i64| format!("{it:02}").repeat(50_000);
+    (0..30).for_each(|it| _ = append(&store, &body(it)));
+    wait_dispatched(&store);
+    assert_eq!([0, 20].map(|it| first_copy(&store, 100, &body(it))), [None, Some(20)]);
+}
