@@ -47,7 +47,7 @@ build bench packed-program: BUILT := release
 
 .PHONY: bench chaos fuzz failover grpc-cost model help build programs test interop-long lint demo up down sim mutants tools
 .PHONY: fast-try regressions on-linux lint-tools check upgrade release-fixtures released-programs
-.PHONY: dev picture dist image dist-test packed-program versus
+.PHONY: dev picture dist image dist-test packed-program versus elections
 
 help:
 	@echo "make dev     build and run baton dev: nameserver, broker, gRPC and console in one process"
@@ -76,6 +76,8 @@ help:
 	@echo "make chaos   MINUTES=10 SEED=7: faults at random on real processes, their network, disks and clocks, under load; root and Linux"
 	@echo "make fuzz    MINUTES=1 of bytes that nobody sane has written into each target of fuzz/fuzz_targets"
 	@echo "make model   check the safety rules exhaustively, deeper than make test does"
+	@echo "make elections  Bully, Paxos, ZAB, Raft, Zen, MongoDB, Kafka, Eureka and Baton under the same faults, SEEDS=20 of each kind;"
+	@echo "             TRACE=bully draws the shortest run in which that model fails"
 	@echo "make sim     hunt lost messages in the simulation: SEEDS=1000 of them, from SEED=1 on; the first that breaks a rule is"
 	@echo "             shrunk and told. SCHEDULE='seed 17; 3000 ms: kill B1 for 40 ms' (or a file) plays one as it says"
 	@echo "make mutants plant bugs and count how many of them the simulation finds within SEEDS=1000 seeds, from SEED=1 on;"
@@ -83,7 +85,7 @@ help:
 	@echo "make regressions  plant the faults that Baton once had into a copy of the source: a test has to notice each; BUG=name"
 
 # The programs report the commit with their version.
-BUILD_RELEASE := BATON_COMMIT=$$(git describe --always --dirty 2>/dev/null) cargo build --release --workspace --exclude xtask
+BUILD_RELEASE := BATON_COMMIT=$$(git describe --always --dirty 2>/dev/null) cargo build --release --workspace --exclude xtask --exclude baton-elections
 
 build: tools
 	$(BUILD_RELEASE) --bins
@@ -111,7 +113,7 @@ versus: packed-program
 
 # Unoptimized programs, which are built quickly.
 programs: tools
-	cargo build --workspace --exclude xtask --bins
+	cargo build --workspace --exclude xtask --exclude baton-elections --bins
 
 test check: on-linux lint-tools
 	@$(XTASK) $@
@@ -155,6 +157,11 @@ model: tools
 # A seed takes one to two seconds of one core. For a seed that breaks a rule it prints every event.
 sim: tools
 	@$(XTASK) optimized --test sim $(if $(value SCHEDULE),test_one_schedule,no_seed) -- --nocapture
+
+# The lab reads SEEDS and TRACE from its environment.
+elections: tools
+	cargo build --workspace --exclude xtask --bin baton-elections
+	@"$(DEBUG)/baton-elections"
 
 mutants: tools
 	@$(XTASK) mutants

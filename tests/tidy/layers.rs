@@ -25,6 +25,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("rustflags", &[]),
     ("baton-tests", &["proto", "node", "controller", "namesrv", "store", "ha", "broker", "client", "admin", "baton"]),
     ("baton-bench", &["proto", "node", "client", "admin"]),
+    ("baton-elections", &["proto", "controller", "ha"]),
     ("baton-preload", &[]),
     ("xtask", &[]),
     ("baton-sim", &["proto", "node", "controller", "store", "ha", "broker"]),
@@ -141,6 +142,7 @@ fn pure_files_touch_no_outside_world() {
         "broker/messaging/src/waiting/pop/table",
         "broker/messaging/src/waiting/transactions/open",
         "proto/src",
+        "tests/elections/src/models",
     ];
     const FORBIDDEN: [&str; 14] = [
         "std::fs",
