@@ -386,7 +386,13 @@ mod tests {
                 assert!(given.has(option.short), "{} --{}", command.name, option.long);
             }
             let is_absent = matches!(command.action, Action::Absent(_));
-            assert_eq!(command.action.codes().is_empty(), is_absent, "{} names its requests", command.name);
+            let asks_by_http = command.name == "listNameservers";
+            assert_eq!(
+                command.action.codes().is_empty(),
+                is_absent || asks_by_http,
+                "{} names its requests",
+                command.name
+            );
         }
     }
 }

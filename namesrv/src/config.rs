@@ -4,6 +4,7 @@
 
 use node::properties::{self, NotChanged};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 /// One nameserver process. Keys of Java's nameserver that are not here (pool sizes, Netty buffers) have no meaning in
@@ -29,6 +30,9 @@ pub struct Config {
     pub enable_controller_in_namesrv: bool,
 
     // # Routes
+    /// The nameserver copies routes from these nameservers, and asks them before it drops most of its brokers
+    /// (DEPLOYMENT.md). The list may contain its own address. Default: none.
+    pub namesrv_peers: String,
     /// The nameserver removes silent brokers from its routes at this interval. Unit: ms.
     pub scan_not_active_broker_interval: u64,
     /// The nameserver refuses route requests for `waitSecondsForService` after its start, so that brokers can register
@@ -83,6 +87,7 @@ impl Default for Config {
             bind_address: "0.0.0.0".into(),
             server_channel_max_idle_time_seconds: 120,
             enable_controller_in_namesrv: false,
+            namesrv_peers: String::new(),
             scan_not_active_broker_interval: 5000,
             need_wait_for_service: false,
             wait_seconds_for_service: 45,
@@ -139,6 +144,18 @@ impl Config {
         }
     }
 
+    pub(crate) fn peers(&self) -> BTreeSet<String> {
+        properties::list(&self.namesrv_peers).map(str::to_owned).collect()
+    }
+
+    fn wrong_peer(&self) -> Option<String> {
+        let is_address = |(host, port): (&str, &str)| {
+            !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok_and(|it| it > 0)
+        };
+        let is_wrong = self.peers().iter().any(|it| !it.rsplit_once(':').is_some_and(is_address));
+        is_wrong.then(|| format!("`namesrvPeers={}`: want host:port, several separated by `;`", self.namesrv_peers))
+    }
+
     pub(crate) fn kv_path(&self) -> PathBuf {
         self.path(&self.kv_config_path, "kvConfig.json")
     }
@@ -168,7 +185,7 @@ impl Config {
         let unbound = bind.parse::<std::net::IpAddr>().is_err();
         let unbound =
             unbound.then(|| format!("`bindAddress={bind}`: want an IP address of this host, or 0.0.0.0 for all"));
-        wrong.chain(unbound).chain(self.too_long()).collect()
+        wrong.chain(unbound).chain(self.too_long()).chain(self.wrong_peer()).collect()
     }
 
     /// A time of more than a day was meant in another unit, or would keep dead brokers in the routes for good.
@@ -187,7 +204,7 @@ impl Config {
         let is_changeable =
             |key: &str| Config::is_read_anew(key) || self.file.is_some() && properties::may_be_saved(key);
         let (config, settings) = properties::update(self, text, &self.config_black_list, is_changeable)?;
-        if let Some(why) = config.too_long().next() {
+        if let Some(why) = config.too_long().chain(config.wrong_peer()).next() {
             return Err(NotChanged::Unfit(why));
         }
         Ok((Config { file: self.file.clone(), ..config }, settings))
@@ -229,6 +246,12 @@ mod tests {
         let why = read("tls.server.mode=some\n").unwrap_err().to_string();
         assert!(why.contains("namesrv.conf:1: `tls.server.mode=some`: want"), "{why}");
         assert_eq!(Config::default().updated("tls.enable=true"), Err(NotChanged::BlackListed));
+    }
+
+    #[test]
+    fn a_peer_needs_a_port() {
+        let problems = Config { namesrv_peers: "a:1;b".into(), ..Config::default() }.problems();
+        assert_eq!(problems, ["`namesrvPeers=a:1;b`: want host:port, several separated by `;`"]);
     }
 
     #[test]

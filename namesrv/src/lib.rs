@@ -1,5 +1,5 @@
 //! The nameserver tells clients which broker serves which topic. Brokers register their routes again and again, so only
-//! key-value settings are kept on disk. Nameservers do not know each other.
+//! key-value settings are kept on disk. Nameservers that know each other also copy routes from their [`peers`].
 //!
 //! Begin with [`route`], the route table. [`rpc`] decodes RocketMQ's requests. [`registry`] owns the table and the
 //! clock, and answers questions from [`published`], a snapshot.
@@ -9,6 +9,7 @@ mod config;
 mod kv;
 mod metrics;
 mod on_demand;
+mod peers;
 mod published;
 mod registration;
 mod registry;
@@ -28,6 +29,7 @@ use node::access::Access;
 use node::clock::monotonic_ms;
 use node::listener::{ExtraRoutes, Limits, Listener};
 use node::remoting::{Client, ClientOptions};
+use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,8 +72,6 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     let kv_path = std::path::absolute(config.kv_path()).unwrap_or_else(|_| config.kv_path());
     let kv = saved::load_kv(&kv_path)?;
     let at = format!("{}:{}", config.bind_address, config.listen_port);
-    let listener = Listener::bind(&at).await?.with_tls(tls.server);
-    let address = listener.local;
     let idle = Duration::from_secs(config.server_channel_max_idle_time_seconds.max(1));
     let (access, credentials) = (&config.access, config.access.credentials());
     let credentials =
@@ -92,16 +92,21 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     };
     let wanted = if users.is_some() { access.secret(credentials) } else { access.wanted(credentials) };
     let access = Access::new(wanted, access.published().collect());
-    access.warn_if_open(address, "register brokers, lead clients to them and delete routes");
     let (warm, longest_wait) = (CancellationToken::new(), config.wait_seconds_for_service.saturating_mul(1000));
     let creates_topics = config.creates_topics.then(|| Client::new(options.clone()));
     let mut nameserver = rpc::Nameserver { config, kv: Arc::new(kv), started: monotonic_ms(), ..Default::default() };
+    // The port opens afterwards. Until then clients are refused, and ask another nameserver.
+    let peers = join_peers(&mut nameserver, &options).await;
+    let listener = Listener::bind(&at).await?.with_tls(tls.server);
+    let address = listener.local;
+    access.warn_if_open(address, "register brokers, lead clients to them and delete routes");
     nameserver.apply_kv();
     let (registry, inbox) = registry::channel(nameserver);
     let http = routes.added_to(status::router(registry.clone(), warm.clone()));
     let limits = Limits { idle, in_flight: CHANGES, ..Limits::default() };
     let mut tasks = vec![tokio::spawn(registry::run(inbox, stop.clone()))];
     tasks.push(tokio::spawn(warm_up::run(registry.clone(), longest_wait, warm, stop.clone())));
+    tasks.extend(peers.map(|it| tokio::spawn(it.follow(registry.clone(), stop.clone()))));
     if let Some(users) = users.clone() {
         tasks.push(tokio::spawn(users.follow(registry.clone(), Client::new(options), stop.clone())));
     }
@@ -109,6 +114,17 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     tasks.push(tokio::spawn(listener.serve(guard, Some(http), limits, stop)));
     tracing::info!(%address, kv_config = %kv_path.display(), "nameserver serves");
     Ok(Running { address, tasks })
+}
+
+/// Takes the routes of the peers, if there are any.
+async fn join_peers(nameserver: &mut rpc::Nameserver, options: &ClientOptions) -> Option<peers::Peers> {
+    let addresses = Some(nameserver.config.peers()).filter(|it| !it.is_empty())?;
+    nameserver.instance = format!("{:016x}", RandomState::new().hash_one(()));
+    let peers = peers::Peers { addresses, instance: nameserver.instance.clone(), client: Client::new(options.clone()) };
+    let (round, _) = peers.ask_all(&route::Known::new()).await;
+    nameserver.table = route::RouteTable::with_peers();
+    nameserver.table.reconcile(monotonic_ms(), round);
+    Some(peers)
 }
 
 #[cfg(test)]

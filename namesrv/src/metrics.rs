@@ -62,6 +62,11 @@ fn write_gauges(gauges: &mut Gauges, status: &Status) {
     let sets = &status.cluster.broker_addr_table;
     let headless = sets.values().filter(|set| !set.broker_addrs.contains_key(&proto::MASTER_ID)).count();
     gauges.one("baton_namesrv_live_replicas", "Replicas registered", status.live_replicas as f64);
+    gauges.one("baton_namesrv_copied_replicas", "Replicas that only peers hear", status.copied_replicas as f64);
+    gauges.one("baton_namesrv_preserved_replicas", "Replicas that nobody hears", status.preserved_replicas as f64);
+    let failing = status.namesrv_peers.iter().filter(|it| it.error.is_some()).count();
+    gauges.one("baton_namesrv_peers", "Other nameservers in namesrvPeers", status.namesrv_peers.len() as f64);
+    gauges.one("baton_namesrv_peers_failing", "Peers that tell no routes", failing as f64);
     gauges.one("baton_namesrv_aliases", "Failover aliases registered", status.aliases as f64);
     gauges.one("baton_namesrv_topics", "Topics routed", status.topics as f64);
     gauges.one("baton_namesrv_broker_sets", "Broker sets registered", sets.len() as f64);

@@ -5,8 +5,8 @@ mod owner;
 
 use crate::metrics::Metrics;
 use crate::published::Published;
-use crate::route::{Aliases, Asker, ConnectionId, Member, Registration};
-use crate::rpc::{Nameserver, Registering};
+use crate::route::{Aliases, Asker, ConnectionId, Known, Member, Registration, Round};
+use crate::rpc::{Nameserver, Peer, Registering};
 use crate::status::Status;
 use crate::tools::{Tools, is_of_tool};
 use arc_swap::ArcSwap;
@@ -51,6 +51,8 @@ pub(crate) enum Input {
     Closed(ConnectionId),
     /// Removes a broker that does not answer although its connection is open.
     Forget(ConnectionId),
+    Known(oneshot::Sender<Known>),
+    Reconcile(Round, Vec<Peer>),
 }
 
 /// The result of a registration, and the connection of the broker that holds the name.
@@ -105,6 +107,17 @@ impl Registry {
 
     pub(crate) fn cluster_of(&self, broker_set: &str) -> Option<String> {
         self.published.load().nameserver.table.cluster_of(broker_set).map(str::to_owned)
+    }
+
+    /// What the peers need not tell. `None` while the process stops.
+    pub(crate) async fn known(&self) -> Option<Known> {
+        let (reply, known) = oneshot::channel();
+        self.owner.send(Input::Known(reply)).await.ok()?;
+        known.await.ok()
+    }
+
+    pub(crate) async fn reconcile(&self, round: Round, peers: Vec<Peer>) {
+        let _stopping = self.owner.send(Input::Reconcile(round, peers)).await;
     }
 
     /// False while the process stops.

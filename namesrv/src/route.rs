@@ -4,11 +4,11 @@
 //! ```text
 //! topics    topic → broker set → queues and permission        what producers and consumers may use
 //! sets      broker set → {cluster, id → address}               id 0 is the master
-//! live      (cluster, address) → {set, last update, version, connection}
+//! live      (cluster, address) → {set, end of lease, version, source}
 //! ```
 //! The table promises:
 //! - An address has at most one id in its set.
-//! - An address is removed when its connection closes or its timeout is over.
+//! - An address is removed when its connection closes or its timeout is over, except for [`preservation`].
 //! - If two masters claim one set, the one with the greater state version (its epoch, S1) has id 0. If the versions are
 //!   equal or the clusters differ, the first one keeps it as long as it is alive.
 //! - It does not grow beyond [`size::LARGEST`].
@@ -19,7 +19,9 @@
 //! - A set whose write permission is wiped is writable in no route until it is added again, whatever registers.
 
 mod alias;
+mod copy;
 mod lookup;
+mod preservation;
 mod queues;
 mod register;
 pub(crate) mod size;
@@ -28,11 +30,13 @@ use proto::body::{DataVersion, QueueData, TopicConfig, TopicQueueMappingInfo};
 use proto::network::AddressByNetwork;
 use proto::{BrokerId, MASTER_ID, Millis};
 use queues::Queues;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
 pub(crate) use lookup::{Aliases, UnitTopics, Zone};
+pub(crate) use preservation::{Known, Report, Round};
 
 /// The number of a connection, unique in the process.
 pub(crate) type ConnectionId = u64;
@@ -133,18 +137,21 @@ pub(crate) struct RouteTable {
     /// Every set has an address.
     sets: BTreeMap<String, BrokerSet>,
     live: BTreeMap<Key, Live>,
-    /// Reverse of `live[..].connection`, so that a closing client connection costs one look-up.
+    /// Reverse of `live[..].source`, so that a closing client connection costs one look-up.
     connections: BTreeMap<ConnectionId, BTreeSet<Key>>,
     filter_servers: BTreeMap<Key, Vec<String>>,
     mappings: Arc<BTreeMap<String, BTreeMap<String, TopicQueueMappingInfo>>>,
     /// The sets whose write permission an operator has wiped. They need not be registered.
     wiped: Arc<BTreeSet<String>>,
+    /// `None` on a nameserver without peers.
+    losses: Option<preservation::Losses>,
 }
 
 /// (cluster, address)
 type Key = (String, String);
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct BrokerSet {
     cluster: String,
     addresses: BTreeMap<BrokerId, String>,
@@ -158,14 +165,41 @@ struct BrokerSet {
 #[derive(Clone, Debug)]
 struct Live {
     broker_set: String,
-    last_update: Millis,
+    /// The end of its lease: `timeout` after a nameserver has last heard it.
+    expires: Millis,
     timeout: Millis,
     version: DataVersion,
-    connection: ConnectionId,
+    source: Source,
     address_by_network: AddressByNetwork,
     ha_address: String,
     /// [`Registration::replica_size`] of its last registration.
     size: usize,
+}
+
+/// Why a replica is in the table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// It has registered here.
+    Connection(ConnectionId),
+    /// It is connected to a peer.
+    Peer,
+    /// No nameserver is known to have a connection from it.
+    Preserved,
+}
+
+impl Live {
+    fn connection(&self) -> Option<ConnectionId> {
+        if let Source::Connection(it) = self.source { Some(it) } else { None }
+    }
+
+    /// Brokers renew their leases several times within a timeout.
+    fn is_overdue(&self, now: Millis) -> bool {
+        self.expires.saturating_sub(now) < self.timeout / 2
+    }
+
+    fn is_heard(&self, now: Millis) -> bool {
+        self.connection().is_some() && !self.is_overdue(now)
+    }
 }
 
 impl Member {
@@ -178,19 +212,21 @@ impl RouteTable {
     /// BROKER_HEARTBEAT: keeps a known replica from expiring, and ignores an unknown one.
     pub(crate) fn heartbeat(&mut self, now: Millis, cluster: &str, address: &str) {
         if let Some(live) = self.live.get_mut(&(cluster.to_owned(), address.to_owned())) {
-            live.last_update = now;
+            live.expires = now.saturating_add(live.timeout);
         }
     }
 
     /// QUERY_DATA_VERSION: the stored version of this replica. Counts as a heartbeat.
     pub(crate) fn data_version(&mut self, now: Millis, cluster: &str, address: &str) -> Option<DataVersion> {
         let live = self.live.get_mut(&(cluster.to_owned(), address.to_owned()))?;
-        live.last_update = now;
-        Some(live.version)
+        live.expires = now.saturating_add(live.timeout);
+        // A broker that is known only from peers has to register.
+        live.connection().map(|_| live.version)
     }
 
     /// UNREGISTER_BROKER.
-    pub(crate) fn unregister(&mut self, member: &Member) {
+    pub(crate) fn unregister(&mut self, now: Millis, member: &Member) {
+        self.declare_gone(now, member);
         self.unregister_all([member]);
     }
 
@@ -216,26 +252,33 @@ impl RouteTable {
     }
 
     /// Removes the replicas that registered over a closed connection. A dead master must lose id 0 at once.
-    pub(crate) fn closed(&mut self, connection: ConnectionId) -> Vec<Member> {
+    pub(crate) fn closed(&mut self, now: Millis, connection: ConnectionId) -> Vec<Member> {
         let keys = self.connections.remove(&connection).unwrap_or_default();
         let members: Vec<_> = keys.iter().filter_map(|key| self.member(key)).collect();
-        self.unregister_all(&members);
+        self.lose(now, &members);
         members
     }
 
     /// Removes the replicas that have been silent for longer than their timeouts. The caller closes the returned
     /// connections.
     pub(crate) fn expire(&mut self, now: Millis) -> Vec<(Member, ConnectionId)> {
-        let silent = |live: &Live| live.last_update.saturating_add(live.timeout) < now;
-        let expired = self.live.iter().filter(|(_, it)| silent(it));
-        let expired: Vec<_> = expired.filter_map(|(key, it)| Some((self.member(key)?, it.connection))).collect();
-        self.unregister_all(expired.iter().map(|it| &it.0));
+        let expired = self.live.iter().filter(|(_, it)| it.expires < now);
+        let expired: Vec<_> = expired.filter_map(|(key, it)| Some((self.member(key)?, it.connection()?))).collect();
+        self.lose(now, &expired.iter().map(|it| it.0.clone()).collect::<Vec<_>>());
         expired
     }
 
-    /// The number of registered replicas. Aliases do not count.
+    /// The number of replicas that have registered here. Aliases do not count.
     pub(crate) fn live_replicas(&self) -> usize {
-        self.live.values().filter(|it| !self.is_alias(&it.broker_set)).count()
+        self.replicas().filter(|it| it.connection().is_some()).count()
+    }
+
+    pub(crate) fn count_replicas(&self, source: Source) -> usize {
+        self.replicas().filter(|it| it.source == source).count()
+    }
+
+    fn replicas(&self) -> impl Iterator<Item = &Live> {
+        self.live.values().filter(|it| !self.is_alias(&it.broker_set))
     }
 
     fn is_alias(&self, broker_set: &str) -> bool {
@@ -262,11 +305,11 @@ impl RouteTable {
     /// Removes the data of a replica, but not its address in the set.
     fn forget(&mut self, key: &Key) {
         self.filter_servers.remove(key);
-        let Some(live) = self.live.remove(key) else { return };
-        if let Some(keys) = self.connections.get_mut(&live.connection) {
+        let Some(connection) = self.live.remove(key).and_then(|it| it.connection()) else { return };
+        if let Some(keys) = self.connections.get_mut(&connection) {
             keys.remove(key);
             if keys.is_empty() {
-                self.connections.remove(&live.connection);
+                self.connections.remove(&connection);
             }
         }
     }

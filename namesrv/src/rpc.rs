@@ -7,6 +7,7 @@
 mod admin;
 mod broker;
 mod kv;
+mod peer;
 mod route;
 mod settings;
 
@@ -21,6 +22,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub(crate) use broker::Registering;
+pub(crate) use peer::{INSTANCE, Peer};
 
 /// Everything a nameserver knows. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -28,12 +30,15 @@ pub(crate) struct Nameserver {
     pub(crate) config: Config,
     pub(crate) table: RouteTable,
     pub(crate) kv: Arc<KvConfig>,
-    /// Grows with each change of `config` and `kv`.
+    /// Grows with each change of `config`, `kv` and `peers`.
     pub(crate) settings_revision: u64,
     /// What operators have changed in `config` since the start.
     pub(crate) changed: BTreeMap<String, String>,
     /// When the process began to serve.
     pub(crate) started: Millis,
+    /// See [`INSTANCE`].
+    pub(crate) instance: String,
+    pub(crate) peers: Vec<Peer>,
 }
 
 /// An answer, and the file that must be written before the answer is sent.
@@ -109,13 +114,15 @@ impl Nameserver {
             PUT_KV_CONFIG => self.put_kv(message),
             DELETE_KV_CONFIG => self.delete_kv(message),
             UPDATE_NAMESRV_CONFIG => Ok(self.update_config(message)),
-            UNREGISTER_BROKER => self.unregister_broker(message).map(Answer::from),
+            UNREGISTER_BROKER => self.unregister_broker(now, message).map(Answer::from),
             BROKER_HEARTBEAT => self.broker_heartbeat(now, message).map(Answer::from),
             QUERY_DATA_VERSION => self.query_data_version(now, message).map(Answer::from),
             REGISTER_TOPIC_IN_NAMESRV => self.register_topic(message).map(Answer::from),
             WIPE_WRITE_PERM_OF_BROKER => self.wipe_write_permission(message),
             ADD_WRITE_PERM_OF_BROKER => self.add_write_permission(message),
             DELETE_TOPIC_IN_NAMESRV => self.delete_topic(message),
+            // The snapshot for questions does not follow the leases.
+            BATON_PEER_ROUTES => Ok(self.peer_routes(now, message).into()),
             other => {
                 let remark = format!(" request type {other} not supported");
                 Ok(Command::error(response::REQUEST_CODE_NOT_SUPPORTED, remark).into())

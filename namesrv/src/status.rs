@@ -2,8 +2,8 @@
 
 use crate::metrics::metrics;
 use crate::registry::Registry;
-use crate::route::Aliases;
-use crate::rpc::Nameserver;
+use crate::route::{Aliases, Source};
+use crate::rpc::{Nameserver, Peer};
 use axum::Router;
 use axum::http::{StatusCode, header::CONTENT_TYPE};
 use axum::response::IntoResponse;
@@ -22,6 +22,10 @@ pub(crate) struct Status {
     demands_secret: bool,
     pub(crate) uptime_ms: Millis,
     pub(crate) live_replicas: usize,
+    /// Replicas in the routes that are connected only to peers, and those that are connected to no nameserver.
+    pub(crate) copied_replicas: usize,
+    pub(crate) preserved_replicas: usize,
+    pub(crate) namesrv_peers: Vec<Peer>,
     /// Failover aliases. No other figure here includes them.
     pub(crate) aliases: usize,
     pub(crate) topics: usize,
@@ -36,6 +40,9 @@ impl Status {
             demands_secret: nameserver.config.access.controller_acl_enable || nameserver.config.rights().is_some(),
             uptime_ms: now.saturating_sub(nameserver.started),
             live_replicas: nameserver.table.live_replicas(),
+            copied_replicas: nameserver.table.count_replicas(Source::Peer),
+            preserved_replicas: nameserver.table.count_replicas(Source::Preserved),
+            namesrv_peers: nameserver.peers.clone(),
             aliases: nameserver.table.aliases(),
             topics: nameserver.table.topics().len(),
             cluster: nameserver.table.cluster_info(Aliases::Hidden),

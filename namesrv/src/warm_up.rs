@@ -1,5 +1,6 @@
 //! Says when a new nameserver has the routes that the others have. It cannot know how many brokers there are, so it
-//! waits until each set that it knows has a master, and no further broker comes.
+//! waits until each set that it knows has a master, and no further broker comes. Copies from peers do not count as
+//! brokers that have come, because they expire once all nameservers are replaced.
 
 use crate::registry::Registry;
 use proto::{MASTER_ID, Millis};

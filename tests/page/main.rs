@@ -11,5 +11,6 @@ mod doctor;
 mod metrics;
 mod mistakes;
 mod mqbench;
+mod nameserver_peers;
 mod probes;
 mod sent_again;

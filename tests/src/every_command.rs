@@ -196,6 +196,7 @@ impl Scene {
             format!("removeBroker {by} {set} -i 3"),
             format!("addBroker {by} {set} -i 3"),
             format!("cleanBrokerMetadata -a {follower} -bn {BROKER_SET} -b 3 {on}"),
+            "listNameservers".into(),
             format!("listControllers {by}"),
             format!("getFormatVersion {by}"),
             format!("raiseFormatVersion {by}"),

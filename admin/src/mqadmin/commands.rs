@@ -27,6 +27,7 @@ mod lite_topics;
 mod members;
 mod message_details;
 mod message_trace;
+mod nameservers;
 mod order;
 pub(crate) mod planned;
 mod print_messages;
@@ -167,6 +168,7 @@ pub(crate) const THEMES: &[(&str, &[Command])] = &[
     (
         "Nameservers",
         &[
+            nameservers::LIST,
             settings::GET_OF_NAMESERVERS,
             settings::UPDATE_OF_NAMESERVERS,
             settings::PUT_KEY,

@@ -1,4 +1,4 @@
-//! Requests to nameservers. A change goes to each of them, because they do not know each other.
+//! Requests to nameservers. A change goes to each of them, because they pass no change on.
 
 use super::{Admin, AdminError, Result};
 use proto::Command;

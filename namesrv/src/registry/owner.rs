@@ -4,7 +4,7 @@
 use super::{Inbox, Input};
 use crate::kv::KvConfig;
 use crate::published::Published;
-use crate::route::ConnectionId;
+use crate::route::{ConnectionId, Source};
 use crate::rpc::{Answer, Content, Keeping, Nameserver, Registering, Save};
 use crate::saved::save_kv;
 use arc_swap::ArcSwap;
@@ -99,6 +99,8 @@ impl Owner {
                 };
                 self.answer(reply, (outcome, rival));
             }
+            Input::Known(reply) => self.answer(reply, self.nameserver.table.known(monotonic_ms())),
+            Input::Reconcile(round, peers) => self.nameserver.reconcile(monotonic_ms(), round, peers),
             Input::Closed(connection) => self.closed(connection, "its connection closed"),
             Input::Forget(connection) => self.closed(connection, "it does not answer, and another has its name"),
         }
@@ -119,7 +121,7 @@ impl Owner {
 
     fn closed(&mut self, connection: ConnectionId, why: &str) {
         self.brokers.remove(&connection);
-        for gone in self.nameserver.table.closed(connection) {
+        for gone in self.nameserver.table.closed(monotonic_ms(), connection) {
             info!(broker_set = gone.broker_set, address = gone.address, why, "broker removed");
         }
     }
@@ -136,6 +138,10 @@ impl Owner {
 
     fn publish(&mut self) {
         if self.published.load().nameserver.revision() != self.nameserver.revision() {
+            let replicas = self.nameserver.table.count_replicas(Source::Preserved);
+            if replicas > self.published.load().nameserver.table.count_replicas(Source::Preserved) {
+                tracing::warn!(replicas, "lost brokers stay in the routes until the peers agree that they are gone");
+            }
             self.published.store(Arc::new(Published::new(self.nameserver.clone())));
         }
         self.answers.drain(..).for_each(|send| send());

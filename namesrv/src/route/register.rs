@@ -1,7 +1,7 @@
 //! Adds a broker's registration to the route table.
 
 use super::{Extent, Live, MasterAddress, Member, PERM_WRITE, Registered, Registration, RouteTable, Rules};
-use crate::route::ConnectionId;
+use crate::route::{ConnectionId, Source};
 use proto::body::{DataVersion, QueueData, TopicConfig};
 use proto::{BrokerId, MASTER_ID, Millis};
 use std::sync::Arc;
@@ -19,6 +19,7 @@ impl RouteTable {
     pub(crate) fn register(&mut self, now: Millis, registration: &Registration, rules: Rules) -> Registered {
         let Registration { member, broker_id, .. } = registration;
         let broker_id = *broker_id;
+        self.drop_copies_of_other_cluster(member);
         if let Some((holder, connection)) = self.conflicting_broker(registration) {
             return Registered::Contested { holder, connection };
         }
@@ -29,6 +30,7 @@ impl RouteTable {
             return Registered::Fenced { holder };
         }
         let known = self.sets.get(&member.broker_set).is_some_and(|set| set.addresses.contains_key(&broker_id));
+        let known = known && self.live.get(&member.key()).is_none_or(|it| it.connection().is_some());
         if !known && registration.topics.len() == 1 {
             return Registered::Incomplete;
         }
@@ -66,12 +68,12 @@ impl RouteTable {
     }
 
     /// The set's replica at this address. `None` if a broker of another set has registered there since.
-    fn live_in(&self, broker_set: &str, cluster: &str, address: &str) -> Option<&Live> {
+    pub(super) fn live_in(&self, broker_set: &str, cluster: &str, address: &str) -> Option<&Live> {
         self.live.get(&(cluster.to_owned(), address.to_owned())).filter(|it| it.broker_set == broker_set)
     }
 
     /// An address has one id. A slave that became master must not be listed under both.
-    fn leave_other_ids(&mut self, member: &Member, broker_id: BrokerId) {
+    pub(super) fn leave_other_ids(&mut self, member: &Member, broker_id: BrokerId) {
         if let Some(set) = self.sets.get_mut(&member.broker_set) {
             set.addresses.retain(|id, address| *id == broker_id || *address != member.address);
         }
@@ -97,8 +99,8 @@ impl RouteTable {
         let is_rival = set.cluster != registration.member.cluster
             || live.version.state_version == registration.version.state_version;
         // The same connection means the same process, which has changed its address.
-        let contested = is_rival && live.connection != registration.connection;
-        contested.then(|| (holder.clone(), live.connection))
+        let connection = live.connection().filter(|it| is_rival && *it != registration.connection)?;
+        Some((holder.clone(), connection))
     }
 
     fn master_of(&self, member: &Member) -> Option<MasterAddress> {
@@ -157,7 +159,7 @@ impl RouteTable {
         let filters = self.filter_servers.get(&key).map_or(&[][..], Vec::as_slice);
         // Who asks over the connection of a broker gets other addresses than a client.
         let is_known = self.live.get(&key).is_some_and(|it| {
-            it.address_by_network == registration.address_by_network && it.connection == registration.connection
+            it.address_by_network == registration.address_by_network && it.connection() == Some(registration.connection)
         });
         self.revision += u64::from(filters != registration.filter_servers || !is_known);
         self.forget(&key);
@@ -167,10 +169,10 @@ impl RouteTable {
         }
         let live = Live {
             broker_set: registration.member.broker_set.clone(),
-            last_update: now,
+            expires: now.saturating_add(registration.timeout),
             timeout: registration.timeout,
             version: registration.version,
-            connection: registration.connection,
+            source: Source::Connection(registration.connection),
             address_by_network: registration.address_by_network.clone(),
             ha_address: registration.ha_address.clone(),
             size: registration.replica_size(),

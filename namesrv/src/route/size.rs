@@ -10,7 +10,7 @@ pub(crate) const LARGEST: usize = if cfg!(test) { 16 << 20 } else { 1 << 30 };
 /// An entry of a map or list, without its texts.
 const ENTRY: usize = 80;
 /// A replica or a set counts more than it takes, because each snapshot copies it.
-const REPLICA: usize = 4096;
+pub(super) const REPLICA: usize = 4096;
 
 impl RouteTable {
     /// A registration that adds nothing always has room, so failovers go on in a full table.
@@ -63,7 +63,7 @@ fn set_size(name: &str, set: &BrokerSet) -> usize {
     REPLICA + name.len() + texts.map(|it| entry(it)).sum::<usize>()
 }
 
-fn mapping_size(topic: &str, mapping: &TopicQueueMappingInfo) -> usize {
+pub(super) fn mapping_size(topic: &str, mapping: &TopicQueueMappingInfo) -> usize {
     let texts = [&mapping.bname, &mapping.topic].into_iter().chain(&mapping.scope);
     entry(topic) + texts.map(|it| entry(it)).sum::<usize>() + ENTRY * mapping.curr_id_map.len()
 }

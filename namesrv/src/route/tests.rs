@@ -108,12 +108,43 @@ enum Step {
         set: String,
     },
     Count,
+    /// Starts these nameservers anew, as peers. The next steps are for the last one.
+    Start {
+        names: Vec<String>,
+    },
+    /// The next steps are for this nameserver.
+    On {
+        name: String,
+    },
+    /// Asks all peers, of which these answer.
+    Ask {
+        #[arg(optional)]
+        names: Vec<String>,
+    },
 }
 
 #[derive(Default)]
 struct Nameserver {
     now: Millis,
     table: RouteTable,
+    name: Option<String>,
+    peers: BTreeMap<String, RouteTable>,
+}
+
+impl Nameserver {
+    fn switch_to(&mut self, name: &str) {
+        self.peers.extend(self.name.replace(name.to_owned()).map(|it| (it, self.table.clone())));
+        self.table = self.peers.remove(name).unwrap_or_default();
+    }
+
+    fn ask(&mut self, names: &[String]) -> String {
+        let report = |it: &String| proto::json::to_vec(&self.peers[it].report(self.now, &self.table.known(self.now)));
+        let reports = names.iter().map(|it| serde_json::from_slice(&report(it)).unwrap()).collect();
+        let round = Round { asked_at: self.now, reports, silent: self.peers.len() - names.len() };
+        let gone = lines(self.table.reconcile(self.now, round).iter().map(|it| format!("dropped {}", it.address)));
+        let [copied, preserved] = [Source::Peer, Source::Preserved].map(|it| self.table.count_replicas(it));
+        format!("{gone}{copied} copied, {preserved} preserved")
+    }
 }
 
 impl goldenscript::Runner for Nameserver {
@@ -181,16 +212,15 @@ impl goldenscript::Runner for Nameserver {
                 None => "unknown".into(),
             },
             Step::Unregister { set, address, cluster } => {
-                self.table.unregister(&Member {
-                    cluster: cluster_of(cluster),
-                    address: address.clone(),
-                    broker_set: set.clone(),
-                });
+                self.table.unregister(
+                    self.now,
+                    &Member { cluster: cluster_of(cluster), address: address.clone(), broker_set: set.clone() },
+                );
                 String::new()
             }
-            Step::Closed { conn } => {
-                lines(self.table.closed(*conn).iter().map(|it| format!("gone {} {}", it.broker_set, it.address)))
-            }
+            Step::Closed { conn } => lines(
+                self.table.closed(self.now, *conn).iter().map(|it| format!("gone {} {}", it.broker_set, it.address)),
+            ),
             Step::At { ms } => {
                 self.now = *ms;
                 let expired = self.table.expire(self.now);
@@ -256,6 +286,18 @@ impl goldenscript::Runner for Nameserver {
                 );
                 String::new()
             }
+            Step::Start { names } => {
+                for name in names {
+                    self.switch_to(name);
+                    self.table = RouteTable::with_peers();
+                }
+                String::new()
+            }
+            Step::On { name } => {
+                self.switch_to(name);
+                String::new()
+            }
+            Step::Ask { names } => self.ask(names),
             Step::Count => format!("{} live", self.table.live_replicas()),
         })
     }

@@ -66,11 +66,11 @@ impl Nameserver {
         }
     }
 
-    pub(super) fn unregister_broker(&mut self, request: &Command) -> Result {
+    pub(super) fn unregister_broker(&mut self, now: Millis, request: &Command) -> Result {
         let header: UnregisterBrokerRequest = request.header()?;
         let member =
             Member { cluster: header.cluster_name, address: header.broker_addr, broker_set: header.broker_name };
-        self.table.unregister(&member);
+        self.table.unregister(now, &member);
         info!(broker_set = member.broker_set, address = member.address, "broker unregistered");
         Ok(success())
     }

@@ -478,7 +478,7 @@ fn a_full_route_table_takes_nothing_new_and_follows_a_failover() {
 
     assert_eq!(ns.answer(0, 3, &registration(0, "10.0.0.2:10911", 2)).command.code, 0);
     assert_eq!(ns.table.members("c", "broker-a").broker_addrs[&0], "10.0.0.2:10911");
-    ns.table.closed(CLIENT);
+    ns.table.closed(0, CLIENT);
     assert_eq!(ask(&mut ns, &invented(0)), "0", "the room is free again");
 }
 
@@ -492,7 +492,7 @@ fn a_wiped_write_permission_lasts_until_it_is_added() {
     let order = |code| request(code, &[("brokerName", "broker-a")]);
     let mut ns = with_master();
     let file = whole(ns.answer(0, CLIENT, &order(205)));
-    ns.table.closed(BROKER);
+    ns.table.closed(0, BROKER);
     ns.answer(0, BROKER, &registration(0, "10.0.0.2:10911", 9));
     assert_eq!(permission(&ns, "T"), 4, "after a new master");
 

@@ -109,10 +109,24 @@ function otherAddresses(status) {
   return [...new Set(entries.map(line))].map(it => h("small", it));
 }
 
+function peers(status) {
+  const all = status?.namesrvPeers ?? [];
+  const failing = all.filter(it => it.error).map(it => `${it.address}: ${it.error}`);
+  return all.length > 0
+    && h("span.dim", { title: failing.join("\n") }, ` · ${all.length - failing.length} of ${all.length} peers`);
+}
+
+/** Tone and text for where a nameserver has its routes from. */
+function routes(status) {
+  if (!status) return ["bad", "no answer"];
+  if (status.preservedReplicas) return ["warn", `${status.preservedReplicas} preserved`];
+  return status.copiedReplicas ? ["warn", `${status.copiedReplicas} from peers`] : ["good", "serving"];
+}
+
 function nameservers() {
   return card("Nameservers",
     h("ul.servers", cluster.nameservers.map(it =>
-      h("li", { title: it.error }, address(it), it.status ? badge("good", "serving") : badge("bad", "no answer")))),
+      h("li", { title: it.error }, h("span", address(it), peers(it.status)), badge(...routes(it.status))))),
     h("p.dim", cluster.nameservers.length
       ? "Clients connect to these addresses. The gRPC SDKs connect to a broker instead."
       : "There is no nameserver, so clients find no routes."));
