@@ -29,7 +29,7 @@ fn cut(signed: &Request, code: i32, name: &str) -> Request {
     let mut before = String::new();
     for (key, value) in signed.ext.iter() {
         match key {
-            "AccessKey" | "Signature" => drop(cut.ext.insert(key, value)),
+            "AccessKey" | "Signature" => cut.ext.insert(key, value),
             key if key == name => {
                 cut.ext.insert("a", std::mem::take(&mut before));
                 cut.ext.insert(name, value);

@@ -121,11 +121,11 @@ fn a_send_request_reads_the_same_under_both_sets_of_names() {
     assert_eq!(SendMessageRequest::read_v1(&long), Ok(want));
     let mut old = short;
     old.remove("bname");
-    old.insert("n".into(), "b-b".into());
+    old.insert("n", "b-b");
     assert_eq!(SendMessageRequest::read_v2(&old).unwrap().broker_name.as_deref(), Some("b-b"));
     // C++ clients up to 2.2.0 send numbers for booleans.
-    long.insert("unitMode".into(), "0".into());
-    long.insert("batch".into(), "1".into());
+    long.insert("unitMode", "0");
+    long.insert("batch", "1");
     let numbers = SendMessageRequest::read_v1(&long).unwrap();
     assert_eq!((numbers.unit_mode, numbers.batch), (Some(false), Some(true)));
 }
