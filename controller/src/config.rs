@@ -48,7 +48,7 @@ pub struct Config {
     /// When no replica in the SyncStateSet is alive, another one may become master. Acknowledged messages may be lost.
     pub enable_elect_unclean_master: bool,
     /// A master whose ports refuse connections counts as dead at once, or after its lease if it acknowledges without
-    /// its whole set. Set `false` if a proxy may refuse in its place.
+    /// its whole set. So does the controllers' leader. Set `false` if a proxy may refuse in its place.
     pub elect_on_refused_connection: bool,
     /// A broker counts as dead after this time without a heartbeat, unless it names its own timeout. Unit: ms.
     pub default_heartbeat_timeout_mills: u64,

@@ -147,7 +147,11 @@ impl<E: LeaderEnvironment> Leader<E> {
     /// When this returns, the set's master gets no more leases until [`Leader::resume_leases`] (S5, S10).
     async fn stop_leases(&self, broker_set: &str) -> Result<(), RaftError> {
         self.env.tell(Input::SwitchoverBegan { broker_set: broker_set.to_owned() }).await;
-        self.env.query(|_, _| ()).await
+        let overlap = self.env.query(|now, it| it.liveness.leads_alone_from(now).saturating_sub(now)).await?;
+        if overlap > 0 {
+            self.env.sleep(overlap).await;
+        }
+        Ok(())
     }
 
     /// Tells the monitor that a change is decided, as soon as it is. `error` is why it has no outcome.

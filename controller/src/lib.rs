@@ -200,7 +200,7 @@ pub async fn start_with(
     let metrics = Arc::new(metrics::Metrics::new(&labels, &raft.metrics));
     let notifier = Client::new(ClientOptions { connect_timeout: Duration::from_secs(1), ..options.clone() });
     let (monitor, ended) = monitor::task::start(config.clone(), raft.clone(), listening, notifier, metrics.clone());
-    let transport = raft::transport::service(&identity, raft.clone(), connector, others, &stop);
+    let transport = raft::transport::service(&identity, raft.clone(), connector, others, config.clone(), &stop);
     let router = tonic::service::Routes::new(transport).into_axum_router();
     let router = router.layer(axum::middleware::from_fn(raft::transport::limit_questions));
     info!(%local, group, self_id = peers.name(peers.self_id), peers = ?peers.addresses, "controller serving");

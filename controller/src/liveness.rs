@@ -207,6 +207,8 @@ pub struct Settings {
     /// The timeout of a replica that has not reported its own.
     pub default_timeout: Millis,
     pub review_interval: Millis,
+    /// How long a leader that was wrongly taken for dead may grant leases beside its successor (S5, S6).
+    pub leader_overlap: Millis,
     /// Wall clock minus monotonic clock at present: pauses end by the wall clock (S10).
     pub wall_ahead: i64,
     /// How long a silent master is kept at most because another controller hears it. 0 switches this off.
@@ -224,7 +226,7 @@ pub struct Settings {
 pub struct Liveness {
     pub settings: Settings,
     unregistered: Unregistered,
-    /// Since when this controller leads.
+    /// From when on only this controller grants leases. That is a moment after it has begun to lead.
     leading_since: Option<Millis>,
     sets: BTreeMap<String, MonitoredSet>,
     /// The replicas that speak over each connection. A broker container has several.
@@ -329,7 +331,7 @@ impl Liveness {
             Input::Leading => self.on_leading(now, out),
             Input::Following => self.on_following(),
             // S5: silence counts from now on only.
-            Input::StoodStill => self.leading_since = self.leading_since.map(|_| now),
+            Input::StoodStill => self.leading_since = self.leading_since.map(|it| it.max(now)),
             Input::SwitchoverBegan { broker_set } => self.on_proposed(&broker_set),
             Input::FailbackEnded { broker_set } => self.on_failback_ended(now, &broker_set, out),
             Input::ProposalDecided { broker_set } => self.on_proposal_decided(&broker_set),
@@ -397,7 +399,12 @@ impl Liveness {
     /// arrived yet, the lease counts from now.
     pub fn lease_until(&self, now: Millis, broker_set: &str, chosen: BrokerId) -> Option<Millis> {
         let (_, status) = self.leased_master(broker_set).filter(|(id, it)| *id != chosen && !it.is_proven_dead())?;
-        status.lease_until(Some(self.leading_since.unwrap_or(now)))
+        status.lease_until(Some(self.leads_alone_from(now)))
+    }
+
+    /// When the previous leader has certainly stopped granting leases (S5).
+    pub fn leads_alone_from(&self, now: Millis) -> Millis {
+        self.leading_since.unwrap_or(now + self.settings.leader_overlap)
     }
 
     /// The set's master, if only its lease keeps it from acknowledging beside a successor (S4).
@@ -493,7 +500,7 @@ impl Liveness {
 
     fn on_probed(&mut self, now: Millis, broker_set: &str, id: BrokerId, result: (u64, Probed), out: &mut Vec<Output>) {
         let proof_from = self.leased_master(broker_set).filter(|it| it.0 == id);
-        let proof_from = proof_from.map_or(0, |it| it.1.lease_surely_over(self.leading_since.unwrap_or(now)));
+        let proof_from = proof_from.map_or(0, |it| it.1.lease_surely_over(self.leads_alone_from(now)));
         if let Some(status) = self.sets.get_mut(broker_set).and_then(|it| it.statuses.get_mut(&id)) {
             status.on_probed(now, result, proof_from);
         }
@@ -561,7 +568,7 @@ impl Liveness {
     /// Gives every master one full timeout from now, before silence can replace it (S5). Probes replicas without a
     /// connection at once.
     fn on_leading(&mut self, now: Millis, out: &mut Vec<Output>) {
-        self.leading_since = Some(now);
+        self.leading_since = Some(now + self.settings.leader_overlap);
         self.forget_failbacks();
         for set in self.sets.values_mut() {
             set.proposed = None;

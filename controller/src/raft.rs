@@ -3,11 +3,12 @@
 //! One thread owns the RawNode, the log and the state machine ([`thread`]). All other code sends it messages through a
 //! [`Raft`] handle. Each round of work is one synced disk write, so concurrent proposals share an fsync.
 //!
-//! Reads are linearizable. The leader answers them at once under its lease, otherwise after a ReadIndex round trip. A
-//! deposed leader answers none.
+//! Reads are linearizable. The leader answers them after a ReadIndex round trip, which concurrent ones share. A deposed
+//! leader answers none.
 
 mod data_directory;
 pub mod disk;
+mod leader_probe;
 mod log;
 pub mod members;
 pub mod metrics;
@@ -68,6 +69,10 @@ enum Input {
     Refused {
         by: u64,
         why: String,
+    },
+    /// The leader of this term is proven dead (S6).
+    LeaderDied {
+        term: u64,
     },
     Stop,
 }
@@ -130,7 +135,7 @@ pub struct Raft {
     queue: SyncSender<Input>,
     leadership: watch::Receiver<Leadership>,
     members: watch::Receiver<Members>,
-    /// Monotonic milliseconds until which no other controller can have become leader.
+    /// Monotonic milliseconds until which this controller may grant leases.
     lease: Arc<SharedLease>,
     /// When the thread has last finished a round, on the monotonic clock in ms.
     last_round: Arc<AtomicU64>,
@@ -259,12 +264,12 @@ impl Raft {
         self.leadership.borrow().leading
     }
 
-    /// Whether it is certain that no other controller leads at this moment (S5).
+    /// Whether this controller may grant leases at this moment: any successor will allow for them (S5).
     pub fn lease_holds(&self) -> bool {
         self.lease_left_ms() > 0
     }
 
-    /// For how many milliseconds no other controller can lead. 0 without a lease (S5).
+    /// For how many milliseconds that stays so. 0 without a lease (S5).
     pub fn lease_left_ms(&self) -> Millis {
         if self.is_leading() { self.lease.left_ms() } else { 0 }
     }

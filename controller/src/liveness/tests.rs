@@ -28,6 +28,7 @@ impl Default for Table {
             disk_stall: 1_000,
             default_timeout: 2_000,
             review_interval: 60_000,
+            leader_overlap: 0,
             wall_ahead: 0,
             indirect_check_wait: 0,
             flap_changes: 0,
@@ -193,6 +194,10 @@ enum Step {
         ms: Millis,
     },
     NoProof,
+    /// The previous leader may grant leases for so long beside this one.
+    Overlap {
+        ms: Millis,
+    },
     /// Elections wait this long at most for the other controllers.
     IndirectCheck {
         wait: Millis,
@@ -354,6 +359,10 @@ impl goldenscript::Runner for Table {
             Step::Removed => Input::Removed { broker_set },
             Step::Switching => Input::SwitchoverBegan { broker_set },
             Step::Returned { set } => Input::FailbackEnded { broker_set: set.clone().unwrap_or(broker_set) },
+            Step::Overlap { ms } => {
+                self.liveness.settings.leader_overlap = *ms;
+                return Ok(String::new());
+            }
             Step::NoProof => {
                 self.liveness.settings.proof_of_death = false;
                 return Ok(String::new());

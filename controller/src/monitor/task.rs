@@ -166,6 +166,8 @@ pub fn settings(config: &Config) -> Settings {
         disk_stall: config.disk_stall_timeout(),
         default_timeout: config.default_heartbeat_timeout_mills,
         review_interval: config.scan_not_active_broker_interval.max(1),
+        // A leader's own lease lasts five ninths of this timeout. The rest covers drift.
+        leader_overlap: config.election_timeout_mills * 2 / 3,
         wall_ahead: wall_ms() - monotonic_ms() as i64,
         indirect_check_wait: config.witness_wait_mills,
         dledger_brokers: config.dledger_brokers,

@@ -4,6 +4,7 @@ use super::RaftError;
 use crate::replicas::Outcome;
 use node::metrics::{Counters, Labels, Latencies, Registry, as_micros, micros, seconds};
 use parking_lot::Mutex;
+use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -16,6 +17,7 @@ pub struct RaftMetrics {
     /// For each other controller: the entries that it lacks, and whether it was heard lately. Only the leader knows
     /// this.
     pub followers: Mutex<Vec<Follower>>,
+    pub(super) leader_deaths: Counter,
     disk_write: Histogram,
     /// This metric and the next have RocketMQ's names, although Baton has no DLedger.
     appends: Counters,
@@ -44,6 +46,7 @@ impl Default for RaftMetrics {
             committed_index: AtomicU64::new(0),
             applied_index: AtomicU64::new(0),
             followers: Mutex::default(),
+            leader_deaths: Counter::default(),
             disk_write: seconds(),
             appends: Counters::default(),
             append_latency: Latencies::new_with_constructor(micros),
@@ -53,6 +56,8 @@ impl Default for RaftMetrics {
 
 impl RaftMetrics {
     pub fn register(&self, registry: &mut Registry) {
+        let help = "Leaders that this controller has found dead by a refused connection";
+        registry.register("baton_raft_leader_deaths", help, self.leader_deaths.clone());
         let help = "Synced writes of the Raft log, the fsync included";
         registry.register("baton_raft_fsync_seconds", help, self.disk_write.clone());
         registry.register("dledger_op", "Commands proposed to the Raft log", self.appends.clone());

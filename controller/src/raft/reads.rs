@@ -1,7 +1,7 @@
 //! Linearizable reads and the leader's lease, both from ReadIndex round trips.
 //!
-//! Pure. It records which question waits for which round trip, and until when the last answered one proves that no
-//! other controller leads.
+//! Pure. It records which question waits for which round trip, and until when the last answered one lets this
+//! controller grant leases.
 
 use super::AppliedQuery;
 use proto::Millis;
@@ -37,7 +37,7 @@ impl Reads {
     }
 
     /// Notes that a majority has answered a round. None of these controllers votes for another leader within `lease`
-    /// milliseconds after its answer, so the lease may count from when the round was sent.
+    /// milliseconds after its answer, unless it takes this one for dead. The lease counts from when the round was sent.
     pub(super) fn confirm(&mut self, context: &[u8], index: u64, lease: Millis) {
         let Ok(round) = context.try_into().map(u64::from_be_bytes) else { return };
         if let Some(sent) = self.sent.get(&round) {
@@ -57,13 +57,6 @@ impl Reads {
             }
         }
         ready
-    }
-
-    /// Takes all questions, to be answered at once. Call this only while the lease is valid.
-    pub(super) fn take_all(&mut self) -> Vec<AppliedQuery> {
-        // Later questions wait for later rounds. Each renewal of the lease would otherwise stay here.
-        self.confirmed.clear();
-        self.waiting.drain(..).map(|it| it.1).collect()
     }
 
     /// Ends the lease after the clock has stood still. Answers to rounds that were sent before still order reads, but
@@ -92,7 +85,7 @@ mod tests {
         for now in 0..100 {
             let round = reads.begin(now);
             reads.confirm(&round, 1, 10);
-            assert!(reads.take_all().is_empty());
+            assert!(reads.ready(1).is_empty());
         }
         assert_eq!((reads.lease_until, reads.sent.len(), reads.confirmed.len()), (109, 0, 0));
     }

@@ -2,6 +2,7 @@
 
 mod directories;
 mod size;
+mod succession;
 
 use super::thread::Outbox;
 use super::*;

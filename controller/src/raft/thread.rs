@@ -36,6 +36,7 @@ mod membership;
 mod ready;
 mod snapshots;
 mod stepped;
+mod succession;
 
 pub use incoming::LogLoss;
 pub(super) use membership::{Asker, Recognition};
@@ -43,6 +44,7 @@ pub(super) use snapshots::{State, decode, encode};
 pub use stepped::{AssignedId, Stepped};
 
 use snapshots::Snapshots;
+use succession::Succession;
 
 /// How many inputs one round takes at most. Their proposals share one disk write.
 const ROUND: usize = 4_096;
@@ -153,6 +155,7 @@ struct Driver<D> {
     /// Requests for a vote are ignored until this time, see [`Driver::may_vote`].
     votes_from: Millis,
     next_tick: Millis,
+    succession: Option<Succession>,
     pause_detector: PauseDetector,
     /// The seed of the election timeouts, in a simulation.
     election_seed: Option<u64>,
@@ -240,6 +243,7 @@ impl<D: Disk> Driver<D> {
             // `may_vote`.
             votes_from: if restarted || !alone { now + options.election_timeout } else { now },
             next_tick: now,
+            succession: None,
             pause_detector: PauseDetector::default(),
             election_seed: None,
             options,
@@ -270,7 +274,7 @@ impl<D: Disk> Driver<D> {
     fn serve(&mut self, inputs: &Receiver<Input>, last_round: &AtomicU64) -> anyhow::Result<()> {
         self.next_tick = monotonic_ms() + self.tick;
         loop {
-            let wait = Duration::from_millis(self.next_tick.saturating_sub(monotonic_ms()));
+            let wait = Duration::from_millis(self.next_round().saturating_sub(monotonic_ms()));
             match inputs.recv_timeout(wait) {
                 Ok(Input::Stop) | Err(RecvTimeoutError::Disconnected) => return Ok(()),
                 Ok(input) => self.on_input(input)?,
@@ -319,6 +323,7 @@ impl<D: Disk> Driver<D> {
             self.next_tick = now + self.tick;
             self.on_tick(now);
         }
+        self.campaign_in_turn(now)?;
         self.start_reads();
         while self.node.has_ready() {
             self.on_ready()?;
@@ -348,6 +353,7 @@ impl<D: Disk> Driver<D> {
             }
             Input::Fail(why) => return self.give_up(&why),
             Input::Refused { by, why } => return self.on_refused(by, &why),
+            Input::LeaderDied { term } => self.on_leader_died(term),
             Input::Stop => {}
         }
         Ok(())

@@ -6,8 +6,10 @@
 use super::members::{Member, Members};
 use super::peer_check::{self, PeerCheck};
 use super::peer_connector::{self, Client, PeerConnector, VerifyingInterceptor};
-use super::{Identity, Raft};
+use super::{Identity, Raft, leader_probe};
+use crate::Config;
 use ::raft::eraftpb::{Message, MessageType};
+use arc_swap::ArcSwap;
 use axum::middleware::Next;
 use futures_util::StreamExt;
 use node::listener::HttpLimit;
@@ -21,7 +23,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Code, Request, Response, Status, Streaming};
 use tracing::{info, warn};
@@ -326,12 +328,13 @@ pub(crate) fn service(
     raft: Raft,
     connector: PeerConnector,
     named: Vec<String>,
+    config: Arc<ArcSwap<Config>>,
     stop: &CancellationToken,
 ) -> InterceptedService<RaftTransportServer<impl RaftTransport>, VerifyingInterceptor> {
     let peer_check = || PeerCheck::new(identity, raft.clone(), connector.clone(), named.clone());
     tokio::spawn(stop.clone().run_until_cancelled_owned(peer_check().confirm_log_losses()));
     let (peer_check, refusals, snapshots) = (peer_check(), RefusalLog::default(), Semaphore::new(1));
-    let inbox = Inbox { identity: identity.clone(), raft, peer_check, refusals, snapshots };
+    let inbox = Inbox { identity: identity.clone(), raft, config, peer_check, refusals, snapshots };
     InterceptedService::new(
         RaftTransportServer::new(inbox).max_decoding_message_size(2 * PIECE),
         VerifyingInterceptor::new(connector),
@@ -366,6 +369,7 @@ async fn read_question(body: axum::body::Body) -> Option<Vec<u8>> {
 struct Inbox {
     identity: Identity,
     raft: Raft,
+    config: Arc<ArcSwap<Config>>,
     peer_check: PeerCheck,
     refusals: RefusalLog,
     /// One snapshot is received at a time.
@@ -387,6 +391,7 @@ impl RaftTransport for Inbox {
             }
         })?;
         limit.iter().for_each(HttpLimit::lift);
+        let _open = self.probe_at_end(first.from);
         let (from, mut received, mut bytes, mut snapshot) = (first.from, 0, Vec::new(), None);
         while let Some(envelope) = stream.message().await? {
             bytes.extend_from_slice(&envelope.message);
@@ -440,6 +445,19 @@ impl RaftTransport for Inbox {
 }
 
 impl Inbox {
+    /// Checks whether a peer has died when the guard is dropped. A broken connection may cancel its stream's handler.
+    fn probe_at_end(&self, peer: u64) -> DropGuard {
+        let (ended, raft, config) = (CancellationToken::new(), self.raft.clone(), self.config.clone());
+        let guard = ended.clone().drop_guard();
+        tokio::spawn(async move {
+            ended.cancelled().await;
+            if config.load().elect_on_refused_connection {
+                leader_probe::after_stream_of(peer, raft).await;
+            }
+        });
+        guard
+    }
+
     /// The address of the leader, if it is known.
     fn leader(&self) -> Option<String> {
         let id = self.raft.leadership().borrow().leader?;

@@ -30,7 +30,7 @@ impl<D: Disk> Driver<D> {
         if !self.is_known(message.from) || !self.is_within_reason(&message) || !self.may_vote(&message) {
             return;
         }
-        if self.has_what_is_named(&message) {
+        if self.has_what_is_named(&message) && !self.outranks(&message) {
             // A message that raft-rs refuses (a stale one) is dropped by design.
             let _ = self.node.step(message);
         }

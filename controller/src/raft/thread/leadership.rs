@@ -28,9 +28,8 @@ impl<D: Disk> Driver<D> {
     }
 
     pub(super) fn start_reads(&mut self) {
-        let now = monotonic_ms();
-        if now >= self.reads.lease_until && self.reads.needs_round() {
-            self.begin_round(now);
+        if self.reads.needs_round() {
+            self.begin_round(monotonic_ms());
         }
     }
 
@@ -47,11 +46,7 @@ impl<D: Disk> Driver<D> {
         self.publish_leadership()?;
         self.lease.set(self.reads.lease_until, &self.pause_detector);
         self.metrics.at(self.node.store().last(), self.node.raft.raft_log.committed, self.applied);
-        let lease_holds = self.lease.left_ms() > 0;
-        let ready = match lease_holds && self.publish.borrow().leading {
-            true => self.reads.take_all(),
-            false => self.reads.ready(self.applied),
-        };
+        let ready = self.reads.ready(self.applied);
         ready.into_iter().for_each(|read| read(Ok(self.what_is_applied())));
         self.compact()
     }

@@ -69,6 +69,11 @@ impl<D: Disk> Stepped<D> {
         }
     }
 
+    /// The leader of this term is proven dead (S6).
+    pub fn leader_died(&mut self, term: u64) {
+        self.0.on_leader_died(term);
+    }
+
     /// Changes the members, or transfers the leadership.
     pub fn ask(&mut self, ask: &MembershipRequest) -> oneshot::Receiver<Result<Result<(), MemberRefusal>, RaftError>> {
         let (done, answered) = oneshot::channel();
@@ -93,14 +98,14 @@ impl<D: Disk> Stepped<D> {
 
     /// When a round is needed even without an input.
     pub fn next_tick(&self) -> Millis {
-        self.0.next_tick
+        self.0.next_round()
     }
 
     pub fn leadership(&self) -> Leadership {
         *self.0.publish.borrow()
     }
 
-    /// Whether it is certain that no other controller leads at this moment (S5).
+    /// Whether this controller may grant leases at this moment (S5).
     pub fn lease_holds(&self) -> bool {
         self.leadership().leading && self.0.lease.left_ms() > 0
     }
