@@ -1,8 +1,8 @@
 //! Keeps routes up to date. One task for each topic asks the nameservers, and all callers read the result that it
 //! published last.
 //!
-//! The callers that wait decide how often the task asks. If a send has failed, it looks for a new master every 15 ms.
-//! If an answer is late, it checks every 100 ms. Otherwise it asks every 30 s, as Java's clients do. All callers share
+//! The callers that wait decide how often the task asks. If a send fails or is late, it looks for a master every 15 ms.
+//! If a pull is late, it checks every 100 ms. Otherwise it asks every 30 s, as Java's clients do. All callers share
 //! the same look-ups.
 
 mod error;

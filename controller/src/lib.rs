@@ -21,6 +21,7 @@ mod rpc;
 mod status;
 
 pub use config::Config;
+pub use monitor::indirect_check::{question_to_slave, slave_hears};
 pub use monitor::notify::notification;
 pub use monitor::task::settings as liveness_settings;
 pub use rpc::{BrokerRequests, decode_heartbeat};

@@ -14,23 +14,29 @@
 //! dead      connection closed and refused (S6) · nothing healthy heard for its timeout (S5, S14)
 //! ```
 //! A firewall that begins to reject also closes and refuses. So a relaxed master stays suspect until its lease is over.
+//! A strict master that nobody hears may be replaced before its timeout, see `suspicion`.
 
 mod election_backoff;
 mod failback;
 pub(crate) mod lag;
 mod lost_metadata;
+mod pace;
 mod reconcile;
 mod replica_health;
 mod replica_status;
+mod suspicion;
 
 pub use election_backoff::IndirectHeartbeat;
 pub use lost_metadata::LastRole;
+pub use pace::Pace;
 pub use replica_status::{Heartbeat, Profile, RaftLease, ReplicaStatus};
+pub use suspicion::{Inquiry, InquiryResult, Testimony};
 
 use election_backoff::{ElectionBackoff, IndirectCheck};
 use failback::{FailbackCandidate, Failbacks, MastersByHost};
 use lost_metadata::{NO_ID, Unregistered};
 use replica_status::ProbeState;
+use suspicion::Suspicion;
 
 use crate::replicas::{BrokerSet, Candidate, Cause, FAILED_DISK_AGE, Register, UncleanElection};
 use proto::{BrokerId, Epoch, Millis, Offset};
@@ -65,6 +71,8 @@ pub enum Input {
         id: BrokerId,
         heard: Vec<IndirectHeartbeat>,
     },
+    /// The answers to [`Output::AskWitnesses`].
+    Testified(Inquiry, Testimony),
     /// A replica has registered in a set without a master, and `last_role` is what its process has reported.
     Registered {
         broker_set: String,
@@ -131,6 +139,8 @@ pub enum Output {
         registered: bool,
         master_epoch: Option<Epoch>,
         sync_state_set_epoch: Option<i32>,
+        /// The interval for a sender that leaves its pace to this controller.
+        interval: Option<Millis>,
     },
     /// Connect to these addresses of one process. One refusal proves its death (S6): only the process itself holds its
     /// HA address, while its supervisor may hold the other one.
@@ -178,6 +188,8 @@ pub enum Output {
         broker_set: String,
         id: BrokerId,
     },
+    /// Ask whether anybody hears a master whose heartbeats are overdue.
+    AskWitnesses(Inquiry),
     /// Transfer the controllers' leadership to this address. That controller hears more masters than this one, and the
     /// masters can stay.
     TransferLeadership {
@@ -228,6 +240,8 @@ pub struct Liveness {
     unregistered: Unregistered,
     /// From when on only this controller grants leases. That is a moment after it has begun to lead.
     leading_since: Option<Millis>,
+    /// No master is suspected before this time, because this controller has stood still.
+    suspects_from: Millis,
     sets: BTreeMap<String, MonitoredSet>,
     /// The replicas that speak over each connection. A broker container has several.
     connections: BTreeMap<u64, BTreeSet<(String, BrokerId)>>,
@@ -270,6 +284,7 @@ struct MonitoredSet {
     /// Each gets this time once between two masters.
     restarted: BTreeMap<BrokerId, Millis>,
     indirect_check: IndirectCheck,
+    suspicion: Suspicion,
     election_backoff: ElectionBackoff,
     failback: Option<FailbackCandidate>,
 }
@@ -298,6 +313,7 @@ impl Liveness {
             settings,
             unregistered: Unregistered::default(),
             leading_since: None,
+            suspects_from: 0,
             sets: BTreeMap::new(),
             connections: BTreeMap::new(),
             deadlines: BTreeSet::new(),
@@ -311,6 +327,7 @@ impl Liveness {
 
     pub fn step(&mut self, now: Millis, input: Input, out: &mut Vec<Output>) {
         let before = out.len();
+        self.notice_stall(now);
         match input {
             Input::Heartbeat(it) => self.on_heartbeat(now, it, out),
             Input::Closed { connection } => self.on_closed(now, connection, out),
@@ -321,6 +338,7 @@ impl Liveness {
             Input::IndirectlyChecked { broker_set, id, heard } => {
                 self.on_indirect_check(now, &broker_set, id, heard, out)
             }
+            Input::Testified(inquiry, testimony) => self.on_testimony(now, &inquiry, testimony, out),
             Input::Registered { broker_set, id, master_epoch, last_role } => {
                 self.on_registered(now, &broker_set, id, last_role.map(|it| (master_epoch, it)), out)
             }
@@ -450,12 +468,24 @@ impl Liveness {
     }
 
     fn on_heartbeat(&mut self, now: Millis, heartbeat: Heartbeat, out: &mut Vec<Output>) {
+        let sets = self.sets.len();
         let Some(set) = self.sets.get_mut(&heartbeat.broker_set) else {
             // The controllers have erased or forgotten this set, so its replica must register again.
             self.unregistered.heard(now, &heartbeat);
             let (lease, registered) = (None, self.leading_since.is_none());
-            return out.push(Output::Answer { lease, registered, master_epoch: None, sync_state_set_epoch: None });
+            return out.push(Output::Answer {
+                lease,
+                registered,
+                master_epoch: None,
+                sync_state_set_epoch: None,
+                interval: None,
+            });
         };
+        let is_master = set.view.master == Some(heartbeat.id) && set.speaks_for_registered(&heartbeat);
+        let has_new_deadline = is_master && set.suspicion.on_heartbeat(now, &heartbeat);
+        // A master without a successor is not worth watching closely.
+        let interval = if is_master && set.view.sync_state_set.len() > 1 { pace::of_master } else { pace::of_slave };
+        let interval = heartbeat.pace.map(|_| interval(sets, heartbeat.timeout));
         let lease = self.leading_since.filter(|_| heartbeat.raft_lease == RaftLease::Held);
         let lease = lease.map(|_| match self.pending_proposals.contains_key(&heartbeat.broker_set) {
             true => 0,
@@ -463,7 +493,7 @@ impl Liveness {
         });
         let (master_epoch, sync_state_set_epoch) = (Some(set.view.master_epoch), Some(set.view.sync_state_set_epoch));
         let registered = lease.is_none() || set.speaks_for_registered(&heartbeat);
-        out.push(Output::Answer { lease, registered, master_epoch, sync_state_set_epoch });
+        out.push(Output::Answer { lease, registered, master_epoch, sync_state_set_epoch, interval });
         if !set.view.replicas.contains_key(&heartbeat.id) {
             self.unregistered.heard(now, &heartbeat);
         }
@@ -483,7 +513,7 @@ impl Liveness {
         if self.leading_since.is_some() && set.needs_notice(now, heartbeat.id, heartbeat.epoch) {
             out.push(Output::Notify { broker_set: heartbeat.broker_set.clone(), id: heartbeat.id });
         }
-        if must_reconcile || set.view.master.is_none() {
+        if must_reconcile || has_new_deadline || set.view.master.is_none() {
             self.reconcile(now, &heartbeat.broker_set, out);
         }
     }

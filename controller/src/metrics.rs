@@ -5,6 +5,7 @@
 
 pub(crate) mod page;
 
+use crate::liveness::InquiryResult;
 use crate::raft::metrics::RaftMetrics;
 use crate::replicas::{Cause, Outcome, Refusal, RoleChange};
 use node::metrics::{Counters, Labels, Latencies, Registry, as_micros, micros, seconds};
@@ -20,6 +21,7 @@ pub(crate) struct Metrics {
     request_latency: Latencies,
     elections: Counters,
     unclean: Counters,
+    suspicions: Counters,
     failover: Latencies,
 }
 
@@ -33,9 +35,10 @@ impl Metrics {
             request_latency: Latencies::new_with_constructor(micros),
             elections: Counters::default(),
             unclean: Counters::default(),
+            suspicions: Counters::default(),
             failover: Latencies::new_with_constructor(seconds),
         };
-        let Metrics { registry, requests, request_latency, elections, unclean, failover } = &mut it;
+        let Metrics { registry, requests, request_latency, elections, unclean, suspicions, failover } = &mut it;
         registry.register("request", "Requests answered", requests.clone());
         registry.register("request_latency_microseconds", "Time to answer a request", request_latency.clone());
         registry.register("election", "Elections decided while this controller led", elections.clone());
@@ -43,8 +46,21 @@ impl Metrics {
         let help = "Changes of a master by phase: silent, detected_to_proposed, proposed_to_committed, \
                     committed_to_heard (the new master's first heartbeat at its epoch)";
         registry.register("baton_failover_duration_seconds", help, failover.clone());
+        registry.register("baton_suspicions", "Overdue masters, by what their witnesses said", suspicions.clone());
         raft.register(registry);
+        for result in [InquiryResult::Heard, InquiryResult::Silent, InquiryResult::Unknown] {
+            it.suspicions_with(result);
+        }
         it
+    }
+
+    pub(crate) fn suspicions_with(&self, result: InquiryResult) -> Counter {
+        let result = match result {
+            InquiryResult::Heard => "heard",
+            InquiryResult::Silent => "silent",
+            InquiryResult::Unknown => "unknown",
+        };
+        self.suspicions.get_or_create(&vec![("result", result.to_owned())]).clone()
     }
 
     pub(crate) fn answered(&self, code: i32, status: &str, took: Duration) {
@@ -211,12 +227,12 @@ mod tests {
         metrics.show("c", "a");
         let count =
             |end: &str| samples(&metrics).lines().filter(|it| it.contains("_total{") && it.ends_with(end)).count();
-        assert_eq!(count(" 0"), 7, "{}", samples(&metrics));
+        assert_eq!(count(" 0"), 10, "{}", samples(&metrics));
         let set = SetSummary { cluster: "c".to_owned(), ..Default::default() };
         metrics.elected("a", &Outcome::Elected(set.clone(), Default::default()));
         metrics.elected("a", &Outcome::MasterStillAlive(set));
         metrics.elected("a", &Outcome::Refused(Refusal::NobodyElectable));
-        assert_eq!((count(" 0"), count(" 1")), (4, 3), "{}", samples(&metrics));
+        assert_eq!((count(" 0"), count(" 1")), (7, 3), "{}", samples(&metrics));
     }
 
     #[test]

@@ -13,7 +13,7 @@ pub(crate) mod probe;
 pub(crate) mod snapshot;
 pub(crate) mod task;
 
-use crate::liveness::{Input, Liveness, Output, Settings};
+use crate::liveness::{Input, Inquiry, Liveness, Output, Settings};
 use crate::replicas::{
     AlterSyncStateSet, BrokerSet, Cause, Choice, Elect, ElectMode, NoSuccessor, Operation, RaftCommand, RecordRefusal,
     Register, RemoveDead, ReportEpoch, Successor, UncleanElection,
@@ -52,6 +52,9 @@ pub trait MonitorEnvironment {
 
     /// Asks the other controllers whether they hear a master. [`Input::IndirectlyChecked`] follows.
     fn ask_controllers(&mut self, broker_set: String, id: BrokerId);
+
+    /// Asks the other controllers and the slaves whether they hear a master. [`Input::Testified`] follows.
+    fn ask_witnesses(&mut self, inquiry: Inquiry);
 
     /// Tells a replica the committed state of its set (1008).
     fn notify(&mut self, set: &BrokerSet, id: BrokerId);
@@ -136,15 +139,23 @@ impl Monitor {
     ) -> Option<BrokerHeartbeatResponse> {
         let at_ms = wall_ms();
         match output {
-            Output::Answer { lease, registered, master_epoch, sync_state_set_epoch } => {
+            Output::Answer { lease, registered, master_epoch, sync_state_set_epoch, interval } => {
+                let interval_mills = interval.map(|it| it as i64);
                 let (lease_mills, registered) = (lease.map(|it| it as i64), (!registered).then_some(false));
-                return Some(BrokerHeartbeatResponse { lease_mills, registered, master_epoch, sync_state_set_epoch });
+                return Some(BrokerHeartbeatResponse {
+                    lease_mills,
+                    registered,
+                    interval_mills,
+                    master_epoch,
+                    sync_state_set_epoch,
+                });
             }
             Output::Probe { broker_set, id, attempt, addresses } => {
                 env.probe(Probe { broker_set, id, attempt, addresses });
             }
             Output::Reach { broker_set, id, address } => env.reach(broker_set, id, address),
             Output::CheckIndirectly { broker_set, id } => env.ask_controllers(broker_set, id),
+            Output::AskWitnesses(inquiry) => env.ask_witnesses(inquiry),
             Output::TransferLeadership { to } => env.hand_over(to),
             Output::Notify { broker_set, id } => {
                 if let Some(set) = self.liveness.view(&broker_set) {
@@ -326,6 +337,7 @@ mod tests {
             connection: id as u64,
             address: String::new(),
             timeout: 2_000,
+            pace: None,
             epoch: -1,
             promised: Some(0),
             max_offset,

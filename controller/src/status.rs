@@ -122,7 +122,7 @@ async fn status(service: &Service) -> ([(HeaderName, &'static str); 1], String) 
     ([(header::CONTENT_TYPE, "application/json")], format!("{status}\n"))
 }
 
-fn broker_set(SetSnapshot { now, set, served, waiting, replicas }: &SetSnapshot) -> Value {
+fn broker_set(SetSnapshot { now, set, served, waiting, replicas, .. }: &SetSnapshot) -> Value {
     let replica = |(id, it): (&BrokerId, &Replica)| {
         let seen = replicas.get(id);
         let status = seen.and_then(|it| it.status.as_ref());

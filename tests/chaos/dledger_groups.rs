@@ -1,6 +1,6 @@
 //! A DLedger group with the files of `conf/dledger`: three brokers, and no controllers to start.
 
-use baton_tests::cluster::{BROKER_SET, Node, free_broker_port, free_port};
+use baton_tests::cluster::{BROKER_SET, FIXED_HEARTBEATS, Node, free_broker_port, free_port};
 use baton_tests::process::binary;
 use baton_tests::queries::{self, OK, Replicas};
 use baton_tests::recovery::Rest;
@@ -47,7 +47,7 @@ impl Group {
                 ("dLegerPeers", peers.join(";")),
             ];
             let local = "bindAddress=127.0.0.1\nbrokerIP1=127.0.0.1\nmappedFileSizeCommitLog=16777216\n";
-            let config = with_values(file, &own) + local;
+            let config = with_values(file, &own) + local + FIXED_HEARTBEATS + "\n";
             let address = format!("127.0.0.1:{port}");
             cluster.brokers.push(Node::new(cluster.folder(), &name, "mqbroker", &address, &config));
         }

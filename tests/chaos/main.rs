@@ -37,6 +37,7 @@ mod sizes;
 mod slave_reads;
 mod stub;
 mod supervised;
+mod suspicion;
 mod tail_diverges;
 mod timers;
 mod untrusted_peers;

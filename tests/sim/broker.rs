@@ -28,6 +28,7 @@ use ha::replica::{Replica, ReplicaConfig, ReplicaEvent};
 use ha::{Acknowledgement, DetachedReplica, HaStatus};
 use lead::{Hold, Links, SecretHold};
 use node::clock::PauseDetector;
+use node::properties::Origin;
 use proto::{BrokerId, Epoch, Millis, Offset};
 use service::Service;
 use std::collections::VecDeque;
@@ -222,6 +223,11 @@ impl Broker {
             broker_ip1: Some(ctx.ip(self.node)),
             enable_controller_mode: true,
             controller_addr: (0..profile.controllers).map(group::address).collect::<Vec<_>>().join(";"),
+            origins: profile
+                .fixed_times
+                .then(|| ("brokerHeartbeatInterval".to_owned(), Origin::CommandLine))
+                .into_iter()
+                .collect(),
             broker_heartbeat_interval: profile.heartbeat_ms,
             controller_heart_beat_timeout_mills: profile.timeout_ms,
             all_ack_in_sync_state_set: Some(profile.copies == 0),
@@ -338,8 +344,13 @@ impl Broker {
             }
             Timer::Connect(number) => self.connect_timed_out(ctx, number),
             Timer::Follow(number) => self.follow_again(ctx, number),
-            Timer::Handle(_) | Timer::Search(_) | Timer::Notify { .. } | Timer::Client | Timer::Greet | Timer::Join => {
-            }
+            Timer::Handle(_)
+            | Timer::Search(_)
+            | Timer::Hearing(_)
+            | Timer::Notify { .. }
+            | Timer::Client
+            | Timer::Greet
+            | Timer::Join => {}
         }
         self.run_until_idle(ctx);
     }

@@ -5,7 +5,9 @@
 mod environment;
 pub mod group;
 mod leader;
+mod leader_probe;
 mod requests;
+mod witnesses;
 
 use crate::ctx::{NodeId, SimContext, Timer};
 use crate::disk::{DISK_STALL_MS, RaftDisk};
@@ -64,6 +66,9 @@ pub struct Process {
     asked: BTreeMap<u64, (ConnId, Asked)>,
     probes: BTreeMap<ConnId, Probe>,
     inquiries: BTreeMap<u64, Inquiry>,
+    hearings: BTreeMap<u64, witnesses::Hearing>,
+    /// The connection to the leader, and its term.
+    to_leader: Option<(ConnId, u64)>,
     /// The requests to masters to hold their writes that have no answer.
     holds: BTreeMap<u64, oneshot::Sender<Result<Offset, String>>>,
     next: u64,
@@ -139,6 +144,8 @@ impl Controller {
             asked: BTreeMap::new(),
             probes: BTreeMap::new(),
             inquiries: BTreeMap::new(),
+            hearings: BTreeMap::new(),
+            to_leader: None,
             holds: BTreeMap::new(),
             next: 1,
             wakes_at: 0,
@@ -156,7 +163,12 @@ impl Controller {
 
     pub fn on_incoming(&mut self, ctx: &mut SimContext, conn: ConnId, incoming: Incoming) {
         ctx.set_clocks(self.node);
+        let is_to_leader = self.process.as_ref().and_then(|it| it.to_leader).is_some_and(|it| it.0 == conn);
         match incoming {
+            _ if is_to_leader => self.on_leader_connection(ctx, &incoming),
+            _ if self.on_witness(ctx, conn, &incoming) => {}
+            // A witness has answered too late.
+            Incoming::Data(Packet::Remoting(it)) if it.is_response() => {}
             Incoming::Data(Packet::Call { id, set, request }) => self.on_call(ctx, conn, id, set, request),
             Incoming::Data(Packet::Remoting(it)) => self.on_remoting(ctx, conn, *it),
             Incoming::Connected => self.probed(ctx, conn, Probed::Alive),
@@ -210,6 +222,7 @@ impl Controller {
             Timer::Handle(id) => self.handle(ctx, id),
             Timer::Connect(number) => self.probe_timed_out(ctx, number),
             Timer::Search(call) => self.end_inquiry(ctx, call),
+            Timer::Hearing(call) => self.end_hearing(ctx, call),
             Timer::Greet => self.greet(ctx),
             Timer::Join => self.ask_to_join(ctx),
             Timer::Notify { set, id, attempt } => self.notify_again(ctx, set, id, attempt),
@@ -244,6 +257,7 @@ impl Controller {
                 break;
             }
         }
+        self.watch_leader(ctx);
         self.sleep(ctx);
     }
 
@@ -344,6 +358,9 @@ impl Controller {
     }
 
     fn indirectly_checked(&mut self, ctx: &mut SimContext, from: NodeId, call: u64, heard: Option<(Millis, usize)>) {
+        if let Some(it) = self.process.as_mut().and_then(|it| it.hearings.get_mut(&call)) {
+            it.testimony.controllers.extend(heard.map(|it| it.0));
+        }
         let Some(it) = self.process.as_mut().and_then(|it| it.inquiries.get_mut(&call)) else { return };
         it.waits = it.waits.saturating_sub(1);
         it.heard.extend(heard.map(|(ago, masters)| IndirectHeartbeat { ago, by: group::address(from.0), masters }));

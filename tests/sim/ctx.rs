@@ -27,6 +27,7 @@ pub enum Timer {
     Flush,
     Flushed,
     Search(u64),
+    Hearing(u64),
     Connect(u64),
     Follow(u64),
     Handle(u64),

@@ -36,6 +36,8 @@ pub struct Profile {
     // configuration
     pub heartbeat_ms: u64,
     pub timeout_ms: u64,
+    /// Whether the brokers' files name these two even if they are the defaults. No master is suspected early then.
+    pub fixed_times: bool,
     /// The brokers that are RocketMQ's: some of one set, or none.
     pub java: Range<usize>,
     /// Microseconds between two ticks of a broker.
@@ -226,6 +228,7 @@ impl Profile {
             duplicates: rng.pick(&[0, 10]),
             heartbeat_ms: rng.pick(&[300, 500]),
             timeout_ms,
+            fixed_times: false,
             java: 0..0,
             tick_us: 20_000,
             poll_ms: 5_000,
@@ -316,6 +319,7 @@ impl Profile {
         Profile {
             election_ms: rng.pick(&[1_000, 2_000]),
             heartbeat_ms: 500,
+            fixed_times: true,
             ha_heartbeat_ms: 5_000,
             ha_silence_ms: 20_000,
             tick_us: 100_000,
@@ -342,6 +346,7 @@ impl Profile {
             duplicates: 0,
             heartbeat_ms: 500,
             timeout_ms: 2_000,
+            fixed_times: true,
             java: 0..0,
             tick_us: 20_000,
             poll_ms: 5_000,

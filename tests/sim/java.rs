@@ -279,6 +279,7 @@ impl Process {
             connection: 0,
             address: host.ctx.address(host.node),
             timeout: TIMEOUT_MS,
+            pace: None,
             epoch: host.disk.epochs.last_epoch(),
             promised: None,
             max_offset: host.disk.end(),

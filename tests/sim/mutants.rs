@@ -72,6 +72,11 @@ pub enum Mutant {
     OverlooksRefusedPromise,
     HidesQueueEnds,
     ForgetsQueueOfDelayed,
+    TakesClosedLeaderForDead,
+    IgnoresSlavesThatHear,
+    IgnoresControllersThatHear,
+    TakesNoAnswerForSilence,
+    SuspectsWithinTheLease,
 }
 
 impl Mutant {
@@ -190,6 +195,14 @@ pub const TOLD: &[Mutant] = &[
     Mutant::DesignatesAtOnce,
     // A replica whose log begins behind the last message of a queue does not learn where that queue ends.
     Mutant::HidesQueueEnds,
+    // Followers elect another leader because their connections to a live one have closed.
+    Mutant::TakesClosedLeaderForDead,
+    // A master is replaced before its timeout, although a witness hears it or no slave has answered.
+    Mutant::IgnoresSlavesThatHear,
+    Mutant::IgnoresControllersThatHear,
+    Mutant::TakesNoAnswerForSilence,
+    // A master that may be replaced early gets leases of the full length.
+    Mutant::SuspectsWithinTheLease,
 ];
 
 /// Returns the bug with this name in [`Mutant`].

@@ -76,6 +76,24 @@ fn a_former_member_lacks_nothing_because_its_master_has_acknowledged_nothing_alo
     assert!(matches!(broken(&without)[..], ["S3" | "S13"]), "{:?}", broken(&without));
 }
 
+/// Each fault is over before a timeout could end.
+#[test]
+fn no_timeout_delays_the_successor_of_a_dead_host_or_a_killed_leader() {
+    let faults = [
+        ("pause a.master for 330 ms", "elects for set a: HeartbeatExpired"),
+        ("cut a.master <> servers for 330 ms", "elects for set a: HeartbeatExpired"),
+        ("kill leader for 900 ms; 5000 ms: kill a.master for 60 ms", "elects for set a: ConnectionClosedAndRefused"),
+    ];
+    for (fault, election) in faults {
+        let schedule = format!("adaptive; calm at 6000 ms; 5000 ms: {fault}").parse().expect("a schedule");
+        let Report { violation, trace, .. } = play(&schedule, None, TraceMode::Full);
+        assert!(violation.is_none(), "{fault}: {violation:?}");
+        // The master is killed once more at the end of each run.
+        let elections: Vec<_> = trace.iter().filter(|it| it.contains("elects for")).collect();
+        assert!(elections.len() == 2 && elections[0].contains(election), "{fault}: {elections:?}");
+    }
+}
+
 // ---- failures that seeds have found
 
 /// The controllers may elect another master in spite of this one's lease, and the new one confirms more.
@@ -230,7 +248,21 @@ fn after_a_master_of_rocketmqs_one_of_ours_promises_anew() {
 
 /// Schedules that reveal rare planted bugs. Each breaks the named rule under some seed with the bug. The same run
 /// without the bug breaks none.
-const RARE: [(Mutant, &str, &str); 12] = [
+const RARE: [(Mutant, &str, &str); 17] = [
+    (
+        Mutant::TakesClosedLeaderForDead,
+        "S5",
+        "adaptive; calm at 4000 ms; 3000 ms: break controllers and leader
+         3000.5 ms: cut controllers > leader for 500 ms",
+    ),
+    (Mutant::IgnoresSlavesThatHear, "S6", "adaptive; calm at 6000 ms; 5000 ms: cut a.master > controllers for 900 ms"),
+    (
+        Mutant::IgnoresControllersThatHear,
+        "S6",
+        "adaptive; calm at 6000 ms; 5000 ms: cut a.master > leader+a for 900 ms",
+    ),
+    (Mutant::TakesNoAnswerForSilence, "S6", "adaptive; calm at 6000 ms; 5000 ms: cut a > controllers for 900 ms"),
+    (Mutant::SuspectsWithinTheLease, "S5", "adaptive; calm at 6000 ms; 5000 ms: pause a.master for 900 ms"),
     (
         Mutant::TakesSilenceForRefusal,
         "S3",

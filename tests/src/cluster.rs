@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
 
-pub use configuration::{broker_config, controller_config};
+pub use configuration::{FIXED_HEARTBEATS, broker_config, controller_config};
 pub use node::Node;
 pub use ports::{free_broker_port, free_port};
 
@@ -32,6 +32,8 @@ pub struct ClusterSpec {
     pub controller_keys: Vec<String>,
     pub nameserver_keys: Vec<String>,
     pub broker_keys: Vec<String>,
+    /// Whether the files lack [`FIXED_HEARTBEATS`], as those of users do. The master may then change at any time.
+    pub adaptive_heartbeats: bool,
     pub form: ControllerForm,
     /// The network on which each process has a host of its own. `None`: all processes are on loopback.
     pub network: Option<Arc<Network>>,
@@ -57,6 +59,7 @@ impl Default for ClusterSpec {
             controller_keys: Vec::new(),
             nameserver_keys: Vec::new(),
             broker_keys: Vec::new(),
+            adaptive_heartbeats: false,
             form: ControllerForm::Independent,
             network: None,
         }
@@ -158,6 +161,9 @@ impl Cluster {
             let config = broker_config(root, &name, BROKER_SET, port, &nameservers, &spec.broker_keys);
             let host = spec.host(&name);
             let mut config = config.replace(LOOPBACK, host);
+            if spec.adaptive_heartbeats {
+                config = config.replacen(FIXED_HEARTBEATS, "", 1);
+            }
             if !controllers.is_empty() {
                 let addresses = controllers.join(";");
                 config +=

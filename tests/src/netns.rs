@@ -14,6 +14,8 @@
 //!
 //! Dropping the network removes all of it. If a test is killed, the next one removes what is left.
 
+mod delay;
+
 use crate::loudly;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;

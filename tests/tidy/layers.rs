@@ -24,7 +24,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("baton", &["proto", "node", "database", "baton-rocksdb", "controller", "namesrv", "broker", "client", "admin"]),
     ("rustflags", &[]),
     ("baton-tests", &["proto", "node", "controller", "namesrv", "store", "ha", "broker", "client", "admin", "baton"]),
-    ("baton-bench", &["proto", "node", "client", "admin"]),
+    ("baton-bench", &["proto", "node", "client", "admin", "baton-tests"]),
     ("baton-preload", &[]),
     ("xtask", &[]),
     ("baton-sim", &["proto", "node", "controller", "store", "ha", "broker"]),

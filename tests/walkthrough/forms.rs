@@ -3,7 +3,7 @@
 
 use crate::terminal::Terminal;
 use crate::{DEPLOYMENT, blocks};
-use baton_tests::cluster::{free_broker_port, free_port};
+use baton_tests::cluster::{FIXED_HEARTBEATS, free_broker_port, free_port};
 use baton_tests::{TIMEOUT, one_at_a_time, queries, wait_until};
 use std::path::Path;
 
@@ -48,7 +48,7 @@ fn machines(heading: &str, conf: Option<&str>, parent: &Path, here: &Here) -> Ve
             let mut text = here.read(&std::fs::read_to_string(from.join(file)).expect("a file to copy"));
             if file.starts_with("broker") {
                 // Elsewhere a host has one address, so that the file need not name it.
-                text += &format!("\nbindAddress=127.0.0.{number}\n");
+                text += &format!("\nbindAddress=127.0.0.{number}\n{FIXED_HEARTBEATS}\n");
             }
             write(file, &text);
         }

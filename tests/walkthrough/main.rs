@@ -11,7 +11,7 @@ mod procedures;
 mod security;
 mod terminal;
 
-use baton_tests::cluster::{free_broker_port, free_port};
+use baton_tests::cluster::{FIXED_HEARTBEATS, free_broker_port, free_port};
 use baton_tests::java::Java;
 use baton_tests::one_at_a_time;
 use std::path::Path;
@@ -66,7 +66,9 @@ impl Pages {
         let (_, text) = block.unwrap_or_else(|| panic!("no block {nth} below `{heading}`"));
         self.typed.push(text.clone());
         let lines = text.lines().filter(|it| !NOT_TYPED.iter().any(|skipped| it.starts_with(skipped)));
-        self.here(&lines.map(|it| format!("{it}\n")).collect::<String>())
+        let text: String = lines.map(|it| format!("{it}\n")).collect();
+        // The steps rely on a master that stays, however busy the machine is.
+        self.here(&text.replace("\nenableControllerMode=", &format!("\n{FIXED_HEARTBEATS}\nenableControllerMode=")))
     }
 
     fn here(&self, text: &str) -> String {

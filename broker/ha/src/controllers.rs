@@ -7,9 +7,11 @@ mod addresses;
 mod answers;
 mod group;
 mod leader;
+mod pace;
 pub(crate) mod thread;
 
 pub(crate) use answers::notified;
+pub(crate) use pace::Pace;
 
 use addresses::Addresses;
 use answers::{altered, elected, never_sent, ok, registered, replica_info};
@@ -97,6 +99,8 @@ pub(crate) struct Heartbeat {
     /// Whether another broker answers at an address that the replica publishes.
     pub has_wrong_address: bool,
     pub min_offset: Offset,
+    /// `None` unless the controllers choose it.
+    pub pace: Option<Pace>,
 }
 
 /// Why a request has no usable answer.
@@ -578,7 +582,14 @@ impl Controllers {
             async_learner: self.config.async_learner.then_some(true),
             promised_epoch: Some(heartbeat.promised),
             all_ack_in_sync_state_set: Some(self.config.acknowledgement == Acknowledgement::AllInSyncStateSet),
+            interval_mills: heartbeat.pace.map(|it| it.interval as i64),
+            round_trip_mills: heartbeat.pace.map(|it| it.round_trip as i64),
         })
+    }
+
+    /// Whether a master answers in time. Any request would do, and so does a refusal.
+    pub(crate) async fn reaches(&self, master: &MasterAddress, wait: Duration) -> bool {
+        self.client.call(&master.address, Command::request(request::EXCHANGE_BROKER_HA_INFO), wait).await.is_ok()
     }
 
     /// Asks a master for the offset of its oldest byte, by GET_BROKER_RUNTIME_INFO (28).

@@ -88,6 +88,8 @@ pub struct HaConfig {
     pub async_learner: bool,
     pub heartbeat_interval_ms: u64,
     pub heartbeat_timeout_ms: u64,
+    /// Whether the controllers choose the interval, and may replace this master before its timeout (S5).
+    pub adaptive_heartbeats: bool,
     pub sync_broker_metadata_period_ms: u64,
     pub election_priority: i32,
     /// The rack or data centre of this replica. Elections use it to choose among equal replicas.

@@ -242,6 +242,19 @@ impl Replication {
         self.runtime.spawn(async move { controllers.oldest_offset(&master).await }).await.ok()?
     }
 
+    /// Handles BATON_LAST_HEARTBEAT (31012): whether the master answers this slave within `wait`, or sends it bytes.
+    /// `None` unless this replica follows that master.
+    pub async fn hears_master(&self, id: BrokerId, wait: Duration) -> Option<bool> {
+        let Role::Slave { master } = self.shared.published.state.borrow().role.clone() else { return None };
+        let (controllers, end) =
+            (self.controllers.clone().filter(|_| master.id == id)?, self.shared.store.max_offset());
+        let call = {
+            let _runtime = self.runtime.enter();
+            node::task::spawn(async move { controllers.reaches(&master, wait).await })
+        };
+        Some(call.await.ok()? || self.shared.store.max_offset() > end)
+    }
+
     /// Admits a write if this replica is the master and its set has at least `minInSyncReplicas` members.
     pub fn admit(&self) -> Result<WritePermit, Refusal> {
         self.shared.published.admit()

@@ -3,7 +3,7 @@
 //!
 //! If the role is fixed, the answers come from the broker's file ([`RoleSource::Fixed`]).
 
-use crate::controllers::{Controllers, Heartbeat};
+use crate::controllers::{Controllers, Heartbeat, Pace};
 use crate::replica::enrolment::Input;
 use crate::replica::role::{ControllerAnswer, ControllerRequest};
 use crate::replica::sync_state_set::ProposalOutcome;
@@ -15,6 +15,7 @@ use futures_util::future::join_all;
 use node::clock::monotonic_ms;
 use node::properties::with_origins;
 use node::task;
+use parking_lot::Mutex;
 use proto::{BrokerId, Epoch, Millis};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use std::time::Duration;
 use store::Store;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
@@ -163,25 +165,39 @@ impl RoleRequests {
     /// Without an address they go to a leader that the file does not name. It would take this replica for dead.
     async fn heartbeat_loop(self, controllers: Arc<Controllers>, address: Option<String>) {
         let RoleRequests { shared, events, heartbeat_now, .. } = self;
-        let mut interval = tokio::time::interval(Duration::from_millis(shared.config.heartbeat_interval_ms.max(1)));
-        interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let pace = Arc::new(Mutex::new(Pace::new(&shared.config, None, 0)));
+        let mut next = Instant::now();
         let (again, is_waiting) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
         loop {
             tokio::select! {
                 biased;
-                _ = interval.tick() => {}
+                () = tokio::time::sleep_until(next) => {}
                 () = heartbeat_now.notified() => {}
                 () = again.notified() => {}
             }
+            let announced = *pace.lock();
+            next = Instant::now() + Duration::from_millis(announced.interval);
             if !shared.published.heartbeats.are_due(monotonic_ms()) {
                 continue;
             }
             let Some(address) = address.clone().or_else(|| controllers.unlisted_leader()) else { continue };
-            let (controllers, events, heartbeat) = (controllers.clone(), events.clone(), current_heartbeat(&shared));
+            let heartbeat = Heartbeat {
+                pace: shared.config.adaptive_heartbeats.then_some(announced),
+                ..current_heartbeat(&shared)
+            };
+            let (controllers, events, shared, pace) =
+                (controllers.clone(), events.clone(), shared.clone(), pace.clone());
             let (again, is_waiting) = (again.clone(), is_waiting.clone());
             task::spawn(async move {
                 let sent = monotonic_ms();
-                match controllers.heartbeat(&address, &heartbeat).await {
+                let answer = controllers.heartbeat(&address, &heartbeat).await;
+                let wanted = answer.as_ref().and_then(|it| it.interval_mills);
+                let new = Pace::new(&shared.config, wanted, monotonic_ms().saturating_sub(sent));
+                // A new master does not wait out the interval that it had as a slave.
+                if new.interval < std::mem::replace(&mut *pace.lock(), new).interval / 2 {
+                    again.notify_one();
+                }
+                match answer {
                     // While the disk hangs, the queue is full. Its answers would be too old later.
                     Some(answer) => drop(events.try_send(ReplicaEvent::Heartbeat { sent, answer })),
                     None if is_waiting.swap(true, Ordering::Relaxed) => {}
@@ -253,6 +269,7 @@ fn current_heartbeat(shared: &Shared) -> Heartbeat {
         lacks_nameserver: shared.lacks_nameserver.load(Ordering::Relaxed),
         has_wrong_address: shared.has_wrong_address.load(Ordering::Relaxed),
         is_full: shared.is_full.load(Ordering::Relaxed),
+        pace: None,
     }
 }
 

@@ -101,9 +101,11 @@ pub struct Config {
     pub controller_addr: String,
     /// A name in `controllerAddr` stands for all controllers at its addresses. The broker looks them up each second.
     pub fetch_controller_addr_by_dns_lookup: bool,
-    /// The controllers replace a master that has sent no heartbeat for this long. Unit: ms.
+    /// The controllers replace a master that has sent no heartbeat for this long. Unless this key or the next is set,
+    /// they replace a strict master as soon as nobody hears it. Unit: ms.
     pub controller_heart_beat_timeout_mills: u64,
-    /// The broker sends heartbeats to the controllers at this interval. Unit: ms.
+    /// The broker sends heartbeats to the controllers at this interval. Unless this key or the last is set, the
+    /// controllers choose the interval of a strict replica. Unit: ms.
     pub broker_heartbeat_interval: u64,
     /// Among equally good replicas the controllers elect the one with the smallest number.
     pub broker_election_priority: i32,
@@ -712,6 +714,15 @@ impl Config {
         self.ha_flow_control_enable.then_some(self.max_ha_transfer_byte_in_second)
     }
 
+    /// Times that an operator has chosen keep their meaning, even if they equal the defaults.
+    fn has_adaptive_heartbeats(&self) -> bool {
+        let times = |it: &Config| (it.broker_heartbeat_interval, it.controller_heart_beat_timeout_mills);
+        let keys = ["brokerHeartbeatInterval", "controllerHeartBeatTimeoutMills"];
+        let is_chosen =
+            keys.iter().any(|it| self.origins.contains_key(*it)) || times(self) != times(&Config::default());
+        !is_chosen && self.acknowledgement() == ha::Acknowledgement::AllInSyncStateSet
+    }
+
     /// `port` is the one that was really bound, which differs from `listenPort` when that is 0.
     /// `loss` is none, because only the recovered store knows it.
     pub fn ha(&self, port: u16) -> Result<HaConfig, ConfigProblem> {
@@ -745,6 +756,7 @@ impl Config {
             sync_from_last_file: self.sync_from_last_file,
             async_learner: self.async_learner,
             heartbeat_interval_ms: self.broker_heartbeat_interval,
+            adaptive_heartbeats: self.has_adaptive_heartbeats(),
             heartbeat_timeout_ms: self.controller_heart_beat_timeout_mills,
             sync_broker_metadata_period_ms: self.sync_broker_metadata_period,
             election_priority: self.election_priority(),

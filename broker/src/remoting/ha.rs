@@ -1,6 +1,6 @@
 //! Handles requests about replication: GET_BROKER_EPOCH_CACHE (1007), GET_BROKER_HA_STATUS (907),
-//! EXCHANGE_BROKER_HA_INFO (906), NOTIFY_BROKER_ROLE_CHANGED (1008), a planned change's drain (31002, 31003), and
-//! BATON_READ_LOG (31008).
+//! EXCHANGE_BROKER_HA_INFO (906), NOTIFY_BROKER_ROLE_CHANGED (1008), a planned change's drain (31002, 31003),
+//! BATON_READ_LOG (31008), and BATON_LAST_HEARTBEAT (31012).
 
 use crate::peers::repair;
 use crate::wire::{Answer, Handled, body, header, json, later, refusal, refuse, success};
@@ -13,10 +13,11 @@ use proto::body::{
 use proto::code::response;
 use proto::command::MAX_FRAME;
 use proto::header::{
-    ExchangeHaInfo, HoldWritesRequest, HoldWritesResponse, NotifyBrokerRoleChangedRequest, ReadLogRequest,
-    ReleaseWritesRequest,
+    BatonLastHeartbeatRequest, BatonLastHeartbeatResponse, ExchangeHaInfo, HoldWritesRequest, HoldWritesResponse,
+    NotifyBrokerRoleChangedRequest, ReadLogRequest, ReleaseWritesRequest,
 };
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(super) fn epochs(broker: &Broker) -> Answer {
     if !broker.config.has_controllers() {
@@ -115,6 +116,22 @@ pub(super) fn release_writes(broker: &Arc<Broker>, command: &Command) -> Handled
     later(async move {
         replication.release_writes(request.master_epoch).await;
         Ok(success())
+    })
+}
+
+/// BATON_LAST_HEARTBEAT: tells the controller leader whether this slave hears a master that it suspects.
+pub(super) fn hears_master(broker: &Arc<Broker>, command: &Command) -> Handled {
+    const LONGEST_WAIT_MS: i64 = 1_000;
+    let BatonLastHeartbeatRequest { broker_name, broker_id, wait_mills } = header(command)?;
+    broker.check_set(&broker_name).map_err(|why| refuse(response::SYSTEM_ERROR, why))?;
+    let wait = Duration::from_millis(wait_mills.unwrap_or(LONGEST_WAIT_MS).clamp(1, LONGEST_WAIT_MS) as u64);
+    let replication = broker.replication.clone();
+    later(async move {
+        let Some(hears) = replication.hears_master(broker_id, wait).await else {
+            return Err(refuse(response::SYSTEM_ERROR, format!("this broker is no slave of replica {broker_id}")));
+        };
+        let header = BatonLastHeartbeatResponse { heard_mills_ago: hears.then_some(0), masters_heard: None };
+        Ok(success().with_header(&header))
     })
 }
 

@@ -138,6 +138,7 @@ pub(super) fn of(code: i32) -> Request {
         NOTIFY_BROKER_ROLE_CHANGED => for_replicas(Now(ha::role_changed)),
         BATON_HOLD_WRITES => for_replicas(Later(ha::hold_writes)),
         BATON_RELEASE_WRITES => for_replicas(Later(ha::release_writes)),
+        BATON_LAST_HEARTBEAT => for_replicas(Later(ha::hears_master)),
         BATON_READ_LOG => for_replicas(Blocking(LogReads, ha::read_log)),
         BATON_METADATA_SYNC => {
             Request { has_offsets: true, exemption: Always, ..for_replicas(Connected(slave_sync::baton)) }

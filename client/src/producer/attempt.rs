@@ -45,7 +45,7 @@ pub(super) async fn run(
     let answer = match timeout(shared.options.silence.min(left), &mut call).await {
         Ok(answer) => answer,
         Err(_) => {
-            let moved = topic.wait(Urgency::Watch, deadline, |it| {
+            let moved = topic.wait(Urgency::Hunt, deadline, |it| {
                 let route = it.route.as_deref()?;
                 matches!(route.successor(&queue.broker_name, address), Successor::At(_)).then_some(())
             });

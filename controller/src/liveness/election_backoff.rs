@@ -232,11 +232,16 @@ impl MonitoredSet {
         }
     }
 
+    /// Whether half of the allowed changes are used up. Wrong suspicions must leave the rest for real failures.
+    pub(super) fn is_near_backoff(&self, now: Millis, settings: &Settings) -> bool {
+        let recent = self.view.automatic_elections.values().filter(|it| **it > window_begin_ms(now, settings));
+        settings.flap_changes > 0 && 2 * recent.count() >= settings.flap_changes
+    }
+
     /// The number of recent changes, if the master has changed too often. The elections are part of the replicated
     /// state, so the next leader counts the same.
     pub(super) fn count_changes(&mut self, now: Millis, settings: &Settings) -> Option<usize> {
-        // In wall-clock time, because the other clock begins with this process, and the elections may be older.
-        let begin_ms = (now as i64 + settings.wall_ahead).saturating_sub(settings.flap_window as i64);
+        let begin_ms = window_begin_ms(now, settings);
         let recent = self.view.automatic_elections.values().filter(|at_ms| **at_ms > begin_ms);
         let (changes, newest_ms) = (recent.clone().count(), *recent.max()?);
         // Views also change when a master restarts, is cleared or hands over. That must not prolong the wait.
@@ -256,4 +261,9 @@ impl MonitoredSet {
         self.election_backoff = ElectionBackoff { length, until: until(length), counted_ms: newest_ms };
         Some(changes).filter(|_| now < until(length))
     }
+}
+
+/// From when on changes of master count. It is wall-clock time, because the elections may be older than this process.
+fn window_begin_ms(now: Millis, settings: &Settings) -> i64 {
+    (now as i64 + settings.wall_ahead).saturating_sub(settings.flap_window as i64)
 }

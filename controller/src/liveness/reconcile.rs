@@ -32,6 +32,7 @@ impl Liveness {
             set.has_unregistered = set.view.compares_logs() && self.unregistered.has_past(now, broker_set);
             set.seed(now, &self.settings);
             set.probe(now, &self.settings, out);
+            out.extend(set.suspect(now, leading_since, self.suspects_from, &self.settings).map(Output::AskWitnesses));
             set.propose_changes(now, leading_since, &self.settings, out);
             self.plan_failback(now, broker_set, out);
         }
@@ -59,6 +60,7 @@ impl MonitoredSet {
             was_current: false,
             restarted: Default::default(),
             indirect_check: Default::default(),
+            suspicion: Default::default(),
             election_backoff: Default::default(),
             failback: None,
         }
@@ -93,6 +95,7 @@ impl MonitoredSet {
         }
         if change == ViewChange::Master {
             self.master_changed = now;
+            self.suspicion = Default::default();
             self.indirect_check = Default::default();
         }
         if change == ViewChange::Master && view.master.is_some() {
@@ -147,7 +150,7 @@ impl MonitoredSet {
     pub(super) fn lease(&self, heartbeat: &Heartbeat, settings: &Settings) -> Millis {
         let is_master = self.view.master == Some(heartbeat.id);
         match is_master && !heartbeat.is_stalled(settings) && self.speaks_for_registered(heartbeat) {
-            true => lease_for(heartbeat.timeout, settings),
+            true => lease_for(self.suspicion.timeout.unwrap_or(heartbeat.timeout), settings),
             false => 0,
         }
     }
@@ -319,6 +322,7 @@ impl MonitoredSet {
             return;
         };
         if let Action::Elect { cause, .. } = &action
+            && !self.is_early(now, leading_since)
             && self.awaits_indirect_check(now, cause, settings, out)
         {
             return;
@@ -389,7 +393,11 @@ impl MonitoredSet {
         let impairments = |id| self.statuses.get(&id).map(|it| it.impairments);
         let master_is_full = self.view.master.and_then(impairments).is_some_and(|it| it.is_full);
         let is_better = |id| impairments(id).is_some_and(|it| (it.is_full, it.has_damage) < (master_is_full, true));
+        let is_early = self.is_early(now, leading_since);
         let useful = match self.view.choose(&elect).choice {
+            // Before the timeout only a slave may win that has just shown that it lives.
+            Choice::New(winner, _) if is_early && !self.suspicion.witnesses().contains(&winner) => false,
+            Choice::Nobody if is_early => false,
             // Two replicas with damage would replace each other again and again. A full one would refuse all sends.
             Choice::New(winner, _) if self.has_damaged_master(now) && !is_better(winner) => false,
             // What has silenced the master may have struck the winner, too. Its election would take the master out of
@@ -409,6 +417,11 @@ impl MonitoredSet {
         useful.then_some((elect.cause, elect.alive))
     }
 
+    /// Whether an election would replace a master whose heartbeat timeout is not over.
+    fn is_early(&self, now: Millis, leading_since: Millis) -> bool {
+        self.view.master.is_some_and(|id| self.is_alive(now, Some(leading_since), id))
+    }
+
     /// Until when an operator has stopped elections, on the monotonic clock.
     pub(super) fn paused_until(&self, settings: &Settings) -> Millis {
         self.view.paused_until_ms.saturating_sub(settings.wall_ahead).max(0) as Millis
@@ -420,7 +433,7 @@ impl MonitoredSet {
         if status.is_proven_dead() {
             return Some(Cause::ConnectionClosedAndRefused);
         }
-        if status.is_fresh(now, Some(leading_since)) {
+        if status.is_fresh(now, Some(leading_since)) && self.suspicion.witnesses().is_empty() {
             return None;
         }
         Some(match status.stalled.filter(|_| status.heard.is_some_and(|it| now <= it + status.timeout)) {
@@ -465,6 +478,7 @@ impl MonitoredSet {
         let soonest = probes
             .chain(backoff_end)
             .chain(indirect_check)
+            .chain(self.suspicion_due(now))
             .chain(failback)
             .chain(logs)
             .chain(self.restarted.values().map(|it| it + 1).filter(|it| *it > now))

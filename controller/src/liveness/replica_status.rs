@@ -1,6 +1,6 @@
 //! What a controller knows of one replica's process.
 
-use super::{Probed, Settings};
+use super::{Pace, Probed, Settings};
 use crate::replicas::{Impairments, Replica, newest_epoch};
 use proto::release::Release;
 use proto::{BrokerId, Epoch, Millis, Offset};
@@ -33,6 +33,8 @@ pub struct Heartbeat {
     pub connection: u64,
     pub address: String,
     pub timeout: Millis,
+    /// `None` if the replica keeps to its own interval and timeout.
+    pub pace: Option<Pace>,
     pub epoch: Epoch,
     /// The newest epoch that the replica has promised (S2), if it reports that.
     pub promised: Option<Epoch>,

@@ -18,6 +18,8 @@ struct Table {
     /// The last probe of each replica, which `probed` answers.
     attempts: BTreeMap<BrokerId, u64>,
     firewall: bool,
+    /// The last question to the witnesses, which `testify` answers.
+    inquiry: Option<Inquiry>,
 }
 
 impl Default for Table {
@@ -36,7 +38,13 @@ impl Default for Table {
             dledger_brokers: 0,
             preferred_delay: None,
         };
-        Table { liveness: Liveness::new(settings), now: 10_000, attempts: BTreeMap::new(), firewall: false }
+        Table {
+            liveness: Liveness::new(settings),
+            now: 10_000,
+            attempts: BTreeMap::new(),
+            firewall: false,
+            inquiry: None,
+        }
     }
 }
 
@@ -118,6 +126,33 @@ enum Step {
         /// The replica will never write again.
         #[arg(key)]
         failed: Option<bool>,
+        /// The replica leaves its pace to the controller, and announces this interval.
+        #[arg(key)]
+        every: Option<Millis>,
+    },
+    /// All replicas send heartbeats each 50 ms for this time. Prints the last answer to replica 1.
+    Steady {
+        ms: Millis,
+        #[arg(key)]
+        relaxed: Option<bool>,
+        /// The replicas keep to their own interval.
+        #[arg(key)]
+        fixed: Option<bool>,
+    },
+    /// These slaves do not hear the master.
+    Testify {
+        #[arg(optional)]
+        deaf: Vec<BrokerId>,
+        /// A slave that does.
+        #[arg(key)]
+        hears: Option<BrokerId>,
+        /// When another controller has heard it.
+        #[arg(key)]
+        ago: Option<Millis>,
+    },
+    /// Moves the clock without a tick.
+    Stall {
+        ms: Millis,
     },
     /// A replica registers. A former master names its SyncStateSet.
     Registered {
@@ -243,15 +278,38 @@ fn view(
     }
 }
 
+fn beat(id: BrokerId, strict: bool, every: Option<Millis>) -> Step {
+    Step::Beat {
+        id,
+        on: id as u64,
+        boot: Some(format!("b{id}")),
+        strict: Some(strict),
+        every,
+        epoch: None,
+        end: None,
+        disk: None,
+        zone: None,
+        learner: None,
+        damage: None,
+        priority: None,
+        set: None,
+        lease: None,
+        promised: None,
+        timeout: None,
+        failed: None,
+    }
+}
+
 fn flipped(now: i64, flips: i64) -> BTreeMap<Epoch, i64> {
     (1..=flips).map(|epoch| (epoch as Epoch, now - (flips - epoch) * 1_000)).collect()
 }
 
 fn told(output: &Output) -> String {
     match output {
-        Output::Answer { lease, registered, master_epoch, .. } => {
+        Output::Answer { lease, registered, master_epoch, interval, .. } => {
+            let pace = interval.map(|it| format!(", every {it} ms")).unwrap_or_default();
             let again = if *registered { "" } else { ", register again" };
-            format!("answer: lease {lease:?}, epoch {master_epoch:?}{again}")
+            format!("answer: lease {lease:?}, epoch {master_epoch:?}{again}{pace}")
         }
         Output::Probe { id, addresses, .. } => format!("probe {id} at {}", addresses.join(" and ")),
         Output::Reach { id, address, .. } => format!("reach {id} at {address}"),
@@ -265,6 +323,7 @@ fn told(output: &Output) -> String {
         Output::RemoveDead { ids, .. } => format!("remove dead {ids:?}"),
         Output::Notify { id, .. } => format!("notify {id}"),
         Output::CheckIndirectly { id, .. } => format!("ask the other controllers about {id}"),
+        Output::AskWitnesses(it) => format!("ask the witnesses of {}, who wait {} ms", it.master, it.wait),
         Output::FailBack { broker_set, from, to } => format!("{broker_set} returns from {from} to {to}"),
         Output::TransferLeadership { to } => format!("hand the leadership over to {to}"),
         Output::Flapping { changes, wait, .. } => format!("flapping: {changes} changes, wait {wait}"),
@@ -286,6 +345,9 @@ impl Table {
             self.liveness.step(self.now, input, &mut Vec::new());
         }
         for it in &out {
+            if let Output::AskWitnesses(inquiry) = it {
+                self.inquiry = Some(inquiry.clone());
+            }
             if let Output::Probe { id, attempt, .. } = it {
                 self.attempts.insert(*id, *attempt);
             }
@@ -307,13 +369,33 @@ impl Table {
 impl goldenscript::Runner for Table {
     type Command = Step;
 
-    fn run(&mut self, step: &Step, _: &goldenscript::Context) -> Result<String, Box<dyn Error>> {
+    fn run(&mut self, step: &Step, context: &goldenscript::Context) -> Result<String, Box<dyn Error>> {
         let broker_set = "a".to_owned();
         let input = match step {
             Step::Pass { ms } => return Ok(self.pass(*ms)),
             Step::Ask => return Ok(self.liveness.election_delay(self.now, "a").unwrap_or_default()),
             Step::First { id } => {
                 return Ok(self.liveness.lacks_messages(self.now, "a", Some(*id)).unwrap_or_default());
+            }
+            Step::Steady { ms, relaxed, fixed } => {
+                let (strict, every) = (relaxed.is_none(), fixed.is_none().then_some(50));
+                let (mut between, mut last) = (String::new(), String::new());
+                for _ in 0..ms / 50 {
+                    between += &self.pass(50);
+                    for id in [3, 2, 1] {
+                        last = self.run(&beat(id, strict, every), context)?;
+                    }
+                }
+                return Ok(between + &last);
+            }
+            Step::Testify { deaf, hears, ago } => {
+                let slaves = deaf.iter().map(|it| (*it, false)).chain(hears.map(|it| (it, true))).collect();
+                let testimony = Testimony { controllers: Vec::from_iter(*ago), slaves };
+                Input::Testified(self.inquiry.clone().ok_or("nobody was asked")?, testimony)
+            }
+            Step::Stall { ms } => {
+                self.now += ms;
+                return Ok(String::new());
             }
             Step::Older { end } => Input::OlderMessages { broker_set, end: *end },
             Step::StandStill { ms } => {
@@ -415,12 +497,14 @@ impl goldenscript::Runner for Table {
                 timeout,
                 strict,
                 failed,
+                every,
             } => Input::Heartbeat(Heartbeat {
                 broker_set: set.clone().unwrap_or(broker_set),
                 id: *id,
                 connection: *on,
                 address: format!("h{id}"),
                 timeout: timeout.unwrap_or(2_000),
+                pace: every.map(|interval| Pace { interval, round_trip: 0 }),
                 epoch: epoch.unwrap_or(1),
                 promised: *promised,
                 max_offset: end.unwrap_or(100),

@@ -35,7 +35,7 @@ fn raft(gauges: &mut Gauges, service: &Service) {
     gauges.one("role", "Leader 3, follower 2, candidate 1", role);
     gauges.one("baton_raft_term", "Raft term", leadership.term as f64);
     let lease = service.raft.lease_left_ms() as f64 / 1000.0;
-    gauges.one("baton_raft_lease_remaining_seconds", "For how long nobody else can lead; 0 on a follower", lease);
+    gauges.one("baton_raft_lease_remaining_seconds", "For how long it may grant leases; 0 on a follower", lease);
     let raft = &service.raft.metrics;
     let read = |it: &std::sync::atomic::AtomicU64| it.load(Ordering::Relaxed) as f64;
     let (last, committed, applied) = (read(&raft.last_index), read(&raft.committed_index), read(&raft.applied_index));
@@ -89,6 +89,9 @@ fn broker_sets(gauges: &mut Gauges, sets: &[SetSnapshot]) {
     let left = |it: &SetSnapshot| it.replicas.get(&it.set.master?)?.status.as_ref()?.lease_left(it.now);
     let lease = |it: &SetSnapshot| Some((labels(it), left(it)? as f64 / 1000.0));
     gauges.many("baton_master_lease_remaining_seconds", help, sets.iter().filter_map(lease));
+    let help = "Silence after which the master is suspect";
+    let timeout = |it: &SetSnapshot| Some((labels(it), it.suspicion_timeout? as f64 / 1000.0));
+    gauges.many("baton_master_suspicion_timeout_seconds", help, sets.iter().filter_map(timeout));
     let lags = |value: fn(Lag) -> f64| {
         sets.iter().flat_map(move |set| {
             set.replicas.iter().filter_map(move |(id, replica)| {

@@ -16,6 +16,7 @@ pub(crate) struct SetSnapshot {
     /// Whether the set's master lives and has begun its epoch.
     pub(crate) served: bool,
     pub(crate) waiting: ElectionDelay,
+    pub(crate) suspicion_timeout: Option<Millis>,
     pub(crate) replicas: BTreeMap<BrokerId, ReplicaSnapshot>,
 }
 
@@ -34,7 +35,15 @@ pub(crate) fn of_all(now: Millis, table: &Table) -> Vec<SetSnapshot> {
         };
         let waiting = table.monitor.liveness.waiting(now, &set.name);
         let served = table.monitor.liveness.is_served(now, &set.name);
-        SetSnapshot { now, set: set.clone(), served, waiting, replicas: set.replicas.keys().map(replica).collect() }
+        let suspicion_timeout = table.monitor.liveness.suspicion_timeout(&set.name);
+        SetSnapshot {
+            now,
+            set: set.clone(),
+            served,
+            waiting,
+            suspicion_timeout,
+            replicas: set.replicas.keys().map(replica).collect(),
+        }
     };
     table.monitor.liveness.sets().map(seen_set).collect()
 }

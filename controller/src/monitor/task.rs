@@ -389,6 +389,7 @@ mod tests {
             connection: 1,
             address: "10.0.0.1:1".into(),
             timeout: 10_000,
+            pace: None,
             epoch: 1,
             promised: None,
             max_offset: 0,

@@ -23,7 +23,7 @@ pub enum Cause {
     },
     /// The master was proven dead (S6).
     ConnectionClosedAndRefused,
-    /// The master was silent for its own timeout (S5).
+    /// The master was silent for its own timeout, or for less and its witnesses did not hear it either (S5).
     HeartbeatExpired {
         silent_ms: u64,
     },

@@ -3,7 +3,7 @@
 use super::{Failure, Service, json, refused, sync_state_set, unexpected};
 use crate::config::Config;
 use crate::leader::{Leader, LeaderEnvironment, Registration};
-use crate::liveness::{Heartbeat, Profile, RaftLease};
+use crate::liveness::{Heartbeat, Pace, Profile, RaftLease};
 use crate::replicas::{ApplyBrokerId, Impairments, Outcome, newest_epoch};
 use node::clock::wall_ms;
 use node::remoting::Reply;
@@ -190,12 +190,15 @@ pub fn decode_heartbeat(
         return Err(Command::error(response::CONTROLLER_INVALID_REQUEST, "Heart beat with empty brokerId"));
     };
     let default_timeout = config.default_heartbeat_timeout_mills as i64;
+    let millis = |it: i64| it.clamp(0, LONGEST_TIMEOUT) as u64;
+    let round_trip = it.round_trip_mills.map_or(0, millis);
     Ok(Heartbeat {
         broker_set: it.broker_name,
         id,
         connection,
         address: it.broker_addr,
         timeout: it.heartbeat_timeout_mills.unwrap_or(default_timeout).clamp(1, LONGEST_TIMEOUT) as u64,
+        pace: it.interval_mills.filter(|it| *it > 0).map(|it| Pace { interval: millis(it), round_trip }),
         epoch: it.epoch.unwrap_or(-1),
         promised: it.promised_epoch,
         max_offset: it.max_offset.unwrap_or(-1),

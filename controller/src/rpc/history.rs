@@ -42,7 +42,7 @@ impl Service {
 
     /// When this controller last heard a replica, if it has. Every controller answers this.
     pub(super) async fn last_heartbeat(&self, request: &Command) -> Result<Command, Failure> {
-        let BatonLastHeartbeatRequest { broker_name, broker_id } = request.header()?;
+        let BatonLastHeartbeatRequest { broker_name, broker_id, .. } = request.header()?;
         let seen = self.monitor.query(move |now, it| {
             (it.monitor.liveness.silent_for(now, &broker_name, broker_id), it.monitor.liveness.masters_heard(now))
         });

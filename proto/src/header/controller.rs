@@ -190,8 +190,13 @@ header! {
         /// Baton: whether this replica, as master, acknowledges only what its whole SyncStateSet has (S3). Then it
         /// needs no lease.
         all_ack_in_sync_state_set: Option<bool> = "allAckInSyncStateSet",
+        /// Baton: the next heartbeat follows within this time. Only a sender that leaves its pace to the controller,
+        /// and may be suspected before its timeout, says so.
+        interval_mills: Option<i64> = "intervalMills",
+        /// Baton: how long such a sender has waited for this controller's last answer.
+        round_trip_mills: Option<i64> = "roundTripMills",
     }
-    /// Baton: the answer to a heartbeat. Only the controller leader sends these fields.
+    /// Baton: the answer to a heartbeat.
     pub struct BrokerHeartbeatResponse {
         /// The sender's lease in milliseconds (S5). It counts from when the sender *sent* the heartbeat. Absent unless
         /// the controller leads.
@@ -199,6 +204,8 @@ header! {
         /// False if the leader knows another process under this id. The sender must then register (S14). Absent
         /// otherwise.
         registered: Option<bool> = "registered",
+        /// At which interval this controller wants the heartbeats of a sender that has named its own.
+        interval_mills: Option<i64> = "intervalMills",
         /// What the leader knows of the set, so that a lost notification costs one heartbeat at most.
         master_epoch: Option<i32> = "masterEpoch",
         sync_state_set_epoch: Option<i32> = "syncStateSetEpoch",
@@ -310,13 +317,16 @@ header! {
         /// `host:port`; with `add` only.
         controller_address: Option<String> = "controllerAddress",
     }
-    /// BATON_LAST_HEARTBEAT (31012), between controllers: when has the receiver last heard this replica?
+    /// BATON_LAST_HEARTBEAT (31012), to a controller or a slave: when has the receiver last heard this replica?
     pub struct BatonLastHeartbeatRequest {
         broker_name: String = "brokerName",
         broker_id: i64 = "brokerId",
+        /// A slave calls its master, and waits this long for a sign of life.
+        wait_mills: Option<i64> = "waitMills",
     }
     pub struct BatonLastHeartbeatResponse {
-        /// Absent if this controller has never heard the replica, or knows that its process is gone.
+        /// Absent if this controller has never heard the replica, or knows that its process is gone. From a slave: 0
+        /// after a sign of life, and absent without one.
         heard_mills_ago: Option<i64> = "heardMillsAgo",
         /// How many broker sets' masters this controller hears.
         masters_heard: Option<i64> = "mastersHeard",

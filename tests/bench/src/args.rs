@@ -16,6 +16,9 @@ pub struct Args {
 pub enum Command {
     /// Measure failover, start and memory; exit status 1 if an acknowledged message was lost
     Figures(FiguresArgs),
+    /// Count the changes of a master that never fails, on busy cores or a slow network; needs root; exit status 1 if an
+    /// acknowledged message was lost
+    Stability(StabilityArgs),
     /// Measure what features cost on one broker: groups, topics, timers, pops, transactions, the index, signatures
     Features(FeaturesArgs),
     /// Measure how fast a new replica copies a log, how soon a killed broker serves, and what the forms of deployment
@@ -34,12 +37,32 @@ pub struct FiguresArgs {
     /// How often each is measured
     #[arg(long, default_value_t = 20, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub rounds: u32,
-    /// Only these; may be repeated [default: all but aliases]
+    /// Only these; may be repeated [default: all but cut-master and aliases]
     #[arg(long, value_name = "SCENARIO")]
     pub only: Vec<super::figures::Scenario>,
     /// Start the brokers with `mqbroker --supervised`: a killed one comes back by itself
     #[arg(long)]
     pub supervised: bool,
+    /// Add this line to each broker's file; may be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    pub broker_key: Vec<String>,
+    #[command(flatten)]
+    pub format: ResultFormat,
+}
+
+#[derive(Debug, Clone, ClapArgs)]
+pub struct StabilityArgs {
+    #[command(flatten)]
+    pub programs: Programs,
+    /// How long the producers send
+    #[arg(long, default_value_t = 30, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1440))]
+    pub minutes: u64,
+    /// Threads that do nothing but use the processors
+    #[arg(long, default_value_t = 0, value_name = "THREADS")]
+    pub spin: u8,
+    /// Delay each packet by 0 to twice this time, such as 20ms
+    #[arg(long, value_parser = duration)]
+    pub delay: Option<Duration>,
     #[command(flatten)]
     pub format: ResultFormat,
 }

@@ -2,19 +2,21 @@
 //! several times.
 
 mod alias_cost;
+mod cut_off;
 mod java_producer;
 mod round;
 
 pub use java_producer::JavaProducer;
-pub use round::Round;
+pub use round::{Round, setup};
 
 use crate::args::FiguresArgs;
+use crate::hosts::Hosts;
 use crate::table::Figures;
 use admin::mqbench::demo;
 use admin::mqbench::quick_start::{Form, Lifetime, Node, Ports, QuickStart, REPLICAS, Supervision};
 use admin::mqbench::report::millis;
 use alias_cost::AliasCost;
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use client::{Admin, AdminOptions, Message, Producer, ProducerOptions};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -37,6 +39,8 @@ pub enum Scenario {
     KillMaster,
     /// SIGSTOP the master
     HangMaster,
+    /// Cut the master's host off the network; needs root
+    CutMaster,
     /// SIGKILL the controller leader
     KillLeader,
     /// SIGKILL both
@@ -55,6 +59,7 @@ impl Scenario {
             Scenario::Start => "start",
             Scenario::KillMaster => "kill -9 of the master",
             Scenario::HangMaster => "SIGSTOP of the master",
+            Scenario::CutMaster => "the master's host is cut off",
             Scenario::KillLeader => "kill -9 of the controller leader",
             Scenario::KillBoth => "kill -9 of controller leader and master",
             Scenario::Aliases => "aliases while nothing fails",
@@ -95,19 +100,25 @@ async fn measure(
     figures: &mut Figures,
     interrupt: &CancellationToken,
 ) -> anyhow::Result<()> {
-    let (rounds, supervision) = (args.rounds, Supervision::supervised(args.supervised));
+    let rounds = args.rounds;
+    if scenario == Scenario::CutMaster {
+        ensure!(!args.supervised, "cut-master ends no process: run it without --supervised");
+        let hosts = Hosts::start(programs, &args.broker_key)?;
+        for round in 0..rounds {
+            eprintln!("{}: round {} of {rounds}", scenario.label(), round + 1);
+            cut_off::round(&hosts, figures, interrupt).await?;
+        }
+        return Ok(());
+    }
     if scenario == Scenario::Start {
         for round in 0..rounds {
             eprintln!("{}: round {} of {rounds}", scenario.label(), round + 1);
-            let folder = folder.join(round.to_string());
-            let laid_out = QuickStart::lay_out(&folder, programs, Ports::free()?, Form::Controllers)?;
-            let cluster = QuickStart { supervision, ..laid_out };
+            let cluster = lay_out(args, &folder.join(round.to_string()), programs)?;
             start(&cluster, figures).await?;
         }
         return Ok(());
     }
-    let laid_out = QuickStart::lay_out(folder, programs, Ports::free()?, Form::Controllers)?;
-    let cluster = QuickStart { supervision, ..laid_out };
+    let cluster = lay_out(args, folder, programs)?;
     let mut processes = demo::start(&cluster, Lifetime::WithUs).await?;
     let alias_cost = if scenario == Scenario::Aliases { Some(AliasCost::new(&cluster).await?) } else { None };
     for round in 0..rounds {
@@ -120,6 +131,14 @@ async fn measure(
         Round { scenario, label, cluster: &cluster, processes: &mut processes, figures, interrupt }.run(round).await?;
     }
     Ok(())
+}
+
+fn lay_out(args: &FiguresArgs, folder: &Path, programs: &Path) -> anyhow::Result<QuickStart> {
+    let cluster = QuickStart::lay_out(folder, programs, Ports::free()?, Form::Controllers)?;
+    for file in (0..REPLICAS).map(|it| cluster.conf_file(Node::Broker(it))) {
+        std::fs::write(&file, std::fs::read_to_string(&file)? + &args.broker_key.join("\n") + "\n")?;
+    }
+    Ok(QuickStart { supervision: Supervision::supervised(args.supervised), ..cluster })
 }
 
 pub fn admin(cluster: &QuickStart) -> Admin {

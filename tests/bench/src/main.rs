@@ -7,7 +7,9 @@ mod controller;
 mod deployments;
 mod features;
 mod figures;
+mod hosts;
 mod rate;
+mod stability;
 mod steady_load;
 mod table;
 
@@ -19,6 +21,7 @@ use std::process::ExitCode;
 async fn main() -> anyhow::Result<ExitCode> {
     match Args::parse().command {
         Command::Figures(args) => figures::run(args).await,
+        Command::Stability(args) => stability::run(args).await,
         Command::Features(args) => features::run(args).await,
         Command::Deployments(args) => deployments::run(args).await,
         Command::Attack(args) => attack::run(args).await,

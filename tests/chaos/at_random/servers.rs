@@ -34,7 +34,7 @@ impl Servers {
         let keys = if java.is_some() { &JAVA_KEYS[..] } else { &ours[..] };
         let one = ClusterSpec::default();
         let brokers = one.brokers + usize::from(java.is_none());
-        let spec = ClusterSpec { brokers, ..one };
+        let spec = ClusterSpec { brokers, adaptive_heartbeats: true, ..one };
         let spec = keys.iter().fold(spec, |spec, key| spec.broker_key(key)).on_a_network()?;
         let mut cluster = Cluster::prepare(&spec);
         cluster.nodes_mut().for_each(Node::interpose);

@@ -181,15 +181,6 @@
       sound: 'elect.learners.contains(id)'
       faulty: 'false'
 
-- name: LeaseRenewalsPileUp
-  what: a leader keeps each renewal of its lease in memory
-  test: raft::reads::tests::a_lease_that_is_renewed_for_ever_takes_no_memory
-  edits:
-    - file: controller/src/raft/reads.rs
-      after: 'fn take_all('
-      sound: 'self.confirmed.clear()'
-      faulty: '()'
-
 - name: OldStoreTakesItsIdBack
   what: a stale store of an older history is elected under the id that an empty master had
   test: replicas::tests::scripts::an_old_store_does_not_take_its_id_back_from_an_empty_first_master

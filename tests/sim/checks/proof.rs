@@ -1,11 +1,12 @@
 //! S6 and S14: a master is replaced unasked only after it was silent for its whole timeout, or after its process was
 //! really gone. So the death of a follower never changes the master. S5: no lease is longer than the controllers wait,
 //! and none comes from a deposed controller leader.
+//! A strict master may go sooner, if its lease is over and its witnesses do not hear it.
 
 use super::GroundTruth;
 use crate::broker::boot_id;
 use crate::disk::DISK_STALL_MS;
-use controller::liveness::Heartbeat;
+use controller::liveness::{Heartbeat, Inquiry, Profile, Testimony};
 use controller::replicas::{BrokerSet, Cause, Elect, ElectMode, RoleChange};
 use proto::{BrokerId, Epoch, Millis};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +23,12 @@ pub struct Proof {
     /// By controller and replica: when the last heartbeat arrived, in microseconds.
     heard: BTreeMap<(usize, BrokerId), u64>,
     timeouts: BTreeMap<BrokerId, Millis>,
+    /// Replicas that may be replaced before their timeouts.
+    adaptive: BTreeSet<BrokerId>,
+    /// By controller and replica: since the last heartbeat a slave has confirmed the silence, and no witness denied it.
+    confirmed: BTreeSet<(usize, BrokerId)>,
+    /// By replica: until when it trusts a lease, in microseconds.
+    leases: BTreeMap<BrokerId, u64>,
     /// Brokers that have reported a stalled disk, or had no room to begin an epoch.
     unable: BTreeSet<usize>,
     leads_since: BTreeMap<usize, u64>,
@@ -57,9 +64,20 @@ impl GroundTruth {
             self.proof.heard.insert((controller, heartbeat.id), now);
             self.proof.brokers.insert(heartbeat.id, broker);
             self.proof.timeouts.insert(heartbeat.id, heartbeat.timeout);
+            self.proof.confirmed.remove(&(controller, heartbeat.id));
+            if heartbeat.pace.is_some() && heartbeat.profile == Profile::Strict {
+                self.proof.adaptive.insert(heartbeat.id);
+            }
             if heartbeat.disk_probe_age > Some(DISK_STALL_MS) {
                 self.cannot_lead(broker);
             }
+        }
+    }
+
+    pub fn testified(&mut self, controller: usize, inquiry: &Inquiry, testimony: &Testimony) {
+        let slaves_confirm = testimony.slaves.values().max() == Some(&false);
+        if slaves_confirm && testimony.controllers.iter().all(|ago| *ago > inquiry.wait) {
+            self.proof.confirmed.insert((controller, inquiry.master));
         }
     }
 
@@ -83,6 +101,7 @@ impl GroundTruth {
 
     /// S5: whatever the clocks show, a lease ends before its controller may elect another master.
     pub fn trusts_lease(&mut self, broker: usize, id: BrokerId, controller: usize, until: u64) {
+        self.proof.leases.entry(id).and_modify(|it| *it = until.max(*it)).or_insert(until);
         let it = &self.proof;
         let Some((heard, timeout)) = it.heard.get(&(controller, id)).zip(it.timeouts.get(&id)) else { return };
         let waits = timeout * 10 * SURELY;
@@ -100,6 +119,13 @@ impl GroundTruth {
         }
         if self.was_silent(controller, now, master) || self.was_gone(controller, master) {
             self.proof.justified.insert((set.master_epoch, master));
+        } else if self.proof.adaptive.contains(&master) && self.proof.confirmed.contains(&(controller, master)) {
+            self.proof.justified.insert((set.master_epoch, master));
+            // A leader that was deposed commits nothing.
+            let leads = self.proof.leader.is_some_and(|it| it.1 == controller);
+            if leads && self.proof.leases.get(&master).is_some_and(|until| now < *until) {
+                self.fail("S5", format!("C{} replaces replica {master}, which trusts its lease", controller + 1));
+            }
         }
     }
 

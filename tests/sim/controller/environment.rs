@@ -7,7 +7,7 @@ use crate::java::Implementation;
 use crate::mutants::Mutant;
 use crate::net::Port;
 use crate::packet::{Packet, Request, SetId};
-use controller::liveness::{Input, Probed};
+use controller::liveness::{self, Input, Probed};
 use controller::monitor::{self, MonitorEnvironment, ReportOutcome};
 use controller::raft::MembershipRequest;
 use controller::replicas::{BrokerSet, RaftCommand, SetSummary};
@@ -75,6 +75,10 @@ impl MonitorEnvironment for SimulatedEnvironment<'_> {
             self.ctx.datagram(self.it.node, to, Packet::Call { id: call, set, request: Request::IndirectCheck { id } });
         }
         self.ctx.timer(self.it.node, INDIRECT_CHECK_US, Timer::Search(call));
+    }
+
+    fn ask_witnesses(&mut self, inquiry: liveness::Inquiry) {
+        self.it.ask_witnesses(self.ctx, inquiry);
     }
 
     fn notify(&mut self, set: &BrokerSet, id: BrokerId) {

@@ -63,7 +63,7 @@ impl Controller {
         ctx.send(conn, self.node, Packet::Remoting(Box::new(answer.answering(command.opaque))));
     }
 
-    fn leader(&self) -> Option<usize> {
+    pub(super) fn leader(&self) -> Option<usize> {
         self.index_of(self.process.as_ref()?.raft.leadership().leader?)
     }
 
@@ -85,6 +85,9 @@ impl Controller {
         let mut answer = self.step(ctx, Input::Heartbeat(heartbeat))?;
         if let Some(lease) = &mut answer.lease_mills {
             self.note_lease(ctx, set, *lease);
+            if *lease > 0 && ctx.is(Mutant::SuspectsWithinTheLease) {
+                *lease = ctx.profile.timeout_ms as i64 * 9 / 10;
+            }
             *lease *= if ctx.is(Mutant::ExpiresBeforeTheLease) { 2 } else { 1 };
         }
         Some(answer)

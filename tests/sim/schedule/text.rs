@@ -322,7 +322,7 @@ impl FromStr for Timed {
         let Some((at, act)) = text.split_once(':') else {
             return bad(
                 text,
-                "`seed 17`, `quiet`, `mixed`, `pair`, `busy`, `relaxed`, `network 3`, `calm at 9000 ms`, \
+                "`seed 17`, `quiet`, `mixed`, `pair`, `busy`, `relaxed`, `adaptive`, `network 3`, `calm at 9000 ms`, \
                  `without loss`, or `3000 ms: …`",
             );
         };
@@ -341,6 +341,7 @@ impl Schedule {
             Setting::Mixed => "mixed".to_owned(),
             Setting::Busy => "busy".to_owned(),
             Setting::Pair => "pair".to_owned(),
+            Setting::Adaptive => "adaptive".to_owned(),
             Setting::Relaxed => "relaxed".to_owned(),
         }];
         if self.setting != Setting::Seed(self.network) {
@@ -379,6 +380,7 @@ impl FromStr for Schedule {
                 None if part == "mixed" => setting = Setting::Mixed,
                 None if part == "busy" => setting = Setting::Busy,
                 None if part == "pair" => setting = Setting::Pair,
+                None if part == "adaptive" => setting = Setting::Adaptive,
                 None if part == "relaxed" => setting = Setting::Relaxed,
                 _ if part == "no acts" => as_drawn = false,
                 Some(("seed", it)) => setting = Setting::Seed(number(it)?),

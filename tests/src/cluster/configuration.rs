@@ -3,6 +3,9 @@
 use super::{CLUSTER_NAME, free_port};
 use std::path::Path;
 
+/// The default interval. A file that names it keeps a master for its whole timeout, however busy the machine is.
+pub const FIXED_HEARTBEATS: &str = "brokerHeartbeatInterval=500";
+
 pub fn controller_config(root: &Path, name: &str, peers: &str, id: usize, keys: &[String]) -> String {
     let store = root.join(name).join("store");
     format!(
@@ -50,7 +53,7 @@ pub fn broker_config(root: &Path, name: &str, set: &str, port: u16, nameservers:
         ),
         format!(
             "storePathBrokerIdentity={store}/brokerIdentity\nmappedFileSizeCommitLog=16777216\n\
-             autoCreateTopicEnable=false\ndiskSpaceWarningLevelRatio=100"
+             autoCreateTopicEnable=false\ndiskSpaceWarningLevelRatio=100\n{FIXED_HEARTBEATS}"
         ),
         keys.join("\n"),
     ];

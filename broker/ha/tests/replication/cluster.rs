@@ -181,6 +181,7 @@ fn ha_config(controllers: Vec<String>, root: &Path) -> HaConfig {
         sync_from_last_file: false,
         async_learner: false,
         heartbeat_interval_ms: 100,
+        adaptive_heartbeats: false,
         heartbeat_timeout_ms: 2000,
         sync_broker_metadata_period_ms: 100,
         election_priority: i32::MAX,
@@ -421,6 +422,7 @@ impl State {
                 Command::response(0).with_header(&BrokerHeartbeatResponse {
                     lease_mills: Some(2000),
                     registered: None,
+                    interval_mills: None,
                     master_epoch: Some(self.epoch),
                     sync_state_set_epoch: Some(self.version),
                 })

@@ -280,6 +280,16 @@ fn a_harmless_value_beyond_a_limit_counts_as_the_limit() {
 }
 
 #[test]
+fn heartbeats_adapt_unless_the_file_names_their_times_or_is_relaxed() {
+    let adapts = |line: &str| {
+        let loaded = node::properties::parse::<Config>("broker.conf", line).expect("readable");
+        Config { origins: loaded.origins, enable_controller_mode: true, ..loaded.config }.has_adaptive_heartbeats()
+    };
+    let lines = ["", "controllerHeartBeatTimeoutMills=2000", "brokerHeartbeatInterval=500", "inSyncReplicas=2"];
+    assert_eq!(lines.map(adapts), [true, false, false, false]);
+}
+
+#[test]
 fn a_new_broker_that_names_controllers_has_to_say_whether_it_obeys_them() {
     let root = tempfile::tempdir().expect("temp dir");
     let starts = |mode: &str| {

@@ -2,12 +2,13 @@
 
 use super::*;
 
-const CODES: [i32; 5] = [
+const CODES: [i32; 6] = [
     request::NOTIFY_BROKER_ROLE_CHANGED,
     request::BATON_METADATA_SYNC,
     request::BATON_READ_LOG,
     request::BATON_HOLD_WRITES,
     request::BATON_RELEASE_WRITES,
+    request::BATON_LAST_HEARTBEAT,
 ];
 
 fn signer(secret: &str) -> Client {

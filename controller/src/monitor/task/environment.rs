@@ -5,10 +5,10 @@ use crate::config::Config;
 use crate::leader::Leader;
 use crate::leader::planned_change::Reason;
 use crate::leader::process::Process;
-use crate::liveness::{Input, Probed};
+use crate::liveness::{Input, Inquiry, Probed};
 use crate::metrics::Metrics;
-use crate::monitor::probe;
 use crate::monitor::{MonitorEnvironment, Probe, ReportOutcome};
+use crate::monitor::{indirect_check, probe};
 use crate::raft::{MembershipRequest, Raft};
 use crate::replicas::{BrokerSet, RaftCommand};
 use arc_swap::ArcSwap;
@@ -27,6 +27,14 @@ pub(super) struct ProcessEnvironment {
     pub(super) metrics: Arc<Metrics>,
     /// Limits how many addresses are checked at a time.
     pub(super) reaching: Arc<Semaphore>,
+}
+
+impl ProcessEnvironment {
+    /// The addresses of the members that Raft knows. The file may name controllers that were replaced since.
+    fn other_controllers(&self) -> impl Iterator<Item = String> + use<> {
+        let own = self.config.load().peers().map(|it| it.own_address().to_owned()).unwrap_or_default();
+        self.raft.members().members.into_values().map(|it| it.address).filter(move |it| *it != own)
+    }
 }
 
 impl MonitorEnvironment for ProcessEnvironment {
@@ -56,14 +64,22 @@ impl MonitorEnvironment for ProcessEnvironment {
     }
 
     fn ask_controllers(&mut self, broker_set: String, id: BrokerId) {
-        let (monitor, client) = (self.monitor.clone(), self.notifier.clone());
-        // Ask the members that Raft knows: the file may name controllers that were replaced since.
-        let own = self.config.load().peers().map(|it| it.own_address().to_owned()).unwrap_or_default();
-        let members = self.raft.members().members.into_values().map(|it| it.address);
+        let (monitor, client, others) = (self.monitor.clone(), self.notifier.clone(), self.other_controllers());
         tokio::spawn(async move {
-            let heard =
-                crate::monitor::indirect_check::ask(&client, members.filter(|it| *it != own), &broker_set, id).await;
+            let heard = indirect_check::ask(&client, others, &broker_set, id, indirect_check::TIMEOUT).await;
             monitor.send_input(Input::IndirectlyChecked { broker_set, id, heard }).await;
+        });
+    }
+
+    fn ask_witnesses(&mut self, inquiry: Inquiry) {
+        let (monitor, client, others) = (self.monitor.clone(), self.notifier.clone(), self.other_controllers());
+        let metrics = self.metrics.clone();
+        tokio::spawn(async move {
+            let testimony = indirect_check::ask_witnesses(&client, others, &inquiry).await;
+            let result = inquiry.result(&testimony);
+            info!(broker_set = inquiry.broker_set, ?result, ?testimony, "asked who hears a master that is overdue");
+            metrics.suspicions_with(result).inc();
+            monitor.send_input(Input::Testified(inquiry, testimony)).await;
         });
     }
 

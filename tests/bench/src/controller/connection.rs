@@ -18,8 +18,10 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// The same period as `brokerHeartbeatInterval`.
+/// The interval of heartbeats, unless the controller asks for another.
 const EVERY: Duration = Duration::from_secs(1);
+/// The default of `controllerHeartBeatTimeoutMills`.
+pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause before a killed controller is tried again.
 const RECONNECT: Duration = Duration::from_millis(100);
 
@@ -34,7 +36,7 @@ impl HeartbeatLatency {
         HeartbeatLatency { took: Mutex::new(latencies()), unanswered: AtomicU64::new(0) }
     }
 
-    /// Returns the latencies since the last call, and how many heartbeats had no answer within a second.
+    /// Returns the latencies since the last call, and how many heartbeats had no answer within their interval.
     pub(super) fn take(&self) -> (Histogram<u64>, u64) {
         (std::mem::replace(&mut *self.took.lock(), latencies()), self.unanswered.swap(0, Ordering::Relaxed))
     }
@@ -54,7 +56,8 @@ pub(super) struct SimulatedReplica {
     pub(super) id: i64,
     pub(super) address: String,
     pub(super) boot_id: String,
-    pub(super) timeout: Duration,
+    /// `None`: the default, and the controller chooses the interval.
+    pub(super) timeout: Option<Duration>,
     /// The newest master epoch of which the host was notified.
     pub(super) epoch: Arc<AtomicI32>,
     /// When the replica sent its last heartbeat to any controller, in microseconds since `ControllerConnection::since`.
@@ -75,6 +78,7 @@ struct PendingHeartbeat {
     /// The epoch that `frame` contains.
     epoch: i32,
     sent: Option<Instant>,
+    interval: Duration,
 }
 
 impl ControllerConnection {
@@ -93,7 +97,7 @@ impl ControllerConnection {
     async fn speak(&mut self, stream: TcpStream) -> std::io::Result<()> {
         let (mut input, mut output) = stream.into_split();
         let mut beats = self.replicas.iter().map(|_| PendingHeartbeat::default()).collect::<Vec<_>>();
-        let (mut buffer, step) = (BytesMut::with_capacity(4096), EVERY / self.replicas.len().max(1) as u32);
+        let mut buffer = BytesMut::with_capacity(4096);
         // As with real brokers, heartbeats begin at random times within a second.
         let mut due = Instant::now() + EVERY.mul_f64(rand::random::<f64>());
         let mut next = 0;
@@ -109,7 +113,7 @@ impl ControllerConnection {
                         self.latency.unanswered.fetch_add(1, Ordering::Relaxed);
                     }
                     next = (next + 1) % beats.len();
-                    due += step;
+                    due += beats[next].interval / beats.len() as u32;
                 }
                 read = input.read_buf(&mut buffer) => {
                     if read? == 0 {
@@ -138,7 +142,7 @@ impl ControllerConnection {
         if beat.frame.is_empty() || beat.epoch != epoch {
             beat.frame.clear();
             beat.epoch = epoch;
-            replica.heartbeat(at, epoch).encode(&mut beat.frame);
+            replica.heartbeat(at, epoch, beat.interval).encode(&mut beat.frame);
         }
         beat.sent = Some(Instant::now());
         &beat.frame
@@ -147,7 +151,7 @@ impl ControllerConnection {
     fn answers(&self, buffer: &mut BytesMut, beats: &mut [PendingHeartbeat]) -> std::io::Result<()> {
         while let Some(answer) = Command::decode(buffer).map_err(std::io::Error::other)? {
             let beat = usize::try_from(answer.opaque).ok().and_then(|it| beats.get_mut(it));
-            let sent = beat.and_then(|it| it.sent.take()).filter(|_| answer.code == response::SUCCESS);
+            let sent = beat.and_then(|it| it.on_answer(&answer)).filter(|_| answer.code == response::SUCCESS);
             match sent {
                 Some(sent) => record(&mut self.latency.took.lock(), sent.elapsed()),
                 None => drop(self.latency.unanswered.fetch_add(1, Ordering::Relaxed)),
@@ -157,15 +161,27 @@ impl ControllerConnection {
     }
 }
 
+impl PendingHeartbeat {
+    /// Adopts the interval that the controller asks for. Returns when the heartbeat was sent.
+    fn on_answer(&mut self, answer: &Command) -> Option<Instant> {
+        let wanted = answer.ext.get("intervalMills").and_then(|it| it.parse().ok()).map(Duration::from_millis);
+        if let Some(wanted) = wanted.filter(|it| *it != self.interval) {
+            self.interval = wanted;
+            self.frame.clear();
+        }
+        self.sent.take()
+    }
+}
+
 impl Default for PendingHeartbeat {
     fn default() -> Self {
-        PendingHeartbeat { frame: BytesMut::new(), epoch: 0, sent: None }
+        PendingHeartbeat { frame: BytesMut::new(), epoch: 0, sent: None, interval: EVERY }
     }
 }
 
 impl SimulatedReplica {
     /// Returns the same heartbeat as a broker of Baton sends.
-    fn heartbeat(&self, opaque: usize, epoch: i32) -> Command {
+    fn heartbeat(&self, opaque: usize, epoch: i32, interval: Duration) -> Command {
         let header = BrokerHeartbeatRequest {
             cluster_name: super::set::CLUSTER.to_owned(),
             broker_addr: self.address.clone(),
@@ -174,7 +190,7 @@ impl SimulatedReplica {
             epoch: Some(epoch),
             max_offset: Some(1 << 30),
             confirm_offset: Some(1 << 30),
-            heartbeat_timeout_mills: Some(self.timeout.as_millis() as i64),
+            heartbeat_timeout_mills: Some(self.timeout.unwrap_or(DEFAULT_TIMEOUT).as_millis() as i64),
             election_priority: None,
             boot_id: Some(self.boot_id.clone()),
             min_in_sync_replicas: Some(1),
@@ -188,6 +204,8 @@ impl SimulatedReplica {
             async_learner: None,
             promised_epoch: None,
             all_ack_in_sync_state_set: Some(true),
+            interval_mills: self.timeout.is_none().then_some(interval.as_millis() as i64),
+            round_trip_mills: self.timeout.is_none().then_some(0),
         };
         Command { opaque: opaque as i32, ..Command::request(request::BROKER_HEARTBEAT).with_header(&header) }
     }

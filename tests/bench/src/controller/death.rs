@@ -1,7 +1,7 @@
 //! All masters of a fleet die at once. Measures how long it takes until every live replica is notified of its new
 //! master.
 
-use super::connection::HeartbeatMode;
+use super::connection::{DEFAULT_TIMEOUT, HeartbeatMode};
 use super::fleet::{Fleet, REPLICAS};
 use super::group::GROUP_TIMEOUT;
 use anyhow::{bail, ensure};
@@ -53,7 +53,10 @@ impl Fleet {
             if waiting.remove(&told.host) {
                 let from = match death {
                     Death::Killed => blow,
-                    Death::Silent => self.last_heartbeat(self.host_of(set, before[set].master)) + self.spec.timeout,
+                    Death::Silent => {
+                        self.last_heartbeat(self.host_of(set, before[set].master))
+                            + self.spec.timeout.unwrap_or(DEFAULT_TIMEOUT)
+                    }
                 };
                 waits.push(told.at.saturating_duration_since(from));
             }

@@ -1,5 +1,5 @@
-//! Simulated brokers, as many as wanted. They have real sockets, register with address and boot id, send heartbeats
-//! each second, and listen for notifications. They store no messages.
+//! Simulated brokers, as many as wanted. They have real sockets, register with address and boot id, send heartbeats,
+//! and listen for notifications. They store no messages.
 //!
 //! Several replicas may share a host, as brokers in one container do, but never two of one set. The host then has one
 //! listener, and one connection to each controller.
@@ -32,8 +32,8 @@ pub(super) struct Spec {
     pub(super) sets: usize,
     /// How many replicas share a host.
     pub(super) per_host: usize,
-    /// The same as `controllerHeartBeatTimeoutMills`.
-    pub(super) timeout: Duration,
+    /// The same as `controllerHeartBeatTimeoutMills`. Without it the controllers choose the interval.
+    pub(super) timeout: Option<Duration>,
     pub(super) audience: HeartbeatTargets,
 }
 

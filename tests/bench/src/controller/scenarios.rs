@@ -20,7 +20,7 @@ const MIB: f64 = 1024.0 * 1024.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Scenario {
-    /// 10,000 broker sets heartbeat each second
+    /// 10,000 broker sets heartbeat as often as the leader asks them to, or else each second
     Heartbeats,
     /// The masters of 1,000 sets are killed at once
     MastersKilled,
@@ -57,12 +57,12 @@ impl Scenario {
         let (sets, per_host, timeout, audience) = match self {
             // Some systems allow fewer than 30,000 sockets. So there are 6,000 hosts, each with one connection and one
             // listener.
-            Scenario::Heartbeats => (10_000, 5, 10_000, HeartbeatTargets::Leader),
-            Scenario::MastersKilled | Scenario::MastersSilent => (1_000, 1, 2_000, HeartbeatTargets::All),
-            Scenario::LeaderKilled | Scenario::Commands => (1_000, 10, 10_000, HeartbeatTargets::All),
+            Scenario::Heartbeats => (10_000, 5, None, HeartbeatTargets::Leader),
+            Scenario::MastersKilled | Scenario::MastersSilent => (1_000, 1, Some(2_000), HeartbeatTargets::All),
+            Scenario::LeaderKilled | Scenario::Commands => (1_000, 10, Some(10_000), HeartbeatTargets::All),
         };
         let sets = args.sets.map_or(sets, |it| it as usize);
-        Spec { sets, per_host, timeout: Duration::from_millis(timeout), audience }
+        Spec { sets, per_host, timeout: timeout.map(Duration::from_millis), audience }
     }
 
     pub(super) async fn measure(

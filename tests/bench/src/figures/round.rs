@@ -15,13 +15,14 @@ use rustix::process::Signal;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
-/// How long the load runs before the fault, and after the cluster works again.
-const BEFORE: Duration = Duration::from_millis(1500);
-const AFTER: Duration = Duration::from_millis(500);
+/// How long the load runs before the fault, and after the cluster works again. A master is not suspected early
+/// in its first two seconds.
+pub(super) const BEFORE: Duration = Duration::from_millis(2500);
+pub(super) const AFTER: Duration = Duration::from_millis(500);
 
 /// One fault of a running cluster.
 pub struct Round<'a> {
-    /// Any but [`Scenario::Start`] and [`Scenario::Aliases`].
+    /// Any but [`Scenario::Start`], [`Scenario::CutMaster`] and [`Scenario::Aliases`].
     pub scenario: Scenario,
     /// What the table calls it.
     pub label: &'static str,
@@ -35,10 +36,10 @@ impl Round<'_> {
     /// `round` is another number for each round of a cluster.
     pub async fn run(&mut self, round: u32) -> anyhow::Result<()> {
         demo::whole(self.cluster, self.processes).await?;
-        let trial = Trial::start(self.setup()).await?;
+        let (namesrv, controllers) = (self.cluster.ports.namesrv_address(), self.cluster.ports.controller_addresses());
+        let trial = Trial::start(setup(namesrv, controllers.join(";"), self.cluster.form.broker_set())).await?;
         trial.live_until(Instant::now() + BEFORE, self.interrupt).await?;
         let master = trial.observer.view().route.unwrap_or_else(|| trial.old_master.clone());
-        let controllers = self.cluster.ports.controller_addresses();
         let leader = super::admin(self.cluster).controller_leader(&controllers.join(";")).await?;
         let broker = position(&self.cluster.ports.broker_addresses(), &master).map(Node::Broker)?;
         let controller = position(&controllers, &leader).map(Node::Controller)?;
@@ -95,22 +96,8 @@ impl Round<'_> {
             }
         }
         let report = trial.finish(Some(fault), &[]).await?;
-        self.add(&report);
+        add(self.figures, self.scenario, self.label, &report);
         Ok(())
-    }
-
-    fn setup(&self) -> Setup {
-        Setup {
-            namesrv: vec![self.cluster.ports.namesrv_address()],
-            controllers: self.cluster.ports.controller_addresses().join(";"),
-            topic: "figures".to_owned(),
-            broker_set: Some(self.cluster.form.broker_set().to_owned()),
-            size: 1024,
-            producers: 8,
-            inflight: 1,
-            rate: None,
-            send_timeout: Duration::from_secs(10),
-        }
     }
 
     fn process(&mut self, node: Node) -> anyhow::Result<&mut Process> {
@@ -147,26 +134,40 @@ impl Round<'_> {
         self.figures.add(self.label, "kill → next controller write", "ms", millis(since.elapsed()));
         Ok(())
     }
+}
 
-    fn add(&mut self, report: &Report) {
-        let label = self.label;
-        let measured = [
-            ("kill → controllers name another master", report.kill_to_named_ms),
-            ("kill → route names it", report.kill_to_route_ms),
-            ("kill → first acknowledged write", report.kill_to_first_ack_ms),
-            ("longest time without an acknowledgement", Some(report.summary.longest_ack_gap_ms)),
-        ];
-        for (name, value) in measured {
-            let counts = self.scenario != Scenario::KillLeader || name.starts_with("longest");
-            if let Some(value) = value.filter(|_| counts) {
-                self.figures.add(label, name, "ms", value);
-            }
-        }
-        self.figures.add(label, "failed sends", "messages", report.summary.errors as f64);
-        self.figures.add(label, LOST, "messages", report.totals.lost as f64);
-        self.figures.add(label, "delivered twice", "messages", report.totals.duplicated as f64);
-        self.figures.add(label, "throughput through the fault", "messages/s", report.summary.tps.round());
+/// The load under which a fault strikes.
+pub fn setup(namesrv: String, controllers: String, broker_set: &str) -> Setup {
+    Setup {
+        namesrv: vec![namesrv],
+        controllers,
+        topic: "figures".to_owned(),
+        broker_set: Some(broker_set.to_owned()),
+        size: 1024,
+        producers: 8,
+        inflight: 1,
+        rate: None,
+        send_timeout: Duration::from_secs(10),
     }
+}
+
+pub(super) fn add(figures: &mut Figures, scenario: Scenario, label: &'static str, report: &Report) {
+    let measured = [
+        ("kill → controllers name another master", report.kill_to_named_ms),
+        ("kill → route names it", report.kill_to_route_ms),
+        ("kill → first acknowledged write", report.kill_to_first_ack_ms),
+        ("longest time without an acknowledgement", Some(report.summary.longest_ack_gap_ms)),
+    ];
+    for (name, value) in measured {
+        let counts = scenario != Scenario::KillLeader || name.starts_with("longest");
+        if let Some(value) = value.filter(|_| counts) {
+            figures.add(label, name, "ms", value);
+        }
+    }
+    figures.add(label, "failed sends", "messages", report.summary.errors as f64);
+    figures.add(label, LOST, "messages", report.totals.lost as f64);
+    figures.add(label, "delivered twice", "messages", report.totals.duplicated as f64);
+    figures.add(label, "throughput through the fault", "messages/s", report.summary.tps.round());
 }
 
 fn position(addresses: &[String], wanted: &str) -> anyhow::Result<usize> {

@@ -1,0 +1,84 @@
+//! How often a replica sends heartbeats, and how long a silence is unusual for it.
+//!
+//! The detector is phi accrual (Hayashibara et al., 2004) with an acceptable pause, as in Akka: the gaps between
+//! heartbeats count as normally distributed around the announced interval. It is solved for the time at which phi
+//! reaches its threshold, because leases and timers need that in advance.
+
+use proto::Millis;
+
+/// The interval of masters in a small cluster.
+const FASTEST: Millis = 50;
+/// The heartbeats per second at which a controller begins to slow its masters down.
+const MASTER_RATE: u64 = 5_000;
+/// The same for all replicas, at three in a set.
+const TOTAL_RATE: u64 = 30_000;
+/// Tenths of a standard deviation at which phi is 8: one gap in 10^8 is longer.
+const THRESHOLD_TENTHS: u64 = 56;
+/// Tenths of an interval that are allowed besides. Schedulers cause rare pauses that no recent gap foretells.
+const PAUSE_TENTHS: u64 = 25;
+/// The number of recent gaps that the estimate mostly depends on.
+const WINDOW: u64 = 256;
+
+/// What a heartbeat says if its sender leaves the pace to the controller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Pace {
+    /// The next heartbeat is sent within this time.
+    pub interval: Millis,
+    pub round_trip: Millis,
+}
+
+/// The interval for a slave with this timeout. Below half the timeout a live replica never counts as quiet.
+pub(super) fn of_slave(sets: usize, timeout: Millis) -> Millis {
+    (3 * sets as u64 * 1_000 / TOTAL_RATE).clamp(timeout / 4, timeout * 2 / 5)
+}
+
+pub(super) fn of_master(sets: usize, timeout: Millis) -> Millis {
+    (sets as u64 * 1_000 / MASTER_RATE).max(FASTEST).min(of_slave(sets, timeout))
+}
+
+/// The jitter on the path from one master to this controller.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Detector {
+    expected: Option<Millis>,
+    gaps: u64,
+    /// A moving average, in square milliseconds.
+    variance: f64,
+}
+
+impl Detector {
+    /// Learns from a heartbeat, and returns after how long a silence its sender is suspect.
+    pub(super) fn on_heartbeat(&mut self, now: Millis, pace: Pace) -> Millis {
+        if let Some(expected) = self.expected.replace(now + pace.interval) {
+            // A heartbeat may be early on purpose. So the late half of the distribution stands for both.
+            let late = now.saturating_sub(expected) as f64;
+            self.gaps = (self.gaps + 1).min(WINDOW);
+            self.variance += (2.0 * late * late - self.variance) / self.gaps as f64;
+        }
+        let jitter = (self.variance.sqrt() * THRESHOLD_TENTHS as f64) as Millis;
+        // The lease counts from the sending, and has to outlast the round trip.
+        pace.interval + (pace.interval * PAUSE_TENTHS + jitter) / 10 + pace.round_trip
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn heartbeats_slow_down_as_the_cluster_grows() {
+        let intervals = [1, 250, 1_000, 5_000, 10_000].map(|sets| (of_master(sets, 2_000), of_slave(sets, 2_000)));
+        assert_eq!(intervals, [(50, 500), (50, 500), (200, 500), (500, 500), (800, 800)]);
+    }
+
+    #[test]
+    fn jitter_is_learned_and_forgotten() {
+        let (mut detector, mut now) = (Detector::default(), 0);
+        let timeouts = [[50, 50], [90, 10], [50, 50]].map(|gaps| {
+            gaps.iter().cycle().take(6_000).fold(0, |_, gap| {
+                now += gap;
+                detector.on_heartbeat(now, Pace { interval: 50, round_trip: 0 })
+            })
+        });
+        assert_eq!(timeouts, [175, 398, 175]);
+    }
+}
