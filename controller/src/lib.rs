@@ -21,6 +21,7 @@ mod rpc;
 mod status;
 
 pub use config::Config;
+pub use monitor::indirect_check::{question_to_slave, slave_hears};
 pub use monitor::notify::notification;
 pub use monitor::task::settings as liveness_settings;
 pub use rpc::{BrokerRequests, decode_heartbeat};
@@ -200,7 +201,7 @@ pub async fn start_with(
     let metrics = Arc::new(metrics::Metrics::new(&labels, &raft.metrics));
     let notifier = Client::new(ClientOptions { connect_timeout: Duration::from_secs(1), ..options.clone() });
     let (monitor, ended) = monitor::task::start(config.clone(), raft.clone(), listening, notifier, metrics.clone());
-    let transport = raft::transport::service(&identity, raft.clone(), connector, others, &stop);
+    let transport = raft::transport::service(&identity, raft.clone(), connector, others, config.clone(), &stop);
     let router = tonic::service::Routes::new(transport).into_axum_router();
     let router = router.layer(axum::middleware::from_fn(raft::transport::limit_questions));
     info!(%local, group, self_id = peers.name(peers.self_id), peers = ?peers.addresses, "controller serving");

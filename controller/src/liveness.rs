@@ -14,23 +14,29 @@
 //! dead      connection closed and refused (S6) · nothing healthy heard for its timeout (S5, S14)
 //! ```
 //! A firewall that begins to reject also closes and refuses. So a relaxed master stays suspect until its lease is over.
+//! A strict master that nobody hears may be replaced before its timeout, see `suspicion`.
 
 mod election_backoff;
 mod failback;
 pub(crate) mod lag;
 mod lost_metadata;
+mod pace;
 mod reconcile;
 mod replica_health;
 mod replica_status;
+mod suspicion;
 
 pub use election_backoff::IndirectHeartbeat;
 pub use lost_metadata::LastRole;
+pub use pace::Pace;
 pub use replica_status::{Heartbeat, Profile, RaftLease, ReplicaStatus};
+pub use suspicion::{Inquiry, InquiryResult, Testimony};
 
 use election_backoff::{ElectionBackoff, IndirectCheck};
 use failback::{FailbackCandidate, Failbacks, MastersByHost};
 use lost_metadata::{NO_ID, Unregistered};
 use replica_status::ProbeState;
+use suspicion::Suspicion;
 
 use crate::replicas::{BrokerSet, Candidate, Cause, FAILED_DISK_AGE, Register, UncleanElection};
 use proto::{BrokerId, Epoch, Millis, Offset};
@@ -65,6 +71,8 @@ pub enum Input {
         id: BrokerId,
         heard: Vec<IndirectHeartbeat>,
     },
+    /// The answers to [`Output::AskWitnesses`].
+    Testified(Inquiry, Testimony),
     /// A replica has registered in a set without a master, and `last_role` is what its process has reported.
     Registered {
         broker_set: String,
@@ -131,6 +139,8 @@ pub enum Output {
         registered: bool,
         master_epoch: Option<Epoch>,
         sync_state_set_epoch: Option<i32>,
+        /// The interval for a sender that leaves its pace to this controller.
+        interval: Option<Millis>,
     },
     /// Connect to these addresses of one process. One refusal proves its death (S6): only the process itself holds its
     /// HA address, while its supervisor may hold the other one.
@@ -178,6 +188,8 @@ pub enum Output {
         broker_set: String,
         id: BrokerId,
     },
+    /// Ask whether anybody hears a master whose heartbeats are overdue.
+    AskWitnesses(Inquiry),
     /// Transfer the controllers' leadership to this address. That controller hears more masters than this one, and the
     /// masters can stay.
     TransferLeadership {
@@ -207,6 +219,8 @@ pub struct Settings {
     /// The timeout of a replica that has not reported its own.
     pub default_timeout: Millis,
     pub review_interval: Millis,
+    /// How long a leader that was wrongly taken for dead may grant leases beside its successor (S5, S6).
+    pub leader_overlap: Millis,
     /// Wall clock minus monotonic clock at present: pauses end by the wall clock (S10).
     pub wall_ahead: i64,
     /// How long a silent master is kept at most because another controller hears it. 0 switches this off.
@@ -224,8 +238,10 @@ pub struct Settings {
 pub struct Liveness {
     pub settings: Settings,
     unregistered: Unregistered,
-    /// Since when this controller leads.
+    /// From when on only this controller grants leases. That is a moment after it has begun to lead.
     leading_since: Option<Millis>,
+    /// No master is suspected before this time, because this controller has stood still.
+    suspects_from: Millis,
     sets: BTreeMap<String, MonitoredSet>,
     /// The replicas that speak over each connection. A broker container has several.
     connections: BTreeMap<u64, BTreeSet<(String, BrokerId)>>,
@@ -268,6 +284,7 @@ struct MonitoredSet {
     /// Each gets this time once between two masters.
     restarted: BTreeMap<BrokerId, Millis>,
     indirect_check: IndirectCheck,
+    suspicion: Suspicion,
     election_backoff: ElectionBackoff,
     failback: Option<FailbackCandidate>,
 }
@@ -296,6 +313,7 @@ impl Liveness {
             settings,
             unregistered: Unregistered::default(),
             leading_since: None,
+            suspects_from: 0,
             sets: BTreeMap::new(),
             connections: BTreeMap::new(),
             deadlines: BTreeSet::new(),
@@ -309,6 +327,7 @@ impl Liveness {
 
     pub fn step(&mut self, now: Millis, input: Input, out: &mut Vec<Output>) {
         let before = out.len();
+        self.notice_stall(now);
         match input {
             Input::Heartbeat(it) => self.on_heartbeat(now, it, out),
             Input::Closed { connection } => self.on_closed(now, connection, out),
@@ -319,6 +338,7 @@ impl Liveness {
             Input::IndirectlyChecked { broker_set, id, heard } => {
                 self.on_indirect_check(now, &broker_set, id, heard, out)
             }
+            Input::Testified(inquiry, testimony) => self.on_testimony(now, &inquiry, testimony, out),
             Input::Registered { broker_set, id, master_epoch, last_role } => {
                 self.on_registered(now, &broker_set, id, last_role.map(|it| (master_epoch, it)), out)
             }
@@ -329,7 +349,7 @@ impl Liveness {
             Input::Leading => self.on_leading(now, out),
             Input::Following => self.on_following(),
             // S5: silence counts from now on only.
-            Input::StoodStill => self.leading_since = self.leading_since.map(|_| now),
+            Input::StoodStill => self.leading_since = self.leading_since.map(|it| it.max(now)),
             Input::SwitchoverBegan { broker_set } => self.on_proposed(&broker_set),
             Input::FailbackEnded { broker_set } => self.on_failback_ended(now, &broker_set, out),
             Input::ProposalDecided { broker_set } => self.on_proposal_decided(&broker_set),
@@ -397,7 +417,12 @@ impl Liveness {
     /// arrived yet, the lease counts from now.
     pub fn lease_until(&self, now: Millis, broker_set: &str, chosen: BrokerId) -> Option<Millis> {
         let (_, status) = self.leased_master(broker_set).filter(|(id, it)| *id != chosen && !it.is_proven_dead())?;
-        status.lease_until(Some(self.leading_since.unwrap_or(now)))
+        status.lease_until(Some(self.leads_alone_from(now)))
+    }
+
+    /// When the previous leader has certainly stopped granting leases (S5).
+    pub fn leads_alone_from(&self, now: Millis) -> Millis {
+        self.leading_since.unwrap_or(now + self.settings.leader_overlap)
     }
 
     /// The set's master, if only its lease keeps it from acknowledging beside a successor (S4).
@@ -443,12 +468,24 @@ impl Liveness {
     }
 
     fn on_heartbeat(&mut self, now: Millis, heartbeat: Heartbeat, out: &mut Vec<Output>) {
+        let sets = self.sets.len();
         let Some(set) = self.sets.get_mut(&heartbeat.broker_set) else {
             // The controllers have erased or forgotten this set, so its replica must register again.
             self.unregistered.heard(now, &heartbeat);
             let (lease, registered) = (None, self.leading_since.is_none());
-            return out.push(Output::Answer { lease, registered, master_epoch: None, sync_state_set_epoch: None });
+            return out.push(Output::Answer {
+                lease,
+                registered,
+                master_epoch: None,
+                sync_state_set_epoch: None,
+                interval: None,
+            });
         };
+        let is_master = set.view.master == Some(heartbeat.id) && set.speaks_for_registered(&heartbeat);
+        let has_new_deadline = is_master && set.suspicion.on_heartbeat(now, &heartbeat);
+        // A master without a successor is not worth watching closely.
+        let interval = if is_master && set.view.sync_state_set.len() > 1 { pace::of_master } else { pace::of_slave };
+        let interval = heartbeat.pace.map(|_| interval(sets, heartbeat.timeout));
         let lease = self.leading_since.filter(|_| heartbeat.raft_lease == RaftLease::Held);
         let lease = lease.map(|_| match self.pending_proposals.contains_key(&heartbeat.broker_set) {
             true => 0,
@@ -456,7 +493,7 @@ impl Liveness {
         });
         let (master_epoch, sync_state_set_epoch) = (Some(set.view.master_epoch), Some(set.view.sync_state_set_epoch));
         let registered = lease.is_none() || set.speaks_for_registered(&heartbeat);
-        out.push(Output::Answer { lease, registered, master_epoch, sync_state_set_epoch });
+        out.push(Output::Answer { lease, registered, master_epoch, sync_state_set_epoch, interval });
         if !set.view.replicas.contains_key(&heartbeat.id) {
             self.unregistered.heard(now, &heartbeat);
         }
@@ -476,7 +513,7 @@ impl Liveness {
         if self.leading_since.is_some() && set.needs_notice(now, heartbeat.id, heartbeat.epoch) {
             out.push(Output::Notify { broker_set: heartbeat.broker_set.clone(), id: heartbeat.id });
         }
-        if must_reconcile || set.view.master.is_none() {
+        if must_reconcile || has_new_deadline || set.view.master.is_none() {
             self.reconcile(now, &heartbeat.broker_set, out);
         }
     }
@@ -493,7 +530,7 @@ impl Liveness {
 
     fn on_probed(&mut self, now: Millis, broker_set: &str, id: BrokerId, result: (u64, Probed), out: &mut Vec<Output>) {
         let proof_from = self.leased_master(broker_set).filter(|it| it.0 == id);
-        let proof_from = proof_from.map_or(0, |it| it.1.lease_surely_over(self.leading_since.unwrap_or(now)));
+        let proof_from = proof_from.map_or(0, |it| it.1.lease_surely_over(self.leads_alone_from(now)));
         if let Some(status) = self.sets.get_mut(broker_set).and_then(|it| it.statuses.get_mut(&id)) {
             status.on_probed(now, result, proof_from);
         }
@@ -561,7 +598,7 @@ impl Liveness {
     /// Gives every master one full timeout from now, before silence can replace it (S5). Probes replicas without a
     /// connection at once.
     fn on_leading(&mut self, now: Millis, out: &mut Vec<Output>) {
-        self.leading_since = Some(now);
+        self.leading_since = Some(now + self.settings.leader_overlap);
         self.forget_failbacks();
         for set in self.sets.values_mut() {
             set.proposed = None;
