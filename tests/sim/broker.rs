@@ -242,6 +242,7 @@ impl Broker {
             message_delay_level: clients::DELAYS.to_owned(),
             sync_flush_timeout: profile.slave_timeout_ms,
             recall_message_enable: true,
+            deduplicate_sends: profile.deduplicates && !ctx.is(Mutant::StoresRepeats),
             transaction_time_out: clients::FIRST_CHECK_MS,
             transaction_check_interval: clients::CHECK_INTERVAL_MS,
             transaction_check_max: u64::MAX,

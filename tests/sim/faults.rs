@@ -66,6 +66,8 @@ pub struct Profile {
     pub transactions: u64,
     pub timers: u64,
     pub popped: u64,
+    /// Whether brokers have `deduplicateSends`, and producers repeat a send that is not acknowledged.
+    pub deduplicates: bool,
     // faults
     pub drift_ppm: i64,
     pub faults_until: u64,
@@ -251,6 +253,7 @@ impl Profile {
             transactions: 0,
             timers: 0,
             popped: 0,
+            deduplicates: false,
             drift_ppm: rng.pick(&[0, 200, 20_000]),
             faults_until: rng.between(15, 30) * 1_000_000,
             gap_us: rng.pick(&[300_000, 800_000, 2_000_000]),
@@ -270,6 +273,8 @@ impl Profile {
             transactions: rng.pick(&[0, 0, 80]),
             timers: rng.pick(&[0, 0, 80]),
             popped: rng.pick(&[0, 0, 80]),
+            // A clock that jumps, or a long pause, would end the window in which a repeat is known.
+            deduplicates: self.copies == 0 && !self.fixed_times && self.weights.contains(&(Kind::Jump, 0)),
             ..self
         }
     }
@@ -369,6 +374,7 @@ impl Profile {
             transactions: 0,
             timers: 0,
             popped: 0,
+            deduplicates: false,
             drift_ppm: 0,
             faults_until: 12_000_000,
             gap_us: 800_000,

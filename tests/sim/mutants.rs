@@ -72,6 +72,7 @@ pub enum Mutant {
     OverlooksRefusedPromise,
     HidesQueueEnds,
     ForgetsQueueOfDelayed,
+    StoresRepeats,
     TakesClosedLeaderForDead,
     IgnoresSlavesThatHear,
     IgnoresControllersThatHear,
@@ -113,6 +114,7 @@ const fn planted(mutant: Mutant, from: &'static str, what: &'static str) -> Plan
 }
 
 pub const ALL: &[Planted] = &[
+    planted(Mutant::StoresRepeats, "RIP-46", "a master does not look for the first copy of a repeated send"),
     planted(Mutant::ResumesMastership, "S2", "a restarted master resumes its old epoch"),
     sampled(Mutant::ForgetsPromises, "S2", "a slave does not keep its promise on disk"),
     planted(Mutant::OverlooksRefusedPromise, "S2", "a slave takes a promise for written that its disk has refused"),

@@ -42,6 +42,13 @@ fn split_brain_the_old_master_acknowledges_nothing_more() {
 }
 
 #[test]
+fn a_successor_knows_the_sends_whose_answers_were_lost() {
+    let trace = "adaptive; calm at 6000 ms; 3000 ms: cut a > K1+K2+K3 for 500 ms; 3100 ms: kill a.master for 900 ms";
+    let (_, without) = compare_under(2, trace, Mutant::StoresRepeats);
+    assert_eq!(broken(&without), ["once", "once"]);
+}
+
+#[test]
 fn a_notification_that_comes_late_is_not_believed() {
     let trace = "3000 ms: cut controllers > B3 for 1700 ms
         3200 ms: switch a; 3600 ms: switch a; 4000 ms: switch a; 4400 ms: switch a";

@@ -213,7 +213,7 @@ pub enum Setting {
     Pair,
     /// As quiet, but the master acknowledges alone while it has a lease.
     Relaxed,
-    /// As quiet, and a master that nobody hears is replaced before its timeout.
+    /// As quiet, and a master that nobody hears is replaced before its timeout. Repeated sends are stored once.
     Adaptive,
 }
 
@@ -243,7 +243,7 @@ impl Schedule {
             Setting::Mixed => Profile::quiet_and_mixed(),
             Setting::Busy => Profile::quiet_and_busy(),
             Setting::Relaxed => Profile { copies: 1, ..Profile::quiet() },
-            Setting::Adaptive => Profile { fixed_times: false, ..Profile::quiet() },
+            Setting::Adaptive => Profile { fixed_times: false, deduplicates: true, ..Profile::quiet() },
             Setting::Pair => Profile::quiet_pair(),
         };
         it.faults_until = self.calm_at.unwrap_or(it.faults_until);

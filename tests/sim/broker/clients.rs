@@ -63,11 +63,14 @@ impl Asked {
         match *self {
             Asked::Send(sending) => {
                 let Sending { message, topic: target, .. } = sending;
-                let body = Written::body(message, ctx.rng.below(BODY) as usize);
+                // A repeat has to draw the same.
+                let mut of_message = crate::rng::Rng::new(message.into());
+                let rng = if ctx.profile.deduplicates { &mut of_message } else { &mut ctx.rng };
+                let body = Written::body(message, rng.below(BODY) as usize);
                 let mut own = String::new();
                 properties::push(&mut own, properties::UNIQ_KEY, &format!("{message:032X}"));
                 if target == Topic::Delayed {
-                    properties::push(&mut own, properties::DELAY, &ctx.rng.between(1, LEVELS).to_string());
+                    properties::push(&mut own, properties::DELAY, &rng.between(1, LEVELS).to_string());
                 }
                 producers::mark(&mut own, ctx, sending, asking);
                 let forgets_queue = target == Topic::Delayed && ctx.is(Mutant::ForgetsQueueOfDelayed);

@@ -52,7 +52,7 @@ impl GroundTruth {
             || matches!(topic, Topic::Retried | Topic::Dead)
             || topic == Topic::Read && self.waiting.has(message);
         if !is_masters && !written.is_moved && !self.queues.stored.insert((topic, message)) {
-            let why = format!("message {message} was sent once, and is stored at {} for the second time", entry.from);
+            let why = format!("message {message} is stored at {} for the second time", entry.from);
             return self.fail("once", why);
         }
         let (queue, chosen) = (written.queue, queue_of(message));

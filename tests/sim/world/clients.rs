@@ -8,6 +8,8 @@ use crate::producer::Producer;
 use crate::records::Topic;
 
 const TIMEOUT_US: u64 = 1_000_000;
+/// How often a send is repeated where the brokers store it once.
+const REPEATS: usize = 4;
 /// How long a timer waits at most, in ms.
 const LONGEST_TIMER_MS: u64 = 4_000;
 
@@ -17,12 +19,14 @@ pub(super) struct Client {
     guess: usize,
     /// The message whose answer the client waits for, and when it was sent.
     waits: Option<(u32, u64)>,
+    /// What it sends again unless it gets an acknowledgement.
+    repeats: Vec<Sending>,
     producer: Producer,
 }
 
 impl Client {
     pub(super) fn new(node: NodeId, set: SetId) -> Client {
-        Client { set, guess: 0, waits: None, producer: Producer::new(node, set) }
+        Client { set, guess: 0, waits: None, repeats: Vec::new(), producer: Producer::new(node, set) }
     }
 
     fn looks_elsewhere(&mut self, profile: &Profile) {
@@ -51,6 +55,7 @@ impl World {
                 if let Some((_, asked_at)) = client.waits.take_if(|it| it.0 == message) {
                     match result {
                         Sent::Acknowledged => {
+                            client.repeats.clear();
                             // If the message was sent before the final fault, its answer says nothing about the time
                             // after.
                             let since = self.last_blow.or(self.calm_since);
@@ -77,19 +82,27 @@ impl World {
             client.waits = None;
             client.looks_elsewhere(&self.ctx.profile);
         }
-        if client.waits.is_none() && self.ends_at.is_none() {
+        let to = self.ctx.broker(self.ctx.profile.brokers_of(client.set).start + client.guess);
+        let is_free = client.waits.is_none() && self.ends_at.is_none();
+        if let Some(sending) = client.repeats.pop_if(|_| is_free) {
+            client.waits = Some((sending.message, now));
+            self.ctx.datagram(node, to, Packet::Send(sending));
+        } else if is_free {
             // The number of a message tells which client sent it.
             self.sent += 1;
             let message = self.sent * count + index as u32;
             client.waits = Some((message, now));
             let set = client.set;
-            let to = self.ctx.broker(self.ctx.profile.brokers_of(set).start + client.guess);
             let topic = self.ctx.profile.topic(&mut self.ctx.rng);
             let due = match topic {
                 Topic::Timer => self.ctx.wall(node) + self.ctx.rng.between(1, LONGEST_TIMER_MS) as i64,
                 _ => 0,
             };
             let sending = Sending { message, topic, due };
+            // A message is new again once its topic is deleted, or its transaction has ended.
+            if self.ctx.profile.deduplicates && matches!(topic, Topic::Read | Topic::Popped | Topic::Delayed) {
+                client.repeats = vec![sending; REPEATS];
+            }
             self.ctx.truth(set).sends(sending, now);
             self.ctx.datagram(node, to, Packet::Send(sending));
         }

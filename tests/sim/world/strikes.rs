@@ -122,6 +122,8 @@ impl World {
                     world.brokers[index].disk.fill(promises, world.ctx.now + lasts);
                 }
             }),
+            // Here files expire within seconds, and would take the first copy of a send that is still repeated.
+            Act::Expire { .. } if self.ctx.profile.deduplicates => {}
             Act::Expire { who } => self.each(who, node_id, World::expire),
             Act::Jump { who, by_ms } => self.each(who, node_id, |world, node| world.jump(node, by_ms)),
             Act::Order(order) => self.order(&order, node_id),
