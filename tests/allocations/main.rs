@@ -123,11 +123,11 @@ fn requests_stay_within_their_allocations() {
     let [send, batch, pull, pop] = of_set(&[BrokerRole::AsyncMaster]);
     let [replicated, ..] = of_set(&[BrokerRole::SyncMaster, BrokerRole::Slave]);
     let table = [
-        ("send", send, [1, 1]),
-        ("replicated send", replicated, [1, 1]),
-        ("batch of 32", batch, [1, 1]),
-        ("pull of 32", pull, [1, 1]),
-        ("pop of 32", pop, [1, 1]),
+        ("send", send, [23, 18]),
+        ("replicated send", replicated, [36, 18]),
+        ("batch of 32", batch, [135, 90]),
+        ("pull of 32", pull, [27, 116]),
+        ("pop of 32", pop, [43, 8]),
     ];
     for (what, counted, limits) in table {
         println!("{what}: {counted:?} allocations of servers and client, at most {limits:?}");

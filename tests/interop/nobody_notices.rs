@@ -4,8 +4,9 @@
 //! the applications were told with the messages in the queues.
 
 use baton_tests::application::{Application, Numbers, Period, stored};
+use baton_tests::http::metric;
 use baton_tests::java::Java;
-use baton_tests::{Cluster, ClusterSpec, SECOND, loudly, one_at_a_time};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, loudly, one_at_a_time, wait_until};
 use std::collections::BTreeMap;
 
 pub const QUEUES: i32 = 8;
@@ -201,6 +202,37 @@ fn nobody_notices_a_killed_master_whose_supervisor_restarts_it() {
     let Some(java) = Java::find() else { return };
     // Each thread may have one such send under way when the connection breaks.
     nobody_notices(&java, || cluster(true, true), Fault::KillSupervised, 4);
+}
+
+#[test]
+fn what_a_producer_repeats_after_a_failover_is_stored_once() {
+    let _turn = one_at_a_time();
+    let Some(java) = Java::find() else { return };
+    let spec = ClusterSpec::default().broker_key("enableFailoverAlias=true").broker_key("deduplicateSends=true");
+    let (mut cluster, modes) = (Cluster::start(spec), ["sync", "async", "batch"]);
+    modes.iter().for_each(|it| cluster.create_topic(it, QUEUES));
+    let mut producers = Application::produces(&java, &cluster.nameserver_list(), RATE, &modes);
+    producers.wait_undisturbed();
+    wait_until("a successor has met a repeat", 5 * TIMEOUT, || {
+        let (before, master) = (cluster.wait_whole(), cluster.wait_master());
+        // The sends of this moment reach the slaves, and get no answer.
+        let slave = (master + 1) % cluster.brokers.len();
+        cluster.brokers[slave].pause();
+        std::thread::sleep(SECOND / 5);
+        cluster.brokers[master].kill();
+        cluster.brokers[slave].resume();
+        cluster.wait_master_after(before.master_epoch);
+        cluster.brokers[master].start();
+        producers.wait_undisturbed();
+        let repeats = metric(&cluster.brokers[cluster.wait_master()].address, "baton_deduplicated_messages_total");
+        println!("repeats: {repeats:?}");
+        repeats > Some(0.0)
+    });
+    let acknowledged = producers.stop();
+    for mode in modes {
+        let stored = stored(&cluster.brokers[cluster.wait_master()].address, mode, QUEUES);
+        assert_eq!((acknowledged[mode].difference(&stored.numbers).count(), stored.repeated), (0, 0), "{mode}");
+    }
 }
 
 #[test]
