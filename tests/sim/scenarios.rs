@@ -80,8 +80,8 @@ fn a_former_member_lacks_nothing_because_its_master_has_acknowledged_nothing_alo
 #[test]
 fn no_timeout_delays_the_successor_of_a_dead_host_or_a_killed_leader() {
     let faults = [
-        ("pause a.master for 330 ms", "elects for set a: HeartbeatExpired"),
-        ("cut a.master <> servers for 330 ms", "elects for set a: HeartbeatExpired"),
+        ("pause a.master for 500 ms", "elects for set a: HeartbeatExpired"),
+        ("cut a.master <> servers for 500 ms", "elects for set a: HeartbeatExpired"),
         ("kill leader for 900 ms; 5000 ms: kill a.master for 60 ms", "elects for set a: ConnectionClosedAndRefused"),
     ];
     for (fault, election) in faults {

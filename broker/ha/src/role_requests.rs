@@ -176,7 +176,9 @@ impl RoleRequests {
                 () = again.notified() => {}
             }
             let announced = *pace.lock();
-            next = Instant::now() + Duration::from_millis(announced.interval);
+            let (now, interval) = (Instant::now(), Duration::from_millis(announced.interval));
+            // A late timer does not delay the next heartbeat too, which the controller would take for jitter.
+            next = if next + interval > now { next.min(now) } else { now } + interval;
             if !shared.published.heartbeats.are_due(monotonic_ms()) {
                 continue;
             }

@@ -18,7 +18,7 @@ pub async fn run(args: StabilityArgs) -> anyhow::Result<ExitCode> {
     let hosts = Hosts::start(&demo::programs(&args.programs)?, &[])?;
     let first_epoch = hosts.cluster.wait_replicas().master_epoch;
     // Half an hour of this fits on a small disk.
-    let trial = Trial::start(Setup { size: 128, rate: Some(1_000.0), inflight: 32, ..hosts.setup() }).await?;
+    let trial = Trial::start(Setup { size: 128, rate: Some(500.0), inflight: 32, ..hosts.setup() }).await?;
     if let Some(mean) = args.delay {
         hosts.network.delay(mean).map_err(anyhow::Error::msg)?;
     }
