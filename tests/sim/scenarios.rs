@@ -282,7 +282,11 @@ const RARE: [(Mutant, &str, &str); 17] = [
     ),
     (Mutant::GrantsLeasesWithoutRaftLease, "S5", "3000 ms: pause leader for 1200 ms"),
     (Mutant::GrantsLeasesWhileSwitching, "S10", "3000 ms: cut a.slave > a.master for 900 ms; 3005 ms: switch a"),
-    (Mutant::BeginsLostSetsAnew, "S1", "2000 ms: kill a.master for 500 ms; 5000 ms: wipe controllers for 300 ms"),
+    (
+        Mutant::BeginsLostSetsAnew,
+        "S1",
+        "2000 ms: kill a.master for 2000 ms; 3000 ms: switch a; 5000 ms: wipe controllers for 300 ms",
+    ),
     (
         Mutant::OverlooksFrozenClock,
         "S5",
