@@ -45,7 +45,7 @@ impl Embedded {
         let address = config.address(config.listen_port)?;
         let store_host: SocketAddr = address.parse().context("brokerIP1 is an IP address in a simulation")?;
         let (metadata, writer) = Metadata::load(&config, &config.root())?;
-        task::spawn(writer.run_as_task());
+        task::spawn(writer.always_journaling().run_as_task());
         let client = Client::new(ClientOptions { connector: Some(connector), ..ClientOptions::default() });
         let ha_config = HaConfig { loss: loss(&recovery, &metadata), ..config.ha(config.listen_port)? };
         let (replication, requests) = Replication::detached(ha_config, store.clone(), &client, replica);

@@ -238,6 +238,11 @@ impl Broker {
         self.standing.registration.send_modify(|it| *it += 1);
     }
 
+    /// Like [`Broker::register_soon`], if only topics have changed.
+    pub fn register_topics(&self) {
+        self.standing.topic_changes.send_replace(());
+    }
+
     /// The log offset up to which this master's queues still lack acknowledged messages. `None` if they have all, and
     /// on a slave. A queue gets a message moments after the producer's answer.
     pub fn undispatched(&self) -> Option<Offset> {

@@ -8,6 +8,7 @@ pub mod attributes;
 pub mod change;
 pub mod delays;
 pub mod deletions;
+pub mod delta;
 pub mod groups;
 pub mod lite_expiry;
 pub mod metadata;

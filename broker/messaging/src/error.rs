@@ -87,7 +87,9 @@ impl From<ChangeError> for OperationError {
                 OperationError::NotMaster(why)
             }
             ChangeError::Metadata(MetadataError::Stopped) => OperationError::Unavailable(why),
-            ChangeError::Metadata(MetadataError::NotWritten(_) | MetadataError::BeingDeleted(_))
+            ChangeError::Metadata(
+                MetadataError::NotWritten(_) | MetadataError::BeingDeleted(_) | MetadataError::OtherVersion,
+            )
             | ChangeError::NotReplicated(NotReplicated::ReplicaBehind(_) | NotReplicated::TooFew(_))
             | ChangeError::TooFew(_) => OperationError::Failed(why),
         }

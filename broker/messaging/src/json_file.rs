@@ -102,7 +102,7 @@ pub fn write(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
     atomic_file::replace(path, bytes, Readers::Umask).map_err(|it| failed(path, "write", it))
 }
 
-fn failed(path: &Path, what: &'static str, error: std::io::Error) -> FileError {
+pub(crate) fn failed(path: &Path, what: &'static str, error: std::io::Error) -> FileError {
     FileError::Io { path: path.display().to_string(), what, why: error.to_string() }
 }
 

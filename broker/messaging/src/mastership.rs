@@ -35,4 +35,6 @@ pub struct Standing {
     pub stopping: AtomicBool,
     /// Changes when the broker should register before the next period.
     pub registration: watch::Sender<u64>,
+    /// Like `registration`, for changes of topics. Many of them may share one registration.
+    pub topic_changes: watch::Sender<()>,
 }

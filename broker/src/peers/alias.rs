@@ -99,8 +99,7 @@ pub(crate) fn topics(config: &Config, table: &TopicTable) -> BTreeMap<String, To
     let writeable =
         |it: &TopicConfig| perm::is_writeable(it.perm & config.broker_permission) && it.write_queue_nums > 0;
     let mut topics: BTreeMap<String, TopicConfig> = table
-        .names()
-        .filter_map(|name| table.config(name))
+        .iter()
         .filter(|it| ordinary(it) && writeable(it))
         .map(|it| (it.topic_name.clone(), announced(it, perm::WRITE)))
         .collect();

@@ -1,5 +1,6 @@
 //! Registers this broker and its topics with the nameservers. Begin with [`run`]. `addresses` resolves the configured
 //! names, `alias` registers the set's alias (`enableFailoverAlias`), and `requests` encodes a registration.
+//! `triggers` decides when a change is registered.
 //!
 //! Each nameserver has a task of its own, so that an unreachable one delays no other. The task registers in each
 //! period, when something has changed, and when the connection is lost, because a restarted nameserver has forgotten
@@ -9,6 +10,7 @@
 mod addresses;
 mod alias;
 mod requests;
+mod triggers;
 
 use crate::server::Server;
 use ha::Role;
@@ -29,6 +31,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use triggers::Triggers;
 
 /// Pause after a failed registration. It is short, because clients wait for the routes of a restarted nameserver.
 const RETRY: Duration = Duration::from_millis(250);
@@ -96,14 +99,14 @@ pub async fn run(
 
 async fn keep_registered(server: Arc<Server>, client: Client, nameserver: String, stop: CancellationToken) {
     let broker = &server.broker;
-    let mut changed = broker.standing.registration.subscribe();
+    let mut triggers = Triggers::of(broker);
     let period = Duration::from_millis(broker.config.register_name_server_period);
     let mut registered = false;
     let mut failing = false;
     let mut superseded_since = None;
     let mut connection = None;
     loop {
-        changed.mark_unchanged();
+        triggers.clear();
         let mut pause = period;
         if let Some(Requests { commands, size }) = registration(&server) {
             if server.metrics.registration_bytes.swap(size, Ordering::Relaxed) <= LARGEST && size > LARGEST {
@@ -147,8 +150,9 @@ async fn keep_registered(server: Arc<Server>, client: Client, nameserver: String
                 }
             }
         }
+        let topics = broker.metadata.settings().topics.count();
         let is_lost = tokio::select! {
-            _ = changed.changed() => false,
+            () = triggers.next(topics) => false,
             () = tokio::time::sleep(pause) => false,
             () = lost(connection.as_deref()) => true,
             () = stop.cancelled() => break,

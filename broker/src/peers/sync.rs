@@ -129,11 +129,19 @@ struct Synced {
     deleted: BTreeMap<String, Offset>,
     /// The part of `has` that waits for the log.
     withheld: Withheld,
+    /// Whether the last poll has succeeded. Otherwise the tables may be newer than `has`, and no delta would fit them.
+    takes_delta: bool,
 }
 
 impl Synced {
     fn nothing() -> Synced {
-        Synced { has: NOTHING, covered_to: 0, deleted: BTreeMap::new(), withheld: Withheld::default() }
+        Synced {
+            has: NOTHING,
+            covered_to: 0,
+            deleted: BTreeMap::new(),
+            withheld: Withheld::default(),
+            takes_delta: false,
+        }
     }
 
     /// Adds the deleted topics that the master names. A topic that its table lacks proves no deletion: the master may
@@ -162,7 +170,9 @@ async fn follow(broker: &Arc<Broker>, client: &Client, following: Option<&Follow
         if broker.store.min_offset() > synced.covered_to {
             synced.has = NOTHING;
         }
-        let failed = match poll(broker, client, following, &mut synced).await {
+        let polled = poll(broker, client, following, &mut synced).await;
+        synced.takes_delta = polled.is_ok();
+        let failed = match polled {
             Ok(()) => {
                 (pause, failing_since) = (RETRY_FIRST, Instant::now());
                 continue;
@@ -203,7 +213,15 @@ async fn poll(
         wait_for_shared_log(broker, following.epoch, end).await;
     }
     let wait = if synced.withheld.is_empty() { WAIT.as_millis() as u64 } else { 0 };
-    let request = SyncRequest { broker_id: following.own, has, wait, takes: Packing::Zlib, wants: Wanted::Beginning };
+    let takes_delta = synced.takes_delta && !broker.metadata.is_lost();
+    let request = SyncRequest {
+        broker_id: following.own,
+        has,
+        wait,
+        takes: Packing::Zlib,
+        takes_delta,
+        wants: Wanted::Beginning,
+    };
     let (own_begin, own_end) = (broker.store.min_offset(), broker.store.max_offset());
     let (SyncResponse { version, packing, .. }, packed) =
         ask_master(client, &following.master, &broker.config.broker_name, request).await?;
@@ -235,7 +253,7 @@ async fn poll(
         log_undone_deletions(&broker.store, &body);
     }
     let begins = from_table(std::mem::take(&mut body.queue_begins));
-    if body.topics.is_some() {
+    if body.has_settings() {
         synced.on_named(std::mem::take(&mut body.deleted_topics));
     }
     // The table that this slave has marks these topics, and the new one does not. If this slave became the master in
@@ -335,14 +353,15 @@ async fn wait_for_log(store: &Store, end: Offset, longest: Duration) {
 
 /// Applies and persists the master's tables. Returns the topics that they no longer have.
 async fn apply(broker: &Arc<Broker>, version: SyncVersion, body: SyncBody) -> Result<Vec<String>, SyncError> {
-    let (topics_changed, is_reset) = (body.topics.is_some(), body.reset_queues.is_some());
+    let topics_changed = body.topics.is_some() || body.delta.as_ref().is_some_and(|it| it.topics.changes_table());
+    let is_reset = body.reset_queues.is_some();
     let replaced = broker.metadata.replace(version, body).await?;
     if is_reset {
         // Consumers may read from this replica.
         broker.consumption.long_polling.wake_all();
     }
     if topics_changed {
-        broker.register_soon();
+        broker.register_topics();
     }
     replaced.removed_topics.iter().for_each(|it| messaging::catalog::deletions::forget(broker, it));
     Ok(replaced.removed_topics)

@@ -90,9 +90,13 @@ async fn answer(server: &Arc<Server>, request: SyncRequest, secret: Option<Strin
         // This mastership owns the tables a moment after the role has changed. Until then they belong to an older one.
         let ours = current.master_epoch == epoch;
         let log_end = broker.store.max_offset();
-        if let Some((version, mut body)) = broker.metadata.newer_than(request.has).filter(|_| ours) {
+        let newer = match request.takes_delta {
+            true => broker.metadata.delta_since(request.has),
+            false => broker.metadata.newer_than(request.has),
+        };
+        if let Some((version, mut body)) = newer.filter(|_| ours) {
             body.confirm_offset = Some(broker.store.confirm_offset());
-            if body.topics.is_some() {
+            if body.has_settings() {
                 if let Some(secret) = secret {
                     body.hide_secret(&secret);
                 }
@@ -104,13 +108,11 @@ async fn answer(server: &Arc<Server>, request: SyncRequest, secret: Option<Strin
             if request.has.master_epoch != version.master_epoch {
                 body.queue_ends = by_topic(broker.store.queue_ends());
                 body.queue_begins = by_topic(broker.store.queue_begins());
-            } else if let Some(topics) = &body.topics {
+            } else if body.has_settings() {
                 // The slave may have forgotten the numbers of a deleted topic that is created again.
-                let mut ends = broker.store.ends_at_deletion();
-                ends.retain(|it| topics.topic_config_table.contains_key(&it.topic));
-                body.queue_ends = by_topic(ends);
-                body.queue_begins = by_topic(broker.store.queue_begins());
-                body.queue_begins.retain(|topic, _| topics.topic_config_table.contains_key(topic));
+                let of_sent = |all| by_topic(all).into_iter().filter(|it| body.has_topic(&it.0)).collect();
+                (body.queue_ends, body.queue_begins) =
+                    (of_sent(broker.store.ends_at_deletion()), of_sent(broker.store.queue_begins()));
             }
             // Encode on a blocking thread, because some 14,000 topics take a while.
             let server = server.clone();

@@ -266,13 +266,20 @@ impl Broker {
 fn hide_deletion(known: &mut Option<TopicConfig>, answer: &mut Command) {
     let name = Topic::Remade.name();
     let Ok(mut body) = proto::json::from_slice::<SyncBody>(&answer.body) else { return };
-    let Some(topics) = &mut body.topics else { return };
+    if !body.has_settings() {
+        return;
+    }
     body.deleted_topics.remove(name);
-    topics.being_deleted.remove(name);
-    match (topics.topic_config_table.get(name), &known) {
-        (Some(it), _) => *known = Some(it.clone()),
-        (None, Some(it)) => drop(topics.topic_config_table.insert(name.to_owned(), it.clone())),
-        (None, None) => {}
+    if let Some(put) = body.delta.iter().flat_map(|it| &it.topics.entries).rfind(|it| it.topic_name == name) {
+        *known = Some(TopicConfig::clone(put));
+    }
+    if let Some(topics) = &mut body.topics {
+        topics.being_deleted.remove(name);
+        match (topics.topic_config_table.get(name), &known) {
+            (Some(it), _) => *known = Some(it.clone()),
+            (None, Some(it)) => drop(topics.topic_config_table.insert(name.to_owned(), it.clone())),
+            (None, None) => {}
+        }
     }
     answer.body = proto::json::to_vec(&body).into();
 }

@@ -44,7 +44,7 @@ impl Broker {
         };
         self.metadata_replication.settings_changed(&self.replication, applied.version);
         if applied.touched.topics {
-            self.register_soon();
+            self.register_topics();
         }
         // A change without effect waits too. An earlier attempt may have made it, and its replication may still be
         // under way.

@@ -1,14 +1,17 @@
 //! Consumer groups and their settings.
 
+use super::delta::Puts;
 use super::settings::Stamp;
 use proto::body::{DataVersion, SubscriptionGroupConfig, SubscriptionGroupWrapper};
+use rpds::RedBlackTreeMapSync;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupTable {
     pub version: DataVersion,
-    groups: BTreeMap<String, Arc<SubscriptionGroupConfig>>,
+    /// Clones share their nodes, because each change clones the table.
+    groups: RedBlackTreeMapSync<String, Arc<SubscriptionGroupConfig>>,
     /// Group → topic → bits. Baton only preserves them, because RocketMQ keeps them in the same file.
     forbidden: BTreeMap<String, BTreeMap<String, i32>>,
 }
@@ -24,7 +27,7 @@ impl GroupTable {
     }
 
     pub fn to_file(&self) -> SubscriptionGroupWrapper {
-        self.page(0..self.groups.len())
+        self.page(0..self.groups.size())
     }
 
     /// The table with the groups at these places only.
@@ -46,14 +49,26 @@ impl GroupTable {
     }
 
     pub fn count(&self) -> usize {
-        self.groups.len()
+        self.groups.size()
+    }
+
+    /// Applies puts from the journal or the master. False if they continue another version.
+    pub(super) fn replay(&mut self, puts: &Puts<SubscriptionGroupConfig>) -> bool {
+        if puts.from != self.version {
+            return false;
+        }
+        for config in &puts.entries {
+            self.groups.insert_mut(config.group_name.clone(), config.clone());
+        }
+        self.version = puts.to;
+        true
     }
 
     pub(super) fn put(&mut self, config: SubscriptionGroupConfig, at: Stamp) -> bool {
         if self.groups.get(&config.group_name).is_some_and(|it| **it == config) {
             return false;
         }
-        self.groups.insert(config.group_name.clone(), Arc::new(config));
+        self.groups.insert_mut(config.group_name.clone(), Arc::new(config));
         self.version = at.after(&self.version);
         true
     }
@@ -69,7 +84,7 @@ impl GroupTable {
     }
 
     pub(super) fn remove(&mut self, name: &str, at: Stamp) -> bool {
-        let there = self.groups.remove(name).is_some();
+        let there = self.groups.remove_mut(name);
         if there {
             self.forbidden.remove(name);
             self.version = at.after(&self.version);

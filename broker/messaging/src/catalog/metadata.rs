@@ -2,9 +2,10 @@
 //! [`Metadata`], then `writer`. `replication` has the master's part, the broker's `peers/sync` the slave's.
 //!
 //! The writer thread owns the settings, which are topics and groups. It applies changes in order, writes `topics.json`
-//! and `subscriptionGroup.json`, and publishes a snapshot that is read without a lock. Consumer offsets change too
-//! often for that. They are in a table behind a short lock, which is written every few seconds.
+//! and `subscriptionGroup.json` or their `journal`, and publishes a snapshot that is read without a lock. Consumer
+//! offsets change too often for that. They are in a table behind a short lock, which is written every few seconds.
 
+mod journal;
 pub(crate) mod lost;
 pub mod missing_tables;
 pub(crate) mod replication;
@@ -14,6 +15,7 @@ pub mod timer_checkpoint;
 mod writer;
 
 use super::delays::DelayTable;
+use super::delta::RecentDeltas;
 use super::offsets::OffsetFile;
 use super::settings::Touched;
 use super::topics::system_topics;
@@ -45,6 +47,8 @@ pub enum MetadataError {
     NotWritten(String),
     #[error("topic {0} is being deleted; it can be made anew when that is done")]
     BeingDeleted(String),
+    #[error("the master's changes continue another version of the topics and groups than this replica has")]
+    OtherVersion,
     #[error("the broker is shutting down")]
     Stopped,
 }
@@ -67,6 +71,7 @@ pub struct Metadata {
 #[derive(Default)]
 struct Shared {
     settings: ArcSwap<Settings>,
+    deltas: Mutex<RecentDeltas>,
     offsets: Mutex<OffsetTable>,
     /// The newest version that a slave can get. It changes with each change of the settings, and some 20 times a second
     /// with the offsets.
@@ -131,7 +136,8 @@ impl Metadata {
         self.shared.is_lost.load(Ordering::Acquire)
     }
 
-    /// Whether a table was damaged at the start, and its backup was read. The backup may lack an acknowledged change.
+    /// Whether the start has read the backup of a damaged table, or a part of a damaged journal. The table may then lack
+    /// an acknowledged change.
     pub fn is_from_backup(&self) -> bool {
         self.shared.is_from_backup.load(Ordering::Acquire)
     }
@@ -186,7 +192,8 @@ impl Metadata {
         self.ask(|done| Job::Replace { version, body: Box::new(body), done }).await?
     }
 
-    /// Gives the `.bak` files of topics, groups and users their last change. A damaged file then loses nothing.
+    /// Folds the journals into their tables, and gives the `.bak` files of topics, groups and users their last change.
+    /// A damaged file then loses nothing.
     pub async fn renew_backups(&self) {
         let _stopped = self.ask(|done| Job::RenewBackups { done }).await;
     }
@@ -225,7 +232,14 @@ impl Metadata {
     pub fn newer_than(&self, has: SyncVersion) -> Option<(SyncVersion, SyncBody)> {
         // Order matters: the version first, then tables that are at least as new.
         let version = *self.shared.versions.borrow();
-        owner::newer_than(has, version, &self.shared.settings.load(), &self.shared.offsets.lock())
+        owner::newer_than(has, version, None, &self.shared.settings.load(), &self.shared.offsets.lock())
+    }
+
+    /// Like [`Metadata::newer_than`], with a delta in place of the settings if the slave lacks only recent puts.
+    pub fn delta_since(&self, has: SyncVersion) -> Option<(SyncVersion, SyncBody)> {
+        let version = *self.shared.versions.borrow();
+        let delta = self.shared.deltas.lock().between(has.settings, version.settings);
+        owner::newer_than(has, version, delta, &self.shared.settings.load(), &self.shared.offsets.lock())
     }
 
     async fn ask<T>(&self, job: impl FnOnce(oneshot::Sender<T>) -> Job) -> Result<T, MetadataError> {

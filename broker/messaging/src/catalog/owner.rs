@@ -2,6 +2,8 @@
 //!
 //! Pure. A change returns [`StagedSettings`], which count once they are on disk and accepted.
 
+use super::delta::Delta;
+use super::metadata::MetadataError;
 use super::metadata::sync_protocol::{SyncBody, SyncVersion};
 use super::settings::Touched;
 use super::topics::TopicTable;
@@ -32,12 +34,10 @@ enum Owner {
 pub struct StagedSettings {
     pub settings: Settings,
     pub touched: Touched,
+    /// The whole difference from the present settings, if it is only puts.
+    pub delta: Option<Delta>,
     version: u64,
 }
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("these tables are not of this replica's present master")]
-pub struct NotOwner;
 
 impl OwnedSettings {
     pub fn new(settings: Settings) -> OwnedSettings {
@@ -97,8 +97,8 @@ impl OwnedSettings {
 
     /// Applies several changes under one number. `None` if they change nothing. Fails unless this replica owns the
     /// tables.
-    pub fn change(&self, changes: &[Change], now_ms: i64) -> Result<Option<StagedSettings>, NotOwner> {
-        let epoch = self.own_epoch().ok_or(NotOwner)?;
+    pub fn change(&self, changes: &[Change], now_ms: i64) -> Result<Option<StagedSettings>, MetadataError> {
+        let epoch = self.own_epoch().ok_or(MetadataError::NotMaster)?;
         let at = Stamp { settings: self.version + 1, ..self.stamp(epoch, now_ms) };
         let (mut settings, mut touched) = (self.settings.clone(), Touched::default());
         for change in changes {
@@ -106,14 +106,18 @@ impl OwnedSettings {
                 touched = touched.and(settings.apply(change.clone(), at));
             }
         }
-        Ok(touched.any().then_some(StagedSettings { settings, touched, version: at.settings }))
+        let delta = Delta::of(changes, &self.settings, &settings);
+        Ok(touched.any().then_some(StagedSettings { settings, touched, delta, version: at.settings }))
     }
 
     /// Applies a master's answer. `None` if it has nothing new but offsets. Fails if this replica follows another
     /// master by now.
-    pub fn replace(&self, version: SyncVersion, body: &SyncBody) -> Result<Option<StagedSettings>, NotOwner> {
+    pub fn replace(&self, version: SyncVersion, body: &SyncBody) -> Result<Option<StagedSettings>, MetadataError> {
         if self.owner != Owner::Master(version.master_epoch) {
-            return Err(NotOwner);
+            return Err(MetadataError::NotMaster);
+        }
+        if let Some(delta) = &body.delta {
+            return self.replay(delta).map(Some);
         }
         let modes = body.request_modes.clone().filter(|it| *it != self.settings.modes);
         let directory = body.directory.clone().filter(|it| *it != self.settings.directory);
@@ -139,7 +143,17 @@ impl OwnedSettings {
         if let Some(directory) = directory {
             settings.directory = directory;
         }
-        Ok(Some(StagedSettings { settings, touched, version: self.version }))
+        Ok(Some(StagedSettings { settings, touched, delta: None, version: self.version }))
+    }
+
+    fn replay(&self, delta: &Delta) -> Result<StagedSettings, MetadataError> {
+        let mut settings = self.settings.clone();
+        if !(settings.topics.replay(&delta.topics) && settings.groups.replay(&delta.groups)) {
+            return Err(MetadataError::OtherVersion);
+        }
+        let (topics, groups) = (delta.topics.changes_table(), delta.groups.changes_table());
+        let touched = Touched { topics, groups, ..Touched::default() };
+        Ok(StagedSettings { settings, touched, delta: Some(delta.clone()), version: self.version })
     }
 
     /// Makes staged tables count, once they are on disk.
@@ -150,9 +164,11 @@ impl OwnedSettings {
 }
 
 /// What a slave with version `has` lacks; `None` if nothing. The tables must be at least as new as `version`.
+/// `delta` leads from the settings of `has` to those of `version`, and is sent in their place.
 pub fn newer_than(
     has: SyncVersion,
     mut version: SyncVersion,
+    delta: Option<Delta>,
     settings: &Settings,
     offsets: &OffsetTable,
 ) -> Option<(SyncVersion, SyncBody)> {
@@ -160,8 +176,8 @@ pub fn newer_than(
     if same_epoch && has.settings >= version.settings && has.offsets >= version.offsets {
         return None;
     }
-    let mut body = SyncBody::default();
-    if !same_epoch || has.settings < version.settings {
+    let mut body = SyncBody { delta: delta.filter(|_| same_epoch), ..SyncBody::default() };
+    if body.delta.is_none() && (!same_epoch || has.settings < version.settings) {
         body.topics = Some(settings.topics.to_file());
         body.groups = Some(settings.groups.to_file());
         body.request_modes = Some(settings.modes.clone());

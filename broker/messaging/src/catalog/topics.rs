@@ -1,10 +1,12 @@
 //! Topics: names, queues, permissions, attributes, and the rules by which one is created or changed.
 
+use super::delta::Puts;
 use super::settings::Stamp;
 use crate::config::Config;
 use proto::body::{DataVersion, TopicConfig};
 use proto::topic::{self, perm};
 use proto::{Epoch, Offset};
+use rpds::RedBlackTreeMapSync;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +14,8 @@ use std::sync::Arc;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TopicTable {
     pub version: DataVersion,
-    topics: BTreeMap<Arc<str>, Topic>,
+    /// Clones share their nodes, because each change clones the table.
+    topics: RedBlackTreeMapSync<Arc<str>, Topic>,
     /// Removed topics whose messages are still to be deleted, each with the epoch of its removal.
     being_deleted: BTreeMap<String, Epoch>,
     /// For the light queues among them: where the log ended at their removal.
@@ -65,7 +68,7 @@ impl TopicTable {
     }
 
     pub fn configs(&self) -> BTreeMap<String, TopicConfig> {
-        self.page(0..self.topics.len())
+        self.page(0..self.topics.size())
     }
 
     /// The topics at these places of the table.
@@ -91,8 +94,24 @@ impl TopicTable {
         self.topics.keys()
     }
 
+    pub fn iter(&self) -> impl Iterator<Item = &TopicConfig> {
+        self.topics.values().map(|it| &*it.config)
+    }
+
     pub fn count(&self) -> usize {
-        self.topics.len()
+        self.topics.size()
+    }
+
+    /// Applies puts from the journal or the master. False if they continue another version.
+    pub(super) fn replay(&mut self, puts: &Puts<TopicConfig>) -> bool {
+        if puts.from != self.version {
+            return false;
+        }
+        for config in &puts.entries {
+            self.topics.insert_mut(config.topic_name.as_str().into(), Topic { config: config.clone(), created: 0 });
+        }
+        self.version = puts.to;
+        true
     }
 
     /// False if the topic exists with exactly this configuration.
@@ -105,7 +124,7 @@ impl TopicTable {
         let known = self.get(&config.topic_name).filter(|it| queues(&it.config) >= queues(&config));
         let created = known.map_or(at.settings, |it| it.created);
         let name = Arc::from(config.topic_name.as_str());
-        self.topics.insert(name, Topic { config: Arc::new(config), created });
+        self.topics.insert_mut(name, Topic { config: Arc::new(config), created });
         self.version = at.after(&self.version);
         true
     }
@@ -126,7 +145,7 @@ impl TopicTable {
 
     /// False if the topic was removed before in this epoch, and its messages are still to be deleted.
     pub(super) fn remove(&mut self, name: &str, at: Stamp) -> bool {
-        self.topics.remove(name);
+        self.topics.remove_mut(name);
         let is_new = self.being_deleted.insert(name.to_owned(), at.epoch) != Some(at.epoch);
         if is_new {
             self.version = at.after(&self.version);

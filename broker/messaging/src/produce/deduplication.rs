@@ -43,8 +43,7 @@ pub async fn run(broker: Arc<Broker>, stop: CancellationToken) {
         let settings = Arc::clone(&broker.metadata.settings());
         let version = (settings.topics.version, broker.live().deduplicate_sends);
         if checked.replace(version) != Some(version) {
-            is_wanted =
-                settings.topics.names().filter_map(|it| settings.topics.config(it)).any(|it| applies(&broker, it));
+            is_wanted = settings.topics.iter().any(|it| applies(&broker, it));
         }
         if is_wanted {
             drop(broker.store.recent_messages(broker.config.deduplication_window_messages));

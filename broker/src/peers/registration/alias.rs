@@ -9,6 +9,7 @@
 //! it answers, even after the next registration.
 
 use super::requests::{LARGEST, requests};
+use super::triggers::Triggers;
 use super::{RETRY, UNREGISTER_TIMEOUT, with_addresses};
 use crate::peers::alias;
 use crate::server::Server;
@@ -37,11 +38,11 @@ const LIFETIME_MS: i64 = 10_000;
 
 /// Runs until the broker stops, and then withdraws the alias.
 pub(super) async fn keep_announced(server: Arc<Server>, client: Client, nameserver: String, stop: CancellationToken) {
-    let mut changed = server.broker.standing.registration.subscribe();
+    let mut triggers = Triggers::of(&server.broker);
     let name = proto::alias::of(&server.broker.config.broker_name);
     let mut nameserver = Nameserver { server, client, name, address: nameserver, announced: None, cut_off_since: None };
     loop {
-        changed.mark_unchanged();
+        triggers.clear();
         let Some(outcome) = stop.run_until_cancelled(nameserver.reconcile()).await else { break };
         let pause = match outcome {
             Ok(pause) => pause,
@@ -51,8 +52,9 @@ pub(super) async fn keep_announced(server: Arc<Server>, client: Client, nameserv
                 RETRY
             }
         };
+        let topics = nameserver.server.broker.metadata.settings().topics.count();
         tokio::select! {
-            _ = changed.changed() => {}
+            () = triggers.next(topics) => {}
             () = tokio::time::sleep(pause) => {}
             () = stop.cancelled() => break,
         }

@@ -342,6 +342,7 @@ async fn the_users_travel_to_a_slave_without_the_shared_secret() {
         has,
         wait: DEADLINE.as_millis() as u64,
         takes: Packing::Plain,
+        takes_delta: false,
         wants: Wanted::Whole,
     };
     let poll = Command::request(request::BATON_METADATA_SYNC).with_header(&header);

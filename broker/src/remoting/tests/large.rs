@@ -54,7 +54,7 @@ async fn a_slave_puts_together_what_does_not_fit_one_frame() {
     for (takes, wants) in
         [(Packing::Plain, Wanted::Whole), (Packing::Plain, Wanted::Beginning), (Packing::Zlib, Wanted::Beginning)]
     {
-        let request = SyncRequest { broker_id: 2, has, wait: 0, takes, wants };
+        let request = SyncRequest { broker_id: 2, has, wait: 0, takes, takes_delta: false, wants };
         let (header, body) =
             ask_master(&broker.client, &broker.as_master(), "broker-a", request).await.expect("an answer");
         assert_eq!(header.begins.is_some(), wants == Wanted::Beginning, "{takes:?}");
@@ -63,8 +63,14 @@ async fn a_slave_puts_together_what_does_not_fit_one_frame() {
     }
     assert!(answers[0].subscription_group_table.len() >= 400);
     assert!(answers.iter().all(|it| *it == answers[0]));
-    let gone =
-        SyncRequest { broker_id: 2, has, wait: 0, takes: Packing::Zlib, wants: Wanted::Rest { answer: 99, from: 0 } };
+    let gone = SyncRequest {
+        broker_id: 2,
+        has,
+        wait: 0,
+        takes: Packing::Zlib,
+        takes_delta: false,
+        wants: Wanted::Rest { answer: 99, from: 0 },
+    };
     assert!(ask_master(&broker.client, &broker.as_master(), "broker-a", gone).await.is_err());
     broker.stop().await;
 }

@@ -83,7 +83,8 @@ async fn what_a_light_queue_leaves_behind_can_be_deleted_and_is_no_metric() {
     let read = UpdateConsumerOffsetRequest { consumer_group, topic: topic.clone(), queue_id: 0, commit_offset: 1 };
     assert_eq!(broker.ask(request::UPDATE_CONSUMER_OFFSET, &read).await.code, response::SUCCESS);
     let sync = async |has| {
-        let ask = SyncRequest { broker_id: 2, has, wait: 0, takes: Packing::Plain, wants: Wanted::Whole };
+        let ask =
+            SyncRequest { broker_id: 2, has, wait: 0, takes: Packing::Plain, takes_delta: false, wants: Wanted::Whole };
         let (header, body) = ask_master(&broker.client, &broker.as_master(), "broker-a", ask).await.expect("an answer");
         (header.version, proto::json::from_slice::<SyncBody>(&body).expect("readable"))
     };

@@ -5,6 +5,7 @@
 //! The master answers as soon as it has something newer, or after `waitMills` with nothing. A Java master answers 3
 //! (not supported).
 
+use crate::catalog::delta::Delta;
 use crate::catalog::offsets::ByQueue;
 use crate::catalog::resets::ResetQueues;
 use crate::catalog::topics::TopicFile;
@@ -45,6 +46,8 @@ pub struct SyncRequest {
     pub wait: Millis,
     /// Whether the slave reads a compressed body. Without compression some 14,000 topics fill a frame.
     pub takes: Packing,
+    /// Whether the slave reads [`SyncBody::delta`]. An older Baton does not.
+    pub takes_delta: bool,
     pub wants: Wanted,
 }
 
@@ -93,6 +96,9 @@ pub struct Long {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SyncBody {
+    /// Stands for topics, groups, modes and users, if the slave lacks only puts of topics and groups.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delta: Option<Delta>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topics: Option<TopicFile>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -164,6 +170,17 @@ impl SyncBody {
         }
     }
 
+    /// Whether it brings newer settings, whole or as a delta.
+    pub fn has_settings(&self) -> bool {
+        self.topics.is_some() || self.delta.is_some()
+    }
+
+    /// Whether it brings the settings of this topic.
+    pub fn has_topic(&self, name: &str) -> bool {
+        self.topics.as_ref().is_some_and(|it| it.topic_config_table.contains_key(name))
+            || self.delta.iter().flat_map(|it| &it.topics.entries).any(|it| it.topic_name == name)
+    }
+
     /// Whether it tells of a reset that consumers have not followed yet.
     pub fn has_reset(&self) -> bool {
         self.reset_queues.as_ref().is_some_and(|it| !it.is_empty())
@@ -213,6 +230,7 @@ const REQUEST: &str = "MetadataSyncRequest";
 const RESPONSE: &str = "MetadataSyncResponse";
 const BROKER_ID: &str = "brokerId";
 const WAIT: &str = "waitMills";
+const TAKES_DELTA: &str = "takesDelta";
 /// In a request: the answer may be compressed. In an answer: the body is.
 const COMPRESSED: &str = "compressed";
 
@@ -263,11 +281,13 @@ impl SyncVersion {
 impl Header for SyncRequest {
     fn read(ext: &ExtFields) -> Result<Self, HeaderError> {
         let wait: i64 = Member::get(ext, REQUEST, WAIT)?;
+        let takes_delta: Option<bool> = Member::get(ext, REQUEST, TAKES_DELTA)?;
         Ok(SyncRequest {
             broker_id: Member::get(ext, REQUEST, BROKER_ID)?,
             has: SyncVersion::get(ext, REQUEST)?,
             wait: wait.max(0) as Millis,
             takes: Packing::get(ext, REQUEST)?,
+            takes_delta: takes_delta == Some(true),
             wants: Wanted::get(ext)?,
         })
     }
@@ -277,6 +297,7 @@ impl Header for SyncRequest {
         self.has.put(ext);
         (self.wait as i64).put(ext, WAIT);
         self.takes.put(ext);
+        self.takes_delta.then_some(true).put(ext, TAKES_DELTA);
         self.wants.put(ext);
     }
 }

@@ -1,5 +1,7 @@
 //! Masters and slaves of one set, without a network between them.
 
+mod deltas;
+
 use super::*;
 use crate::catalog::{groups, topics};
 use tempfile::TempDir;

@@ -1,9 +1,11 @@
 //! The thread that owns topics and groups. It applies changes, writes the files, and publishes the result.
 
+use super::journal::{JournaledFile, Replay};
 use super::lost::{LostTables, OnDamage};
 use super::sync_protocol::{SyncBody, SyncVersion};
 use super::{Applied, Job, MetadataError, QUEUE, Replaced, Shared, UnsavedOffsets, missing_tables, timer_checkpoint};
 use crate::catalog::delays::DelayTable;
+use crate::catalog::delta::Delta;
 use crate::catalog::offsets::OffsetFile;
 use crate::catalog::settings::Touched;
 use crate::catalog::topics::{TopicFile, TopicTable};
@@ -24,8 +26,8 @@ const LINGER: Duration = Duration::from_millis(30);
 
 pub struct MetadataWriter {
     folder: PathBuf,
-    topics_file: JsonFile,
-    groups_file: JsonFile,
+    topics_file: JournaledFile,
+    groups_file: JournaledFile,
     modes_file: JsonFile,
     directory_file: JsonFile,
     offsets_file: JsonFile,
@@ -64,8 +66,14 @@ impl MetadataWriter {
         }
     }
 
+    /// Gives small tables a journal too, so that a simulation runs that code.
+    pub fn always_journaling(mut self) -> MetadataWriter {
+        (self.topics_file.large, self.groups_file.large) = (0, 0);
+        self
+    }
+
     /// Carries out a job. New groups that follow each other in the queue are written together, because every
-    /// replica rewrites the whole table for each version.
+    /// replica waits for its disk for each version.
     fn perform_batch(&mut self, job: Job) {
         let (mut next, mut groups, mut waiting) = (Some(job), Vec::new(), Vec::new());
         while let Some(Job::Change { changes, done }) = next.take_if(|it| creates_group(it)) {
@@ -90,14 +98,16 @@ impl MetadataWriter {
     ) -> Result<MetadataWriter, FileError> {
         let shared = Arc::<Shared>::default();
         let lost = LostTables::open(folder, damage, shared.clone());
-        let topics_file = JsonFile::new(folder, "topics.json");
-        let groups_file = JsonFile::new(folder, "subscriptionGroup.json");
+        let topics_file = JournaledFile::new(folder, "topics.json");
+        let groups_file = JournaledFile::new(folder, "subscriptionGroup.json");
         let modes_file = JsonFile::new(folder, "messageRequestMode.json");
         let directory_file = JsonFile::secret(folder, "users.json");
         let offsets_file = JsonFile::new(folder, "consumerOffset.json");
         let delays_file = JsonFile::new(folder, "delayOffset.json");
-        let topics = TopicTable::from_file(lost.load::<TopicFile>(&topics_file)?);
-        let groups = GroupTable::from_file(lost.load::<SubscriptionGroupWrapper>(&groups_file)?);
+        let mut topics = TopicTable::from_file(lost.load::<TopicFile>(&topics_file.file)?);
+        let mut groups = GroupTable::from_file(lost.load::<SubscriptionGroupWrapper>(&groups_file.file)?);
+        let replays = [topics_file.replay(|it| topics.replay(it))?, groups_file.replay(|it| groups.replay(it))?];
+        shared.is_from_backup.fetch_or(replays.contains(&Replay::Damaged), Ordering::AcqRel);
         let modes = lost.load::<MessageRequestModeTable>(&modes_file)?;
         let directory = Arc::new(lost.load::<Directory>(&directory_file)?);
         let mut delays = lost.load::<DelayOffsetTable>(&delays_file)?;
@@ -123,7 +133,7 @@ impl MetadataWriter {
             versioned_delays: offsets.delays().changes(),
         };
         let (settings, touched) = writer.with_system_settings(0);
-        writer.save(&settings, touched)?;
+        writer.save(&settings, touched, None)?;
         // From now on a start can tell a missing file from one that was never written.
         let is_new = |name: &str| !folder.join(name).exists() && !folder.join(format!("{name}.bak")).exists();
         if is_new("consumerOffset.json") {
@@ -170,11 +180,16 @@ impl MetadataWriter {
         if let Some(topic) = changes.iter().find_map(|it| self.is_deleting(it)) {
             return Err(MetadataError::BeingDeleted(topic));
         }
-        let next = self.owned.change(&changes, wall_ms()).map_err(|_| MetadataError::NotMaster)?;
+        let next = self.owned.change(&changes, wall_ms())?;
         let touched = next.as_ref().map(|it| it.touched).unwrap_or_default();
-        if let Some(next) = next {
-            self.save(&next.settings, touched).map_err(|error| MetadataError::NotWritten(error.to_string()))?;
+        if let Some(mut next) = next {
+            let delta = next.delta.take();
+            self.save(&next.settings, touched, delta.as_ref())
+                .map_err(|it| MetadataError::NotWritten(it.to_string()))?;
             self.owned.accept(next);
+            if let Some(delta) = delta {
+                self.shared.deltas.lock().push(self.owned.version(), delta);
+            }
             forget_offsets(&changes, &mut self.shared.offsets.lock());
             self.publish();
         }
@@ -197,7 +212,7 @@ impl MetadataWriter {
         let touched = self.owned.become_master(epoch, next, wall_ms()).and(created);
         self.publish();
         let version = *self.shared.versions.borrow();
-        if let Err(error) = self.save(&self.shared.settings.load_full(), touched) {
+        if let Err(error) = self.save(&self.shared.settings.load_full(), touched, None) {
             tracing::error!(%error, epoch, "topics and groups are not written; the next change writes them again");
         }
         version
@@ -206,16 +221,20 @@ impl MetadataWriter {
     /// Replaces the tables of this slave with those that its master has sent. Saves topics and groups before it
     /// publishes them.
     fn replace(&mut self, version: SyncVersion, body: SyncBody) -> Result<Replaced, MetadataError> {
-        let Some(next) = self.owned.replace(version, &body).map_err(|_| MetadataError::NotMaster)? else {
+        let Some(next) = self.owned.replace(version, &body)? else {
             // A slave gets offsets up to 20 times a second, and there may be thousands of topics and groups.
             owner::take_offsets(&mut self.shared.offsets.lock(), body);
             return Ok(Replaced::default());
         };
-        self.save(&next.settings, next.touched).map_err(|error| MetadataError::NotWritten(error.to_string()))?;
-        let is_whole = next.touched.topics && next.touched.groups;
+        self.save(&next.settings, next.touched, next.delta.as_ref())
+            .map_err(|error| MetadataError::NotWritten(error.to_string()))?;
+        let is_whole = body.topics.is_some() && body.groups.is_some();
         let gone = |name: &&Arc<str>| next.settings.topics.get(name).is_none();
         let before = &self.owned.settings().topics;
-        let removed_topics = before.names().filter(gone).map(|it| it.to_string()).collect();
+        let removed_topics = match body.topics {
+            Some(_) => before.names().filter(gone).map(|it| it.to_string()).collect(),
+            None => Vec::new(),
+        };
         owner::take_offsets(&mut self.shared.offsets.lock(), body);
         self.owned.accept(next);
         self.shared.settings.store(Arc::new(self.owned.settings().clone()));
@@ -255,22 +274,26 @@ impl MetadataWriter {
         (next, touched)
     }
 
-    fn save(&mut self, settings: &Settings, touched: Touched) -> Result<(), FileError> {
+    fn save(&mut self, settings: &Settings, touched: Touched, delta: Option<&Delta>) -> Result<(), FileError> {
         self.stale_backups = self.stale_backups.and(touched);
-        self.write(settings, touched)
+        self.write(settings, touched, delta)
     }
 
-    /// Writes the changed tables a second time, because each write turns the present file into the backup.
+    /// Folds the journals. Then writes the changed tables a second time, because each write turns the present file into
+    /// the backup.
     fn renew_backups(&mut self) {
+        let settings = self.owned.settings().clone();
+        let (topics, groups) = (self.topics_file.has_journal(), self.groups_file.has_journal());
+        let folded = self.save(&settings, Touched { topics, groups, ..Touched::default() }, None);
         // The disk probe reports a disk that fails. The next call tries again.
-        if self.write(self.owned.settings(), self.stale_backups).is_ok() {
+        if folded.is_ok() && self.write(&settings, self.stale_backups, None).is_ok() {
             self.stale_backups = Touched::default();
         }
     }
 
-    fn write(&self, settings: &Settings, touched: Touched) -> Result<(), FileError> {
-        if touched.groups {
-            self.groups_file.save(&settings.groups.to_file())?;
+    fn write(&mut self, settings: &Settings, touched: Touched, delta: Option<&Delta>) -> Result<(), FileError> {
+        if touched.groups && !delta.is_some_and(|it| self.groups_file.append(&it.groups, settings.groups.count())) {
+            self.groups_file.save(&settings.groups.to_file(), settings.groups.version)?;
         }
         if touched.modes {
             self.modes_file.save(&settings.modes)?;
@@ -280,8 +303,8 @@ impl MetadataWriter {
         }
         missing_tables::note_users(&self.folder);
         // Last, so that a failure of another file leaves no deletion on disk.
-        if touched.topics {
-            self.topics_file.save(&settings.topics.to_file())?;
+        if touched.topics && !delta.is_some_and(|it| self.topics_file.append(&it.topics, settings.topics.count())) {
+            self.topics_file.save(&settings.topics.to_file(), settings.topics.version)?;
         }
         Ok(())
     }

@@ -1,0 +1,68 @@
+//! Decides when a change makes the broker register again.
+//!
+//! A registration carries all topics. So changes of topics that follow each other closely share one, and registering
+//! takes the same share of the time with any number of topics. The first such change does not wait, nor does any other
+//! change, such as that of the role.
+
+use messaging::Broker;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// The least time between two registrations for changed topics, for each full 500 topics of the broker.
+const INTERVAL: Duration = Duration::from_millis(25);
+const TOPICS_PER_INTERVAL: usize = 500;
+
+pub(super) struct Triggers {
+    urgent: watch::Receiver<u64>,
+    topics: watch::Receiver<()>,
+    topics_wait_until: Instant,
+}
+
+impl Triggers {
+    pub(super) fn of(broker: &Broker) -> Triggers {
+        let (urgent, topics) = (broker.standing.registration.subscribe(), broker.standing.topic_changes.subscribe());
+        Triggers { urgent, topics, topics_wait_until: Instant::now() }
+    }
+
+    /// Call this before reading what to register.
+    pub(super) fn clear(&mut self) {
+        self.urgent.mark_unchanged();
+        self.topics.mark_unchanged();
+    }
+
+    /// Waits until a broker with so many topics has to register.
+    pub(super) async fn next(&mut self, topics: usize) {
+        let topics_are_due = async {
+            tokio::time::sleep_until(self.topics_wait_until).await;
+            self.topics.changed().await
+        };
+        tokio::select! {
+            biased;
+            _ = self.urgent.changed() => {}
+            _ = topics_are_due => {
+                self.topics_wait_until = Instant::now() + INTERVAL * (topics / TOPICS_PER_INTERVAL) as u32;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_change_of_topics_that_follows_another_one_waits() {
+        let ((role, urgent), (table, topics), began) = (watch::channel(0), watch::channel(()), Instant::now());
+        let mut triggers = Triggers { urgent, topics, topics_wait_until: began };
+        let mut due_ms = async |topics| {
+            table.send_replace(());
+            triggers.next(topics).await;
+            triggers.clear();
+            began.elapsed().as_millis()
+        };
+        assert_eq!([due_ms(499).await, due_ms(10_000).await, due_ms(10_000).await], [0, 0, 500]);
+        role.send_replace(1);
+        assert_eq!(due_ms(10_000).await, 500);
+    }
+}
