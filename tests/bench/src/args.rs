@@ -21,6 +21,8 @@ pub enum Command {
     Stability(StabilityArgs),
     /// Measure what features cost on one broker: groups, topics, timers, pops, transactions, the index, signatures
     Features(FeaturesArgs),
+    /// Measure what an operation costs at a usual size and at ten times that, and what the smallest deployments take
+    Scale(ScaleArgs),
     /// Measure how fast a new replica copies a log, how soon a killed broker serves, and what the forms of deployment
     /// can do; exit status 1 if an acknowledged message was lost
     Deployments(DeploymentsArgs),
@@ -76,6 +78,20 @@ pub struct FeaturesArgs {
     pub only: Vec<super::features::Scenario>,
     /// How often each is measured
     #[arg(long, default_value_t = 3, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    pub rounds: u32,
+    #[command(flatten)]
+    pub format: ResultFormat,
+}
+
+#[derive(Debug, Clone, ClapArgs)]
+pub struct ScaleArgs {
+    #[command(flatten)]
+    pub programs: Programs,
+    /// Only these; may be repeated
+    #[arg(long, value_name = "SCENARIO")]
+    pub only: Vec<super::scale::Scenario>,
+    /// How often each is measured
+    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub rounds: u32,
     #[command(flatten)]
     pub format: ResultFormat,

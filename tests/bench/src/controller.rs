@@ -12,6 +12,8 @@ mod scenarios;
 mod set;
 mod toggles;
 
+pub use group::processor_seconds;
+
 pub use scenarios::Scenario;
 
 use crate::args::ControllerArgs;

@@ -1,10 +1,10 @@
 //! `baton-bench features`: measures what RocketMQ's features cost on one broker. docs/BENCHMARKS.md has the limits that
 //! they must keep.
 
-mod broker;
+pub mod broker;
 mod consuming;
 mod idle_clients;
-mod requests;
+pub mod requests;
 mod sending;
 mod size;
 mod timers;
@@ -59,9 +59,9 @@ impl From<Scenario> for &'static str {
 }
 
 /// Where a round keeps its files, and finds the programs.
-struct Place<'a> {
-    folder: &'a Path,
-    programs: PathBuf,
+pub struct Place<'a> {
+    pub folder: &'a Path,
+    pub programs: PathBuf,
 }
 
 pub async fn run(args: FeaturesArgs) -> anyhow::Result<ExitCode> {

@@ -9,6 +9,7 @@ mod features;
 mod figures;
 mod hosts;
 mod rate;
+mod scale;
 mod stability;
 mod steady_load;
 mod table;
@@ -23,6 +24,7 @@ async fn main() -> anyhow::Result<ExitCode> {
         Command::Figures(args) => figures::run(args).await,
         Command::Stability(args) => stability::run(args).await,
         Command::Features(args) => features::run(args).await,
+        Command::Scale(args) => scale::run(args).await,
         Command::Deployments(args) => deployments::run(args).await,
         Command::Attack(args) => attack::run(args).await,
         Command::Controller(args) => controller::run(args).await,

@@ -6,7 +6,7 @@ use serde::Serialize;
 #[derive(Clone, Debug, Serialize)]
 struct Figure {
     scenario: &'static str,
-    name: &'static str,
+    name: String,
     unit: &'static str,
     values: Vec<f64>,
 }
@@ -17,11 +17,11 @@ struct Figure {
 pub struct Figures(Vec<Figure>);
 
 impl Figures {
-    pub fn add(&mut self, scenario: impl Into<&'static str>, name: &'static str, unit: &'static str, value: f64) {
+    pub fn add(&mut self, scenario: impl Into<&'static str>, name: &str, unit: &'static str, value: f64) {
         let scenario = scenario.into();
-        match self.0.iter_mut().find(|it| (it.scenario, it.name) == (scenario, name)) {
+        match self.0.iter_mut().find(|it| (it.scenario, it.name.as_str()) == (scenario, name)) {
             Some(figure) => figure.values.push(value),
-            None => self.0.push(Figure { scenario, name, unit, values: vec![value] }),
+            None => self.0.push(Figure { scenario, name: name.to_owned(), unit, values: vec![value] }),
         }
     }
 

@@ -24,19 +24,23 @@ const PROBE: &str = "features-probe";
 
 /// Clones are cheap and share the connections.
 #[derive(Clone)]
-pub(super) struct Clients {
-    pub(super) address: Arc<str>,
+pub struct Clients {
+    pub address: Arc<str>,
     all: Arc<Vec<Client>>,
 }
 
 impl Clients {
+    pub fn new(address: &str, options: &ClientOptions) -> Clients {
+        Clients { address: address.into(), all: Arc::new((0..CLIENTS).map(|_| Client::new(options.clone())).collect()) }
+    }
+
     /// Sends a request over the connection that this worker uses.
-    pub(super) async fn call(&self, worker: usize, request: Command) -> anyhow::Result<Command> {
+    pub async fn call(&self, worker: usize, request: Command) -> anyhow::Result<Command> {
         Ok(self.all[worker % CLIENTS].call(&self.address, request, TIMEOUT).await?)
     }
 
     /// As [`Clients::call`], but an answer other than success is an error.
-    pub(super) async fn succeed(&self, worker: usize, request: Command) -> anyhow::Result<Command> {
+    pub async fn succeed(&self, worker: usize, request: Command) -> anyhow::Result<Command> {
         let code = request.code;
         let answer = self.call(worker, request).await?;
         if answer.code != response::SUCCESS {
@@ -46,20 +50,15 @@ impl Clients {
     }
 }
 
-pub(super) struct Broker {
+pub struct Broker {
     cluster: QuickStart,
-    process: Process,
-    pub(super) clients: Clients,
+    pub process: Process,
+    pub clients: Clients,
 }
 
 impl Broker {
     /// Starts a broker whose files are in `name`. `keys` are lines of its configuration file.
-    pub(super) async fn start(
-        place: &Place<'_>,
-        name: &str,
-        keys: &[&str],
-        options: ClientOptions,
-    ) -> anyhow::Result<Broker> {
+    pub async fn start(place: &Place<'_>, name: &str, keys: &[&str], options: ClientOptions) -> anyhow::Result<Broker> {
         let folder = place.folder.join(name);
         let cluster = QuickStart::lay_out(&folder, &place.programs, Ports::free()?, Form::Controllers)?;
         let (port, ha, store) = (cluster.ports.brokers[0], cluster.ports.ha[0], folder.join("data/features"));
@@ -69,8 +68,7 @@ impl Broker {
             store.display()
         );
         std::fs::write(cluster.conf_file(NODE), own + &keys.join("\n") + "\n").context("cannot write a file")?;
-        let all = (0..CLIENTS).map(|_| Client::new(options.clone())).collect();
-        let clients = Clients { address: format!("127.0.0.1:{port}").into(), all: Arc::new(all) };
+        let clients = Clients::new(&format!("127.0.0.1:{port}"), &options);
         let process = cluster.start(NODE, Lifetime::WithUs)?;
         let mut broker = Broker { cluster, process, clients };
         broker.wait_until_it_serves().await?;
@@ -90,7 +88,7 @@ impl Broker {
     }
 
     /// Stops the broker and starts it again. Returns the time from its start until it has acknowledged a message.
-    pub(super) async fn restart(&mut self) -> anyhow::Result<Duration> {
+    pub async fn restart(&mut self) -> anyhow::Result<Duration> {
         self.process.stop()?;
         let began = Instant::now();
         self.process = self.cluster.start(NODE, Lifetime::WithUs)?;
@@ -98,7 +96,7 @@ impl Broker {
         Ok(began.elapsed())
     }
 
-    pub(super) async fn idle_mib(&self) -> anyhow::Result<f64> {
+    pub async fn idle_mib(&self) -> anyhow::Result<f64> {
         tokio::time::sleep(IDLE).await;
         resident_mib(self.process.pid())
     }

@@ -15,7 +15,7 @@ pub(super) const PRODUCERS: &str = "features-producers";
 pub(super) const BATCH: i32 = 32;
 
 /// SEND_MESSAGE_V2 (310). `properties` has RocketMQ's form.
-pub(super) fn send(topic: &str, queue_id: i32, properties: &str, body: impl Into<Bytes>) -> Command {
+pub fn send(topic: &str, queue_id: i32, properties: &str, body: impl Into<Bytes>) -> Command {
     let header = SendMessageRequest {
         producer_group: PRODUCERS.into(),
         topic: topic.into(),
@@ -29,8 +29,13 @@ pub(super) fn send(topic: &str, queue_id: i32, properties: &str, body: impl Into
     Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body)
 }
 
+/// The properties of a timer.
+pub fn deliver_at(due: i64) -> String {
+    format!("TIMER_DELIVER_MS\u{1}{due}\u{2}")
+}
+
 /// PULL_MESSAGE (11). Without a message the broker waits for `hold`.
-pub(super) fn pull(group: &str, topic: &str, queue_id: i32, queue_offset: i64, hold: Duration) -> Command {
+pub fn pull(group: &str, topic: &str, queue_id: i32, queue_offset: i64, hold: Duration) -> Command {
     let suspend = if hold.is_zero() { 0 } else { pull_sys_flag::SUSPEND };
     let header = PullMessageRequest {
         consumer_group: group.into(),
@@ -47,7 +52,7 @@ pub(super) fn pull(group: &str, topic: &str, queue_id: i32, queue_offset: i64, h
 }
 
 /// UPDATE_AND_CREATE_TOPIC_LIST (18).
-pub(super) fn create_topics(names: impl Iterator<Item = String>, queues: i32) -> Command {
+pub fn create_topics(names: impl Iterator<Item = String>, queues: i32) -> Command {
     let topic = |topic_name| TopicConfig {
         topic_name,
         read_queue_nums: queues,
@@ -59,7 +64,7 @@ pub(super) fn create_topics(names: impl Iterator<Item = String>, queues: i32) ->
 }
 
 /// UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST (225).
-pub(super) fn create_groups(names: impl Iterator<Item = String>) -> Command {
+pub fn create_groups(names: impl Iterator<Item = String>) -> Command {
     let group = |group_name| SubscriptionGroupConfig { group_name, ..SubscriptionGroupConfig::default() };
     let body = json!({ "groupConfigList": names.map(group).collect::<Vec<_>>() });
     Command::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST).with_body(body.to_string())

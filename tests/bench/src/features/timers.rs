@@ -1,7 +1,7 @@
 //! Measures how late timers are delivered while a million others wait, and how long the broker then needs to restart.
 
 use super::broker::{Broker, Clients};
-use super::requests::{pull, send};
+use super::requests::{deliver_at, pull, send};
 use super::sending::{PRODUCERS_AT_WORK, QUEUES};
 use super::{Place, Scenario};
 use crate::rate::{self, Work};
@@ -42,10 +42,6 @@ impl Work for Waiting {
         self.clients.succeed(worker, send(FAR_TOPIC, queue_id, &deliver_at(due), "timer")).await?;
         Ok(1)
     }
-}
-
-fn deliver_at(due: i64) -> String {
-    format!("TIMER_DELIVER_MS\u{1}{due}\u{2}")
 }
 
 pub(super) async fn measure(place: &Place<'_>, figures: &mut Figures) -> anyhow::Result<()> {
