@@ -32,6 +32,42 @@ fn a_topic_created_just_before_the_kill_is_on_the_successor() {
     }
 }
 
+#[test]
+fn a_topic_that_is_only_in_journals_survives_the_kill_of_all_replicas_and_a_stop_folds_them() {
+    let _turn = three_at_a_time();
+    // Journals are folded at this interval.
+    let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key("flushConsumerOffsetInterval=600000"));
+    let many: Vec<_> = (0..600).map(|it| serde_json::json!({ "topicName": format!("old-{it}") })).collect();
+    let list = proto::Command::request(proto::code::request::UPDATE_AND_CREATE_TOPIC_LIST)
+        .with_body(serde_json::json!({ "topicConfigList": many }).to_string());
+    wait_until("the table is large", TIMEOUT, || {
+        call(&cluster.wait_whole().master_address, list.clone(), TIMEOUT).is_ok_and(|it| it.code == queries::OK)
+    });
+    let has = |broker: &Node, file: &str, topic: &str| {
+        std::fs::read_to_string(broker.store().join("config").join(file)).is_ok_and(|it| it.contains(topic))
+    };
+    let mut names = (0..).map(|it| format!("new-{it}"));
+    // A slave whose poll has failed gets the whole table once.
+    let mut journaled = |cluster: &Cluster| {
+        wait_for("a new topic is routed, and in every journal", TIMEOUT, || {
+            let topic = names.next()?;
+            cluster.create_topic(&topic, 1);
+            cluster.brokers.iter().all(|it| has(it, "topics.json.journal", &topic)).then_some(topic)
+        })
+    };
+    let (first, epoch) = (journaled(&cluster), cluster.wait_whole().master_epoch);
+    cluster.brokers.iter_mut().for_each(Node::kill);
+    cluster.brokers.iter_mut().for_each(Node::launch);
+    cluster.wait_master_after(epoch);
+    cluster.wait_whole();
+    let second = journaled(&cluster);
+    let slave = (cluster.wait_master() + 1) % cluster.brokers.len();
+    let slave = &mut cluster.brokers[slave];
+    slave.stop();
+    assert!(has(slave, "topics.json", &first) && has(slave, "topics.json", &second));
+    assert!(!slave.store().join("config/topics.json.journal").exists());
+}
+
 /// A set that is too small to acknowledge messages creates no topic. If it becomes too small during the request, the
 /// answer says that the master has the topic.
 #[test]

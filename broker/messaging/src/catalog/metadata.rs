@@ -136,8 +136,8 @@ impl Metadata {
         self.shared.is_lost.load(Ordering::Acquire)
     }
 
-    /// Whether the start has read the backup of a damaged table, or a part of a damaged journal. The table may then lack
-    /// an acknowledged change.
+    /// Whether the start has read the backup of a damaged table, or a part of a damaged journal. The table may then
+    /// lack an acknowledged change.
     pub fn is_from_backup(&self) -> bool {
         self.shared.is_from_backup.load(Ordering::Acquire)
     }

@@ -38,7 +38,9 @@ pub(super) fn requests(
     topics: Topics,
     largest: usize,
 ) -> Requests {
-    let plain = proto::json::to_vec(&body(version, topics.clone()));
+    let whole = body(version, topics);
+    let plain = proto::json::to_vec(&whole);
+    let topics = whole.topic_config_serialize_wrapper.topic_config_table;
     let size = plain.len();
     let command = |compressed, body: Vec<u8>| {
         let header = RegisterBrokerRequest { compressed: Some(compressed), ..header.clone() };

@@ -9,20 +9,23 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// The least time between two registrations for changed topics, for each full 500 topics of the broker.
-const INTERVAL: Duration = Duration::from_millis(25);
-const TOPICS_PER_INTERVAL: usize = 500;
+/// The pause between two registrations for changed topics, for each topic of the broker.
+const PAUSE_PER_TOPIC: Duration = Duration::from_micros(50);
+/// A broker with fewer topics does not pause.
+const MANY_TOPICS: usize = 500;
 
 pub(super) struct Triggers {
     urgent: watch::Receiver<u64>,
     topics: watch::Receiver<()>,
+    /// Whether changed topics have caused the last registration.
+    was_for_topics: bool,
     topics_wait_until: Instant,
 }
 
 impl Triggers {
     pub(super) fn of(broker: &Broker) -> Triggers {
         let (urgent, topics) = (broker.standing.registration.subscribe(), broker.standing.topic_changes.subscribe());
-        Triggers { urgent, topics, topics_wait_until: Instant::now() }
+        Triggers { urgent, topics, was_for_topics: false, topics_wait_until: Instant::now() }
     }
 
     /// Call this before reading what to register.
@@ -33,6 +36,9 @@ impl Triggers {
 
     /// Waits until a broker with so many topics has to register.
     pub(super) async fn next(&mut self, topics: usize) {
+        if std::mem::take(&mut self.was_for_topics) && topics >= MANY_TOPICS {
+            self.topics_wait_until = Instant::now() + PAUSE_PER_TOPIC * topics as u32;
+        }
         let topics_are_due = async {
             tokio::time::sleep_until(self.topics_wait_until).await;
             self.topics.changed().await
@@ -40,9 +46,7 @@ impl Triggers {
         tokio::select! {
             biased;
             _ = self.urgent.changed() => {}
-            _ = topics_are_due => {
-                self.topics_wait_until = Instant::now() + INTERVAL * (topics / TOPICS_PER_INTERVAL) as u32;
-            }
+            _ = topics_are_due => self.was_for_topics = true,
         }
     }
 }
@@ -54,14 +58,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_a_change_of_topics_that_follows_another_one_waits() {
         let ((role, urgent), (table, topics), began) = (watch::channel(0), watch::channel(()), Instant::now());
-        let mut triggers = Triggers { urgent, topics, topics_wait_until: began };
+        let mut triggers = Triggers { urgent, topics, was_for_topics: false, topics_wait_until: began };
         let mut due_ms = async |topics| {
             table.send_replace(());
             triggers.next(topics).await;
             triggers.clear();
             began.elapsed().as_millis()
         };
-        assert_eq!([due_ms(499).await, due_ms(10_000).await, due_ms(10_000).await], [0, 0, 500]);
+        assert_eq!([due_ms(10_000).await, due_ms(499).await, due_ms(10_000).await], [0, 0, 500]);
         role.send_replace(1);
         assert_eq!(due_ms(10_000).await, 500);
     }
