@@ -58,12 +58,13 @@ pub struct RecentMessages<'a> {
 }
 
 impl RecentMessages<'_> {
-    /// The record that `message` would repeat.
-    pub fn first_copy(&self, message: &Message) -> Option<LogSlice> {
+    /// The record that `message` would repeat, if it still `counts`.
+    pub fn first_copy(&self, message: &Message, counts: impl Fn(Record<'_>) -> bool) -> Option<LogSlice> {
         let (store, wanted) = (self.store, Identity::of_message(message));
         let fingerprint = wanted.fingerprint(&self.table.hasher);
-        let mut offsets = [&self.table.older, &self.table.newer].into_iter().filter_map(|it| it.get(&fingerprint));
-        offsets.find_map(|offset| store.copy_at(*offset, &wanted, node::clock::wall_ms()))
+        let offsets = [&self.table.older, &self.table.newer].into_iter().filter_map(|it| it.get(&fingerprint));
+        let mut copies = offsets.filter_map(|offset| store.copy_at(*offset, &wanted, node::clock::wall_ms()));
+        copies.find(|it| Record::decode(it).is_ok_and(&counts))
     }
 }
 
@@ -136,7 +137,9 @@ impl Shared {
         }
         let (identity, at) = (Identity::of_record(record), record.physical_offset);
         let first = table.newer.entry(identity.fingerprint(&table.hasher)).or_insert(at);
-        if *first != at && self.copy_at(*first, &identity, record.store_timestamp).is_none() {
+        // These are stored again only when their first copy was withdrawn.
+        let supersedes = || matches!(record.topic, proto::topic::TRANS_HALF_TOPIC | proto::topic::TIMER_TOPIC);
+        if *first != at && (supersedes() || self.copy_at(*first, &identity, record.store_timestamp).is_none()) {
             *first = at;
         }
     }

@@ -16,6 +16,8 @@ const TOTAL_RATE: u64 = 30_000;
 const THRESHOLD_TENTHS: u64 = 56;
 /// Tenths of an interval that are allowed besides. Schedulers cause rare pauses that no recent gap foretells.
 const PAUSE_TENTHS: u64 = 25;
+/// In intervals. A longer delay is an outage, which would blunt the detector for minutes.
+const LONGEST_JITTER: u64 = 6;
 /// The number of recent gaps that the estimate mostly depends on.
 const WINDOW: u64 = 256;
 
@@ -50,7 +52,7 @@ impl Detector {
     pub(super) fn on_heartbeat(&mut self, now: Millis, pace: Pace) -> Millis {
         if let Some(expected) = self.expected.replace(now + pace.interval) {
             // A heartbeat may be early on purpose. So the late half of the distribution stands for both.
-            let late = now.saturating_sub(expected) as f64;
+            let late = now.saturating_sub(expected).min(LONGEST_JITTER * pace.interval) as f64;
             self.gaps = (self.gaps + 1).min(WINDOW);
             self.variance += (2.0 * late * late - self.variance) / self.gaps as f64;
         }

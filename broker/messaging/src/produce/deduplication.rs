@@ -4,8 +4,12 @@
 
 use crate::broker::Broker;
 use crate::catalog::attributes;
+use crate::mastership::Mastership;
+use crate::waiting::timers;
 use proto::body::TopicConfig;
 use proto::message::{Message, Record};
+use proto::properties;
+use proto::timer::RecallHandle;
 use proto::topic::{TRANS_HALF_TOPIC, group_of};
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,15 +29,24 @@ pub(super) fn applies(broker: &Broker, topic: &TopicConfig) -> bool {
 /// The first copies of as many messages as repeat one, from the first on. A failover may leave only the beginning of a
 /// batch.
 pub(super) fn first_copies(broker: &Broker, recent: &RecentMessages<'_>, messages: &[Message]) -> Vec<LogSlice> {
-    // After a rollback an application may begin a new transaction with the same message.
-    let has_ended = |it: Record<'_>| {
-        it.topic == TRANS_HALF_TOPIC
-            && broker.mastership().is_some_and(|now| now.transactions.has_ended(it.queue_offset))
+    // After a rollback or a recall an application may begin anew with the same message.
+    let counts = |first: Record<'_>| match first.topic {
+        TRANS_HALF_TOPIC => broker.mastership().is_some_and(|it| it.transactions.is_open(first.queue_offset)),
+        _ => recall_of(broker, &first).is_none_or(|it| recent.first_copy(&it, |_| true).is_none()),
     };
-    messages
-        .iter()
-        .map_while(|it| recent.first_copy(it).filter(|it| !Record::decode(it).is_ok_and(has_ended)))
-        .collect()
+    messages.iter().map_while(|it| recent.first_copy(it, counts)).collect()
+}
+
+/// The message that would recall this one.
+fn recall_of(broker: &Broker, timer: &Record<'_>) -> Option<Message> {
+    let handle = timers::recall_handle(timer.topic, timer.properties, &broker.config.broker_name)?;
+    Some(timers::recall(&RecallHandle::decode(&handle).ok()?, broker.store_host, broker.store_host, 0))
+}
+
+/// The mastership that has to learn which transactions are open, before it can tell whether this send is a repeat.
+pub(super) fn awaited_mastership(broker: &Broker, topic: &TopicConfig, given: &str) -> Option<Arc<Mastership>> {
+    let is_prepared = || properties::get(given, properties::TRANSACTION_PREPARED).is_some();
+    (applies(broker, topic) && is_prepared()).then(|| broker.mastership())?.filter(|it| !it.transactions.is_complete())
 }
 
 /// Keeps this replica ready to recognize repeats, in any role.

@@ -92,6 +92,8 @@ enum Prerequisite {
     Create(Vec<Change>),
     /// The topic exists, but maybe not on every slave yet (S13).
     Replicate,
+    /// See [`deduplication::awaited_mastership`].
+    OpenTransactions(Arc<crate::mastership::Mastership>),
 }
 
 /// The checks that come before all others, also before the request is decoded.
@@ -123,6 +125,13 @@ pub fn send(broker: &Arc<Broker>, request: SendRequest) -> Outcome<Sent> {
         }
         // An empty change waits for every settings version before it.
         Prerequisite::Replicate => Vec::new(),
+        Prerequisite::OpenTransactions(mastership) => {
+            let broker = broker.clone();
+            return Answer::later(async move {
+                mastership.transactions.until_read().await;
+                send.append(&broker)
+            });
+        }
     };
     let broker = broker.clone();
     Answer::later(async move {
@@ -193,7 +202,9 @@ impl Send {
         let settings = broker.metadata.settings();
         if let Some(topic) = settings.topics.get(&self.topic) {
             return Ok(if broker.metadata.is_replicated(topic.created) {
-                Prerequisite::Nothing
+                let given = self.request.header.properties.as_deref().unwrap_or_default();
+                let awaited = deduplication::awaited_mastership(broker, &topic.config, given);
+                awaited.map_or(Prerequisite::Nothing, Prerequisite::OpenTransactions)
             } else {
                 Prerequisite::Replicate
             });

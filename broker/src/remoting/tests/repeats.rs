@@ -72,8 +72,10 @@ async fn a_message_that_was_rolled_back_can_begin_another_transaction() {
     let broker = Fixture::start_with(deduplicating).await;
     let first = prepare(&broker, "a", "").await;
     end(&broker, &first, TRANSACTION_ROLLBACK).await;
+    let broker = Fixture::start_on(broker.stop().await, deduplicating).await;
     let second = prepare(&broker, "a", "").await;
     assert_ne!(second, first);
+    assert_eq!(prepare(&broker, "a", "").await, second);
     end(&broker, &second, TRANSACTION_COMMIT).await;
     assert_eq!(consumed(&broker, "T", 1, 1).await, ["a"]);
     broker.stop().await;
@@ -94,4 +96,16 @@ async fn a_topics_attribute_counts_more_than_the_brokers_key() {
         }
         broker.stop().await;
     }
+}
+
+#[tokio::test]
+async fn a_timer_that_was_recalled_can_be_set_again() {
+    let broker = Fixture::start_with(|it| (it.deduplicate_sends, it.recall_message_enable) = (true, true)).await;
+    let timer = || send("T", 0, "a", &format!("{KEY}TIMER_DELAY_SEC\u{1}900"));
+    let first = stored(&broker, timer()).await;
+    let recall_handle = first.recall_handle.expect("a handle");
+    let recall = RecallMessageRequest { producer_group: None, topic: "T".into(), recall_handle };
+    assert_eq!(broker.ask(request::RECALL_MESSAGE, &recall).await.code, response::SUCCESS);
+    assert_ne!(stored(&broker, timer()).await.msg_id, first.msg_id);
+    broker.stop().await;
 }

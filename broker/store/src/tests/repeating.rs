@@ -4,7 +4,7 @@ use super::*;
 use node::clock::{Virtual, simulate};
 
 fn first_copy(store: &Store, count: usize, body: &str) -> Option<i64> {
-    let copy = store.recent_messages(count).first_copy(&message("T", 1, body))?;
+    let copy = store.recent_messages(count).first_copy(&message("T", 1, body), |_| true)?;
     Some(Record::decode(&copy).unwrap().queue_offset)
 }
 

@@ -59,9 +59,15 @@ impl Transactions {
     }
 
     /// False as long as this mastership does not know what is open.
-    pub fn has_ended(&self, half_offset: i64) -> bool {
+    pub fn is_open(&self, half_offset: i64) -> bool {
         let open = self.open.lock();
-        self.is_complete() && open.has_ended(half_offset)
+        self.is_complete() && !open.has_ended(half_offset)
+    }
+
+    /// Waits until this mastership knows what is open, or is over, but not for ever.
+    pub async fn until_read(&self) {
+        let mut phase = self.phase.subscribe();
+        let _late = tokio::time::timeout(LONGEST_READING, phase.wait_for(|it| *it != Phase::Reading)).await;
     }
 
     /// Claims the end of a transaction, so that nobody else appends it. Waits until this mastership knows what is open.
@@ -150,7 +156,7 @@ impl Transactions {
         self.phase.send_if_modified(|it| *it != Phase::Over && std::mem::replace(it, phase) != phase);
     }
 
-    fn is_complete(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         *self.phase.borrow() == Phase::Complete
     }
 }
