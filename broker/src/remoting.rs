@@ -170,7 +170,11 @@ impl Rpc {
     pub(crate) fn dispatch(&self, connection: &Arc<Connection>, command: Command, guard: Option<OrderGuard>) -> Reply {
         use requests::Handler;
         let (server, broker) = (&self.server, &self.server.broker);
-        let handled = match requests::of(command.code).handler {
+        let handler = requests::of(command.code).handler;
+        if !matches!(handler, Handler::Send) {
+            broker.store.dispatch_if_paused();
+        }
+        let handled = match handler {
             Handler::Send => Ok(produce::send(server, connection, command, guard)),
             Handler::Now(handle) => handle(broker, &command).map(Reply::Now),
             Handler::Blocking(kind, handle) => blocking(broker, kind, connection, move |it| handle(it, &command)),

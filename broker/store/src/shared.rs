@@ -124,6 +124,8 @@ pub(crate) struct Wakes {
     pub is_unannounced: AtomicBool,
     /// Whether a consumer has read a queue since the dispatch thread last looked.
     pub is_read: AtomicBool,
+    /// Whether the dispatch thread of a master makes a pause.
+    pub is_dispatch_paused: AtomicBool,
 }
 
 impl Shared {

@@ -1,6 +1,5 @@
 //! The custom fields of a frame's header. Every request and answer has a dozen, so they share one buffer.
 
-use std::cmp::Ordering;
 use std::fmt;
 use std::ops::Index;
 
@@ -90,16 +89,15 @@ impl ExtFields {
     }
 
     fn place(&mut self, new: Entry) {
-        // Most fields arrive in order, so search from the end.
-        let mut at = self.entries.len();
-        while let Some(before) = self.entries[..at].last() {
-            match before.prefix.cmp(&new.prefix).then_with(|| self.name(before).cmp(self.name(&new))) {
-                Ordering::Greater => at -= 1,
-                Ordering::Equal => return self.entries[at - 1] = new,
-                Ordering::Less => break,
-            }
+        // Most fields arrive in order.
+        if self.entries.last().is_none_or(|it| it.prefix < new.prefix) {
+            return self.entries.push(new);
         }
-        self.entries.insert(at, new);
+        let order = |it: &Entry| it.prefix.cmp(&new.prefix).then_with(|| self.name(it).cmp(self.name(&new)));
+        match self.entries.binary_search_by(order) {
+            Ok(at) => self.entries[at] = new,
+            Err(at) => self.entries.insert(at, new),
+        }
     }
 
     #[inline]

@@ -6,7 +6,7 @@ use crate::wake::Wake;
 use parking_lot::Mutex;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
 use tracing::warn;
 
@@ -22,6 +22,8 @@ pub(crate) struct Allocator {
     ready: Mutex<Option<Arc<MappedFile>>>,
     /// Start of the file that was asked for last; -1 when none.
     wanted: AtomicI64,
+    /// Whether the thread has yet to try that file. It tries once, because a failed try takes the last free blocks.
+    is_asked: AtomicBool,
     /// A file, and the position from which it needs pages soon.
     pages_wanted: Mutex<Option<(Weak<MappedFile>, usize)>>,
     pub wake: Wake,
@@ -30,12 +32,22 @@ pub(crate) struct Allocator {
 impl Allocator {
     pub fn new(dir: PathBuf, file_size: u64, disk: Disk) -> Allocator {
         let (ready, wanted) = (Mutex::new(None), AtomicI64::new(-1));
-        Allocator { dir, file_size, disk, ready, wanted, pages_wanted: Mutex::default(), wake: Wake::default() }
+        Allocator {
+            dir,
+            file_size,
+            disk,
+            ready,
+            wanted,
+            is_asked: false.into(),
+            pages_wanted: Mutex::default(),
+            wake: Wake::default(),
+        }
     }
 
     /// Asks for the file at `start` in the background. Cheap when it was asked for already.
     pub fn request(&self, start: i64) {
         if self.wanted.swap(start, Ordering::AcqRel) != start {
+            self.is_asked.store(true, Ordering::Release);
             self.wake.wake();
         }
     }
@@ -101,18 +113,9 @@ impl Allocator {
     /// The thread's loop.
     pub fn run(&self, stopped: &dyn Fn() -> bool) {
         self.wake.register_thread();
-        let mut done = -1;
         while !stopped() {
             self.prefault();
-            let start = self.wanted.load(Ordering::Acquire);
-            if start < 0 || start == done {
-                std::thread::park();
-                // After a cut the same file may be asked for again.
-                done = -1;
-                continue;
-            }
-            self.preallocate();
-            done = start;
+            if self.is_asked.swap(false, Ordering::AcqRel) { self.preallocate() } else { std::thread::park() }
         }
     }
 

@@ -244,7 +244,7 @@ impl Shared {
     /// Returns the part of the log that needs no further check, which is otherwise empty.
     pub(crate) fn read_together(&self, entries: &[QueueEntry], max_bytes: usize) -> Range<Offset> {
         /// The kernel visits the pages of a longer distance between two records no faster than it takes another call.
-        const CLOSE: usize = 32 << 10;
+        const CLOSE: usize = 16 << 10;
         let mut bytes = 0;
         let wanted = entries.iter().take_while(|it| {
             bytes += it.size.max(0) as usize;

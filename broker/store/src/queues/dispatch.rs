@@ -284,11 +284,21 @@ impl Shared {
             } else if self.dispatch_once() == Next::Pause {
                 std::thread::park_timeout(RETRY);
             } else if self.dispatch_behind() < ROUND_BYTES / 4 {
-                let is_read = self.wakes.is_read.swap(false, Ordering::Relaxed);
-                let pause = pace.pause_after_round(node::clock::monotonic_ms(), self.copies_log(), is_read);
+                let (is_slave, is_read) = (self.copies_log(), self.wakes.is_read.swap(false, Ordering::Relaxed));
+                let pause = pace.pause_after_round(node::clock::monotonic_ms(), is_slave, is_read);
+                self.wakes.is_dispatch_paused.store(pause > 0 && !is_slave, Ordering::Release);
                 // Not `park_timeout`: the next message would end it.
                 std::thread::sleep(Duration::from_millis(pause));
+                self.wakes.is_dispatch_paused.store(false, Ordering::Release);
             }
+        }
+    }
+
+    /// Does what a master's dispatch thread has put off. Call this before a request that may look at the queues, so
+    /// that no answer shows the pause.
+    pub fn dispatch_if_paused(&self) {
+        if self.wakes.is_dispatch_paused.load(Ordering::Acquire) && self.has_to_dispatch() {
+            self.dispatch_once();
         }
     }
 

@@ -66,8 +66,8 @@ impl JournaledFile {
                     tracing::info!(%path, "this journal is of another version of its table, and is ignored");
                     break;
                 }
-                // A write that a power failure has torn was never acknowledged.
-                None if lines.peek().is_none() => {}
+                // A write that a power failure has torn was never acknowledged. It lacks its end, or has zeroes.
+                None if lines.peek().is_none() && (!text.ends_with(b"\n") || text.contains(&0)) => {}
                 _ => {
                     tracing::warn!(%path, line, "a journal is damaged: the table lacks the changes from this line on");
                     return Ok(Replay::Damaged);

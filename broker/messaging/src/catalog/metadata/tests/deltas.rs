@@ -122,6 +122,9 @@ async fn a_torn_last_line_is_dropped_and_other_damage_is_reported() {
     master.write(JOURNAL, &whole.replace("\"A\"", "\"X\""));
     master = master.restarted();
     assert!(master.metadata.is_from_backup() && !master.has("X") && !master.has("B"));
+    master.write(JOURNAL, &whole.replace("\"B\"", "\"X\""));
+    master = master.restarted();
+    assert!(master.metadata.is_from_backup(), "a whole last line was acknowledged");
     let with_hole = whole.replace("\"B\"", "\0\0\0");
     for torn in [&with_hole[..], &whole[..first + 3], &whole[..first + 40], &whole[..whole.len() - 1]] {
         master.write(JOURNAL, torn);
