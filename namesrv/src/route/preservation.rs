@@ -5,7 +5,8 @@
 //!   own network, and puts them back: *self-preservation*.
 //! - It declares a lost replica gone if it still hears others. One that hears nobody cannot tell.
 //! - The peers agree that a replica is gone if it is connected to none, and one declares it gone or its lease is over.
-//!   In self-preservation that needs the answers of most nameservers, for up to [`LONGEST`].
+//!   In self-preservation that needs the answers of most nameservers, and a lease counts only if one of them hears any
+//!   broker. It waits for that up to [`LONGEST`].
 
 use super::copy::SetCopy;
 use super::{Key, Live, Member, RouteTable, Source};
@@ -16,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 const AT_ONCE: Millis = 3_000;
-/// How long a route outlasts its lease on a nameserver that is cut off from brokers and peers.
+/// How long a route outlasts its lease in self-preservation.
 const LONGEST: Millis = 15 * 60_000;
 /// Further replicas are not declared gone, and leave the peers with their leases. Anybody may invent replicas.
 const MOST_GONE: usize = 4_096;
@@ -98,7 +99,11 @@ impl RouteTable {
         for mut set in sets {
             set.replicas.retain(|it| {
                 let expires = round.asked_at.saturating_add(it.lease_ms);
-                !just_lost.contains(&it.key) && ![&gone, &*own.gone].iter().any(|by| is_gone(by, &it.key, expires))
+                let has_left_since =
+                    own.gone.get(&it.key).is_some_and(|until| until.saturating_sub(it.timeout_ms) > round.asked_at);
+                !just_lost.contains(&it.key)
+                    && !has_left_since
+                    && ![&gone, &*own.gone].iter().any(|by| is_gone(by, &it.key, expires))
             });
             self.merge(round.asked_at, &set);
         }
@@ -106,11 +111,13 @@ impl RouteTable {
             let source = if connected.contains(key) { Source::Peer } else { Source::Preserved };
             self.revision += u64::from(std::mem::replace(&mut it.source, source) != source);
         }
-        let waits = !has_majority && self.has_lost_most(now);
+        let waits = (!has_majority || connected.is_empty()) && self.has_lost_most(now);
         let leaves = |key: &Key, it: &Live| {
             let is_listed =
                 self.sets.get(&it.broker_set).is_some_and(|set| set.addresses.values().any(|it| *it == key.1));
-            !is_listed || if waits { it.expires.saturating_add(LONGEST) < now } else { is_gone(&gone, key, it.expires) }
+            let is_declared = has_majority && gone.get(key).is_some_and(|until| it.expires <= *until);
+            let is_given_up = is_declared || it.expires.saturating_add(LONGEST) < now;
+            !is_listed || if waits { is_given_up } else { is_gone(&gone, key, it.expires) }
         };
         let leaving = self.live.iter().filter(|(key, it)| it.connection().is_none() && leaves(key, it));
         let leaving: Vec<_> = leaving.filter_map(|it| self.member(it.0)).collect();
