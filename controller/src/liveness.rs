@@ -249,6 +249,7 @@ pub struct Liveness {
     deadlines: BTreeSet<(Millis, String)>,
     hosts: MastersByHost,
     failbacks: Failbacks,
+    pub(crate) lags: lag::Lags,
     /// How many elections, removals and planned changes of this controller may still be committed, for each set. Its
     /// master gets no lease meanwhile (S5).
     pending_proposals: BTreeMap<String, usize>,
@@ -319,6 +320,7 @@ impl Liveness {
             deadlines: BTreeSet::new(),
             hosts: MastersByHost::default(),
             failbacks: Failbacks::default(),
+            lags: lag::Lags::default(),
             pending_proposals: BTreeMap::new(),
             hears: Cell::default(),
             handed_over: None,
@@ -482,6 +484,9 @@ impl Liveness {
             });
         };
         let is_master = set.view.master == Some(heartbeat.id) && set.speaks_for_registered(&heartbeat);
+        if is_master && heartbeat.max_offset >= 0 {
+            self.lags.on_master(now, &heartbeat.broker_set, heartbeat.id, heartbeat.max_offset);
+        }
         let has_new_deadline = is_master && set.suspicion.on_heartbeat(now, &heartbeat);
         // A master without a successor is not worth watching closely.
         let interval = if is_master && set.view.sync_state_set.len() > 1 { pace::of_master } else { pace::of_slave };
@@ -513,7 +518,7 @@ impl Liveness {
         if self.leading_since.is_some() && set.needs_notice(now, heartbeat.id, heartbeat.epoch) {
             out.push(Output::Notify { broker_set: heartbeat.broker_set.clone(), id: heartbeat.id });
         }
-        if must_reconcile || has_new_deadline || set.view.master.is_none() {
+        if must_reconcile || has_new_deadline || set.view.master.is_none() || set.awaits_catch_up(heartbeat.id) {
             self.reconcile(now, &heartbeat.broker_set, out);
         }
     }
@@ -589,6 +594,7 @@ impl Liveness {
     }
 
     fn on_removed(&mut self, broker_set: &str) {
+        self.lags.forget(broker_set);
         if let Some(set) = self.sets.remove(broker_set) {
             self.deadlines.remove(&(set.due, broker_set.to_owned()));
             self.hosts.moved(set.view.master_host(), None);

@@ -269,7 +269,7 @@ impl Monitor {
 
     /// The member that is to take over in a planned change (S10): `wanted`, or else the best one.
     pub fn successor(&self, now: Millis, set: &BrokerSet, wanted: Option<BrokerId>) -> Result<Successor, NoSuccessor> {
-        let plan = set.successor(&self.liveness.candidates(now, &set.name), wanted)?;
+        let plan = set.successor(&self.liveness.candidates(now, &set.name), wanted, wall_ms())?;
         match self.liveness.has_failed(&set.name, plan.from) {
             true => Err(NoSuccessor::MasterCannotWrite { broker_set: set.name.clone(), id: plan.from }),
             false => Ok(plan),

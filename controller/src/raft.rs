@@ -260,6 +260,11 @@ impl Raft {
         if hangs { Leadership { term: published.term, ..Leadership::default() } } else { published }
     }
 
+    /// How old this observer's state is at most. `None` on other controllers, and until it has caught up once.
+    pub fn staleness_ms(&self) -> Option<Millis> {
+        self.metrics.current_at.lock().map(|it| monotonic_ms().saturating_sub(it))
+    }
+
     pub fn is_leading(&self) -> bool {
         self.leadership.borrow().leading
     }

@@ -32,7 +32,7 @@ pub use broker_set::{BrokerSet, Replica};
 pub use candidate::{Candidate, CandidateReport, CandidateResult, ElectMode, Eligibility, UncleanElection, Zone};
 pub use cause::{Cause, FAILED_DISK_AGE, MovedBy};
 pub use command::{
-    AlterSyncStateSet, ApplyBrokerId, Clean, CleanLiving, Drain, Drained, Elect, Fence, Pause, RaftCommand,
+    AlterSyncStateSet, ApplyBrokerId, Clean, CleanLiving, Drain, Drained, Elect, Fence, Freeze, Pause, RaftCommand,
     RecordRefusal, Register, RemoveDead, ReportEpoch, Retire, Retired,
 };
 pub use elect::{Choice, Election};
@@ -116,6 +116,7 @@ impl Replicas {
             RaftCommand::RemoveDead(it) => self.remove_dead(index, it),
             RaftCommand::Clean(it) => self.clean(index, it)?,
             RaftCommand::Drain(it) => self.drain(index, it)?,
+            RaftCommand::Freeze(it) => self.freeze(index, it)?,
             RaftCommand::Pause(it) => self.pause(index, it)?,
             RaftCommand::Retire(it) => self.retire(index, it)?,
             RaftCommand::Barrier { .. } => Outcome::Unchanged,

@@ -2,7 +2,7 @@
 //! RocketMQ's. Begin with [`Service::answer`].
 //!
 //! Only the leader answers requests about broker sets. Every controller takes heartbeats, which keep its table up to
-//! date, and says which one leads.
+//! date, and says which one leads. An observer also answers questions that allow a stale answer.
 
 pub(crate) use access::{ControllerAccess, Readers};
 pub use broker::{BrokerRequests, decode_heartbeat};
@@ -10,6 +10,7 @@ mod access;
 mod admin;
 mod broker;
 mod election;
+mod freeze;
 mod history;
 mod members;
 mod planned;

@@ -104,6 +104,8 @@ async fn status(service: &Service) -> ([(HeaderName, &'static str); 1], String) 
         (name(it.id).unwrap_or_default(), json!({ "lagEntries": it.lag_entries, "heard": it.is_heard() }))
     };
     status["followers"] = followers.iter().map(follower).collect();
+    status["observers"] = members.observers().map(|it| &*it.name).collect();
+    status["staleMs"] = service.raft.staleness_ms().into();
     status["leaseLeftMs"] = service.raft.lease_left_ms().into();
     status["committedIndex"] = service.raft.metrics.committed_index.load(Ordering::Relaxed).into();
     status["version"] = proto::VERSION_NAME.into();
@@ -139,6 +141,7 @@ fn broker_set(SetSnapshot { now, set, served, waiting, replicas, .. }: &SetSnaps
             "lagBytes": lag.map(|it| it.bytes),
             "lagMs": lag.map(|it| it.ms),
             "confirmOffset": status.map(|it| it.confirm_offset),
+            "frozenUntilMs": set.frozen.get(id).filter(|_| set.is_frozen(*id, wall_ms())),
             "diskStalledMs": status.and_then(|it| it.stalled),
             "release": status.and_then(|it| it.release.as_ref()),
         })

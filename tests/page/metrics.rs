@@ -5,7 +5,8 @@ use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, three_at_a_time, wa
 use std::collections::BTreeSet;
 
 /// Metrics that appear only after an event that does not happen in this test.
-const RARE: [&str; 9] = [
+const RARE: [&str; 10] = [
+    "baton_raft_staleness_seconds",
     "baton_unclean_elections_total",
     "baton_slave_catch_up_seconds",
     "baton_delayed_messages_waiting",

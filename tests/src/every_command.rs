@@ -200,7 +200,11 @@ impl Scene {
             format!("listControllers {by}"),
             format!("getFormatVersion {by}"),
             format!("raiseFormatVersion {by}"),
+            format!("freeze {by} {set} -i 2 -f 1m"),
+            format!("thaw {by} {set} -i 2"),
             format!("transferLeadership {by} -i n1"),
+            format!("demoteController {by} -i n2"),
+            format!("promoteController {by} -i n2"),
             format!("clusterRT {on} -a 2 -i 0"),
         ]
     }

@@ -37,6 +37,7 @@ pub(crate) mod reset_offset;
 mod send_message;
 mod send_times;
 mod settings;
+mod stale;
 mod statistics;
 mod survey;
 mod topic_changes;
@@ -143,6 +144,8 @@ pub(crate) const THEMES: &[(&str, &[Command])] = &[
             planned::SWITCHOVER,
             planned::DRAIN,
             planned::UNDRAIN,
+            planned::FREEZE,
+            planned::THAW,
             planned::PAUSE,
             planned::RESUME,
             controllers::ELECT,
@@ -161,6 +164,8 @@ pub(crate) const THEMES: &[(&str, &[Command])] = &[
             members::VERSION,
             members::RAISE_VERSION,
             members::ADD,
+            members::PROMOTE,
+            members::DEMOTE,
             members::REMOVE,
             members::TRANSFER,
         ],

@@ -3,7 +3,7 @@
 //! The preferred member has the smallest `brokerElectionPriority`. Among equals it is the one on whose host the fewest
 //! other sets have their master, then the one with the smallest id. Only members of the SyncStateSet that could take
 //! over at once count. When a member has been preferred for `preferredMasterDelayMills` without a break, a switchover
-//! makes it master (S10).
+//! makes it master (S10). A switchover holds writes, so a member that lags first catches up while they go on.
 //!
 //! Only one set moves at a time, because each move changes the numbers for the next one. A move lowers the priority,
 //! evens out the masters per host, or lowers the id and leaves the rest as it was. So the moves come to an end.
@@ -15,6 +15,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How long a master stays while a nameserver registers only other members. Replicas register every 30 s, so they
 /// notice a silent nameserver that far apart.
 const WITHOUT_NAMESERVER: Millis = 35_000;
+
+/// A member that lags by more does not take over yet. This is half of the time that a master gives it to drain.
+const LONGEST_LAG: Millis = 500;
 
 /// How many sets have their master on each host.
 #[derive(Debug, Default)]
@@ -35,6 +38,8 @@ pub(super) struct FailbackCandidate {
     to: BrokerId,
     /// Since when it has been preferred without a break.
     since: Millis,
+    /// Whether its time has come, and only its lag keeps it waiting.
+    is_catching_up: bool,
 }
 
 /// The moves of all sets.
@@ -77,6 +82,13 @@ impl Liveness {
         if set.failback_due(&self.settings).is_none_or(|due| now < due) {
             return;
         }
+        let status = set.statuses.get(&failback.to);
+        let lag = status.and_then(|it| self.lags.of(broker_set, failback.to, it.heard?, it.max_offset));
+        let is_catching_up = lag.is_some_and(|it| it.bytes > 0 && it.ms > LONGEST_LAG);
+        set.failback = Some(FailbackCandidate { is_catching_up, ..failback });
+        if is_catching_up {
+            return;
+        }
         if self.failbacks.moving.is_some() {
             self.failbacks.waiting.insert(broker_set.to_owned());
             return;
@@ -114,7 +126,11 @@ impl Liveness {
 impl MonitoredSet {
     fn failback_candidate(&self, now: Millis, settings: &Settings, hosts: &MastersByHost) -> Option<FailbackCandidate> {
         let to = self.preferred(now, settings, hosts).filter(|it| Some(*it) != self.view.master)?;
-        Some(self.failback.filter(|it| it.to == to).unwrap_or(FailbackCandidate { to, since: now }))
+        Some(self.failback.filter(|it| it.to == to).unwrap_or(FailbackCandidate {
+            to,
+            since: now,
+            is_catching_up: false,
+        }))
     }
 
     /// The preferred member. `None` without a failback delay, while elections are paused or delayed, or a proposal is
@@ -142,7 +158,12 @@ impl MonitoredSet {
         };
         let serves_all = |id: &BrokerId| self.statuses.get(id).is_some_and(|it| self.impairments(now, it).is_empty());
         let members = self.view.sync_state_set.iter().copied().filter(|id| fit(*id) && serves_all(id));
-        members.filter_map(rank).min().map(|it| it.id)
+        let may_lead = |id: &BrokerId| *id == master || !self.view.is_frozen(*id, now as i64 + settings.wall_ahead);
+        members.filter(may_lead).filter_map(rank).min().map(|it| it.id)
+    }
+
+    pub(super) fn awaits_catch_up(&self, id: BrokerId) -> bool {
+        self.failback.is_some_and(|it| it.to == id && it.is_catching_up)
     }
 
     pub(super) fn failback_due(&self, settings: &Settings) -> Option<Millis> {

@@ -471,6 +471,7 @@ impl MonitoredSet {
             _ => None,
         });
         let pause_end = Some(self.paused_until(settings)).filter(|it| *it > now);
+        let thaws = self.view.frozen.values().map(|it| it.saturating_sub(settings.wall_ahead).max(0) as Millis);
         let backoff_end = Some(self.election_backoff.until).filter(|it| *it > now);
         let indirect_check = self.indirect_check_due(settings).filter(|it| *it > now);
         let failback = self.failback_due(settings).filter(|it| *it > now);
@@ -483,6 +484,7 @@ impl MonitoredSet {
             .chain(logs)
             .chain(self.restarted.values().map(|it| it + 1).filter(|it| *it > now))
             .chain(pause_end)
+            .chain(thaws.filter(|it| *it > now))
             .chain(expiry)
             .chain(retry)
             .chain([now + settings.review_interval])

@@ -77,6 +77,9 @@ enum Step {
         ha: Option<String>,
         #[arg(key)]
         drained: Option<BrokerId>,
+        /// Until when replica 1 is frozen.
+        #[arg(key)]
+        frozen_until: Option<i64>,
         /// A replica that an operator has removed.
         #[arg(key)]
         retired: Option<BrokerId>,
@@ -459,6 +462,7 @@ impl goldenscript::Runner for Table {
                 ahead,
                 ha,
                 drained,
+                frozen_until,
                 retired,
                 in_sync_unknown,
                 known,
@@ -473,6 +477,7 @@ impl goldenscript::Runner for Table {
                 Input::View(Arc::new(BrokerSet {
                     paused_until_ms,
                     drained: drained.iter().copied().collect(),
+                    frozen: frozen_until.iter().map(|it| (1, *it)).collect(),
                     retired: retired.iter().copied().collect(),
                     comparison: in_sync_unknown.unwrap_or(false).then(Default::default),
                     next_id: known + 1,

@@ -51,11 +51,27 @@ fn raft(gauges: &mut Gauges, service: &Service) {
     let members = service.raft.members();
     let voters = members.voters();
     gauges.one("baton_raft_voters", "Controllers that vote", voters as f64);
-    let configured = service.peers.names.len() as f64;
-    gauges.one("baton_raft_configured_controllers", "Controllers that this one's file names", configured);
+    let configured =
+        service.peers.names.iter().filter(|name| members.observers().all(|it| it.name != **name)).count() as f64;
+    gauges.one(
+        "baton_raft_configured_controllers",
+        "Controllers that this one's file names, less observers",
+        configured,
+    );
     let peer = |id: u64| vec![("follower", members.get(id).map_or("?", |it| &it.name).to_owned())];
     let lags = followers.iter().map(|it| (peer(it.id), it.lag_entries as f64));
     gauges.many("baton_raft_follower_lag_entries", "Entries that a follower lacks; known to the leader", lags);
+    let (observers, followers): (Vec<_>, Vec<_>) = followers.into_iter().partition(|it| members.is_observer(it.id));
+    gauges.one(
+        "baton_raft_observers",
+        "Controllers that follow the log without a vote",
+        members.observers().count() as f64,
+    );
+    let silent = observers.iter().filter(|it| !it.is_heard()).count();
+    gauges.one("baton_raft_observers_silent", "Observers that this leader does not hear", silent as f64);
+    if let Some(ms) = service.raft.staleness_ms() {
+        gauges.one("baton_raft_staleness_seconds", "How old this observer's state is at most", ms as f64 / 1000.0);
+    }
     let heard = followers.iter().map(|it| (peer(it.id), f64::from(u8::from(it.is_heard()))));
     gauges.many("baton_raft_follower_heard", "1 while the leader hears this follower", heard);
 }
@@ -81,6 +97,8 @@ fn broker_sets(gauges: &mut Gauges, sets: &[SetSnapshot]) {
     gauges.many("baton_replicas", help, each(|it| it.replicas.len() as f64));
     let help = "Replicas that an operator keeps mastership from";
     gauges.many("baton_replicas_drained", help, each(|it| it.set.drained.len() as f64));
+    let frozen = each(|it| it.set.frozen.keys().filter(|id| it.set.is_frozen(**id, wall_ms())).count() as f64);
+    gauges.many("baton_replicas_frozen", "Replicas that an operator keeps mastership from for a time", frozen);
     let help = "Members of the SyncStateSet";
     gauges.many("baton_sync_state_set_size", help, each(|it| it.set.sync_state_set.len() as f64));
     gauges.many("baton_master_epoch", "Epoch of the master", each(|it| f64::from(it.set.master_epoch)));

@@ -6,7 +6,7 @@ mod environment;
 use crate::config::Config;
 use crate::leader::Leader;
 use crate::leader::process::Process;
-use crate::liveness::lag::{Lag, Lags};
+use crate::liveness::lag::Lag;
 use crate::liveness::{Heartbeat, Input, ReplicaStatus, Settings};
 use crate::metrics::Metrics;
 use crate::monitor::{Monitor, MonitorEnvironment, ReportOutcome};
@@ -47,7 +47,6 @@ type Query = Box<dyn FnOnce(Millis, &Table) + Send>;
 /// What the task owns. Other tasks can query it.
 pub(crate) struct Table {
     pub(crate) monitor: Monitor,
-    lags: Lags,
 }
 
 impl Table {
@@ -62,15 +61,7 @@ impl Table {
         let status = status.filter(|it| it.max_offset >= 0)?;
         let alive = self.monitor.liveness.is_alive(now, broker_set, id);
         let at = status.heard.filter(|_| alive).unwrap_or(now);
-        self.lags.of(broker_set, id, at, status.max_offset)
-    }
-
-    /// Notes where the master's log ends now. `lags` compares the replicas with it.
-    fn heard(&mut self, now: Millis, heartbeat: &Heartbeat) {
-        let master = self.monitor.liveness.view(&heartbeat.broker_set).and_then(|view| view.master);
-        if master == Some(heartbeat.id) && heartbeat.max_offset >= 0 {
-            self.lags.on_master(now, &heartbeat.broker_set, heartbeat.id, heartbeat.max_offset);
-        }
+        self.monitor.liveness.lags.of(broker_set, id, at, status.max_offset)
     }
 }
 
@@ -148,7 +139,7 @@ pub(crate) fn start(
     metrics: Arc<Metrics>,
 ) -> (MonitorHandle, tokio::task::JoinHandle<Option<String>>) {
     let (queue, messages) = mpsc::channel(QUEUE);
-    let table = Table { monitor: Monitor::new(settings(&config.load())), lags: Lags::default() };
+    let table = Table { monitor: Monitor::new(settings(&config.load())) };
     let monitor = MonitorHandle { queue, copies: Arc::new(Semaphore::new(1)) };
     let reaching = Arc::new(Semaphore::new(REACHING));
     let client = notifier.clone();
@@ -230,7 +221,6 @@ impl Task {
                 self.step(Input::View(view));
             }
             RaftEvent::Removed { broker_set } => {
-                self.table.lags.forget(&broker_set);
                 self.unheard.remove(&broker_set);
                 self.step(Input::Removed { broker_set });
             }
@@ -244,7 +234,6 @@ impl Task {
     fn on_message(&mut self, message: Message) {
         match message {
             Message::Heartbeat(it, asker) => {
-                self.table.heard(monotonic_ms(), &it);
                 self.promoted(&it);
                 let answer = self.step(Input::Heartbeat(it));
                 // The broker may have closed the connection meanwhile.

@@ -3,6 +3,7 @@
 //! A Raft id is never given twice. A controller that lost its disk or was removed comes back under a new id, because it
 //! has forgotten its promises. [`replaced`] decides how the new id takes the place of the old one.
 
+mod observers;
 pub(super) mod replaced;
 
 use serde::{Deserialize, Serialize};
@@ -36,12 +37,17 @@ pub enum Role {
     Voter,
     /// Receives the log, but does not count for a majority until it has caught up.
     Learner,
+    /// Receives the log, and counts for no majority until an operator promotes it.
+    Observer,
 }
 
 /// A request to change the group. `Replace` comes from a controller that has an empty disk, the others from operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MembershipRequest {
     Add { name: String, address: String },
+    AddObserver { name: String, address: String },
+    Promote { name: String },
+    Demote { name: String },
     Remove { name: String },
     Transfer { name: String },
     Replace { name: String },
@@ -52,6 +58,8 @@ pub enum MembershipRequest {
 pub enum MembershipChange {
     AddLearner { id: u64, name: String, address: String },
     Promote { id: u64 },
+    AddObserver { id: u64, name: String, address: String },
+    Demote { id: u64 },
     Remove { id: u64 },
 }
 
@@ -71,6 +79,10 @@ pub enum MemberRefusal {
     Leads(String),
     #[error("controller {0} is still catching up: wait until it is a voter")]
     Learner(String),
+    #[error("controller {0} is an observer: run `mqadmin promoteController` first")]
+    Observer(String),
+    #[error("controller {0} is not heard, or lacks much of the log: start it, and let it catch up")]
+    Behind(String),
     #[error("without {0}, {1} of {2} voters would be heard, and {3} are needed: bring the silent ones back first")]
     NoQuorum(String, usize, usize, usize),
     #[error("another change of the members is under way; try again")]
@@ -135,18 +147,24 @@ impl Members {
 
     pub fn apply(&mut self, change: MembershipChange) {
         match change {
-            MembershipChange::AddLearner { id, name, address } => {
-                let former = self.members.iter().find(|it| it.1.name == name);
-                let first_id = former.map(|(id, it)| it.first_id.unwrap_or(*id));
-                self.members.insert(id, Member { name, address, role: Role::Learner, first_id });
-                self.last_id = self.last_id.max(id);
-            }
-            MembershipChange::Promote { id } => {
-                if let Some(it) = self.members.get_mut(&id) {
-                    it.role = Role::Voter;
-                }
-            }
+            MembershipChange::AddLearner { id, name, address } => self.add(id, name, address, Role::Learner),
+            MembershipChange::AddObserver { id, name, address } => self.add(id, name, address, Role::Observer),
+            MembershipChange::Promote { id } => self.set_role(id, Role::Voter),
+            MembershipChange::Demote { id } => self.set_role(id, Role::Observer),
             MembershipChange::Remove { id } => drop(self.members.remove(&id)),
+        }
+    }
+
+    fn add(&mut self, id: u64, name: String, address: String, role: Role) {
+        let former = self.members.iter().find(|it| it.1.name == name);
+        let first_id = former.map(|(id, it)| it.first_id.unwrap_or(*id));
+        self.members.insert(id, Member { name, address, role, first_id });
+        self.last_id = self.last_id.max(id);
+    }
+
+    fn set_role(&mut self, id: u64, role: Role) {
+        if let Some(it) = self.members.get_mut(&id) {
+            it.role = role;
         }
     }
 
@@ -200,7 +218,7 @@ impl Members {
         let rest = self.members.iter().filter(|(it, member)| **it != id && member.role == Role::Voter);
         let rest = rest.map(|it| *it.0).collect::<Vec<_>>();
         let (heard, need) = (rest.iter().filter(|it| heard(**it)).count(), rest.len() / 2 + 1);
-        if heard < need {
+        if heard < need && !self.is_observer(id) {
             return Err(MemberRefusal::NoQuorum(name.to_owned(), heard, rest.len(), need));
         }
         Ok(MembershipChange::Remove { id })
@@ -210,6 +228,7 @@ impl Members {
         let id = self.id_of(name).ok_or_else(|| self.unknown(name))?;
         match self.members.get(&id).map(|it| it.role) {
             Some(Role::Voter) => Ok(id),
+            Some(Role::Observer) => Err(MemberRefusal::Observer(name.to_owned())),
             _ => Err(MemberRefusal::Learner(name.to_owned())),
         }
     }

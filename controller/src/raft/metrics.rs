@@ -11,6 +11,8 @@ use std::time::Duration;
 
 #[derive(Debug)]
 pub struct RaftMetrics {
+    /// An observer has applied all that was committed before this time of the monotonic clock.
+    pub(super) current_at: Mutex<Option<proto::Millis>>,
     pub last_index: AtomicU64,
     pub committed_index: AtomicU64,
     pub applied_index: AtomicU64,
@@ -45,6 +47,7 @@ impl Default for RaftMetrics {
             last_index: AtomicU64::new(0),
             committed_index: AtomicU64::new(0),
             applied_index: AtomicU64::new(0),
+            current_at: Mutex::default(),
             followers: Mutex::default(),
             leader_deaths: Counter::default(),
             disk_write: seconds(),

@@ -56,7 +56,7 @@ impl SecondGroupCheck {
     /// Logs a second group until this one is complete. The controller goes on, because it was there first.
     pub(crate) async fn repeat(self, raft: Raft) {
         static ERRORS: LogLimiter = LogLimiter::new();
-        while raft.members().voters() <= self.others.len() {
+        while raft.members().voters() + raft.members().observers().count() <= self.others.len() {
             tokio::time::sleep(PERIOD).await;
             if let Err(SecondGroup(addresses)) = self.run().await {
                 let advice = "stop them at once, and follow `Two groups` in docs/CONTROLLER.md";

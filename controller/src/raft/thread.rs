@@ -33,6 +33,7 @@ use tracing::{error, warn};
 mod incoming;
 mod leadership;
 mod membership;
+mod observer;
 mod ready;
 mod snapshots;
 mod stepped;
@@ -135,6 +136,8 @@ struct Driver<D> {
     applied: u64,
     pending: Pending,
     reads: Reads,
+    /// When this observer asked for the leader's commit index, and the answer, until that is applied.
+    read_index: Option<(Millis, u64)>,
     /// The term in which this leader has begun to transfer its leadership. The successor's election waits for no lease,
     /// so this leader has none any more.
     handed_over: Option<u64>,
@@ -227,6 +230,7 @@ impl<D: Disk> Driver<D> {
             applied,
             pending: Pending { nonce: node::clock::wall_ms() as u64, ..Default::default() },
             reads: Reads::default(),
+            read_index: None,
             handed_over: None,
             outbox,
             reports: Vec::new(),
@@ -328,6 +332,7 @@ impl<D: Disk> Driver<D> {
         while self.node.has_ready() {
             self.on_ready()?;
         }
+        self.observe();
         self.after_round()?;
         if self.is_removed() {
             bail!("this controller was removed from the group; its data directory is of no more use");
@@ -402,6 +407,7 @@ impl<D: Disk> Driver<D> {
             self.begin_round(now);
             self.publish_followers();
             self.promote_learners();
+            self.ask_for_read_index(now);
         }
     }
 }

@@ -45,6 +45,9 @@ pub struct BrokerSet {
     /// Replicas that an operator has drained. They are elected only if no other replica can be (S10).
     #[serde(default)]
     pub drained: BTreeSet<BrokerId>,
+    /// Until when each of these replicas is elected only if no other can be, by the clock of `paused_until_ms`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub frozen: BTreeMap<BrokerId, i64>,
     /// Replicas that an operator has removed. They may not join until an operator allows it.
     #[serde(default)]
     pub retired: BTreeSet<BrokerId>,

@@ -102,6 +102,8 @@ pub enum CandidateResult {
     LowerPriority,
     /// An operator keeps mastership away from it (S10).
     Drained,
+    /// An operator does so for a time.
+    Frozen,
     /// The winner's log has a newer epoch.
     OlderEpoch,
     ShorterLog,

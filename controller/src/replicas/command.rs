@@ -20,6 +20,7 @@ pub enum RaftCommand {
     Clean(Clean),
     Promoted(PromotionTimes),
     Drain(Drain),
+    Freeze(Freeze),
     Pause(Pause),
     #[serde(rename = "Note")]
     RecordRefusal(RecordRefusal),
@@ -208,6 +209,16 @@ pub enum Drained {
     No,
 }
 
+/// An operator keeps mastership from moving to a replica for a while. Since format 3.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Freeze {
+    pub broker_set: String,
+    pub id: BrokerId,
+    /// End of the freeze by the wall clock, in milliseconds. 0 ends it now.
+    pub until_ms: i64,
+    pub at_ms: i64,
+}
+
 /// An operator stops automatic elections for a while, or allows them again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pause {
@@ -256,6 +267,7 @@ impl RaftCommand {
             RaftCommand::RemoveDead(it) => &it.broker_set,
             RaftCommand::Clean(it) => &it.broker_set,
             RaftCommand::Drain(it) => &it.broker_set,
+            RaftCommand::Freeze(it) => &it.broker_set,
             RaftCommand::Pause(it) => &it.broker_set,
             RaftCommand::RecordRefusal(it) => &it.broker_set,
             RaftCommand::Retire(it) => &it.broker_set,

@@ -49,8 +49,8 @@ impl BrokerSet {
         for (eligibility, group) in self.groups(elect) {
             let fit = elect.alive.iter().filter(|it| group.contains(&it.id) && self.is_fit(it));
             let fit = fit.filter(|it| wanted.is_none_or(|id| id == it.id));
-            if let Some(winner) = self.best(fit, eligibility.order()) {
-                let candidates = self.reports(elect, &group, Some((winner, eligibility.order())));
+            if let Some(winner) = self.best(fit, eligibility.order(elect.at_ms)) {
+                let candidates = self.reports(elect, &group, Some((winner, eligibility.order(elect.at_ms))));
                 return Election { choice: Choice::New(winner.id, eligibility), candidates };
             }
             compared.extend(group);
@@ -158,7 +158,11 @@ impl BrokerSet {
         let zone = (a.zone.cmp(&b.zone), CandidateResult::SameZone);
         let id = (b.id.cmp(&a.id), CandidateResult::LargerId);
         let criteria = match order {
-            Order::Priority => [health, drained, priority, epoch, length, zone],
+            Order::Priority { at_ms } => {
+                let frozen = (self.is_frozen(b.id, at_ms).cmp(&self.is_frozen(a.id, at_ms)), CandidateResult::Frozen);
+                let avoided = if drained.0.is_ne() { drained } else { frozen };
+                [health, avoided, priority, epoch, length, zone]
+            }
             Order::Log => [epoch, length, tables, health, priority, zone],
         };
         criteria.into_iter().find(|it| it.0.is_ne()).unwrap_or(id)
@@ -186,9 +190,9 @@ impl Elect {
 }
 
 impl Eligibility {
-    pub(super) fn order(self) -> Order {
+    pub(super) fn order(self, at_ms: i64) -> Order {
         match self {
-            Eligibility::First | Eligibility::InSync | Eligibility::FormerMember => Order::Priority,
+            Eligibility::First | Eligibility::InSync | Eligibility::FormerMember => Order::Priority { at_ms },
             Eligibility::NewestLog | Eligibility::Unclean => Order::Log,
         }
     }
@@ -197,8 +201,8 @@ impl Eligibility {
 /// Which properties of the candidates an election compares first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Order {
-    /// For replicas that all have every acknowledged message (S7). Full and drained ones come last (S10).
-    Priority,
+    /// For replicas that all have every acknowledged message (S7). Full, drained and frozen ones come last (S10).
+    Priority { at_ms: i64 },
     /// For other replicas: the newest, longest log loses the fewest messages.
     Log,
 }

@@ -56,6 +56,14 @@ pub enum EventKind {
     Undrain {
         id: BrokerId,
     },
+    /// An operator keeps mastership from moving to a replica until `until_ms`, or ends that early.
+    Freeze {
+        id: BrokerId,
+        until_ms: i64,
+    },
+    Thaw {
+        id: BrokerId,
+    },
     /// An operator removes a replica for good, or lets it join again.
     Retire {
         id: BrokerId,

@@ -106,6 +106,8 @@ pub fn describe(event: &EventKind) -> String {
         }
         EventKind::Drain { id } => format!("replica {id} drained: an operator keeps mastership away from it"),
         EventKind::Undrain { id } => format!("replica {id} not drained any more"),
+        EventKind::Freeze { id, until_ms } => format!("replica {id} frozen by an operator until {}", time(*until_ms)),
+        EventKind::Thaw { id } => format!("replica {id} thawed by an operator"),
         EventKind::Retire { id } => format!("replica {id} removed by an operator: it may not join again"),
         EventKind::Unretire { id } => format!("replica {id} may join again"),
         EventKind::Pause { until_ms } => format!("an operator paused automatic elections until {}", time(*until_ms)),
@@ -270,6 +272,7 @@ fn result_text(report: &CandidateReport, from: Option<BrokerId>) -> &'static str
         CandidateResult::NotDesignated => "another one was chosen",
         CandidateResult::NotInSync => "not in the SyncStateSet, it may lack acknowledged messages",
         CandidateResult::LowerPriority => "the other's brokerElectionPriority is smaller",
+        CandidateResult::Frozen => "frozen by an operator",
         CandidateResult::Drained => "drained by an operator",
         CandidateResult::Impaired(impairment) => impairment.text(),
         CandidateResult::OlderEpoch => "its log ends in an older epoch",

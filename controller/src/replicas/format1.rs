@@ -109,7 +109,7 @@ fn choose(set: &BrokerSet, command: &Elect) -> Choice {
         let is_fit = |it: &&Candidate| it.electable && wanted.is_none_or(|id| id == it.id);
         let group = group(set, eligibility);
         let fit = command.alive.iter().filter(is_fit).filter(|it| group.contains(&it.id));
-        set.best(fit, eligibility.order()).map(|it| Choice::New(it.id, eligibility))
+        set.best(fit, eligibility.order(command.at_ms)).map(|it| Choice::New(it.id, eligibility))
     };
     best(Eligibility::InSync)
         .or_else(|| best(Eligibility::FormerMember).filter(|_| !has_live_member))
@@ -128,7 +128,8 @@ fn group(set: &BrokerSet, eligibility: Eligibility) -> BTreeSet<BrokerId> {
 fn promote(set: &mut BrokerSet, index: u64, id: BrokerId, eligibility: Eligibility, command: &Elect) {
     let is_first = eligibility == Eligibility::First;
     let winner = command.alive.iter().find(|it| it.id == id);
-    let ranked = winner.filter(|_| !is_first).map(|it| -> (&Candidate, Order) { (it, eligibility.order()) });
+    let ranked =
+        winner.filter(|_| !is_first).map(|it| -> (&Candidate, Order) { (it, eligibility.order(command.at_ms)) });
     let candidates = ranked.map(|it| set.reports(command, &group(set, eligibility), Some(it))).unwrap_or_default();
     let from = set.master.replace(id);
     (set.master_epoch, set.revision) = (set.master_epoch + 1, index);

@@ -1,9 +1,9 @@
-//! Planned changes (S10): which replica may take over from a live master, which ones are drained, and pauses.
+//! Planned changes (S10): who may take over from a live master, who is drained or frozen, and pauses.
 
 use super::Replicas;
 use super::broker_set::{BrokerSet, Replica};
 use super::candidate::Candidate;
-use super::command::{Drain, Drained, Pause};
+use super::command::{Drain, Drained, Freeze, Pause};
 use super::elect::Order;
 use super::event_log::EventKind;
 use super::impairment::{Impairment, Impairments};
@@ -57,17 +57,22 @@ fn reasons(others: &[(BrokerId, &'static str)]) -> String {
 impl BrokerSet {
     /// The member that a planned change would make master: `wanted`, or the best one (S7). A replica outside the
     /// SyncStateSet is never chosen, even with `enableElectUncleanMaster`.
-    pub fn successor(&self, alive: &[Candidate], wanted: Option<BrokerId>) -> Result<Successor, NoSuccessor> {
+    pub fn successor(
+        &self,
+        alive: &[Candidate],
+        wanted: Option<BrokerId>,
+        at_ms: i64,
+    ) -> Result<Successor, NoSuccessor> {
         let broker_set = self.name.clone();
         let Some(from) = self.master else { return Err(NoSuccessor::NoMaster(broker_set)) };
         let to = match wanted {
             Some(id) if id == from => return Err(NoSuccessor::IsMaster { broker_set, id }),
             Some(id) if !self.replicas.contains_key(&id) => return Err(NoSuccessor::Unknown { broker_set, id }),
-            Some(id) => match self.unfit(alive, id) {
+            Some(id) => match self.unfit(alive, id, at_ms) {
                 Some(why) => return Err(NoSuccessor::Unfit { broker_set, id, why }),
                 None => id,
             },
-            None => self.best_successor(alive, from)?,
+            None => self.best_successor(alive, from, at_ms)?,
         };
         if !self.replicas.get(&from).is_some_and(|it| it.is_baton()) {
             return Err(NoSuccessor::MasterCannotDrain { broker_set, id: from });
@@ -79,17 +84,17 @@ impl BrokerSet {
         Ok(Successor { from, to, lag, in_sync_others: others.count(), lacks_files })
     }
 
-    fn best_successor(&self, alive: &[Candidate], from: BrokerId) -> Result<BrokerId, NoSuccessor> {
-        let fit = alive.iter().filter(|it| it.id != from && self.unfit(alive, it.id).is_none());
-        self.best(fit, Order::Priority).map(|it| it.id).ok_or_else(|| {
+    fn best_successor(&self, alive: &[Candidate], from: BrokerId, at_ms: i64) -> Result<BrokerId, NoSuccessor> {
+        let fit = alive.iter().filter(|it| it.id != from && self.unfit(alive, it.id, at_ms).is_none());
+        self.best(fit, Order::Priority { at_ms }).map(|it| it.id).ok_or_else(|| {
             let others = self.replicas.keys().filter(|id| **id != from);
-            let others = others.map(|id| (*id, self.unfit(alive, *id).unwrap_or_default())).collect();
+            let others = others.map(|id| (*id, self.unfit(alive, *id, at_ms).unwrap_or_default())).collect();
             NoSuccessor::Nobody { broker_set: self.name.clone(), others }
         })
     }
 
     /// Why this replica cannot take over now.
-    fn unfit(&self, alive: &[Candidate], id: BrokerId) -> Option<&'static str> {
+    fn unfit(&self, alive: &[Candidate], id: BrokerId, at_ms: i64) -> Option<&'static str> {
         let candidate = alive.iter().find(|it| it.id == id);
         if !self.sync_state_set.contains(&id) {
             return Some("is not in the SyncStateSet: wait until it has caught up");
@@ -104,7 +109,8 @@ impl BrokerSet {
             }
             // Damage is better than a master that refuses all sends.
             Some(it) => objection(Impairments { has_damage: false, ..it.impairments })
-                .or(self.drained.contains(&id).then_some("is drained: `mqadmin undrain` it first")),
+                .or(self.drained.contains(&id).then_some("is drained: `mqadmin undrain` it first"))
+                .or(self.is_frozen(id, at_ms).then_some("is frozen: wait, or `mqadmin thaw` it")),
         }
     }
 
@@ -137,6 +143,10 @@ impl BrokerSet {
         self.host_of(self.master?)
     }
 
+    pub fn is_frozen(&self, id: BrokerId, at_ms: i64) -> bool {
+        self.frozen.get(&id).is_some_and(|until| at_ms < *until)
+    }
+
     pub fn is_paused(&self, at_ms: i64) -> bool {
         at_ms < self.paused_until_ms
     }
@@ -158,6 +168,26 @@ impl Replicas {
             Drained::No => EventKind::Undrain { id: command.id },
         };
         set.events.record(index, command.at_ms, event);
+        set.revision = index;
+        Ok(Outcome::Changed)
+    }
+
+    pub(super) fn freeze(&mut self, index: u64, command: Freeze) -> Result<Outcome, Refusal> {
+        let Freeze { broker_set, id, until_ms, at_ms } = command;
+        let set = self.registered(&broker_set)?;
+        if !set.replicas.contains_key(&id) {
+            return Err(Refusal::IdNotRegistered { broker_set, id });
+        }
+        let event = if until_ms > at_ms {
+            set.frozen.insert(id, until_ms);
+            EventKind::Freeze { id, until_ms }
+        } else if set.is_frozen(id, at_ms) {
+            set.frozen.remove(&id);
+            EventKind::Thaw { id }
+        } else {
+            return Ok(Outcome::Unchanged);
+        };
+        set.events.record(index, at_ms, event);
         set.revision = index;
         Ok(Outcome::Changed)
     }

@@ -37,6 +37,7 @@ impl Request {
             RaftCommand::Clean(it) => (Operation::Cleaning, None, SetChangeCause::Cleaned, it.at_ms),
             RaftCommand::Drain(it) => (Operation::Draining, Some(it.id), SetChangeCause::Other, it.at_ms),
             RaftCommand::Retire(it) => (Operation::Removal, Some(it.id), SetChangeCause::Cleaned, it.at_ms),
+            RaftCommand::Freeze(it) => other(it.at_ms),
             RaftCommand::Pause(it) => other(it.at_ms),
             RaftCommand::ReportEpoch(it) => other(it.at_ms),
             RaftCommand::RecordRefusal(it) => (it.operation, None, SetChangeCause::Other, it.at_ms),

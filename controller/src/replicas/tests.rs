@@ -82,6 +82,11 @@ enum Step {
     Drain {
         id: BrokerId,
     },
+    /// Each command takes a second.
+    Freeze {
+        id: BrokerId,
+        seconds: i64,
+    },
     Undrain {
         id: BrokerId,
     },
@@ -310,6 +315,12 @@ impl Machine {
             Step::Drain { id } => {
                 RaftCommand::Drain(Drain { broker_set, id: *id, wanted: Drained::Yes, at_ms: self.at() })
             }
+            Step::Freeze { id, seconds } => RaftCommand::Freeze(Freeze {
+                broker_set,
+                id: *id,
+                until_ms: self.at() + seconds * 1_000,
+                at_ms: self.at(),
+            }),
             Step::Undrain { id } => {
                 RaftCommand::Drain(Drain { broker_set, id: *id, wanted: Drained::No, at_ms: self.at() })
             }
@@ -397,7 +408,9 @@ impl goldenscript::Runner for Machine {
             Step::Successor { alive, to } => {
                 let alive = alive.iter().map(|it| candidate(it, None)).collect::<Result<Vec<_>, _>>()?;
                 let set = self.replicas.get("a").ok_or("no set")?;
-                Ok(set.successor(&alive, *to).map_or_else(|why| format!("no: {why}"), |it| format!("{it:?}")))
+                Ok(set
+                    .successor(&alive, *to, self.at())
+                    .map_or_else(|why| format!("no: {why}"), |it| format!("{it:?}")))
             }
             Step::Events => {
                 let events = self.replicas.get("a").into_iter().flat_map(|it| &it.events.events);

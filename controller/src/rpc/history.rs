@@ -1,12 +1,13 @@
 //! Answers what happened to a set and why (31010, 31011), and when this controller last heard a replica (31012).
 
+use super::query::success;
 use super::{Failure, Service, json};
 use crate::replicas::event_log::Event;
 use crate::replicas::{BrokerSet, explain};
-use proto::Command;
 use proto::body::HistoryLine;
 use proto::code::response;
 use proto::header::{BatonExplainRequest, BatonHistoryRequest, BatonLastHeartbeatRequest, BatonLastHeartbeatResponse};
+use proto::{Command, Millis};
 
 /// How many events an answer has, if the request does not say.
 const USUAL: i64 = 20;
@@ -14,10 +15,10 @@ const USUAL: i64 = 20;
 impl Service {
     /// The newest events, oldest first.
     pub(super) async fn history(&self, request: &Command) -> Result<Command, Failure> {
-        self.leader.term()?;
+        let staleness = self.staleness(request)?;
         let BatonHistoryRequest { broker_name, most } = request.header()?;
         let most = most.unwrap_or(USUAL).max(0) as usize;
-        let set = self.known_set(&broker_name).await?;
+        let set = self.known_set(&broker_name, staleness).await?;
         let line = |it: &Event| HistoryLine {
             index: it.index,
             at_ms: it.at_ms,
@@ -25,13 +26,13 @@ impl Service {
             event: serde_json::to_value(&it.what).unwrap_or_default(),
         };
         let lines = set.events.newest(most).map(|it| line(it)).collect::<Vec<_>>();
-        Ok(Command::response(response::SUCCESS).with_body(json(&lines)))
+        Ok(success(staleness).with_body(json(&lines)))
     }
 
     pub(super) async fn explain(&self, request: &Command) -> Result<Command, Failure> {
         self.leader.term()?;
         let BatonExplainRequest { broker_name, at_mills } = request.header()?;
-        let set = self.known_set(&broker_name).await?;
+        let set = self.known_set(&broker_name, None).await?;
         let seen = self.monitor.query(move |now, it| {
             (it.monitor.liveness.replica_health(now, &broker_name), it.monitor.liveness.waiting(now, &broker_name))
         });
@@ -52,9 +53,16 @@ impl Service {
         Ok(Command::response(response::SUCCESS).with_header(&header))
     }
 
-    async fn known_set(&self, broker_name: &str) -> Result<BrokerSet, Failure> {
+    async fn known_set(&self, broker_name: &str, staleness: Option<Millis>) -> Result<BrokerSet, Failure> {
         let name = broker_name.to_owned();
-        self.raft.read(move |it| it.get(&name).cloned()).await?.ok_or_else(|| {
+        let set = match staleness {
+            None => self.raft.read(move |it| it.get(&name).cloned()).await?,
+            Some(_) => {
+                let view = self.monitor.query(move |_, it| it.monitor.liveness.view(&name).cloned());
+                view.await.flatten().as_deref().cloned()
+            }
+        };
+        set.ok_or_else(|| {
             let text = format!(
                 "broker set {broker_name} is not registered with these controllers; names are case-sensitive, and \
                  brokers with fixed roles have no controllers"

@@ -1,5 +1,6 @@
-//! Operators' requests about the controllers themselves (31020): add, remove, transfer the leadership, list.
+//! Operators' requests about the controllers themselves (31020): their roles, the leadership, and the list.
 
+use super::version::OBSERVERS_AND_FREEZES;
 use super::{Failure, Service};
 use crate::raft::MembershipRequest;
 use proto::Command;
@@ -7,29 +8,34 @@ use proto::code::response;
 use proto::header::BatonControllersRequest;
 
 impl Service {
-    pub(super) async fn controllers(&self, request: &Command) -> Result<Command, Failure> {
+    pub(super) async fn controllers(&self, command: &Command) -> Result<Command, Failure> {
         self.leader.term()?;
-        let request: BatonControllersRequest = request.header()?;
+        let request: BatonControllersRequest = command.header()?;
         let refuse = |text: String| Failure::Text(response::CONTROLLER_INVALID_REQUEST, text);
-        let name = || {
-            request.controller_id.clone().ok_or_else(|| refuse(format!("{}: controllerId is missing", request.action)))
-        };
+        let missing = |field| refuse(format!("{}: {field} is missing", request.action));
+        let name = || request.controller_id.clone().ok_or_else(|| missing("controllerId"));
+        let address = || request.controller_address.clone().ok_or_else(|| missing("controllerAddress"));
         let ask = match request.action.as_str() {
             "list" => None,
             "version" => return self.show_version().await,
             "raise" => return self.raise_version().await,
-            "add" => {
-                let address = request.controller_address.clone();
-                let address = address.ok_or_else(|| refuse("add: controllerAddress is missing".into()))?;
-                Some(MembershipRequest::Add { name: name()?, address })
-            }
+            // An older release refuses an unknown action, but would take a drain with an end for one without.
+            "freeze" => return self.freeze(command).await,
+            "add" => Some(MembershipRequest::Add { address: address()?, name: name()? }),
+            "observe" => Some(MembershipRequest::AddObserver { address: address()?, name: name()? }),
+            "promote" => Some(MembershipRequest::Promote { name: name()? }),
+            "demote" => Some(MembershipRequest::Demote { name: name()? }),
             "remove" => Some(MembershipRequest::Remove { name: name()? }),
             "transfer" => Some(MembershipRequest::Transfer { name: name()? }),
             other => {
-                return Err(refuse(format!("action `{other}`: want add, remove, transfer, list, version or raise")));
+                let known = "add, remove, transfer, list, observe, promote, demote, freeze, version or raise";
+                return Err(refuse(format!("action `{other}`: want {known}")));
             }
         };
         if let Some(ask) = ask {
+            if matches!(ask, MembershipRequest::AddObserver { .. } | MembershipRequest::Demote { .. }) {
+                self.require_version(OBSERVERS_AND_FREEZES, "an observer")?;
+            }
             // A controller that has lost its disk has two Raft ids until it has caught up. Each is removed by itself.
             let changes = match &ask {
                 MembershipRequest::Remove { name } => self.raft.members().ids_of(name).count().max(1),

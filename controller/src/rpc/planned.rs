@@ -11,8 +11,8 @@ use proto::header::{DrainRequest, PauseRequest, RetireRequest, SwitchoverRequest
 use proto::{BrokerId, Command};
 use std::collections::BTreeMap;
 
-/// The longest pause, so that a forgotten one ends by itself.
-const LONGEST_PAUSE_MS: i64 = 30 * 86_400_000;
+/// The longest pause or freeze, so that a forgotten one ends by itself.
+pub(super) const LONGEST_PAUSE_MS: i64 = 30 * 86_400_000;
 
 impl From<NoSuccessor> for Failure {
     fn from(why: NoSuccessor) -> Failure {
@@ -56,6 +56,7 @@ impl Service {
     pub(super) async fn switchover(&self, request: &Command) -> Result<Command, Failure> {
         self.leader.term()?;
         flag(request, "dryRun")?;
+        let freeze = self.freeze_time(request)?;
         let request: SwitchoverRequest = request.header()?;
         let wanted = request.broker_id.filter(|id| *id >= 0);
         let set = self.set(&request.broker_name).await?;
@@ -66,11 +67,19 @@ impl Service {
         }
         if request.dry_run.unwrap_or(false) {
             let plan = self.leader.successor(&set, wanted).await?;
-            return Ok(Command::response(response::SUCCESS).with_header(&planned(&set, &plan)));
+            let answer = Command::response(response::SUCCESS).with_header(&planned(&set, &plan));
+            // The echo tells this release from one that would ignore the freeze.
+            return Ok(match freeze {
+                Some(ms) => answer.with_ext("forMills", ms),
+                None => answer,
+            });
         }
         // Only a master that is about to stop names itself.
         let reason = if request.master_broker_id.is_some() { Reason::Stopping } else { Reason::Operator };
-        let done = self.leader.switch_over(&set, wanted, reason).await?;
+        let done = match freeze {
+            Some(ms) => self.step_down(&set, wanted, ms).await?,
+            None => self.leader.switch_over(&set, wanted, reason).await?,
+        };
         let header = SwitchoverResponse {
             master_epoch: done.summary.master_epoch,
             end_offset: Some(done.end),
@@ -81,7 +90,7 @@ impl Service {
         Ok(Command::response(response::SUCCESS).with_header(&header))
     }
 
-    async fn set(&self, broker_set: &str) -> Result<BrokerSet, Failure> {
+    pub(super) async fn set(&self, broker_set: &str) -> Result<BrokerSet, Failure> {
         self.leader.set(broker_set.to_owned()).await?.ok_or_else(|| {
             let text = format!("no broker set {broker_set} is registered in this controller group");
             Failure::Text(response::CONTROLLER_BROKER_METADATA_NOT_EXIST, text)

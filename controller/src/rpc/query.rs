@@ -6,7 +6,7 @@ use crate::replicas::BrokerSet;
 use proto::body::{BrokerReplicasInfo, ReplicaIdentity, ReplicasInfo};
 use proto::code::response;
 use proto::header::GetMetadataInfoResponse;
-use proto::{BrokerId, Command};
+use proto::{BrokerId, Command, Millis};
 use std::collections::BTreeSet;
 
 /// Most bytes of a list of names. It is read before anything else, and a leader has elections to see to.
@@ -20,13 +20,30 @@ impl Service {
         let leadership = self.raft.known_leadership();
         let members = self.raft.members();
         let leader = leadership.leader.and_then(|id| members.get(id));
-        Command::response(response::SUCCESS).with_header(&GetMetadataInfoResponse {
+        let answer = Command::response(response::SUCCESS).with_header(&GetMetadataInfoResponse {
             group: Some(self.config.load().group().to_owned()),
             controller_leader_id: leader.map(|it| it.name.clone()),
             controller_leader_address: leader.map(|it| it.address.clone()),
             is_leader: leadership.leading,
             peers: Some(members.members.values().map(|it| self.peer(&it.name, &it.address)).collect()),
-        })
+        });
+        let observers: Vec<_> = members.observers().map(|it| &*it.address).collect();
+        if observers.is_empty() { answer } else { answer.with_ext("observers", observers.join(";")) }
+    }
+
+    /// How stale this observer's answer may be, or `None` on the leader. Others answer nothing. Brokers never send
+    /// `allowStale`, so they learn their roles only from the leader.
+    pub(super) fn staleness(&self, request: &Command) -> Result<Option<Millis>, Failure> {
+        match self.leader.term() {
+            Ok(_) => Ok(None),
+            Err(_) if request.ext.get("allowStale") == Some("true") => {
+                self.raft.staleness_ms().map(Some).ok_or_else(|| {
+                    let text = "this controller is no observer, or has not caught up since its start: ask the leader";
+                    Failure::Text(response::CONTROLLER_NOT_LEADER, text.to_owned())
+                })
+            }
+            Err(why) => Err(why.into()),
+        }
     }
 
     /// Writes a peer as RocketMQ's controller does that uses such a configuration file.
@@ -38,7 +55,7 @@ impl Service {
     }
 
     pub(super) async fn sync_state_data(&self, request: &Command) -> Result<Command, Failure> {
-        self.leader.term()?;
+        let staleness = self.staleness(request)?;
         if request.body.len() > LARGEST_BODY {
             let text = format!("a body of {} bytes: want at most {LARGEST_BODY}", request.body.len());
             return Err(Failure::Text(response::SYSTEM_ERROR, text));
@@ -51,7 +68,9 @@ impl Service {
             return Err(Failure::Text(response::SYSTEM_ERROR, "not set any response code".into()));
         }
         // The monitor shares the sets, so their histories are not copied. It has had each change before this returns.
-        self.raft.read(|_| ()).await?;
+        if staleness.is_none() {
+            self.raft.read(|_| ()).await?;
+        }
         let sets = self.monitor.query(move |now, table| {
             let liveness = &table.monitor.liveness;
             let seen = |name: &String| Some((liveness.view(name)?.clone(), liveness.heard(now, name)));
@@ -60,7 +79,15 @@ impl Service {
         let sets = sets.await.unwrap_or_default();
         let table = sets.iter().map(|(set, alive)| (set.name.clone(), replicas_info(set, alive))).collect();
         let body = BrokerReplicasInfo { replicas_info_table: table };
-        Ok(Command::response(response::SUCCESS).with_body(json(&body)))
+        Ok(success(staleness).with_body(json(&body)))
+    }
+}
+
+pub(super) fn success(staleness: Option<Millis>) -> Command {
+    let answer = Command::response(response::SUCCESS);
+    match staleness {
+        Some(ms) => answer.with_ext("staleMills", ms),
+        None => answer,
     }
 }
 

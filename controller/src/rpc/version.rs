@@ -10,6 +10,9 @@ use proto::{Command, Millis};
 /// So many processes are named that keep the version from rising.
 const MOST_NAMED: usize = 10;
 
+/// The first format whose log may have observers and freezes.
+pub(super) const OBSERVERS_AND_FREEZES: FormatVersion = 3;
+
 /// A controller, or one of Baton's replicas.
 struct Process {
     name: String,
@@ -18,6 +21,19 @@ struct Process {
 }
 
 impl Service {
+    /// Refuses `what` while the group may have controllers that cannot read its entry.
+    pub(super) fn require_version(&self, needed: FormatVersion, what: &str) -> Result<(), Failure> {
+        let current = self.raft.versions.current();
+        if current >= needed {
+            return Ok(());
+        }
+        let text = format!(
+            "{what} needs format version {needed}, and the cluster has {current}: run `mqadmin raiseFormatVersion` \
+             first; see docs/UPGRADING.md"
+        );
+        Err(Failure::Text(response::CONTROLLER_INVALID_REQUEST, text))
+    }
+
     /// The version, and a line for each process.
     pub(super) async fn show_version(&self) -> Result<Command, Failure> {
         let mut text = format!("format version {}\n", self.raft.read(|it| it.version()).await?);

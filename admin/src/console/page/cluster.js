@@ -88,7 +88,9 @@ function controllers(group, byAddress) {
   const state = (id, address) => {
     const follower = group.followers[id];
     if (id === group.leaderId) return ["good", "leader"];
-    if (follower ? !follower.heard : !byAddress.get(address)?.status) return ["bad", "not heard"];
+    const isSilent = follower ? !follower.heard : !byAddress.get(address)?.status;
+    if (group.observers?.includes(id)) return isSilent ? ["warn", "observer, not heard"] : ["info", "observer"];
+    if (isSilent) return ["bad", "not heard"];
     if (follower?.lagEntries > 1000) return ["warn", `${follower.lagEntries} entries behind`];
     return group.leaderId ? ["info", "follower"] : ["bad", "no leader"];
   };
@@ -117,13 +119,14 @@ function problems(set, master) {
     some("Disk nearly full", it => it.server?.status?.diskUsedRatio > DISK_NEARLY_FULL),
     some("Log damaged", it => it.server?.status?.damage?.length),
     some("Drained by an operator", it => set.drained?.includes(it.brokerId)),
+    ...set.replicas.map(it => it.frozenUntilMs && `Replica ${it.brokerId} is frozen until ${time(it.frozenUntilMs)}.`),
     some(`Out of the console's reach (${unreached[0]?.server.error})`, it => unreached.includes(it)),
     ...(master?.slaves ?? []).map(it => it.secondsLeft != null && `Replica ${it.brokerId} catches up: `
       + `${bytes(it.lagBytes)} and ${span(it.secondsLeft * 1000)} left, at ${bytes(it.copiedBytesPerSecond)}/s.`),
     set.electionsPausedUntilMs && `Automatic elections are paused until ${time(set.electionsPausedUntilMs)}.`,
     set.masterHeardBy && `Only controller ${set.masterHeardBy} hears the master: no election yet.`,
-    set.preferredBrokerId
-      && `Replica ${set.preferredBrokerId} is preferred and takes over in ${span(set.preferredTakesOverMs)}.`,
+    set.preferredBrokerId && `Replica ${set.preferredBrokerId} is preferred and takes over `
+      + (set.preferredTakesOverMs ? `in ${span(set.preferredTakesOverMs)}.` : "once it has caught up."),
   ];
   return [...bad.map(it => ["bad", it]), ...warnings.map(it => ["warn", it])].filter(it => it[1]);
 }

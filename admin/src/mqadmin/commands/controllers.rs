@@ -1,6 +1,6 @@
 //! RocketMQ's commands for controllers. They also work with RocketMQ's controllers.
 
-use super::{CONTROLLER, controller};
+use super::{CONTROLLER, controller, stale};
 use crate::mqadmin::Context;
 use crate::mqadmin::command::{Action, Command};
 use crate::mqadmin::options::{Given, Opt, UsageError, refused};
@@ -23,6 +23,7 @@ pub(super) const SYNC_STATE_SET: Command = Command {
         Opt::value("c", "clusterName", "which cluster"),
         Opt::value("b", "brokerName", "which broker to fetch"),
         Opt::value("i", "interval", "the interval(second) of get info"),
+        stale::STALE,
         super::JSON,
     ],
     action: Action::of(&[request::CONTROLLER_GET_SYNC_STATE_DATA], &sync_state_set),
@@ -81,8 +82,14 @@ async fn sync_state_set(context: &Context, given: &Given) -> anyhow::Result<()> 
         }
         (None, None) => bail!(UsageError::MissingRequired(vec!["b or c".to_owned()])),
     };
-    let leader = context.admin.controller_leader(given.required("a")).await?;
-    let answer = context.admin.sync_state_data(&leader, &names).await?;
+    let (answer, asked) = if given.has("s") {
+        let request =
+            proto::Command::request(request::CONTROLLER_GET_SYNC_STATE_DATA).with_body(proto::json::to_vec(&names));
+        (proto::json::from_slice(&stale::ask(context, given, request).await?.body)?, given.required("a").to_owned())
+    } else {
+        let leader = context.admin.controller_leader(given.required("a")).await?;
+        (context.admin.sync_state_data(&leader, &names).await?, leader)
+    };
     for (name, info) in &answer.replicas_info_table {
         let record = json!({ "brokerName": name, "replicas": info });
         context.show(Page::of(controller::sync_state_set(name, info), &record))?;
@@ -91,7 +98,7 @@ async fn sync_state_set(context: &Context, given: &Given) -> anyhow::Result<()> 
         names.iter().filter(|it| !answer.replicas_info_table.contains_key(*it)).map(String::as_str).collect();
     if !unknown.is_empty() {
         bail!(
-            "controller {leader} knows no broker set {}; names are case-sensitive, see `mqadmin clusterList`. Brokers \
+            "controller {asked} knows no broker set {}; names are case-sensitive, see `mqadmin clusterList`. Brokers \
              with fixed roles have no controllers",
             unknown.join(", ")
         );

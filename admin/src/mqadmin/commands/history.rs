@@ -1,7 +1,7 @@
 //! `history` and `explain`: what happened to a broker set, and why it has its present master. Only Baton has these
 //! commands. Times are UTC.
 
-use super::CONTROLLER;
+use super::{CONTROLLER, stale};
 use crate::mqadmin::Context;
 use crate::mqadmin::command::{Action, Command};
 use crate::mqadmin::java_text::parse_instant;
@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use proto::body::{HistoryLine, ReplicaIdentity};
 use proto::code::request;
+use proto::header::BatonHistoryRequest;
 use std::time::Duration;
 
 /// Longest wait for a replica. People run `explain` when replicas hang.
@@ -25,6 +26,7 @@ pub(super) const HISTORY: Command = Command {
         Opt::value("b", "brokerName", "which broker set").required(),
         // `-n` is taken: it names the nameserver in every command.
         Opt::value("m", "most", "only the newest so many, 20 if not given"),
+        stale::STALE,
         super::JSON,
     ],
     action: Action::of(&[request::BATON_HISTORY], &history),
@@ -48,8 +50,14 @@ async fn history(context: &Context, given: &Given) -> anyhow::Result<()> {
     // People try `-n 20`, which cannot be the address of a nameserver.
     let most = given.get("n").and_then(|it| it.parse().ok());
     let most = given.parse("m", "how many events")?.or(most);
-    let leader = context.admin.controller_leader(given.required("a")).await?;
-    let lines = context.admin.history(&leader, given.required("b"), most).await?;
+    let lines = if given.has("s") {
+        let header = BatonHistoryRequest { broker_name: given.required("b").to_owned(), most };
+        let request = proto::Command::request(request::BATON_HISTORY).with_header(&header);
+        proto::json::from_slice(&stale::ask(context, given, request).await?.body)?
+    } else {
+        let leader = context.admin.controller_leader(given.required("a")).await?;
+        context.admin.history(&leader, given.required("b"), most).await?
+    };
     let data = lines.iter().filter_map(|it| serde_json::to_value(it).ok()).collect();
     context.show(Page { text: text(given.required("b"), &lines), data })
 }

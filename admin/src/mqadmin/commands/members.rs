@@ -1,5 +1,4 @@
-//! `addController`, `removeController`, `transferLeadership` and `listControllers`: the members of the group of
-//! controllers. `getFormatVersion` and `raiseFormatVersion`: their releases. Only Baton has these commands.
+//! The members of the group of controllers, their roles and their releases. Only Baton has these commands.
 
 use super::super::command::{Action, Command};
 use super::super::options::{Given, Opt};
@@ -18,8 +17,27 @@ const POLL: Duration = Duration::from_millis(50);
 pub(super) const ADD: Command = Command {
     name: "addController",
     about: "Baton: add a controller to the group; it counts once it has copied everything.",
-    options: &[CONTROLLER, ID, Opt::value("s", "address", "where it is reached, host:port").required()],
+    options: &[
+        CONTROLLER,
+        ID,
+        Opt::value("s", "address", "where it is reached, host:port").required(),
+        Opt::flag("ob", "observer", "it follows the log and answers questions, but never votes"),
+    ],
     action: Action::of(&[request::BATON_CONTROLLERS], &add),
+};
+
+pub(super) const PROMOTE: Command = Command {
+    name: "promoteController",
+    about: "Baton: make a voter of an observer.",
+    options: &[CONTROLLER, ID],
+    action: Action::of(&[request::BATON_CONTROLLERS], &async |context, given| show(context, given, "promote").await),
+};
+
+pub(super) const DEMOTE: Command = Command {
+    name: "demoteController",
+    about: "Baton: make an observer of a voter.",
+    options: &[CONTROLLER, ID],
+    action: Action::of(&[request::BATON_CONTROLLERS], &async |context, given| show(context, given, "demote").await),
 };
 
 pub(super) const REMOVE: Command = Command {
@@ -58,6 +76,9 @@ pub(super) const RAISE_VERSION: Command = Command {
 };
 
 async fn add(context: &Context, given: &Given) -> anyhow::Result<()> {
+    if given.has("ob") {
+        return show(context, given, "observe").await;
+    }
     let id = given.required("i");
     change(context, given, "add").await?;
     let voter = |text: &str| line_of(text, id).is_some_and(|it| !it.contains("\tlearner\t"));

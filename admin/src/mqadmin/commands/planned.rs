@@ -1,5 +1,5 @@
-//! `switchover`, `drain`, `undrain`, `pause` and `resume`: planned changes of master (S10). Only Baton has these
-//! commands.
+//! `switchover`, `drain`, `undrain`, `freeze`, `thaw`, `pause` and `resume`: planned changes of master (S10). Only
+//! Baton has these commands.
 
 use super::super::command::{Action, Command};
 use super::super::options::{Given, Opt, UsageError, refused};
@@ -15,9 +15,10 @@ pub(super) const SWITCHOVER: Command = Command {
     about: "Move mastership to another replica without losing anything (Baton).",
     options: &[
         CONTROLLER,
-        Opt::value("b", "brokerName", "the broker set").required(),
+        SET,
         Opt::value("i", "brokerId", "the replica that is to be master; without it the best of the SyncStateSet"),
         Opt::flag("d", "dry-run", "only say who would be master, how far behind it is, and what the risk is"),
+        Opt::value("f", "freeze", "keep mastership from returning to the old master for so long, e.g. 10m"),
     ],
     action: Action::of(&[request::BATON_SWITCHOVER], &switchover),
 };
@@ -47,6 +48,27 @@ const TARGET: [Opt; 4] = [
     Opt::value("i", "broker", "the id of a replica, with -b"),
 ];
 
+pub(super) const FREEZE: Command = Command {
+    name: "freeze",
+    about: "Keep mastership from moving to a replica for a while (Baton).",
+    options: &[CONTROLLER, SET, REPLICA_ID, Opt::value("f", "for", "how long, e.g. 90s, 10m, 2h").required()],
+    action: Action::of(&[request::BATON_CONTROLLERS], &async |context, given| {
+        freeze(context, given, duration(given.required("f"))?).await
+    }),
+};
+
+pub(super) const THAW: Command = Command {
+    name: "thaw",
+    about: "End the freeze of a replica early (Baton).",
+    options: &[CONTROLLER, SET, REPLICA_ID],
+    action: Action::of(&[request::BATON_CONTROLLERS], &async |context, given| {
+        freeze(context, given, Duration::ZERO).await
+    }),
+};
+
+const SET: Opt = Opt::value("b", "brokerName", "the broker set").required();
+const REPLICA_ID: Opt = Opt::value("i", "broker", "the id of the replica").required();
+
 pub(super) const PAUSE: Command = Command {
     name: "pause",
     about: "Stop automatic elections for a while; switchover and electMaster still work (Baton).",
@@ -68,6 +90,7 @@ pub(super) const RESUME: Command = Command {
 async fn switchover(context: &Context, given: &Given) -> anyhow::Result<()> {
     let broker_set = given.required("b");
     let dry_run = given.has("d");
+    let freeze = given.get("f").map(duration).transpose()?;
     let what = SwitchoverRequest {
         broker_name: broker_set.to_owned(),
         broker_id: given.parse("i", super::REPLICA)?,
@@ -75,11 +98,42 @@ async fn switchover(context: &Context, given: &Given) -> anyhow::Result<()> {
         dry_run: Some(dry_run),
     };
     let leader = context.admin.controller_leader(given.required("a")).await?;
-    let answer = context.admin.switchover(&leader, &what).await?;
+    let answer = match freeze {
+        Some(time) => step_down(context, &leader, &what, time).await?,
+        None => context.admin.switchover(&leader, &what).await?,
+    };
     if !dry_run && answer.lacks_files == Some(true) {
         crate::mqadmin::note(LACKS_FILES);
     }
-    print(&if dry_run { dry_run_text(broker_set, &answer) } else { switched_text(broker_set, &answer) })
+    print(&if dry_run { dry_run_text(broker_set, &answer) } else { switched_text(broker_set, &answer) })?;
+    let Some(time) = freeze.filter(|_| !dry_run) else { return Ok(()) };
+    print(&format!("replica {} of {broker_set}: frozen for {} s\n", answer.old_master_broker_id, time.as_secs()))
+}
+
+/// Begins with a dry run, because an older release would switch over and ignore the freeze.
+async fn step_down(
+    context: &Context,
+    leader: &str,
+    what: &SwitchoverRequest,
+    freeze: Duration,
+) -> anyhow::Result<SwitchoverResponse> {
+    let request = || {
+        proto::Command::request(request::BATON_SWITCHOVER).with_header(what).with_ext("forMills", freeze.as_millis())
+    };
+    let plan = context.admin.succeed(leader, request().with_ext("dryRun", true)).await?;
+    ensure!(plan.ext.get("forMills").is_some(), "controller {leader} knows no freeze: upgrade it first");
+    Ok(context.admin.succeed(leader, request()).await?.header()?)
+}
+
+async fn freeze(context: &Context, given: &Given, time: Duration) -> anyhow::Result<()> {
+    let id: proto::BrokerId = given.parse("i", super::REPLICA)?.unwrap_or_default();
+    let request = proto::Command::request(request::BATON_CONTROLLERS)
+        .with_ext("action", "freeze")
+        .with_ext("brokerName", given.required("b"))
+        .with_ext("brokerId", id)
+        .with_ext("forMills", time.as_millis());
+    let leader = context.admin.controller_leader(given.required("a")).await?;
+    print(&String::from_utf8_lossy(&context.admin.succeed(&leader, request).await?.body))
 }
 
 /// Whether a replica may be master.

@@ -9,6 +9,7 @@ use crate::liveness::{Input, Inquiry, Probed};
 use crate::metrics::Metrics;
 use crate::monitor::{MonitorEnvironment, Probe, ReportOutcome};
 use crate::monitor::{indirect_check, probe};
+use crate::raft::members::Role;
 use crate::raft::{MembershipRequest, Raft};
 use crate::replicas::{BrokerSet, RaftCommand};
 use arc_swap::ArcSwap;
@@ -31,9 +32,11 @@ pub(super) struct ProcessEnvironment {
 
 impl ProcessEnvironment {
     /// The addresses of the members that Raft knows. The file may name controllers that were replaced since.
+    /// Observers are left out: they may be far away, and cannot take the leadership.
     fn other_controllers(&self) -> impl Iterator<Item = String> + use<> {
         let own = self.config.load().peers().map(|it| it.own_address().to_owned()).unwrap_or_default();
-        self.raft.members().members.into_values().map(|it| it.address).filter(move |it| *it != own)
+        let members = self.raft.members().members.into_values().filter(|it| it.role != Role::Observer);
+        members.map(|it| it.address).filter(move |it| *it != own)
     }
 }
 

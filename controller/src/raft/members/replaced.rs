@@ -31,13 +31,17 @@ impl Members {
             return Err(MemberRefusal::StillHeard { name: name.to_owned() });
         }
         let (id, name, address) = (self.last_id + 1, name.to_owned(), known.address.clone());
-        Ok(MembershipChange::AddLearner { id, name, address })
+        Ok(match known.role {
+            Role::Observer => MembershipChange::AddObserver { id, name, address },
+            Role::Voter | Role::Learner => MembershipChange::AddLearner { id, name, address },
+        })
     }
 
     /// The change that the leader makes next by itself. It removes the old Raft ids of a learner that has the log, and
     /// then makes the learner a voter. If a controller speaks with its old disk again, the new id goes.
+    /// An observer takes the same steps, except the last.
     pub(in crate::raft) fn next_change(&self, heard: impl Fn(u64) -> Heard) -> Option<MembershipChange> {
-        let mut learners = self.members.iter().filter(|it| it.1.role == Role::Learner);
+        let mut learners = self.members.iter().filter(|it| it.1.role != Role::Voter);
         learners.find_map(|(&id, learner)| {
             let older = self.ids_of(&learner.name).filter(|it| *it < id).collect::<Vec<_>>();
             if older.iter().any(|it| heard(*it) != Heard::Nothing) {
@@ -45,6 +49,7 @@ impl Members {
             }
             let next = match older.first() {
                 Some(old) => MembershipChange::Remove { id: *old },
+                None if learner.role == Role::Observer => return None,
                 None => MembershipChange::Promote { id },
             };
             (heard(id) == Heard::CaughtUp).then_some(next)

@@ -4,6 +4,7 @@
 use super::super::disk::Disk;
 use super::super::members::DISK_IS_LOST;
 use super::Driver;
+use ::raft::StateRole;
 use ::raft::eraftpb::{Message, MessageType};
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
@@ -28,6 +29,10 @@ pub struct LogLoss {
 impl<D: Disk> Driver<D> {
     pub(super) fn on_message(&mut self, message: Message) {
         if !self.is_known(message.from) || !self.is_within_reason(&message) || !self.may_vote(&message) {
+            return;
+        }
+        // raft-rs would pass an observer's question on, in the observer's name.
+        if message.get_msg_type() == MessageType::MsgReadIndex && self.node.raft.state != StateRole::Leader {
             return;
         }
         if self.has_what_is_named(&message) && !self.outranks(&message) {

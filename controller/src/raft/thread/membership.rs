@@ -57,6 +57,13 @@ impl<D: Disk> Driver<D> {
         }
         match ask {
             MembershipRequest::Add { name, address } => self.members.check_add(name, address).map(Some),
+            MembershipRequest::AddObserver { name, address } => {
+                self.members.check_add_observer(name, address).map(Some)
+            }
+            MembershipRequest::Promote { name } => self.members.check_promote(name, |id| self.heard_lately(id)),
+            MembershipRequest::Demote { name } => {
+                self.members.check_demote(name, self.options.id, |id| self.heard_lately(id))
+            }
             MembershipRequest::Remove { name } => {
                 let raft = &self.node.raft;
                 let heard = |id| id == raft.id || raft.prs().get(id).is_some_and(|it| it.recent_active);
@@ -87,6 +94,17 @@ impl<D: Disk> Driver<D> {
         }
     }
 
+    /// Agrees with `listControllers`. raft-rs's own flag is off for a moment in each election timeout.
+    fn heard_lately(&self, id: u64) -> Heard {
+        let raft = &self.node.raft;
+        let is_silent = self.metrics.followers.lock().iter().any(|it| it.id == id && !it.is_heard());
+        match raft.prs().get(id).map_or(0, |it| it.matched) {
+            matched if matched == 0 || is_silent => Heard::Nothing,
+            matched if matched + CAUGHT_UP < raft.raft_log.committed => Heard::Behind,
+            _ => Heard::CaughtUp,
+        }
+    }
+
     /// Whether this leader has begun to transfer its leadership in this term. It has no lease any more, because the
     /// successor's election does not wait for one (S5).
     pub(super) fn has_handed_over(&self) -> bool {
@@ -105,7 +123,9 @@ impl<D: Disk> Driver<D> {
 
     fn propose_change(&mut self, change: &MembershipChange) -> Result<(), RaftError> {
         let (id, kind) = match change {
-            MembershipChange::AddLearner { id, .. } => (*id, ConfChangeType::AddLearnerNode),
+            MembershipChange::AddLearner { id, .. }
+            | MembershipChange::AddObserver { id, .. }
+            | MembershipChange::Demote { id } => (*id, ConfChangeType::AddLearnerNode),
             MembershipChange::Promote { id } => (*id, ConfChangeType::AddNode),
             MembershipChange::Remove { id } => (*id, ConfChangeType::RemoveNode),
         };

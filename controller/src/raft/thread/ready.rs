@@ -34,6 +34,7 @@ impl<D: Disk> Driver<D> {
             self.node.mut_store().append(ready.entries());
         }
         for state in ready.take_read_states() {
+            self.on_read_index(&state);
             self.reads.confirm(&state.request_ctx, state.index, self.lease_length());
         }
         self.send(ready.take_persisted_messages());

@@ -189,7 +189,7 @@ const TABLE: &[(i32, &str, &str, &str, &str)] = &[
     (31007, "brokerName", "b", "", "2010 | Broker-set: b hasn't been registered"),
     (31007, "brokerId", "9", "", "2010 | BrokerId: 9 hasn't been registered in broker-set: a"),
     (31007, "brokerId", "1", "", "2 | replica 1 of a is alive: end its process first"),
-    (31020, "action", "explode", "", "2005 | action `explode`: want add, remove, transfer, list, version or raise"),
+    (31020, "action", "explode", "", "2005 | action `explode`: want add, remove, transfer, list, observe"),
     (31020, "action", "remove", "", "2005 | "),
     (31020, "action", "transfer", "", "2005 | "),
     (31020, "controllerId", "-", "", "2005 | add: controllerId is missing"),

@@ -5,7 +5,9 @@ use crate::mqadmin::commands::values::Values;
 use client::{Admin, AdminError, AdminOptions};
 use futures_util::future::join_all;
 use node::clock::wall_ms;
+use proto::Command;
 use proto::body::{ClusterInfo, ReplicasInfo};
+use proto::code::request;
 use rustix::process::{Resource, getrlimit};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -43,7 +45,7 @@ pub(super) struct Report {
 
 /// One Raft group.
 pub(super) struct Controllers {
-    /// Whether each of those that brokers name knows a leader.
+    /// Whether each of those that brokers name knows a leader. Observers count neither here nor as members.
     pub named: Vec<(String, Answer<bool>)>,
     /// The rest is what the leader says.
     pub members: usize,
@@ -107,6 +109,7 @@ async fn report(admin: &Admin, broker: &str) -> Answer<Report> {
 
 async fn controllers(admin: &Admin, named: &BTreeSet<String>, sets: &[String]) -> Controllers {
     let mut group = Controllers { named: Vec::new(), members: 0, settings: Values::default(), sets: BTreeMap::new() };
+    let mut observers = Vec::new();
     for (address, answer) in named.iter().zip(join_all(named.iter().map(|it| admin.controller_metadata(it))).await) {
         let knows_leader = async {
             let metadata = answer?;
@@ -114,7 +117,10 @@ async fn controllers(admin: &Admin, named: &BTreeSet<String>, sets: &[String]) -
             let Some(leader) = leader.filter(|it| !it.is_empty()) else { return Ok(false) };
             if group.members == 0 {
                 group.sets = admin.sync_state_data(&leader, sets).await?.replicas_info_table;
-                group.members = node::properties::list(&metadata.peers.unwrap_or_default()).count();
+                let told = admin.succeed(&leader, Command::request(request::CONTROLLER_GET_METADATA_INFO)).await?;
+                observers = client::nameservers(told.ext.get("observers").unwrap_or_default());
+                let peers = node::properties::list(told.ext.get("peers").unwrap_or_default()).count();
+                group.members = peers.saturating_sub(observers.len());
                 // Only those with the controllers' secret may read this.
                 group.settings = Values::parse(&admin.controller_config(&leader).await.unwrap_or_default());
             }
@@ -123,5 +129,6 @@ async fn controllers(admin: &Admin, named: &BTreeSet<String>, sets: &[String]) -
         let knows_leader = knows_leader.await;
         group.named.push((address.clone(), knows_leader));
     }
+    group.named.retain(|it| !observers.contains(&it.0));
     group
 }
