@@ -14,7 +14,6 @@ mod replaced;
 
 use anyhow::{Context, bail};
 use broker::{DLedgerPeer, Role, RoleState};
-use controller::raft::metrics::Follower;
 use controller::raft::{MembershipRequest, Raft};
 use node::properties::{Loaded, Mistake, Sources};
 use std::time::Duration;
@@ -186,7 +185,7 @@ async fn keep_leadership_off_master(raft: &Raft, role: &watch::Receiver<RoleStat
         }
         found = 0;
         let mut followers = raft.metrics.followers.lock().clone();
-        followers.retain(Follower::is_heard);
+        followers.retain(|it| it.is_heard() && !raft.members().is_observer(it.id));
         let nearest = followers.iter().min_by_key(|it| it.lag_entries).map(|it| it.id);
         let name = nearest.and_then(|id| raft.members().get(id).map(|it| it.name.clone()));
         let Some(name) = name else { continue };

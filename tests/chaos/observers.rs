@@ -38,7 +38,8 @@ fn an_observer_answers_questions_and_its_loss_changes_no_quorum() {
     let add = format!("addController --observer -i n1 -s {observer}");
     until_told(leader, &add, "an observer needs format version 3");
     until_told(leader, "raiseFormatVersion", "format version 3");
-    until_told(leader, &add, "\tobserver\t");
+    until_told(leader, &add, "is a member already");
+    until_told(leader, "listControllers", "\tobserver\t");
     until_told(leader, "promoteController -i n1", "is not heard");
     node.start();
     until_told(observer, "getControllerMetaData", "#ControllerLeaderId\tn0");

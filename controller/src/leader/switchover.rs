@@ -38,7 +38,12 @@ impl<E: LeaderEnvironment> Leader<E> {
         wanted: Option<BrokerId>,
         reason: Reason,
     ) -> Result<Switched, SwitchError> {
-        let plan = match self.successor(set, wanted).await {
+        let mut plan = self.successor(set, wanted).await;
+        // A frozen master is better than none, and than one that clients do not find.
+        if plan.is_err() && !set.frozen.is_empty() && matches!(reason, Reason::Stopping | Reason::Preferred) {
+            plan = self.successor(&BrokerSet { frozen: Default::default(), ..set.clone() }, wanted).await;
+        }
+        let plan = match plan {
             Ok(plan) => plan,
             Err(why) => {
                 self.record_refusal(&set.name, why.to_string()).await;

@@ -97,7 +97,7 @@ impl Addresses {
 }
 
 /// The address in `id:host:port`, or in jRaft's `host:port`. The id may contain colons, and so may a host in brackets.
-fn address_of(peer: &str) -> Option<&str> {
+pub(super) fn address_of(peer: &str) -> Option<&str> {
     let (before_port, _) = peer.rsplit_once(':')?;
     let host = before_port.rfind('[').or_else(|| Some(before_port.rfind(':')? + 1));
     Some(&peer[host.unwrap_or(0)..])

@@ -21,6 +21,8 @@ pub(super) struct NamedLeader {
     /// Whether that controller leads itself.
     pub is_own_word: bool,
     pub group: Group,
+    /// The group's `peers` without observers. Those never lead, and a search would wait for one that is lost.
+    pub voters: String,
 }
 
 impl NamedLeader {
@@ -101,7 +103,7 @@ mod tests {
 
     fn answer(from: &str, leader: &str, peers: &str) -> NamedLeader {
         let group = Group { address: from.into(), peers: peers.into() };
-        NamedLeader { address: leader.into(), is_own_word: from == leader, group }
+        NamedLeader { address: leader.into(), is_own_word: from == leader, group, voters: peers.into() }
     }
 
     #[test]

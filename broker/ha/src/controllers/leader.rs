@@ -1,5 +1,6 @@
 //! Finds the leader of the controllers.
 
+use super::addresses::address_of;
 use super::group::{Group, NamedLeader};
 use super::{Controllers, FIND_TIMEOUT, RequestError};
 use futures_util::StreamExt;
@@ -62,7 +63,7 @@ impl Controllers {
         }
         let found = found.ok_or_else(|| wrong.into_iter().collect::<Vec<_>>().join("; "))?;
         if !found.group.peers.is_empty() {
-            self.addresses.on_members(&found.group.peers);
+            self.addresses.on_members(&found.voters);
         }
         *self.group.lock() = Some(found.group);
         Ok(found.address)
@@ -102,10 +103,10 @@ impl Controllers {
     /// Asks the known leader for its members. When it dies, those that were added meanwhile may be the only ones left.
     async fn learn_members(&self) {
         let Some(leader) = self.leader.lock().clone() else { return };
-        let Ok(NamedLeader { group, is_own_word: true, .. }) = self.who_leads(&leader).await else { return };
+        let Ok(NamedLeader { group, voters, is_own_word: true, .. }) = self.who_leads(&leader).await else { return };
         // Another group may have got the leader's address.
         if self.group.lock().as_ref().is_some_and(|own| own.shares_member(&group)) {
-            self.addresses.on_members(&group.peers);
+            self.addresses.on_members(&voters);
         }
     }
 
@@ -123,6 +124,9 @@ impl Controllers {
         let leader = leader.filter(|it| !it.is_empty());
         let leader = leader.ok_or_else(|| format!("{address}: this controller knows no leader"))?;
         let group = Group { address: address.to_owned(), peers: header.peers.unwrap_or_default() };
-        Ok(NamedLeader { address: leader, is_own_word: header.is_leader, group })
+        let observers: Vec<_> = answer.ext.get("observers").unwrap_or_default().split_terminator(';').collect();
+        let votes = |peer: &&str| address_of(peer.trim_end_matches(';')).is_none_or(|it| !observers.contains(&it));
+        let voters = group.peers.split_inclusive(';').filter(votes).collect();
+        Ok(NamedLeader { address: leader, is_own_word: header.is_leader, group, voters })
     }
 }
