@@ -372,7 +372,7 @@ impl Table {
 impl goldenscript::Runner for Table {
     type Command = Step;
 
-    fn run(&mut self, step: &Step, context: &goldenscript::Context) -> Result<String, Box<dyn Error>> {
+    fn run(&mut self, step: &Step, _context: &goldenscript::Context) -> Result<String, Box<dyn Error>> {
         let broker_set = "a".to_owned();
         let input = match step {
             Step::Pass { ms } => return Ok(self.pass(*ms)),
@@ -386,7 +386,7 @@ impl goldenscript::Runner for Table {
                 for _ in 0..ms / 50 {
                     between += &self.pass(50);
                     for id in [3, 2, 1] {
-                        last = self.run(&beat(id, strict, every), context)?;
+                        last = self.run(&beat(id, strict, every), _context)?;
                     }
                 }
                 return Ok(between + &last);

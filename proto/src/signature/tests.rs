@@ -41,8 +41,8 @@ fn nothing_in_a_signed_request_can_be_changed() {
         |it| it.opaque += 1,
         |it| it.body = "Body".into(),
         |it| it.body = bytes::Bytes::new(),
-        |it| drop(it.ext.insert("brokerName", "broker-b")),
-        |it| drop(it.ext.insert("added", String::new())),
+        |it| it.ext.insert("brokerName", "broker-b"),
+        |it| it.ext.insert("added", String::new()),
         // The same values in the same order, under other names and with other borders.
         |it| {
             it.ext.remove("brokerName");

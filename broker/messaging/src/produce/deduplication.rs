@@ -40,7 +40,7 @@ pub(super) fn first_copies(broker: &Broker, recent: &RecentMessages<'_>, message
 /// The message that would recall this one.
 fn recall_of(broker: &Broker, timer: &Record<'_>) -> Option<Message> {
     let handle = timers::recall_handle(timer.topic, timer.properties, &broker.config.broker_name)?;
-    Some(timers::recall(&RecallHandle::decode(&handle).ok()?, broker.store_host, broker.store_host, 0))
+    Some(timers::recall(&RecallHandle::decode(&handle)?, broker.store_host, broker.store_host, 0))
 }
 
 /// The mastership that has to learn which transactions are open, before it can tell whether this send is a repeat.
