@@ -171,7 +171,7 @@ impl Rpc {
         use requests::Handler;
         let (server, broker) = (&self.server, &self.server.broker);
         let handler = requests::of(command.code).handler;
-        if !matches!(handler, Handler::Send) {
+        if !matches!(handler, Handler::Send) && command.code != request::END_TRANSACTION {
             broker.store.dispatch_if_paused();
         }
         let handled = match handler {

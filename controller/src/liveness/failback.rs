@@ -159,9 +159,9 @@ impl MonitoredSet {
         let serves_all = |id: &BrokerId| self.statuses.get(id).is_some_and(|it| self.impairments(now, it).is_empty());
         let members = self.view.sync_state_set.iter().copied().filter(|id| fit(*id) && serves_all(id));
         let is_rescue = self.statuses.get(&master).is_some_and(|it| it.impairments.lacks_nameserver);
-        let may_lead =
-            |id: &BrokerId| is_rescue || *id == master || !self.view.is_frozen(*id, now as i64 + settings.wall_ahead);
-        members.filter(may_lead).filter_map(rank).min().map(|it| it.id)
+        let is_frozen = |id| id != master && self.view.is_frozen(id, now as i64 + settings.wall_ahead);
+        let members = members.filter(|id| is_rescue || !is_frozen(*id));
+        members.filter_map(|id| Some((is_frozen(id), rank(id)?))).min().map(|it| it.1.id)
     }
 
     pub(super) fn awaits_catch_up(&self, id: BrokerId) -> bool {

@@ -111,7 +111,8 @@ impl RouteTable {
             let source = if connected.contains(key) { Source::Peer } else { Source::Preserved };
             self.revision += u64::from(std::mem::replace(&mut it.source, source) != source);
         }
-        let waits = (!has_majority || connected.is_empty()) && self.has_lost_most(now);
+        let nobody_hears = connected.is_empty() && !self.live.values().any(|it| it.is_heard(now));
+        let waits = (!has_majority || nobody_hears) && self.has_lost_most(now);
         let leaves = |key: &Key, it: &Live| {
             let is_listed =
                 self.sets.get(&it.broker_set).is_some_and(|set| set.addresses.values().any(|it| *it == key.1));

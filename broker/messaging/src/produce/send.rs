@@ -261,6 +261,10 @@ impl Send {
         let (encoded, is_stored_once) = {
             let settings = broker.metadata.settings();
             let (name, topic) = settings.topics.entry(&self.topic).ok_or_else(|| topic_missing(&self.topic))?;
+            let given = self.request.header.properties.as_deref().unwrap_or_default();
+            if deduplication::awaited_mastership(broker, &topic.config, given).is_some() {
+                return Err(OperationError::Busy("this master still reads its open transactions; send again".into()));
+            }
             (self.encode(broker, name.clone(), &topic.config)?, deduplication::applies(broker, &topic.config))
         };
         let permit = broker.replication.admit().map_err(not_admitted)?;

@@ -298,7 +298,8 @@ impl Shared {
     /// that no answer shows the pause.
     pub fn dispatch_if_paused(&self) {
         if self.wakes.is_dispatch_paused.load(Ordering::Acquire) && self.has_to_dispatch() {
-            self.dispatch_once();
+            // It may wait for the disk, so another thread takes over the other tasks.
+            node::task::copying(usize::MAX, || self.dispatch_once());
         }
     }
 
