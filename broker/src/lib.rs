@@ -3,6 +3,23 @@
 //!
 //! The controllers decide who is master, and this crate follows [`ha::RoleState`]. A slave copies its settings from the
 //! master.
+//!
+//! - `server` holds what only the process has: connections, forwarding, what nameservers know of it.
+//! - `remoting` admits and dispatches requests. `remoting/requests` has all facts about each; the other files handle
+//!   those of operators and replicas.
+//! - `remoting/quirks` makes up for the faults of particular clients.
+//! - `wire` turns frames into operations, and their results and errors into frames.
+//! - `grpc` turns the calls of RocketMQ 5's SDKs into the same operations. One becomes a frame only if another process
+//!   has to execute it.
+//! - `forward` sends clients' requests on to the master.
+//! - `peers/sync` copies topics, groups, users and offsets from the master (S13).
+//! - `peers/registration` registers the broker, and the set's alias, with the nameservers.
+//! - `peers/repair` replaces what this disk has lost or changed of the log with the bytes of another replica.
+//! - `peers/acting` lets a slave with a fixed role act for its master while that is away.
+//! - `disk` deletes the log's oldest files (`retention`), and checks whose store this is (`provenance`), and of which
+//!   format.
+//! - `observe` serves health checks, `/status.json` and `/metrics`.
+//! - `background` follows the role, and saves offsets.
 
 mod access_control;
 mod background;

@@ -8,6 +8,13 @@
 //! other controllers ────gRPC────▶ raft
 //! ```
 //! The controller serves all of this on one port, that of its own entry in `controllerDLegerPeers`.
+//!
+//! - `replicas` is the replicated state: broker sets, masters, epochs, SyncStateSets.
+//! - `liveness` decides when an election is due.
+//! - `monitor` turns heartbeats, closed connections and requests into commands.
+//! - `leader` carries out registrations, elections and switchovers step by step, in a process and in the simulation.
+//! - `raft` replicates the commands, and stores them in a key-value database. `raft/replay` gives each entry the effect
+//!   that it had when it was committed, and `raft/thread/succession` replaces a leader whose death is proven.
 
 pub mod config;
 pub mod leader;

@@ -3,6 +3,8 @@
 //!
 //! Begin with [`route`], the route table. [`rpc`] decodes RocketMQ's requests. [`registry`] owns the table and the
 //! clock, and answers questions from [`published`], a snapshot.
+//!
+//! The sets of `wipeWritePerm` are kept in `kvConfig.json`, in the namespace `BATON_WRITE_PERM_WIPED`.
 
 mod access;
 mod config;

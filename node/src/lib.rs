@@ -2,6 +2,19 @@
 //! and [`remoting`], the protocol's client and server. Configuration files, logs, shutdown and clocks are here too.
 //!
 //! This crate knows no topic, no replica and no epoch.
+//!
+//! - `listener` serves remoting, gRPC, HTTP and TLS on one port, and health checks while the server starts.
+//! - `remoting` has the remoting client and server.
+//! - `grpc` serves the gRPC connections of clients within the limits of remoting.
+//! - `resolver` resolves host names, with the last answer while the name server is slow.
+//! - `access` checks signatures.
+//! - `audit` logs administrative changes, which `proto/audit` describes.
+//! - `text_file`, `properties`, `yaml` read the files that operators write.
+//! - `background_writer` writes the log on a thread of its own, so that a full pipe stops no server.
+//! - `fair_semaphore` lets peers take turns at limited work.
+//! - `time_slice` lets the threads that serve messages interrupt long computations, and the copying of a replica that
+//!   is far behind.
+//! - `parent` ends a child process with its parent.
 
 pub mod access;
 pub mod atomic_file;

@@ -192,7 +192,7 @@ pub mod request {
     pub const BATON_HISTORY: i32 = 31010;
     /// Baton, to the controller leader: explain the state of a broker set in words.
     pub const BATON_EXPLAIN: i32 = 31011;
-    /// Baton, between controllers: when have you last heard this replica?
+    /// Baton, from the controller leader to other controllers and to slaves: when have you last heard this replica?
     pub const BATON_LAST_HEARTBEAT: i32 = 31012;
     /// Baton, to the controller leader: add or remove a controller, or transfer the leadership.
     pub const BATON_CONTROLLERS: i32 = 31020;

@@ -1,4 +1,4 @@
-//! Prints docs/COMPATIBILITY.md: which features work with Baton's servers, and with RocketMQ's own.
+//! Prints FEATURES.md: which features work with Baton's servers, and with RocketMQ's own.
 
 use crate::features::{FEATURES, Feature, run, spec};
 use baton_tests::java::{Java, start_all};
@@ -16,12 +16,12 @@ const BATON: usize = 3;
 const AT_ONCE: usize = 11;
 
 fn path() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/COMPATIBILITY.md")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("interop/FEATURES.md")
 }
 
 /// The text above the table, and the table's lines, each as its cells.
 fn page() -> (String, Vec<Vec<String>>) {
-    let text = std::fs::read_to_string(path()).expect("docs/COMPATIBILITY.md");
+    let text = std::fs::read_to_string(path()).expect("FEATURES.md");
     let (by_hand, table) = text.split_once(GENERATED).expect("the page has the line GENERATED");
     let cells = |line: &str| line.trim_matches('|').split('|').map(|it| it.trim().to_owned()).collect();
     (by_hand.to_owned(), table.trim_start_matches(HEADER).lines().map(cells).collect())

@@ -1,7 +1,7 @@
 //! What applications do with RocketMQ, one case for each feature, with a master killed half way.
 //!
 //! Each case is a program with RocketMQ's own client. The same cases run with Baton's servers and, as a control, with
-//! RocketMQ's. docs/COMPATIBILITY.md lists them.
+//! RocketMQ's. FEATURES.md lists them.
 
 use baton_tests::cluster::Node;
 use baton_tests::cpp::Cpp;
@@ -16,7 +16,7 @@ use std::time::Duration;
 const STEP_TIMEOUT: Duration = Duration::from_secs(200);
 
 pub struct Feature {
-    /// What the feature is, as a reader of docs/COMPATIBILITY.md knows it.
+    /// What the feature is, as a reader of FEATURES.md knows it.
     pub name: &'static str,
     pub client: Client,
     /// What the program is told at first; some need nothing.

@@ -2,6 +2,20 @@
 //! one thread, under virtual time, over a network and disks that fail. One seed decides everything.
 //!
 //! Begin with `schedule.rs` (what goes wrong) and `world.rs` (one run). `storage.rs` tests the store alone.
+//!
+//! # Add a fault, a check or a bug
+//!
+//! 1. Add the fault to `Act` in `schedule.rs`, and its words to `schedule/text.rs`: `Display`, `FromStr` and `FORMS`.
+//! 2. Carry it out in `strike` in `world/strikes.rs`.
+//! 3. Let seeds use it: add a `Kind` with its weight to `faults.rs`, and its parameters to `draw.rs`. A new kind
+//!    changes the events of every seed.
+//! 4. Add a line to the test in `schedule/tests.rs`.
+//!
+//! A new check is a method of `GroundTruth` in `checks`, to which simulated processes report what they do.
+//!
+//! **Plant a bug** to show that a check works. Add it to `Mutant` and `ALL` in `mutants.rs`. Check `ctx.is(Mutant::…)`
+//! where the simulated environment carries out an effect. `make mutants MUTANT=YourBug` counts the seeds that find it.
+//! Bugs of the store are in `storage/flaws.rs`.
 
 mod broker;
 mod checks;

@@ -1,5 +1,17 @@
 //! The real store over a simulated disk. The disk loses what was not synced, tears it, flips bits, is full, or fails.
 //! Each seed plays a series of starts and crashes of one store (S9, S11, S12).
+//!
+//! A seed has 60 steps: appends, replication, flushes, truncation, deletion, stops. It simulates these faults:
+//!
+//! - The process dies at any access to the disk, also during truncation and recovery.
+//! - Power is lost. Any sector of 512 bytes that was not synced may be lost, and any new file name.
+//! - The disk is full, fails, or refuses syncs.
+//! - The disk changes a bit of a record, or loses the checkpoint or a consume queue. The folder of the commit log is
+//!   missing.
+//!
+//! The store must keep what it has called flushed, show nothing unconfirmed or truncated, give no queue offset twice,
+//! and report its losses and a full disk. Only bits that the checksum or the layout of a record protects are changed,
+//! because the store cannot notice others.
 
 mod checks;
 mod damage;

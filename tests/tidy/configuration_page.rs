@@ -16,6 +16,7 @@ use baton::ignored_keys::{self, Effect};
 use fields::Field;
 use node::properties::{Origin, UnknownKey};
 use servers::Server;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// The text above this line is written by hand.
@@ -99,7 +100,8 @@ fn write_tables(page: &mut String, fields: &[Field], readers: &[&Server]) {
         };
         let (default, allowed) = (server.default(field), server.allowed(field));
         let cells = [format!("`{}`", field.key), default, allowed, field.meaning.clone()].map(|it| cell(&it));
-        let _ = writeln!(page, "| {} |{live} {} |", cells.join(" | "), cell(&server.rocketmq(field)));
+        let row = format!("| {} |{live} {} |\n", cells.join(" | "), cell(&server.rocketmq(field)));
+        *page += &row.replace("|  |", "| |");
     }
 }
 
@@ -107,49 +109,20 @@ fn cell(text: &str) -> String {
     text.replace('|', "\\|")
 }
 
-/// Keys with the same reason.
-struct Ignored {
-    /// Whether the servers warn about them.
-    warned: bool,
-    reason: &'static str,
-    servers: Vec<&'static str>,
-    keys: Vec<&'static str>,
-}
-
-/// Returns the keys of RocketMQ that no field reads, grouped by the reason that the servers give.
+/// Returns the keys of RocketMQ about which a server warns, grouped by the reason that it gives.
 fn without_effect() -> String {
-    let mut rows: Vec<Ignored> = Vec::new();
+    let mut rows: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for server in Server::all() {
         for (key, _) in ignored_keys::rocketmq(server.program).filter(|it| !server.defaults.contains_key(it.0)) {
             let given = UnknownKey { origin: Origin::CommandLine, key: key.into(), value: "set".into(), nearest: None };
-            let (warned, reason) = match ignored_keys::effect(server.program, &given) {
-                Some(Effect::None(reason)) if reason != ignored_keys::UNMISSED => (false, reason),
-                Some(Effect::Differs(reason)) => (true, reason),
-                _ => continue,
-            };
-            let at = rows.iter().position(|it| it.reason == reason).unwrap_or(rows.len());
-            if at == rows.len() {
-                rows.push(Ignored { warned, reason, servers: Vec::new(), keys: Vec::new() });
-            }
-            let row = &mut rows[at];
-            if !row.servers.contains(&server.name) {
-                row.servers.push(server.name);
-            }
-            if !row.keys.contains(&key) {
-                row.keys.push(key);
+            if let Some(Effect::Differs(reason)) = ignored_keys::effect(server.program, &given) {
+                rows.entry(reason).or_default().push(key);
             }
         }
     }
-    rows.sort_by_key(|it| !it.warned);
-    let mut text =
-        "\n## Keys of RocketMQ without effect\n\n| Keys | Server | Warning | Why |\n|---|---|---|---|\n".to_owned();
-    for row in rows {
-        // `-p` gives the reason for each key of a file.
-        let (named, others) = row.keys.split_at(if row.warned || row.keys.len() < 4 { row.keys.len() } else { 2 });
-        let others = (!others.is_empty()).then(|| format!("and {} like them", others.len()));
-        let keys = named.iter().map(|it| format!("`{it}`")).chain(others).collect::<Vec<_>>().join(", ");
-        let warning = if row.warned { "yes" } else { "" };
-        let _ = writeln!(text, "| {keys} | {} | {warning} | {} |", row.servers.join(", "), cell(row.reason));
+    let mut text = "\n## Keys of RocketMQ without effect\n\n| Keys | Why |\n|---|---|\n".to_owned();
+    for (reason, keys) in rows {
+        let _ = writeln!(text, "| `{}` | {} |", keys.join("`, `"), cell(reason));
     }
     text
 }

@@ -77,17 +77,21 @@ fn page() -> String {
     let mut page = INTRODUCTION.to_owned();
     for (title, commands) in THEMES {
         page += &format!("\n## {title}\n\n| command | what it does | requests |\n|---|---|---|\n");
-        page.extend(commands.iter().map(row));
+        page.extend(commands.chunk_by(|a, b| cells(a) == cells(b)).map(row));
     }
     page
 }
 
-fn row(command: &Command) -> String {
-    let about = command.about.replace('|', "\\|");
+fn row(alike: &[Command]) -> String {
+    let names: Vec<&str> = alike.iter().map(|it| it.name).collect();
+    format!("| `{}` | {} |\n", names.join("`, `"), cells(&alike[0]))
+}
+
+fn cells(command: &Command) -> String {
     let codes: Vec<String> = command.action.codes().iter().map(i32::to_string).collect();
     match command.action {
-        Action::Absent(it) => format!("| `{}` | is for {}{} | |\n", command.name, it.feature, it.advice()),
-        _ => format!("| `{}` | {about} | {} |\n", command.name, codes.join(", ")),
+        Action::Absent(it) => format!("for {}{} |", it.feature, it.advice()),
+        _ => format!("{} | {}", command.about.replace('|', "\\|"), codes.join(", ")),
     }
 }
 

@@ -2,6 +2,18 @@
 //!
 //! Begin with `replica`: it runs the pure decisions in `replica/`, in the broker and in the simulator. `server` gives
 //! it files, sockets and timers. The broker holds one handle, [`Replication`].
+//!
+//! - `replica` decides as one replica: role, acknowledgement, SyncStateSet, leases, truncation.
+//! - `replica/enrolment` decides whether this process may register and take a role, or waits for a master with other
+//!   controllers.
+//! - `files` keeps epochs, promise and identity. `files/provenance` decides whether they belong to this log and set.
+//! - `server` connects `replica` to files, sockets and timers.
+//! - `links` has both ends of a replication connection.
+//! - `role_source` says where the role comes from: the controllers, or the broker's file.
+//! - `master_settings` refuses a master with another name, cluster or size of log files, before a byte is copied or
+//!   cut.
+//! - `role_requests` has the tasks that ask for id and role, and send heartbeats. The simulation runs them, too.
+//! - `controllers` talks to the controllers.
 
 pub mod links;
 pub mod pending_acks;

@@ -3,6 +3,15 @@
 //! Begin with `log/append`, then read `recovery`. One writer at a time appends, under the append lock. Any number of
 //! readers use the mapped files. Replication may read everything below [`Shared::max_offset`]. Consumers see only
 //! dispatched messages, and nothing above [`Shared::confirm_offset`] is dispatched (S3).
+//!
+//! - `log` appends, flushes, cuts and expires the commit log. `log/damage` repairs what the disk has lost or changed.
+//! - `queues` builds the consume queues from the log, reads them, and deletes topics.
+//! - `index` finds messages by their keys.
+//! - `recent` finds the first copy of a repeated send.
+//! - `recovery` finds the log's end at a start. `recovery/provenance` decides first whose log it is, and what may be
+//!   lost.
+//! - `disk` reports every disk access to an observer. The simulation uses it to crash the store at any access.
+//! - `dledger` carries the messages of RocketMQ's DLedger over.
 
 mod disk;
 pub mod dledger;

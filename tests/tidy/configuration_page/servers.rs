@@ -100,7 +100,7 @@ impl Server {
                     _ => text(value.as_str().unwrap_or(&value.to_string())),
                 };
                 match theirs {
-                    _ if theirs == ours || (theirs.is_empty() && ours == "none") => "same".to_owned(),
+                    _ if theirs == ours || (theirs.is_empty() && ours == "none") => String::new(),
                     "" => "default: none".to_owned(),
                     words if words.contains(' ') => format!("default: {words}"),
                     other => format!("default: {}", with_unit(&plain(&other.into()), field)),
