@@ -61,9 +61,10 @@ fn replicas(cluster: &Cluster, count: i64) -> Vec<Stub> {
 fn first_leads(cluster: &Cluster, stubs: &[Stub], members: &[i64]) -> Replicas {
     let answer = elect(cluster, &stubs[0], &[OK]);
     assert_eq!(&answer.ext["masterEpoch"], "1");
+    // A heartbeat from before the registration does not count, and a replica that is not heard is not elected.
+    wait_until("all are heard", TIMEOUT, || stubs.iter().all(|it| alive(cluster, it.id) == Some(true)));
     if members != [1] {
         let set = serde_json::json!({ "syncStateSet": members, "syncStateSetEpoch": 1 });
-        // The controller leader must have heard every new member.
         wait_for("the set is altered", TIMEOUT, || {
             let request = stubs[0].request(1001).with_ext("masterBrokerId", 1).with_ext("masterEpoch", 1);
             let request = request.with_body(serde_json::to_vec(&set).expect("JSON"));
@@ -178,7 +179,6 @@ fn f7_a_broker_without_a_second_heartbeat_is_reported_inactive(form: ControllerF
     let mut cluster = group(form, &[]);
     let stubs = replicas(&cluster, 2);
     first_leads(&cluster, &stubs, &[1]);
-    wait_until("both are alive", TIMEOUT, || [1, 2].iter().all(|it| alive(&cluster, *it) == Some(true)));
     stubs[1].fall_silent();
     wait_until("the silent one is not", TIMEOUT, || alive(&cluster, 2) == Some(false));
     assert_eq!(alive(&cluster, 1), Some(true));
