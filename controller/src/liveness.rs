@@ -488,8 +488,11 @@ impl Liveness {
             self.lags.on_master(now, &heartbeat.broker_set, heartbeat.id, heartbeat.max_offset);
         }
         let has_new_deadline = is_master && set.suspicion.on_heartbeat(now, &heartbeat);
-        // A master without a successor is not worth watching closely.
-        let interval = if is_master && set.view.sync_state_set.len() > 1 { pace::of_master } else { pace::of_slave };
+        let interval = match is_master {
+            true if set.view.sync_state_set.len() > 1 => pace::of_master,
+            true => pace::of_lone_master,
+            false => pace::of_slave,
+        };
         let interval = heartbeat.pace.map(|_| interval(sets, heartbeat.timeout));
         let lease = self.leading_since.filter(|_| heartbeat.raft_lease == RaftLease::Held);
         let lease = lease.map(|_| match self.pending_proposals.contains_key(&heartbeat.broker_set) {

@@ -11,7 +11,7 @@ const FASTEST: Millis = 50;
 /// The heartbeats per second at which a controller begins to slow its masters down.
 const MASTER_RATE: u64 = 5_000;
 /// The same for all replicas, at three in a set.
-const TOTAL_RATE: u64 = 30_000;
+const TOTAL_RATE: u64 = 18_000;
 /// Tenths of a standard deviation at which phi is 8: one gap in 10^8 is longer.
 const THRESHOLD_TENTHS: u64 = 56;
 /// Tenths of an interval that are allowed besides. Schedulers cause rare pauses that no recent gap foretells.
@@ -29,13 +29,27 @@ pub struct Pace {
     pub round_trip: Millis,
 }
 
-/// The interval for a slave with this timeout. Below half the timeout a live replica never counts as quiet.
-pub(super) fn of_slave(sets: usize, timeout: Millis) -> Millis {
-    (3 * sets as u64 * 1_000 / TOTAL_RATE).clamp(timeout / 4, timeout * 2 / 5)
+impl Pace {
+    /// The shortest timeout that suits this interval. Below half its timeout a live replica never counts as quiet.
+    pub(super) fn least_timeout(self) -> Millis {
+        self.interval * 5 / 2
+    }
 }
 
+/// The interval for a master with this timeout. It never outgrows the timeout, on which leases depend (S5).
 pub(super) fn of_master(sets: usize, timeout: Millis) -> Millis {
-    (sets as u64 * 1_000 / MASTER_RATE).max(FASTEST).min(of_slave(sets, timeout))
+    (sets as u64 * 1_000 / MASTER_RATE).max(FASTEST).min(timeout * 2 / 5)
+}
+
+/// A master without a successor is not worth watching closely.
+pub(super) fn of_lone_master(sets: usize, timeout: Millis) -> Millis {
+    of_master(sets, timeout).max(timeout / 4)
+}
+
+/// Slaves share the rate that the masters leave. They have no lease, so their timeouts may grow with their intervals.
+pub(super) fn of_slave(sets: usize, timeout: Millis) -> Millis {
+    let master_rate = sets as u64 * 1_000 / of_master(sets, timeout).max(1);
+    (2 * sets as u64 * 1_000 / TOTAL_RATE.saturating_sub(master_rate).max(1)).clamp(timeout / 4, 2 * timeout)
 }
 
 /// The jitter on the path from one master to this controller.
@@ -68,8 +82,10 @@ mod tests {
 
     #[test]
     fn heartbeats_slow_down_as_the_cluster_grows() {
-        let intervals = [1, 250, 1_000, 5_000, 10_000].map(|sets| (of_master(sets, 2_000), of_slave(sets, 2_000)));
-        assert_eq!(intervals, [(50, 500), (50, 500), (200, 500), (500, 500), (800, 800)]);
+        let intervals =
+            [1, 250, 1_000, 4_000, 10_000, 20_000].map(|sets| (of_master(sets, 2_000), of_slave(sets, 2_000)));
+        assert_eq!(intervals, [(50, 500), (50, 500), (200, 500), (800, 615), (800, 3_636), (800, 4_000)]);
+        assert_eq!([1, 10_000].map(|sets| of_lone_master(sets, 2_000)), [500, 800]);
     }
 
     #[test]

@@ -178,7 +178,7 @@ impl ReplicaStatus {
             connection: Some(heartbeat.connection),
             heard: Some(now),
             healthy: if stalled.is_none() { Some(now) } else { self.healthy },
-            timeout: heartbeat.timeout,
+            timeout: heartbeat.timeout.max(heartbeat.pace.map_or(0, Pace::least_timeout)),
             lease: lease_for(heartbeat.timeout, settings),
             address: heartbeat.address.clone(),
             epoch: heartbeat.epoch,

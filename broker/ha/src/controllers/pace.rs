@@ -17,7 +17,8 @@ impl Pace {
     /// `wanted` is the interval in the last answer. A controller that names none, or is silent, gets the file's.
     pub(crate) fn new(config: &HaConfig, wanted: Option<i64>, round_trip: Millis) -> Pace {
         let wanted = wanted.filter(|_| config.adaptive_heartbeats).and_then(|it| Millis::try_from(it).ok());
-        let wanted = wanted.map(|it| it.min(config.heartbeat_timeout_ms / 2).max(SHORTEST_INTERVAL));
+        // A controller that asks a slave for a long interval lengthens its timeout too.
+        let wanted = wanted.map(|it| it.min(2 * config.heartbeat_timeout_ms).max(SHORTEST_INTERVAL));
         Pace { interval: wanted.unwrap_or(config.heartbeat_interval_ms.max(1)), round_trip }
     }
 }
