@@ -101,15 +101,19 @@ pub const OF_DELIVERY: [&str; 19] = [
 
 /// Every usable pair, in order.
 pub fn pairs(properties: &str) -> impl Iterator<Item = (&str, &str)> {
-    split(properties).filter_map(|pair| {
-        let name_end = pair.bytes().position(|it| it == NAME_END as u8)?;
-        let (name, value) = (&pair[..name_end], &pair[name_end + 1..]);
-        (!name.is_empty() && !value.is_empty()).then_some((name, value))
-    })
+    split(properties).filter_map(name_and_value)
+}
+
+/// `None` if the pair lacks one of them.
+#[inline]
+pub fn name_and_value(pair: &str) -> Option<(&str, &str)> {
+    let name_end = pair.bytes().position(|it| it == NAME_END as u8)?;
+    let (name, value) = (&pair[..name_end], &pair[name_end + 1..]);
+    (!name.is_empty() && !value.is_empty()).then_some((name, value))
 }
 
 /// As `properties.split(VALUE_END)`, which took a tenth of a transaction's time.
-fn split(properties: &str) -> impl Iterator<Item = &str> {
+pub fn split(properties: &str) -> impl Iterator<Item = &str> {
     let mut begin = 0;
     let ends = memchr::memchr_iter(VALUE_END as u8, properties.as_bytes()).chain([properties.len()]);
     ends.map(move |end| &properties[std::mem::replace(&mut begin, end + 1)..end])

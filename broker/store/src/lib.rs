@@ -28,7 +28,7 @@ pub use index::{FoundByKey, IndexSize};
 pub use log::damage::{Damage, DamageCounts, DamageKind, RepairResult, SkipResult};
 pub use queues::LOST_AND_FOUND;
 pub use queues::delay_levels::DelayLevels;
-pub use recent::RecentMessages;
+pub use recent::{Fingerprint, RecentMessages};
 pub use recovery::log_folder::FOLDER as OWN_FOLDER;
 pub use shared::Shared;
 

@@ -1,17 +1,21 @@
 //! Finds the first copy of a message among the recent ones of the log, for `deduplicateSends`.
 //!
-//! A table in memory leads from fingerprints to records. It is only ever filled by reading the log, so a successor and
-//! a restarted master know what the last master knew. A record counts as a copy only after its bytes are compared.
+//! A table in memory leads from fingerprints to records. It follows the log, so a successor and a restarted master know
+//! what the last master knew. A record counts as a copy only after its bytes are compared.
+//!
+//! A master's appends and a slave's dispatch add the records that they have at hand anyway. Whatever they leave out is
+//! read from the log before the next look-up.
 
 mod identity;
 
-use crate::{LogSlice, Shared};
+use crate::{Appended, LogSlice, Shared};
 use foldhash::quality::RandomState;
 use identity::Identity;
 use parking_lot::{Mutex, MutexGuard};
 use proto::Offset;
 use proto::message::{Message, Record, store_timestamp};
 use std::collections::HashMap;
+use std::ops::Range;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 /// After so many milliseconds an equal message is a new one. Clients give up a send within seconds.
@@ -21,7 +25,12 @@ const BYTES_PER_MESSAGE: Offset = 2048;
 /// Bytes that the disk has to provide at once. No record is longer.
 const PART: usize = 32 << 20;
 
+/// Equal for a message and its repeats, within one process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Fingerprint(u64);
+
 pub(crate) struct Recent {
+    hasher: RandomState,
     table: Mutex<Table>,
     /// The table has the records below this offset, where one begins. It changes under the table's lock.
     read_to: AtomicI64,
@@ -34,15 +43,26 @@ const UNUSED: Offset = Offset::MIN / 2;
 
 #[derive(Default)]
 struct Table {
-    hasher: RandomState,
+    /// Messages in a full generation.
+    count: usize,
     /// When the newer generation is full, it takes the place of the older one.
-    older: HashMap<u64, Offset, RandomState>,
-    newer: HashMap<u64, Offset, RandomState>,
+    older: HashMap<Fingerprint, Offset, RandomState>,
+    newer: HashMap<Fingerprint, Offset, RandomState>,
 }
 
 impl Recent {
     pub fn new() -> Recent {
-        Recent { table: Mutex::default(), read_to: UNUSED.into(), cut_to: Offset::MAX.into() }
+        let (hasher, table) = Default::default();
+        Recent { hasher, table, read_to: UNUSED.into(), cut_to: Offset::MAX.into() }
+    }
+
+    /// Where the table ends, if a walk that begins at `from` can continue it.
+    pub fn wanted_from(&self, from: Offset) -> Option<Offset> {
+        Some(self.read_to.load(Ordering::Acquire)).filter(|it| *it >= from)
+    }
+
+    pub fn entry(&self, record: &Record<'_>) -> (Fingerprint, Offset) {
+        (Fingerprint(Identity::of_record(record).fingerprint(&self.hasher)), record.physical_offset)
     }
 
     /// Says that the log was cut at `to`, where a record began. The cut does not wait for the table.
@@ -59,24 +79,55 @@ pub struct RecentMessages<'a> {
 
 impl RecentMessages<'_> {
     /// The record that `message` would repeat, if it still `counts`.
-    pub fn first_copy(&self, message: &Message, counts: impl Fn(Record<'_>) -> bool) -> Option<LogSlice> {
-        let (store, wanted) = (self.store, Identity::of_message(message));
-        let fingerprint = wanted.fingerprint(&self.table.hasher);
-        let offsets = [&self.table.older, &self.table.newer].into_iter().filter_map(|it| it.get(&fingerprint));
-        let mut copies = offsets.filter_map(|offset| store.copy_at(*offset, &wanted, node::clock::wall_ms()));
-        copies.find(|it| Record::decode(it).is_ok_and(&counts))
+    pub fn first_copy(
+        &self,
+        message: &Message,
+        fingerprint: Fingerprint,
+        counts: impl Fn(Record<'_>) -> bool,
+    ) -> Option<LogSlice> {
+        let offsets = [&self.table.older, &self.table.newer].map(|it| it.get(&fingerprint));
+        let copy_at = |at: &Offset| self.store.copy_at(*at, &Identity::of_message(message), node::clock::wall_ms());
+        offsets.into_iter().flatten().filter_map(copy_at).find(|it| Record::decode(it).is_ok_and(&counts))
+    }
+
+    /// Adds the messages of an append, and unlocks the table.
+    pub fn add(self, fingerprints: &[Fingerprint], appended: &Appended) {
+        let entries = fingerprints.iter().copied().zip(appended.offsets.iter().copied());
+        self.continue_with(appended.offsets[0]..appended.end, entries);
+    }
+
+    /// Adds all records of a part of the log, unless the table ends elsewhere.
+    fn continue_with(mut self, part: Range<Offset>, entries: impl IntoIterator<Item = (Fingerprint, Offset)>) {
+        let read_to = &self.store.recent.read_to;
+        if read_to.load(Ordering::Acquire) == part.start {
+            entries.into_iter().for_each(|it| self.store.remember(&mut self.table, it));
+            read_to.store(part.end, Ordering::Release);
+        }
     }
 }
 
 impl Shared {
+    pub fn fingerprint(&self, message: &Message) -> Fingerprint {
+        Fingerprint(Identity::of_message(message).fingerprint(&self.recent.hasher))
+    }
+
+    /// Adds the records that dispatch has seen in this part of the log. It does not wait for the table, whose holder
+    /// may wait for a cut, and that for dispatch.
+    pub(crate) fn add_recent(&self, part: Range<Offset>, entries: Vec<(Fingerprint, Offset)>) {
+        if let Some(table) = self.recent.table.try_lock() {
+            RecentMessages { store: self, table }.continue_with(part, entries);
+        }
+    }
+
     /// Reads what the log has got since the last call. The table holds the last `count` messages, and up to as many
     /// earlier ones. Call this often on all replicas, so that no send has much to read.
     pub fn recent_messages(&self, count: usize) -> RecentMessages<'_> {
         let unread = self.log.max() - self.recent.read_to.load(Ordering::Acquire);
         node::task::copying(unread.max(0) as usize, || {
             let mut table = self.recent.table.lock();
-            let from = self.resume_recent(&mut table, count);
-            self.recent.read_to.store(self.read_recent(&mut table, from, count), Ordering::Release);
+            table.count = count;
+            let from = self.resume_recent(&mut table);
+            self.recent.read_to.store(self.read_recent(&mut table, from), Ordering::Release);
             RecentMessages { store: self, table }
         })
     }
@@ -89,14 +140,14 @@ impl Shared {
     }
 
     /// Forgets what was cut, and returns where to go on.
-    fn resume_recent(&self, table: &mut Table, count: usize) -> Offset {
+    fn resume_recent(&self, table: &mut Table) -> Offset {
         let mut from = self.recent.read_to.load(Ordering::Acquire);
         let cut_to = self.recent.cut_to.swap(Offset::MAX, Ordering::AcqRel);
         if cut_to < from {
             [&mut table.older, &mut table.newer].into_iter().for_each(|it| it.retain(|_, at| *at < cut_to));
             from = cut_to;
         }
-        if from < 0 { self.window_start(BYTES_PER_MESSAGE.saturating_mul(count as Offset)) } else { from }
+        if from < 0 { self.window_start(BYTES_PER_MESSAGE.saturating_mul(table.count as Offset)) } else { from }
     }
 
     /// A record that is older than the window, or about `longest` bytes before the end of the queues.
@@ -115,12 +166,12 @@ impl Shared {
     }
 
     /// Adds the whole records from `at` on. Returns where the next one begins.
-    fn read_recent(&self, table: &mut Table, mut at: Offset, count: usize) -> Offset {
+    fn read_recent(&self, table: &mut Table, mut at: Offset) -> Offset {
         let (dispatched, end) = (self.dispatched_offset(), self.log.max());
-        at = at.max(self.log.min());
         while at < end {
+            at = at.max(self.log.min());
             let readable = self.read_log(at, PART).ok().flatten().map_or(0, |it| it.len() as Offset);
-            at = match self.walk(at, at + readable, &mut |record| self.remember(table, record, count)) {
+            at = match self.walk(at, at + readable, &mut |record| self.remember(table, self.recent.entry(record))) {
                 next if next > at => next,
                 // The disk has damaged this place. A repeat of a message behind it is stored again.
                 _ if at < dispatched => dispatched,
@@ -130,18 +181,25 @@ impl Shared {
         at
     }
 
-    fn remember(&self, table: &mut Table, record: &Record<'_>, count: usize) {
-        if table.newer.len() >= count {
+    fn remember(&self, table: &mut Table, (fingerprint, at): (Fingerprint, Offset)) {
+        if table.newer.len() >= table.count {
             std::mem::swap(&mut table.older, &mut table.newer);
             table.newer.clear();
         }
-        let (identity, at) = (Identity::of_record(record), record.physical_offset);
-        let first = table.newer.entry(identity.fingerprint(&table.hasher)).or_insert(at);
-        // These are stored again only when their first copy was withdrawn.
-        let supersedes = || matches!(record.topic, proto::topic::TRANS_HALF_TOPIC | proto::topic::TIMER_TOPIC);
-        if *first != at && (supersedes() || self.copy_at(*first, &identity, record.store_timestamp).is_none()) {
+        let first = table.newer.entry(fingerprint).or_insert(at);
+        if *first != at && self.supersedes(at, *first) {
             *first = at;
         }
+    }
+
+    /// Whether the record at `later` takes the place of one with the same fingerprint.
+    fn supersedes(&self, later: Offset, first: Offset) -> bool {
+        let Ok(Some(slice)) = self.record_at(later) else { return false };
+        Record::decode(&slice).is_ok_and(|it| {
+            // These are stored again only when their first copy was withdrawn.
+            matches!(it.topic, proto::topic::TRANS_HALF_TOPIC | proto::topic::TIMER_TOPIC)
+                || self.copy_at(first, &Identity::of_record(&it), it.store_timestamp).is_none()
+        })
     }
 
     /// The record at `offset`, if it is a copy that still counts at this time.

@@ -13,13 +13,11 @@ use proto::timer::RecallHandle;
 use proto::topic::{TRANS_HALF_TOPIC, group_of};
 use std::sync::Arc;
 use std::time::Duration;
-use store::{LogSlice, RecentMessages};
+use store::{Fingerprint, LogSlice, RecentMessages};
 use tokio_util::sync::CancellationToken;
 
-/// How often a replica reads its new messages. The first send to a new master reads the rest.
-const READ_INTERVAL: Duration = Duration::from_millis(20);
-/// How often it looks whether any topic wants that.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a replica looks whether any topic wants this, and reads what its table lacks.
+const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Whether repeats are recognized in this topic. Operators send the same message to a group's topics on purpose.
 pub(super) fn applies(broker: &Broker, topic: &TopicConfig) -> bool {
@@ -28,13 +26,23 @@ pub(super) fn applies(broker: &Broker, topic: &TopicConfig) -> bool {
 
 /// The first copies of as many messages as repeat one, from the first on. A failover may leave only the beginning of a
 /// batch.
-pub(super) fn first_copies(broker: &Broker, recent: &RecentMessages<'_>, messages: &[Message]) -> Vec<LogSlice> {
+pub(super) fn first_copies(
+    broker: &Broker,
+    recent: &RecentMessages<'_>,
+    messages: &[Message],
+    fingerprints: &[Fingerprint],
+) -> Vec<LogSlice> {
     // After a rollback or a recall an application may begin anew with the same message.
     let counts = |first: Record<'_>| match first.topic {
         TRANS_HALF_TOPIC => broker.mastership().is_some_and(|it| it.transactions.is_open(first.queue_offset)),
-        _ => recall_of(broker, &first).is_none_or(|it| recent.first_copy(&it, |_| true).is_none()),
+        _ => recall_of(broker, &first)
+            .is_none_or(|it| recent.first_copy(&it, broker.store.fingerprint(&it), |_| true).is_none()),
     };
-    messages.iter().map_while(|it| recent.first_copy(it, counts)).collect()
+    messages
+        .iter()
+        .zip(fingerprints)
+        .map_while(|(it, fingerprint)| recent.first_copy(it, *fingerprint, counts))
+        .collect()
 }
 
 /// The message that would recall this one.
@@ -59,12 +67,14 @@ pub async fn run(broker: Arc<Broker>, stop: CancellationToken) {
             is_wanted = settings.topics.iter().any(|it| applies(&broker, it));
         }
         if is_wanted {
-            drop(broker.store.recent_messages(broker.config.deduplication_window_messages));
+            // Dispatch continues only a table that has caught up, and the log grows during a long read.
+            for _ in 0..2 {
+                drop(broker.store.recent_messages(broker.config.deduplication_window_messages));
+            }
         } else {
             broker.store.forget_recent_messages();
         }
-        let pause = if is_wanted { READ_INTERVAL } else { CHECK_INTERVAL };
-        if stop.run_until_cancelled(tokio::time::sleep(pause)).await.is_none() {
+        if stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await.is_none() {
             return;
         }
     }

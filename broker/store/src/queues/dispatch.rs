@@ -4,6 +4,7 @@
 use crate::disk::lacks_descriptor;
 use crate::log::damage::DamageKind;
 use crate::log::disk_reader::DiskReader;
+use crate::log::filler::is_filler;
 use crate::log::mapped_file::MappedFile;
 use crate::log::scan::{Step, Verify};
 use crate::queues::consume_queue::{ConsumeQueue, Staged};
@@ -23,7 +24,7 @@ use tracing::{error, warn};
 
 /// Log bytes in one round. This limits how long a truncation or a role change waits for the dispatch lock, and the
 /// memory for staged entries.
-const ROUND_BYTES: i64 = 1 << 20;
+const ROUND_BYTES: i64 = 4 << 20;
 /// Pause after a failed write of a consume queue (a full disk) and after bytes that are no record.
 const RETRY: Duration = Duration::from_millis(200);
 /// Longest sleep of the thread. Every change of the limit wakes it, except one that happens while it starts.
@@ -39,6 +40,8 @@ pub(crate) struct Dispatcher {
     pub last_store_timestamp: i64,
     /// The queues that may have staged entries of the current round. A queue may be there more than once.
     touched: Vec<Arc<ConsumeQueue>>,
+    /// How many queues the last round has written.
+    written: usize,
     /// The place that was last reported as no record, so that it is logged once.
     reported: Offset,
 }
@@ -74,7 +77,7 @@ enum FalseClaim {
 
 impl Dispatcher {
     pub fn at(position: Offset) -> Dispatcher {
-        Dispatcher { position, last_store_timestamp: 0, touched: Vec::new(), reported: -1 }
+        Dispatcher { position, last_store_timestamp: 0, touched: Vec::new(), written: 0, reported: -1 }
     }
 
     /// Sets the position after a cut or in recovery. Nothing may be staged.
@@ -106,6 +109,7 @@ impl Shared {
         let (begin, mut at) = (d.position, d.position.max(self.log.min()));
         let (mut outcome, mut reader) = (Round::Progress, DiskReader::default());
         let mut current: Option<Arc<MappedFile>> = None;
+        let (recent_from, mut recent) = (self.recent.wanted_from(at).unwrap_or(Offset::MAX), Vec::new());
         while at < limit && at - begin < ROUND_BYTES {
             current = current.filter(|it| at < it.end()).or_else(|| self.log.find(at));
             let Some(file) = &current else { break };
@@ -119,6 +123,9 @@ impl Shared {
                     if self.index_everywhere(d, &record, on_gap)? == Indexed::Gap {
                         outcome = Round::Gap;
                         break;
+                    }
+                    if at >= recent_from && !is_filler(&record) {
+                        recent.push(self.recent.entry(&record));
                     }
                     at += record.size as i64;
                     d.position = at;
@@ -141,6 +148,9 @@ impl Shared {
         }
         d.position = at;
         self.publish(d)?;
+        if at > recent_from {
+            self.add_recent(recent_from..at, recent);
+        }
         Ok(outcome)
     }
 
@@ -255,6 +265,7 @@ impl Shared {
     /// Writes the staged entries, then publishes the position. So the position never runs ahead of the queues.
     fn publish(&self, d: &mut Dispatcher) -> Result<(), StoreError> {
         let mut has_grown = false;
+        d.written = d.touched.len();
         while let Some(queue) = d.touched.last() {
             has_grown |= self.publish_queue(queue)?;
             d.touched.pop();
@@ -285,7 +296,8 @@ impl Shared {
                 std::thread::park_timeout(RETRY);
             } else if self.dispatch_behind() < ROUND_BYTES / 4 {
                 let (is_slave, is_read) = (self.copies_log(), self.wakes.is_read.swap(false, Ordering::Relaxed));
-                let pause = pace.pause_after_round(node::clock::monotonic_ms(), is_slave, is_read);
+                let queues = self.dispatch.lock().written;
+                let pause = pace.pause_after_round(node::clock::monotonic_ms(), is_slave, is_read, queues);
                 self.wakes.is_dispatch_paused.store(pause > 0 && !is_slave, Ordering::Release);
                 // Not `park_timeout`: the next message would end it.
                 std::thread::sleep(Duration::from_millis(pause));

@@ -5,9 +5,12 @@
 
 use proto::light_queue::OFFSETS;
 use proto::message::{Message, Record, body_crc};
-use proto::properties::{self, CLUSTER, MSG_REGION, REAL_QUEUE_ID, REAL_TOPIC, TIMER_OUT_MS, TRACE_ON};
+use proto::properties::{self, CLUSTER, MSG_REGION, NAME_END, REAL_QUEUE_ID, REAL_TOPIC, TIMER_OUT_MS, TRACE_ON};
 use proto::topic::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC};
 use std::hash::BuildHasher;
+
+/// The properties that brokers add.
+const OF_BROKERS: [&str; 7] = [MSG_REGION, TRACE_ON, CLUSTER, REAL_TOPIC, REAL_QUEUE_ID, TIMER_OUT_MS, OFFSETS];
 
 pub(super) struct Identity<'a> {
     /// The topic that the producer has named, also if the message waits in another one.
@@ -36,25 +39,26 @@ impl<'a> Identity<'a> {
     pub fn fingerprint(&self, hasher: &impl BuildHasher) -> u64 {
         let rest = hasher.hash_one((self.topic, self.flag, self.reconsume_times, self.body_crc));
         // A sum, because the properties have no order.
-        self.given_properties().map(|it| hasher.hash_one(it)).fold(rest, u64::wrapping_add)
-    }
-
-    /// Those that no broker has added.
-    fn given_properties(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
-        properties::pairs(self.properties).filter(|(name, _)| {
-            !matches!(*name, MSG_REGION | TRACE_ON | CLUSTER | REAL_TOPIC | REAL_QUEUE_ID | TIMER_OUT_MS | OFFSETS)
-        })
+        let given = properties::split(self.properties).filter(|it| is_given(it));
+        given.map(|it| hasher.hash_one(it)).fold(rest, u64::wrapping_add)
     }
 }
 
 impl PartialEq for Identity<'_> {
     fn eq(&self, other: &Self) -> bool {
         let all = |it: &Self| {
-            let properties: std::collections::BTreeMap<_, _> = it.given_properties().collect();
+            let properties: std::collections::BTreeMap<_, _> =
+                properties::pairs(it.properties).filter(|it| !OF_BROKERS.contains(&it.0)).collect();
             (it.topic, it.flag, it.reconsume_times, properties, it.body)
         };
         all(self) == all(other)
     }
+}
+
+/// Whether this is a usable pair that no broker has added.
+fn is_given(pair: &str) -> bool {
+    let is_named = |name: &str| pair.as_bytes().get(name.len()) == Some(&(NAME_END as u8)) && pair.starts_with(name);
+    !OF_BROKERS.into_iter().any(is_named) && properties::name_and_value(pair).is_some()
 }
 
 fn named_topic<'a>(stored: &'a str, text: &'a str) -> &'a str {

@@ -4,7 +4,8 @@ use super::*;
 use node::clock::{Virtual, simulate};
 
 fn first_copy(store: &Store, count: usize, body: &str) -> Option<i64> {
-    let copy = store.recent_messages(count).first_copy(&message("T", 1, body), |_| true)?;
+    let repeat = message("T", 1, body);
+    let copy = store.recent_messages(count).first_copy(&repeat, store.fingerprint(&repeat), |_| true)?;
     Some(Record::decode(&copy).unwrap().queue_offset)
 }
 
@@ -52,4 +53,38 @@ fn a_new_table_reads_only_the_end_of_a_long_log() {
     (0..30).for_each(|it| _ = append(&store, &body(it)));
     wait_dispatched(&store);
     assert_eq!([0, 20].map(|it| first_copy(&store, 100, &body(it))), [None, Some(20)]);
+}
+
+#[test]
+fn an_append_continues_the_table_unless_another_came_between() {
+    let root = tempfile::tempdir().unwrap();
+    let store = master(replicated(root.path()));
+    let is_added = |between: Option<&str>, body| {
+        let (recent, new) = (store.recent_messages(10), [message("T", 0, body)]);
+        between.into_iter().for_each(|it| _ = append(&store, it));
+        let appended = store.append(&new).unwrap();
+        recent.add(&[store.fingerprint(&new[0])], &appended);
+        store.recent.wanted_from(appended.end).is_some()
+    };
+    assert_eq!([is_added(None, "a"), is_added(Some("b"), "c")], [true, false]);
+    assert_eq!(["a", "b", "c"].map(|it| first_copy(&store, 10, it)), [0, 1, 2].map(Some));
+}
+
+#[test]
+fn dispatch_continues_the_table_but_leaves_no_gap() {
+    let root = tempfile::tempdir().unwrap();
+    let store = master(config(root.path()));
+    let is_added = |body| {
+        let end = append(&store, body);
+        wait_dispatched(&store);
+        let _round_is_over = store.dispatch.lock();
+        store.recent.wanted_from(end).is_some()
+    };
+    drop(store.recent_messages(10));
+    assert!(is_added("a"));
+    let locked = store.recent_messages(10);
+    assert!(!is_added("b"));
+    drop(locked);
+    assert!(!is_added("c"));
+    assert_eq!(["a", "b", "c"].map(|it| first_copy(&store, 10, it)), [0, 1, 2].map(Some));
 }

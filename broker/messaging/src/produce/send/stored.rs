@@ -9,8 +9,9 @@ use proto::header::SendMessageResponse;
 use proto::message::{Record, offset_message_id};
 use proto::topic::TRANS_HALF_TOPIC;
 use proto::{Epoch, Offset, properties};
+use smallvec::SmallVec;
 use std::ops::Range;
-use store::PutError;
+use store::{Appended, PutError};
 
 pub(super) struct Stored {
     pub response: SendMessageResponse,
@@ -21,13 +22,10 @@ pub(super) struct Stored {
 impl Send {
     /// Appends and counts the messages, with `only` just at that epoch.
     pub(super) fn store(&self, broker: &Broker, encoded: Encoded, only: Option<Epoch>) -> Result<Stored, PutError> {
-        let appended = broker.store.append_unannounced(&encoded.messages, only)?;
-        if let ([half], [position]) = (&*encoded.messages, &*appended.offsets)
-            && *half.topic == *TRANS_HALF_TOPIC
-            && let Some(mastership) = broker.mastership().filter(|it| it.epoch == appended.epoch)
-        {
-            mastership.transactions.appended(appended.queue_offset, *position);
-        }
+        append(broker, &encoded, only).map(|it| self.count(broker, encoded, &it))
+    }
+
+    fn count(&self, broker: &Broker, encoded: Encoded, appended: &Appended) -> Stored {
         let (topic, messages, bytes) = (encoded.counted_for(&self.topic), encoded.messages.len(), encoded.bytes());
         // A message that waits in a system topic counts for its own topic when it is delivered, as in RocketMQ.
         broker.statistics.put(encoded.messages.first().map_or(topic, |it| &it.topic), messages, bytes);
@@ -40,17 +38,22 @@ impl Send {
             batch_uniq_id: None,
             recall_handle: encoded.recall_handle,
         };
-        Ok(Stored { response, position: (appended.epoch, appended.offsets[0]..appended.end) })
+        Stored { response, position: (appended.epoch, appended.offsets[0]..appended.end) }
     }
 
     /// Like [`Send::store`], but leaves out what the log has already.
     pub(super) fn store_once(&self, broker: &Broker, mut encoded: Encoded) -> Result<Stored, PutError> {
         // Ask this first: within one epoch the log of a master is not cut.
         let epoch = broker.store.open_epoch(self.request.epoch)?;
+        let fingerprints: SmallVec<[_; 1]> = encoded.messages.iter().map(|it| broker.store.fingerprint(it)).collect();
         let recent = broker.store.recent_messages(broker.config.deduplication_window_messages);
-        let copies = first_copies(broker, &recent, &encoded.messages);
+        let copies = first_copies(broker, &recent, &encoded.messages, &fingerprints);
         let copies: Vec<_> = copies.iter().map_while(|it| Record::decode(it).ok()).collect();
-        let Some(first) = copies.first() else { return self.store(broker, encoded, Some(epoch)) };
+        let Some(first) = copies.first() else {
+            let appended = append(broker, &encoded, Some(epoch))?;
+            recent.add(&fingerprints, &appended);
+            return Ok(self.count(broker, encoded, &appended));
+        };
         broker.metrics.repeats.inc_by(copies.len() as u64);
 
         let real_queue = properties::get(first.properties, properties::REAL_QUEUE_ID).and_then(|it| it.parse().ok());
@@ -72,6 +75,17 @@ impl Send {
         }
         Ok(Stored { response, position: (epoch, first.physical_offset..end) })
     }
+}
+
+fn append(broker: &Broker, encoded: &Encoded, only: Option<Epoch>) -> Result<Appended, PutError> {
+    let appended = broker.store.append_unannounced(&encoded.messages, only)?;
+    if let ([half], [position]) = (&*encoded.messages, &*appended.offsets)
+        && *half.topic == *TRANS_HALF_TOPIC
+        && let Some(mastership) = broker.mastership().filter(|it| it.epoch == appended.epoch)
+    {
+        mastership.transactions.appended(appended.queue_offset, *position);
+    }
+    Ok(appended)
 }
 
 fn joined(ids: impl IntoIterator<Item = String>) -> String {
