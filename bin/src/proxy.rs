@@ -7,7 +7,7 @@ use node::grpc::{Channel, Peer, Request, Response, Service, Upstream};
 use node::listener::{Limits, Listener};
 use node::remoting::{Connection, Handler, Reply};
 use node::tls::{ClientTls, Tls};
-use proto::Command;
+use proto::remoting::Command;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -16,7 +16,7 @@ use node::access::Access;
 use node::remoting::{Client, ClientOptions, Connection, Connector, Handler, Reply};
 use node::task;
 use parking_lot::MutexGuard;
-use proto::Command;
+use proto::remoting::Command;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use store::{AgeOf, Recovery, Store, StoreError};

@@ -29,9 +29,9 @@ use messaging::error::OperationError;
 use node::remoting::{Connection, Reply};
 use node::unique_key;
 use proto::code::response;
-use proto::command::{MAX_FIELDS, MAX_FRAME, MAX_LONG_HEADER};
 use proto::forward::{ForwardHeader, ForwardOutcome};
-use proto::{Command, Epoch, Offset, properties};
+use proto::remoting::{Command, MAX_FIELDS, MAX_FRAME, MAX_LONG_HEADER};
+use proto::{Epoch, Offset, properties};
 use queue::{ForwardRefusal, MasterLocation, RequestId};
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -313,7 +313,7 @@ mod tests {
     #[test]
     fn a_header_at_which_the_master_would_close_the_connection_is_not_passed_on() {
         let fits = |size| fits_a_frame(&Command::request(30).with_ext("grown", "0".repeat(size)));
-        assert_eq!([proto::command::MAX_HEADER, MAX_LONG_HEADER].map(fits), [true, false]);
+        assert_eq!([proto::remoting::MAX_HEADER, MAX_LONG_HEADER].map(fits), [true, false]);
         let with_fields = |count| (0..count).fold(Command::request(30), |it, n: usize| it.with_ext(&n.to_string(), n));
         assert_eq!([MAX_FIELDS / 2, MAX_FIELDS].map(|it| fits_a_frame(&with_fields(it))), [true, false]);
     }

@@ -59,7 +59,7 @@ use messaging::{Parts, config, disk_space};
 use node::access::Access;
 use node::listener::{ExtraRoutes, Limits, Listener};
 use node::remoting::{Client, ClientOptions};
-use proto::Command;
+use proto::remoting::Command;
 use proto::topic::SCHEDULE_TOPIC;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

@@ -6,9 +6,9 @@ pub(crate) mod produce;
 use messaging::Broker;
 use messaging::error::OperationError;
 use node::remoting::Reply;
-use proto::Command;
 use proto::code::response;
-use proto::header::{Header, MSG_REGION, Member, PullMessageResponse, TRACE_ON};
+use proto::header::{MSG_REGION, Member, PackedHeader, PullMessageResponse, TRACE_ON};
+use proto::remoting::Command;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -36,7 +36,7 @@ pub(crate) fn refuse(code: i32, remark: impl Into<String>) -> Command {
 }
 
 /// Reads the header of a request. The error is Java's answer to a header that it cannot read.
-pub(crate) fn header<H: Header>(command: &Command) -> Result<H, Command> {
+pub(crate) fn header<H: PackedHeader>(command: &Command) -> Result<H, Command> {
     command.header().map_err(|error| refuse(response::SYSTEM_ERROR, error.to_string()))
 }
 

@@ -158,11 +158,11 @@ impl Admin {
         let code = request.code;
         let request = self.delegated(address, request)?;
         let client = if is_for_brokers(code) { &self.brokers } else { &self.client };
-        let answer = client.call(address, request, self.options.timeout).await?;
+        let answer = client.call(address, request.packed(), self.options.timeout).await?;
         if answer.code == response::REQUEST_CODE_NOT_SUPPORTED && is_for_nameservers(code) {
             return Err(AdminError::OtherThanNameserver { address: address.to_owned() });
         }
-        Ok(answer)
+        Ok(answer.into())
     }
 
     /// Does the same as [`Admin::call`], and returns [`AdminError::Refused`] if the answer is an error.

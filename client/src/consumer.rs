@@ -9,13 +9,13 @@ use crate::routes::{RouteError, Routes, Urgency};
 use crate::routing::Aliases;
 use node::remoting::{CallError, Client, ClientOptions};
 use node::tls::ClientTls;
-use proto::Command;
 use proto::body::MessageQueue;
 use proto::code::{request, response};
 use proto::header::{
-    Header, HeaderError, OffsetResponse, PullMessageRequest, PullMessageResponse, QueryConsumerOffsetRequest,
+    HeaderError, OffsetResponse, PackedHeader, PullMessageRequest, PullMessageResponse, QueryConsumerOffsetRequest,
     UpdateConsumerOffsetRequest, pull_sys_flag,
 };
+use proto::remoting::Command;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -221,7 +221,7 @@ impl PullConsumer {
         &self,
         queue: &MessageQueue,
         code: i32,
-        header: &impl Header,
+        header: &impl PackedHeader,
         wait: Duration,
     ) -> Result<(Command, String), PullError> {
         let deadline = Instant::now() + self.options.timeout + wait;
@@ -310,7 +310,7 @@ impl PullConsumer {
     }
 }
 
-fn read<H: Header>(answer: &Command, address: &str) -> Result<H, PullError> {
+fn read<H: PackedHeader>(answer: &Command, address: &str) -> Result<H, PullError> {
     answer.header().map_err(|source| PullError::Header { address: address.to_owned(), source })
 }
 

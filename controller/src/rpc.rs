@@ -28,10 +28,10 @@ use arc_swap::ArcSwap;
 use node::audit::{self, Admission};
 use node::fair_semaphore::FairSemaphore;
 use node::remoting::{Connection, Handler, Limits, Reply};
-use proto::Command;
 use proto::body::SyncStateSet;
 use proto::code::{request, response};
-use proto::header::{Header, HeaderError};
+use proto::header::{HeaderError, PackedHeader};
+use proto::remoting::Command;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -247,7 +247,7 @@ fn code_of(why: &Refusal) -> i32 {
 }
 
 /// A refusal, with the header that RocketMQ sends even then.
-fn refused(why: &Refusal, header: &impl Header) -> Command {
+fn refused(why: &Refusal, header: &impl PackedHeader) -> Command {
     Command::error(code_of(why), why.to_string()).with_header(header)
 }
 

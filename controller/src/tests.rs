@@ -6,7 +6,7 @@ mod unknown_peers;
 use crate::{Config, Running, start};
 use node::listener::{Limits, Listener};
 use node::remoting::{Client, ClientOptions, Connection, Handler, Reply};
-use proto::Command;
+use proto::remoting::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

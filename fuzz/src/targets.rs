@@ -4,11 +4,11 @@
 //! Used by the fuzzers in this folder and, without any of them, by tests/fuzz.
 
 use bytes::BytesMut;
-use proto::command::ExtFields;
+use proto::Decoded;
 use proto::ha::{HaProtocol, MasterPacket, SlavePacket};
 use proto::header::*;
 use proto::message::{self, Record};
-use proto::{Command, Decoded};
+use proto::remoting::{Command, PackedFields};
 use std::collections::BTreeMap;
 
 /// Frames of the remoting protocol, whole and in pieces.
@@ -107,18 +107,18 @@ pub fn headers(data: &[u8]) {
 }
 
 /// A header that can be read is the same when it is written and read again.
-fn header<H: Header + PartialEq + std::fmt::Debug>(ext: &ExtFields) {
-    if let Ok(read) = H::read(ext) {
-        let mut written = ExtFields::default();
-        read.write(&mut written);
-        assert_eq!(H::read(&written).as_ref(), Ok(&read));
+fn header<H: PackedHeader + PartialEq + std::fmt::Debug>(ext: &PackedFields) {
+    if let Ok(read) = H::unpack(ext) {
+        let mut written = PackedFields::default();
+        read.pack(&mut written);
+        assert_eq!(H::unpack(&written).as_ref(), Ok(&read));
     }
 }
 
 macro_rules! each_header {
     ($($name:ident),* $(,)?) => {
         /// By name: tests/fuzz compares the names with those in proto.
-        pub const READ_ALL: &[(&str, fn(&ExtFields))] = &[$((stringify!($name), header::<$name>)),*];
+        pub const READ_ALL: &[(&str, fn(&PackedFields))] = &[$((stringify!($name), header::<$name>)),*];
     };
 }
 

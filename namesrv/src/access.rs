@@ -11,9 +11,9 @@ use auth::only_reads;
 use node::access::Access;
 use node::audit::{self, Admission};
 use node::remoting::{Client, Connection, Handler, Reply};
-use proto::Command;
 use proto::code::request::*;
 use proto::code::response;
+use proto::remoting::Command;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

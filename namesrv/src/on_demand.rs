@@ -3,11 +3,12 @@
 
 use crate::registry::Registry;
 use node::remoting::{Client, Connection, Handler, Reply};
+use proto::MASTER_ID;
 use proto::alias::WITH_ALIASES;
 use proto::code::{request, response};
 use proto::header::CreateTopicRequest;
+use proto::remoting::Command;
 use proto::topic::{self, perm};
-use proto::{Command, MASTER_ID};
 use std::sync::Arc;
 use std::time::Duration;
 

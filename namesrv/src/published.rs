@@ -5,9 +5,10 @@
 use crate::route::Asker;
 use crate::rpc::Nameserver;
 use parking_lot::Mutex;
+use proto::Millis;
 use proto::alias::WITH_ALIASES;
 use proto::code::request::*;
-use proto::{Command, Millis};
+use proto::remoting::Command;
 use std::collections::BTreeMap;
 
 pub(crate) struct Published {

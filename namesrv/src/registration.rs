@@ -12,15 +12,15 @@
 use crate::route::{ConnectionId, Extent, Member, Registration};
 use flate2::read::ZlibDecoder;
 use node::properties::list;
+use proto::Millis;
 use proto::alias::{ALIAS_OF, HAS_ALIAS};
 use proto::body::{
     ALL_TOPICS, DataVersion, PART_OF_REGISTRATION, RegisterBrokerBody, TopicConfig, TopicConfigSerializeWrapper,
     TopicQueueMappingInfo,
 };
-use proto::command::MAX_FRAME;
 use proto::header::{HeaderError, RegisterBrokerRequest};
 use proto::network::{ADDRESS_BY_NETWORK, AddressByNetwork};
-use proto::{Command, Millis};
+use proto::remoting::{Command, MAX_FRAME};
 use std::collections::BTreeMap;
 use std::io::Read;
 

@@ -2,9 +2,9 @@
 
 use super::*;
 use node::remoting::{Connection, Handler, Reply, Signing};
-use proto::Command;
 use proto::body::{ClusterInfo, RegisterBrokerBody, TopicConfig, TopicRouteData};
 use proto::header::RegisterBrokerRequest;
+use proto::remoting::Command;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
@@ -109,7 +109,7 @@ async fn tools_find_each_broker_of_a_route_in_the_table() {
     let alias = registration(0, "10.0.0.2:10911", 1, None);
     let alias = names.iter().fold(alias, |it, (key, value)| it.with_ext(key, value));
     register(&two, &ns.address, alias).await;
-    let java = |code| Command { language: proto::command::Language::JAVA, ..Command::request(code) };
+    let java = |code| Command { language: proto::remoting::Language::JAVA, ..Command::request(code) };
     let route = async |client: &Client, request: Command| -> Vec<String> {
         let answer = client.call(&ns.address, request.with_ext("topic", "T"), LONG).await.unwrap();
         let route: TopicRouteData = proto::json::from_slice(&answer.body).unwrap();

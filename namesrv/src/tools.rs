@@ -5,10 +5,10 @@
 //! clients never do.
 
 use crate::route::{Asker, ConnectionId};
+use proto::Millis;
 use proto::alias::WITH_ALIASES;
 use proto::code::request;
-use proto::command::Language;
-use proto::{Command, Millis};
+use proto::remoting::{Command, Language};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 

@@ -12,8 +12,9 @@ use crate::remoting::server::PeerSigning;
 use crate::remoting::{Connection, canonical};
 use proto::code::{request, response};
 use proto::header::{ChallengeRequest, ChallengeResponse};
+use proto::printable;
+use proto::remoting::Command;
 use proto::signature::{Agreed, Session};
-use proto::{Command, printable};
 use std::net::SocketAddr;
 use tracing::warn;
 

@@ -8,7 +8,8 @@ use crate::remoting::{Connection, Reply};
 use parking_lot::Mutex;
 use proto::acl::ACCESS_KEY;
 use proto::code::response;
-use proto::{Command, Millis, printable};
+use proto::remoting::Command;
+use proto::{Millis, printable};
 use std::net::SocketAddr;
 
 /// Enough for a script that sets up a cluster without access control.

@@ -21,7 +21,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use proto::Command;
+use proto::remoting::Command;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::pin;

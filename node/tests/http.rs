@@ -2,7 +2,7 @@
 
 use node::listener::{Limits, Listener};
 use node::remoting::{Connection, Handler, Reply};
-use proto::Command;
+use proto::remoting::Command;
 use rustix::time::{ClockId, clock_gettime};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use node::listener::{Limits, Listener};
 use node::remoting::{CallError, Client, ClientOptions, Connection, Handler, OutputBudget, Reply};
 use node::tls::{ClientAuth, ClientTls, Mode, Settings, Tls};
-use proto::Command;
+use proto::remoting::Command;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

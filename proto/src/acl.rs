@@ -11,8 +11,7 @@ mod expected;
 
 pub use expected::surplus;
 
-use crate::Command;
-use crate::command::ExtFields;
+use crate::remoting::{Command, PackedFields};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, Mac};
@@ -41,7 +40,7 @@ pub fn verify(request: &Command, secret: &str) -> bool {
 
 /// The signature of these fields and this body. The fields are ordered by the bytes of their keys. For RocketMQ's
 /// names, which are ASCII, this is Java's order.
-pub fn signature(ext: &ExtFields, body: &[u8], secret: &str) -> String {
+pub fn signature(ext: &PackedFields, body: &[u8], secret: &str) -> String {
     STANDARD.encode(SigningKey::new(secret).mac(ext, body, &[]).finalize().into_bytes())
 }
 
@@ -73,7 +72,7 @@ impl SigningKey {
         format!("MQv2-HMAC-SHA1 Credential={user}, SignedHeaders=x-mq-date-time, Signature={mac}")
     }
 
-    fn mac(&self, ext: &ExtFields, body: &[u8], unsigned: &[&str]) -> Hmac<Sha1> {
+    fn mac(&self, ext: &PackedFields, body: &[u8], unsigned: &[&str]) -> Hmac<Sha1> {
         let mut mac = self.0.clone();
         for (_, value) in ext.iter().filter(|(key, _)| *key != SIGNATURE && !unsigned.contains(key)) {
             mac.update(value.as_bytes());

@@ -4,7 +4,8 @@
 
 use crate::code::request::*;
 use crate::header::Field;
-use crate::{Command, printable};
+use crate::printable;
+use crate::remoting::Command;
 use serde_json::Value;
 use std::collections::BTreeMap;
 

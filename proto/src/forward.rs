@@ -1,9 +1,9 @@
 //! Extra fields for forwarding. With them a replica passes a client's request on to the master (S10), and the answer
 //! says what has become of the request. RocketMQ's brokers ignore these fields.
 
-use crate::command::ExtFields;
 use crate::header::{HeaderError, Member};
-use crate::{BrokerId, Command, Epoch, Offset};
+use crate::remoting::{Command, PackedFields};
+use crate::{BrokerId, Epoch, Offset};
 use std::net::SocketAddr;
 
 const HEADER: &str = "forwarded request";
@@ -26,7 +26,7 @@ pub struct ForwardHeader {
 
 impl ForwardHeader {
     /// Reads the fields. `None` if the request comes from a client. Fails if a field is missing or has the wrong type.
-    pub fn read(ext: &ExtFields) -> Result<Option<ForwardHeader>, HeaderError> {
+    pub fn read(ext: &PackedFields) -> Result<Option<ForwardHeader>, HeaderError> {
         if !ext.contains_key(FORWARDED_BY) {
             return Ok(None);
         }
@@ -44,7 +44,7 @@ impl ForwardHeader {
         }))
     }
 
-    pub fn write(&self, ext: &mut ExtFields) {
+    pub fn write(&self, ext: &mut PackedFields) {
         self.by.put(ext, FORWARDED_BY);
         self.born_host.to_string().put(ext, BORN_HOST);
         self.epoch.put(ext, MASTER_EPOCH);
@@ -92,7 +92,7 @@ mod tests {
     #[test]
     fn a_mark_survives_the_wire() {
         let mark = ForwardHeader { by: 3, born_host: SocketAddr::from(([10, 0, 0, 7], 50_123)), epoch: 12 };
-        let mut ext = ExtFields::new();
+        let mut ext = PackedFields::new();
         assert_eq!(ForwardHeader::read(&ext), Ok(None));
         mark.write(&mut ext);
         assert_eq!(ext.get("batonBornHost"), Some("10.0.0.7:50123"));
@@ -102,7 +102,7 @@ mod tests {
     #[test]
     fn a_mark_that_lacks_something_is_refused_instead_of_being_taken_for_a_clients() {
         for (field, value) in [(BORN_HOST, None), (BORN_HOST, Some("nowhere")), (MASTER_EPOCH, Some("x"))] {
-            let mut ext = ExtFields::new();
+            let mut ext = PackedFields::new();
             ForwardHeader { by: 3, born_host: SocketAddr::from(([10, 0, 0, 7], 1)), epoch: 12 }.write(&mut ext);
             match value {
                 Some(value) => ext.insert(field, value),

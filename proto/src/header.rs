@@ -21,12 +21,32 @@ pub use namesrv::*;
 pub use pop::*;
 
 use crate::command::ExtFields;
+use crate::remoting::PackedFields;
 
-/// A custom header.
+/// A custom header of a [`crate::Command`]. Every [`PackedHeader`] is one.
 pub trait Header: Sized {
     /// Reads the header. Fails if a field is missing or has the wrong type.
     fn read(ext: &ExtFields) -> Result<Self, HeaderError>;
     fn write(&self, ext: &mut ExtFields);
+}
+
+impl<H: PackedHeader> Header for H {
+    fn read(ext: &ExtFields) -> Result<H, HeaderError> {
+        H::unpack(&ext.iter().collect())
+    }
+
+    fn write(&self, ext: &mut ExtFields) {
+        let mut packed = PackedFields::new();
+        self.pack(&mut packed);
+        ext.append(&mut packed.to_map());
+    }
+}
+
+/// A custom header of a [`crate::remoting::Command`].
+pub trait PackedHeader: Sized {
+    /// Reads the header. Fails if a field is missing or has the wrong type.
+    fn unpack(ext: &PackedFields) -> Result<Self, HeaderError>;
+    fn pack(&self, ext: &mut PackedFields);
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -80,21 +100,21 @@ impl Field for bool {
 
 /// How a struct member maps to a field: `T` must be there, `Option<T>` may be absent.
 pub trait Member: Sized {
-    fn get(ext: &ExtFields, header: &'static str, field: &'static str) -> Result<Self, HeaderError>;
-    fn put(&self, ext: &mut ExtFields, field: &'static str);
+    fn get(ext: &PackedFields, header: &'static str, field: &'static str) -> Result<Self, HeaderError>;
+    fn put(&self, ext: &mut PackedFields, field: &'static str);
 }
 
 impl<T: Field> Member for T {
-    fn get(ext: &ExtFields, header: &'static str, field: &'static str) -> Result<Self, HeaderError> {
+    fn get(ext: &PackedFields, header: &'static str, field: &'static str) -> Result<Self, HeaderError> {
         Option::<T>::get(ext, header, field)?.ok_or(HeaderError::Missing { header, field })
     }
-    fn put(&self, ext: &mut ExtFields, field: &'static str) {
+    fn put(&self, ext: &mut PackedFields, field: &'static str) {
         ext.insert_with(field, |text| self.write(text));
     }
 }
 
 impl<T: Field> Member for Option<T> {
-    fn get(ext: &ExtFields, header: &'static str, field: &'static str) -> Result<Self, HeaderError> {
+    fn get(ext: &PackedFields, header: &'static str, field: &'static str) -> Result<Self, HeaderError> {
         let Some(text) = ext.get(field) else { return Ok(None) };
         T::parse(text).map(Some).ok_or_else(|| HeaderError::IllTyped {
             header,
@@ -103,7 +123,7 @@ impl<T: Field> Member for Option<T> {
             want: T::WANT,
         })
     }
-    fn put(&self, ext: &mut ExtFields, field: &'static str) {
+    fn put(&self, ext: &mut PackedFields, field: &'static str) {
         if let Some(value) = self {
             value.put(ext, field);
         }
@@ -126,13 +146,13 @@ macro_rules! header {
             pub const FIELDS: &'static [&'static str] = &[$($wire),*];
         }
 
-        impl $crate::header::Header for $name {
+        impl $crate::header::PackedHeader for $name {
             #[allow(unused_variables)] // a header without fields reads nothing
-            fn read(ext: &$crate::command::ExtFields) -> Result<Self, $crate::header::HeaderError> {
+            fn unpack(ext: &$crate::remoting::PackedFields) -> Result<Self, $crate::header::HeaderError> {
                 Ok($name { $($field: $crate::header::Member::get(ext, stringify!($name), $wire)?),* })
             }
             #[allow(unused_variables)] // a header without fields writes nothing
-            fn write(&self, ext: &mut $crate::command::ExtFields) {
+            fn pack(&self, ext: &mut $crate::remoting::PackedFields) {
                 $($crate::header::Member::put(&self.$field, ext, $wire);)*
             }
         }

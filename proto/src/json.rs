@@ -10,7 +10,7 @@
 mod lenient;
 mod normalise;
 
-use crate::command::MAX_FRAME;
+use crate::remoting::MAX_FRAME;
 use bytes::BufMut;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -1,5 +1,5 @@
-//! Encodes and decodes RocketMQ's wire and disk formats, and Baton's few additions. Begin with [`command`], a remoting
-//! frame, and [`message`], a message in the commit log.
+//! Encodes and decodes RocketMQ's wire and disk formats, and Baton's few additions. Begin with [`remoting`], a frame,
+//! and [`message`], a message in the commit log.
 //!
 //! Pure: no I/O, no clock, no randomness. Each format has one file with its constants, layout, encoder, decoder and
 //! tests. Decoders never panic, and check every length before they allocate. The formats are those of Apache RocketMQ 5
@@ -26,6 +26,7 @@ pub mod pop;
 pub mod properties;
 pub mod queue_entry;
 pub mod release;
+pub mod remoting;
 pub mod signature;
 pub mod timer;
 pub mod topic;
@@ -33,7 +34,8 @@ pub mod topic;
 #[rustfmt::skip]
 pub mod raft_transport;
 
-pub use command::{Command, Decoded, FrameError};
+pub use command::Command;
+pub use remoting::{Decoded, FrameError};
 
 /// The `version` that RocketMQ 5.5.0 sends. Clients choose their behaviour by it, so Baton sends it in every frame.
 pub const VERSION: i32 = 513;

@@ -3,7 +3,7 @@
 //! One number covers the files of a store, the controllers' log and what its entries do. `docs/UPGRADING.md` lists the
 //! formats.
 
-use crate::Command;
+use crate::remoting::Command;
 use std::fmt;
 
 pub type FormatVersion = u32;

@@ -21,7 +21,7 @@
 //!
 //! No clock is involved. Answers are not signed.
 
-use crate::Command;
+use crate::remoting::Command;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, Mac};

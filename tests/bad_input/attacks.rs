@@ -5,7 +5,7 @@ use baton_tests::cluster::{Node, broker_config, free_port};
 use baton_tests::supervised::send_signal;
 use baton_tests::wire::{self, Connection};
 use baton_tests::{SECOND, TIMEOUT, http, one_at_a_time, queries, wait_until};
-use proto::Command;
+use proto::remoting::Command;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;

@@ -5,8 +5,8 @@ use baton_tests::cluster::{Node, broker_config, controller_config, free_port};
 use baton_tests::process::binary;
 use baton_tests::supervised::send_signal;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, one_at_a_time, queries, wait_until, wire};
-use proto::Command;
 use proto::code::request;
+use proto::remoting::Command;
 use rustix::process::Signal;
 use std::net::TcpListener;
 

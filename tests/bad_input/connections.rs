@@ -3,7 +3,7 @@
 
 use baton_tests::cluster::{Node, free_port};
 use baton_tests::{Cluster, ClusterSpec, queries, wire};
-use proto::Command;
+use proto::remoting::Command;
 use rand::{RngCore, SeedableRng, rngs::StdRng};
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -3,7 +3,7 @@
 
 use baton_tests::wire::{self, Connection};
 use baton_tests::{Cluster, ClusterSpec, SECOND, one_at_a_time, queries};
-use proto::Command;
+use proto::remoting::Command;
 use std::io::ErrorKind;
 
 /// One case for each kind of damage: its name and its bytes.

@@ -2,9 +2,9 @@
 
 use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, record, three_at_a_time, wait_for, wait_until, wire};
-use proto::Command;
 use proto::code::request;
 use proto::header::PopMessageRequest;
+use proto::remoting::Command;
 use std::collections::BTreeSet;
 
 /// GET_ALL_DELAY_OFFSET, which tells how far the delay levels are delivered.

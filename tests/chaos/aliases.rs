@@ -2,7 +2,7 @@
 
 use baton_tests::queries::{OK, send_request};
 use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, http, three_at_a_time, wait_for, wait_until, wire};
-use proto::Command;
+use proto::remoting::Command;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::collections::BTreeMap;

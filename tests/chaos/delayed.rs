@@ -4,7 +4,7 @@ use crate::left_behind::expiring_at_once;
 use baton_tests::cluster::BROKER_SET;
 use baton_tests::wire::{Connection, call};
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_for, wait_until};
-use proto::Command;
+use proto::remoting::Command;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

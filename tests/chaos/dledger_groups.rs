@@ -7,7 +7,7 @@ use baton_tests::recovery::Rest;
 use baton_tests::{
     Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, http, three_at_a_time, wait_for, wait_until, wire,
 };
-use proto::Command;
+use proto::remoting::Command;
 
 const FILES: [&str; 3] = [
     include_str!("../../conf/dledger/broker-n0.conf"),

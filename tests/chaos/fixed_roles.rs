@@ -7,7 +7,7 @@ use baton_tests::http::metric;
 use baton_tests::interposed::Disk;
 use baton_tests::recovery::Rest;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, logs, queries, three_at_a_time, wait_until, wire};
-use proto::Command;
+use proto::remoting::Command;
 use std::time::Duration;
 
 const SLAVE_NOT_AVAILABLE: i32 = 11;

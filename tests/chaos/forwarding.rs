@@ -7,12 +7,11 @@ use baton_tests::wire::Connection;
 use baton_tests::{
     Cluster, ClusterSpec, Load, SECOND, TIMEOUT, loudly, one_at_a_time, three_at_a_time, wait_until, wire,
 };
-use proto::Command;
 use proto::batch::{self, BatchMessage};
 use proto::code::request::{POP_MESSAGE, QUERY_CONSUMER_OFFSET};
 use proto::code::response::POLLING_TIMEOUT;
-use proto::command::{Language, MAX_FRAME};
 use proto::header::PopMessageRequest;
+use proto::remoting::{Command, Language, MAX_FRAME};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};

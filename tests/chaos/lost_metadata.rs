@@ -6,8 +6,8 @@ use baton_tests::recovery::Rest;
 use baton_tests::{
     Cluster, ClusterSpec, Load, TIMEOUT, holds_within, queries, three_at_a_time, wait_for, wait_until, wire,
 };
-use proto::Command;
 use proto::code::{request, response};
+use proto::remoting::Command;
 use std::time::{Duration, Instant};
 
 /// Starts a set of three whose master was replaced once.

@@ -2,8 +2,8 @@
 
 use baton_tests::cluster::{Node, free_port};
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, process, three_at_a_time, wait_until, wire};
-use proto::Command;
 use proto::code::{request, response};
+use proto::remoting::Command;
 
 /// Repeats a command until it prints `wanted`, as its result or as its refusal.
 #[track_caller]

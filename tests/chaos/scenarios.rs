@@ -5,7 +5,7 @@ use crate::stub::{Stub, elect, get_id, register};
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Cluster, ClusterSpec, ControllerForm};
 use baton_tests::queries::{self, Replicas};
 use baton_tests::{SECOND, TIMEOUT, three_at_a_time, wait_for, wait_until, wire};
-use proto::Command;
+use proto::remoting::Command;
 use std::collections::BTreeSet;
 
 /// Response codes.

@@ -3,7 +3,7 @@
 
 use baton_tests::cluster::Node;
 use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries, three_at_a_time, wait_for};
-use proto::Command as Request;
+use proto::remoting::Command as Request;
 use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
 

@@ -2,7 +2,7 @@
 
 use baton_tests::wire::{Connection, call};
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_for, wait_until};
-use proto::Command;
+use proto::remoting::Command;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

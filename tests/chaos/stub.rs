@@ -4,7 +4,7 @@
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Cluster};
 use baton_tests::wire::{self, Connection};
 use baton_tests::{SECOND, TIMEOUT, ask_within};
-use proto::Command;
+use proto::remoting::Command;
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

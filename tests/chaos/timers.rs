@@ -6,8 +6,8 @@ use baton_tests::process::binary;
 use baton_tests::small_disk::on_small_disk;
 use baton_tests::wire::call;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_for, wait_until};
-use proto::Command;
 use proto::properties::{self, TIMER_DELAY_MS, TIMER_DELIVER_MS, UNIQ_KEY};
+use proto::remoting::Command;
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -7,11 +7,11 @@ mod listening;
 use crate::signed::{with_the_secret, write_tools};
 use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, one_at_a_time, three_at_a_time, wait_for, wait_until, wire};
 use listening::{Heard, Relay};
-use proto::Command as Request;
 use proto::body::{RegisterBrokerBody, TopicConfig};
 use proto::ha::{
     EpochEntry, MasterHandshake, SlaveHandshake, SlaveKind, encode_ack, encode_challenge, encode_signature,
 };
+use proto::remoting::Command as Request;
 use socket2::{Domain, Socket, Type};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};

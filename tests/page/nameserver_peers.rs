@@ -2,8 +2,8 @@
 
 use crate::console::browser::Browser;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, queries, three_at_a_time, wait_until, wire};
-use proto::Command;
 use proto::code::{request, response};
+use proto::remoting::Command;
 use std::sync::mpsc::{TryRecvError, channel};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;

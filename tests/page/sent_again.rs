@@ -4,8 +4,8 @@ use crate::mistakes::says;
 use baton_tests::cluster::BROKER_SET;
 use baton_tests::queries::{self, OK};
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, three_at_a_time, wait_for, wait_until, wire};
-use proto::Command;
 use proto::code::request;
+use proto::remoting::Command;
 
 fn start() -> Cluster {
     let cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() });

@@ -17,7 +17,8 @@ use link::{Link, Purpose};
 use master::Leading;
 use proto::code::{request, response};
 use proto::ha::EpochEntry;
-use proto::{BrokerId, Command, Epoch, Millis};
+use proto::remoting::Command;
+use proto::{BrokerId, Epoch, Millis};
 use slave::Following;
 use store::BackgroundTask;
 

@@ -2,7 +2,7 @@
 //! acknowledged.
 
 use crate::{http, queries, wire};
-use proto::Command;
+use proto::remoting::Command;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

@@ -3,7 +3,7 @@
 
 use crate::wire::Connection;
 use crate::{Cluster, TIMEOUT};
-use proto::Command;
+use proto::remoting::Command;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

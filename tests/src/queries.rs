@@ -4,7 +4,7 @@
 use crate::record::{self, Record};
 use crate::wire;
 use bytes::Bytes;
-use proto::Command;
+use proto::remoting::Command;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! A plain blocking connection that sends and receives frames, for tests that have to see each answer.
 
 use bytes::BytesMut;
-use proto::Command;
+use proto::remoting::Command;
 use std::io::{Error, ErrorKind, Read, Result, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};

@@ -4,6 +4,7 @@
 
 mod api;
 mod names;
+mod own_requests;
 mod record;
 mod rolling;
 mod stored;

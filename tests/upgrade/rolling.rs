@@ -4,7 +4,7 @@ use crate::Programs;
 use baton_tests::cluster::Node;
 use baton_tests::queries::{self, OK};
 use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, loudly, three_at_a_time, wait_for, wait_until, wire};
-use proto::Command;
+use proto::remoting::Command;
 use std::sync::atomic::Ordering::Relaxed;
 
 const SECRET: [&str; 3] = ["controllerAclEnable=true", "controllerAccessKey=baton", "controllerSecretKey=12345678"];

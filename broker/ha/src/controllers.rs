@@ -37,7 +37,8 @@ use proto::body::{BrokerReplicasInfo, KvTable, ReplicaIdentity, ReplicasInfo, Sy
 use proto::code::{request, response};
 use proto::header::*;
 use proto::release::Release;
-use proto::{BrokerId, Command, Epoch, Offset};
+use proto::remoting::Command;
+use proto::{BrokerId, Epoch, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;

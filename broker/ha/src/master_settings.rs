@@ -6,9 +6,10 @@
 use crate::HaConfig;
 use crate::registered_replicas::registered_replicas;
 use node::remoting::{CallError, Client};
+use proto::MASTER_ID;
 use proto::acl::is_refusal;
 use proto::code::{request, response};
-use proto::{Command, MASTER_ID};
+use proto::remoting::Command;
 use std::time::Duration;
 
 /// Longest wait for a master's settings. A busy master must not count as dead.

@@ -17,7 +17,7 @@ pub fn check(root: &Path) -> anyhow::Result<()> {
 }
 
 /// Notes that this program writes the store. That needs no raise of the format version, because the programs of
-/// format 2 ignore all that format 3 adds to a store.
+/// format 2 open all that a clean stop of this one leaves.
 pub fn mark(root: &Path) {
     if read(root).is_ok_and(|it| it != Some(NEWEST_FORMAT)) {
         // A broker with a full disk has to start. Its next start tries again.

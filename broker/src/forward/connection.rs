@@ -4,7 +4,8 @@
 use ha::{Role, RoleState};
 use node::remoting::{CallError, Client, ClientConnection};
 use proto::code::request;
-use proto::{Command, Epoch, MASTER_ID};
+use proto::remoting::Command;
+use proto::{Epoch, MASTER_ID};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;

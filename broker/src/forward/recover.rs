@@ -9,7 +9,8 @@ use proto::code::{request, response};
 use proto::forward::ForwardOutcome;
 use proto::header::{SendMessageRequest, SendMessageResponse};
 use proto::message::{Record, body_crc, offset_message_id};
-use proto::{Command, Epoch, Offset, alias, batch, properties, topic};
+use proto::remoting::Command;
+use proto::{Epoch, Offset, alias, batch, properties, topic};
 use std::collections::BTreeMap;
 
 /// Identifies a message in the log, no matter which master appended it.

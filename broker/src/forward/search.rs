@@ -7,7 +7,8 @@ use super::recover::{
 use crate::wire::with_send_fields;
 use ha::Role;
 use messaging::Broker;
-use proto::{Command, Epoch, Offset};
+use proto::remoting::Command;
+use proto::{Epoch, Offset};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;

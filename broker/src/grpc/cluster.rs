@@ -12,7 +12,8 @@ use proto::body::{SubscriptionGroupConfig, TopicConfig};
 use proto::code::{request, response};
 use proto::grpc::v2::{MessageType, Status};
 use proto::header::{GetSubscriptionGroupConfigRequest, GetTopicConfigRequest};
-use proto::{Command, printable};
+use proto::printable;
+use proto::remoting::Command;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -6,8 +6,8 @@ use crate::server::Server;
 use futures_util::future::join_all;
 use ha::Role;
 use node::remoting::Client;
-use proto::Command;
 use proto::code::request;
+use proto::remoting::Command;
 use std::time::Duration;
 use tokio::sync::watch;
 

@@ -13,12 +13,12 @@ use messaging::produce::end_transaction::end_transaction;
 use messaging::produce::recall::recall;
 use messaging::produce::send::{self, SendRequest};
 use node::remoting::Connection;
-use proto::Command;
 use proto::body::LiteSubscriptionRequest;
 use proto::code::{request, response};
 use proto::grpc::v2::Status;
 use proto::header::*;
 use proto::light_queue::LITE_TOPIC_FIELD;
+use proto::remoting::Command;
 use std::sync::Arc;
 
 pub trait Operation: Sync {
@@ -52,7 +52,7 @@ impl From<OperationError> for Failure {
     }
 }
 
-fn header<H: Header>(answer: Command) -> Result<H, Status> {
+fn header<H: PackedHeader>(answer: Command) -> Result<H, Status> {
     successful(answer)?.header().map_err(internal)
 }
 

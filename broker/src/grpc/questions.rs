@@ -4,16 +4,15 @@
 use super::session::Session;
 use crate::wire::{BROKER_SET, json, refuse};
 use prost::Message;
-use proto::Command;
 use proto::body::{ConsumeMessageDirectlyResult, ConsumerRunningInfo, MessageQueue};
 use proto::code::{request, response};
-use proto::command::MAX_FRAME;
 use proto::grpc::v2::telemetry_command::Command as Telemetry;
 use proto::grpc::v2::{self, Code, Resource, Status};
 use proto::grpc::{TransactionId, outgoing};
 use proto::header::{CheckTransactionStateRequest, GetConsumerRunningInfoRequest};
 use proto::light_queue::LITE_TOPIC_FIELD;
 use proto::message::Record;
+use proto::remoting::{Command, MAX_FRAME};
 use tokio::sync::mpsc;
 
 pub async fn pass_on(session: &Session, mut requests: mpsc::Receiver<Command>) {

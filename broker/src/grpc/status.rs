@@ -3,9 +3,9 @@
 
 use crate::wire;
 use messaging::error::OperationError;
-use proto::Command;
 use proto::code::response::*;
 use proto::grpc::v2::{Code, Status};
+use proto::remoting::Command;
 
 pub fn of_error(error: OperationError) -> Status {
     of_answer(wire::refusal(error))

@@ -10,13 +10,13 @@ use crate::Config;
 use crate::remoting::tests::{DEADLINE, Fixture};
 use node::grpc::{Call, Client};
 use node::remoting::ClientOptions;
-use proto::Command;
 use proto::body::SubscriptionGroupConfig;
 use proto::code::{request, response};
 use proto::grpc::v2::receive_message_response::Content;
 use proto::grpc::v2::settings::PubSub;
 use proto::grpc::v2::telemetry_command::Command as Telemetry;
 use proto::grpc::v2::{self, Code, Resource, Status, SystemProperties};
+use proto::remoting::Command;
 
 /// A broker with the topic `T`, and a client of it.
 async fn start(change: impl FnOnce(&mut Config)) -> (Fixture, Client) {

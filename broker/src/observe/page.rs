@@ -9,7 +9,7 @@ use messaging::{Broker, disk_space};
 use node::clock::wall_ms;
 use node::metrics::{Gauges, Labels, page};
 use node::shared_page::Headers;
-use proto::command::MAX_FRAME;
+use proto::remoting::MAX_FRAME;
 use proto::topic::SCHEDULE_TOPIC;
 use std::sync::atomic::Ordering;
 

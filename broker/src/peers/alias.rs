@@ -13,8 +13,9 @@ use node::remoting::Connection;
 use proto::body::TopicConfig;
 use proto::code::request;
 use proto::header::SendMessageRequest;
+use proto::remoting::Command;
 use proto::topic::{self, perm};
-use proto::{BrokerId, Command, Millis, alias};
+use proto::{BrokerId, Millis, alias};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use proto::Millis;
-use proto::command::MAX_FRAME;
+use proto::remoting::MAX_FRAME;
 use std::collections::VecDeque;
 
 /// Bytes of a part. In this crate's tests parts are small, so that ordinary tables need several.

@@ -19,7 +19,8 @@ use messaging::catalog::metadata::sync_protocol::{
 };
 use node::remoting::Client;
 use proto::code::{request, response};
-use proto::{BrokerId, Command, Epoch, Offset};
+use proto::remoting::Command;
+use proto::{BrokerId, Epoch, Offset};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::sync::Arc;

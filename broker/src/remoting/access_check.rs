@@ -9,8 +9,8 @@ use super::requests::Request;
 use crate::wire::{refuse, success};
 use node::audit::Admission;
 use node::remoting::Connection;
-use proto::Command;
 use proto::code::{request, response};
+use proto::remoting::Command;
 
 impl Rpc {
     /// An `Err` is the answer to a request that is not executed. Call this in order of arrival, because signed requests

@@ -9,10 +9,10 @@ use auth::{Edit, PlainAclError};
 use messaging::Broker;
 use messaging::quotas::LongWork;
 use node::remoting::Connection;
-use proto::Command;
 use proto::body::DataVersion;
 use proto::code::{request, response};
 use proto::header::{DeletePlainAccountRequest, PlainAclVersionResponse};
+use proto::remoting::Command;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

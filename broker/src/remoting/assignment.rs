@@ -11,12 +11,12 @@ use messaging::catalog::Change;
 use messaging::consume::assignment::{Strategy, to_pop, to_pull};
 use messaging::quotas::LongWork;
 use node::remoting::Connection;
-use proto::Command;
 use proto::body::{
     MessageQueue, MessageQueueAssignment, MessageRequestMode, QueryAssignmentRequest, QueryAssignmentResponse,
     RequestMode,
 };
 use proto::code::response;
+use proto::remoting::Command;
 use proto::topic::RETRY_PREFIX;
 use std::collections::BTreeSet;
 use std::sync::Arc;

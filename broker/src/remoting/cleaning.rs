@@ -7,8 +7,8 @@ use crate::wire::{Answer, Handled, later, refusal, success};
 use messaging::Broker;
 use messaging::quotas::LongWork;
 use node::clock::wall_ms;
-use proto::Command;
 use proto::code::request;
+use proto::remoting::Command;
 use std::sync::Arc;
 use store::AgeOf;
 

@@ -18,7 +18,6 @@ use messaging::quotas::creations::Kind;
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
 use node::remoting::{CallError, Connection, Reply};
-use proto::Command;
 use proto::acl::ACCESS_KEY;
 use proto::body::{ConsumerData, GetConsumerListByGroupResponseBody, HeartbeatData, SubscriptionData};
 use proto::code::response;
@@ -26,6 +25,7 @@ use proto::forward::ForwardHeader;
 use proto::header::{
     GetConsumerListByGroupRequest, GetConsumerRunningInfoRequest, HeartbeatResponse, UnregisterClientRequest,
 };
+use proto::remoting::Command;
 use proto::topic::{retry_topic, validate_group};
 use serde::Deserialize;
 use std::collections::BTreeSet;

@@ -10,10 +10,10 @@ use messaging::config::Config;
 use node::clock::wall_ms;
 use node::properties::{NotChanged, Origin, saved_for_restart, write_settings};
 use node::remoting::Connection;
-use proto::Command;
 use proto::body::DataVersion;
 use proto::code::response;
 use proto::header::GetBrokerConfigResponse;
+use proto::remoting::Command;
 use std::sync::Arc;
 
 pub(super) fn get(broker: &Broker) -> Answer {

@@ -4,13 +4,12 @@
 use crate::wire::{Answer, header, json, refuse};
 use messaging::Broker;
 use node::clock::{monotonic_ms, wall_ms};
-use proto::Command;
 use proto::body::{QuerySubscriptionResponseBody, SubscriptionData};
 use proto::code::response;
-use proto::command::MAX_FRAME;
 use proto::header::{
     GetConsumerConnectionListRequest, GetProducerConnectionListRequest, QuerySubscriptionByConsumerRequest,
 };
+use proto::remoting::{Command, MAX_FRAME};
 
 pub(super) fn of_consumers(broker: &Broker, command: &Command) -> Answer {
     let request: GetConsumerConnectionListRequest = header(command)?;

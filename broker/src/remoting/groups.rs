@@ -14,14 +14,13 @@ use messaging::catalog::Change;
 use messaging::catalog::attributes::check_group;
 use messaging::error::group_missing;
 use node::clock::monotonic_ms;
-use proto::Command;
 use proto::body::{ConsumeStats, OffsetWrapper, SubscriptionGroupConfig, SubscriptionGroupWrapper, TopicList};
 use proto::code::response;
-use proto::command::MAX_FRAME;
 use proto::header::{
     DeleteSubscriptionGroupRequest, GetAllSubscriptionGroupRequest, GetAllSubscriptionGroupResponse,
     GetConsumeStatsRequest, GetSubscriptionGroupConfigRequest, QueryTopicsByConsumerRequest,
 };
+use proto::remoting::{Command, MAX_FRAME};
 use proto::topic::{is_system_group, retry_topic, validate_group};
 use serde::Deserialize;
 use std::collections::BTreeSet;

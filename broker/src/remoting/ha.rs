@@ -6,16 +6,15 @@ use crate::peers::repair;
 use crate::wire::{Answer, Handled, body, header, json, later, refusal, refuse, success};
 use messaging::Broker;
 use messaging::waiting::hand_over;
-use proto::Command;
 use proto::body::{
     EpochEntryCache, EpochEntryInfo, HaClientRuntimeInfo, HaConnectionRuntimeInfo, HaRuntimeInfo, SyncStateSet,
 };
 use proto::code::response;
-use proto::command::MAX_FRAME;
 use proto::header::{
     BatonLastHeartbeatRequest, BatonLastHeartbeatResponse, ExchangeHaInfo, HoldWritesRequest, HoldWritesResponse,
     NotifyBrokerRoleChangedRequest, ReadLogRequest, ReleaseWritesRequest,
 };
+use proto::remoting::{Command, MAX_FRAME};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -11,7 +11,6 @@ use messaging::consume::lite_topics::{BOUND_TO, LiteClient};
 use messaging::consume::pop::lite;
 use messaging::error::{group_missing, topic_missing};
 use node::clock::{monotonic_ms, wall_ms};
-use proto::Command;
 use proto::body::{OffsetWrapper, TopicConfig, TopicOffset};
 use proto::code::response;
 use proto::header::{
@@ -19,6 +18,7 @@ use proto::header::{
     TriggerLiteDispatchRequest,
 };
 use proto::light_queue::{self, QUEUE_ID, wildcard};
+use proto::remoting::Command;
 use serde::Serialize;
 use serde_json::json;
 use std::cmp::Reverse;

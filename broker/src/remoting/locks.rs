@@ -4,8 +4,8 @@ use super::clients::check_client_id;
 use crate::wire::{Answer, body, json, success};
 use messaging::Broker;
 use node::clock::monotonic_ms;
-use proto::Command;
 use proto::body::{LockBatchRequestBody, LockBatchResponseBody};
+use proto::remoting::Command;
 
 pub(super) fn lock(broker: &Broker, command: &Command) -> Answer {
     let request: LockBatchRequestBody = body(command)?;

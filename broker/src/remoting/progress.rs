@@ -16,16 +16,15 @@ use messaging::error::{ChangeError, group_missing, topic_missing};
 use messaging::quotas::LongWork;
 use messaging::waiting::pop::table::GroupQueue;
 use node::remoting::Connection;
-use proto::Command;
 use proto::body::{
     GetConsumerStatusBody, QueryCorrectionOffsetBody, QueueOffsets, ResetOffsetBody, ResetOffsetBodyForC,
 };
 use proto::code::{request, response};
-use proto::command::MAX_FRAME;
 use proto::header::{
     CloneGroupOffsetRequest, GetConsumerStatusRequest, QueryCorrectionOffsetRequest, ResetOffsetRequest,
 };
 use proto::json::{from_request, to_vec};
+use proto::remoting::{Command, MAX_FRAME};
 use proto::topic::is_brokers_group;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};

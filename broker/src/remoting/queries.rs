@@ -7,10 +7,11 @@ use crate::wire::{Answer, Handled, header, refusal, refuse, success};
 use bytes::{Bytes, BytesMut};
 use messaging::Broker;
 use node::remoting::Connection;
+use proto::Offset;
 use proto::code::response;
 use proto::header::{ConsumeMessageDirectlyRequest, QueryMessageRequest, QueryMessageResponse, ViewMessageRequest};
 use proto::message::{Record, parse_offset_message_id, replace_store_host};
-use proto::{Command, Offset};
+use proto::remoting::Command;
 use std::sync::Arc;
 use store::LogSlice;
 

@@ -7,7 +7,6 @@ use messaging::Broker;
 use messaging::broker::LONGEST_DISPATCH;
 use messaging::filter::subscription::{TagFilter, is_tag};
 use node::remoting::Reply;
-use proto::Command;
 use proto::body::{ConsumeQueueData, QueryConsumeQueueResponseBody, SubscriptionData};
 use proto::code::response;
 use proto::header::{
@@ -15,6 +14,7 @@ use proto::header::{
     QueryConsumeQueueRequest, SearchOffsetRequest,
 };
 use proto::queue_entry::QueueEntry;
+use proto::remoting::Command;
 use std::sync::Arc;
 
 /// Most entries of a queue that an answer shows.

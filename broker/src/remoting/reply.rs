@@ -13,7 +13,8 @@ use node::clock::wall_ms;
 use node::remoting::Connection;
 use proto::code::{request, response};
 use proto::header::{PushReplyMessageRequest, SendMessageRequest, SendMessageResponse};
-use proto::{Command, properties, topic};
+use proto::remoting::Command;
+use proto::{properties, topic};
 use std::sync::Arc;
 use std::time::Duration;
 

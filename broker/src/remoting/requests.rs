@@ -11,8 +11,8 @@ use crate::wire::{Answer, Handled, consume, produce};
 use messaging::Broker;
 use messaging::quotas::LongWork;
 use node::remoting::Connection;
-use proto::Command;
 use proto::code::request::*;
+use proto::remoting::Command;
 use std::sync::Arc;
 
 #[derive(Clone, Copy)]

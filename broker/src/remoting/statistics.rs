@@ -8,10 +8,10 @@ use messaging::Broker;
 use messaging::counters::statistics::traffic::{Traffic, Unit};
 use messaging::error::topic_missing;
 use node::clock::wall_ms;
-use proto::Command;
 use proto::body::{BrokerStatsData, ConsumeStats, ConsumeStatsList, QueryConsumeTimeSpanBody, QueueTimeSpan};
 use proto::code::response;
 use proto::header::{GetConsumeStatsInBrokerRequest, QueryConsumeTimeSpanRequest, ViewBrokerStatsDataRequest};
+use proto::remoting::Command;
 use std::collections::BTreeMap;
 
 /// Answers the figures of one counter. A counter without traffic does not exist, as in RocketMQ.

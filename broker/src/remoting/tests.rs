@@ -2,12 +2,12 @@
 
 use crate::{Config, Running};
 use node::remoting::{Client, ClientOptions, Signing};
+use proto::batch;
 use proto::body::*;
 use proto::code::{request, response};
-use proto::command::ExtFields;
 use proto::header::*;
 use proto::message::{Record, records};
-use proto::{Command, batch};
+use proto::remoting::{Command, PackedFields};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -122,7 +122,7 @@ impl Fixture {
         self.client.call(&self.address, command, DEADLINE).await.expect("an answer")
     }
 
-    async fn ask(&self, code: i32, header: &impl Header) -> Command {
+    async fn ask(&self, code: i32, header: &impl PackedHeader) -> Command {
         self.call(Command::request(code).with_header(header)).await
     }
 

@@ -19,9 +19,10 @@ use proto::header::{
     CreateTopicRequest, DeleteTopicRequest, GetAllTopicConfigRequest, GetAllTopicConfigResponse, GetTopicConfigRequest,
     GetTopicStatsInfoRequest, QueryTopicConsumeByWhoRequest,
 };
+use proto::light_queue;
 use proto::pop::{RetryVersion, retry_topic};
+use proto::remoting::Command;
 use proto::topic::{RETRY_PREFIX, is_system_topic, reply_topic, validate_topic};
-use proto::{Command, light_queue};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;

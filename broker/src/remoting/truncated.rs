@@ -2,10 +2,10 @@
 
 use crate::wire::{Answer, header, json, refusal, refuse, success};
 use messaging::Broker;
-use proto::Command;
 use proto::body::{TruncatedPart, TruncatedParts};
 use proto::code::response;
 use proto::header::{TruncatedMessagesRequest, TruncatedMessagesResponse};
+use proto::remoting::Command;
 use std::time::UNIX_EPOCH;
 use store::TruncatedTail;
 

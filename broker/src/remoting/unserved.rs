@@ -1,7 +1,7 @@
 //! Refuses what this broker does not serve. Where RocketMQ's tools have a command for it, the answer says why.
 
-use proto::Command;
 use proto::code::{request, response};
+use proto::remoting::Command;
 
 pub(super) fn refuse(code: i32) -> Command {
     let remark = match why(code) {

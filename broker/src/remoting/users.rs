@@ -6,11 +6,11 @@ use crate::server::Server;
 use crate::wire::{Answer, Handled, body, header, json, later, refuse, success};
 use auth::{Change, Refused, User, UserType};
 use messaging::{Broker, catalog};
-use proto::Command;
 use proto::acl::ACCESS_KEY;
 use proto::body::{AclInfo, UserInfo};
 use proto::code::{request, response};
 use proto::header::{AclRequest, DeleteAclRequest, ListAclsRequest, ListUsersRequest, UserRequest};
+use proto::remoting::Command;
 use std::sync::Arc;
 use std::time::Duration;
 

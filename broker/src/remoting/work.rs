@@ -6,8 +6,8 @@ use messaging::Broker;
 use messaging::catalog::Change;
 use messaging::quotas::LongWork;
 use node::remoting::Connection;
-use proto::Command;
 use proto::code::response;
+use proto::remoting::Command;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 

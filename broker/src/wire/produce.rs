@@ -14,9 +14,9 @@ use messaging::produce::end_transaction::{end_transaction, resume_check};
 use messaging::produce::send::{self, Durability, SendRequest, Sent};
 use messaging::produce::{recall, send_back};
 use node::remoting::{Connection, Reply};
-use proto::Command;
 use proto::code::{request, response};
 use proto::header::{ConsumerSendMsgBackRequest, RecallMessageResponse, SendMessageRequest};
+use proto::remoting::Command;
 use std::sync::Arc;
 
 /// From this version on a client may set its own limit of attempts.

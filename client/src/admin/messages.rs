@@ -16,7 +16,7 @@ impl Admin {
     pub async fn send(&self, broker: &str, queue: &MessageQueue, message: &Message) -> Result<String> {
         let prepared = Prepared::single(message, &ProducerOptions::default());
         let mut prepared = prepared.map_err(|why| AdminError::IllegalMessage { why: why.to_string() })?;
-        self.succeed(broker, prepared.command(queue)).await?;
+        self.succeed(broker, prepared.command(queue).into()).await?;
         Ok(prepared.msg_id)
     }
 

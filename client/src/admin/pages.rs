@@ -137,7 +137,7 @@ mod tests {
                 ..Default::default()
             };
             let answer = Command::response(response::SUCCESS).with_body(proto::json::to_vec(&page));
-            Reply::Now(answer.with_header(&GetAllSubscriptionGroupResponse { total_group_num: Some(5) }))
+            Reply::Now(answer.with_header(&GetAllSubscriptionGroupResponse { total_group_num: Some(5) }).packed())
         })
         .await;
         let all = Admin::new(AdminOptions::default()).all_group_config(&broker.address).await.unwrap();

@@ -11,7 +11,7 @@ fn admin(namesrv: Vec<String>) -> Admin {
 }
 
 async fn server(script: impl Fn(Command) -> Command + Send + Sync + 'static) -> Server {
-    Server::start(move |_, request| Reply::Now(script(request))).await
+    Server::start(move |_, request| Reply::Now(script(request.into()).packed())).await
 }
 
 #[tokio::test]

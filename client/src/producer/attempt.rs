@@ -4,10 +4,10 @@ use super::{SendError, SendResult, SendStatus, Shared};
 use crate::routes::{Topic, Urgency};
 use crate::routing::Successor;
 use node::remoting::CallError;
-use proto::Command;
 use proto::body::MessageQueue;
 use proto::code::response;
 use proto::header::SendMessageResponse;
+use proto::remoting::Command;
 use tokio::time::{Instant, timeout};
 
 pub(super) enum Attempt {

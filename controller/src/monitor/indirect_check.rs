@@ -3,9 +3,10 @@
 use crate::liveness::{IndirectHeartbeat, Inquiry, Testimony};
 use futures_util::future::join_all;
 use node::remoting::Client;
+use proto::BrokerId;
 use proto::code::{request, response};
 use proto::header::{BatonLastHeartbeatRequest, BatonLastHeartbeatResponse};
-use proto::{BrokerId, Command};
+use proto::remoting::Command;
 use std::time::Duration;
 use tokio::task::JoinSet;
 

@@ -5,10 +5,11 @@
 
 use crate::replicas::{BrokerSet, Replica, SetSummary};
 use node::remoting::Client;
+use proto::BrokerId;
 use proto::body::SyncStateSet;
 use proto::code::request;
 use proto::header::NotifyBrokerRoleChangedRequest;
-use proto::{BrokerId, Command};
+use proto::remoting::Command;
 use std::time::Duration;
 use tracing::{debug, info};
 

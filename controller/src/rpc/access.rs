@@ -6,8 +6,8 @@
 use node::access::Secret;
 use node::audit::Admission;
 use node::remoting::Connection;
-use proto::Command;
 use proto::code::request;
+use proto::remoting::Command;
 use std::net::SocketAddr;
 
 /// The secret that this group of controllers shares with its brokers and operators.

@@ -7,7 +7,6 @@ use crate::liveness::{Heartbeat, Pace, Profile, RaftLease};
 use crate::replicas::{ApplyBrokerId, Impairments, Outcome, newest_epoch};
 use node::clock::wall_ms;
 use node::remoting::Reply;
-use proto::Command;
 use proto::code::{request, response};
 use proto::header::{
     ApplyBrokerIdRequest, ApplyBrokerIdResponse, BrokerHeartbeatRequest, GetNextBrokerIdRequest,
@@ -15,6 +14,7 @@ use proto::header::{
     RegisterBrokerToControllerRequest, RegisterBrokerToControllerResponse,
 };
 use proto::release::Release;
+use proto::remoting::Command;
 use std::sync::Arc;
 
 /// The priority of a broker that reports none, as in RocketMQ.

@@ -7,10 +7,10 @@ use crate::monitor::task::unclean;
 use crate::monitor::{AlterRequest, ElectionRequest};
 use crate::replicas::{ElectMode, Fence, Outcome, RaftCommand, SetSummary, UncleanElection, newest_epoch};
 use node::clock::wall_ms;
-use proto::Command;
 use proto::body::{BrokerMemberGroup, ElectMasterResponseBody, SyncStateSet};
 use proto::code::response;
 use proto::header::{AlterSyncStateSetRequest, AlterSyncStateSetResponse, ElectMasterRequest, ElectMasterResponse};
+use proto::remoting::Command;
 
 /// A longer list names replicas that do not exist. It is refused before it gets into the log.
 const MOST_REPLICAS: usize = 1_024;

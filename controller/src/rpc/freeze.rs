@@ -7,8 +7,9 @@ use crate::leader::Switched;
 use crate::leader::planned_change::{Reason, SwitchError};
 use crate::replicas::{BrokerSet, Freeze, NoSuccessor, Outcome, RaftCommand};
 use node::clock::wall_ms;
+use proto::BrokerId;
 use proto::code::response;
-use proto::{BrokerId, Command};
+use proto::remoting::Command;
 
 impl Service {
     /// For how many milliseconds the request freezes a replica, if it does.

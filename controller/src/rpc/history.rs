@@ -4,10 +4,11 @@ use super::query::success;
 use super::{Failure, Service, json};
 use crate::replicas::event_log::Event;
 use crate::replicas::{BrokerSet, explain};
+use proto::Millis;
 use proto::body::HistoryLine;
 use proto::code::response;
 use proto::header::{BatonExplainRequest, BatonHistoryRequest, BatonLastHeartbeatRequest, BatonLastHeartbeatResponse};
-use proto::{Command, Millis};
+use proto::remoting::Command;
 
 /// How many events an answer has, if the request does not say.
 const USUAL: i64 = 20;

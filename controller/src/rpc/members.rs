@@ -3,9 +3,9 @@
 use super::version::OBSERVERS_AND_FREEZES;
 use super::{Failure, Service};
 use crate::raft::MembershipRequest;
-use proto::Command;
 use proto::code::response;
 use proto::header::BatonControllersRequest;
+use proto::remoting::Command;
 
 impl Service {
     pub(super) async fn controllers(&self, command: &Command) -> Result<Command, Failure> {

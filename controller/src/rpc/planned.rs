@@ -6,9 +6,10 @@ use crate::replicas::{
     BrokerSet, Drain, Drained, NoSuccessor, Outcome, Pause, RaftCommand, Retire, Retired, Successor,
 };
 use node::clock::wall_ms;
+use proto::BrokerId;
 use proto::code::response;
 use proto::header::{DrainRequest, PauseRequest, RetireRequest, SwitchoverRequest, SwitchoverResponse};
-use proto::{BrokerId, Command};
+use proto::remoting::Command;
 use std::collections::BTreeMap;
 
 /// The longest pause or freeze, so that a forgotten one ends by itself.

@@ -6,7 +6,8 @@ use crate::replicas::BrokerSet;
 use proto::body::{BrokerReplicasInfo, ReplicaIdentity, ReplicasInfo};
 use proto::code::response;
 use proto::header::GetMetadataInfoResponse;
-use proto::{BrokerId, Command, Millis};
+use proto::remoting::Command;
+use proto::{BrokerId, Millis};
 use std::collections::BTreeSet;
 
 /// Most bytes of a list of names. It is read before anything else, and a leader has elections to see to.

@@ -7,7 +7,7 @@ mod served;
 
 use crate::config::Config;
 use node::remoting::{Client, ClientOptions};
-use proto::Command;
+use proto::remoting::Command;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 

@@ -3,9 +3,10 @@
 use super::{Failure, Service};
 use crate::monitor::task::Table;
 use crate::replicas::RaftCommand;
+use proto::Millis;
 use proto::code::response;
 use proto::release::{FormatVersion, NEWEST_FORMAT, Release};
-use proto::{Command, Millis};
+use proto::remoting::Command;
 
 /// So many processes are named that keep the version from rising.
 const MOST_NAMED: usize = 10;

@@ -3,7 +3,6 @@
 use super::{Answer, Keeping, Nameserver, Result, success};
 use crate::kv::{ORDER_TOPIC_CONFIG, WRITE_PERM_WIPED};
 use crate::route::{Aliases, Asker, UnitTopics};
-use proto::Command;
 use proto::alias::WITH_ALIASES;
 use proto::body::TopicList;
 use proto::code::{request, response};
@@ -11,6 +10,7 @@ use proto::header::{
     AddWritePermOfBrokerResponse, DeleteTopicInNamesrvRequest, GetTopicsByClusterRequest,
     WipeWritePermOfBrokerResponse, WritePermOfBrokerRequest,
 };
+use proto::remoting::Command;
 use tracing::info;
 
 impl Nameserver {

@@ -3,13 +3,14 @@
 use super::{Nameserver, Result, success};
 use crate::kv::ORDER_TOPIC_CONFIG;
 use crate::route::{ConnectionId, Member, Registered, Registration, size};
+use proto::Millis;
 use proto::body::{DataVersion, GetBrokerMemberGroupResponseBody, KvTable, TopicRouteData};
 use proto::code::response;
 use proto::header::{
     BrokerHeartbeatRequest, GetBrokerMemberGroupRequest, QueryDataVersionRequest, QueryDataVersionResponse,
     RegisterBrokerResponse, RegisterTopicRequest, UnregisterBrokerRequest,
 };
-use proto::{Command, Millis};
+use proto::remoting::Command;
 use tracing::{info, warn};
 
 /// The result of a registration.

@@ -2,11 +2,11 @@
 
 use super::{Answer, Content, Keeping, Nameserver, Result, Save, success};
 use crate::kv::{KvConfig, WRITE_PERM_WIPED};
-use proto::Command;
 use proto::code::response;
 use proto::header::{
     DeleteKvConfigRequest, GetKvConfigRequest, GetKvConfigResponse, GetKvListByNamespaceRequest, PutKvConfigRequest,
 };
+use proto::remoting::Command;
 use std::sync::Arc;
 
 impl Nameserver {

@@ -2,9 +2,9 @@
 
 use super::{Nameserver, success};
 use crate::route::Round;
+use proto::Millis;
 use proto::code::response;
-use proto::command::MAX_FRAME;
-use proto::{Command, Millis};
+use proto::remoting::{Command, MAX_FRAME};
 use serde::Serialize;
 use tracing::{info, warn};
 

@@ -4,11 +4,12 @@ use super::{Nameserver, Result, success};
 use crate::kv::ORDER_TOPIC_CONFIG;
 use crate::route::{Aliases, Asker, Zone};
 use crate::route_json::{self, Form};
+use proto::Millis;
 use proto::alias::WITH_ALIASES;
 use proto::code::response;
 use proto::header::GetRouteInfoRequest;
 use proto::network::REGISTERED_ADDRESSES;
-use proto::{Command, Millis};
+use proto::remoting::Command;
 
 /// The first version that reads strict JSON here (V4_9_4).
 const STANDARD_JSON: i32 = 401;

@@ -3,8 +3,8 @@
 use super::{Answer, Content, Nameserver, Save, success};
 use crate::Config;
 use node::properties::{NotChanged, saved_for_restart};
-use proto::Command;
 use proto::code::response;
+use proto::remoting::Command;
 
 impl Nameserver {
     pub(super) fn update_config(&mut self, request: &Command) -> Answer {

@@ -11,12 +11,12 @@ use proto::body::{
     BatchAckRequest, HeartbeatData, LiteSubscriptionRequest, LockBatchRequestBody, QueryAssignmentRequest,
 };
 use proto::code::request::*;
-use proto::command::ExtFields;
 use proto::header::Field;
 use proto::json::{JsonError, from_request};
 use proto::message::parse_offset_message_id;
+use proto::remoting::{Command, PackedFields};
 use proto::topic::{RETRY_PREFIX, is_system_topic, reply_topic, retry_topic};
-use proto::{Command, Offset, batch, light_queue};
+use proto::{Offset, batch, light_queue};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -274,7 +274,7 @@ fn popped_topic<'a>(name: &'a str, group: &str) -> Option<&'a str> {
 }
 
 struct Needs<'a> {
-    ext: &'a ExtFields,
+    ext: &'a PackedFields,
     has_topic: &'a dyn Fn(&str) -> bool,
     has_group: &'a dyn Fn(&str) -> bool,
     cluster: &'a str,

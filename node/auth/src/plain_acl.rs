@@ -16,8 +16,9 @@ use crate::user::has_signed;
 use address::AddressPattern;
 use proto::acl::{ACCESS_KEY, SigningKey};
 use proto::code::request::*;
+use proto::printable;
+use proto::remoting::Command;
 use proto::topic::TRACE_TOPIC;
-use proto::{Command, printable};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -135,7 +136,7 @@ impl PlainAcl {
     }
 
     /// Whether the account that the request names has signed it. White lists also admit requests without a signature.
-    pub fn is_signed(&self, request: &proto::Command) -> bool {
+    pub fn is_signed(&self, request: &proto::remoting::Command) -> bool {
         let account = request.ext.get(ACCESS_KEY).and_then(|name| self.accounts.get(name));
         account.is_some_and(|it| has_signed(&it.key, request))
     }

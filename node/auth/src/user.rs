@@ -1,9 +1,9 @@
 //! A user of access control 2.0, with the password prepared for checking signatures.
 
 use crate::directory::Refused;
-use proto::Command;
 use proto::acl::SigningKey;
 use proto::body::UserInfo;
+use proto::remoting::Command;
 use std::fmt;
 
 /// Fields that some clients send and do not sign: Go's its token, which Java's signs, Java's its zone, and Java's up to

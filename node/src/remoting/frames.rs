@@ -3,7 +3,8 @@
 use super::output::Output;
 use crate::socket::Socket;
 use bytes::{Buf, BytesMut};
-use proto::{Command, Decoded, FrameError};
+use proto::remoting::Command;
+use proto::{Decoded, FrameError};
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};

@@ -2,7 +2,7 @@
 
 use super::OutputBudget;
 use crate::listener::SharedConnections;
-use proto::command::MAX_FRAME;
+use proto::remoting::MAX_FRAME;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -4,7 +4,7 @@
 //! of megabytes would take milliseconds, and as much memory again.
 
 use bytes::{Buf, Bytes, BytesMut};
-use proto::Command;
+use proto::remoting::Command;
 use std::collections::VecDeque;
 
 /// From so many bytes on, a copy of a body costs more than another system call.

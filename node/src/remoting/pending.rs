@@ -2,7 +2,7 @@
 
 use super::CallError;
 use parking_lot::Mutex;
-use proto::Command;
+use proto::remoting::Command;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

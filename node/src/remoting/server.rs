@@ -17,7 +17,7 @@ pub(crate) use turn::{AddressShare, Turn};
 use super::{CallError, OutputBudget, pending::Pending};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use proto::Command;
+use proto::remoting::Command;
 use proto::signature::Session;
 use std::any::Any;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -4,9 +4,9 @@
 //! put the remaining values somewhere: into a field that the code does not have, or into a body.
 
 use super::{ACCESS_KEY, SIGNATURE};
-use crate::Command;
 use crate::code::request::*;
 use crate::header::*;
+use crate::remoting::Command;
 
 /// Fields that only Baton's processes add to RocketMQ's requests. These processes sign with [`crate::signature`].
 const BATONS: [&str; 10] = [

@@ -1,7 +1,7 @@
 //! Headers of requests between clients and brokers, in both directions, with RocketMQ's field names.
 
-use super::{Header, HeaderError, Member, header};
-use crate::command::ExtFields;
+use super::{HeaderError, Member, PackedHeader, header};
+use crate::remoting::PackedFields;
 
 /// Header of SEND_MESSAGE (10), whose fields have long names, and of SEND_MESSAGE_V2 (310) and SEND_BATCH_MESSAGE
 /// (320), whose fields have names of one letter.
@@ -61,13 +61,13 @@ const BROKER_NAME_V2: &str = "n";
 
 impl SendMessageRequest {
     /// Reads the long names, which SEND_MESSAGE (10) and SEND_REPLY_MESSAGE (324) have.
-    pub fn read_v1(ext: &ExtFields) -> Result<Self, HeaderError> {
+    pub fn read_v1(ext: &PackedFields) -> Result<Self, HeaderError> {
         Self::read_named(ext, &SEND_V1)
     }
 
     /// Reads the names of one letter, which SEND_MESSAGE_V2 (310), SEND_BATCH_MESSAGE (320) and SEND_REPLY_MESSAGE_V2
     /// (325) have.
-    pub fn read_v2(ext: &ExtFields) -> Result<Self, HeaderError> {
+    pub fn read_v2(ext: &PackedFields) -> Result<Self, HeaderError> {
         let mut header = Self::read_named(ext, &SEND_V2)?;
         if header.broker_name.is_none() {
             header.broker_name = Member::get(ext, SEND_V2.header, BROKER_NAME_V2)?;
@@ -75,15 +75,15 @@ impl SendMessageRequest {
         Ok(header)
     }
 
-    pub fn write_v1(&self, ext: &mut ExtFields) {
+    pub fn write_v1(&self, ext: &mut PackedFields) {
         self.write_named(ext, &SEND_V1);
     }
 
-    pub fn write_v2(&self, ext: &mut ExtFields) {
+    pub fn write_v2(&self, ext: &mut PackedFields) {
         self.write_named(ext, &SEND_V2);
     }
 
-    fn read_named(ext: &ExtFields, names: &SendNames) -> Result<Self, HeaderError> {
+    fn read_named(ext: &PackedFields, names: &SendNames) -> Result<Self, HeaderError> {
         let SendNames { header, fields } = *names;
         Ok(SendMessageRequest {
             producer_group: Member::get(ext, header, fields[0])?,
@@ -103,7 +103,7 @@ impl SendMessageRequest {
         })
     }
 
-    fn write_named(&self, ext: &mut ExtFields, names: &SendNames) {
+    fn write_named(&self, ext: &mut PackedFields, names: &SendNames) {
         let fields = names.fields;
         self.producer_group.put(ext, fields[0]);
         self.topic.put(ext, fields[1]);
@@ -123,12 +123,12 @@ impl SendMessageRequest {
 }
 
 /// Writes and reads the one-letter form, which every current client uses.
-impl Header for SendMessageRequest {
-    fn read(ext: &ExtFields) -> Result<Self, HeaderError> {
+impl PackedHeader for SendMessageRequest {
+    fn unpack(ext: &PackedFields) -> Result<Self, HeaderError> {
         Self::read_v2(ext)
     }
 
-    fn write(&self, ext: &mut ExtFields) {
+    fn pack(&self, ext: &mut PackedFields) {
         self.write_v2(ext);
     }
 }

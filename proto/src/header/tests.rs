@@ -4,15 +4,15 @@ use super::*;
 use expect_test::{Expect, expect};
 use proptest::prelude::*;
 
-fn ext(fields: &[(&str, &str)]) -> ExtFields {
+fn ext(fields: &[(&str, &str)]) -> PackedFields {
     fields.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect()
 }
 
 /// Reads what `fields` say, writes it again, and compares with Java's text.
-fn check<H: Header + std::fmt::Debug>(fields: &[(&str, &str)], want: Expect) {
-    let header = H::read(&ext(fields)).unwrap();
-    let mut written = ExtFields::new();
-    header.write(&mut written);
+fn check<H: PackedHeader + std::fmt::Debug>(fields: &[(&str, &str)], want: Expect) {
+    let header = H::unpack(&ext(fields)).unwrap();
+    let mut written = PackedFields::new();
+    header.pack(&mut written);
     let text: Vec<_> = written.iter().map(|(key, value)| format!("{key}={value}")).collect();
     want.assert_eq(&text.join(" "));
 }
@@ -66,7 +66,7 @@ fn headers_use_java_s_field_names() {
 
 #[test]
 fn a_missing_or_ill_typed_field_is_named() {
-    let error = |fields: &[(&str, &str)]| SendMessageResponse::read(&ext(fields)).unwrap_err().to_string();
+    let error = |fields: &[(&str, &str)]| SendMessageResponse::unpack(&ext(fields)).unwrap_err().to_string();
     expect!["SendMessageResponse: field `msgId` is missing"].assert_eq(&error(&[]));
     expect!["SendMessageResponse: field `queueId` is `one`: want an integer of 32 bits"].assert_eq(&error(&[
         ("msgId", "m"),
@@ -113,7 +113,7 @@ fn a_send_request_reads_the_same_under_both_sets_of_names() {
         broker_name: Some("b-a".into()),
     };
     assert_eq!(header, want);
-    let (mut long, mut again) = (ExtFields::new(), ExtFields::new());
+    let (mut long, mut again) = (PackedFields::new(), PackedFields::new());
     header.write_v1(&mut long);
     header.write_v2(&mut again);
     assert_eq!(again, short);
@@ -134,11 +134,11 @@ proptest! {
     #[test]
     fn headers_survive(topic in ".{0,20}", queue_id: i32, offset: i64, committed in prop::option::of(any::<bool>())) {
         let header = GetMaxOffsetRequest { topic, queue_id, committed };
-        let mut fields = ExtFields::new();
-        header.write(&mut fields);
-        prop_assert_eq!(GetMaxOffsetRequest::read(&fields), Ok(header));
+        let mut fields = PackedFields::new();
+        header.pack(&mut fields);
+        prop_assert_eq!(GetMaxOffsetRequest::unpack(&fields), Ok(header));
         let answer = OffsetResponse { offset };
-        answer.write(&mut fields);
-        prop_assert_eq!(OffsetResponse::read(&fields), Ok(answer));
+        answer.pack(&mut fields);
+        prop_assert_eq!(OffsetResponse::unpack(&fields), Ok(answer));
     }
 }

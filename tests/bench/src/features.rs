@@ -3,6 +3,7 @@
 
 pub mod broker;
 mod consuming;
+mod deduplication;
 mod idle_clients;
 pub mod requests;
 mod sending;
@@ -10,11 +11,10 @@ mod size;
 mod timers;
 
 use crate::args::FeaturesArgs;
+use crate::rounds::{self, Place};
 use crate::table::Figures;
 use admin::mqbench::demo;
-use anyhow::{Context, bail};
 use clap::ValueEnum;
-use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -33,6 +33,8 @@ pub enum Scenario {
     Index,
     /// Throughput of sends with and without checks of their signatures
     Signatures,
+    /// Throughput of sends to three replicas with and without `deduplicateSends`
+    Deduplication,
     /// The memory of idle gRPC clients
     Grpc,
 }
@@ -47,6 +49,7 @@ impl Scenario {
             Scenario::Transactions => "transactions",
             Scenario::Index => "index",
             Scenario::Signatures => "signatures",
+            Scenario::Deduplication => "de-duplication",
             Scenario::Grpc => "idle gRPC clients",
         }
     }
@@ -58,29 +61,10 @@ impl From<Scenario> for &'static str {
     }
 }
 
-/// Where a round keeps its files, and finds the programs.
-pub struct Place<'a> {
-    pub folder: &'a Path,
-    pub programs: PathBuf,
-}
-
 pub async fn run(args: FeaturesArgs) -> anyhow::Result<ExitCode> {
-    let programs = demo::programs(&args.programs)?;
-    let interrupt = node::shutdown::on_signals();
-    let scenarios = if args.only.is_empty() { Scenario::value_variants().to_vec() } else { args.only.clone() };
     let mut figures = Figures::default();
-    for scenario in scenarios {
-        for round in 0..args.rounds {
-            eprintln!("{}: round {} of {}", scenario.label(), round + 1, args.rounds);
-            let folder =
-                tempfile::Builder::new().prefix("baton-features-").tempdir().context("cannot make a folder")?;
-            let place = Place { folder: folder.path(), programs: programs.clone() };
-            tokio::select! {
-                done = measure(scenario, &place, &mut figures) => done?,
-                () = interrupt.cancelled() => bail!("interrupted"),
-            }
-        }
-    }
+    let round = async |scenario, place: &Place<'_>| measure(scenario, place, &mut figures).await;
+    rounds::run(&demo::programs(&args.programs)?, &args.only, args.rounds, Scenario::label, round).await?;
     args.format.print(&figures, &figures.text())?;
     Ok(ExitCode::SUCCESS)
 }
@@ -94,6 +78,7 @@ async fn measure(scenario: Scenario, place: &Place<'_>, figures: &mut Figures) -
         Scenario::Transactions => sending::transactions(place, figures).await,
         Scenario::Index => sending::index(place, figures).await,
         Scenario::Signatures => sending::signatures(place, figures).await,
+        Scenario::Deduplication => deduplication::measure(place, figures).await,
         Scenario::Grpc => idle_clients::measure(place, figures).await,
     }
 }

@@ -135,10 +135,14 @@ async fn measure(
 
 fn lay_out(args: &FiguresArgs, folder: &Path, programs: &Path) -> anyhow::Result<QuickStart> {
     let cluster = QuickStart::lay_out(folder, programs, Ports::free()?, Form::Controllers)?;
-    for file in (0..REPLICAS).map(|it| cluster.conf_file(Node::Broker(it))) {
-        std::fs::write(&file, std::fs::read_to_string(&file)? + &args.broker_key.join("\n") + "\n")?;
-    }
+    add_broker_keys(&cluster, &args.broker_key)?;
     Ok(QuickStart { supervision: Supervision::supervised(args.supervised), ..cluster })
+}
+
+/// Appends these lines to the file of each broker.
+pub fn add_broker_keys(cluster: &QuickStart, lines: &[String]) -> std::io::Result<()> {
+    let mut files = (0..REPLICAS).map(|it| cluster.conf_file(Node::Broker(it)));
+    files.try_for_each(|file| std::fs::write(&file, std::fs::read_to_string(&file)? + &lines.join("\n") + "\n"))
 }
 
 pub fn admin(cluster: &QuickStart) -> Admin {

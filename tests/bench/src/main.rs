@@ -9,6 +9,7 @@ mod features;
 mod figures;
 mod hosts;
 mod rate;
+mod rounds;
 mod scale;
 mod stability;
 mod steady_load;

@@ -7,15 +7,14 @@ mod sends;
 mod tables;
 
 use crate::args::ScaleArgs;
-use crate::features::Place;
 use crate::features::broker::Clients;
 use crate::features::requests::{create_groups, create_topics};
 use crate::rate::{self, Work};
+use crate::rounds::{self, Place};
 use crate::table::Figures;
 use admin::mqbench::demo;
-use anyhow::{Context, bail};
 use clap::ValueEnum;
-use proto::Command;
+use proto::remoting::Command;
 use sends::Load;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -59,21 +58,9 @@ impl Scenario {
 }
 
 pub async fn run(args: ScaleArgs) -> anyhow::Result<ExitCode> {
-    let programs = demo::programs(&args.programs)?;
-    let interrupt = node::shutdown::on_signals();
-    let scenarios = if args.only.is_empty() { Scenario::value_variants() } else { &args.only };
     let mut figures = Figures::default();
-    for &scenario in scenarios {
-        for round in 0..args.rounds {
-            eprintln!("{}: round {} of {}", scenario.label(), round + 1, args.rounds);
-            let folder = tempfile::Builder::new().prefix("baton-scale-").tempdir().context("cannot make a folder")?;
-            let place = Place { folder: folder.path(), programs: programs.clone() };
-            tokio::select! {
-                done = measure(scenario, &place, &mut figures) => done?,
-                () = interrupt.cancelled() => bail!("interrupted"),
-            }
-        }
-    }
+    let round = async |scenario, place: &Place<'_>| measure(scenario, place, &mut figures).await;
+    rounds::run(&demo::programs(&args.programs)?, &args.only, args.rounds, Scenario::label, round).await?;
     args.format.print(&figures, &figures.text())?;
     Ok(ExitCode::SUCCESS)
 }

@@ -3,7 +3,7 @@
 use super::Chaos;
 use super::servers::Servers;
 use baton_tests::{SECOND, TIMEOUT, ask_within, holds_within, queries, wire};
-use proto::Command;
+use proto::remoting::Command;
 
 /// How many topics one fault deletes and makes anew, one after the other.
 const TOPICS_AT_ONCE: usize = 8;

@@ -95,9 +95,9 @@ impl Client {
     fn ask(
         &self,
         connection: &mut Option<Connection>,
-        request: &proto::Command,
+        request: &proto::remoting::Command,
         before: impl Fn(),
-    ) -> Option<proto::Command> {
+    ) -> Option<proto::remoting::Command> {
         while !self.stop.load(Relaxed) {
             let Some(open) = connection else {
                 match Connection::open(&self.address, SEND_TIMEOUT) {

@@ -1,7 +1,7 @@
 //! Foreign servers: one records the requests that it gets, and one relays everything.
 
 use bytes::BytesMut;
-use proto::Command;
+use proto::remoting::Command;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};

@@ -4,8 +4,8 @@ use super::Dev;
 use super::browser::Browser;
 use baton_tests::connected_client::{self, ConnectedClient};
 use baton_tests::{Cluster, ClusterSpec, ControllerForm, TIMEOUT, queries, three_at_a_time, wait_until, wire};
-use proto::Command;
 use proto::code::request;
+use proto::remoting::Command;
 use serde_json::json;
 
 const MARKUP: &str = "<img src=x onerror=alert(1)><script>alert(2)</script>";

@@ -16,8 +16,9 @@ use proto::header::{
     QueryConsumerOffsetRequest, SendMessageRequest, SendMessageResponse, UpdateConsumerOffsetRequest, pull_sys_flag,
 };
 use proto::message::parse_offset_message_id;
+use proto::remoting::Command;
 use proto::topic::AUTO_CREATE_TOPIC_KEY_TOPIC;
-use proto::{Command, Epoch, properties};
+use proto::{Epoch, properties};
 
 /// The consumer group that reads the set's queues.
 const GROUP: &str = "g";

@@ -10,8 +10,9 @@ use ha::RoleRequests;
 use ha::replica::ReplicaEvent;
 use ha::replica::role::{BrokerSetView, ControllerAnswer, ControllerRequest};
 use ha::replica::sync_state_set::ProposalOutcome;
+use proto::Millis;
 use proto::code::request;
-use proto::{Command, Millis};
+use proto::remoting::Command;
 
 impl Broker {
     pub(super) fn request(&self, start: impl FnOnce(&RoleRequests)) {

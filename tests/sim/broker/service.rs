@@ -19,7 +19,8 @@ use node::remoting::{CallError, ClientConnection, Connect, Connection, Connector
 use proto::body::TopicConfig;
 use proto::code::{request, response};
 use proto::forward::ForwardOutcome;
-use proto::{Command, Epoch, Millis};
+use proto::remoting::Command;
+use proto::{Epoch, Millis};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

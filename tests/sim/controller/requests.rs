@@ -17,12 +17,12 @@ use controller::replicas::{ApplyBrokerId, CleanLiving, ElectMode, Outcome, Refus
 use controller::{BrokerRequests, decode_heartbeat, liveness_settings};
 use ha::replica::role::BrokerSetView;
 use node::clock::wall_ms;
-use proto::Command;
 use proto::body::SyncStateSet;
 use proto::code::{request, response};
 use proto::header::{
     AlterSyncStateSetRequest, BrokerHeartbeatResponse, GetMetadataInfoResponse, RegisterBrokerToControllerRequest,
 };
+use proto::remoting::Command;
 
 /// A request whose task has not begun.
 pub enum Asked {

@@ -121,7 +121,7 @@ async fn step_down(
         proto::Command::request(request::BATON_SWITCHOVER).with_header(what).with_ext("forMills", freeze.as_millis())
     };
     let plan = context.admin.succeed(leader, request().with_ext("dryRun", true)).await?;
-    ensure!(plan.ext.get("forMills").is_some(), "controller {leader} knows no freeze: upgrade it first");
+    ensure!(plan.ext.contains_key("forMills"), "controller {leader} knows no freeze: upgrade it first");
     Ok(context.admin.succeed(leader, request()).await?.header()?)
 }
 

@@ -246,7 +246,7 @@ async fn write_perm(context: &Context, given: &Given, code: i32, verb: &str) -> 
     let change = async |Server { address, .. }: &Server| {
         let answer = context.admin.succeed(address, request.clone()).await?;
         // The answers to both requests have one field, the number of topics.
-        let topics = answer.ext.get(&format!("{verb}TopicCount")).unwrap_or("0");
+        let topics = answer.ext.get(&format!("{verb}TopicCount")).map_or("0", String::as_str);
         ensure!(topics != "0", "{address}: no topic of broker set {set} is known here; see `mqadmin clusterList`");
         if let Some(remark) = &answer.remark {
             note(&format!("{address}: {remark}"));

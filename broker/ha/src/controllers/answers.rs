@@ -5,10 +5,10 @@ use crate::MasterAddress;
 use crate::replica::ProposalPurpose;
 use crate::replica::role::BrokerSetView;
 use crate::replica::sync_state_set::ProposalOutcome;
-use proto::Command;
 use proto::body::{ElectMasterResponseBody, SyncStateSet};
 use proto::code::response;
 use proto::header::*;
+use proto::remoting::Command;
 use tracing::{info, warn};
 
 /// The view in one of the four headers that name the master with the same fields.

@@ -23,8 +23,9 @@ use proto::header::{
     GetBrokerMemberGroupRequest, QueryDataVersionRequest, QueryDataVersionResponse, RegisterBrokerRequest,
     UnregisterBrokerRequest,
 };
+use proto::remoting::Command;
 use proto::topic::SELF_TEST_TOPIC;
-use proto::{Command, MASTER_ID, Millis};
+use proto::{MASTER_ID, Millis};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

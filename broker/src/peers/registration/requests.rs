@@ -7,13 +7,12 @@
 
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
-use proto::Command;
 use proto::body::{
     ALL_TOPICS, DataVersion, PART_OF_REGISTRATION, RegisterBrokerBody, TopicConfig, TopicConfigSerializeWrapper,
 };
 use proto::code::request;
-use proto::command::MAX_FRAME;
 use proto::header::RegisterBrokerRequest;
+use proto::remoting::{Command, MAX_FRAME};
 use std::collections::BTreeMap;
 use std::io::Write;
 

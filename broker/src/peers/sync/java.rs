@@ -10,14 +10,15 @@ use messaging::catalog::offsets::{ByQueue, OffsetFile, WITH_POPS};
 use messaging::catalog::topics::TopicFile;
 use messaging::waiting::pop::progress::PopProgress;
 use node::remoting::Client;
+use proto::Offset;
 use proto::body::{
     DelayOffsetTable, KvTable, MessageRequestModeTable, SubscriptionGroupWrapper, TimerProgress,
     TopicConfigSerializeWrapper, TopicStatsTable,
 };
 use proto::code::{request, response};
 use proto::header::GetTopicStatsInfoRequest;
+use proto::remoting::Command;
 use proto::timer::TimerCheckpoint;
-use proto::{Command, Offset};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -4,9 +4,9 @@
 
 use crate::wire::answered;
 use node::remoting::Reply;
-use proto::Command;
 use proto::code::{request, response};
 use proto::forward::ForwardHeader;
+use proto::remoting::Command;
 use std::time::Duration;
 
 /// The language of that client.
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
     use crate::wire::refuse;
     use futures_util::FutureExt;
-    use proto::command::Language;
+    use proto::remoting::Language;
 
     #[tokio::test]
     async fn only_a_refusal_is_late() {

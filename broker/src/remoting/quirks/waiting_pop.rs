@@ -6,8 +6,8 @@ use messaging::Broker;
 use messaging::consume::long_polling::LongPolling;
 use messaging::consume::pop::{PollResult, Polled, age};
 use node::remoting::Reply;
-use proto::Command;
 use proto::code::request;
+use proto::remoting::Command;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -157,7 +157,7 @@ async fn after_a_refused_offset_a_client_is_not_told_the_end_of_the_queue() {
     let end = GetMaxOffsetRequest { topic: "T".into(), ..Default::default() };
     let query = QueryConsumerOffsetRequest { consumer_group: "CG".into(), topic: "T".into(), ..Default::default() };
     let query = Command::request(request::QUERY_CONSUMER_OFFSET).with_header(&query);
-    let query = Command { language: proto::command::Language::from_name("GO"), ..query };
+    let query = Command { language: proto::remoting::Language::from_name("GO"), ..query };
     for (named, code) in [("broker-a", response::SUCCESS), ("broker-b", response::SERVICE_NOT_AVAILABLE)] {
         assert_eq!(broker.call(query.clone().with_ext("bname", named)).await.code, code);
         assert_eq!(broker.ask(request::GET_MAX_OFFSET, &end).await.code, code);
@@ -172,7 +172,7 @@ async fn an_old_java_client_gives_up_before_its_offset_is_refused() {
     let broker = Fixture::start().await;
     let query = QueryConsumerOffsetRequest { consumer_group: "CG".into(), topic: "T".into(), ..Default::default() };
     let query = Command::request(request::QUERY_CONSUMER_OFFSET).with_header(&query);
-    let query = Command { language: proto::command::Language::from_name("JAVA"), version: 401, ..query };
+    let query = Command { language: proto::remoting::Language::from_name("JAVA"), version: 401, ..query };
     assert_eq!(broker.call(query.clone().with_ext("bname", "broker-a")).await.code, response::SUCCESS);
     let asked = std::time::Instant::now();
     let refused = async { (broker.call(query.with_ext("bname", "broker-b")).await.code, asked.elapsed()) };

@@ -247,7 +247,7 @@ async fn consumers_are_told_to_rebalance_when_one_joins() {
         None
     }));
     first.call(&broker.address, heartbeat("c1", &["T"]), DEADLINE).await.expect("an answer");
-    let wait = async |notices: &mut tokio::sync::mpsc::UnboundedReceiver<(i32, ExtFields)>| {
+    let wait = async |notices: &mut tokio::sync::mpsc::UnboundedReceiver<(i32, PackedFields)>| {
         tokio::time::timeout(DEADLINE, notices.recv()).await.expect("a notice").expect("a connection")
     };
     assert_eq!(wait(&mut notices).await.0, request::NOTIFY_CONSUMER_IDS_CHANGED);

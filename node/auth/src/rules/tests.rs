@@ -2,9 +2,9 @@
 
 use super::*;
 use crate::directory::Change;
-use proto::Command;
 use proto::body::{AclInfo, UserInfo};
 use proto::code::request::*;
+use proto::remoting::Command;
 
 fn directory(acl: &str) -> Directory {
     let mut directory = Directory::default();

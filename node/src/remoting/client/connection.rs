@@ -8,7 +8,7 @@ use crate::socket::Socket;
 use crate::telemetry::REQUESTS;
 use crate::tls::ClientTls;
 use futures_util::future::Either;
-use proto::Command;
+use proto::remoting::Command;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -6,7 +6,7 @@ use super::task::Outgoing;
 use super::{CallError, Pending};
 use bytes::BytesMut;
 use futures_util::future::BoxFuture;
-use proto::Command;
+use proto::remoting::Command;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 

@@ -2,9 +2,9 @@
 
 use super::{ClientConnection, ClientOptions, Signing};
 use parking_lot::Mutex;
-use proto::Command;
 use proto::code::{request, response};
 use proto::header::{ChallengeRequest, ChallengeResponse};
+use proto::remoting::Command;
 use proto::signature::{Agreed, Session};
 use std::net::SocketAddr;
 

@@ -349,7 +349,7 @@ mod tests {
     use crate::remoting::{Connection, Handler, Limits, Reply};
     use futures_util::future::join_all;
     use futures_util::task::noop_waker;
-    use proto::Command;
+    use proto::remoting::Command;
     use tokio::io::AsyncReadExt;
     use tokio::net::{TcpListener, TcpStream};
 

@@ -3,7 +3,7 @@
 use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, Either};
 use futures_util::stream::FuturesUnordered;
-use proto::Command;
+use proto::remoting::Command;
 use std::future::{Pending, pending};
 use std::pin::Pin;
 use std::task::{Context, Poll};

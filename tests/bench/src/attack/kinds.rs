@@ -4,11 +4,10 @@ mod raft_port;
 mod tables;
 
 use bytes::{BufMut, BytesMut};
-use proto::Command;
 use proto::body::{DataVersion, RegisterBrokerBody, TopicConfig, TopicConfigSerializeWrapper};
 use proto::code::request;
-use proto::command::MAX_FRAME;
 use proto::header::{CreateTopicRequest, RegisterBrokerRequest, pull_sys_flag};
+use proto::remoting::{Command, MAX_FRAME};
 use std::net::Ipv4Addr;
 use std::sync::LazyLock;
 use std::thread::JoinHandle;

@@ -7,9 +7,9 @@ use admin::mqbench::report::{latencies, record};
 use bytes::BytesMut;
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
-use proto::Command;
 use proto::code::{request, response};
 use proto::header::BrokerHeartbeatRequest;
+use proto::remoting::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 use std::time::Duration;
@@ -182,14 +182,16 @@ impl Default for PendingHeartbeat {
 impl SimulatedReplica {
     /// Returns the same heartbeat as a broker of Baton sends.
     fn heartbeat(&self, opaque: usize, epoch: i32, interval: Duration) -> Command {
+        // A replica with messages from before the first epoch would have to win the first election.
+        let log_end = if epoch > 0 { 1 << 30 } else { 0 };
         let header = BrokerHeartbeatRequest {
             cluster_name: super::set::CLUSTER.to_owned(),
             broker_addr: self.address.clone(),
             broker_name: self.broker_set.clone(),
             broker_id: Some(self.id),
             epoch: Some(epoch),
-            max_offset: Some(1 << 30),
-            confirm_offset: Some(1 << 30),
+            max_offset: Some(log_end),
+            confirm_offset: Some(log_end),
             heartbeat_timeout_mills: Some(self.timeout.unwrap_or(DEFAULT_TIMEOUT).as_millis() as i64),
             election_priority: None,
             boot_id: Some(self.boot_id.clone()),

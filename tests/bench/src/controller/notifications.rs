@@ -1,9 +1,9 @@
 //! The listeners of simulated brokers. They read the controllers' notifications (1008) of new masters.
 
 use bytes::BytesMut;
-use proto::Command;
 use proto::code::request;
 use proto::header::NotifyBrokerRoleChangedRequest;
+use proto::remoting::Command;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};

@@ -1,13 +1,13 @@
 //! One broker without controllers, slaves and nameservers, and the clients that are connected to it.
 
-use super::Place;
 use super::requests::send;
 use crate::figures::resident_mib;
+use crate::rounds::Place;
 use admin::mqbench::quick_start::{Form, Lifetime, Node, Ports, Process, QuickStart};
 use anyhow::{Context, bail};
 use node::remoting::{Client, ClientOptions};
-use proto::Command;
 use proto::code::response;
+use proto::remoting::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

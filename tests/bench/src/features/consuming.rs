@@ -1,19 +1,20 @@
 //! Compares how fast a broker delivers messages to consumers that pull, and to consumers that pop and acknowledge. Each
 //! consumer reads one queue, again and again.
 
+use super::Scenario;
 use super::broker::{Broker, Clients};
 use super::requests::{BATCH, create_groups, pull};
 use super::sending::{PRODUCERS_AT_WORK, QUEUES, Sends};
-use super::{Place, Scenario};
 use crate::rate::{self, Work};
+use crate::rounds::Place;
 use crate::table::Figures;
 use anyhow::Context;
 use node::remoting::ClientOptions;
 use parking_lot::Mutex;
-use proto::Command;
 use proto::body::{BatchAck, BatchAckRequest};
 use proto::code::{request, response};
 use proto::header::{PopMessageRequest, PopMessageResponse, PullMessageResponse};
+use proto::remoting::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::time::Duration;

@@ -1,7 +1,8 @@
 //! Measures the memory that a broker needs for an idle gRPC client.
 
+use super::Scenario;
 use super::broker::Broker;
-use super::{Place, Scenario};
+use crate::rounds::Place;
 use crate::table::Figures;
 use anyhow::Context;
 use node::remoting::ClientOptions;

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use node::clock::wall_ms;
-use proto::Command;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
 use proto::code::request;
 use proto::header::{PullMessageRequest, SendMessageRequest, pull_sys_flag};
+use proto::remoting::Command;
 use serde_json::json;
 use std::time::Duration;
 

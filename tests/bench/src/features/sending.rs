@@ -1,18 +1,19 @@
 //! Compares the throughput of sends with and without a feature. Both run in turn.
 
+use super::Scenario;
 use super::broker::{Broker, Clients};
 use super::requests::{PRODUCERS, send};
-use super::{Place, Scenario};
 use crate::rate::{self, Work};
+use crate::rounds::Place;
 use crate::table::Figures;
 use anyhow::Context;
 use bytes::Bytes;
 use node::remoting::ClientOptions;
-use proto::Command;
 use proto::code::request;
 use proto::header::{EndTransactionRequest, SendMessageResponse};
 use proto::message::parse_offset_message_id;
 use proto::message::sys_flag::TRANSACTION_COMMIT;
+use proto::remoting::Command;
 use std::sync::Arc;
 
 const TOPIC: &str = "features-sends";

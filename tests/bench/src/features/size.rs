@@ -1,16 +1,17 @@
 //! Measures memory and start of a broker that has many groups or topics.
 
+use super::Scenario;
 use super::broker::{Broker, Clients};
 use super::requests::{create_groups, create_topics, send};
 use super::sending::{PRODUCERS_AT_WORK, QUEUES};
-use super::{Place, Scenario};
 use crate::rate::{self, Work};
+use crate::rounds::Place;
 use crate::table::Figures;
 use admin::mqbench::report::millis;
 use node::remoting::ClientOptions;
-use proto::Command;
 use proto::code::request;
 use proto::header::UpdateConsumerOffsetRequest;
+use proto::remoting::Command;
 use proto::topic::retry_topic;
 use std::sync::Arc;
 

@@ -1,10 +1,11 @@
 //! Measures how late timers are delivered while a million others wait, and how long the broker then needs to restart.
 
+use super::Scenario;
 use super::broker::{Broker, Clients};
 use super::requests::{deliver_at, pull, send};
 use super::sending::{PRODUCERS_AT_WORK, QUEUES};
-use super::{Place, Scenario};
 use crate::rate::{self, Work};
+use crate::rounds::Place;
 use crate::table::Figures;
 use admin::mqbench::report::{latencies, millis, record};
 use anyhow::Context;

@@ -1,9 +1,9 @@
 //! Measures what `baton dev` and a single broker take with one message.
 
 use super::Scenario;
-use crate::features::Place;
 use crate::features::broker::Broker;
 use crate::figures::resident_mib;
+use crate::rounds::Place;
 use crate::table::Figures;
 use admin::mqbench::report::millis;
 use anyhow::Context;

@@ -3,15 +3,15 @@
 
 use super::{Comparison, call_all};
 use crate::controller::processor_seconds;
-use crate::features::Place;
 use crate::features::broker::Clients;
 use crate::figures::{admin, resident_mib, until};
+use crate::rounds::Place;
 use admin::mqbench::quick_start::{Form, Lifetime, Node, Ports, QuickStart};
 use node::remoting::ClientOptions;
-use proto::Command;
 use proto::body::{ALL_TOPICS, RegisterBrokerBody, TopicConfig};
 use proto::code::request;
 use proto::header::{GetRouteInfoRequest, RegisterBrokerRequest};
+use proto::remoting::Command;
 
 const REPLICAS: u64 = 3;
 const TOPICS_PER_SET: u64 = 100;

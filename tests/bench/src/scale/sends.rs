@@ -3,14 +3,14 @@
 
 use super::{Comparison, call_all};
 use crate::controller::processor_seconds;
-use crate::features::Place;
 use crate::features::broker::{Broker, Clients};
 use crate::features::requests::{create_groups, create_topics, deliver_at, pull, send};
+use crate::rounds::Place;
 use anyhow::{Context, ensure};
 use node::clock::wall_ms;
 use node::remoting::ClientOptions;
-use proto::Command;
 use proto::code::response;
+use proto::remoting::Command;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::iter::once;
 use std::time::{Duration, Instant};

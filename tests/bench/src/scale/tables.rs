@@ -1,15 +1,15 @@
 //! Measures the mean time of creating topics or groups one after the other, on the quick-start cluster.
 
 use super::Comparison;
-use crate::features::Place;
 use crate::features::broker::Clients;
 use crate::figures::admin;
+use crate::rounds::Place;
 use admin::mqbench::demo;
 use admin::mqbench::quick_start::{Form, Lifetime, Ports, QuickStart};
 use admin::mqbench::report::millis;
 use anyhow::Context;
 use node::remoting::ClientOptions;
-use proto::Command;
+use proto::remoting::Command;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 

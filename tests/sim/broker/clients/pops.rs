@@ -11,7 +11,8 @@ use proto::header::{
 };
 use proto::message::Record;
 use proto::pop::{ReceiptHandle, marked_topic};
-use proto::{Command, Epoch, properties};
+use proto::remoting::Command;
+use proto::{Epoch, properties};
 
 /// How long a popped message is invisible to others, in ms.
 const INVISIBLE_MS: i64 = 1_000;

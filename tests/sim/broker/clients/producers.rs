@@ -9,7 +9,8 @@ use proto::body::{HeartbeatData, ProducerData};
 use proto::code::{request, response};
 use proto::header::{CheckTransactionStateRequest, EndTransactionRequest, RecallMessageRequest, SendMessageResponse};
 use proto::message::{parse_offset_message_id, sys_flag};
-use proto::{Command, properties};
+use proto::properties;
+use proto::remoting::Command;
 
 /// Each producer has a group of its own, so it is asked about its own transactions.
 pub fn group(client: NodeId) -> String {

@@ -118,8 +118,8 @@ async fn controllers(admin: &Admin, named: &BTreeSet<String>, sets: &[String]) -
             if group.members == 0 {
                 group.sets = admin.sync_state_data(&leader, sets).await?.replicas_info_table;
                 let told = admin.succeed(&leader, Command::request(request::CONTROLLER_GET_METADATA_INFO)).await?;
-                observers = client::nameservers(told.ext.get("observers").unwrap_or_default());
-                let peers = node::properties::list(told.ext.get("peers").unwrap_or_default()).count();
+                observers = client::nameservers(told.ext.get("observers").map_or("", String::as_str));
+                let peers = node::properties::list(told.ext.get("peers").map_or("", String::as_str)).count();
                 group.members = peers.saturating_sub(observers.len());
                 // Only those with the controllers' secret may read this.
                 group.settings = Values::parse(&admin.controller_config(&leader).await.unwrap_or_default());

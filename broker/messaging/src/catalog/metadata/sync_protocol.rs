@@ -15,8 +15,8 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::read::{ZlibDecoder, ZlibEncoder};
 use proto::body::{DelayOffsetTable, MessageRequestModeTable, SubscriptionGroupWrapper};
-use proto::command::{ExtFields, MAX_FRAME};
-use proto::header::{Header, HeaderError, Member};
+use proto::header::{HeaderError, Member, PackedHeader};
+use proto::remoting::{MAX_FRAME, PackedFields};
 use proto::{BrokerId, Epoch, Millis, Offset};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -216,12 +216,12 @@ impl Packing {
         Ok(unpacked.into())
     }
 
-    fn get(ext: &ExtFields, header: &'static str) -> Result<Self, HeaderError> {
+    fn get(ext: &PackedFields, header: &'static str) -> Result<Self, HeaderError> {
         let compressed: Option<bool> = Member::get(ext, header, COMPRESSED)?;
         Ok(if compressed == Some(true) { Packing::Zlib } else { Packing::Plain })
     }
 
-    fn put(self, ext: &mut ExtFields) {
+    fn put(self, ext: &mut PackedFields) {
         (self == Packing::Zlib).then_some(true).put(ext, COMPRESSED);
     }
 }
@@ -241,7 +241,7 @@ const FROM: &str = "longAnswerFrom";
 const SIZE: &str = "longAnswerSize";
 
 impl Wanted {
-    fn get(ext: &ExtFields) -> Result<Self, HeaderError> {
+    fn get(ext: &PackedFields) -> Result<Self, HeaderError> {
         let (answer, from): (Option<i64>, Option<i64>) =
             (Member::get(ext, REQUEST, ANSWER)?, Member::get(ext, REQUEST, FROM)?);
         Ok(match answer {
@@ -251,7 +251,7 @@ impl Wanted {
         })
     }
 
-    fn put(self, ext: &mut ExtFields) {
+    fn put(self, ext: &mut PackedFields) {
         match self {
             Wanted::Whole => {}
             Wanted::Beginning => 0_i64.put(ext, ANSWER),
@@ -264,22 +264,22 @@ impl Wanted {
 }
 
 impl SyncVersion {
-    fn get(ext: &ExtFields, header: &'static str) -> Result<Self, HeaderError> {
+    fn get(ext: &PackedFields, header: &'static str) -> Result<Self, HeaderError> {
         let master_epoch = Member::get(ext, header, "masterEpoch")?;
         let settings: i64 = Member::get(ext, header, "settingsVersion")?;
         let offsets: i64 = Member::get(ext, header, "offsetsVersion")?;
         Ok(SyncVersion { master_epoch, settings: settings.max(0) as u64, offsets: offsets.max(0) as u64 })
     }
 
-    fn put(&self, ext: &mut ExtFields) {
+    fn put(&self, ext: &mut PackedFields) {
         self.master_epoch.put(ext, "masterEpoch");
         (self.settings as i64).put(ext, "settingsVersion");
         (self.offsets as i64).put(ext, "offsetsVersion");
     }
 }
 
-impl Header for SyncRequest {
-    fn read(ext: &ExtFields) -> Result<Self, HeaderError> {
+impl PackedHeader for SyncRequest {
+    fn unpack(ext: &PackedFields) -> Result<Self, HeaderError> {
         let wait: i64 = Member::get(ext, REQUEST, WAIT)?;
         let takes_delta: Option<bool> = Member::get(ext, REQUEST, TAKES_DELTA)?;
         Ok(SyncRequest {
@@ -292,7 +292,7 @@ impl Header for SyncRequest {
         })
     }
 
-    fn write(&self, ext: &mut ExtFields) {
+    fn pack(&self, ext: &mut PackedFields) {
         self.broker_id.put(ext, BROKER_ID);
         self.has.put(ext);
         (self.wait as i64).put(ext, WAIT);
@@ -302,8 +302,8 @@ impl Header for SyncRequest {
     }
 }
 
-impl Header for SyncResponse {
-    fn read(ext: &ExtFields) -> Result<Self, HeaderError> {
+impl PackedHeader for SyncResponse {
+    fn unpack(ext: &PackedFields) -> Result<Self, HeaderError> {
         let (answer, size): (Option<i64>, Option<i64>) =
             (Member::get(ext, RESPONSE, ANSWER)?, Member::get(ext, RESPONSE, SIZE)?);
         Ok(SyncResponse {
@@ -313,7 +313,7 @@ impl Header for SyncResponse {
         })
     }
 
-    fn write(&self, ext: &mut ExtFields) {
+    fn pack(&self, ext: &mut PackedFields) {
         self.version.put(ext);
         self.packing.put(ext);
         if let Some(long) = &self.begins {

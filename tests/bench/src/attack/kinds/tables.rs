@@ -3,9 +3,9 @@
 use super::{QUEUES, TOPIC, Target, connect, create_topic, frames};
 use admin::mqbench::demo::BROKER_SET;
 use bytes::BytesMut;
-use proto::Command;
 use proto::body::{ConsumerData, HeartbeatData, LockBatchRequestBody, MessageQueue};
 use proto::code::{request, response};
+use proto::remoting::Command;
 use std::io;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

@@ -8,7 +8,7 @@
 //! ```
 //! An empty text is a missing one. Only 16 bits of the code travel, so codes above 32767 need the JSON form.
 
-use super::{Command, ExtFields, FrameError, Language, MAX_FIELDS};
+use super::{Command, FrameError, Language, MAX_FIELDS, PackedFields};
 use bytes::{BufMut, BytesMut};
 use std::borrow::Cow;
 
@@ -64,8 +64,8 @@ fn fixed(input: &mut Input) -> Result<Command, FrameError> {
     })
 }
 
-fn read_fields(mut input: Input) -> Result<ExtFields, FrameError> {
-    let mut fields = ExtFields::new();
+fn read_fields(mut input: Input) -> Result<PackedFields, FrameError> {
+    let mut fields = PackedFields::new();
     for _ in 0..=MAX_FIELDS {
         if input.rest.is_empty() {
             return Ok(fields);

@@ -1,6 +1,6 @@
 //! Values of a JSON header, read with fastjson's coercions.
 
-use crate::command::{ExtFields, FrameError, Language, MAX_FIELDS};
+use crate::remoting::{FrameError, Language, MAX_FIELDS, PackedFields};
 use serde::de::{Deserialize, Deserializer, Error, Expected, MapAccess, Unexpected, Visitor};
 use std::borrow::Cow;
 use std::fmt;
@@ -16,7 +16,7 @@ pub(super) struct Text<'a>(pub(super) Option<Cow<'a, str>>);
 pub(super) struct LanguageName(pub(super) Language);
 
 /// `extFields`. A null value is a missing one.
-pub(super) struct Extension(pub(super) ExtFields);
+pub(super) struct Extension(pub(super) PackedFields);
 
 impl<'de> Deserialize<'de> for Integer {
     fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
@@ -102,13 +102,13 @@ impl<'de> Deserialize<'de> for Extension {
                 f.write_str("an object of texts")
             }
             fn visit_unit<E: Error>(self) -> Result<Extension, E> {
-                Ok(Extension(ExtFields::new()))
+                Ok(Extension(PackedFields::new()))
             }
             fn visit_str<E: Error>(self, _text: &str) -> Result<Extension, E> {
                 Err(unexpected_text(&self))
             }
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Extension, A::Error> {
-                let mut fields = ExtFields::new();
+                let mut fields = PackedFields::new();
                 for _ in 0..=MAX_FIELDS {
                     let Some((key, value)) = map.next_entry::<String, Text>()? else { return Ok(Extension(fields)) };
                     match value.0 {

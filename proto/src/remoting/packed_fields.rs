@@ -1,11 +1,12 @@
 //! The custom fields of a frame's header. Every request and answer has a dozen, so they share one buffer.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Index;
 
 /// Names and values as text. A name occurs once, and iteration is in the order of the names.
 #[derive(Clone, Default)]
-pub struct ExtFields {
+pub struct PackedFields {
     /// Each name, followed by its value. Removed fields stay here.
     text: String,
     /// Sorted by name.
@@ -28,9 +29,9 @@ fn prefix(name: &str) -> u32 {
     (0..4).fold(0, |prefix, at| prefix << 8 | u32::from(name.as_bytes().get(at).copied().unwrap_or(0)))
 }
 
-impl ExtFields {
-    pub fn new() -> ExtFields {
-        ExtFields::default()
+impl PackedFields {
+    pub fn new() -> PackedFields {
+        PackedFields::default()
     }
 
     pub fn len(&self) -> usize {
@@ -64,12 +65,16 @@ impl ExtFields {
         self.entries.iter().map(|it| self.name(it))
     }
 
+    pub(crate) fn to_map(&self) -> BTreeMap<String, String> {
+        self.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    }
+
     /// Adds a field, or replaces its value.
     pub fn insert(&mut self, name: &str, value: impl AsRef<str>) {
         self.insert_with(name, |text| text.push_str(value.as_ref()));
     }
 
-    /// Like [`ExtFields::insert`], with the value that `append` adds to the text.
+    /// Like [`PackedFields::insert`], with the value that `append` adds to the text.
     #[inline]
     pub(crate) fn insert_with<T>(&mut self, name: &str, append: impl FnOnce(&mut String) -> T) -> T {
         if self.entries.capacity() == 0 {
@@ -120,7 +125,7 @@ impl ExtFields {
     }
 }
 
-impl Index<&str> for ExtFields {
+impl Index<&str> for PackedFields {
     type Output = str;
 
     fn index(&self, name: &str) -> &str {
@@ -128,23 +133,23 @@ impl Index<&str> for ExtFields {
     }
 }
 
-impl<N: AsRef<str>, V: AsRef<str>> FromIterator<(N, V)> for ExtFields {
-    fn from_iter<I: IntoIterator<Item = (N, V)>>(fields: I) -> ExtFields {
-        let mut all = ExtFields::new();
+impl<N: AsRef<str>, V: AsRef<str>> FromIterator<(N, V)> for PackedFields {
+    fn from_iter<I: IntoIterator<Item = (N, V)>>(fields: I) -> PackedFields {
+        let mut all = PackedFields::new();
         fields.into_iter().for_each(|(name, value)| all.insert(name.as_ref(), value));
         all
     }
 }
 
-impl PartialEq for ExtFields {
-    fn eq(&self, other: &ExtFields) -> bool {
+impl PartialEq for PackedFields {
+    fn eq(&self, other: &PackedFields) -> bool {
         self.iter().eq(other.iter())
     }
 }
 
-impl Eq for ExtFields {}
+impl Eq for PackedFields {}
 
-impl fmt::Debug for ExtFields {
+impl fmt::Debug for PackedFields {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_map().entries(self.iter()).finish()
     }
@@ -154,14 +159,13 @@ impl fmt::Debug for ExtFields {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use std::collections::BTreeMap;
 
     proptest! {
         #[test]
         fn fields_behave_like_a_sorted_map(
             changes in prop::collection::vec(("(abc)?[a\u{0}é]{0,3}", prop::option::of(".{0,3}")), 0..40),
         ) {
-            let (mut fields, mut map) = (ExtFields::new(), BTreeMap::new());
+            let (mut fields, mut map) = (PackedFields::new(), BTreeMap::new());
             for (name, value) in &changes {
                 prop_assert_eq!(fields.get(name), map.get(name.as_str()).copied());
                 match value {

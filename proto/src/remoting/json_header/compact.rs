@@ -2,7 +2,7 @@
 //! All other headers, and all errors, are left to the general decoder.
 
 use super::{MOST_KEYS, plain_length};
-use crate::command::{Command, ExtFields, Language, MAX_FIELDS};
+use crate::remoting::{Command, Language, MAX_FIELDS, PackedFields};
 
 pub(super) fn decode(header: &[u8]) -> Option<Command> {
     let mut input = Input(std::str::from_utf8(header).ok()?);
@@ -17,7 +17,7 @@ pub(super) fn decode(header: &[u8]) -> Option<Command> {
             "serializeTypeCurrentRPC" => _ = input.plain_text()?,
             "remark" => input.text(command.remark.insert(String::new()))?,
             "extFields" => {
-                command.ext = ExtFields::new();
+                command.ext = PackedFields::new();
                 input.object(MAX_FIELDS, |input, name| command.ext.insert_with(name, |value| input.text(value)))?;
             }
             _ => return None,

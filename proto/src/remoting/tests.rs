@@ -105,7 +105,7 @@ fn json_headers_are_read_as_leniently_as_java_reads_them() {
     assert_eq!(ext, [("big", "-9007199254740993"), ("brokerId", "7"), ("empty", ""), ("on", "true"), ("ratio", "0.5")]);
     let dialect = read("{code:105,'language':'KLINGON',extFields:{topic:'T\\'s',1:2},}");
     assert_eq!((dialect.code, dialect.language), (105, Language::OTHER));
-    assert_eq!(dialect.ext, ExtFields::from_iter([("topic", "T's"), ("1", "2")]));
+    assert_eq!(dialect.ext, PackedFields::from_iter([("topic", "T's"), ("1", "2")]));
     assert!(read(r#"{"extFields":null}"#).ext.is_empty());
     let long = |key| decode_all(frame(&format!(r#"{{{key}:"{}"}}"#, "x".repeat(9_000)), b""));
     assert!(long("\"remark\"").is_ok() && long("remark").is_err(), "a long one has to be strict");
