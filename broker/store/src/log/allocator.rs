@@ -52,7 +52,7 @@ impl Allocator {
         }
     }
 
-    /// Says that `len` bytes were copied into the map at `at`. The kernel zeroes a page when it is first used, which
+    /// Says that `len` bytes were written at `at`. The kernel zeroes a page when it is first used, which
     /// takes longer than the copy, and would happen under the append lock.
     pub fn request_pages(&self, file: &Arc<MappedFile>, at: usize, len: usize) {
         if at % PREFAULT_STEP + len >= PREFAULT_STEP {

@@ -15,7 +15,9 @@ use std::sync::atomic::Ordering;
 
 /// Longest topic in bytes. `%RETRY%` names may be as long as this.
 const MAX_TOPIC: usize = 255;
-/// From so many bytes on, one system call is quicker than a copy into the map, which faults in and zeroes each page.
+/// From so many bytes on, one system call is quicker than a copy into the map, which faults once for each page.
+const MEDIUM_WRITE: usize = 4 << 10;
+/// From so many bytes on, it does not pay to have pages zeroed ahead.
 const LARGE_WRITE: usize = 48 << 10;
 
 /// What the append lock guards.
@@ -230,7 +232,11 @@ impl Shared {
         if bytes.len() >= LARGE_WRITE || self.is_far_behind() || self.config.flush == crate::FlushDiskType::SyncFlush {
             return file.write_by(WriteBy::SystemCall, at, bytes);
         }
-        file.write(at, bytes);
+        if bytes.len() < MEDIUM_WRITE {
+            file.write(at, bytes)
+        } else {
+            file.write_by(WriteBy::SystemCall, at, bytes)
+        }
         self.log.allocator.request_pages(file, at, bytes.len());
     }
 
