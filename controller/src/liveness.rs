@@ -253,7 +253,7 @@ pub struct Liveness {
     /// How many elections, removals and planned changes of this controller may still be committed, for each set. Its
     /// master gets no lease meanwhile (S5).
     pending_proposals: BTreeMap<String, usize>,
-    /// How many masters this controller hears, and when that was counted.
+    /// How many masters this controller hears, and until when that count is valid.
     hears: Cell<(Millis, usize)>,
     /// When this leader last offered its leadership to a controller that hears more masters.
     handed_over: Option<Millis>,

@@ -145,15 +145,15 @@ impl Liveness {
 
     /// How many masters this controller hears itself.
     pub fn masters_heard(&self, now: Millis) -> usize {
-        let (counted, count) = self.hears.get();
-        if count > 0 && now < counted + COUNT_VALID_FOR {
+        let (valid_until, count) = self.hears.get();
+        if now < valid_until {
             return count;
         }
         let hears = |it: &&MonitoredSet| {
             it.view.master.is_some_and(|id| it.is_alive(now, None, id)) || it.has_damaged_master(now)
         };
         let count = self.sets.values().filter(hears).count();
-        self.hears.set((now, count));
+        self.hears.set((now + COUNT_VALID_FOR, count));
         count
     }
 }

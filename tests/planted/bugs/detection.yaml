@@ -87,3 +87,11 @@
     - file: controller/src/raft/thread/succession.rs
       sound: 'message.from > raft.id'
       faulty: 'false'
+
+- name: SlowSlavesCountAsDead
+  what: a slave that was asked for rare heartbeats cannot be elected
+  test: liveness::tests::scripts::a_slave_with_slow_heartbeats_stays_electable
+  edits:
+    - file: controller/src/liveness/replica_status.rs
+      sound: 'heartbeat.pace.map_or(0, Pace::least_timeout)'
+      faulty: '0'

@@ -25,6 +25,10 @@ use tokio::time::Instant;
 pub(super) const REPLICAS: usize = 3;
 /// The highest number of requests without an answer.
 const INFLIGHT: usize = 512;
+/// Replicas that start at once. With all of them a small machine can be so busy that the controllers change their
+/// leader, and the new one may get no heartbeats ([`HeartbeatTargets::Leader`]).
+const WAVE: usize = 1_000;
+const BETWEEN_WAVES: Duration = Duration::from_millis(500);
 const RETRY: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Copy, Debug)]
@@ -100,7 +104,10 @@ impl Fleet {
             fleet.ask((0..spec.sets).map(|set| fleet.take_id(set, id)).collect()).await?;
         }
         let all = (0..fleet.hosts.len()).collect::<Vec<_>>();
-        fleet.join(&all).await?;
+        for wave in all.chunks(WAVE / spec.per_host) {
+            fleet.join(wave).await?;
+            tokio::time::sleep(BETWEEN_WAVES).await;
+        }
         fleet.elect().await?;
         fleet.complete((0..spec.sets).collect()).await?;
         Ok(fleet)
