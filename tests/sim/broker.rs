@@ -243,6 +243,7 @@ impl Broker {
             sync_flush_timeout: profile.slave_timeout_ms,
             recall_message_enable: true,
             deduplicate_sends: profile.deduplicates && !ctx.is(Mutant::StoresRepeats),
+            deduplication_window_messages: 20_000,
             transaction_time_out: clients::FIRST_CHECK_MS,
             transaction_check_interval: clients::CHECK_INTERVAL_MS,
             transaction_check_max: u64::MAX,

@@ -267,7 +267,7 @@ pub struct Config {
     /// A send that its client repeats is [stored once](GUARANTEES.md#stored-once). A topic's attribute of this name
     /// counts more.
     pub deduplicate_sends: bool,
-    /// Among how many of the last messages a repeat is found. Each takes 40 to 80 bytes of memory.
+    /// Among how many of the last messages a repeat is found. Each takes 32 bytes of memory.
     pub deduplication_window_messages: usize,
 
     // # Transactions

@@ -7,16 +7,17 @@
 //! read from the log before the next look-up.
 
 mod identity;
+mod table;
 
 use crate::{Appended, LogSlice, Shared};
 use foldhash::quality::RandomState;
 use identity::Identity;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use proto::Offset;
 use proto::message::{Message, Record, store_timestamp};
-use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::atomic::{AtomicI64, Ordering};
+use table::Table;
 
 /// After so many milliseconds an equal message is a new one. Clients give up a send within seconds.
 const WINDOW_MS: u64 = 120_000;
@@ -26,12 +27,12 @@ const BYTES_PER_MESSAGE: Offset = 2048;
 const PART: usize = 32 << 20;
 
 /// Equal for a message and its repeats, within one process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fingerprint(u64);
 
 pub(crate) struct Recent {
     hasher: RandomState,
-    table: Mutex<Table>,
+    table: Mutex<Option<Table>>,
     /// The table has the records below this offset, where one begins. It changes under the table's lock.
     read_to: AtomicI64,
     /// The lowest offset at which the log was cut since the table last looked.
@@ -40,15 +41,6 @@ pub(crate) struct Recent {
 
 /// The value of `read_to` before the first use, which is far behind any log.
 const UNUSED: Offset = Offset::MIN / 2;
-
-#[derive(Default)]
-struct Table {
-    /// Messages in a full generation.
-    count: usize,
-    /// When the newer generation is full, it takes the place of the older one.
-    older: HashMap<Fingerprint, Offset, RandomState>,
-    newer: HashMap<Fingerprint, Offset, RandomState>,
-}
 
 impl Recent {
     pub fn new() -> Recent {
@@ -74,7 +66,7 @@ impl Recent {
 /// The recent messages, locked. Keep it until a new message is appended, so that its repeat cannot come in between.
 pub struct RecentMessages<'a> {
     store: &'a Shared,
-    table: MutexGuard<'a, Table>,
+    table: MappedMutexGuard<'a, Table>,
 }
 
 impl RecentMessages<'_> {
@@ -85,9 +77,8 @@ impl RecentMessages<'_> {
         fingerprint: Fingerprint,
         counts: impl Fn(Record<'_>) -> bool,
     ) -> Option<LogSlice> {
-        let offsets = [&self.table.older, &self.table.newer].map(|it| it.get(&fingerprint));
-        let copy_at = |at: &Offset| self.store.copy_at(*at, &Identity::of_message(message), node::clock::wall_ms());
-        offsets.into_iter().flatten().filter_map(copy_at).find(|it| Record::decode(it).is_ok_and(&counts))
+        let copy_at = |at| self.store.copy_at(at, &Identity::of_message(message), node::clock::wall_ms());
+        self.table.find(fingerprint).filter_map(copy_at).find(|it| Record::decode(it).is_ok_and(&counts))
     }
 
     /// Adds the messages of an append, and unlocks the table.
@@ -114,7 +105,7 @@ impl Shared {
     /// Adds the records that dispatch has seen in this part of the log. It does not wait for the table, whose holder
     /// may wait for a cut, and that for dispatch.
     pub(crate) fn add_recent(&self, part: Range<Offset>, entries: Vec<(Fingerprint, Offset)>) {
-        if let Some(table) = self.recent.table.try_lock() {
+        if let Some(table) = self.recent.table.try_lock().and_then(|it| MutexGuard::try_map(it, Option::as_mut).ok()) {
             RecentMessages { store: self, table }.continue_with(part, entries);
         }
     }
@@ -124,9 +115,8 @@ impl Shared {
     pub fn recent_messages(&self, count: usize) -> RecentMessages<'_> {
         let unread = self.log.max() - self.recent.read_to.load(Ordering::Acquire);
         node::task::copying(unread.max(0) as usize, || {
-            let mut table = self.recent.table.lock();
-            table.count = count;
-            let from = self.resume_recent(&mut table);
+            let mut table = MutexGuard::map(self.recent.table.lock(), |it| it.get_or_insert_with(|| Table::new(count)));
+            let from = self.resume_recent(&mut table, count);
             self.recent.read_to.store(self.read_recent(&mut table, from), Ordering::Release);
             RecentMessages { store: self, table }
         })
@@ -135,19 +125,19 @@ impl Shared {
     /// Frees the table's memory.
     pub fn forget_recent_messages(&self) {
         let mut table = self.recent.table.lock();
-        *table = Table::default();
+        *table = None;
         self.recent.read_to.store(UNUSED, Ordering::Release);
     }
 
     /// Forgets what was cut, and returns where to go on.
-    fn resume_recent(&self, table: &mut Table) -> Offset {
+    fn resume_recent(&self, table: &mut Table, count: usize) -> Offset {
         let mut from = self.recent.read_to.load(Ordering::Acquire);
         let cut_to = self.recent.cut_to.swap(Offset::MAX, Ordering::AcqRel);
         if cut_to < from {
-            [&mut table.older, &mut table.newer].into_iter().for_each(|it| it.retain(|_, at| *at < cut_to));
+            table.cut(cut_to);
             from = cut_to;
         }
-        if from < 0 { self.window_start(BYTES_PER_MESSAGE.saturating_mul(table.count as Offset)) } else { from }
+        if from < 0 { self.window_start(BYTES_PER_MESSAGE.saturating_mul(count as Offset)) } else { from }
     }
 
     /// A record that is older than the window, or about `longest` bytes before the end of the queues.
@@ -182,20 +172,22 @@ impl Shared {
     }
 
     fn remember(&self, table: &mut Table, (fingerprint, at): (Fingerprint, Offset)) {
-        if table.newer.len() >= table.count {
-            std::mem::swap(&mut table.older, &mut table.newer);
-            table.newer.clear();
+        let is_alike = |offset| self.is_record(offset, |it| self.recent.entry(&it).0 == fingerprint);
+        let first = table.find_newer(fingerprint).find(|it| is_alike(it.1));
+        match first {
+            None => table.insert(fingerprint, at),
+            Some((slot, first)) if self.supersedes(at, first) => table.replace(slot, fingerprint, at),
+            Some(_) => {}
         }
-        let first = table.newer.entry(fingerprint).or_insert(at);
-        if *first != at && self.supersedes(at, *first) {
-            *first = at;
-        }
+    }
+
+    fn is_record(&self, offset: Offset, that: impl FnOnce(Record<'_>) -> bool) -> bool {
+        self.record_at(offset).ok().flatten().is_some_and(|it| Record::decode(&it).is_ok_and(that))
     }
 
     /// Whether the record at `later` takes the place of one with the same fingerprint.
     fn supersedes(&self, later: Offset, first: Offset) -> bool {
-        let Ok(Some(slice)) = self.record_at(later) else { return false };
-        Record::decode(&slice).is_ok_and(|it| {
+        self.is_record(later, |it| {
             // These are stored again only when their first copy was withdrawn.
             matches!(it.topic, proto::topic::TRANS_HALF_TOPIC | proto::topic::TIMER_TOPIC)
                 || self.copy_at(first, &Identity::of_record(&it), it.store_timestamp).is_none()

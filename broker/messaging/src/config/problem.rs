@@ -385,7 +385,6 @@ impl Config {
             ("inSyncReplicas", self.in_sync_replicas.unwrap_or(1) as i64, 1, "at least 1"),
             ("defaultTopicQueueNums", self.default_topic_queue_nums.into(), 1, "at least 1"),
             ("maxMessageSize", self.max_message_size as i64, 1, "bytes, at least 1"),
-            ("deduplicationWindowMessages", self.deduplication_window_messages as i64, 1, "at least 1"),
             ("mappedFileSizeConsumeQueue", self.mapped_file_size_consume_queue as i64, 20, "bytes, at least 20"),
             ("maxHashSlotNum", self.max_hash_slot_num.into(), 1, "at least 1"),
             // One key of each file is never used.
@@ -425,6 +424,10 @@ impl Config {
         ];
         for (key, value) in percentages.into_iter().filter(|it| !(0..=100).contains(&it.1)) {
             wrong.push(ConfigProblem::OutOfRange { key, value, want: "0 to 100" });
+        }
+        if !(1..=50_000_000).contains(&self.deduplication_window_messages) {
+            let (key, value) = ("deduplicationWindowMessages", self.deduplication_window_messages as i64);
+            wrong.push(ConfigProblem::OutOfRange { key, value, want: "1 to 50000000" });
         }
         if ![0, 2, 4, 6].contains(&self.broker_permission) {
             let (key, value) = ("brokerPermission", self.broker_permission.into());
