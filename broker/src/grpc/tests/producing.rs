@@ -82,3 +82,27 @@ async fn any_producer_of_the_topic_is_asked_about_a_transaction() {
     broker.stop().await;
     assert_eq!(stream.read::<v2::TelemetryCommand>().await.map(drop).ok(), Some(()), "a stop breaks no stream");
 }
+
+#[tokio::test]
+async fn a_repeated_send_is_stored_once() {
+    let (broker, first) = start(|it| it.deduplicate_sends = true).await;
+    // An SDK chooses connection, queue and time anew for each attempt.
+    let attempt = |body, number: i32| {
+        message(body, |it| {
+            it.message_id = "one-id".into();
+            (it.queue_id, it.born_timestamp) = (number, Some(v2::Timestamp::from_ms(number.into())));
+        })
+    };
+    let stored = send(&first, [attempt("paid", 1)]).await;
+    let second = connect(&broker, "one").await;
+    assert_eq!(send(&second, [attempt("paid", 2)]).await, stored);
+    send(&second, [attempt("shipped", 3)]).await;
+    let mut bodies = Vec::new();
+    while !bodies.iter().any(|it| it == "shipped") {
+        bodies.push(receive_one(&first, &from("T")).await.body);
+    }
+    bodies.extend(receive(&first, &briefly(from("T"), 300)).await.into_iter().map(|it| it.body));
+    bodies.sort();
+    assert_eq!(bodies, ["paid", "shipped"]);
+    broker.stop().await;
+}
