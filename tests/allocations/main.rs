@@ -3,9 +3,9 @@
 
 use broker::BrokerRole;
 use client::{Admin, AdminOptions, ConsumerOptions, Message, Producer, ProducerOptions, PullConsumer, SendStatus};
-use proto::Command;
 use proto::code::request;
 use proto::header::{CreateTopicRequest, PopMessageRequest};
+use proto::{Command, remoting};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::path::Path;
@@ -92,7 +92,9 @@ async fn measure(namesrv: Vec<String>, master: &str) -> [[usize; 2]; 4] {
     let pull = async |from| consumer.pull(&queue, from, 32, Duration::ZERO).await.map(|it| it.next() - from);
     let (topic, max_msg_nums, invisible_time) = (TOPIC.to_owned(), 32, 600_000);
     let pop = PopMessageRequest { consumer_group, topic, max_msg_nums, invisible_time, ..Default::default() };
-    let pop = async || admin.succeed(master, Command::request(request::POP_MESSAGE).with_header(&pop)).await;
+    let client = node::remoting::Client::new(Default::default());
+    let pop = || remoting::Command::request(request::POP_MESSAGE).with_header(&pop);
+    let pop = async || client.call(master, pop(), TIMEOUT).await;
 
     let sends = allocations(async || assert!(send().await)).await;
     let batches = allocations(async || _ = producer.send_batch(&messages, Some(&queue)).await.expect("stored")).await;
