@@ -21,7 +21,7 @@ pub use namesrv::*;
 pub use pop::*;
 
 use crate::command::ExtFields;
-use crate::remoting::PackedFields;
+pub use crate::remoting::PackedFields;
 
 /// A custom header of a [`crate::Command`]. Every [`PackedHeader`] is one.
 pub trait Header: Sized {

@@ -252,7 +252,7 @@ mod tests {
     fn a_producer_is_asked_with_the_message_as_it_was_sent() {
         let bytes = record(&half(message(PREPARED)));
         let question = question(&Record::decode(&bytes).expect("a record"), 1).expect("askable");
-        let mut ext = proto::remoting::PackedFields::new();
+        let mut ext = proto::header::PackedFields::new();
         proto::header::PackedHeader::pack(&question.header, &mut ext);
         let fields: Vec<String> = ext.iter().map(|(key, value)| format!("{key}={value}")).collect();
         expect_test::expect![[r#"
