@@ -4,6 +4,7 @@
 //! The exit code is 0 after SIGTERM, SIGINT, `-h` and `-p`. It is 1 if the command line or a file is wrong, and if the
 //! server cannot start or fails. It is 130 if a second SIGINT cuts the stop short.
 
+mod allocator;
 pub mod command_line;
 mod console;
 mod dev;
@@ -29,11 +30,6 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-
-/// The system's allocator would never return a third of the memory of large answers, and take a fifth more processor
-/// time for small values that other threads free. Huge pages are off: they would cost an idle controller 10 MiB.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Logs warnings about a configuration that is good enough to start with. `unknown` has the keys that none of
 /// `programs` reads. Without a warning they would silently do nothing.
@@ -118,6 +114,7 @@ where
     node::parent::watch();
     node::listener::raise_file_limit();
     let outcome = runtime(workers).and_then(|runtime| {
+        allocator::purge_periodically().context("cannot start threads")?;
         let outcome = runtime.block_on(async {
             node::shutdown::survive_hangup();
             let stop = node::shutdown::on_signals();

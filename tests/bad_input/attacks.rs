@@ -110,11 +110,7 @@ fn peers_that_do_not_read_share_a_budget_and_give_it_back() {
     assert!(peak < before + UNREAD + USUAL, "{before} KiB before, {peak} KiB at most");
     drop(peers);
     let process = broker.process();
-    // The allocator returns memory while the broker serves others, not while it is idle.
-    wait_until("the memory is given back", TIMEOUT, || {
-        send(&address, 1, 10);
-        process.resident_kib() < before + USUAL
-    });
+    wait_until("the idle broker gives the memory back", TIMEOUT, || process.resident_kib() < before + USUAL);
 }
 
 /// The requests have 200 kB. The broker copies all topics for each answer.
