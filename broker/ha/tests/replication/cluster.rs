@@ -55,6 +55,13 @@ impl Broker {
         Broker::try_start(&controller.address, &root).await.unwrap()
     }
 
+    /// A broker that leaves the pace of its heartbeats to the controller.
+    pub async fn adaptive(controller: &FakeController) -> Broker {
+        let root = controller.folder.path().join("adaptive");
+        let config = HaConfig { adaptive_heartbeats: true, ..ha_config(vec![controller.address.clone()], &root) };
+        Broker::open(config, &root).await.unwrap()
+    }
+
     pub async fn try_start(controller: &str, root: &Path) -> Result<Broker, HaError> {
         Broker::open(ha_config(vec![controller.to_owned()], root), root).await
     }
@@ -229,6 +236,7 @@ struct State {
     failed: usize,
     /// What each replica's last heartbeat said.
     heard: BTreeMap<BrokerId, BrokerHeartbeatRequest>,
+    wanted_interval: Option<i64>,
 }
 
 impl FakeController {
@@ -278,6 +286,15 @@ impl FakeController {
     /// The newest epoch that the replica has promised, by its last heartbeat.
     pub fn promised(&self, id: BrokerId) -> Option<Epoch> {
         self.state.lock().unwrap().heard.get(&id)?.promised_epoch
+    }
+
+    pub fn ask_for_interval(&self, wanted: Option<i64>) {
+        self.state.lock().unwrap().wanted_interval = wanted;
+    }
+
+    /// The interval that the replica's last heartbeat has announced.
+    pub fn interval(&self, id: BrokerId) -> Option<i64> {
+        self.state.lock().unwrap().heard.get(&id)?.interval_mills
     }
 
     pub fn elect<const N: usize>(&self, master: BrokerId, set: [BrokerId; N]) {
@@ -423,7 +440,7 @@ impl State {
                 Command::response(0).with_header(&BrokerHeartbeatResponse {
                     lease_mills: Some(2000),
                     registered: None,
-                    interval_mills: None,
+                    interval_mills: self.wanted_interval,
                     master_epoch: Some(self.epoch),
                     sync_state_set_epoch: Some(self.version),
                 })

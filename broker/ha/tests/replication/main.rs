@@ -3,6 +3,7 @@
 
 mod cluster;
 mod fixed_roles;
+mod heartbeats;
 mod identity;
 mod slave_session;
 
