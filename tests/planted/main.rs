@@ -75,7 +75,11 @@ impl FaultyWorkspace {
     /// The copy stays in cargo's folder for temporary files, so that the next run builds only what has changed.
     fn build(bugs: &[Bug]) -> FaultyWorkspace {
         let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("planted");
-        let planted = planted(bugs);
+        let mut planted = planted(bugs);
+        // Each bug stands in parentheses, whether its place needs them or not.
+        let (manifest, lints) = (Path::new("Cargo.toml"), "[workspace.lints.rust]\n");
+        let allowing = read(&root().join(manifest)).replace(lints, &format!("{lints}unused_parens = \"allow\"\n"));
+        planted.insert(manifest, allowing);
         let files = output(Command::new("git").args(["ls-files", "-co", "--exclude-standard"]).current_dir(root()));
         for file in files.lines().map(Path::new).filter(|it| root().join(it).exists()) {
             let (from, to) = (root().join(file), folder.join(file));
