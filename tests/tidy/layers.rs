@@ -197,3 +197,13 @@ fn only_optimized_crates_have_a_folder_of_test_programs() {
     let unreached = manifests.map(|it| it.with_file_name("tests")).filter(|it| it.exists());
     assert_none(unreached.map(|it| format!("{}: `make test` does not run it; use unit tests", name(&it))).collect());
 }
+
+/// Cargo unites the features of the crates that it builds together, so only `cargo test -p` would miss this one.
+#[test]
+fn a_crate_whose_tests_pause_the_clock_asks_for_that_feature_itself() {
+    let pauses = |text: String| text.contains(concat!("start", "_paused")) || text.contains(concat!("time::", "pause"));
+    let pausing = files(root(), ".rs").into_iter().filter(|it| pauses(read(it)));
+    let manifests = pausing.filter_map(|file| file.ancestors().map(|it| it.join("Cargo.toml")).find(|it| it.exists()));
+    let lacking = manifests.filter(|it| !read(it).contains("\"test-util\""));
+    assert_none(lacking.map(|it| format!("{}: its tests need tokio's feature `test-util`", name(&it))).collect());
+}

@@ -50,8 +50,7 @@ impl Packages {
 
     /// Runs the core's own tests. They are not optimized, because that would take minutes.
     pub fn core_tests(&self) -> Command {
-        // Without the simulation's feature of tokio, cargo would compile all that uses tokio a second time.
-        let mut command = command("test --features tokio/test-util");
+        let mut command = command("test");
         command.args(self.core.iter().flat_map(|it| ["-p", it]));
         command
     }
