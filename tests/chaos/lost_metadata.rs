@@ -201,7 +201,7 @@ fn a_slave_does_not_follow_an_empty_master_from_other_controllers() {
     unmount(&mut cluster.brokers[master]);
     cluster.controllers.iter_mut().for_each(|it| it.launch());
     cluster.brokers[master].start();
-    cluster.wait_master();
+    cluster.brokers[master].process().wait_for_output("this replica is master", TIMEOUT);
 
     // The empty master stands still until the slave has connected, so it hears of no refusal before.
     cluster.brokers[master].pause();
@@ -211,7 +211,11 @@ fn a_slave_does_not_follow_an_empty_master_from_other_controllers() {
     cluster.brokers[1 - master].process().wait_for_output("this replica is a slave", TIMEOUT);
     let port = cluster.brokers[master].replication_address().port();
     wait_until("the slave has sent its handshake", TIMEOUT, || has_unread_bytes(port));
+    // Otherwise the answer to a heartbeat could end its mastership before it reads the handshake.
+    cluster.controllers.iter_mut().for_each(|it| it.pause());
     cluster.brokers[master].resume();
+    cluster.brokers[master].process().wait_for_output("wants an earlier process at this address", TIMEOUT);
+    cluster.controllers.iter_mut().for_each(|it| it.resume());
     cluster.brokers[master].process().wait_for_output("the controllers refuse this replica", TIMEOUT);
     mount(&mut cluster.brokers[master]);
     cluster.brokers[master].start();
