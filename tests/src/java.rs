@@ -116,7 +116,7 @@ impl Java {
         let classes = CLASSES.get_or_init(|| compile(&self.libraries)).as_ref().unwrap_or_else(|why| panic!("{why}"));
         let mut command = self.command();
         command.arg("-cp").arg(format!("{}/*:{}", self.libraries.display(), classes.display()));
-        command.arg(program.trim_end_matches(".java")).args(arguments);
+        command.args(["Launcher", program.trim_end_matches(".java")]).args(arguments);
         command
     }
 
