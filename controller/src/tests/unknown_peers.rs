@@ -113,14 +113,18 @@ async fn a_stranger_is_not_told_who_founded_the_group() {
 async fn only_the_leader_may_send_much() {
     let mut group = Group::start().await;
     group.works(1).await;
-    let lost = (group.leader().await + 1) % 3;
+    // The receiver has to know the member's identity. Two that commit without the third know each other's.
+    let third = (group.leader().await + 1) % 3;
+    group.stop(third).await;
+    group.works(2).await;
+    let to = group.leader().await;
+    let lost = (0..3).find(|it| ![to, third].contains(it)).expect("one of three is left");
     group.stop(lost).await;
     let disk =
         crate::raft::DataDirectory::open_found(&baton_rocksdb::RocksDb, &group._dir.path().join(format!("n{lost}")))
             .expect("opens");
     let from = disk.identity.raft_id();
     let it = Stranger { from, directory: disk.identity.directory, address: group.addresses[lost].clone() };
-    let to = (lost + 1) % 3;
     let piece = Envelope { from, message: vec![0; 1 << 20], more: true, ..Default::default() };
     let refused = it.say(&group.addresses[to], to as u64 + 1, vec![piece; 20]).await.expect_err("is refused");
     assert!(refused.code() == tonic::Code::OutOfRange, "{refused}");
