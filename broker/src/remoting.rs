@@ -40,7 +40,7 @@ use node::remoting::{Connection, Handler, Reply};
 use proto::code::{request, response};
 use proto::remoting::Command;
 use quirks::{ignored_error, refused_query, waiting_pop};
-use requests::{Exemption, Request};
+use requests::{Exemption, OnClose, Request};
 use std::sync::Arc;
 use std::time::Instant;
 use work::blocking;
@@ -88,8 +88,12 @@ impl Handler for Rpc {
             || (code == POP_MESSAGE && self.server.broker.is_acting_master())
     }
 
-    fn outlives_connection(&self, code: i32) -> bool {
-        requests::of(code).outlives_connection
+    fn outlives_connection(&self, code: i32, is_one_way: bool) -> bool {
+        match requests::of(code).on_close {
+            OnClose::Cancel => false,
+            OnClose::FinishOneWay => is_one_way,
+            OnClose::Finish => true,
+        }
     }
 
     fn is_exempt(&self, code: i32, answer: Option<&Command>) -> bool {

@@ -93,8 +93,8 @@ impl Handler for Scripted {
         code == WAIT
     }
 
-    fn outlives_connection(&self, code: i32) -> bool {
-        code == COMMIT
+    fn outlives_connection(&self, code: i32, is_one_way: bool) -> bool {
+        code == COMMIT && is_one_way
     }
 
     fn closed(&self, _connection: &Arc<Connection>) {

@@ -26,6 +26,13 @@ fn send(cluster: &Cluster, body: &str, level: i32) {
     });
 }
 
+/// CONSUMER_SEND_MSG_BACK (36) of the group `billing`, for the message whose send got this answer.
+fn send_back(sent: &Command) -> Command {
+    let id = sent.ext.get("msgId").expect("an id");
+    let offset = i64::from_str_radix(&id[16..], 16).expect("an id ends with the physical offset");
+    Command::request(36).with_ext("offset", offset).with_ext("group", "billing").with_ext("delayLevel", 3)
+}
+
 /// Returns the bodies in queue 0 of the topic, in their order, or `None` while there is no master.
 fn bodies(cluster: &Cluster, topic: &str) -> Option<Vec<String>> {
     let all = queries::read_queue(&cluster.brokers[cluster.master()?].address, topic, 0)?;
@@ -61,16 +68,26 @@ fn what_waits_when_the_master_dies_is_delivered_by_its_successor() {
 
     // A consumer has failed to consume the first message, and sends it back to a slave. It must come again after 5 s.
     let slave = &cluster.brokers[(master + 1) % cluster.brokers.len()].address;
-    let id = original.ext.get("msgId").expect("an id");
-    let offset = i64::from_str_radix(&id[16..], 16).expect("an id ends with the physical offset");
-    let back = Command::request(36).with_ext("offset", offset).with_ext("group", "billing").with_ext("delayLevel", 3);
-    let answer = call(slave, back, PROMPT).expect("the slave answers");
+    let answer = call(slave, send_back(&original), PROMPT).expect("the slave answers");
     assert_eq!(answer.code, queries::OK, "{:?}", answer.remark);
 
     cluster.brokers[master].kill();
     cluster.wait_master_after(before.master_epoch);
     wanted.insert("failed".to_owned());
     wait_delivered(&cluster, "orders", &wanted);
+    wait_delivered(&cluster, "%RETRY%billing", &BTreeSet::from(["failed".to_owned()]));
+}
+
+/// RocketMQ's C++ client closes its connection when an answer is late, and moves on as if the broker had the message.
+#[test]
+fn a_message_that_is_sent_back_comes_again_although_its_consumer_hangs_up() {
+    let _turn = three_at_a_time();
+    let cluster = cluster("1s");
+    let master = &cluster.brokers[cluster.wait_master()].address;
+    let original = call(master, queries::send_request("orders", 0, "failed"), PROMPT).expect("the master answers");
+    cluster.create_group("billing");
+    // The request waits until the replicas have the group's retry topic.
+    Connection::open(master, PROMPT).and_then(|mut it| it.send(send_back(&original))).expect("the master listens");
     wait_delivered(&cluster, "%RETRY%billing", &BTreeSet::from(["failed".to_owned()]));
 }
 

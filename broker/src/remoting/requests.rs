@@ -25,8 +25,7 @@ pub(super) struct Request {
     pub is_for_replicas: bool,
     /// Whether it has offsets, which mean other messages in another broker set.
     pub has_offsets: bool,
-    /// Whether it is executed even if its connection closes first.
-    pub outlives_connection: bool,
+    pub on_close: OnClose,
     pub exemption: Exemption,
     /// The label of its latency; `None` if it may be held. Most share one, so that peers cannot create metrics.
     pub metric: Option<&'static str>,
@@ -43,6 +42,15 @@ pub(super) enum Handler {
     Connected(fn(&Arc<Server>, &Arc<Connection>, Command) -> Handled),
     /// Keeps the order of its connection, also across a change of the master.
     Send,
+}
+
+/// What becomes of a request whose connection closes before it is done.
+#[derive(Clone, Copy)]
+pub(super) enum OnClose {
+    Cancel,
+    /// A sender that has waited for an answer knows that it got none.
+    FinishOneWay,
+    Finish,
 }
 
 /// When a request does not count for its peer's quota. One that is refused as illegal always counts.
@@ -70,7 +78,8 @@ pub(super) fn of(code: i32) -> Request {
     use Exemption::{Always, OnSuccess, WithMessages};
     use Handler::{Blocking, Connected, Later, Now};
     use LongWork::{LogReads, Peeks, Queries, Statistics, Tables};
-    let send = Request { outlives_connection: true, exemption: Always, ..master(Handler::Send, Forwarding::SEND) };
+    use OnClose::{Finish, FinishOneWay};
+    let send = Request { on_close: FinishOneWay, exemption: Always, ..master(Handler::Send, Forwarding::SEND) };
     let held = |it| Request { exemption: WithMessages, metric: None, ..it };
     let offset = |handler| Request { has_offsets: true, ..master(handler, OFFSET) };
     let for_replicas = |handler| Request { is_for_replicas: true, ..any(handler) };
@@ -82,14 +91,15 @@ pub(super) fn of(code: i32) -> Request {
         SEND_REPLY_MESSAGE | SEND_REPLY_MESSAGE_V2 => {
             Request { exemption: Always, ..master(Connected(super::reply::reply), WAITING) }
         }
-        // Its refusal may come seconds later.
+        // Its refusal may come seconds later. The C++ client hangs up after 3 s, and up to 1.2.4 forgets the message.
         CONSUMER_SEND_MSG_BACK => {
             let once = master(Later(produce::send_back), Forwarding { fallback: Fallback::ActingSlave, ..ONCE });
-            Request { has_offsets: true, exemption: OnSuccess, ..once }.named("consumer_send_msg_back")
+            Request { has_offsets: true, on_close: Finish, exemption: OnSuccess, ..once }
+                .named("consumer_send_msg_back")
         }
         // Every master knows which transactions have ended, and ends none a second time. It may recall a timer twice.
         END_TRANSACTION => {
-            Request { outlives_connection: true, exemption: Always, ..master(Connected(produce::end), REPEATABLE) }
+            Request { on_close: FinishOneWay, exemption: Always, ..master(Connected(produce::end), REPEATABLE) }
         }
         RECALL_MESSAGE => master(Connected(produce::recall), REPEATABLE),
         RESUME_CHECK_HALF_MESSAGE => any(Later(produce::resume)),
@@ -97,7 +107,7 @@ pub(super) fn of(code: i32) -> Request {
         PULL_MESSAGE | LITE_PULL_MESSAGE => held(Request { has_offsets: true, ..any(Connected(consume::pull)) }),
         QUERY_CONSUMER_OFFSET => offset(Connected(consume::query_offset)).named("query_consumer_offset"),
         UPDATE_CONSUMER_OFFSET => {
-            Request { outlives_connection: true, ..offset(Now(consume::update_offset)) }.named("update_consumer_offset")
+            Request { on_close: FinishOneWay, ..offset(Now(consume::update_offset)) }.named("update_consumer_offset")
         }
         GET_MAX_OFFSET => master(Later(queues::max_offset), READ),
         GET_MIN_OFFSET => master(Now(queues::min_offset), READ),
@@ -105,7 +115,7 @@ pub(super) fn of(code: i32) -> Request {
         GET_CONSUMER_LIST_BY_GROUP => master(Connected(clients::consumer_list), READ),
         QUERY_ASSIGNMENT => master(Connected(assignment::query), READ),
         LOCK_BATCH_MQ => master(Now(locks::lock), GROUP_STATE).named("lock_batch_mq"),
-        UNLOCK_BATCH_MQ => Request { outlives_connection: true, ..master(Now(locks::unlock), GROUP_STATE) },
+        UNLOCK_BATCH_MQ => Request { on_close: FinishOneWay, ..master(Now(locks::unlock), GROUP_STATE) },
 
         // A pop whose answer is lost is repeated. Its first messages come again when their time is over.
         POP_MESSAGE => held(master(Connected(consume::pop), POP)),
@@ -215,7 +225,7 @@ fn any(handler: Handler) -> Request {
         forwarding: None,
         is_for_replicas: false,
         has_offsets: false,
-        outlives_connection: false,
+        on_close: OnClose::Cancel,
         exemption: Exemption::Never,
         metric: Some("other"),
     }

@@ -52,9 +52,9 @@ pub trait Handler: Send + Sync + 'static {
     fn waits_for_reader(&self, _code: i32) -> bool {
         false
     }
-    /// Whether a [`Reply::Later`] to a one-way request with this code goes on for up to 5 s after [`Handler::closed`].
-    /// Its sender has nothing to wait for, and may close the connection at once.
-    fn outlives_connection(&self, _code: i32) -> bool {
+    /// Whether a [`Reply::Later`] to such a request goes on for up to 5 s after [`Handler::closed`]. The sender of a
+    /// one-way request has nothing to wait for, and may close the connection at once.
+    fn outlives_connection(&self, _code: i32, _is_one_way: bool) -> bool {
         false
     }
     /// Whether a request with this code, or its answer, moves messages. The [`Quota`] does not limit those.

@@ -57,8 +57,8 @@ const SMALL_REQUEST: usize = 4 * 1024;
 const LARGE_REQUEST: usize = 128 * 1024;
 /// How often a connection without room for requests looks again.
 const RETRY_READING: Duration = Duration::from_millis(500);
-/// How long one-way requests go on after the end of their connection. A broker holds a request for 2.5 s in a failover.
-const ONE_WAY_FOR: Duration = Duration::from_secs(5);
+/// How long requests may go on after the end of their connection. A broker holds a request for 2.5 s in a failover.
+const LINGER: Duration = Duration::from_secs(5);
 /// Reads in one turn. Then the worker thread serves other connections.
 const READS_PER_TURN: usize = 8;
 
@@ -113,7 +113,7 @@ pub(crate) async fn serve(
         why => debug!(%peer, %why, "connection closed"),
     }
     drop(closing);
-    task.finish_one_way().await;
+    task.linger().await;
 }
 
 /// Reports the end of the connection when it is dropped, also if a handler panics.
@@ -188,11 +188,11 @@ impl Task {
     }
 
     /// See [`Handler::outlives_connection`]. The budgets stay held meanwhile.
-    async fn finish_one_way(self) {
+    async fn linger(self) {
         drop((self.frames, self.when_read, self.share, self.arriving, self.requests));
-        let goes_on = |it: &Later| it.request.one_way && self.handler.outlives_connection(it.request.code);
+        let goes_on = |it: &Later| self.handler.outlives_connection(it.request.code, it.request.one_way);
         let rest: FuturesUnordered<_> = self.later.into_requests().filter(goes_on).collect();
-        self.connection.stop.run_until_cancelled(tokio::time::timeout(ONE_WAY_FOR, rest.count())).await;
+        self.connection.stop.run_until_cancelled(tokio::time::timeout(LINGER, rest.count())).await;
     }
 
     fn turn(&mut self, cx: &mut Context<'_>) -> Result<(), CloseReason> {
