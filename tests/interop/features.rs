@@ -130,7 +130,9 @@ struct Running<'a> {
 /// Runs all features of the client in this language. Panics if one of them does not work.
 #[track_caller]
 pub fn all_work(language: &str) {
-    let outcomes = run(&mut Cluster::start(spec()), FEATURES.iter().filter(|it| it.language() == language));
+    // A cluster prints its logs only if it is still there at the panic.
+    let mut cluster = Cluster::start(spec());
+    let outcomes = run(&mut cluster, FEATURES.iter().filter(|it| it.language() == language));
     let failed: Vec<_> = outcomes.iter().filter_map(|(it, outcome)| Some((it.name, outcome.as_ref().err()?))).collect();
     assert!(failed.is_empty(), "{failed:#?}");
 }
