@@ -36,10 +36,13 @@ pub const JAVA_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Makes RocketMQ's broker wait for its whole set before it acknowledges, and lets it run on a small machine whose
 /// disk is up to 90 % full. Without the last two keys an idle broker takes a third of a core.
-pub const JAVA_KEYS: [&str; 7] = [
+pub const JAVA_KEYS: [&str; 8] = [
     "allAckInSyncStateSet=true",
     "cleanFileForciblyEnable=false",
     "diskMaxUsedSpaceRatio=98",
+    // A master copies a page of its topics before it reads their version. A slave that asks while a topic is created
+    // may get the new version without the topic, and then misses the topic until the next change.
+    "enableSplitMetadata=false",
     "registerNameServerPeriod=10000",
     "waitTimeMillsInSendQueue=3000",
     "timerFlushIntervalMs=60000",
