@@ -143,9 +143,8 @@ impl Java {
 
     /// Runs the tool again if its first question, to the nameserver, has timed out. It has changed nothing then.
     fn run_mqadmin(&self, nameservers: &str, arguments: &[&str]) -> Output {
-        let mut command = self.command();
-        command.arg("-cp").arg(format!("{}/*", self.libraries.display()));
-        command.arg("org.apache.rocketmq.tools.command.MQAdminStartup").args(arguments).args(["-n", nameservers]);
+        let mut command = self.program("org.apache.rocketmq.tools.command.MQAdminStartup", arguments);
+        command.args(["-n", nameservers]);
         let began_too_slowly = |run: &Output| {
             let errors = String::from_utf8_lossy(&run.stderr);
             errors.contains("RemotingTimeoutException") && errors.contains("getBrokerClusterInfo")

@@ -1,4 +1,4 @@
-// Runs another program of this folder, after it has loaded what a client needs to encode and decode.
+// Runs mqadmin or another program of this folder, after it has loaded what a client needs to encode and decode.
 //
 // Arguments: the program's class, then its arguments.
 //
