@@ -113,7 +113,7 @@ versus: packed-program
 
 # Unoptimized programs, which are built quickly.
 programs: tools
-	cargo build --workspace --exclude xtask --exclude baton-elections --bins
+	cargo build --workspace --exclude xtask --exclude baton-elections --lib --bins
 
 test check: on-linux lint-tools
 	@$(XTASK) $@
@@ -144,7 +144,6 @@ lint: lint-tools
 # CONTROL=java strikes RocketMQ's own servers, and counts what they lose.
 # BATON_KEEP=1 keeps the folder of a run that failed, and of a run with RocketMQ's servers.
 chaos: programs
-	cargo build -p baton-preload
 	BATON_CHAOS_MINUTES=$(or $(MINUTES),10) BATON_CHAOS_SEED=$(SEED) BATON_CHAOS_CONTROL=$(CONTROL) cargo test -p baton-tests --test chaos faults_at_random -- --nocapture
 
 fuzz: tools

@@ -9,6 +9,13 @@ use std::time::Duration;
 
 mod control;
 
+const LIBRARY: &str = "libbaton_preload.so";
+
+/// Keeps a program from noticing the addresses that other tests give this machine ([`crate::netns`]).
+pub fn hide_network_changes(command: &mut Command) {
+    command.env("LD_PRELOAD", binary(LIBRARY)).env("BATON_PRELOAD_NO_NETLINK", "1");
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disk {
     Works,
@@ -41,7 +48,7 @@ impl Interposed {
 
     pub fn preload_into(&self, command: &mut Command) {
         command
-            .env("LD_PRELOAD", binary("libbaton_preload.so"))
+            .env("LD_PRELOAD", binary(LIBRARY))
             .env("BATON_PRELOAD_CONTROL", &self.path)
             .env("BATON_PRELOAD_FOLDER", &self.store);
     }

@@ -2,7 +2,7 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use baton_tests::process::{Process, written};
-use baton_tests::{TIMEOUT, ask_within, debian, wait_for};
+use baton_tests::{TIMEOUT, ask_within, debian, interposed, wait_for};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
@@ -34,6 +34,8 @@ impl Browser {
         command.arg("--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1");
         // Its sandbox needs rights that neither root nor an unpacked package has.
         command.arg("--no-sandbox");
+        // It aborts its requests when the machine gets another address. A page that is loading then stays blank.
+        interposed::hide_network_changes(&mut command);
         let process = Process::start_told("chromium", command, &folder.path().join("log"));
         let mut browser = Browser { process, folder, read: 0, calls: 0, session: None };
         let tab = browser.call("Target.createTarget", json!({ "url": "about:blank" }));
@@ -56,6 +58,10 @@ impl Browser {
             unread.split_inclusive('\0').find_map(|text| {
                 let mut message: Value = text.strip_suffix('\0')?.parse().expect("JSON");
                 self.read += text.len() as u64;
+                if message["method"] == "Log.entryAdded" {
+                    let entry = &message["params"]["entry"];
+                    println!("Chromium: {} {}", entry["url"], entry["text"]);
+                }
                 assert_ne!(message["method"], "Runtime.exceptionThrown", "{message}");
                 assert_ne!(message["params"]["entry"]["source"], "security", "{message}");
                 (message["id"] == self.calls).then(|| message["result"].take())

@@ -3,13 +3,15 @@
 //! does not notice it.
 //!
 //! `BATON_PRELOAD_CONTROL` names the control page ([`control`]). `BATON_PRELOAD_FOLDER` names the folder on the bad
-//! disk. Without both variables nothing changes. Logs and sockets are not affected.
+//! disk. Without both variables neither changes. Logs and sockets are not affected.
 //!
 //! - The clock: `clock_gettime(CLOCK_REALTIME)`, `gettimeofday` and `time` return a shifted time. The kernel's own time
 //!   does not change, so neither do file times, nor waits until an absolute time.
 //! - The disk: `write`, `pwrite`, `fallocate` and all kinds of sync fail as on a full or dead disk. Syncs may be slow,
 //!   and so may `madvise`, with which the store reads old parts of the log. Reads and mapped memory still work. A
 //!   broker writes its log through the map, so only the sync (`msync`) can fail there, as on a real disk.
+//!
+//! With `BATON_PRELOAD_NO_NETLINK`, which needs no other variable, the program cannot watch the machine's addresses.
 //!
 //! This code may run at any point of the program, so it never allocates, locks or panics.
 
@@ -129,6 +131,19 @@ unsafe extern "C" fn time(out: *mut time_t) -> time_t {
         *out = now;
     }
     now
+}
+
+// ---- network
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
+    // SAFETY: the name is constant, and the system call takes only numbers.
+    unsafe {
+        let is_denied = domain == libc::AF_NETLINK && !libc::getenv(c"BATON_PRELOAD_NO_NETLINK".as_ptr()).is_null();
+        // The kernel refuses this domain with EAFNOSUPPORT.
+        let domain = if is_denied { libc::AF_UNSPEC } else { domain };
+        libc::syscall(libc::SYS_socket, domain, kind, protocol) as c_int
+    }
 }
 
 // ---- disk
