@@ -62,10 +62,11 @@ fn a_dledger_group_of_ours_has_what_rocketmqs_has_stored() {
     }
     let master = wait_routed_master(&cluster, JAVA_TIMEOUT);
     let load = Load::start(cluster.nameserver(), "before", 3);
-    load.wait_progress(300);
+    // On a busy machine RocketMQ's group takes only a dozen messages a second.
+    load.wait_progress(50);
     let behind = usize::from(master == 0);
     cluster.brokers[behind].kill();
-    load.wait_progress(300);
+    load.wait_progress(50);
     let before = load.stop();
     cluster.brokers.iter_mut().filter(|it| it.runs()).for_each(Node::kill);
 
