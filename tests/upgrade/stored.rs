@@ -123,6 +123,8 @@ fn check_messages(cluster: &Cluster, format: u32) {
         let records = wait_for("the master serves the queue", TIMEOUT, || queries::read_queue(master, topic, 0));
         records.iter().map(|it| String::from_utf8_lossy(&it.body).into_owned()).collect::<Vec<_>>()
     };
+    // A master serves while it builds its queues, in the order of the log. This topic has the last message.
+    wait_for("the queues are built", TIMEOUT, || bodies("again").pop());
     assert_eq!(bodies("orders"), (0..ORDERS).map(|it| it.to_string()).collect::<Vec<_>>(), "format {format}");
     assert_eq!((bodies("deleted"), bodies("again")), (vec![], vec!["new".to_owned()]), "format {format}");
     assert_eq!(queries::committed_offset(master, "readers", "orders", 0), Some(7), "format {format}");
