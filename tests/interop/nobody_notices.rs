@@ -173,7 +173,7 @@ fn nothing_is_lost(cluster: &Cluster, told: &Told) {
         assert!(lost.is_empty(), "{mode}: acknowledged and not stored: {lost:?}");
         assert!(mode == "oneway" || !acknowledged.is_empty());
         if mode == "ordered" || mode == "sync" {
-            assert_eq!(stored.out_of_order, 0, "{mode}: {} stored", stored.numbers.len());
+            assert_eq!(stored.out_of_order_among(acknowledged), 0, "{mode}: {} stored", stored.numbers.len());
         }
         println!(
             "{mode:8} stored {} of {} acknowledged, {} twice",

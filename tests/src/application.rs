@@ -177,14 +177,13 @@ fn run(line: &str) -> impl Iterator<Item = (usize, u64)> {
 pub struct Stored {
     pub numbers: Numbers,
     pub repeated: u64,
-    /// Messages that came for the first time after a later one of the same lane and queue.
-    pub out_of_order: u64,
     /// By queue, in the order of the queue.
     pub queues: Vec<Vec<(usize, u64)>>,
 }
 
 impl Stored {
-    /// Counts only acknowledged messages. A send that failed for the producer may have been stored late.
+    /// Counts the acknowledged messages that came for the first time after a later one of the same lane and queue.
+    /// A send that failed for the producer may have been stored late.
     pub fn out_of_order_among(&self, acknowledged: &Numbers) -> usize {
         let mut count = 0;
         for queue in &self.queues {
@@ -204,18 +203,11 @@ impl Stored {
 pub fn stored(master: &str, topic: &str, queues: i32) -> Stored {
     let mut stored = Stored::default();
     for queue in 0..queues {
-        let mut highest: BTreeMap<usize, u64> = BTreeMap::new();
         let mut in_order = Vec::new();
         for record in queries::read_queue(master, topic, queue).expect("the queue is readable") {
             let (lane, number) = number_of(&record.body);
             in_order.push((lane, number));
-            if !stored.numbers.insert((lane, number)) {
-                stored.repeated += 1;
-                continue;
-            }
-            let highest = highest.entry(lane).or_default();
-            stored.out_of_order += u64::from(number < *highest);
-            *highest = number.max(*highest);
+            stored.repeated += u64::from(!stored.numbers.insert((lane, number)));
         }
         stored.queues.push(in_order);
     }
