@@ -11,9 +11,10 @@ git archive "$commit" | tar -x -C "$folder/source"
 if [ -d "$folder/source/.cargo" ]; then cd "$folder/source"; else cd /; fi
 # Its crates have the names of today's, so they cannot share a target folder.
 CARGO_TARGET_DIR=$folder/target CARGO_PROFILE_DEV_DEBUG=false \
-    cargo build --manifest-path "$folder/source/Cargo.toml" --locked --workspace --bin 'mq*'
-for program in mqadmin mqbench mqbroker mqcontroller mqnamesrv; do
-    mv "$folder/target/debug/$program" "$folder/built/"
+    cargo build --manifest-path "$folder/source/Cargo.toml" --locked --workspace --bins
+# The oldest releases lack some of these programs.
+for program in baton mqadmin mqbench mqbroker mqcontroller mqnamesrv mqproxy; do
+    [ ! -f "$folder/target/debug/$program" ] || mv "$folder/target/debug/$program" "$folder/built/"
 done
 rm -r "$folder/target"
 mv "$folder/built" "$folder/bin"

@@ -10,6 +10,7 @@ mod rolling;
 mod stored;
 
 use baton_tests::cluster::Node;
+use proto::release::{NEWEST_FORMAT, OLDEST_FORMAT};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -32,8 +33,13 @@ impl Programs {
         Programs { folder: built.join("bin"), source: built.join("source") }
     }
 
-    fn is_format_1(&self) -> bool {
-        !self.source.join("proto/src/signature.rs").exists()
+    /// The newest format that these programs know. Formats 1 and 2 do not name themselves.
+    fn format(&self) -> u32 {
+        let Ok(source) = std::fs::read_to_string(self.source.join("proto/src/release.rs")) else {
+            return if self.source.join("proto/src/signature.rs").exists() { 2 } else { 1 };
+        };
+        let line = source.lines().find_map(|line| line.strip_prefix("pub const NEWEST_FORMAT: FormatVersion = "));
+        line.and_then(|number| number.trim_end_matches(';').parse().ok()).expect("the newest format")
     }
 
     /// Makes a node run these programs from its next start on.
@@ -66,9 +72,9 @@ fn fixtures(format: u32) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("upgrade/releases/format-{format}"))
 }
 
-/// The formats of all releases. Each but the newest needs its fixtures.
-fn released_formats() -> std::ops::Range<u32> {
-    proto::release::OLDEST_FORMAT..proto::release::NEWEST_FORMAT
+/// The formats of all releases. Each needs its fixtures, and only today's format may be unreleased.
+fn released_formats() -> impl Iterator<Item = u32> {
+    (OLDEST_FORMAT..=NEWEST_FORMAT).filter(|format| *format < NEWEST_FORMAT || fixtures(*format).exists())
 }
 
 #[track_caller]

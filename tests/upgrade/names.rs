@@ -44,7 +44,12 @@ fn all_that_a_release_has_offered_is_still_there() {
 pub fn of_programs(programs: &Programs) -> Names {
     let mut lines = vec!["mqbroker".to_owned(), "mqnamesrv".to_owned(), "mqcontroller".to_owned()];
     lines.extend(["backup", "restore", "force-new-cluster"].map(|it| format!("mqcontroller {it}")));
-    for (program, overview, indent) in [("mqadmin", "mqadmin", 3), ("mqbench", "mqbench --help", 2)] {
+    let mut tools = vec![("mqadmin", "mqadmin", 3), ("mqbench", "mqbench --help", 2)];
+    if programs.format() >= 3 {
+        lines.push("mqproxy".to_owned());
+        tools.push(("baton", "baton --help", 2));
+    }
+    for (program, overview, indent) in tools {
         let text = programs.try_run(overview, None).1;
         let is_command =
             |it: &&str| it.find(|c: char| c != ' ') == Some(indent) && it[indent..].starts_with(char::is_lowercase);

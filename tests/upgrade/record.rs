@@ -107,7 +107,8 @@ fn found_a_set_twice(cluster: &Cluster, programs: &Programs) {
         wait_until("the set has a master", TIMEOUT, || queries::replicas(&controller, "broker-b").is_some());
         broker.kill();
         if name == "broker-first" {
-            programs.run(&format!("mqadmin cleanBrokerMetadata -a {controller} -c {CLUSTER_NAME} -bn broker-b -l"));
+            let erase = format!("mqadmin cleanBrokerMetadata -a {controller} -c {CLUSTER_NAME} -bn broker-b -l");
+            wait_until("the controller knows of the death", TIMEOUT, || programs.try_run(&erase, None).0);
         }
     }
 }

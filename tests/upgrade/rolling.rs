@@ -18,7 +18,7 @@ fn a_rolling_upgrade_fails_no_send() {
 #[test]
 #[ignore = "`make upgrade` runs this"]
 fn a_rolling_upgrade_with_a_secret_fails_no_send() {
-    if Programs::released().is_format_1() {
+    if Programs::released().format() == 1 {
         return loudly("SKIPPED: with a secret, format 1 cannot run beside a later release");
     }
     upgrade_under_load(&SECRET);
@@ -43,22 +43,34 @@ fn upgrade_under_load(keys: &[&str]) {
     let load = Load::with_our_client(cluster.nameserver(), "orders", 2);
 
     roll_controllers(&mut cluster, &today, &load);
-    let (is_raised, why) = raise(&cluster);
-    assert!(!is_raised && why.contains("formats 1 to 2"), "{why}");
+    let is_format_new = released.format() < today.format();
+    if is_format_new {
+        let (is_raised, why) = raise(&cluster);
+        assert!(!is_raised && why.contains(&format!("formats 1 to {}", released.format())), "{why}");
+    }
     roll_the_rest(&mut cluster, &today, &load);
     // Format 1 has no way back.
-    if !released.is_format_1() {
+    if released.format() > 1 {
         roll_the_rest(&mut cluster, &released, &load);
         roll_controllers(&mut cluster, &released, &load);
         roll_the_rest(&mut cluster, &today, &load);
         roll_controllers(&mut cluster, &today, &load);
     }
     wait_until("the version is raised", TIMEOUT, || raise(&cluster).0);
+    if is_format_new {
+        check_that_the_release_stays_out(&mut cluster, &released, &today);
+    }
 
+    load.wait_progress(20);
+    assert_eq!(load.failed.load(Relaxed), 0, "sends reported as failed; see the producers' output");
+    load.stop().check(cluster.nameserver());
+}
+
+fn check_that_the_release_stays_out(cluster: &mut Cluster, released: &Programs, today: &Programs) {
     let slave = (cluster.wait_master() + 1) % 3;
-    restart(&mut cluster.brokers[slave], &released);
-    cluster.brokers[slave].process().wait_for_output("format 3 is in use", TIMEOUT);
-    restart(&mut cluster.brokers[slave], &today);
+    restart(&mut cluster.brokers[slave], released);
+    cluster.brokers[slave].process().wait_for_output(&format!("format {} is in use", today.format()), TIMEOUT);
+    restart(&mut cluster.brokers[slave], today);
     cluster.wait_whole();
     let follower = (cluster.wait_leader() + 1) % 3;
     let follower = &mut cluster.controllers[follower];
@@ -67,10 +79,6 @@ fn upgrade_under_load(keys: &[&str]) {
     follower.launch();
     assert!(!follower.process().wait_for_end(TIMEOUT).success());
     assert!(follower.output().contains("of this version"), "{}", follower.output());
-
-    load.wait_progress(20);
-    assert_eq!(load.failed.load(Relaxed), 0, "sends reported as failed; see the producers' output");
-    load.stop().check(cluster.nameserver());
 }
 
 fn restart(node: &mut Node, programs: &Programs) {
