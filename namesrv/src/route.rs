@@ -167,6 +167,8 @@ struct Live {
     broker_set: String,
     /// The end of its lease: `timeout` after a nameserver has last heard it.
     expires: Millis,
+    /// The end of its self-preservation, if a copy has brought it after the end of its lease.
+    preserved_until: Option<Millis>,
     timeout: Millis,
     version: DataVersion,
     source: Source,
@@ -192,6 +194,16 @@ impl Live {
         if let Source::Connection(it) = self.source { Some(it) } else { None }
     }
 
+    fn renew(&mut self, now: Millis) {
+        self.expires = now.saturating_add(self.timeout);
+        self.preserved_until = None;
+    }
+
+    /// From then on not even self-preservation keeps it.
+    fn kept_until(&self) -> Millis {
+        self.preserved_until.unwrap_or(self.expires.saturating_add(preservation::LONGEST))
+    }
+
     /// Brokers renew their leases several times within a timeout.
     fn is_overdue(&self, now: Millis) -> bool {
         self.expires.saturating_sub(now) < self.timeout / 2
@@ -212,14 +224,14 @@ impl RouteTable {
     /// BROKER_HEARTBEAT: keeps a known replica from expiring, and ignores an unknown one.
     pub(crate) fn heartbeat(&mut self, now: Millis, cluster: &str, address: &str) {
         if let Some(live) = self.live.get_mut(&(cluster.to_owned(), address.to_owned())) {
-            live.expires = now.saturating_add(live.timeout);
+            live.renew(now);
         }
     }
 
     /// QUERY_DATA_VERSION: the stored version of this replica. Counts as a heartbeat.
     pub(crate) fn data_version(&mut self, now: Millis, cluster: &str, address: &str) -> Option<DataVersion> {
         let live = self.live.get_mut(&(cluster.to_owned(), address.to_owned()))?;
-        live.expires = now.saturating_add(live.timeout);
+        live.renew(now);
         // A broker that is known only from peers has to register.
         live.connection().map(|_| live.version)
     }

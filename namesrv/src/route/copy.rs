@@ -2,6 +2,7 @@
 //!
 //! A copy has the rest of a replica's lease, and never a new one. So only the broker can keep itself in the routes.
 
+use super::preservation::LONGEST;
 use super::size::{REPLICA, mapping_size};
 use super::{BrokerSet, Key, Live, Member, RouteTable, Source};
 use proto::body::{DataVersion, QueueData, TopicQueueMappingInfo};
@@ -27,6 +28,9 @@ pub(super) struct ReplicaCopy {
     pub key: Key,
     /// What is left of its lease.
     pub lease_ms: Millis,
+    /// What is left of its lease and its self-preservation together. Earlier releases do not tell.
+    #[serde(default)]
+    pub kept_ms: Millis,
     pub timeout_ms: Millis,
     /// Whether it is connected to the sender.
     pub is_connected: bool,
@@ -57,6 +61,7 @@ impl RouteTable {
                 Some(ReplicaCopy {
                     id: *id,
                     lease_ms: live.expires.saturating_sub(now),
+                    kept_ms: live.kept_until().saturating_sub(now),
                     timeout_ms: live.timeout,
                     is_connected: live.connection().is_some(),
                     version: live.version,
@@ -157,6 +162,7 @@ impl RouteTable {
         let live = Live {
             broker_set: member.broker_set,
             expires,
+            preserved_until: (expires <= made).then(|| made.saturating_add(replica.kept_ms.min(LONGEST))),
             timeout: replica.timeout_ms,
             version: replica.version,
             source,

@@ -7,6 +7,7 @@
 //! - The peers agree that a replica is gone if it is connected to none, and one declares it gone or its lease is over.
 //!   In self-preservation that needs the answers of most nameservers, and a lease counts only if one of them hears any
 //!   broker. It waits for that up to [`LONGEST`].
+//! - While it waits like this, it also takes a set that it lacks and whose leases are over, for the rest of that time.
 
 use super::copy::SetCopy;
 use super::{Key, Live, Member, RouteTable, Source};
@@ -18,7 +19,7 @@ use std::sync::Arc;
 
 const AT_ONCE: Millis = 3_000;
 /// How long a route outlasts its lease in self-preservation.
-const LONGEST: Millis = 15 * 60_000;
+pub(super) const LONGEST: Millis = 15 * 60_000;
 /// Further replicas are not declared gone, and leave the peers with their leases. Anybody may invent replicas.
 const MOST_GONE: usize = 4_096;
 
@@ -91,19 +92,22 @@ impl RouteTable {
         }
         let connected = sets.iter().flat_map(|it| &it.replicas).filter(|it| it.is_connected && it.lease_ms > 0);
         let connected: BTreeSet<Key> = connected.map(|it| it.key.clone()).collect();
-        let is_gone = |by: &BTreeMap<Key, Millis>, key: &Key, expires: Millis| {
-            !connected.contains(key) && (expires <= now || by.get(key).is_some_and(|until| expires <= *until))
-        };
+        let is_declared =
+            |by: &BTreeMap<Key, Millis>, key: &Key, expires: Millis| by.get(key).is_some_and(|until| expires <= *until);
+        let nobody_hears = connected.is_empty() && !self.live.values().any(|it| it.is_heard(now));
+        let cannot_tell = !has_majority || nobody_hears;
         // A peer may have answered just before it has lost the same replica.
         let just_lost: BTreeSet<&Key> = own.recent.iter().flat_map(|it| &it.1.replicas).map(|it| &it.key).collect();
         for mut set in sets {
+            let takes_preserved = cannot_tell && !self.sets.contains_key(&set.name);
             set.replicas.retain(|it| {
                 let expires = round.asked_at.saturating_add(it.lease_ms);
                 let has_left_since =
                     own.gone.get(&it.key).is_some_and(|until| until.saturating_sub(it.timeout_ms) > round.asked_at);
-                !just_lost.contains(&it.key)
-                    && !has_left_since
-                    && ![&gone, &*own.gone].iter().any(|by| is_gone(by, &it.key, expires))
+                let is_preserved = takes_preserved && round.asked_at.saturating_add(it.kept_ms) > now;
+                let is_over = expires <= now && !is_preserved;
+                let is_gone = is_over || [&gone, &*own.gone].iter().any(|by| is_declared(by, &it.key, expires));
+                !just_lost.contains(&it.key) && !has_left_since && (connected.contains(&it.key) || !is_gone)
             });
             self.merge(round.asked_at, &set);
         }
@@ -111,14 +115,14 @@ impl RouteTable {
             let source = if connected.contains(key) { Source::Peer } else { Source::Preserved };
             self.revision += u64::from(std::mem::replace(&mut it.source, source) != source);
         }
-        let nobody_hears = connected.is_empty() && !self.live.values().any(|it| it.is_heard(now));
-        let waits = (!has_majority || nobody_hears) && self.has_lost_most(now);
+        let waits = cannot_tell && self.has_lost_most(now);
         let leaves = |key: &Key, it: &Live| {
             let is_listed =
                 self.sets.get(&it.broker_set).is_some_and(|set| set.addresses.values().any(|it| *it == key.1));
-            let is_declared = has_majority && gone.get(key).is_some_and(|until| it.expires <= *until);
-            let is_given_up = is_declared || it.expires.saturating_add(LONGEST) < now;
-            !is_listed || if waits { is_given_up } else { is_gone(&gone, key, it.expires) }
+            let is_declared = is_declared(&gone, key, it.expires);
+            let is_given_up = has_majority && is_declared || it.kept_until() < now;
+            let is_gone = !connected.contains(key) && (it.expires <= now || is_declared);
+            !is_listed || if waits { is_given_up } else { is_gone }
         };
         let leaving = self.live.iter().filter(|(key, it)| it.connection().is_none() && leaves(key, it));
         let leaving: Vec<_> = leaving.filter_map(|it| self.member(it.0)).collect();

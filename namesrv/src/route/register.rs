@@ -170,6 +170,7 @@ impl RouteTable {
         let live = Live {
             broker_set: registration.member.broker_set.clone(),
             expires: now.saturating_add(registration.timeout),
+            preserved_until: None,
             timeout: registration.timeout,
             version: registration.version,
             source: Source::Connection(registration.connection),
