@@ -393,7 +393,7 @@ impl<D: Disk> Driver<D> {
     fn on_tick(&mut self, now: Millis) {
         self.choose_election_timeout();
         let is_leader = self.node.raft.state == StateRole::Leader;
-        if !is_leader && !self.versions.may_campaign(&self.node.store().conf_state.voters) {
+        if !is_leader && !self.may_campaign() {
             // Its promise to the last leader still has to run out, so that it votes for others.
             self.node.raft.election_elapsed += 1;
         } else if is_leader || !self.may_have_lost_log() {
