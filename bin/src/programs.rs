@@ -28,10 +28,12 @@ pub fn by_name(rocksdb: &'static dyn Engine) -> ExitCode {
 
 #[tokio::main(flavor = "current_thread")]
 pub async fn mqadmin() -> ExitCode {
+    node::shutdown::end_on_signals_as_first_process();
     admin::mqadmin(std::env::args().skip(1).collect()).await
 }
 
 pub fn mqbench() -> ExitCode {
+    node::shutdown::end_on_signals_as_first_process();
     // The servers often run on the same machine.
     let threads = std::thread::available_parallelism().map_or(1, |it| it.get().div_ceil(2));
     match tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build() {

@@ -1,5 +1,6 @@
 //! Turns SIGTERM and SIGINT into a cancellation token, and keeps SIGHUP from ending a server.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
@@ -11,6 +12,27 @@ const INTERRUPTED: i32 = 130;
 /// Signals within this time are one request. `pkill` and systemd signal both a supervisor and its broker, and the
 /// supervisor passes its signal on.
 const ONE_REQUEST: Duration = Duration::from_secs(1);
+
+/// Whether [`on_signals`] has taken over.
+static STOPS_GRACEFULLY: AtomicBool = AtomicBool::new(false);
+
+/// Lets SIGTERM and SIGINT end a tool that is the first process of a container, until it calls [`on_signals`]. The
+/// kernel drops the signals that such a process does not catch.
+pub fn end_on_signals_as_first_process() {
+    extern "C" fn end(signal: libc::c_int) {
+        // Tokio's handler calls the one that it has replaced.
+        if !STOPS_GRACEFULLY.load(Ordering::Relaxed) {
+            // SAFETY: `_exit` may be called in a signal handler.
+            unsafe { libc::_exit(128 + signal) }
+        }
+    }
+    if std::process::id() == 1 {
+        for signal in [libc::SIGTERM, libc::SIGINT] {
+            // SAFETY: the handler only reads an atomic value and exits.
+            unsafe { libc::signal(signal, end as *const () as libc::sighandler_t) };
+        }
+    }
+}
 
 /// The signals that stop a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +47,7 @@ pub fn on_signals() -> CancellationToken {
     let stop = CancellationToken::new();
     match (signal(SignalKind::terminate()), signal(SignalKind::interrupt())) {
         (Ok(terminate), Ok(interrupt)) => {
+            STOPS_GRACEFULLY.store(true, Ordering::Relaxed);
             tokio::spawn(watch(terminate, interrupt, stop.clone()));
         }
         (Err(e), _) | (_, Err(e)) => {

@@ -2,8 +2,9 @@
 
 use baton_tests::netns::Network;
 use baton_tests::process::{Process, binary};
-use baton_tests::{TIMEOUT, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{TIMEOUT, loudly, three_at_a_time, wait_for, wait_until, wire};
 use proto::grpc::v2;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::{Command, Output};
@@ -142,4 +143,31 @@ fn health_succeeds_only_if_the_check_passes() {
         let failed = dev.command("baton", &format!("health http://{}{path}", dev.grpc)).output().unwrap();
         assert!(failed.status.code() == Some(1) && String::from_utf8_lossy(&failed.stderr).contains(why), "{failed:?}");
     }
+}
+
+#[test]
+fn signals_end_a_tool_that_is_the_first_process_of_a_container_and_stop_a_server_there_gracefully() {
+    let contained = |program: &Path| {
+        let mut command = Command::new("unshare");
+        command.args(["--user", "--map-root-user", "--pid", "--kill-child"]).arg(program);
+        command
+    };
+    if !contained(Path::new("true")).output().is_ok_and(|it| it.status.success()) {
+        return loudly("SKIPPED: no tool was tried as a first process, because `unshare --user --pid` fails");
+    }
+    let exit_code = |unshare: &mut Process, signal: Signal| {
+        let child = std::fs::read_to_string(format!("/proc/{0}/task/{0}/children", unshare.id())).unwrap();
+        kill_process(Pid::from_raw(child.trim().parse().unwrap()).unwrap(), signal).unwrap();
+        unshare.wait_for_end(TIMEOUT).code()
+    };
+    let (_turn, folder) = (three_at_a_time(), tempfile::tempdir().unwrap());
+    let mut dev = Dev::start(contained(&binary("baton")), folder.path(), &[]);
+    for (signal, code) in [(Signal::INT, 130), (Signal::TERM, 143)] {
+        let mut command = contained(&binary("baton"));
+        command.args(["tail", "orders", "-n", &dev.namesrv]);
+        let mut tail = Process::start("tail", command, &folder.path().join("tail"));
+        tail.wait_for_output("waiting", TIMEOUT);
+        assert_eq!(exit_code(&mut tail, signal), Some(code));
+    }
+    assert_eq!(exit_code(&mut dev.process, Signal::TERM), Some(0));
 }

@@ -29,6 +29,7 @@ pub enum Args {
 }
 
 pub fn main() -> ExitCode {
+    node::shutdown::end_on_signals_as_first_process();
     let done = |outcome: anyhow::Result<()>| outcome.map(|()| ExitCode::SUCCESS);
     let outcome =
         match parse("baton", "RocketMQ 5 in Rust. Begin with `baton dev`; operators' commands are in `mqadmin`.") {
