@@ -78,6 +78,11 @@ impl Entry {
         if is_secret(&self.key) && self.value.split('"').any(is_placeholder) {
             return Some(self.mistake("the secret itself: `${…}` is not replaced, and `-p` prints only stars"));
         }
+        if self.default.as_ref().is_some_and(Value::is_i64)
+            && let Some(want) = value::in_percent(&self.key, &self.value)
+        {
+            return Some(self.mistake(&want));
+        }
         // A secret may contain any character.
         if is_secret(&self.key) { None } else { value::oddity(&self.value).map(|want| self.mistake(&want)) }
     }

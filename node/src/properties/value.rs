@@ -42,6 +42,16 @@ pub(super) fn oddity(value: &str) -> Option<String> {
     Some(format!("no invisible character (there is U+{:04X}): type the value anew", odd as u32))
 }
 
+/// What to write instead of a fraction or a percent sign, for an integer key that is a share of something.
+pub(super) fn in_percent(key: &str, value: &str) -> Option<String> {
+    let is_share = key.ends_with("Ratio") || key.contains("Probability");
+    let percent = match value.strip_suffix('%') {
+        Some(number) => number.trim().parse().ok()?,
+        None => 100.0 * value.parse::<f64>().ok().filter(|it| value.contains('.') && (0.0..=1.0).contains(it))?,
+    };
+    is_share.then(|| format!("percent as an integer: write `{key}={percent:.0}`"))
+}
+
 /// Why `value` cannot be the path of a file or folder; `None` if it can. RocketMQ replaces nothing in a path either,
 /// and makes a folder that is called `~`.
 pub fn path_problem(key: &str, value: &str) -> Option<String> {

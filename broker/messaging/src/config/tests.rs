@@ -302,3 +302,11 @@ fn a_new_broker_that_names_controllers_has_to_say_whether_it_obeys_them() {
     std::fs::create_dir(root.path().join("commitlog")).expect("a folder");
     assert!(starts(""), "it has run with this file before");
 }
+
+#[test]
+fn a_share_that_is_not_in_percent_is_told_its_unit() {
+    for (key, value) in [("diskSpaceWarningLevelRatio", "0.95"), ("popFromRetryProbability", "95%")] {
+        let why = node::properties::parse::<Config>("f", &format!("{key} = {value}")).unwrap_err().to_string();
+        assert_eq!(why, format!("f:1: `{key}={value}`: want percent as an integer: write `{key}=95`"));
+    }
+}
