@@ -5,6 +5,10 @@
 #     - job_name: baton
 #       static_configs:
 #         - targets: ['10.0.0.1:9878', '10.0.0.1:9876', '10.0.0.1:10911']   # each controller, nameserver and broker
+#           labels: {baton_cluster: shop}                                    # needed if Prometheus watches several clusters
+#
+# Each rule keeps clusters apart by `baton_cluster`, which the Helm chart sets by itself. The servers' own label `cluster`
+# would not do: controllers and nameservers have none, and many clusters are called DefaultCluster.
 #
 # severity "page": somebody suffers or is about to; "ticket": look at it on the next working day. docs/OBSERVABILITY.md explains each metric.
 #
@@ -15,7 +19,7 @@ groups:
   - name: baton
     rules:
       - alert: BatonSetWithoutMaster
-        expr: max(baton_broker_sets_without_master and on (instance) role == 3) > 0
+        expr: max by (baton_cluster) (baton_broker_sets_without_master and on (baton_cluster, instance) role == 3) > 0
         for: 10s
         labels: {severity: page}
         annotations:
@@ -23,7 +27,11 @@ groups:
           action: "`mqadmin explain -a CONTROLLERS -b BROKER_SET` says why; the controllers' page names the set."
 
       - alert: BatonControllersWithoutLeader
-        expr: (sum(role == bool 3) or vector(0)) != 1 unless (max(baton_has_controllers) == 0 unless count(role))
+        # The last line holds when Prometheus has lost all targets.
+        expr: >-
+          (sum by (baton_cluster) (role == bool 3) or 0 * count by (baton_cluster) (up{job="baton"} or baton_has_controllers)) != 1
+          unless (max by (baton_cluster) (baton_has_controllers) == 0 unless count by (baton_cluster) (role))
+          or absent(role or up{job="baton"} or baton_has_controllers)
         for: 10s
         labels: {severity: page}
         annotations:
@@ -31,7 +39,7 @@ groups:
           action: Start the controllers that are down. Each broker's log names them. If most are lost, see docs/CONTROLLER.md.
 
       - alert: BatonControllerDown
-        expr: min(baton_raft_follower_heard) == 0
+        expr: min by (baton_cluster) (baton_raft_follower_heard) == 0
         for: 1m
         labels: {severity: ticket}
         annotations:
@@ -39,7 +47,7 @@ groups:
           action: Start it again, or replace it as docs/CONTROLLER.md says.
 
       - alert: BatonControllersMissing
-        expr: max(baton_raft_configured_controllers - baton_raft_voters and on (instance) role == 3) > 0
+        expr: max by (baton_cluster) (baton_raft_configured_controllers - baton_raft_voters and on (baton_cluster, instance) role == 3) > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
@@ -47,7 +55,7 @@ groups:
           action: "`mqadmin listControllers` shows the members, `addController` adds one. Take a removed one out of the files."
 
       - alert: BatonReplicaDead
-        expr: max by (broker_set) (baton_replicas - active_broker_num and on (instance) role == 3) > 0
+        expr: max by (baton_cluster, broker_set) (baton_replicas - active_broker_num and on (baton_cluster, instance) role == 3) > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
@@ -55,7 +63,7 @@ groups:
           action: Start it again, or take it out with `mqadmin removeBroker`.
 
       - alert: BatonBelowMinInSync
-        expr: max(baton_broker_sets_below_min_in_sync and on (instance) role == 3) > 0
+        expr: max by (baton_cluster) (baton_broker_sets_below_min_in_sync and on (baton_cluster, instance) role == 3) > 0
         for: 1m
         labels: {severity: page}
         annotations:
@@ -63,7 +71,7 @@ groups:
           action: "`mqadmin getSyncStateSet -a CONTROLLERS -b BROKER_SET` shows who is missing."
 
       - alert: BatonReplicaLags
-        expr: max by (broker_set, broker_id) (baton_replica_lag_seconds and on (instance) role == 3) > 30
+        expr: max by (baton_cluster, broker_set, broker_id) (baton_replica_lag_seconds and on (baton_cluster, instance) role == 3) > 30
         for: 5m
         labels: {severity: ticket}
         annotations:
@@ -71,7 +79,7 @@ groups:
           action: Look at its disk and its network.
 
       - alert: BatonMasterFlaps
-        expr: max(baton_broker_sets_flapping and on (instance) role == 3) > 0
+        expr: max by (baton_cluster) (baton_broker_sets_flapping and on (baton_cluster, instance) role == 3) > 0
         labels: {severity: page}
         annotations:
           summary: The master of a broker set dies again and again; its next death waits some minutes.
@@ -93,7 +101,7 @@ groups:
           action: "`mqadmin truncatedMessages -c CLUSTER` lists what replicas have cut, and can send it again."
 
       - alert: BatonDrainForgotten
-        expr: max by (broker_set) (baton_replicas_drained and on (instance) role == 3) > 0
+        expr: max by (baton_cluster, broker_set) (baton_replicas_drained and on (baton_cluster, instance) role == 3) > 0
         for: 4h
         labels: {severity: ticket}
         annotations:
@@ -101,7 +109,7 @@ groups:
           action: "`mqadmin undrain` when the work on its host is done."
 
       - alert: BatonPauseForgotten
-        expr: max(baton_broker_sets_paused and on (instance) role == 3) > 0
+        expr: max by (baton_cluster) (baton_broker_sets_paused and on (baton_cluster, instance) role == 3) > 0
         for: 1h
         labels: {severity: ticket}
         annotations:
@@ -135,8 +143,8 @@ groups:
       - alert: BatonFixedMasterDown
         expr: >-
           up == 0
-          and on (instance) last_over_time(baton_role{role="master"}[1d]) == 1
-          and on (instance) last_over_time(baton_has_controllers[1d]) == 0
+          and on (baton_cluster, instance) last_over_time(baton_role{role="master"}[1d]) == 1
+          and on (baton_cluster, instance) last_over_time(baton_has_controllers[1d]) == 0
         for: 2m
         labels: {severity: page}
         annotations:
@@ -144,7 +152,7 @@ groups:
           action: Start it again, or make its slave the master (docs/DEPLOYMENT.md).
 
       - alert: BatonSetReadOnly
-        expr: (rocketmq_broker_permission % 4 < 2 and on (instance) baton_role{role="master"} == 1) or baton_namesrv_broker_sets_read_only > 0
+        expr: (rocketmq_broker_permission % 4 < 2 and on (baton_cluster, instance) baton_role{role="master"} == 1) or baton_namesrv_broker_sets_read_only > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
@@ -175,7 +183,7 @@ groups:
           action: Make room, or lower fileReservedTime. From 90 % on the broker refuses sends.
 
       - alert: BatonConsumerBehind
-        expr: max by (consumer_group, topic) (rocketmq_consumer_lag_latency_milliseconds{is_system="false"}) > 600000
+        expr: max by (baton_cluster, consumer_group, topic) (rocketmq_consumer_lag_latency_milliseconds{is_system="false"}) > 600000
         for: 5m
         labels: {severity: ticket}
         annotations:

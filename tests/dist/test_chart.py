@@ -1,6 +1,7 @@
 """The Helm chart in a real API server, whose pods run under runc."""
 
 import json
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -31,6 +32,21 @@ class Values(Test):
         }
         for values, expected in mistakes.items():
             self.assertIn(expected, run("helm", "template", CHART, "--set", values, status=1))
+
+    def test_the_platform_can_choose_the_ids(self) -> None:
+        ids = ("runAsUser", "runAsGroup", "fsGroup")
+        pods = run("helm", "template", CHART, "--set", ",".join(f"podSecurityContext.{it}=null" for it in ids))
+        self.assertIn('"runAsNonRoot":true', pods)
+        self.assertNotRegex(pods, rf"\b({'|'.join(ids)})\b")
+
+    def test_a_mesh_learns_every_port_of_the_pods(self) -> None:
+        chart = run("helm", "template", CHART, "--set", "proxy.replicaCount=1")
+        declared = set(re.findall(r"port: (\d+), appProtocol: tcp", chart))
+        self.assertEqual(declared, set(re.findall(r"containerPort: (\d+)", chart)))
+
+    def test_the_metrics_of_a_release_name_it(self) -> None:
+        chart = run("helm", "template", "shop", CHART, "-n", "mq", "--set", "serviceMonitor.enabled=true")
+        self.assertIn('targetLabel: baton_cluster, replacement: "mq/shop"', chart)
 
 
 class Cluster(IsolatedTest):

@@ -12,7 +12,8 @@ fn the_alerts_about_broker_sets_ask_the_leader() {
     let expressions = RULES.lines().filter_map(|it| it.trim().strip_prefix("expr: "));
     let views: Vec<_> = expressions.filter(|it| VIEWS.iter().any(|view| it.contains(view))).collect();
     assert!(views.len() > 5, "{views:?}");
-    let others: Vec<_> = views.iter().filter(|it| !it.contains(" and on (instance) role == 3")).collect();
+    let others: Vec<_> =
+        views.iter().filter(|it| !it.contains(" and on (baton_cluster, instance) role == 3")).collect();
     assert!(others.is_empty(), "a controller that is cut off would cause false alerts: {others:?}");
 }
 
@@ -33,4 +34,11 @@ fn each_alert_fires_in_some_situation() {
         .filter_map(|it| it.trim().strip_prefix("- alert: "))
         .partition(|name| fired.iter().any(|it| it.contains(&format!(r#"ALERTS{{alertname="{name}""#))));
     assert!(untried.is_empty() && !tried.is_empty(), "{untried:?}");
+}
+
+#[test]
+fn no_rule_mixes_the_series_of_two_clusters() {
+    let rules = include_str!("../../conf/prometheus/baton.rules.yml").replace("(baton_cluster", " CLUSTER");
+    let mixes = |line: &&str| ["max(", "min(", "sum(", "count(", " by (", " on ("].iter().any(|it| line.contains(it));
+    assert_eq!(rules.lines().filter(mixes).collect::<Vec<_>>(), [""; 0]);
 }

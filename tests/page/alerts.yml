@@ -69,6 +69,31 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="BatonControllersWithoutLeader", alertstate="firing"})', eval_time: 1m, exp_samples: [{value: 1}]}
 
+  - name: two clusters with the same names are healthy, until one loses its leader and the other one a master
+    interval: 10s
+    input_series:
+      - {series: 'role{baton_cluster="a", instance="c0"}', values: '3x12 1x12'}
+      - {series: 'role{baton_cluster="b", instance="c0"}', values: '3x25'}
+      - {series: 'baton_broker_sets_without_master{baton_cluster="a", instance="c0"}', values: '0x12 1x12'}
+      - {series: 'baton_broker_sets_without_master{baton_cluster="b", instance="c0"}', values: '0x18 1x6'}
+      - {series: 'baton_has_controllers{baton_cluster="fixed", instance="broker"}', values: '0x25'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS)', eval_time: 2m, exp_samples: []}
+      - {expr: 'count by (alertname, baton_cluster) (ALERTS)', eval_time: 3m, exp_samples: [{labels: '{alertname="BatonControllersWithoutLeader", baton_cluster="a"}', value: 1}]}
+      - {expr: 'count by (baton_cluster) (ALERTS{alertname="BatonSetWithoutMaster"})', eval_time: 4m, exp_samples: [{labels: '{baton_cluster="b"}', value: 1}]}
+
+  - name: all controllers of one cluster are down, beside a healthy one
+    interval: 10s
+    input_series:
+      - {series: 'up{job="baton", baton_cluster="a", instance="c0"}', values: '0x6'}
+      - {series: 'role{baton_cluster="b", instance="c0"}', values: '3x6'}
+    promql_expr_test:
+      - {expr: 'count by (baton_cluster) (ALERTS{alertname="BatonControllersWithoutLeader"})', eval_time: 1m, exp_samples: [{labels: '{baton_cluster="a"}', value: 1}]}
+
+  - name: Prometheus has lost all targets
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="BatonControllersWithoutLeader", alertstate="firing"})', eval_time: 1m, exp_samples: [{value: 1}]}
+
   - name: a new group has dead letters before Prometheus sees it
     interval: 10s
     input_series:

@@ -31,7 +31,12 @@ fn each_panel_gets_data() {
     let board: Value = serde_json::from_str(include_str!("../../conf/grafana/baton.json")).unwrap();
     let panels = board["panels"].as_array().unwrap().iter().filter(|it| it["type"] != "row");
     let expressions = panels.flat_map(|it| it["targets"].as_array().unwrap()).map(|it| it["expr"].as_str().unwrap());
-    let filled = |it: &str| it.replace("$job", "baton").replace("$set", BROKER_SET).replace("$__rate_interval", "1m");
+    let filled = |it: &str| {
+        it.replace("$job", "baton")
+            .replace("$cluster", ".*")
+            .replace("$set", BROKER_SET)
+            .replace("$__rate_interval", "1m")
+    };
     let mut empty: Vec<_> = expressions.map(filled).collect();
     assert!(empty.len() > 20);
     empty.push(r#"rocketmq_messages_in_total{topic="orders", message_type="normal"} > 0"#.into());

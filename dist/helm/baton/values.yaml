@@ -10,6 +10,14 @@ clusterDomain: cluster.local
 antiAffinity: preferred
 # How long DNS caches and clients may keep an old address. CoreDNS and Java's clients do so for 30 s.
 drainSeconds: 35
+# Of all pods. OpenShift chooses the ids itself: set runAsUser, runAsGroup and fsGroup to null there.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 3000
+  runAsGroup: 3000
+  fsGroup: 3000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
 
 auth:
   # A Secret with accessKey and secretKey, without which nobody changes masters and routes.

@@ -12,13 +12,12 @@ imagePullSecrets: {{ toJson $values.imagePullSecrets }}
 {{- with pick .server "nodeSelector" "tolerations" "priorityClassName" }}
 {{ toYaml . }}
 {{- end }}
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 3000
-  runAsGroup: 3000
-  fsGroup: 3000
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: {type: RuntimeDefault}
+{{- /* Helm leaves a null in the values of a subchart. */}}
+{{- $security := dict }}
+{{- range $key, $value := $values.podSecurityContext }}
+{{- if not (kindIs "invalid" $value) }}{{ $_ := set $security $key $value }}{{ end }}
+{{- end }}
+securityContext: {{ toJson $security }}
 affinity:
   podAntiAffinity:
     {{- if eq $values.antiAffinity "required" }}

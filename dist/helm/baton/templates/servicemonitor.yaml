@@ -20,6 +20,8 @@ spec:
         - {action: drop, sourceLabels: [__meta_kubernetes_pod_container_name], regex: proxy}
         # A pod keeps its name, but not its address.
         - {action: replace, sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance}
+        # The alerts keep the releases apart by this label.
+        - {action: replace, targetLabel: baton_cluster, replacement: {{ printf "%s/%s" .Release.Namespace .Release.Name | quote }}}
       {{- with .Values.tls.existingSecret }}
       scheme: https
       tlsConfig:
