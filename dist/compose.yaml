@@ -4,6 +4,8 @@
 #   remoting   127.0.0.1:9876;127.0.0.1:9866;127.0.0.1:9856   namesrv0:9876;namesrv1:9876;namesrv2:9876
 #   gRPC       127.0.0.1:8081                                 proxy:8081
 #   console    http://127.0.0.1:9876/
+#
+# BATON_NETWORK has the first three numbers of the containers' addresses. Docker gives no other project the default.
 name: baton
 
 x-server: &server
@@ -65,17 +67,17 @@ services:
   # Containers are told a broker's name, and all other clients its published port.
   broker0:
     <<: *broker
-    command: ["brokerAddressByNetwork=172.29.76.128/25=broker0;0.0.0.0/0=127.0.0.1:10911"]
+    command: ["brokerAddressByNetwork=${BATON_NETWORK:-172.16.76}.128/25=broker0;0.0.0.0/0=127.0.0.1:10911"]
     ports: ["127.0.0.1:10911:10911"]
     volumes: ["broker0:/home/rocketmq/store"]
   broker1:
     <<: *broker
-    command: ["brokerAddressByNetwork=172.29.76.128/25=broker1;0.0.0.0/0=127.0.0.1:10921"]
+    command: ["brokerAddressByNetwork=${BATON_NETWORK:-172.16.76}.128/25=broker1;0.0.0.0/0=127.0.0.1:10921"]
     ports: ["127.0.0.1:10921:10911"]
     volumes: ["broker1:/home/rocketmq/store"]
   broker2:
     <<: *broker
-    command: ["brokerAddressByNetwork=172.29.76.128/25=broker2;0.0.0.0/0=127.0.0.1:10931"]
+    command: ["brokerAddressByNetwork=${BATON_NETWORK:-172.16.76}.128/25=broker2;0.0.0.0/0=127.0.0.1:10931"]
     ports: ["127.0.0.1:10931:10911"]
     volumes: ["broker2:/home/rocketmq/store"]
   proxy:
@@ -90,7 +92,10 @@ networks:
   default:
     ipam:
       # Clients of published ports come from the gateway, which is therefore outside of the containers' range.
-      config: [{subnet: 172.29.76.0/24, gateway: 172.29.76.1, ip_range: 172.29.76.128/25}]
+      config:
+        - subnet: ${BATON_NETWORK:-172.16.76}.0/24
+          gateway: ${BATON_NETWORK:-172.16.76}.1
+          ip_range: ${BATON_NETWORK:-172.16.76}.128/25
 
 volumes:
   namesrv0:

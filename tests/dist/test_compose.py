@@ -2,16 +2,33 @@
 
 import json
 import subprocess
+from ipaddress import ip_network
 from typing import Any
 
 from containers import Container, Engine
-from harness import CHECKOUT, IsolatedTest, assert_port_outlives_broker, get, run, wait
+from harness import CHECKOUT, IsolatedTest, Test, assert_port_outlives_broker, get, run, wait
 from network import Network
+
+
+def read_project(*variables: str) -> Any:
+    compose = ["docker-compose", "-f", str(CHECKOUT / "dist/compose.yaml"), "config", "--format", "json"]
+    return json.loads(run("env", *variables, *compose))
+
+
+class Subnet(Test):
+    def test_the_default_is_outside_of_dockers_pool(self) -> None:
+        [addresses] = read_project()["networks"]["default"]["ipam"]["config"]
+        pool = [f"172.{it}.0.0/16" for it in range(17, 32)] + ["192.168.0.0/16"]
+        self.assertFalse(any(ip_network(addresses["subnet"]).overlaps(ip_network(it)) for it in pool))
+
+    def test_one_variable_moves_the_network_and_what_brokers_know_of_it(self) -> None:
+        project = json.dumps(read_project("BATON_NETWORK=10.9.8"))
+        self.assertEqual((project.count("10.9.8.128/25"), project.count("172.")), (4, 0))
 
 
 class Compose(IsolatedTest):
     def test_host_and_neighbours_outlive_the_master(self) -> None:
-        project = json.loads(run("docker-compose", "-f", CHECKOUT / "dist/compose.yaml", "config", "--format", "json"))
+        project = read_project()
         [addresses] = project["networks"]["default"]["ipam"]["config"]
         engine = Engine(Network(self, addresses["gateway"], addresses["ip_range"]))
         services = sorted(project["services"].items(), key=lambda it: "depends_on" in it[1])
