@@ -46,7 +46,8 @@ fn sample(address: &str, start: &str) -> Option<f64> {
 /// Returns the metrics in the rules for Prometheus.
 fn alerted_on() -> BTreeSet<String> {
     const RULES: &str = include_str!("../../conf/prometheus/baton.rules.yml");
-    let is_metric = |it: &&str| it.starts_with("baton_") || it.starts_with("rocketmq_") || *it == "role";
+    let is_batons = |it: &str| it.starts_with("baton_") && it != "baton_cluster";
+    let is_metric = |it: &&str| is_batons(it) || it.starts_with("rocketmq_") || *it == "role";
     let expressions = RULES.lines().filter_map(|it| it.trim().strip_prefix("expr: "));
     let words = expressions.flat_map(|it| it.split(|it: char| !it.is_ascii_alphanumeric() && it != '_'));
     words.filter(|it| is_metric(it) || *it == "active_broker_num").map(str::to_owned).collect()
