@@ -7,6 +7,7 @@
 //! [`to_vec`] writes strict JSON. There is one exception: in a table keyed by a message queue clients want an object as
 //! the key.
 
+mod comments;
 mod lenient;
 mod normalise;
 
@@ -18,6 +19,7 @@ use serde_json::ser::{CharEscape, CompactFormatter, Formatter};
 use std::cell::Cell;
 use std::io::{self, Write};
 
+pub use comments::without_comments;
 pub(crate) use normalise::normalise;
 
 /// The text is neither JSON nor fastjson's dialect, or does not have the structure of the wanted type.

@@ -163,7 +163,6 @@ async fn update(context: &Context, given: &Given) -> anyhow::Result<()> {
 /// Each master keeps its own values of the keys that the file leaves out.
 async fn update_list(context: &Context, given: &Given) -> anyhow::Result<()> {
     let list = List::<SubscriptionGroupConfig>::read(given.required("f"))?;
-    list.names().try_for_each(validate_group)?;
     let (unread, what) = (Unread::default(), if given.has("b") { "group" } else { "subscription group" });
     let change = async |Server { address, .. }: &Server| {
         let old = unread.settings(address, context.admin.all_group_config(address).await.map(Some))?;

@@ -4,6 +4,7 @@
 use anyhow::{Context as _, bail, ensure};
 use node::properties::nearest;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
+use proto::topic::{NameError, validate_group, validate_topic};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
@@ -24,6 +25,8 @@ pub(super) trait Listed: Default + Serialize + DeserializeOwned {
         false
     }
 
+    fn check_name(name: &str) -> Result<(), NameError>;
+
     /// An object with all keys. One whose value is `null` may have any keys below it.
     fn all_keys() -> Value;
 }
@@ -37,6 +40,10 @@ impl Listed for TopicConfig {
         proto::topic::is_system_topic(name)
     }
 
+    fn check_name(name: &str) -> Result<(), NameError> {
+        validate_topic(name)
+    }
+
     fn all_keys() -> Value {
         let mut all = json!(TopicConfig::default());
         all[ATTRIBUTES] = Value::Null;
@@ -48,6 +55,10 @@ impl Listed for SubscriptionGroupConfig {
     const NAME: &str = "groupName";
     const LIST: &str = "groupConfigList";
     const TABLE: &str = "subscriptionGroupTable";
+
+    fn check_name(name: &str) -> Result<(), NameError> {
+        validate_group(name)
+    }
 
     fn all_keys() -> Value {
         let mut all = json!(SubscriptionGroupConfig::default());
@@ -80,6 +91,7 @@ impl<T: Listed> List<T> {
     }
 
     fn parse(path: &str, text: &str) -> anyhow::Result<List<T>> {
+        let text = &proto::json::without_comments(text);
         let file: Value =
             proto::json::from_slice(text.as_bytes()).with_context(|| format!("{path} is no JSON list"))?;
         let listed: Vec<(Option<&String>, &Value)> = match file.get(T::TABLE).or(file.get(T::LIST)).unwrap_or(&file) {
@@ -106,16 +118,15 @@ impl<T: Listed> List<T> {
             let (Some(name), Some(entry)) = (name, entry.as_object()) else {
                 bail!("{path}: entry {number} is no object with a `{}`: nothing was changed", T::NAME)
             };
+            T::check_name(name).with_context(|| {
+                format!("{path}: nothing was changed: entry {number}, `{}`", proto::printable(name))
+            })?;
             let given = entry.iter().filter(|it| !it.1.is_null()).map(|(key, value)| (key.clone(), value.clone()));
             entries.entry(name.to_owned()).or_default().extend(given);
         }
         let list = List { entries, ignored, is_export: file.get("exportTime").is_some(), of: PhantomData };
         list.request_body(&BTreeMap::new()).with_context(|| format!("{path}: nothing was changed"))?;
         Ok(list)
-    }
-
-    pub fn names(&self) -> impl Iterator<Item = &str> {
-        self.entries.keys().map(String::as_str)
     }
 
     /// The request's body for a broker that has the settings `old`.
@@ -224,6 +235,7 @@ mod tests {
             (r#"{"subscriptionGroupTable":{}}"#, "has no `topicConfigTable`"),
             (r#"[{"perm":6}]"#, "entry 1 is no object with a `topicName`"),
             (r#"[{"topicName":"T","perm":"all"}]"#, "T has a wrong value"),
+            (r#"[{"topicName":"good"}, /* new */ {"topicName":"order.paid"}]"#, "entry 2, `order.paid`: The specified"),
         ] {
             let why = refusal::<TopicConfig>(text);
             assert!(why.contains(wanted), "{text}: {why}");

@@ -122,7 +122,6 @@ async fn update(context: &Context, given: &Given) -> anyhow::Result<()> {
 /// Each master keeps its own values of the keys that the file leaves out.
 async fn update_list(context: &Context, given: &Given) -> anyhow::Result<()> {
     let list = List::<TopicConfig>::read(given.required("f"))?;
-    list.names().try_for_each(validate_topic)?;
     let unread = Unread::default();
     let change = async |Server { address, .. }: &Server| {
         let old = unread.settings(address, context.admin.all_topic_config(address).await.map(Some))?;
