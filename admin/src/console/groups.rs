@@ -7,6 +7,7 @@ use crate::mqadmin::commands::explain_consumer;
 use axum::http::StatusCode;
 use jiff::tz::TimeZone;
 use proto::body::{ConsumeStats, ConsumerConnection};
+use proto::light_queue;
 use proto::topic::{dlq_topic, is_system_group, validate_topic};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,9 +33,12 @@ pub(super) async fn one(caller: &Caller, group: &str) -> Answer {
     let settings = settings.ok_or_else(|| Failure::not_found("No running broker knows this group. Check its name."))?;
     let progress = Progress::of(caller, &brokers, group, None).await?;
     let (queues, subscriptions) = (&progress.stats.offset_table, &progress.connection.subscription_table);
-    let mut backlogs: BTreeMap<_, _> = subscriptions.keys().map(|topic| (topic, 0)).collect();
-    queues.iter().for_each(|(queue, at)| *backlogs.entry(&queue.topic).or_default() += at.lag());
-    let topic = |(name, backlog): (&String, i64)| {
+    let mut backlogs: BTreeMap<_, _> = subscriptions.keys().map(|topic| (topic.as_str(), 0)).collect();
+    for (queue, at) in queues {
+        // Lite topics count for their parent, which has a page and can be reset.
+        *backlogs.entry(light_queue::parent(&queue.topic).unwrap_or(&queue.topic)).or_default() += at.lag();
+    }
+    let topic = |(name, backlog): (&str, i64)| {
         let filter = subscriptions.get(name).map(|it| &it.sub_string);
         json!({ "name": name, "backlog": backlog, "filter": filter })
     };

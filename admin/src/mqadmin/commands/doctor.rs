@@ -14,7 +14,16 @@ pub(super) const DOCTOR: Command = Command {
     about: "Name the problems of a cluster and of this host, each with its cure.",
     options: &[super::JSON],
     action: Action::of(
-        &[GET_BROKER_CONFIG, GET_BROKER_RUNTIME_INFO, CONTROLLER_GET_SYNC_STATE_DATA, GET_CONTROLLER_CONFIG],
+        &[
+            GET_BROKER_CONFIG,
+            GET_BROKER_RUNTIME_INFO,
+            CONTROLLER_GET_SYNC_STATE_DATA,
+            GET_CONTROLLER_CONFIG,
+            GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
+            GET_ALL_TOPIC_CONFIG,
+            QUERY_TOPIC_CONSUME_BY_WHO,
+            GET_CONSUMER_CONNECTION_LIST,
+        ],
         &async |context, _| {
             let findings = rules::diagnose(&facts::gather(context).await?);
             for it in &findings {

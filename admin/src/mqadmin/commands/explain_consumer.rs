@@ -8,6 +8,7 @@ use super::super::options::{Given, Opt};
 use super::super::{Context, note, print};
 use super::any_address;
 use super::known_groups::KnownGroups;
+use super::popping;
 use anyhow::{Context as _, bail};
 use client::{Admin, MessageQueue};
 use futures_util::future::join_all;
@@ -15,10 +16,11 @@ use jiff::tz::TimeZone;
 use proto::MASTER_ID;
 use proto::body::{BrokerData, TopicRouteData};
 use proto::code::{request, response};
+use proto::light_queue;
 use proto::pop::{self, RetryVersion};
 use proto::properties::REAL_TOPIC;
 use proto::topic::{RETRY_PREFIX, SCHEDULE_TOPIC, dlq_topic, perm, retry_topic};
-use reasons::{Facts, Member, Queue, Set};
+use reasons::{Facts, Held, Member, Queue, Set};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -40,6 +42,7 @@ pub(super) const EXPLAIN: Command = Command {
         &[
             request::GET_SUBSCRIPTIONGROUP_CONFIG,
             request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
+            request::GET_TOPIC_CONFIG,
             request::QUERY_TOPIC_CONSUME_BY_WHO,
             request::GET_CONSUMER_CONNECTION_LIST,
             request::GET_CONSUMER_RUNNING_INFO,
@@ -78,7 +81,9 @@ async fn facts(admin: &Admin, group: &str, topic: &str, note: fn(&str)) -> anyho
     let mut facts = Facts { now_ms, group: group.to_owned(), topic: topic.to_owned(), ..Facts::default() };
     for set in &route.broker_datas {
         let Some(address) = any_address(set) else { continue };
-        look_at(admin, &mut facts, address, note).await.with_context(|| format!("broker set {}", set.broker_name))?;
+        look_at(admin, &mut facts, &set.broker_name, address, note)
+            .await
+            .with_context(|| format!("broker set {}", set.broker_name))?;
         let waits_for_replica = waits_for_replica(admin, address).await;
         facts.sets.push(Set { waits_for_replica, ..set_of(set, &route, address) });
     }
@@ -121,13 +126,16 @@ async fn waits_for_replica(admin: &Admin, address: &str) -> bool {
 }
 
 /// Adds what one broker set knows.
-async fn look_at(admin: &Admin, facts: &mut Facts, address: &str, note: fn(&str)) -> anyhow::Result<()> {
+async fn look_at(admin: &Admin, facts: &mut Facts, set: &str, address: &str, note: fn(&str)) -> anyhow::Result<()> {
     let (group, topic) = (facts.group.clone(), facts.topic.clone());
     if let Some(settings) = admin.group_config(address, &group).await? {
         facts.is_known = true;
         facts.is_disabled |= !settings.consume_enable;
         facts.may_not_broadcast |= !settings.consume_broadcast_enable;
+        facts.settings.insert(set.to_owned(), settings);
     }
+    // The other reasons are worth telling to a user who may not ask this.
+    facts.is_fifo |= admin.topic_config(address, &topic).await.is_ok_and(|it| popping::is_fifo(&it));
     facts.readers.extend(admin.topic_consumed_by(address, &topic).await?.group_list);
     // Consumers connect to every broker of their topics, so the first set that knows them is enough.
     if facts.connection.is_none()
@@ -140,18 +148,9 @@ async fn look_at(admin: &Admin, facts: &mut Facts, address: &str, note: fn(&str)
         facts.members.iter_mut().filter(|it| !is_one(&it.client_id)).for_each(|it| it.queues = None);
         facts.connection = Some(connection);
     }
-    let progress = admin.consume_stats(address, &group, Some(&topic)).await?.offset_table;
-    let progress: BTreeMap<MessageQueue, i64> = progress.into_iter().map(|(it, at)| (it, at.consumer_offset)).collect();
-    for (queue, at) in admin.topic_stats(address, &topic).await?.offset_table {
-        let tags = if facts.queues.len() < MOST { tags(admin, address, &queue, at.max_offset).await? } else { vec![] };
-        let committed = match progress.get(&queue) {
-            Some(offset) => Some(*offset),
-            // Brokers leave out a topic that the connected consumers do not subscribe to.
-            None => admin.consumer_offset(address, &group, &queue).await?,
-        };
-        let next = committed.unwrap_or_default().max(at.min_offset);
-        let (min, max, stored_ms) = (at.min_offset, at.max_offset, at.last_update_timestamp);
-        facts.queues.push(Queue { queue, min, max, next, stored_ms, tags });
+    match facts.settings.get(set).is_some_and(|it| popping::reads_lite_topics(it, &topic)) {
+        true => look_at_lite_topics(admin, facts, address).await?,
+        false => look_at_queues(admin, facts, address).await?,
     }
     let mut groups = KnownGroups::default();
     groups.ask(admin, &[address]).await;
@@ -168,13 +167,43 @@ async fn look_at(admin: &Admin, facts: &mut Facts, address: &str, note: fn(&str)
     Ok(())
 }
 
+async fn look_at_queues(admin: &Admin, facts: &mut Facts, address: &str) -> anyhow::Result<()> {
+    let (group, topic) = (&facts.group, &facts.topic);
+    let progress = admin.consume_stats(address, group, Some(topic)).await?.offset_table;
+    let progress: BTreeMap<MessageQueue, i64> = progress.into_iter().map(|(it, at)| (it, at.consumer_offset)).collect();
+    for (queue, at) in admin.topic_stats(address, topic).await?.offset_table {
+        let tags = if facts.queues.len() < MOST { tags(admin, address, &queue, at.max_offset).await? } else { vec![] };
+        let committed = match progress.get(&queue) {
+            Some(offset) => Some(*offset),
+            // Brokers leave out a topic that the connected consumers do not subscribe to.
+            None => admin.consumer_offset(address, group, &queue).await?,
+        };
+        let next = committed.unwrap_or_default().max(at.min_offset);
+        let (min, max, stored_ms) = (at.min_offset, at.max_offset, at.last_update_timestamp);
+        facts.queues.push(Queue { queue, min, max, next, stored_ms, tags });
+    }
+    Ok(())
+}
+
+/// Brokers answer for a lite group with a row for each lite topic that it reads.
+async fn look_at_lite_topics(admin: &Admin, facts: &mut Facts, address: &str) -> anyhow::Result<()> {
+    let progress = admin.consume_stats(address, &facts.group, Some(&facts.topic)).await?.offset_table;
+    let lite = progress.into_iter().filter(|(queue, _)| light_queue::is_of_parent(&queue.topic, &facts.topic));
+    let lite =
+        lite.map(|(queue, at)| Queue { queue, max: at.broker_offset, next: at.consumer_offset, ..Queue::default() });
+    facts.queues.extend(lite);
+    Ok(())
+}
+
 async fn member(admin: &Admin, address: &str, group: &str, client_id: &str) -> Member {
     // Clients of some languages never answer. The result then says that their queues are unknown.
     let unknown = Member { client_id: client_id.to_owned(), ..Member::default() };
     let Ok(info) = admin.running_info(address, group, client_id).await else { return unknown };
     let is_orderly = super::consumer_status::is_orderly(&info);
+    let figure = |name: &str| info.properties.get(name).and_then(|it| it.parse().ok()).unwrap_or(0);
+    let held = Held { messages: figure("BATON_HELD_MESSAGES"), oldest_ms: figure("BATON_OLDEST_HELD_MILLIS") };
     let popped = info.mq_pop_table.into_iter().filter(|(_, state)| !state.droped).map(|(queue, _)| queue).collect();
-    Member { queues: Some(info.mq_table), popped, subscriptions: info.subscription_set, is_orderly, ..unknown }
+    Member { queues: Some(info.mq_table), popped, subscriptions: info.subscription_set, is_orderly, held, ..unknown }
 }
 
 /// Returns the tags of the newest messages of a queue, with `None` for a message without a tag. The result is empty if

@@ -4,7 +4,8 @@ use crate::mqadmin::java_text;
 use crate::mqadmin::options::{Given, UsageError};
 use client::{MessageQueue, MessageView};
 use jiff::tz::TimeZone;
-use proto::body::{ConsumeMessageDirectlyResult, ConsumeStats, ConsumerConnection};
+use proto::body::{ConsumeMessageDirectlyResult, ConsumeStats, ConsumerConnection, OffsetWrapper};
+use proto::light_queue;
 
 /// Returns a line for each field. `bounds` are the queue's, if the message was pulled: a Java client then adds them to
 /// the properties.
@@ -91,20 +92,25 @@ pub fn kind(message: &MessageView, connection: &ConsumerConnection, progress: &C
     if connection.message_model.as_deref() == Some("BROADCASTING") {
         return "CONSUME_BROADCASTING";
     }
-    let queue = MessageQueue {
-        broker_name: message.broker_name.clone(),
-        queue_id: message.queue_id,
-        topic: message.topic.clone(),
+    let has_passed = |(queue, at): &(MessageQueue, OffsetWrapper)| {
+        queue.broker_name == message.broker_name && offset_in(message, queue).is_some_and(|it| it < at.consumer_offset)
     };
-    let has_consumed = |it: &&(MessageQueue, _)| it.0 == queue;
-    let consumed_to = progress.offset_table.iter().find(has_consumed).map_or(0, |it| it.1.consumer_offset);
-    if consumed_to <= message.queue_offset {
+    if !progress.offset_table.iter().any(has_passed) {
         return "NOT_CONSUME_YET";
     }
     let tags = connection.subscription_table.get(&message.topic).map(|it| &it.tags_set);
     let is_wanted = tags
         .is_none_or(|tags| tags.is_empty() || tags.contains("*") || message.tags().is_some_and(|it| tags.contains(it)));
     if is_wanted { "CONSUMED" } else { "CONSUMED_BUT_FILTERED" }
+}
+
+/// Where a message is in its own queue, or in that of its lite topic. `None` for other queues.
+fn offset_in(message: &MessageView, queue: &MessageQueue) -> Option<i64> {
+    if queue.topic == message.topic {
+        return (queue.queue_id == message.queue_id).then_some(message.queue_offset);
+    }
+    let lite = light_queue::of_lite_topic(&message.topic, message.property(light_queue::LITE_TOPIC)?)?;
+    message.property(light_queue::OFFSETS)?.parse().ok().filter(|_| lite == queue.topic)
 }
 
 /// Returns the text of Java's `ConsumeMessageDirectlyResult#toString`.

@@ -1,12 +1,13 @@
 //! Asks all servers that the nameservers lead to. A server that does not answer is a fact, too.
 
 use crate::mqadmin::Context;
+use crate::mqadmin::commands::popping;
 use crate::mqadmin::commands::values::Values;
 use client::{Admin, AdminError, AdminOptions};
 use futures_util::future::join_all;
 use node::clock::wall_ms;
 use proto::Command;
-use proto::body::{ClusterInfo, ReplicasInfo};
+use proto::body::{ClusterInfo, ReplicasInfo, SubscriptionGroupConfig};
 use proto::code::request;
 use rustix::process::{Resource, getrlimit};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +20,8 @@ pub(super) struct Facts {
     pub nameservers: Vec<Nameserver>,
     pub sets: BTreeMap<String, Vec<Replica>>,
     pub controllers: Vec<Controllers>,
+    /// By the names of the sets whose masters have answered.
+    pub consumers: BTreeMap<String, Answer<Consumers>>,
     /// Of this host: the hard limit of open files, and `vm.max_map_count`.
     pub file_limit: Option<u64>,
     pub map_limit: Option<u64>,
@@ -41,6 +44,15 @@ pub(super) struct Report {
     pub values: Values,
     /// This host's clock at the question and at the answer.
     pub asked: RangeInclusive<i64>,
+}
+
+/// The consumer groups of one broker set.
+#[derive(Default)]
+pub(super) struct Consumers {
+    pub cluster: String,
+    pub groups: BTreeMap<String, SubscriptionGroupConfig>,
+    /// The groups that pop FIFO topics now although they are not ordered, each with these topics.
+    pub unordered: BTreeMap<String, Vec<String>>,
 }
 
 /// One Raft group.
@@ -73,6 +85,12 @@ pub(super) async fn gather(context: &Context) -> Answer<Facts> {
     };
     let nameservers = join_all(admin.namesrv().iter().map(nameserver)).await;
     let sets = sets(admin, &nameservers).await;
+    let of_set = async |(name, replicas): (&String, &Vec<Replica>)| {
+        let master = replicas.iter().find(|it| it.is_master)?;
+        let cluster = master.values()?.text("brokerClusterName");
+        Some((name.clone(), consumers(admin, &master.address, cluster).await))
+    };
+    let consumers = join_all(sets.iter().map(of_set)).await.into_iter().flatten().collect();
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for (name, replicas) in &sets {
         let named = replicas.iter().filter_map(Replica::values).map(Values::controllers).find(|it| !it.is_empty());
@@ -83,7 +101,7 @@ pub(super) async fn gather(context: &Context) -> Answer<Facts> {
     let admin = Admin::new(AdminOptions { credentials, ..admin.options().clone() });
     let controllers = join_all(groups.iter().map(|(named, sets)| controllers(&admin, named, sets))).await;
     let map_limit = std::fs::read_to_string("/proc/sys/vm/max_map_count").ok().and_then(|it| it.trim().parse().ok());
-    Ok(Facts { nameservers, sets, controllers, file_limit: getrlimit(Resource::Nofile).maximum, map_limit })
+    Ok(Facts { nameservers, sets, controllers, consumers, file_limit: getrlimit(Resource::Nofile).maximum, map_limit })
 }
 
 async fn sets(admin: &Admin, nameservers: &[Nameserver]) -> BTreeMap<String, Vec<Replica>> {
@@ -105,6 +123,22 @@ async fn report(admin: &Admin, broker: &str) -> Answer<Report> {
     let (mut values, began) = (Values::parse(&admin.broker_config(broker).await?), wall_ms());
     values.0.extend(admin.broker_runtime_info(broker).await?);
     Ok(Report { values, asked: began..=wall_ms() })
+}
+
+async fn consumers(admin: &Admin, master: &str, cluster: &str) -> Answer<Consumers> {
+    let groups = admin.all_group_config(master).await?.subscription_group_table;
+    let topics = admin.all_topic_config(master).await?.topic_config_table;
+    let mut unordered = BTreeMap::<_, Vec<_>>::new();
+    for (topic, _) in topics.iter().filter(|(_, settings)| popping::is_fifo(settings)) {
+        let readers = admin.topic_consumed_by(master, topic).await?.group_list;
+        for group in readers.into_iter().filter(|it| groups.get(it).is_some_and(|it| !it.consume_message_orderly)) {
+            let connection = admin.consumer_connection(master, &group).await?;
+            if connection.is_some_and(|it| popping::all_pop(&it) && it.subscription_table.contains_key(topic)) {
+                unordered.entry(group).or_default().push(topic.clone());
+            }
+        }
+    }
+    Ok(Consumers { cluster: cluster.to_owned(), groups, unordered })
 }
 
 async fn controllers(admin: &Admin, named: &BTreeSet<String>, sets: &[String]) -> Controllers {

@@ -2,6 +2,7 @@
 
 use super::facts::{Controllers, Facts, Replica, Report, is_loopback};
 use crate::mqadmin::commands::values::Values;
+use crate::mqadmin::commands::{group_differences, popping};
 use client::AdminError;
 use proto::body::ClusterInfo;
 use proto::code::response;
@@ -62,6 +63,7 @@ pub(super) fn diagnose(facts: &Facts) -> Vec<Finding> {
         found.set(name, replicas);
         replicas.iter().for_each(|it| found.replica(name, it));
     }
+    found.consumers(facts);
     let replicas = || facts.sets.values().flatten();
     if let Some(versions) = differing(replicas(), "brokerVersionDesc").or(differing(replicas(), "batonBuild")) {
         found.add("versions", "brokers", format!("versions differ: {versions}"), "finish the upgrade (UPGRADING.md)");
@@ -186,6 +188,32 @@ impl Findings {
             if let Some(values) = differing(replicas.iter(), key) {
                 let cure = format!("give all replicas the same `{key}`, or a failover changes it");
                 self.add("settings-differ", name, format!("`{key}` is {values}"), cure);
+            }
+        }
+    }
+
+    fn consumers(&mut self, facts: &Facts) {
+        // Another cluster's group of the same name is another group.
+        let mut sets_by_group = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for (set, answer) in &facts.consumers {
+            let consumers = match answer {
+                Ok(consumers) => consumers,
+                Err(why) => {
+                    self.unanswered("groups-not-examined", set, why, "run this again; its master's log may say why");
+                    continue;
+                }
+            };
+            for (group, topics) in &consumers.unordered {
+                let problem = format!("group {group} gets the FIFO messages of {} in any order", topics.join(", "));
+                self.add("unordered-group", set, problem, format!("run {}", popping::order_cure(group)));
+            }
+            for (group, settings) in &consumers.groups {
+                sets_by_group.entry((&consumers.cluster, group)).or_default().insert(set.as_str(), settings);
+            }
+        }
+        for ((_, group), of_sets) in &sets_by_group {
+            for difference in group_differences::differences(of_sets) {
+                self.add("groups-differ", &format!("group {group}"), difference, group_differences::cure(group));
             }
         }
     }

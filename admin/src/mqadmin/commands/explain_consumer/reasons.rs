@@ -1,9 +1,12 @@
 //! Finds the reasons that apply, with the most important one first, and what to do about each. Pure.
 
+mod popped;
+
+use crate::mqadmin::commands::{group_differences, popping};
 use crate::mqadmin::java_text::seconds;
 use client::MessageQueue;
 use jiff::tz::TimeZone;
-use proto::body::{ConsumerConnection, ProcessQueueInfo, SubscriptionData};
+use proto::body::{ConsumerConnection, ProcessQueueInfo, SubscriptionData, SubscriptionGroupConfig};
 use proto::topic::{dlq_topic, perm};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,8 +28,13 @@ pub struct Facts {
     pub is_disabled: bool,
     /// Whether the group has `consumeBroadcastEnable=false`.
     pub may_not_broadcast: bool,
+    /// The group's settings, by the names of the sets that know it.
+    pub settings: BTreeMap<String, SubscriptionGroupConfig>,
+    /// Whether the topic has `message.type=FIFO`.
+    pub is_fifo: bool,
     pub connection: Option<ConsumerConnection>,
     pub members: Vec<Member>,
+    /// The topic's queues, or the light queues of the lite topics that the group reads in their place.
     pub queues: Vec<Queue>,
     /// Groups that consume the topic, or have done so.
     pub readers: BTreeSet<String>,
@@ -62,6 +70,15 @@ pub struct Member {
     pub subscriptions: Vec<SubscriptionData>,
     /// Its queues do not tell: newer Java clients mark them as locked in any case.
     pub is_orderly: bool,
+    pub held: Held,
+}
+
+/// The messages that a broker keeps invisible for a gRPC push consumer, until that has finished them.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Held {
+    pub messages: i64,
+    /// How long ago it has got the oldest.
+    pub oldest_ms: i64,
 }
 
 impl Member {
@@ -135,6 +152,9 @@ impl Facts {
             let also = if index == 0 { "" } else { "Also: " };
             out += &format!("{also}{what}\n  {cure}\n");
         }
+        if self.reads_lite_topics() {
+            return out + &self.lite_table();
+        }
         if !self.queues.is_empty() {
             out += &format!(
                 "\n{:<32} {:>5} {:>12} {:>12} {:>12}  {}\n",
@@ -164,6 +184,8 @@ impl Facts {
                 format!("`mqadmin updateSubGroup -c CLUSTER -g {} -d true` allows it.", self.group),
             ));
         }
+        found.extend(self.unordered());
+        found.extend(self.different_settings());
         let subscription = self.connection.as_ref().map(|it| (it, it.subscription_table.get(&self.topic)));
         found.extend(match (self.different_subscriptions(), subscription) {
             // The broker has the subscription of one member only. What follows from that is untrue for the others.
@@ -207,6 +229,17 @@ impl Facts {
         })
     }
 
+    fn different_settings(&self) -> Option<Reason> {
+        let of_sets = self.settings.iter().map(|(set, settings)| (set.as_str(), settings)).collect();
+        let differences = group_differences::differences(&of_sets);
+        (!differences.is_empty()).then(|| {
+            Reason(
+                format!("Broker sets have different settings for group {}: {}.", self.group, differences.join(". ")),
+                format!("{}.", group_differences::cure(&self.group)),
+            )
+        })
+    }
+
     /// Finds messages in queues that a topic has for producers only (`updateTopic` with more -w than -r).
     fn unreadable(&self, set: &Set) -> Option<Reason> {
         let hidden = |it: &&Queue| it.queue.broker_name == set.name && it.queue.queue_id >= set.read_queues;
@@ -234,9 +267,8 @@ impl Facts {
         self.connection.as_ref().is_some_and(|it| it.message_model.as_deref() == Some("BROADCASTING"))
     }
 
-    /// Whether the members have told the broker that they pop. They then have no queues of their own.
     fn all_pop(&self) -> bool {
-        self.connection.as_ref().is_some_and(|it| it.consume_type.as_deref() == Some("CONSUME_POP"))
+        self.connection.as_ref().is_some_and(popping::all_pop)
     }
 
     fn is_popped(&self, queue: &MessageQueue) -> bool {
@@ -314,7 +346,11 @@ impl Facts {
     }
 
     fn of_subscriber(&self, to: &SubscriptionData, zone: &TimeZone) -> Vec<Reason> {
-        let mut found: Vec<Reason> = self.filtered(to).into_iter().collect();
+        let mut found: Vec<Reason> = self.members.iter().filter_map(Member::holds_too_long).collect();
+        if self.reads_lite_topics() {
+            return found;
+        }
+        found.extend(self.filtered(to));
         if self.queues.iter().all(|it| it.stored_ms == 0) {
             found.push(Reason(
                 format!("Topic {} has no messages.", self.topic),
@@ -356,7 +392,11 @@ impl Facts {
     fn nothing_wrong(&self, zone: &TimeZone) -> Reason {
         let (group, topic) = (&self.group, &self.topic);
         let waiting: i64 = self.queues.iter().map(Queue::waiting).sum();
-        let is_ordered = |it: &&Queue| self.members.iter().any(|of| of.is_orderly && of.state_of(&it.queue).is_some());
+        if self.reads_lite_topics() {
+            return self.lite_progress(waiting);
+        }
+        let is_locked = |it: &Queue| self.members.iter().any(|of| of.is_orderly && of.state_of(&it.queue).is_some());
+        let is_ordered = |it: &&Queue| is_locked(it) || self.pops_in_order(&it.queue.broker_name);
         if self.queues.iter().filter(is_ordered).any(|it| it.waiting() > 0) {
             return Reason(
                 format!("Group {group} consumes topic {topic} in order: {} behind now.", count(waiting, "message")),
@@ -463,13 +503,17 @@ impl Facts {
 
     fn failures(&self) -> Vec<Reason> {
         let mut found = Vec::new();
-        if self.failed > 0 {
+        if let Some(unread) = self.unread_pull_retries() {
+            found.push(unread);
+        } else if self.failed > 0 {
             found.push(Reason(
                 format!("{} failed in the application, to come again after a delay.", count(self.failed, "message")),
                 "The application's log says why it did not answer CONSUME_SUCCESS.".to_owned(),
             ));
         }
-        if self.unacknowledged > 0 {
+        if let Some(unread) = self.unread_pop_retries() {
+            found.push(unread);
+        } else if self.unacknowledged > 0 {
             found.push(Reason(
                 format!(
                     "The group has popped up to {} and not acknowledged in time.",

@@ -390,7 +390,7 @@ fn messages_failed() {
 
 #[test]
 fn a_consumer_that_pops_and_acknowledges_nothing_is_not_called_healthy() {
-    let text = Facts { unacknowledged: 34, ..healthy() }.text(&TimeZone::UTC);
+    let text = Facts { unacknowledged: 34, ..of_an_sdk() }.text(&TimeZone::UTC);
     assert!(text.starts_with("The group has popped up to 34 messages and not acknowledged in time."), "{text}");
 }
 
@@ -433,4 +433,78 @@ fn an_orderly_consumer_may_fail_or_hang_at_one_message() {
           Its application hangs: it was last given one at 2023-11-14 22:13:20. Take a thread dump.
     "#]],
     );
+}
+
+/// Returns [`healthy`] with a consumer that pops, in a group with the default settings.
+fn of_an_sdk() -> Facts {
+    let mut facts = Facts { members: vec![member("sdk@1", &[], 0)], ..healthy() };
+    facts.connection.as_mut().expect("a connection").consume_type = Some("CONSUME_POP".into());
+    facts.settings.insert("broker-a".into(), SubscriptionGroupConfig::default());
+    facts
+}
+
+fn ordered() -> SubscriptionGroupConfig {
+    SubscriptionGroupConfig { consume_message_orderly: true, ..Default::default() }
+}
+
+#[test]
+fn a_group_that_pops_a_fifo_topic_needs_its_order_on_every_set() {
+    check(
+        |it| {
+            *it = Facts { is_fifo: true, ..of_an_sdk() };
+            it.settings.insert("broker-b".into(), ordered());
+        },
+        expect![[r#"
+            Topic orders is FIFO, but group billing gets its messages in any order from broker-a.
+              The order is a setting of the group: run `mqadmin updateSubGroup -c CLUSTER -g billing -o true`, and restart its consumers.
+            Also: Broker sets have different settings for group billing: `consumeMessageOrderly` is false on broker-a; true on broker-b.
+              `mqadmin updateSubGroup -c CLUSTER -g billing`, with the options that you want, changes all sets.
+        "#]],
+    );
+    let pulled = Facts { is_fifo: true, settings: of_an_sdk().settings, ..healthy() };
+    assert!(pulled.text(&TimeZone::UTC).starts_with("Group billing reads topic orders"));
+    let popped_in_order = Facts { is_fifo: true, settings: [("broker-a".into(), ordered())].into(), ..of_an_sdk() };
+    assert!(popped_in_order.text(&TimeZone::UTC).starts_with("Group billing consumes topic orders in order"));
+}
+
+#[test]
+fn retries_of_the_other_kind_of_consumer_are_read_by_nobody() {
+    let text = Facts { failed: 2, ..of_an_sdk() }.text(&TimeZone::UTC);
+    assert!(text.starts_with("Nobody reads %RETRY%billing, with 2 messages") && !text.contains("come again"), "{text}");
+    let text = Facts { unacknowledged: 2, ..healthy() }.text(&TimeZone::UTC);
+    assert!(text.starts_with("Nobody reads 2 messages that earlier consumers popped"), "{text}");
+}
+
+#[test]
+fn a_listener_of_an_sdk_that_hangs_is_named() {
+    let verdict = |oldest_ms| {
+        let mut facts = of_an_sdk();
+        facts.members[0].held = Held { messages: 7, oldest_ms };
+        facts.text(&TimeZone::UTC)
+    };
+    assert!(verdict(90_000).starts_with("Consumer sdk@1 holds 7 messages, and has not finished the oldest in 90 s."));
+    assert!(verdict(900).starts_with("Group billing reads topic orders"));
+}
+
+#[test]
+fn a_lite_group_is_shown_with_its_lite_topics() {
+    let lite = |name: &str, next| {
+        let queue = MessageQueue { broker_name: "broker-a".into(), queue_id: 0, topic: format!("%LMQ%$orders${name}") };
+        Queue { queue, max: 3, next, ..Queue::default() }
+    };
+    let attributes = [("lite.bind.topic".to_owned(), "orders".to_owned())].into();
+    let settings = [("broker-a".into(), SubscriptionGroupConfig { attributes, ..Default::default() })].into();
+    let mut facts = Facts { settings, queues: vec![lite("done", 3)], ..of_an_sdk() };
+    assert!(
+        facts.text(&TimeZone::UTC).starts_with("Group billing has nothing left to read in 1 lite topic of orders.")
+    );
+    facts.queues.push(lite("open", 1));
+    expect![[r#"
+        Group billing reads 2 lite topics of orders: 2 messages behind now.
+          Run this again in 10 s. If `next` of a lite topic stays, the application fails at that message, or no client subscribes to it any more.
+
+        broker set                               next      waiting  lite topic
+        broker-a                                    1            2  open
+    "#]]
+    .assert_eq(&facts.text(&TimeZone::UTC));
 }

@@ -1,0 +1,109 @@
+//! The reasons of groups that pop, in order or not, and of those that read lite topics. Pure.
+
+use super::{Facts, HANGS_MS, Held, Member, Queue, Reason, count};
+use crate::mqadmin::commands::popping;
+use proto::light_queue;
+use proto::topic::retry_topic;
+use std::cmp::Reverse;
+
+/// A group may read thousands of lite topics.
+const LITE_ROWS: usize = 32;
+
+impl Member {
+    pub(super) fn holds_too_long(&self) -> Option<Reason> {
+        let Held { messages, oldest_ms } = self.held;
+        (messages > 0 && oldest_ms > HANGS_MS).then(|| {
+            let (client, messages, seconds) = (&self.client_id, count(messages, "message"), oldest_ms / 1000);
+            Reason(
+                format!("Consumer {client} holds {messages}, and has not finished the oldest in {seconds} s."),
+                "Its listener hangs or is slow, and no other consumer gets them meanwhile. Take a thread dump; a \
+                 restart frees them."
+                    .to_owned(),
+            )
+        })
+    }
+}
+
+impl Facts {
+    pub(super) fn pops_in_order(&self, set: &str) -> bool {
+        self.all_pop() && self.settings.get(set).is_some_and(|it| it.consume_message_orderly)
+    }
+
+    /// Consumers that pull choose their order themselves.
+    pub(super) fn unordered(&self) -> Option<Reason> {
+        let (group, topic) = (&self.group, &self.topic);
+        let unordered = self.settings.iter().filter(|(_, settings)| !settings.consume_message_orderly);
+        let sets = unordered.map(|(set, _)| set.as_str()).collect::<Vec<_>>().join(", ");
+        (self.is_fifo && self.all_pop() && !sets.is_empty()).then(|| {
+            Reason(
+                format!("Topic {topic} is FIFO, but group {group} gets its messages in any order from {sets}."),
+                format!("The order is a setting of the group: run {}.", popping::order_cure(group)),
+            )
+        })
+    }
+
+    /// What earlier consumers that pulled have sent back.
+    pub(super) fn unread_pull_retries(&self) -> Option<Reason> {
+        let (retry, failed) = (retry_topic(&self.group), count(self.failed, "message"));
+        (self.failed > 0 && self.all_pop()).then(|| {
+            Reason(
+                format!("Nobody reads {retry}, with {failed} that earlier consumers sent back: the present ones pop."),
+                format!(
+                    "Run a remoting push consumer of the group until that topic is read. Or list it with `mqadmin \
+                     consumeMessage -t {retry}`, and repeat each with `mqadmin queryMsgById -t {retry} -i ID -s true`."
+                ),
+            )
+        })
+    }
+
+    /// What earlier consumers that popped have not acknowledged.
+    pub(super) fn unread_pop_retries(&self) -> Option<Reason> {
+        let pulls = |it: &Member| it.popped.is_empty() && it.queues.as_ref().is_some_and(|it| !it.is_empty());
+        let all_pull = !self.all_pop() && !self.members.is_empty() && self.members.iter().all(pulls);
+        let unacknowledged = count(self.unacknowledged, "message");
+        (self.unacknowledged > 0 && all_pull).then(|| {
+            Reason(
+                format!("Nobody reads {unacknowledged} that earlier consumers popped and left: the present ones pull."),
+                "Let the group pop again until all is acknowledged: `mqadmin setConsumeMode … -m POP`.".to_owned(),
+            )
+        })
+    }
+
+    pub(super) fn reads_lite_topics(&self) -> bool {
+        self.settings.values().any(|it| popping::reads_lite_topics(it, &self.topic))
+    }
+
+    pub(super) fn lite_progress(&self, waiting: i64) -> Reason {
+        let (group, topic) = (&self.group, &self.topic);
+        let lite_topics = count(self.queues.len() as i64, "lite topic");
+        if waiting > 0 {
+            return Reason(
+                format!("Group {group} reads {lite_topics} of {topic}: {} behind now.", count(waiting, "message")),
+                "Run this again in 10 s. If `next` of a lite topic stays, the application fails at that message, or no \
+                 client subscribes to it any more."
+                    .to_owned(),
+            );
+        }
+        Reason(
+            format!("Group {group} has nothing left to read in {lite_topics} of {topic}."),
+            format!(
+                "It gets only the lite topics that its clients name: see `mqadmin getLiteClientInfo -p {topic} …`."
+            ),
+        )
+    }
+
+    /// The lite topics in which most messages wait.
+    pub(super) fn lite_table(&self) -> String {
+        let mut behind: Vec<&Queue> = self.queues.iter().filter(|it| it.waiting() > 0).collect();
+        if behind.is_empty() {
+            return String::new();
+        }
+        behind.sort_by_key(|it| Reverse(it.waiting()));
+        let mut table = format!("\n{:<32} {:>12} {:>12}  lite topic\n", "broker set", "next", "waiting");
+        for it in behind.into_iter().take(LITE_ROWS) {
+            let name = light_queue::split(&it.queue.topic).unwrap_or_default().1;
+            table += &format!("{:<32} {:>12} {:>12}  {name}\n", it.queue.broker_name, it.next, it.waiting());
+        }
+        table
+    }
+}
