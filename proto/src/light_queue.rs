@@ -11,9 +11,11 @@
 use crate::body::TopicConfig;
 use crate::message::Record;
 use crate::properties;
-use crate::topic::{DLQ_PREFIX, RETRY_PREFIX, is_system_topic};
+use crate::topic::{DLQ_PREFIX, MAX_RETRY_TOPIC, RETRY_PREFIX, is_system_topic};
 
 pub const PREFIX: &str = "%LMQ%";
+/// Where the group begins in a `topic@group` whose group has the [`PREFIX`].
+pub(crate) const BEFORE_LIGHT_GROUP: &str = "@%LMQ%";
 pub const QUEUE_ID: i32 = 0;
 pub(crate) const NAMES: &str = "INNER_MULTI_DISPATCH";
 pub const OFFSETS: &str = "INNER_MULTI_QUEUE_OFFSET";
@@ -27,6 +29,21 @@ const DIGITS: usize = 19;
 
 pub fn is_light(topic: &str) -> bool {
     topic.starts_with(PREFIX)
+}
+
+/// What [`is_name`] wants, for errors.
+pub const NAME_RULE: &str = "%LMQ%NAME of at most 255 bytes, without `/`, `@%LMQ%` and control characters";
+
+/// Whether a light queue, or a group that exists without being created, may have this name. The MQTT gateway takes
+/// such names from its devices. That of a queue becomes a folder's, and both become a [key](crate::topic::split_key).
+pub fn is_name(name: &str) -> bool {
+    let is_safe = !name.contains(|it: char| it == '/' || it.is_control()) && !name.contains(BEFORE_LIGHT_GROUP);
+    is_light(name) && name.len() <= MAX_RETRY_TOPIC && is_safe
+}
+
+/// The parent, if a light queue has the form of a lite topic's.
+pub fn parent(queue: &str) -> Option<&str> {
+    Some(queue.strip_prefix(PREFIX)?.strip_prefix('$')?.split_once('$')?.0)
 }
 
 /// Whether a topic is the parent of lite topics.

@@ -1,5 +1,7 @@
 //! Names of topics and groups: what is allowed, which are built in, and which are derived from others.
 
+use crate::light_queue;
+
 /// Bits of a topic's or broker's `perm`.
 pub mod perm {
     pub const PRIORITY: i32 = 8;
@@ -162,6 +164,15 @@ pub fn group_of(topic: &str) -> Option<&str> {
     topic.strip_prefix(RETRY_PREFIX).or_else(|| topic.strip_prefix(DLQ_PREFIX))
 }
 
+/// The topic and the group of `topic@group`. Only names that begin with `%LMQ%` may have an `@` themselves.
+pub fn split_key(key: &str) -> Option<(&str, &str)> {
+    let at = match light_queue::is_light(key) {
+        true => key.find(light_queue::BEFORE_LIGHT_GROUP).or_else(|| key.rfind('@'))?,
+        false => key.find('@')?,
+    };
+    Some((&key[..at], &key[at + 1..]))
+}
+
 pub fn reply_topic(cluster: &str) -> String {
     format!("{cluster}_{REPLY_TOPIC_POSTFIX}")
 }
@@ -194,6 +205,15 @@ mod tests {
             assert_eq!(validate_topic(bad), Err(want), "{bad}");
         }
         assert_eq!(validate_group(&"g".repeat(121)), Err(NameError::Length { what: "group", max: 120 }));
+    }
+
+    #[test]
+    fn a_key_is_split_where_it_was_joined() {
+        for topic in ["T", "%LMQ%a", "%LMQ%%p2p%GID@@@7%", "%LMQ%a@", "%LMQ%a@%LMQ"] {
+            for group in ["G", "%LMQ%b", "%LMQ%GID@@@7"] {
+                assert_eq!(split_key(&format!("{topic}@{group}")), Some((topic, group)));
+            }
+        }
     }
 
     #[test]

@@ -6,7 +6,7 @@ use messaging::counters::metrics::labels;
 use node::clock::wall_ms;
 use node::metrics::{Gauges, Labels};
 use proto::light_queue;
-use proto::topic::{RETRY_PREFIX, TRANSACTION_GROUP};
+use proto::topic::{RETRY_PREFIX, TRANSACTION_GROUP, split_key};
 use std::cmp::Reverse;
 
 /// Most pairs of group and topic that get a sample. Clients may create many pairs, so only those furthest behind are
@@ -61,7 +61,11 @@ fn all(broker: &Broker) -> Vec<Lag> {
     let mut all = Vec::with_capacity(table.len());
     for key in table.keys() {
         // The offsets of transactions are no consumer's. `rocketmq_half_messages` has the open ones.
-        let Some((topic, group)) = key.split_once('@').filter(|it| it.1 != TRANSACTION_GROUP) else { continue };
+        let Some((topic, group)) = split_key(key).filter(|it| it.1 != TRANSACTION_GROUP) else { continue };
+        // Each device of an MQTT gateway has such a group, and is behind whenever it is off.
+        if light_queue::is_light(group) {
+            continue;
+        }
         let mut lag = Lag { topic: topic.to_owned(), group: group.to_owned(), ..Lag::default() };
         for (queue_id, at) in crate::remoting::groups::progress(broker, group, topic).into_iter().flatten() {
             let age_ms = |offset| now - broker.store.store_time(topic, queue_id, offset).unwrap_or(now);

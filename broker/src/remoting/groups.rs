@@ -2,9 +2,10 @@
 //! DELETE_SUBSCRIPTIONGROUP (207), GET_SUBSCRIPTIONGROUP_CONFIG (352), GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201),
 //! GET_CONSUME_STATS (208), QUERY_TOPICS_BY_CONSUMER (343).
 
+use super::lite_topics::resolve_parent;
 use super::progress::keep_offsets;
 use super::topics::{
-    MOST_QUEUES, changed, check_attributes, last_of_each, only_on_master, page, queue, queues_from, settings_of,
+    MOST_QUEUES, changed, changes_of_list, check_attributes, only_on_master, page, queue, queues_from, settings_of,
 };
 use super::work::after;
 use crate::peers::other_brokers::WITHOUT_NEW;
@@ -12,6 +13,7 @@ use crate::wire::{Answer, Handled, body, header, json, later, refusal, refuse, s
 use messaging::Broker;
 use messaging::catalog::Change;
 use messaging::catalog::attributes::check_group;
+use messaging::catalog::on_demand::existing_group;
 use messaging::error::group_missing;
 use node::clock::monotonic_ms;
 use proto::body::{ConsumeStats, OffsetWrapper, SubscriptionGroupConfig, SubscriptionGroupWrapper, TopicList};
@@ -20,6 +22,7 @@ use proto::header::{
     DeleteSubscriptionGroupRequest, GetAllSubscriptionGroupRequest, GetAllSubscriptionGroupResponse,
     GetConsumeStatsRequest, GetSubscriptionGroupConfigRequest, QueryTopicsByConsumerRequest,
 };
+use proto::light_queue::parent;
 use proto::remoting::{Command, MAX_FRAME};
 use proto::topic::{is_system_group, retry_topic, validate_group};
 use serde::Deserialize;
@@ -67,8 +70,8 @@ struct GroupConfigList {
 
 pub(super) fn put_list(broker: &Arc<Broker>, command: &Command) -> Handled {
     only_on_master(broker)?;
-    let groups = last_of_each(body::<GroupConfigList>(command)?.group_config_list, |it| it.group_name.clone());
-    after(broker, groups.map(|it| change(broker, it)).collect::<Result<_, _>>()?, success())
+    let list = body::<GroupConfigList>(command)?.group_config_list;
+    after(broker, changes_of_list(list, |it| it.group_name.clone(), |it| change(broker, it))?, success())
 }
 
 /// Deletes a group. With `cleanOffset` its offsets are deleted too.
@@ -97,8 +100,8 @@ pub(super) fn delete(broker: &Arc<Broker>, command: &Command) -> Handled {
 
 pub(super) fn get(broker: &Broker, command: &Command) -> Answer {
     let request: GetSubscriptionGroupConfigRequest = header(command)?;
-    let settings = broker.metadata.settings();
-    settings.groups.get(&request.group).map(|it| json(&**it)).ok_or_else(|| refusal(group_missing(&request.group)))
+    let group = existing_group(broker, &broker.metadata.settings(), &request.group);
+    group.map(|it| json(&*it)).ok_or_else(|| refusal(group_missing(&request.group)))
 }
 
 pub(super) fn all(broker: &Broker, command: &Command) -> Answer {
@@ -125,6 +128,7 @@ pub(super) fn stats(broker: &Broker, command: &Command) -> Answer {
         (None, None) => broker.metadata.offsets().topics_of(group),
     };
     leave_out_unsubscribed(broker, group, &mut topics);
+    resolve_parent(broker, group, &mut topics);
     count_rows(broker, &topics, 0)?;
     let mut stats = ConsumeStats::default();
     for of_topic in topics.iter().filter_map(|it| stats_of(broker, group, it)) {
@@ -166,8 +170,8 @@ pub(super) fn leave_out_unsubscribed(broker: &Broker, group: &str, topics: &mut 
         let subscribed = consumers.topics();
         // What a group has popped and not acknowledged waits in a retry topic for each of its topics.
         let is_popped = |it: &str| it.strip_prefix(['_', '+']).is_some_and(|it| subscribed.contains(it));
-        topics
-            .retain(|it| *it == retry || subscribed.contains(&**it) || it.strip_prefix(&retry).is_some_and(is_popped));
+        let is_subscribed = |it: &str| subscribed.contains(it) || parent(it).is_some_and(|it| subscribed.contains(it));
+        topics.retain(|it| *it == retry || is_subscribed(it) || it.strip_prefix(&retry).is_some_and(is_popped));
     }
 }
 

@@ -6,7 +6,7 @@ use super::groups::progress;
 use crate::wire::{Answer, header, json, refusal, refuse, success};
 use messaging::Broker;
 use messaging::catalog::Settings;
-use messaging::catalog::attributes::lite_expiration;
+use messaging::catalog::attributes::{LitePolicy, lite_expiration};
 use messaging::consume::lite_topics::{BOUND_TO, LiteClient};
 use messaging::consume::pop::lite;
 use messaging::error::{group_missing, topic_missing};
@@ -22,7 +22,7 @@ use proto::remoting::Command;
 use serde::Serialize;
 use serde_json::json;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Most entries of a list in an answer.
@@ -95,6 +95,32 @@ pub(super) fn of_client(broker: &Broker, command: &Command) -> Answer {
         "liteTopicSet": queues,
         "lastAccessTime": known.map_or(-1, |it| wall_ms() - monotonic_ms().saturating_sub(it.renewed) as i64),
     })))
+}
+
+/// The light queues that a group reads in place of a topic's own queues: those in which it has an offset, and those
+/// that its clients ask for. `None` unless the group is bound to this topic.
+pub(super) fn read_in_place_of(broker: &Broker, group: &str, topic: &str) -> Option<BTreeSet<String>> {
+    lite::check_bound(broker, topic, group).ok()?;
+    let mut queues = broker.metadata.offsets().topics_of(group);
+    let subscriptions = broker.consumption.lite_topics.lock();
+    let clients = subscriptions.clients().iter().filter(|(client, _)| *client.group == *group);
+    queues.extend(clients.flat_map(|(_, subscribed)| &subscribed.queues).map(ToString::to_string));
+    drop(subscriptions);
+    if LitePolicy::of(broker.metadata.settings().groups.get(group).map(Arc::as_ref)).is_wildcard {
+        queues.extend(broker.store.topics_with_messages(&wildcard(topic)).iter().map(ToString::to_string));
+    }
+    queues.retain(|it| light_queue::is_of_parent(it, topic) && broker.has_queue(it, QUEUE_ID));
+    Some(queues)
+}
+
+/// Replaces the topic to which a group is bound by what it [reads in its place](read_in_place_of).
+pub(super) fn resolve_parent(broker: &Broker, group: &str, topics: &mut BTreeSet<String>) {
+    let Ok(parent) = bound_to(broker, group) else { return };
+    let is_meant = topics.contains(&parent);
+    if let Some(queues) = is_meant.then(|| read_in_place_of(broker, group, &parent)).flatten() {
+        topics.remove(&parent);
+        topics.extend(queues);
+    }
 }
 
 /// Without a named lite topic this counts those that the group has begun to read.

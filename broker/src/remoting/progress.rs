@@ -5,13 +5,16 @@
 //! An offset that is changed here survives a change of the master (S13). The consumers of the group follow with their
 //! next pull ([`OffsetTable::reset`](messaging::catalog::OffsetTable::reset)).
 
+use super::lite_topics::{read_in_place_of, resolve_parent};
 use super::topics::{only_on_master, queue, settings_of};
 use super::work::long_work;
 use crate::server::Server;
 use crate::wire::{Answer, Handled, header, json, later, refusal, refuse, success};
 use futures_util::future::join_all;
 use messaging::Broker;
+use messaging::catalog::on_demand::existing_group;
 use messaging::clients::Client;
+use messaging::consume::pop::lite;
 use messaging::error::{ChangeError, group_missing, topic_missing};
 use messaging::quotas::LongWork;
 use messaging::waiting::pop::table::GroupQueue;
@@ -24,6 +27,7 @@ use proto::header::{
     CloneGroupOffsetRequest, GetConsumerStatusRequest, QueryCorrectionOffsetRequest, ResetOffsetRequest,
 };
 use proto::json::{from_request, to_vec};
+use proto::light_queue;
 use proto::remoting::{Command, MAX_FRAME};
 use proto::topic::is_brokers_group;
 use std::cell::LazyCell;
@@ -49,12 +53,19 @@ pub(super) fn reset(server: &Arc<Server>, _: &Arc<Connection>, command: Command)
     let request: ResetOffsetRequest = only_on_master(&server.broker).and_then(|()| header(&command))?;
     let (server, broker) = (server.clone(), server.broker.clone());
     later(async move {
+        if lite::check_bound(&broker, &request.topic, &request.group).is_ok() {
+            let moving = broker.clone();
+            let table = long_work(&broker, LongWork::Offsets, move || move_lite_group(&moving, &request)).await?;
+            return keep_offsets(&broker).await.map(|()| json(&table));
+        }
         let (reader, wanted) = (broker.clone(), request.clone());
         // A search by time reads old messages from the disk.
         let offsets = long_work(&broker, LongWork::Offsets, move || wanted_offsets(&reader, &wanted)).await?;
         let (group, topic) = (&request.group, &request.topic);
         let broadcasts = broker.clients.lock().consumers(group).is_some_and(|it| it.is_broadcasting());
-        let moves_here = broker.live().use_server_side_reset_offset && !broadcasts;
+        // Consumers that pop cannot move themselves.
+        let pops = broker.clients.lock().consumers(group).is_some_and(|it| it.only_pop());
+        let moves_here = pops || broker.live().use_server_side_reset_offset && !broadcasts;
         let offsets = match moves_here {
             true => {
                 let (moving, group, topic) = (broker.clone(), group.clone(), topic.clone());
@@ -82,6 +93,24 @@ pub(super) fn reset(server: &Arc<Server>, _: &Arc<Connection>, command: Command)
     })
 }
 
+/// Moves a group in each of its lite topics. It does not read the queues of their parent, which the request names.
+fn move_lite_group(broker: &Broker, request: &ResetOffsetRequest) -> Result<ResetOffsetBody, Command> {
+    let ResetOffsetRequest { topic: parent, group, .. } = request;
+    if request.queue_id.is_some_and(|it| it >= 0) {
+        let remark = format!("group {group} reads lite topics: name no queue, or the topic %LMQ%${parent}$NAME");
+        return Err(refuse(response::INVALID_PARAMETER, remark));
+    }
+    let mut moved = ResetOffsetBody::default();
+    for topic in read_in_place_of(broker, group, parent).unwrap_or_default() {
+        let offsets = wanted_offsets(broker, &ResetOffsetRequest { topic: topic.clone(), ..request.clone() })?;
+        move_group(broker, group, &topic, &offsets)?;
+        moved.offset_table.extend(body(broker, &topic, offsets).offset_table);
+    }
+    lite::wake(broker, group, None);
+    tracing::info!(group, parent, lite_topics = moved.offset_table.len(), "an operator has moved a consumer group");
+    Ok(moved)
+}
+
 fn body(broker: &Broker, topic: &str, offsets: Offsets) -> ResetOffsetBody {
     let entry = |(queue_id, offset)| (queue(broker, topic, queue_id), offset);
     ResetOffsetBody { offset_table: offsets.into_iter().map(entry).collect() }
@@ -90,7 +119,7 @@ fn body(broker: &Broker, topic: &str, offsets: Offsets) -> ResetOffsetBody {
 fn wanted_offsets(broker: &Broker, request: &ResetOffsetRequest) -> Result<Offsets, Command> {
     let ResetOffsetRequest { topic, group, timestamp, .. } = request;
     let config = settings_of(broker, topic).ok_or_else(|| refusal(topic_missing(topic)))?;
-    broker.metadata.settings().groups.get(group).ok_or_else(|| refusal(group_missing(group)))?;
+    existing_group(broker, &broker.metadata.settings(), group).ok_or_else(|| refusal(group_missing(group)))?;
     let bounds = |queue_id| broker.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
     let at_time = |queue_id| match *timestamp {
         ..0 => bounds(queue_id).1,
@@ -257,9 +286,10 @@ fn move_to_other_group(broker: &Broker, request: &CloneGroupOffsetRequest) -> Re
     };
     if let Some(consumers) = broker.clients.lock().consumers(from).filter(|_| request.offline != Some(true)) {
         let subscribed = consumers.topics();
-        topics.retain(|it| subscribed.contains(&**it));
+        topics.retain(|it| subscribed.contains(light_queue::parent(it).unwrap_or(it)));
     }
-    for topic in topics.iter().filter(|it| broker.metadata.settings().topics.get(it).is_some()) {
+    resolve_parent(broker, from, &mut topics);
+    for topic in topics.iter().filter(|it| settings_of(broker, it).is_some()) {
         let offsets = broker.metadata.offsets().of(from, topic);
         move_group(broker, to, topic, &offsets)?;
     }

@@ -24,7 +24,7 @@ pub(super) fn view(broker: &Broker, command: &Command) -> Answer {
 fn figures(broker: &Broker, name: &str, key: &str) -> Option<BrokerStatsData> {
     let all = &broker.statistics;
     let of = |traffic: &Traffic, unit| {
-        let (topic, group) = key.split_once('@').unwrap_or((key, ""));
+        let (topic, group) = proto::topic::split_key(key).unwrap_or((key, ""));
         traffic.get(topic, group).map(|it| it.figures(unit))
     };
     let is_own = key == broker.config.broker_cluster_name;
@@ -48,6 +48,7 @@ pub(super) fn consumption(broker: &Broker, command: &Command) -> Answer {
     for group in groups {
         let mut topics = broker.metadata.offsets().topics_of(&group);
         leave_out_unsubscribed(broker, &group, &mut topics);
+        super::lite_topics::resolve_parent(broker, &group, &mut topics);
         if request.is_order == Some(true) {
             let settings = broker.metadata.settings();
             topics.retain(|it| settings.topics.config(it).is_some_and(|it| it.order));

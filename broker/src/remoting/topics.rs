@@ -144,9 +144,19 @@ pub(super) fn check_attributes(attributes: &BTreeMap<String, String>) -> Result<
     Err(refuse(response::INVALID_PARAMETER, remark))
 }
 
-/// The entries of a list that no later one replaces. Each change copies the attributes that the broker has stored.
-pub(super) fn last_of_each<T>(list: Vec<T>, name: fn(&T) -> String) -> impl Iterator<Item = T> {
-    list.into_iter().map(|it| (name(&it), it)).collect::<BTreeMap<_, _>>().into_values()
+/// The changes for the entries of a list that no later one replaces, because each change copies the attributes that the
+/// broker has stored. A refusal names its entry.
+pub(super) fn changes_of_list<T>(
+    list: Vec<T>,
+    name: fn(&T) -> String,
+    change: impl Fn(T) -> Result<Change, Command>,
+) -> Result<Vec<Change>, Command> {
+    let last_of_each: BTreeMap<_, _> = list.into_iter().map(|it| (name(&it), it)).collect();
+    let naming = |name: &str, refusal: Command| {
+        let why = refusal.remark.as_deref().unwrap_or_default();
+        refuse(refusal.code, format!("`{}` in the list: {why}", proto::printable(name)))
+    };
+    last_of_each.into_iter().map(|(name, entry)| change(entry).map_err(|it| naming(&name, it))).collect()
 }
 
 /// Body of UPDATE_AND_CREATE_TOPIC_LIST (18).
@@ -165,7 +175,7 @@ pub(super) fn put_list(broker: &Arc<Broker>, command: &Command) -> Handled {
         validate(broker, &topic)?;
         Ok(Change::PutTopic(topic))
     };
-    after(broker, last_of_each(list, |it| it.topic_name.clone()).map(change).collect::<Result<_, _>>()?, success())
+    after(broker, changes_of_list(list, |it| it.topic_name.clone(), change)?, success())
 }
 
 /// The attributes of a topic or group after the changes in a list or in a group's settings.

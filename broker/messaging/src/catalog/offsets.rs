@@ -10,7 +10,7 @@ use super::resets::{ResetQueues, ResetTable};
 use crate::limit::Limit;
 use crate::waiting::pop::progress::PopProgress;
 use proto::body::{ConsumerOffsetTable, DataVersion, DelayOffsetTable, TimerProgress};
-use proto::topic::is_brokers_group;
+use proto::topic::{is_brokers_group, split_key};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -227,7 +227,7 @@ impl OffsetTable {
         let committed = Committed { offset, popped: popped.map(Box::new), changed: self.sequence };
         if !self.table.contains_key(&key) {
             self.key_bytes += key.len();
-            self.by_group.extend(key.split_once(SEPARATOR).map(|(topic, group)| (group.into(), topic.into())));
+            self.by_group.extend(split_key(&key).map(|(topic, group)| (group.into(), topic.into())));
         }
         self.count += usize::from(self.table.entry(key).or_default().insert(queue_id, committed).is_none());
         true
@@ -235,7 +235,7 @@ impl OffsetTable {
 
     /// Every queue that a group pops: topic, group, queue, offset and progress.
     pub fn popped(&self) -> impl Iterator<Item = (&str, &str, i32, i64, &PopProgress)> {
-        let queues = self.table.iter().filter_map(|(key, queues)| Some((key.split_once(SEPARATOR)?, queues)));
+        let queues = self.table.iter().filter_map(|(key, queues)| Some((split_key(key)?, queues)));
         queues.flat_map(|((topic, group), queues)| {
             queues.iter().filter_map(move |(id, it)| Some((topic, group, *id, it.offset, it.popped.as_deref()?)))
         })
@@ -350,7 +350,7 @@ impl OffsetTable {
     /// Removes the offsets for whose topic and group `gone` is true. Slaves get the whole table afterwards.
     pub fn remove(&mut self, gone: impl Fn(&str, &str) -> bool) {
         let before = self.table.len();
-        let stays = |key: &str| !key.split_once(SEPARATOR).is_some_and(|(topic, group)| gone(topic, group));
+        let stays = |key: &str| !split_key(key).is_some_and(|(topic, group)| gone(topic, group));
         self.table.retain(|key, _| stays(key));
         self.resets.retain(stays);
         if self.table.len() != before {
@@ -370,7 +370,7 @@ impl OffsetTable {
     pub fn clamp(&mut self, sequence: u64, limit: impl Fn(&str, i32, i64) -> i64) -> Vec<(String, i32, i64, i64)> {
         let mut clamped = Vec::new();
         for (key, queues) in &self.table {
-            let topic = key.split_once(SEPARATOR).map_or(key.as_str(), |(topic, _)| topic);
+            let topic = split_key(key).map_or(key.as_str(), |(topic, _)| topic);
             for (queue_id, committed) in queues.iter().filter(|it| it.1.changed <= sequence) {
                 let limit = limit(topic, *queue_id, committed.offset);
                 if committed.offset > limit {
@@ -379,7 +379,7 @@ impl OffsetTable {
             }
         }
         for (key, queue_id, _, to) in &clamped {
-            match key.split_once(SEPARATOR).is_some_and(|it| is_brokers_group(it.1)) {
+            match split_key(key).is_some_and(|it| is_brokers_group(it.1)) {
                 true => _ = self.put(key.clone(), *queue_id, *to, None),
                 false => self.reset_key(key.clone(), *queue_id, *to),
             }
@@ -392,7 +392,7 @@ impl OffsetTable {
     fn clamp_popped(&mut self, sequence: u64, limit: impl Fn(&str, i32, i64) -> i64) {
         let mut cut = Vec::new();
         for (key, queues) in &self.table {
-            let topic = key.split_once(SEPARATOR).map_or(key.as_str(), |(topic, _)| topic);
+            let topic = split_key(key).map_or(key.as_str(), |(topic, _)| topic);
             for (queue_id, it) in queues.iter().filter(|it| it.1.changed <= sequence) {
                 let Some(popped) = it.popped.as_deref() else { continue };
                 let limit = limit(topic, *queue_id, popped.next);
@@ -459,7 +459,8 @@ impl OffsetTable {
 
     pub fn groups_of(&self, topic: &str) -> BTreeSet<String> {
         let prefix = key(topic, "");
-        self.table.range(prefix.clone()..).map_while(|it| it.0.strip_prefix(&prefix)).map(str::to_owned).collect()
+        let keys = self.table.range(prefix.clone()..).map(|it| it.0).take_while(|it| it.starts_with(&prefix));
+        keys.filter_map(|it| split_key(it)).filter(|it| it.0 == topic).map(|it| it.1.to_owned()).collect()
     }
 
     pub fn topics_of(&self, group: &str) -> BTreeSet<String> {
@@ -476,7 +477,7 @@ impl OffsetTable {
 
     /// Every topic of which a group has consumed anything.
     pub fn topics(&self) -> BTreeSet<String> {
-        self.table.keys().filter_map(|it| it.split_once(SEPARATOR)).map(|(topic, _)| topic.to_owned()).collect()
+        self.table.keys().filter_map(|it| split_key(it)).map(|(topic, _)| topic.to_owned()).collect()
     }
 }
 

@@ -60,6 +60,11 @@ pub struct Difference {
 }
 
 impl Consumers {
+    /// Whether the members only pop, as the gRPC SDKs do. They keep no offsets, and do not read `%RETRY%GROUP`.
+    pub fn only_pop(&self) -> bool {
+        self.consume_type == "CONSUME_POP"
+    }
+
     pub fn is_broadcasting(&self) -> bool {
         self.message_model == BROADCASTING
     }

@@ -106,7 +106,11 @@ pub(super) fn commit(broker: &Broker, group: &str, topic: &str, queue_id: i32, o
     if is_brokers_group(group) {
         return true;
     }
-    // Nobody counts the new groups of a slave without its master. They may take half of the table.
+    // Nobody counts light groups, or the new groups of a slave without its master. They may take half of the table.
     let is_known = broker.metadata.settings().groups.get(group).is_some();
-    (is_known || !broker.metadata.offsets().is_half_full()) && broker.commit(group, topic, queue_id, offset)
+    let has_room = || {
+        let offsets = broker.metadata.offsets();
+        !offsets.is_half_full() || offsets.get(group, topic, queue_id).is_some()
+    };
+    (is_known || has_room()) && broker.commit(group, topic, queue_id, offset)
 }

@@ -3,8 +3,10 @@
 use super::pull_filter::PullFilter;
 use crate::broker::Broker;
 use crate::catalog::attributes::{has_priorities, priority_factor};
+use crate::catalog::topics;
 use crate::error::{OperationError, group_missing, topic_missing};
 use crate::filter::subscription::{SQL92, TagFilter, is_tag};
+use proto::light_queue;
 use proto::topic::{is_brokers_group, perm};
 use std::sync::Arc;
 
@@ -17,16 +19,30 @@ pub(super) struct PoppedTopic {
     pub(super) priority_factor: Option<i32>,
 }
 
+/// Whether a pop or a receipt names a light queue. It is popped in order, so that a message comes again from its own
+/// place. The MQTT gateway would acknowledge a copy in a retry topic under the queue's name, and end another message.
+pub(super) fn is_light_queue(broker: &Broker, topic: &str) -> bool {
+    broker.config.serves_light_queues()
+        && light_queue::is_name(topic)
+        && broker.metadata.settings().topics.get(topic).is_none()
+}
+
 /// Makes the checks that all requests about pops have in common.
 pub(super) fn check(broker: &Broker, topic: &str, group: &str, queue_id: i32) -> Result<PoppedTopic, OperationError> {
     let forbidden = |remark: String| OperationError::Forbidden(remark);
     if !perm::is_readable(broker.live().broker_permission) {
         return Err(forbidden(format!("the broker[{}] pop message is forbidden", broker.address)));
     }
+    let light = is_light_queue(broker, topic).then(|| (Arc::from(topic), topics::derived(topic.to_owned(), 1)));
     let settings = broker.metadata.settings();
-    let (name, config) = settings.topics.entry(topic).ok_or_else(|| topic_missing(topic))?;
-    let queues = config.config.read_queue_nums;
-    if !perm::is_readable(config.config.perm) {
+    let (name, config) = match &light {
+        Some((name, config)) => (name, config),
+        None => {
+            settings.topics.entry(topic).map(|(name, it)| (name, &*it.config)).ok_or_else(|| topic_missing(topic))?
+        }
+    };
+    let queues = config.read_queue_nums;
+    if !perm::is_readable(config.perm) {
         return Err(forbidden(format!("the topic[{topic}] peeking message is forbidden")));
     }
     if queue_id >= queues {
@@ -37,7 +53,7 @@ pub(super) fn check(broker: &Broker, topic: &str, group: &str, queue_id: i32) ->
     if !settings_of_group.consume_enable || is_brokers_group(group) {
         return Err(forbidden(format!("subscription group no permission, {group}")));
     }
-    let priority_factor = has_priorities(&config.config).then(|| priority_factor(settings_of_group));
+    let priority_factor = has_priorities(config).then(|| priority_factor(settings_of_group));
     Ok(PoppedTopic { topic: name.clone(), group: group.into(), queues, priority_factor })
 }
 

@@ -14,7 +14,7 @@ use super::pull_filter::PullFilter;
 use super::read_replica::{self, ReadableReplicas};
 use crate::broker::{Broker, LONGEST_DISPATCH};
 use crate::catalog::offsets::ReadFrom;
-use crate::catalog::on_demand::group_to_create;
+use crate::catalog::on_demand::{group_to_create, is_light_group};
 use crate::clients::Subscription;
 use crate::counters::statistics::QueueRead;
 use crate::error::OperationError;
@@ -107,6 +107,9 @@ impl ReadAttempt {
 }
 
 pub fn pull(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PullMessageRequest) -> Outcome<Pulled> {
+    if is_light_group(broker, &request.consumer_group) {
+        return serve(broker, caller, request);
+    }
     let Some(create) = group_to_create(broker, caller.address(), &request.consumer_group)? else {
         return serve(broker, caller, request);
     };

@@ -1,7 +1,7 @@
 //! What consumers say about the messages that they have popped: they acknowledge them, ask for more time, or give
 //! them up.
 
-use super::pop_check::check_set;
+use super::pop_check::{check_set, is_light_queue};
 use crate::broker::Broker;
 use crate::error::{OperationError, topic_missing};
 use crate::operation::{Answer, Outcome};
@@ -16,7 +16,7 @@ use proto::body::{BatchAck, BatchAckRequest};
 use proto::header::{AckMessageRequest, ChangeInvisibleTimeRequest, ChangeInvisibleTimeResponse};
 use proto::light_queue;
 use proto::pop::{ORDER_REVIVE_QUEUE, ReceiptHandle, marked_topic};
-use proto::topic::is_brokers_group;
+use proto::topic::{is_brokers_group, validate_group};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -272,6 +272,11 @@ fn queue(broker: &Broker, topic: &str, group: &str, queue_id: i32) -> Result<Gro
     }
     if is_brokers_group(group) {
         return Err(OperationError::Forbidden(format!("the offsets of {group} are the broker's own progress")));
+    }
+    if is_light_queue(broker, topic) && broker.has_queue(topic, queue_id) {
+        // With an `@` the group would name the offset of another queue.
+        validate_group(group).map_err(|why| OperationError::InvalidArgument(why.to_string()))?;
+        return Ok(GroupQueue { topic: topic.into(), group: group.into(), queue_id });
     }
     let settings = broker.metadata.settings();
     let (name, config) = settings.topics.entry(topic).ok_or_else(|| topic_missing(topic))?;

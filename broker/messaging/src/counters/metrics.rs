@@ -142,10 +142,11 @@ impl Metrics {
         if is_known || self.pairs.fetch_add(1, Ordering::Relaxed) < MOST_PAIRS { own } else { of("%OTHER%", "%OTHER%") }
     }
 
-    /// All light queues share a label, because each client may have its own, and metrics stay until the process ends.
+    /// All light queues share a label, as do the groups with their prefix. Each client may have its own, and metrics
+    /// stay until the process ends.
     pub fn got(&self, topic: &str, group: &str, messages: usize, bytes: usize, took: Duration) {
         self.get_latency.observe(as_micros(took));
-        let topic = if light_queue::is_light(topic) { light_queue::PREFIX } else { topic };
+        let [topic, group] = [topic, group].map(|it| if light_queue::is_light(it) { light_queue::PREFIX } else { it });
         if messages == 0 {
             return;
         }

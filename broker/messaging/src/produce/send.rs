@@ -181,7 +181,7 @@ impl Send {
         let given = self.request.header.properties.as_deref().unwrap_or_default();
         if self.request.header.reconsume_times.unwrap_or(0) == 0 && properties::get(given, properties::DELAY).is_none()
         {
-            if let Some(retry) = pop_retry::for_dead_letter(broker, group, given) {
+            if let Some(retry) = pop_retry::for_dead_letter(broker, group, given)? {
                 (self.request.header.producer_group, self.request.header.queue_id) = (group.to_owned(), 0);
                 (self.topic, self.is_pop_retry) = (retry, true);
             }

@@ -189,7 +189,7 @@ pub(super) async fn poll_java(
 /// Leaves out the pops of queues in which this slave lacks a popped message. It would take that for expired.
 fn of_own_messages(store: &Store, mut popped: ByQueue<PopProgress>) -> ByQueue<PopProgress> {
     for (key, queues) in &mut popped {
-        let topic = key.split('@').next().unwrap_or_default();
+        let topic = proto::topic::split_key(key).unwrap_or_default().0;
         queues.retain(|queue_id, it| store.queue_bounds(topic, *queue_id).is_some_and(|(_, end)| it.next <= end));
     }
     popped

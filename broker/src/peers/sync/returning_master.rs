@@ -129,7 +129,7 @@ fn take(own: &mut OffsetTable, progress: DeliveryProgress, has_from: impl Fn(&st
         |group: &str, topic: &str, queue_id| has_from(topic, queue_id, own.get(group, topic, queue_id).unwrap_or(0));
     let OffsetFile { offset_table: mut offsets, pop_table, .. } = progress.offsets.unwrap_or_default();
     for (key, queues) in &mut offsets {
-        queues.retain(|queue_id, _| match key.rsplit_once('@') {
+        queues.retain(|queue_id, _| match proto::topic::split_key(key) {
             None | Some((_, REVIVE_GROUP)) => false,
             // The offsets of half messages and of their ends are valid only together.
             Some((_, TRANSACTION_GROUP)) => has_unread(TRANSACTION_GROUP, TRANS_HALF_TOPIC, 0),

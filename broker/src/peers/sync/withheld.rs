@@ -89,7 +89,7 @@ pub(super) fn add_first_offsets(offsets: &mut ByQueue<i64>, later: &ByQueue<i64>
 
 /// Whether this `topic@group` has a broker's own progress.
 fn is_brokers(key: &str) -> bool {
-    key.split_once('@').is_some_and(|it| is_brokers_group(it.1))
+    proto::topic::split_key(key).is_some_and(|it| is_brokers_group(it.1))
 }
 
 /// Takes the progress out of `later`. Afterwards `earlier` has the effect of both, one after the other.
@@ -117,7 +117,7 @@ fn move_progress(later: &mut SyncBody, earlier: &mut SyncBody) {
 /// otherwise begin at the end of their queues.
 pub(super) fn withhold_progress(body: &mut SyncBody, own: &OffsetTable) {
     for (key, queues) in &mut body.offsets {
-        let (topic, group) = key.split_once('@').unwrap_or_default();
+        let (topic, group) = proto::topic::split_key(key).unwrap_or_default();
         queues.retain(|queue_id, _| !is_brokers_group(group) && own.get(group, topic, *queue_id).is_none());
     }
     body.offsets.retain(|_, queues| !queues.is_empty());

@@ -241,3 +241,17 @@ async fn an_operator_may_have_expired_files_deleted_at_once() {
     }
     broker.stop().await;
 }
+
+#[tokio::test]
+async fn the_refusal_of_a_list_names_its_entry() {
+    let broker = Fixture::start().await;
+    let topics = r#"{"topicConfigList":[{"topicName":"good"},{"topicName":"bad","perm":99}]}"#;
+    let groups = r#"{"groupConfigList":[{"groupName":"good"},{"groupName":"bad","retryQueueNums":99999}]}"#;
+    for (code, list) in
+        [(request::UPDATE_AND_CREATE_TOPIC_LIST, topics), (request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST, groups)]
+    {
+        let why = broker.call(Command::request(code).with_body(list)).await.remark.unwrap_or_default();
+        assert!(why.starts_with("`bad` in the list: "), "{why}");
+    }
+    broker.stop().await;
+}

@@ -1,6 +1,8 @@
 //! Light message queues: messages appear in the queues that their producers name.
 
 mod lite_attributes;
+mod lite_groups;
+mod mqtt;
 
 use super::*;
 use crate::peers::sync::ask_master;

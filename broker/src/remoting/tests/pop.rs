@@ -654,3 +654,41 @@ async fn a_popped_message_of_another_set_is_taken_only_where_its_group_will_find
     }
     broker.stop().await;
 }
+
+/// Connects a consumer of `T` that only pops, as a gRPC client does.
+async fn join_to_pop(broker: &Fixture) {
+    let subscription = SubscriptionData { topic: "T".into(), sub_string: "*".into(), ..Default::default() };
+    let consumer = ConsumerData {
+        group_name: "CG".into(),
+        consume_type: "CONSUME_POP".into(),
+        message_model: "CLUSTERING".into(),
+        subscription_data_set: vec![subscription],
+        ..Default::default()
+    };
+    let data = HeartbeatData { client_id: "sdk".into(), consumer_data_set: vec![consumer], ..Default::default() };
+    let heartbeat = Command::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data));
+    assert_eq!(broker.call(heartbeat).await.code, response::SUCCESS);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pulled_dead_letter_that_is_sent_again_reaches_a_group_that_pops_now() {
+    let broker = Fixture::start().await;
+    assert_eq!(broker.send("T", 0, "new").await.code, response::SUCCESS);
+    join_to_pop(&broker).await;
+    assert_eq!(bodies_of(&pop(&broker, &request(LONG, DEADLINE / 2)).await), ["new"]);
+    assert_eq!(broker.call(send("%RETRY%CG", 0, "dead", "RETRY_TOPIC\u{1}T\u{2}")).await.code, response::SUCCESS);
+    assert_eq!(bodies_of(&pop(&broker, &request(LONG, DEADLINE / 2)).await), ["dead"]);
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_that_pops_is_moved_even_by_a_broker_that_leaves_resets_to_consumers() {
+    let broker = Fixture::start_with(|it| it.use_server_side_reset_offset = false).await;
+    assert_eq!(broker.send("T", 0, "twice").await.code, response::SUCCESS);
+    join_to_pop(&broker).await;
+    assert_eq!(bodies_of(&pop(&broker, &request(LONG, DEADLINE / 2)).await), ["twice"]);
+    let reset = ResetOffsetRequest { topic: "T".into(), group: "CG".into(), ..Default::default() };
+    assert_eq!(broker.ask(request::INVOKE_BROKER_TO_RESET_OFFSET, &reset).await.code, response::SUCCESS);
+    assert_eq!(bodies_of(&pop(&broker, &request(LONG, DEADLINE / 2)).await), ["twice"]);
+    broker.stop().await;
+}

@@ -12,7 +12,7 @@ use proto::body::TopicConfig;
 use proto::light_queue;
 use proto::message::{Message, sys_flag};
 use proto::properties::{self, Pairs};
-use proto::topic::{TRANS_HALF_TOPIC, validate_topic};
+use proto::topic::TRANS_HALF_TOPIC;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -274,10 +274,16 @@ impl Send {
             return Ok(());
         }
         for name in light_queue::wanted(&self.topic, given) {
-            let is_valid = light_queue::is_light(name) && validate_topic(name).is_ok();
-            if !is_valid && !light_queue::is_of_parent(name, &self.topic) {
-                let remark = format!("the message is illegal: INNER_MULTI_DISPATCH names `{name}`: want %LMQ%NAME");
-                return Err(OperationError::IllegalMessage(remark));
+            let illegal = |want: &str| {
+                let name = proto::printable(name);
+                let remark = format!("the message is illegal: INNER_MULTI_DISPATCH names `{name}`: want {want}");
+                Err(OperationError::IllegalMessage(remark))
+            };
+            if !light_queue::is_name(name) {
+                return illegal(light_queue::NAME_RULE);
+            }
+            if light_queue::parent(name).is_some() && !light_queue::is_of_parent(name, &self.topic) {
+                return illegal("a lite topic of the message's own topic, or a name that does not begin with %LMQ%$");
             }
             if broker.store.queue_bounds(name, light_queue::QUEUE_ID).is_none() {
                 new.insert(name.to_owned());

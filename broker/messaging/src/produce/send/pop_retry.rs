@@ -5,12 +5,14 @@
 //! producer's.
 
 use crate::broker::Broker;
+use crate::clients::Consumers;
+use crate::consume::pop::lite;
 use crate::error::{OperationError, group_missing, topic_missing};
 use crate::waiting::pop::retry_topics;
 use proto::header::SendMessageRequest;
 use proto::pop::popped_topic;
-use proto::properties;
 use proto::topic::{MAX_RETRY_TOPIC, RETRY_PREFIX, group_of, retry_topic, validate_group};
+use proto::{light_queue, properties};
 
 /// Whether this send has such a message. Fails if its group could not pop it here.
 pub(super) fn is_pop_retry(broker: &Broker, send: &SendMessageRequest) -> Result<bool, OperationError> {
@@ -37,13 +39,25 @@ pub(super) fn is_pop_retry(broker: &Broker, send: &SendMessageRequest) -> Result
     Ok(true)
 }
 
-/// The retry topic in which a group finds a dead letter that it had popped. `None` if it had pulled the message, or
-/// pulls its own retry topic now.
-pub(super) fn for_dead_letter(broker: &Broker, group: &str, given: &str) -> Option<String> {
-    properties::get(given, properties::ORIGIN_GROUP).filter(|it| *it == group)?;
-    let origin = properties::get(given, properties::RETRY_TOPIC)?;
+/// The retry topic in which a group finds a dead letter, if it had popped the message or pops now. `None` if it finds
+/// the message in its own retry topic. Fails if it would find it nowhere.
+pub(super) fn for_dead_letter(broker: &Broker, group: &str, given: &str) -> Result<Option<String>, OperationError> {
+    let Some(origin) = properties::get(given, properties::RETRY_TOPIC) else { return Ok(None) };
     let topic = popped_topic(group, origin).unwrap_or(origin);
-    broker.metadata.settings().topics.get(topic).filter(|_| !topic.starts_with(RETRY_PREFIX))?;
-    let pulls = broker.clients.lock().consumers(group).is_some_and(|it| it.topics().contains(&*retry_topic(group)));
-    retry_topics(broker, group, topic).into_iter().next().filter(|it| !pulls && it.len() <= MAX_RETRY_TOPIC)
+    let is_connected_as = |test: &dyn Fn(&Consumers) -> bool| broker.clients.lock().consumers(group).is_some_and(test);
+    if is_connected_as(&|it| it.topics().contains(&*retry_topic(group))) {
+        return Ok(None);
+    }
+    if lite::check_bound(broker, topic, group).is_ok() {
+        let name = light_queue::lite_topic(given).and_then(|it| light_queue::of_lite_topic(topic, it));
+        return Err(OperationError::IllegalMessage(format!(
+            "group {group} reads lite topics, which have no retry topic: send the message to topic {topic} anew, or \
+             move the group back with `mqadmin resetOffsetByTime -g {group} -c {topic} -t '{}' -s TIME`",
+            name.as_deref().unwrap_or(topic)
+        )));
+    }
+    let had_popped = properties::get(given, properties::ORIGIN_GROUP) == Some(group);
+    let has_topic = broker.metadata.settings().topics.get(topic).is_some() && !topic.starts_with(RETRY_PREFIX);
+    let is_popped = has_topic && (had_popped || is_connected_as(&Consumers::only_pop));
+    Ok(retry_topics(broker, group, topic).into_iter().next().filter(|it| is_popped && it.len() <= MAX_RETRY_TOPIC))
 }

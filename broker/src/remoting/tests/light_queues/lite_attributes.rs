@@ -5,7 +5,7 @@ use crate::remoting::tests::settings::{heartbeat, topic};
 use LiteAction::{CompleteAdd, PartialAdd, PartialRemove};
 use serde_json::{Value, json};
 
-async fn start(attributes: &[(&str, &str)]) -> Fixture {
+pub(super) async fn start(attributes: &[(&str, &str)]) -> Fixture {
     let broker = Fixture::start_with(|it| (it.enable_lmq, it.enable_multi_dispatch) = (true, true)).await;
     create_parent(&broker).await;
     for (key, value) in attributes.iter().chain(&[("lite.bind.topic", "L")]) {
@@ -14,20 +14,20 @@ async fn start(attributes: &[(&str, &str)]) -> Fixture {
     broker
 }
 
-async fn put(broker: &Fixture, name: &str, body: &str) {
+pub(super) async fn put(broker: &Fixture, name: &str, body: &str) {
     let sent = broker.call(send("L", 0, body, &format!("__LITE_TOPIC\u{1}{name}\u{2}"))).await;
     assert_eq!(sent.code, response::SUCCESS);
     broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
 }
 
 /// A client that has subscribed to `a`.
-async fn reader<'a>(broker: &'a Fixture, id: &'a str) -> LiteReader<'a> {
+pub(super) async fn reader<'a>(broker: &'a Fixture, id: &'a str) -> LiteReader<'a> {
     let reader = LiteReader { broker, id };
     assert_eq!(reader.subscribe(PartialAdd, &["a"]).await, response::SUCCESS);
     reader
 }
 
-async fn consume(reader: &LiteReader<'_>) -> Vec<String> {
+pub(super) async fn consume(reader: &LiteReader<'_>) -> Vec<String> {
     reader.finish(&reader.pop(600_000).await).await.into_iter().map(|it| it.1).collect()
 }
 
