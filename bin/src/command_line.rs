@@ -1,7 +1,7 @@
 //! The servers' command lines: RocketMQ's options, and commands from its documentation that newcomers paste.
 
 use crate::Print;
-use crate::proxy_file::{self, Reader};
+use crate::proxy_file::{self, Mode, ProxyFile};
 use clap::Parser;
 use node::properties::{Mistake, Mistakes, Origin, Sources};
 use proto::release::Release;
@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 /// Options of all servers.
-#[derive(Debug, Parser)]
+#[derive(Clone, Debug, Parser)]
 pub struct ServerArgs {
     /// Configuration: a file of key=value lines
     #[arg(short = 'c', long = "configFile", value_name = "FILE")]
@@ -53,9 +53,13 @@ pub struct ProxyArgs {
     /// rmq-proxy.json, the file of RocketMQ's proxy (also -pc)
     #[arg(long = "proxyConfigPath", value_name = "FILE")]
     pub proxy_config: Option<PathBuf>,
-    /// Only cluster (also -pm); RocketMQ's local mode is `mqbroker --enable-proxy`
-    #[arg(long = "proxyMode", value_name = "MODE", value_parser = ["cluster"], ignore_case = true)]
-    pub mode: Option<String>,
+    /// Default: the file's proxyMode, then cluster (also -pm)
+    #[arg(long = "proxyMode", value_name = "MODE", ignore_case = true)]
+    mode: Option<Mode>,
+    /// The broker's file in local mode (also -bc). Default: brokerConfigPath in the proxy's file, then
+    /// $ROCKETMQ_HOME/conf/broker.conf
+    #[arg(long = "brokerConfigPath", value_name = "FILE", conflicts_with = "config_file")]
+    pub broker_config: Option<PathBuf>,
 }
 
 /// Parses the command line. An error ends the process with code 1.
@@ -76,6 +80,7 @@ fn long_name(argument: OsString) -> OsString {
     match argument.to_str() {
         Some("-pc") => "--proxyConfigPath".into(),
         Some("-pm") => "--proxyMode".into(),
+        Some("-bc") => "--brokerConfigPath".into(),
         _ => argument,
     }
 }
@@ -146,12 +151,15 @@ impl BrokerArgs {
         sources.variable("NAMESRV_ADDR", "namesrvAddr");
         sources.variable("ROCKETMQ_ZONE", "brokerZone");
         sources.variable("BATON_ANNOUNCE_ADDRESS_CHANGES", "announceAddressChanges");
-        let wants_users = self.proxy_config.as_ref().map(|it| proxy_file::add(&mut sources, it, Reader::Broker));
+        let proxy_file = self.proxy_config.as_deref().map(ProxyFile::read);
+        if let Some(Ok(file)) = &proxy_file {
+            file.add_for_broker(&mut sources, self.server.config_file.as_deref());
+        }
         self.server.add_to(&mut sources)?;
         // The broker starts all the same. But the proxy's port may be open to networks that only users may come from.
-        let obstacle = match wants_users {
+        let obstacle = match proxy_file {
             Some(Err(mistake)) => Some(mistake.to_string()),
-            Some(Ok(true)) if !sources.read::<broker::Config>().config.has_access_control() => {
+            Some(Ok(file)) if file.wants_users() && !sources.read::<broker::Config>().config.has_access_control() => {
                 Some("the proxy's file asks for users, and the broker's does not: turn them on there".to_owned())
             }
             _ => None,
@@ -159,6 +167,10 @@ impl BrokerArgs {
         if let Some(why) = obstacle {
             sources.remark(format!("`grpcServerPort` stays closed: {why}"));
             sources.argument("grpcServerPort", "0");
+            if sources.has("grpcSecondPort") {
+                sources.remark(format!("`grpcSecondPort` stays closed: {why}"));
+                sources.argument("grpcSecondPort", "0");
+            }
         }
         if self.enable_proxy && !sources.has("grpcServerPort") {
             sources.argument("grpcServerPort", &proxy_file::PORT.to_string());
@@ -183,11 +195,35 @@ impl BrokerArgs {
 }
 
 impl ProxyArgs {
+    /// In local mode: the command line of the broker that this process is.
+    pub fn local_broker(&self) -> Result<Option<BrokerArgs>, Mistake> {
+        let file = self.proxy_config.as_deref().map(ProxyFile::read).transpose()?;
+        let mode = match (self.mode, &file) {
+            (None, Some(file)) => file.mode()?,
+            (given, _) => given,
+        };
+        if mode != Some(Mode::Local) {
+            return Ok(None);
+        }
+        let in_home = || std::env::var_os("ROCKETMQ_HOME").map(|it| PathBuf::from(it).join("conf/broker.conf"));
+        let given = self.broker_config.clone().or_else(|| self.server.config_file.clone());
+        let config_file = given.or_else(|| file?.broker_file()).or_else(|| in_home().filter(|it| it.exists()));
+        Ok(Some(BrokerArgs {
+            server: ServerArgs { config_file, ..self.server.clone() },
+            supervised: false,
+            enable_proxy: true,
+            proxy_config: self.proxy_config.clone(),
+        }))
+    }
+
     pub fn sources(&self) -> Result<Sources, Mistakes> {
         let mut sources = Sources::default();
         sources.variable("NAMESRV_ADDR", "namesrvAddr");
         if let Some(path) = &self.proxy_config {
-            proxy_file::add(&mut sources, path, Reader::Proxy).map_err(|it| Mistakes::new(vec![it]))?;
+            ProxyFile::read(path).map_err(|it| Mistakes::new(vec![it]))?.add_for_proxy(&mut sources);
+        }
+        if self.broker_config.is_some() {
+            sources.remark("`-bc` has no effect without `-pm local`".to_owned());
         }
         self.server.add_to(&mut sources)?;
         self.server.namesrv.iter().for_each(|it| sources.argument("namesrvAddr", it));
@@ -218,6 +254,21 @@ mod tests {
     fn broker(line: &str) -> BrokerArgs {
         let given = line.split(' ').map(|it| long_name(it.into()));
         BrokerArgs::try_parse_from(given).unwrap_or_else(|error| panic!("{line}: {error}"))
+    }
+
+    #[test]
+    fn local_mode_and_its_file_come_from_the_command_line_or_else_from_the_proxys_file() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, r#"{"proxyMode": "LOCAL", "brokerConfigPath": "named.conf"}"#).unwrap();
+        let brokers_file = |options: &str| {
+            let line = format!("mqproxy {options}").replace("FILE", file.path().to_str().unwrap());
+            let args = ProxyArgs::parse_from(line.split(' ').map(|it| long_name(it.into())));
+            args.local_broker().unwrap().filter(|it| it.enable_proxy).and_then(|it| it.server.config_file)
+        };
+        assert_eq!(brokers_file("-pm local -bc given.conf"), Some("given.conf".into()));
+        assert_eq!(brokers_file("-pc FILE"), Some("named.conf".into()));
+        assert_eq!(brokers_file("-pc FILE -bc given.conf"), Some("given.conf".into()));
+        assert_eq!(brokers_file("-pc FILE -pm cluster"), None);
     }
 
     #[test]

@@ -2,9 +2,10 @@
 //! when that one fails. The broker does all the rest, and reaches the other broker sets.
 
 use client::{Admin, AdminOptions};
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use node::grpc::{Channel, Peer, Request, Response, Service, Upstream};
 use node::listener::{Limits, Listener};
+use node::log_limiter::LogLimiter;
 use node::remoting::{Connection, Handler, Reply};
 use node::tls::{ClientTls, Tls};
 use proto::remoting::Command;
@@ -15,6 +16,8 @@ use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio_util::sync::CancellationToken;
 
+/// Start scripts wait for these words.
+pub const STARTED: &str = "rocketmq-proxy startup successfully";
 const REFRESH: Duration = Duration::from_secs(1);
 /// After this time without an answer the next broker is tried.
 const CONNECT: Duration = Duration::from_secs(1);
@@ -32,15 +35,26 @@ pub struct Config {
     pub broker_addr: String,
     pub bind_address: String,
     pub grpc_server_port: u16,
+    /// A second port for gRPC. 0 opens none.
+    pub remoting_listen_port: u16,
+    /// Only brokers that check users are used.
+    pub authentication_enabled: bool,
     #[serde(flatten)]
     pub tls: node::tls::Settings,
 }
 
 impl Default for Config {
     fn default() -> Config {
-        let (namesrv_addr, cluster, broker_addr, tls) = Default::default();
-        let (bind_address, grpc_server_port) = ("0.0.0.0".to_owned(), crate::proxy_file::PORT);
-        Config { namesrv_addr, cluster, broker_addr, bind_address, grpc_server_port, tls }
+        Config {
+            namesrv_addr: String::new(),
+            cluster: String::new(),
+            broker_addr: String::new(),
+            bind_address: "0.0.0.0".to_owned(),
+            grpc_server_port: crate::proxy_file::PORT,
+            remoting_listen_port: 0,
+            authentication_enabled: false,
+            tls: node::tls::Settings::default(),
+        }
     }
 }
 
@@ -48,6 +62,13 @@ impl Config {
     pub fn problem(&self) -> Option<String> {
         let is_lost = self.namesrv_addr.trim().is_empty() && self.broker_addr.trim().is_empty();
         is_lost.then(|| "`namesrvAddr` is missing: name the nameservers with `-n HOST:9876`".to_owned())
+    }
+
+    fn listen_address(&self, port: u16) -> String {
+        match self.bind_address.parse() {
+            Ok(ip) => std::net::SocketAddr::new(ip, port).to_string(),
+            Err(_) => format!("{}:{port}", self.bind_address),
+        }
     }
 }
 
@@ -57,17 +78,21 @@ struct Proxy {
     /// Connections go to the sets in turn, because a set stores the unordered messages that come to it.
     turn: AtomicUsize,
     tls: Option<ClientTls>,
+    wants_users: bool,
 }
 
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     let tls = Tls::new(&config.tls)?;
-    let address = match config.bind_address.parse() {
-        Ok(ip) => std::net::SocketAddr::new(ip, config.grpc_server_port).to_string(),
-        Err(_) => format!("{}:{}", config.bind_address, config.grpc_server_port),
-    };
+    let address = config.listen_address(config.grpc_server_port);
     let listener = Listener::bind(&address).await.map_err(|it| it.if_in_use("choose another `grpcServerPort`"))?;
+    let second_listener = second_listener(&config).await;
     let given = client::nameservers(&config.broker_addr).into_iter().map(|it| vec![it]).collect();
-    let proxy = Arc::new(Proxy { sets: watch::Sender::new(given), turn: AtomicUsize::new(0), tls: tls.client });
+    let proxy = Arc::new(Proxy {
+        sets: watch::Sender::new(given),
+        turn: AtomicUsize::new(0),
+        tls: tls.client,
+        wants_users: config.authentication_enabled,
+    });
     if proxy.sets.borrow().is_empty() {
         tokio::spawn(proxy.clone().follow_nameservers(config));
     }
@@ -76,16 +101,28 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
         0 => Err("no broker is known yet".to_owned()),
         sets => Ok(format!("broker sets: {sets}")),
     });
-    crate::serving(&format!("rocketmq-proxy startup successfully, at {}", listener.local));
-    let listener = listener.with_tls(tls.server).with_service(proxy.clone()).with_graceful_stop(stop.clone());
+    crate::serving(&format!("{STARTED}, at {}", listener.local));
+    let limits = Limits::default();
+    let serving = std::iter::once(listener).chain(second_listener).map(|listener| {
+        let listener = listener.with_tls(tls.server.clone()).with_service(proxy.clone()).preferring_http2();
+        let listener = listener.with_graceful_stop(stop.clone());
+        listener.serve(proxy.clone(), Some(health.clone()), limits.clone(), CancellationToken::new())
+    });
     let closed = async {
         stop.cancelled().await;
         tokio::time::sleep(GRACEFUL_CLOSE).await;
     };
     tokio::select! {
-        () = listener.serve(proxy, Some(health), Limits::default(), CancellationToken::new()) => Ok(()),
+        _ = join_all(serving) => Ok(()),
         () = closed => Ok(()),
     }
+}
+
+/// Other programs like RocketMQ's 8080 too, so the proxy also starts without this port.
+async fn second_listener(config: &Config) -> Option<Listener> {
+    let port = Some(config.remoting_listen_port).filter(|it| ![0, config.grpc_server_port].contains(it))?;
+    let bound = Listener::bind(&config.listen_address(port)).await;
+    bound.inspect_err(|error| tracing::warn!(%error, "`remotingListenPort` is not served: choose another one")).ok()
 }
 
 impl Proxy {
@@ -121,7 +158,15 @@ impl Proxy {
         sets.rotate_left(first);
         for address in sets.concat() {
             why = match tokio::time::timeout(CONNECT, Upstream::connect(&address, peer, self.tls.as_ref())).await {
-                Ok(Ok(upstream)) => return Ok(upstream),
+                Ok(Ok(upstream)) if upstream.checks_users || !self.wants_users => return Ok(upstream),
+                Ok(Ok(_)) => {
+                    static OPEN_BROKERS: LogLimiter = LogLimiter::new();
+                    let advice = "set `authenticationEnabled=true` in its file, and upgrade it if it has that";
+                    OPEN_BROKERS.log(|suppressed| {
+                        tracing::warn!(address, advice, suppressed, "a broker is not used, because it checks no users");
+                    });
+                    format!("{address} checks no users, and the proxy's configuration asks for them")
+                }
                 Ok(Err(error)) => format!("{address}: {error}"),
                 Err(_) => format!("{address} does not answer"),
             };

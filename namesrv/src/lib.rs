@@ -29,6 +29,7 @@ pub use config::Config;
 use anyhow::Context;
 use node::access::Access;
 use node::clock::monotonic_ms;
+use node::grpc::WrongPort;
 use node::listener::{ExtraRoutes, Limits, Listener};
 use node::remoting::{Client, ClientOptions};
 use std::hash::{BuildHasher, RandomState};
@@ -42,6 +43,8 @@ use users::Users;
 /// Registrations and changes that one connection may have under way. Questions are answered at once and do not count. A
 /// broker or an operator has one or two.
 const CHANGES: usize = 16;
+const NO_GRPC: &str = "this is a nameserver, which serves no gRPC: give the SDK the address of a broker (port 10911, \
+                       or 8081 with --enable-proxy) or of mqproxy (port 8081) as its endpoint";
 
 /// A running nameserver.
 #[derive(Debug)]
@@ -99,7 +102,7 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     let mut nameserver = rpc::Nameserver { config, kv: Arc::new(kv), started: monotonic_ms(), ..Default::default() };
     // The port opens afterwards. Until then clients are refused, and ask another nameserver.
     let peers = join_peers(&mut nameserver, &options).await;
-    let listener = Listener::bind(&at).await?.with_tls(tls.server);
+    let listener = Listener::bind(&at).await?.with_tls(tls.server).with_service(Arc::new(WrongPort(NO_GRPC)));
     let address = listener.local;
     access.warn_if_open(address, "register brokers, lead clients to them and delete routes");
     nameserver.apply_kv();

@@ -128,6 +128,16 @@ async fn tools_find_each_broker_of_a_route_in_the_table() {
     ns.stop().await;
 }
 
+#[tokio::test]
+async fn an_sdk_is_told_the_right_endpoint() {
+    let ns = Fixture::start(Config::default()).await;
+    let sdk = node::grpc::Client::connect(&ns.address, "one", &ClientOptions::default()).await.unwrap();
+    let mut call = sdk.open("QueryRoute").await.unwrap();
+    let why = call.read::<proto::grpc::v2::QueryRouteResponse>().await.unwrap_err().to_string();
+    assert!(why.contains("this is a nameserver") && why.contains("8081"), "{why}");
+    ns.stop().await;
+}
+
 /// Both clients are on this host. A proxy says that the second one's client is in another network.
 #[tokio::test]
 async fn clients_of_two_networks_get_two_addresses_of_one_broker() {

@@ -10,6 +10,7 @@ mod settings;
 pub(crate) mod transport;
 
 pub use client::ClientTls;
+pub(crate) use server::Grpc;
 pub use server::ServerTls;
 pub use settings::{ClientAuth, Mode, Settings};
 

@@ -126,15 +126,44 @@ fn replace(path: impl AsRef<Path>, text: &str) {
 async fn a_client_that_offers_both_versions_of_http_gets_the_one_that_is_served() {
     let authority = Authority::new();
     let server = Server::start(&authority.server("127.0.0.1"), Limits::default()).await;
+    let stream = offering_both_versions(&authority, server.address).await;
+    assert_eq!(stream.get_ref().1.alpn_protocol(), Some(&b"http/1.1"[..]));
+}
+
+/// Go's HTTP client offers both, in a load balancer and in a kubelet's probe.
+#[tokio::test]
+async fn a_port_for_grpc_gives_that_client_http2_for_calls_and_for_health_checks() {
+    let authority = Authority::new();
+    let tls = Tls::new(&authority.server("127.0.0.1")).unwrap().server;
+    let listener = Listener::bind("127.0.0.1:0").await.unwrap().with_tls(tls).preferring_http2();
+    let listener = listener.with_service(Arc::new(node::grpc::WrongPort("called")));
+    let address = listener.local;
+    let health = node::health::router(|| Err("not yet".to_owned()));
+    tokio::spawn(listener.serve(Arc::new(Echo), Some(health), Limits::default(), CancellationToken::new()));
+    let stream = offering_both_versions(&authority, address).await;
+    assert_eq!(stream.get_ref().1.alpn_protocol(), Some(&b"h2"[..]));
+    let (mut sender, connection) = h2::client::handshake(stream).await.unwrap();
+    tokio::spawn(connection);
+    let mut ask = |method: &str| {
+        let request = hyper::Request::builder().method(method).uri(format!("https://{address}/health/ready"));
+        sender.send_request(request.body(()).unwrap(), true).unwrap().0
+    };
+    assert_eq!(ask("GET").await.unwrap().status(), 503);
+    assert_eq!(ask("POST").await.unwrap().headers()["grpc-message"], "called");
+}
+
+async fn offering_both_versions(
+    authority: &Authority,
+    address: SocketAddr,
+) -> tokio_rustls::client::TlsStream<TcpStream> {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(authority.issuer.der().clone()).unwrap();
     let builder = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
     let builder = builder.with_safe_default_protocol_versions().unwrap();
     let mut config = builder.with_root_certificates(roots).with_no_client_auth();
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    let socket = TcpStream::connect(server.address).await.unwrap();
-    let stream = TlsConnector::from(Arc::new(config)).connect(server.address.ip().into(), socket).await.unwrap();
-    assert_eq!(stream.get_ref().1.alpn_protocol(), Some(&b"http/1.1"[..]));
+    let socket = TcpStream::connect(address).await.unwrap();
+    TlsConnector::from(Arc::new(config)).connect(address.ip().into(), socket).await.unwrap()
 }
 
 #[tokio::test]

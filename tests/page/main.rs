@@ -13,4 +13,6 @@ mod mistakes;
 mod mqbench;
 mod nameserver_peers;
 mod probes;
+mod proxy;
+mod sdk_groups;
 mod sent_again;

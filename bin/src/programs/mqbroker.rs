@@ -15,8 +15,13 @@ pub fn main() -> ExitCode {
     if args.supervised && args.server.prints().is_none() {
         return supervised(&args);
     }
+    run("mqbroker", args, None)
+}
+
+/// `second_line` follows the line that reports the start.
+pub(super) fn run(program: &str, args: BrokerArgs, second_line: Option<&str>) -> ExitCode {
     let workers = std::thread::available_parallelism().map_or(2, |it| it.get().max(2));
-    serve("mqbroker", workers, async |stop| {
+    serve(program, workers, async |stop| {
         let read = Configuration::read(&args)?;
         let programs = &[Program::Broker, Program::Controller][..1 + read.controller.iter().len()];
         let ignored = read.ignored();
@@ -57,7 +62,8 @@ pub fn main() -> ExitCode {
         // A later line in the log says when the broker is registered.
         let registers = if nameservers.is_empty() { "" } else { ", it registers with name server " };
         let booted = format!("The broker[{name}, {}] boot success. serializeType=JSON", running.address);
-        serving(&format!("{booted}{registers}{nameservers}"));
+        let second_line = second_line.map(|it| format!("\n{it}")).unwrap_or_default();
+        serving(&format!("{booted}{registers}{nameservers}{second_line}"));
         match controller {
             Some(controller) => controller.finished(running, stop).await,
             None => running.finished().await,

@@ -23,7 +23,7 @@ impl Sockets {
     pub async fn open(config: &broker::Config) -> anyhow::Result<Sockets> {
         let main = Listener::socket(&config.listen_address(config.listen_port)).await;
         let mut held = vec![main.map_err(|it| it.if_in_use(broker::PORT_TAKEN))?];
-        for port in config.vip_port().into_iter().chain(config.grpc_port()) {
+        for port in config.vip_port().into_iter().chain(config.grpc_port()).chain(config.second_grpc_port()) {
             // If such a port is taken, the child runs without it and logs a warning.
             held.extend(Listener::socket(&config.listen_address(port)).await.ok());
         }

@@ -330,12 +330,23 @@ pub struct Config {
     /// The broker also serves this port, on which applications expect RocketMQ's proxy. 0 opens none, because gRPC is
     /// served on `listenPort` anyway. `--enable-proxy` makes it 8081. RocketMQ: 8081, a key of its proxy.
     pub grpc_server_port: u16,
+    /// One more port that is served like `grpcServerPort`. `remotingListenPort` in the proxy's file sets it.
+    pub grpc_second_port: u16,
     /// A topic with the attribute `message.type` takes only messages of that type from gRPC clients.
     /// RocketMQ: a key of its proxy.
     pub enable_topic_message_type_check: bool,
-    /// A gRPC push consumer's messages stay invisible for this long after their last renewal. Unit: ms.
-    /// RocketMQ: 60000, a key of its proxy.
+    /// A gRPC push consumer's messages stay invisible for this long after their last renewal. RocketMQ: 60000, a key
+    /// of its proxy. Unit: ms.
     pub default_invisible_time_mills: u64,
+    /// The shortest invisible time that a gRPC client may ask for in a receive. RocketMQ: 10000, a key of its
+    /// proxy. Unit: ms.
+    pub min_invisible_time_mills_for_recv: u64,
+    /// The longest invisible time that a gRPC client may ask for. 0 sets no limit. RocketMQ: a key of its proxy.
+    /// Unit: ms.
+    pub max_invisible_time_mills: u64,
+    /// The broker refuses messages of gRPC clients that are to be delivered later than this. With 0 only
+    /// `timerMaxDelaySec` counts. RocketMQ: 86400000, a key of its proxy. Unit: ms.
+    pub max_delay_time_mills: u64,
 
     // # Pop consumption
     /// This percentage of pops first returns messages that the group has not acknowledged in time. The others first
@@ -507,7 +518,16 @@ impl Config {
 
     /// `grpcServerPort`, unless the broker serves that port anyway.
     pub fn grpc_port(&self) -> Option<u16> {
-        Some(self.grpc_server_port).filter(|it| ![0, self.listen_port].contains(it) && Some(*it) != self.vip_port())
+        self.further_port(self.grpc_server_port)
+    }
+
+    /// `grpcSecondPort`, unless the broker serves that port anyway.
+    pub fn second_grpc_port(&self) -> Option<u16> {
+        self.further_port(self.grpc_second_port).filter(|it| *it != self.grpc_server_port)
+    }
+
+    fn further_port(&self, port: u16) -> Option<u16> {
+        Some(port).filter(|it| ![0, self.listen_port].contains(it) && Some(*it) != self.vip_port())
     }
 
     pub fn ha_port(&self) -> u16 {

@@ -11,10 +11,16 @@ use tonic::body::Body;
 
 /// A server that is silent for this long while calls are open gets a ping, and loses the connection as much later.
 const PING: Duration = Duration::from_secs(2);
+/// The path of a connection's first call, and the header of its answer that a server with users sets.
+pub(super) const GREETING: &str = "/";
+pub(super) const CHECKS_USERS: &str = "baton-checks-users";
 
 /// Clones share the connection.
 #[derive(Clone)]
-pub struct Upstream(http2::SendRequest<Body>);
+pub struct Upstream {
+    sender: http2::SendRequest<Body>,
+    pub checks_users: bool,
+}
 
 impl Upstream {
     /// Returns once the server has answered a call. One that starts, or is cut off, accepts a connection and closes it.
@@ -30,20 +36,21 @@ impl Upstream {
         builder.initial_connection_window_size(WINDOW).initial_stream_window_size(WINDOW);
         let (mut sender, connection) = builder.handshake(TokioIo::new(socket)).await?;
         tokio::spawn(connection);
-        sender.send_request(hyper::Request::post(format!("http://{address}/")).body(Body::empty())?).await?;
-        Ok(Upstream(sender))
+        let greeting = hyper::Request::post(format!("http://{address}{GREETING}")).body(Body::empty())?;
+        let checks_users = sender.send_request(greeting).await?.headers().contains_key(CHECKS_USERS);
+        Ok(Upstream { sender, checks_users })
     }
 
     pub async fn call(mut self, request: Request) -> anyhow::Result<Response> {
         request.extensions().get().into_iter().for_each(RequestMemory::pass_through);
-        let mut response = self.0.send_request(request).await?.map(Body::new);
+        let mut response = self.sender.send_request(request).await?.map(Body::new);
         // The server's quota decides, because only that one knows what a call costs.
         response.extensions_mut().insert(Exempt);
         Ok(response)
     }
 
     pub fn is_closed(&self) -> bool {
-        self.0.is_closed()
+        self.sender.is_closed()
     }
 }
 

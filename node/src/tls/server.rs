@@ -29,6 +29,16 @@ pub struct ServerTls {
     self_signed: OnceLock<Option<Arc<ServerConfig>>>,
 }
 
+/// Whether a port serves the gRPC calls of clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Grpc {
+    NotServed,
+    /// A client that offers both versions of HTTP is taken for a browser, and gets HTTP/1.
+    Served,
+    /// Such a client is taken for a proxy, and gets HTTP/2.
+    Preferred,
+}
+
 impl ServerTls {
     /// `None` if TLS is disabled.
     pub(super) fn new(settings: &Settings) -> Result<Option<ServerTls>, TlsError> {
@@ -60,24 +70,26 @@ impl ServerTls {
     }
 
     /// Does the TLS handshake. The caller sets the deadline. Without a certificate it fails, unless the port
-    /// `serves_grpc` and the client asks for that.
-    pub(crate) async fn accept(
-        &self,
-        stream: Rewound<TcpStream>,
-        serves_grpc: bool,
-    ) -> io::Result<TlsStream<Transport>> {
+    /// serves gRPC and the client asks for that.
+    pub(crate) async fn accept(&self, stream: Rewound<TcpStream>, grpc: Grpc) -> io::Result<TlsStream<Transport>> {
+        let for_port = |mut config: Arc<ServerConfig>| {
+            if grpc == Grpc::Preferred {
+                Arc::make_mut(&mut config).alpn_protocols.reverse();
+            }
+            config
+        };
         if let Some(config) = self.config.load_full() {
-            return Ok(TlsStream::Server(TlsAcceptor::from(config).accept(transport(stream)).await?));
+            return Ok(TlsStream::Server(TlsAcceptor::from(for_port(config)).accept(transport(stream)).await?));
         }
         let missing = || io::Error::other("TLS without `tls.server.certPath` and `tls.server.keyPath`");
-        if !serves_grpc {
+        if grpc == Grpc::NotServed {
             return Err(missing());
         }
         let begun = LazyConfigAcceptor::new(Default::default(), transport(stream)).await.map_err(|_| missing())?;
         let wants_grpc = begun.client_hello().alpn().is_some_and(|mut offered| offered.any(|it| it == b"h2"));
         let make = || config(&Settings { test_mode: true, ..self.settings.clone() }).ok().flatten();
         let config = wants_grpc.then(|| self.self_signed.get_or_init(make).clone()).flatten().ok_or_else(missing)?;
-        Ok(TlsStream::Server(begun.into_stream(config).await?))
+        Ok(TlsStream::Server(begun.into_stream(for_port(config)).await?))
     }
 
     /// Uses renewed files for new connections. Never returns. Certificate and key are replaced one after the other, and
@@ -138,7 +150,7 @@ fn config(settings: &Settings) -> Result<Option<Arc<ServerConfig>>, TlsError> {
     };
     let mut config = builder.with_single_cert(identity.0, identity.1)?;
     // Browsers and gRPC clients negotiate the protocol. RocketMQ's clients do not. The first one that the client knows
-    // is chosen. Every port serves HTTP/1. Only ports with gRPC serve HTTP/2, and gRPC's clients offer nothing else.
+    // is chosen. Only ports with gRPC serve HTTP/2, and the SDKs offer nothing else.
     config.alpn_protocols = vec![b"http/1.1".to_vec(), b"h2".to_vec()];
     Ok(Some(Arc::new(config)))
 }
