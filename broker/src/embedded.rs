@@ -1,9 +1,10 @@
-//! A broker without sockets, threads and nameservers. The simulation runs it: what it answers, copies, forwards and
+//! A broker without sockets and threads, which registers with no nameserver. The simulation runs it: what it answers, copies, forwards and
 //! delivers is what a broker does.
 
 use crate::access_control::AccessControl;
 use crate::disk::provenance::loss;
 use crate::disk::retention::{self, FreeSpace};
+use crate::grpc::FrontEnd;
 use crate::remoting::Rpc;
 use crate::server::Server;
 use crate::services;
@@ -13,6 +14,7 @@ use messaging::catalog::OffsetTable;
 use messaging::catalog::metadata::Metadata;
 use messaging::config::Config;
 use node::access::Access;
+use node::grpc::{Channel, Peer, Service};
 use node::remoting::{Client, ClientOptions, Connection, Connector, Handler, Reply};
 use node::task;
 use parking_lot::MutexGuard;
@@ -33,6 +35,7 @@ pub struct Parts {
 
 pub struct Embedded {
     rpc: Arc<Rpc>,
+    grpc: Arc<FrontEnd>,
     /// Sends the replica's requests to the controllers.
     pub requests: RoleRequests,
 }
@@ -55,12 +58,17 @@ impl Embedded {
         for service in services(&rpc, &client, &CancellationToken::new()) {
             task::spawn(service);
         }
-        Ok(Embedded { rpc, requests })
+        Ok(Embedded { grpc: FrontEnd::new(rpc.clone()), rpc, requests })
     }
 
     /// Answers a request as it would come from a socket.
     pub fn handle(&self, connection: &Arc<Connection>, command: Command) -> Reply {
         self.rpc.handle(connection, command)
+    }
+
+    /// Returns what answers the gRPC calls of a new connection.
+    pub fn accept(&self, peer: Peer) -> Option<Arc<dyn Channel>> {
+        self.grpc.clone().accept(peer)
     }
 
     pub fn closed(&self, connection: &Arc<Connection>) {

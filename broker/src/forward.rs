@@ -14,6 +14,7 @@ pub(crate) mod metrics;
 mod queue;
 mod recover;
 mod search;
+pub(crate) mod standstill;
 
 pub use driver::run;
 pub use idempotency::{Fallback, Forwarding, Idempotency};
@@ -26,12 +27,13 @@ use ha::{Refusal, Role};
 use inbox::{DeposedAppend, Entry};
 use messaging::Broker;
 use messaging::error::OperationError;
+use node::clock::monotonic_ms;
 use node::remoting::{Connection, Reply};
 use node::unique_key;
 use proto::code::response;
-use proto::forward::{ForwardHeader, ForwardOutcome};
+use proto::forward::{ForwardHeader, ForwardOutcome, MAY_HAVE_EFFECT};
 use proto::remoting::{Command, MAX_FIELDS, MAX_FRAME, MAX_LONG_HEADER};
-use proto::{Epoch, Offset, properties};
+use proto::{Epoch, Millis, Offset, properties};
 use queue::{ForwardRefusal, MasterLocation, RequestId};
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -63,6 +65,8 @@ pub struct ClientRequest {
     pub forward_header: Option<ForwardHeader>,
     /// `None` if the request did not pass through the queue, so that no later request waits for it.
     order_guard: Option<OrderGuard>,
+    /// When this process read it.
+    pub read_at: Millis,
 }
 
 impl ClientRequest {
@@ -79,6 +83,7 @@ impl ClientRequest {
             command,
             forward_header,
             order_guard,
+            read_at: monotonic_ms(),
         })
     }
 
@@ -224,7 +229,7 @@ fn enqueue(
     forwarding: Forwarding,
     deposed_append: Option<DeposedAppend>,
 ) -> Reply {
-    let ClientRequest { request_id, connection, mut command, forward_header, order_guard } = request;
+    let ClientRequest { request_id, connection, mut command, forward_header, order_guard, read_at } = request;
     drop(order_guard);
     if forwarding.idempotency == Idempotency::Send {
         with_key(&server.broker, &mut command);
@@ -239,8 +244,19 @@ fn enqueue(
         deposed_append.is_none() && ConnectionState::of(&connection).unacked.load(Ordering::Acquire) > 0;
     let (answer, answered) = oneshot::channel();
     let requester = Some((connection, answer));
-    let entry =
-        Entry { permit, request_id, command, forwarding, forward_header, requester, deposed_append, has_predecessors };
+    // The replica that has passed a request on watches its age itself.
+    let age = if forward_header.is_none() { server.forward.standstill.age(monotonic_ms(), read_at) } else { 0 };
+    let entry = Entry {
+        permit,
+        request_id,
+        command,
+        forwarding,
+        forward_header,
+        requester,
+        deposed_append,
+        has_predecessors,
+        age,
+    };
     if let Err(why) = server.forward.enqueue(entry) {
         server.metrics.forward.refused(why);
         return Reply::Now(for_requester(refusal(&server.broker, why), forward_header));
@@ -249,8 +265,26 @@ fn enqueue(
     Reply::Later(Box::pin(async move {
         // A driver that stops may have sent the request already.
         let answer = answered.await.unwrap_or_else(|_| refusal(&server.broker, ForwardRefusal::Unknown));
+        if answer.code == response::SERVICE_NOT_AVAILABLE && is_outdated(&server, age) {
+            server.forward.standstill.backlog_read().await;
+        }
         for_requester(answer, forward_header)
     }))
+}
+
+/// Whether the client of a request of this age may have given it up, and sent newer ones elsewhere.
+fn is_outdated(server: &Server, age: Millis) -> bool {
+    age > server.broker.config.forward_hold_millis
+}
+
+/// Refuses to pass a request on to another broker set if it may have waited through a standstill of this process.
+pub async fn check_age(server: &Server) -> Result<(), Command> {
+    let now = monotonic_ms();
+    if !is_outdated(server, server.forward.standstill.age(now, now)) {
+        return Ok(());
+    }
+    server.forward.standstill.backlog_read().await;
+    Err(refusal(&server.broker, ForwardRefusal::Outdated))
 }
 
 /// Whether the master can certainly read the request with the fields that forwarding adds. At a longer frame it would
@@ -300,7 +334,9 @@ fn refusal(broker: &Broker, why: ForwardRefusal) -> Command {
         ForwardRefusal::NotMaster => {
             ForwardOutcome::NotAppended.write(unavailable("this replica is not the master, nor to pass it on"))
         }
-        ForwardRefusal::Unknown => unavailable("the master was lost on the way; the message may have been stored"),
+        ForwardRefusal::Outdated => unavailable("the request has waited here for too long to be passed on"),
+        ForwardRefusal::Unknown => unavailable("the master was lost on the way; the message may have been stored")
+            .with_ext(MAY_HAVE_EFFECT, true),
         ForwardRefusal::ShuttingDown => unavailable("this replica is stopping"),
     };
     with_send_fields(broker, answer)

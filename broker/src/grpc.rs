@@ -7,14 +7,21 @@
 //! ```
 //! An SDK does not know who is master, and moves to another replica without a word. So no call depends on an earlier
 //! one. What a [`session`] remembers only lets the master reach the client, and keeps its messages invisible.
+//!
+//! The decisions are pure: [`sdk`] knows what each library takes, [`placement`] where a message goes, [`contact`]
+//! whether a client is there, and [`deliveries`] which of its messages are renewed.
 
 mod address_list;
+mod batch;
 mod call;
 mod cluster;
 mod codec;
+mod contact;
+mod deliveries;
 mod isolation;
 mod lite;
 mod operation;
+mod placement;
 mod presence;
 mod produce;
 mod questions;
@@ -22,15 +29,16 @@ mod receipts;
 mod receive;
 mod renewal;
 mod route;
+mod sdk;
 mod session;
 mod sessions;
 mod settings;
 mod status;
 mod telemetry;
-mod topology;
 
 use crate::remoting::Rpc;
 use axum::http::Uri;
+use axum::http::uri::Scheme;
 use bytes::Bytes;
 use call::Arrival;
 use cluster::Cluster;
@@ -49,30 +57,32 @@ use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
 
 pub struct FrontEnd {
-    cluster: Arc<Cluster>,
+    sessions: Arc<Sessions>,
     isolation: Isolation,
 }
 
 impl FrontEnd {
     pub fn new(rpc: Arc<Rpc>) -> Arc<FrontEnd> {
-        Arc::new(FrontEnd { cluster: Arc::new(Cluster::new(rpc)), isolation: Isolation::default() })
+        let sessions = Arc::new(Sessions::new(Arc::new(Cluster::new(rpc))));
+        Arc::new(FrontEnd { sessions, isolation: Isolation::default() })
     }
 
     /// Turns clients away while this replica is cut off from its set, until stopped.
     pub async fn watch_isolation(self: Arc<Self>, stop: CancellationToken) {
-        stop.run_until_cancelled(self.isolation.watch(self.cluster.server())).await;
+        stop.run_until_cancelled(self.isolation.watch(self.sessions.cluster.server())).await;
     }
 }
 
 impl node::grpc::Service for FrontEnd {
     fn accept(self: Arc<Self>, peer: Peer) -> Option<Arc<dyn node::grpc::Channel>> {
         let admission = self.isolation.admit()?;
-        Some(Arc::new(Channel { sessions: Arc::new(Sessions::new(self.cluster.clone(), peer)), admission }))
+        Some(Arc::new(Channel { sessions: self.sessions.clone(), peer: Arc::new(peer), admission }))
     }
 }
 
 struct Channel {
     sessions: Arc<Sessions>,
+    peer: Arc<Peer>,
     admission: isolation::Admission,
 }
 
@@ -82,7 +92,7 @@ impl node::grpc::Channel for Channel {
             let uri = request.uri().clone();
             let name = uri.path().strip_prefix(SERVICE).unwrap_or(uri.path());
             let limit = if name == "SendMessage" { MAX_FRAME } else { LARGEST_REQUEST };
-            let service = tower::service_fn(|request| answer(self.sessions.clone(), &uri, name, request));
+            let service = tower::service_fn(|request| answer(&self, &uri, name, request));
             tonic::server::Grpc::new(BytesCodec).max_decoding_message_size(limit).streaming(service, request).await
         })
     }
@@ -93,13 +103,15 @@ impl node::grpc::Channel for Channel {
 }
 
 fn answer(
-    sessions: Arc<Sessions>,
+    channel: &Channel,
     uri: &Uri,
     name: &str,
     request: tonic::Request<Streaming<Bytes>>,
 ) -> BoxFuture<'static, Reply> {
     let (headers, extensions, body) = request.into_parts();
-    let it = Unary { arrival: Arrival::new(sessions, uri.scheme().cloned(), headers.into_headers()), body };
+    let has_tls = uri.scheme() == Some(&Scheme::HTTPS);
+    let arrival = Arrival::new(channel.sessions.clone(), channel.peer.clone(), has_tls, headers.into_headers());
+    let it = Unary { arrival, body };
     match name {
         "Telemetry" => std::future::ready(telemetry::open(it.arrival, it.body, &extensions)).boxed(),
         "QueryRoute" => it.serve(Kind::Other("query_route"), decode, route::query),

@@ -44,7 +44,7 @@ use crate::access_control::AccessControl;
 use crate::disk::provenance::{self, Provenance, loss};
 use crate::disk::{dledger_store, retention, store_format};
 use crate::observe::status;
-use crate::peers::{acting, address_check, alias, registration, repair, sync};
+use crate::peers::{acting, address_check, alias, registration, repair, sync, topology};
 use crate::remoting::Rpc;
 use crate::remoting::reply::pass_on;
 use crate::server::Server;
@@ -122,8 +122,12 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
         .await
         .map_err(|it| it.if_in_use(PORT_TAKEN))?
         .with_tls(tls.server.clone());
-    let others = [vip_listener(&config).await, grpc_listener(&config).await].into_iter().flatten();
-    let others = others.map(|it| it.with_tls(tls.server.clone())).collect();
+    let others = [
+        vip_listener(&config).await,
+        proxy_listener(&config, "grpcServerPort", config.grpc_port()).await,
+        proxy_listener(&config, "grpcSecondPort", config.second_grpc_port()).await,
+    ];
+    let others = others.into_iter().flatten().map(|it| it.with_tls(tls.server.clone())).collect();
     let port = listener.local.port();
     let address = config.address(port)?;
     tracing::info!(durability = config.durability_in_words(), "starting");
@@ -204,11 +208,14 @@ async fn vip_listener(config: &Config) -> Option<Listener> {
     }
 }
 
-/// The port on which applications expect RocketMQ's proxy. Such a proxy, or another broker of this host, may have it.
-async fn grpc_listener(config: &Config) -> Option<Listener> {
-    let bound = Listener::bind(&config.listen_address(config.grpc_port()?)).await;
+/// A port on which applications expect RocketMQ's proxy. Such a proxy, or another broker of this host, may have it.
+async fn proxy_listener(config: &Config, key: &str, port: Option<u16>) -> Option<Listener> {
+    let bound = Listener::bind(&config.listen_address(port?)).await;
     let advice = "give gRPC clients `listenPort`, or choose another port";
-    bound.inspect_err(|error| tracing::warn!(%error, advice, "`grpcServerPort` is not served")).ok()
+    bound
+        .inspect_err(|error| tracing::warn!(%error, advice, "`{key}` is not served"))
+        .ok()
+        .map(Listener::preferring_http2)
 }
 
 /// Opens the store. If `dledger` has messages of RocketMQ's DLedger, they are carried over first.
@@ -288,6 +295,8 @@ fn services(rpc: &Arc<Rpc>, client: &Client, stop: &CancellationToken) -> Vec<Bo
     let from_master = Arc::new(move |_: &str, request: Command| Some(pass_on(&passing_on, &request)));
     vec![
         forward::run(server.clone(), server.client_for_forwarding(), local, stop.clone()).boxed(),
+        forward::standstill::watch(server.clone(), stop.clone()).boxed(),
+        topology::follow::run(server.clone(), stop.clone()).boxed(),
         access_control::follow_files(server.access_control.clone(), stop.clone()).boxed(),
         background::follow_role(server.clone(), stop.clone()).boxed(),
         background::notify_consumers(server.clone(), stop.clone()).boxed(),
@@ -333,7 +342,8 @@ async fn run(
     let (mut listening, graceful_stop) = (JoinSet::new(), CancellationToken::new());
     let limits = Limits::default();
     let grpc = grpc::FrontEnd::new(handler.clone());
-    let prepared = |it: Listener| it.with_graceful_stop(graceful_stop.clone()).with_service(grpc.clone());
+    let service = node::grpc::greeting(grpc.clone(), server.access_control.is_on());
+    let prepared = |it: Listener| it.with_graceful_stop(graceful_stop.clone()).with_service(service.clone());
     for other in others {
         listening.spawn(prepared(other).serve(handler.clone(), None, limits.clone(), inner.clone()));
     }

@@ -10,3 +10,4 @@ pub(crate) mod registration;
 pub(crate) mod repair;
 pub(crate) mod routes;
 pub(crate) mod sync;
+pub(crate) mod topology;

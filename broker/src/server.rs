@@ -8,6 +8,7 @@ use crate::peers::copies::OtherCopies;
 use crate::peers::long_answers::LongAnswers;
 use crate::peers::other_brokers::OtherBrokers;
 use crate::peers::routes::Routes;
+use crate::peers::topology::Topology;
 use crate::wire::BROKER_SET;
 use messaging::catalog::Settings;
 use messaging::clients::rebalances::Rebalances;
@@ -39,6 +40,7 @@ pub struct Server {
     pub client: Client,
     pub forward: Arc<Forward>,
     pub routes: Arc<Routes>,
+    pub topology: Topology,
     pub links: Arc<Links>,
     rebalances: Mutex<Rebalances>,
     /// The connections over which slaves copy this master's settings.
@@ -121,6 +123,7 @@ impl Server {
             client,
             forward,
             routes,
+            topology: Topology::default(),
             links,
             rebalances: Mutex::default(),
             slaves: Mutex::default(),

@@ -16,6 +16,8 @@ use serde::de::DeserializeOwned;
 pub(crate) const BROKER_SET: &str = "bname";
 /// The field that marks a consumer offset that came with a pull. No other offset ends a reset.
 pub const FROM_PULL: &str = "batonFromPull";
+/// The field that marks the answer to a pop whose messages an earlier pop with the same attempt id has had.
+pub(crate) const REPEATED: &str = "batonRepeated";
 
 /// The answer of a handler. A refusal is an answer too; as an `Err` it lets `?` end the handler early.
 pub(crate) type Answer = Result<Command, Command>;

@@ -5,11 +5,16 @@
 
 mod body;
 mod client;
+mod layers;
 mod upstream;
+mod wrong_port;
 
 pub use body::RequestMemory;
 pub use client::{Call, Client};
+pub use layers::greeting;
+pub(crate) use layers::with_pages;
 pub use upstream::{Upstream, unavailable};
+pub use wrong_port::WrongPort;
 
 use crate::remoting::server::{AddressShare, Turn};
 use crate::remoting::{Connection, Limits, OutputBudget};
@@ -26,7 +31,7 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -63,6 +68,8 @@ pub struct Exempt;
 /// The other end of a connection. [`Connection`] explains the addresses.
 #[derive(Clone)]
 pub struct Peer {
+    /// Tells the connections of this process apart.
+    pub number: u64,
     pub address: SocketAddr,
     pub source: SocketAddr,
     pub local: SocketAddr,
@@ -75,10 +82,30 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// What stands for one client of this peer in the server's tables, and the requests that the server makes of it.
-    pub fn client(&self) -> (Arc<Connection>, mpsc::Receiver<Command>) {
-        let Peer { address, source, local, closed, graceful_stop, output, share } = self.clone();
-        Connection::new((address, source), local, output, share.long_work(), closed.child_token(), graceful_stop)
+    /// A peer without a socket, for simulations.
+    pub fn detached(address: SocketAddr) -> Peer {
+        Peer {
+            number: Peer::next_number(),
+            address,
+            source: address,
+            local: address,
+            closed: CancellationToken::new(),
+            graceful_stop: CancellationToken::new(),
+            output: Arc::new(OutputBudget::new(usize::MAX)),
+            share: AddressShare::new(&Arc::new(1.into()), 1, usize::MAX),
+        }
+    }
+
+    pub(crate) fn next_number() -> u64 {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        NEXT.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// What stands for one client of this peer in the server's tables until it has `ended`, and the requests that the
+    /// server makes of it.
+    pub fn client(&self, ended: CancellationToken) -> (Arc<Connection>, mpsc::Receiver<Command>) {
+        let Peer { address, source, local, graceful_stop, output, share, .. } = self.clone();
+        Connection::new((address, source), local, output, share.long_work(), ended, graceful_stop)
     }
 }
 

@@ -27,7 +27,7 @@ pub use crate::remoting::Limits;
 use crate::remoting::server::AddressShare;
 use crate::remoting::{Connection, Handler, server};
 use crate::socket::{Rewound, Socket, unmapped};
-use crate::tls::ServerTls;
+use crate::tls::{Grpc, ServerTls};
 use connection_limit::{ConnectionLimit, LimitReached};
 pub use connection_limit::{SharedConnections, file_limit, raise_file_limit};
 use http::Versions;
@@ -59,6 +59,7 @@ pub struct Listener {
     tls: Option<Arc<ServerTls>>,
     http: Versions,
     service: Option<Arc<dyn grpc::Service>>,
+    grpc: Grpc,
     graceful_stop: CancellationToken,
     /// Connections that [`Listener::while_starting`] has accepted.
     waiting: (mpsc::Sender<Waiting>, mpsc::Receiver<Waiting>),
@@ -77,7 +78,16 @@ impl Listener {
             local.set_ip(at.ip());
         }
         let (http, graceful_stop) = (Versions::Http1, CancellationToken::new());
-        Ok(Listener { local, socket, tls: None, http, service: None, graceful_stop, waiting: mpsc::channel(1) })
+        Ok(Listener {
+            local,
+            socket,
+            tls: None,
+            http,
+            service: None,
+            grpc: Grpc::NotServed,
+            graceful_stop,
+            waiting: mpsc::channel(1),
+        })
     }
 
     /// The socket that [`Listener::bind`] would listen on. The supervisor uses it to keep a port open for another
@@ -99,7 +109,14 @@ impl Listener {
     /// Gives the HTTP/2 connections of this port to a service for clients. Most of these use TLS by default, so they
     /// get a self-signed certificate if the server has none.
     pub fn with_service(self, service: Arc<dyn grpc::Service>) -> Listener {
-        Listener { service: Some(service), ..self }
+        let grpc = if self.grpc == Grpc::NotServed { Grpc::Served } else { self.grpc };
+        Listener { service: Some(service), grpc, ..self }
+    }
+
+    /// Gives HTTP/2 to TLS clients that offer both versions, as proxies do. Probes do so too, so pages that need no
+    /// more than their path are served over HTTP/2 as well. The console is not.
+    pub fn preferring_http2(self) -> Listener {
+        Listener { grpc: Grpc::Preferred, ..self }
     }
 
     /// Cancelling `graceful_stop` makes [`Listener::serve`] end gracefully. It accepts no new connection and tells
@@ -116,6 +133,7 @@ impl Listener {
             http: Some(starting::health_checks(reason)),
             versions: self.http,
             service: None,
+            grpc: Grpc::NotServed,
             limits: Limits::default(),
             tls: self.tls.clone(),
             local: self.local,
@@ -142,11 +160,14 @@ impl Listener {
         let connections = TaskTracker::new();
         let (tls, graceful_stop) = (self.tls, self.graceful_stop);
         let (_, waiting) = self.waiting;
+        let pages = http.clone().filter(|_| self.grpc == Grpc::Preferred);
+        let service = self.service.map(|service| pages.into_iter().fold(service, grpc::with_pages));
         let serving = Serving {
             server: Server::Started(handler),
             http,
             versions: self.http,
-            service: self.service,
+            service,
+            grpc: self.grpc,
             limits,
             tls: tls.clone(),
             local: self.local,
@@ -187,6 +208,7 @@ struct Serving {
     http: Option<axum::Router>,
     versions: Versions,
     service: Option<Arc<dyn grpc::Service>>,
+    grpc: Grpc,
     limits: Limits,
     tls: Option<Arc<ServerTls>>,
     local: SocketAddr,
@@ -339,7 +361,8 @@ impl Serving {
         if let Some(service) = self.service.clone().filter(|_| opening.is_http2()) {
             let (closed, graceful_stop) = (self.stop.child_token(), self.graceful_stop.clone());
             let (address, output) = (opening.peer.unwrap_or(peer), share.output(&self.limits.output));
-            let peer = grpc::Peer { address, source: peer, local, closed, graceful_stop, output, share };
+            let number = grpc::Peer::next_number();
+            let peer = grpc::Peer { number, address, source: peer, local, closed, graceful_stop, output, share };
             let io =
                 write_timeout::WriteTimeout::new(Rewound { input: opening.input, stream: socket }, http::UNREAD_FOR);
             return Box::pin(grpc::serve(io, service, peer, &self.limits)).await;
@@ -406,7 +429,7 @@ impl Serving {
             (Protocol::Tls, Some(tls)) => {
                 let handshake = Box::pin(async {
                     let stream = Rewound { input: opening.input, stream };
-                    let mut stream = tls.accept(stream, self.service.is_some()).await.map_err(refused)?;
+                    let mut stream = tls.accept(stream, self.grpc).await.map_err(refused)?;
                     read_preface(&mut stream).await.map(|inside| (stream, inside))
                 });
                 let done = share.handshakes().throttled(HANDSHAKE_WAIT, handshake).await;

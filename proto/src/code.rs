@@ -204,6 +204,8 @@ pub mod request {
     pub const BATON_RENEW_MESSAGE: i32 = 31040;
     /// Baton, replica to master: make a popped message a dead letter of its group.
     pub const BATON_DEAD_LETTER: i32 = 31041;
+    /// Baton, between brokers: return the broker sets that you remember for a topic, also those that have just left.
+    pub const BATON_TOPIC_SETS: i32 = 31042;
     /// Baton, between nameservers: return the brokers that you know, and their topics.
     pub const BATON_PEER_ROUTES: i32 = 31050;
 }

@@ -12,6 +12,8 @@ const BORN_HOST: &str = "batonBornHost";
 const MASTER_EPOCH: &str = "batonMasterEpoch";
 const NOT_APPENDED: &str = "batonNotAppended";
 const UNKNOWN: &str = "batonUnknown";
+/// Marks the refusal of a request that may have taken effect all the same.
+pub const MAY_HAVE_EFFECT: &str = "batonMayHaveEffect";
 
 /// Marks a request as forwarded. The receiver executes or refuses it, and never passes it on again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,7 +10,7 @@ mod reserved;
 pub mod v2;
 
 pub use handles::{Receipt, TransactionId};
-pub use metadata::{AUTHORIZATION, CLIENT_ID, DATE_TIME, LANGUAGE, Signature, TIMEOUT, parse_timeout};
+pub use metadata::{AUTHORIZATION, CLIENT_ID, CLIENT_VERSION, DATE_TIME, LANGUAGE, Signature, TIMEOUT, parse_timeout};
 
 use bytes::Bytes;
 use prost::Message;
@@ -53,14 +53,21 @@ pub fn decode<T: Message + Default>(bytes: Bytes) -> Result<T, Status> {
 }
 
 impl Code {
-    pub fn because(self, message: impl Into<String>) -> Status {
-        Status { code: self.into(), message: message.into() }
+    /// The text begins with the code's name, because the SDKs' errors show only a number, and applications match on it.
+    pub fn because(self, why: impl Into<String>) -> Status {
+        let name = self.as_str_name().trim_start_matches("CODE_");
+        Status { code: self.into(), message: format!("{name}: {}", why.into()) }
     }
 }
 
 impl Status {
     pub fn ok() -> Status {
-        Code::Ok.because("OK")
+        Status { code: Code::Ok.into(), message: "OK".to_owned() }
+    }
+
+    /// The text without the code's name.
+    pub fn why(&self) -> &str {
+        self.message.split_once(": ").map_or(&self.message, |(_, why)| why)
     }
 }
 

@@ -519,3 +519,32 @@ fn a_slave_asks_the_master_about_progress_locks_and_ends() {
     assert!(!lock(master, "two"), "a lock that was taken through a slave holds");
     assert!(lock(master, "one"));
 }
+
+/// The producer has given the first send up, and its later one is stored.
+#[test]
+fn a_replica_that_has_hung_does_not_pass_on_what_has_waited_in_its_sockets() {
+    let _turn = three_at_a_time();
+    let mut cluster = Cluster::start(ClusterSpec::one_controller());
+    cluster.create_topic_everywhere("orders", 1);
+    // It hangs first as the master, and then as a slave.
+    let hanging = cluster.wait_master();
+    for cancelled in ["cancelled-1", "cancelled-2"] {
+        let epoch = cluster.wait_whole().master_epoch;
+        let was_master = cluster.wait_master() == hanging;
+        let mut waiting = open(&cluster.brokers[hanging]);
+        cluster.brokers[hanging].pause();
+        waiting.send(keyed("orders", 0, "paid")).expect("the kernel takes it");
+        assert!(waiting.peek(3 * SECOND).is_err(), "the producer gives up");
+        if was_master {
+            cluster.wait_master_after(epoch);
+        }
+        wait_until("the master takes the later send", TIMEOUT, || {
+            let master = &cluster.brokers[cluster.wait_master()].address;
+            wire::call(master, keyed("orders", 0, cancelled), TIMEOUT).is_ok_and(|answer| answer.code == OK)
+        });
+        cluster.brokers[hanging].resume();
+        assert_ne!(waiting.receive(TIMEOUT).expect("an answer").code, OK);
+    }
+    cluster.wait_whole();
+    assert!(read_all(&cluster, "orders", 0).iter().all(|record| record.body.starts_with(b"cancelled")));
+}

@@ -4,6 +4,7 @@ use crate::catalog::Settings;
 use crate::clients::ConnectionId;
 use crate::config::Config;
 use futures_util::future::BoxFuture;
+use proto::body::SubscriptionGroupConfig;
 use proto::header::{CheckTransactionStateRequest, NotifyUnsubscribeLiteRequest, UpdateConsumerOffsetRequest};
 use proto::message::Message;
 
@@ -31,6 +32,13 @@ pub trait Peers: Send + Sync {
     fn commit(&self, config: &Config, progress: &UpdateConsumerOffsetRequest);
     /// Whether another set may have the group's progress in the topic. One that does not answer may.
     fn may_know<'a>(&'a self, config: &'a Config, group: &'a str, topic: &'a str) -> BoxFuture<'a, bool>;
+    /// The settings that a group has in the other sets of a topic, as far as these answer.
+    fn group_settings<'a>(
+        &'a self,
+        config: &'a Config,
+        group: &'a str,
+        topic: &'a str,
+    ) -> BoxFuture<'a, Vec<SubscriptionGroupConfig>>;
     /// Sends a message to the master of another set, and blocks the thread until that one has it. `popped_by` names the
     /// group if the message is for the retry topic of a pop. After an error it may succeed later.
     fn send(&self, config: &Config, message: Message, popped_by: Option<&str>) -> Result<(), String>;

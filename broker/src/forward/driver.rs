@@ -159,6 +159,7 @@ impl Driver {
             hold_ms: config.forward_hold_millis,
             hold_count: config.forward_hold_count,
             hold_bytes: config.forward_hold_bytes,
+            waiting_reads: config.max_pop_polling_size,
             answer_ms,
         });
         Driver {
@@ -201,6 +202,8 @@ impl Driver {
             required_epoch: entry.forward_header.map(|it| it.epoch),
             append_epoch: entry.deposed_append.as_ref().map(|it| it.epoch),
             has_predecessors: entry.has_predecessors,
+            is_waiting_read: entry.forwarding.is_waiting_read,
+            age: entry.age,
         };
         self.slots.insert(entry.request_id, OpenRequest::new(entry));
         self.inputs.push_back(Input::Arrived(arrival));

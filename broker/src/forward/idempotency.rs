@@ -19,6 +19,8 @@ pub struct Forwarding {
     pub is_about_progress: bool,
     /// Whether the master may hold the request for seconds, until another client sends or answers.
     pub waits_for_clients: bool,
+    /// Whether it is a consumer's that waits for messages. Each idle consumer has some open all the time.
+    pub is_waiting_read: bool,
 }
 
 /// Who answers while the master is away, and no other replica will take its place.
@@ -38,5 +40,6 @@ impl Forwarding {
         fallback: Fallback::Nobody,
         is_about_progress: false,
         waits_for_clients: false,
+        is_waiting_read: false,
     };
 }

@@ -2,13 +2,14 @@
 
 use super::idempotency::Forwarding;
 use super::queue::{ConnectionId, ForwardRefusal, RequestId};
+use super::standstill::Standstill;
 use crate::wire::{BROKER_SET, FROM_PULL};
 use node::remoting::Connection;
 use parking_lot::Mutex;
 use proto::forward::ForwardHeader;
 use proto::header::UpdateConsumerOffsetRequest;
 use proto::remoting::Command;
-use proto::{Epoch, Offset};
+use proto::{Epoch, Millis, Offset};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -16,7 +17,9 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 
 /// Requests that may wait for the driver, which takes all of them at once. The configuration limits how many it keeps.
-const CAPACITY: usize = 4096;
+const CAPACITY: usize = 16_384;
+/// Waiting reads come in bursts, and leave so many of these places free.
+const KEPT_FOR_WRITES: usize = 4_096;
 
 /// The connection id of requests that this replica makes itself.
 const OWN_CONNECTION: ConnectionId = 0;
@@ -30,6 +33,7 @@ pub struct Forward {
     waiting: Arc<Waiting>,
     /// Whether the driver has an open connection to the master.
     reaches_master: AtomicBool,
+    pub(super) standstill: Standstill,
 }
 
 #[derive(Default)]
@@ -91,6 +95,8 @@ pub(super) struct Entry {
     pub(super) deposed_append: Option<DeposedAppend>,
     /// Whether earlier sends of its connection still waited for their acknowledgement. They may yet enter the queue.
     pub(super) has_predecessors: bool,
+    /// How long ago it may have reached this host.
+    pub(super) age: Millis,
 }
 
 /// The bytes of the send are `begin..end`. `answer` is for the client if they survive the change of the master.
@@ -110,6 +116,7 @@ impl Default for Forward {
             receiver: Mutex::new(Some(receiver)),
             waiting: Arc::default(),
             reaches_master: AtomicBool::new(false),
+            standstill: Standstill::default(),
         }
     }
 }
@@ -147,6 +154,9 @@ impl Forward {
 
     /// Passes a request to the driver. Refused if too many wait for it, or if it has ended.
     pub(super) fn enqueue(&self, entry: Entry) -> Result<(), ForwardRefusal> {
+        if entry.forwarding.is_waiting_read && self.sender.capacity() <= KEPT_FOR_WRITES {
+            return Err(ForwardRefusal::Full);
+        }
         self.sender.try_send(entry).map_err(|error| match error {
             TrySendError::Full(it) | TrySendError::Closed(it) if it.deposed_append.is_some() => ForwardRefusal::Unknown,
             TrySendError::Full(_) => ForwardRefusal::Full,
@@ -169,6 +179,7 @@ impl Forward {
             requester: None,
             deposed_append: None,
             has_predecessors: false,
+            age: 0,
         };
         // If the queue is full, this offset is dropped. The next pull brings a newer one.
         let _full = self.enqueue(entry);

@@ -33,6 +33,7 @@ impl ForwardMetrics {
         for why in [
             ForwardRefusal::Full,
             ForwardRefusal::Late,
+            ForwardRefusal::Outdated,
             ForwardRefusal::NotMaster,
             ForwardRefusal::Unknown,
             ForwardRefusal::ShuttingDown,
@@ -72,6 +73,7 @@ fn reason(why: ForwardRefusal) -> Vec<(&'static str, String)> {
     let reason = match why {
         ForwardRefusal::Full => "full",
         ForwardRefusal::Late => "no_master",
+        ForwardRefusal::Outdated => "outdated",
         ForwardRefusal::NotMaster => "not_master",
         ForwardRefusal::Unknown => "unknown",
         ForwardRefusal::ShuttingDown => "stopping",

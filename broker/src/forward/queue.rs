@@ -14,7 +14,8 @@
 //! - A request that may have been appended is sent again only after a newer master's log has shown that it was not. A
 //!   master appends a forwarded request at the epoch that the request names, or refuses it. So the log at the end of
 //!   that epoch tells. The next master may still have what this one lacks, so its log is searched again.
-//! - Count and bytes bound the memory, and time bounds the wait. One address cannot take all slots.
+//! - Count and bytes bound the memory. One address cannot take all slots, and reads that wait for messages have their own.
+//! - Time bounds the wait, and no request is sent once its client may have given it up. It could overtake newer ones.
 
 use proto::{Epoch, Millis};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,6 +40,8 @@ pub struct QueueConfig {
     pub hold_ms: Millis,
     pub hold_count: usize,
     pub hold_bytes: usize,
+    /// How many reads may wait for messages on the master. They may take `hold_bytes` too.
+    pub waiting_reads: usize,
     /// How long a master may take for an answer.
     pub answer_ms: Millis,
 }
@@ -96,6 +99,9 @@ pub struct Arrival {
     pub append_epoch: Option<Epoch>,
     /// Whether earlier requests of the connection may still arrive. This one waits for them.
     pub has_predecessors: bool,
+    pub is_waiting_read: bool,
+    /// How long ago it may have reached this host.
+    pub age: Millis,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -153,6 +159,8 @@ pub enum ForwardRefusal {
     Full,
     /// No master was found in time.
     Late,
+    /// The request had reached this host too long ago when a master was found.
+    Outdated,
     /// Another replica forwarded the request, and this one is not the master at the epoch that it names.
     NotMaster,
     /// The request may have been appended, and the log did not tell in time.
@@ -228,6 +236,44 @@ impl Taken {
     }
 }
 
+/// The room for one kind of request.
+#[derive(Debug)]
+struct Budget {
+    count: usize,
+    bytes: usize,
+    taken: Taken,
+    taken_by: BTreeMap<IpAddr, Taken>,
+}
+
+impl Budget {
+    fn new(count: usize, bytes: usize) -> Budget {
+        Budget { count, bytes, taken: Taken::default(), taken_by: BTreeMap::new() }
+    }
+
+    /// False if there is no room.
+    fn take(&mut self, from: IpAddr, bytes: usize) -> bool {
+        let most = |all: usize| all - all / KEEP_ONE_IN;
+        let own = self.taken_by.get(&from).copied().unwrap_or_default();
+        let has_room = self.taken.admits(bytes, self.count, self.bytes)
+            && (own.count == 0 || own.admits(bytes, most(self.count), most(self.bytes)));
+        if has_room {
+            self.taken.add(bytes);
+            self.taken_by.entry(from).or_default().add(bytes);
+        }
+        has_room
+    }
+
+    fn give_back(&mut self, from: IpAddr, bytes: usize) {
+        self.taken.remove(bytes);
+        if let Some(own) = self.taken_by.get_mut(&from) {
+            own.remove(bytes);
+            if own.count == 0 {
+                self.taken_by.remove(&from);
+            }
+        }
+    }
+}
+
 /// A master's log lacks a request. A member that has not followed that master yet may have it, and be elected next.
 #[derive(Clone, Copy, Debug)]
 struct Absence {
@@ -250,6 +296,9 @@ struct Request {
     attempt: u32,
     /// When the request is refused, unless a master is executing it by then.
     until: Millis,
+    /// It is not sent after this time, although the log may still be searched for it.
+    send_by: Millis,
+    is_waiting_read: bool,
 }
 
 impl Request {
@@ -272,8 +321,8 @@ pub struct ForwardQueue {
     /// Connections of which earlier requests may still arrive, and where writes went when that began. Their requests
     /// wait, unless this replica has been the master since. It has then appended the earlier ones.
     incomplete: BTreeMap<ConnectionId, MasterLocation>,
-    taken: Taken,
-    taken_by: BTreeMap<IpAddr, Taken>,
+    budget: Budget,
+    budget_of_waiting_reads: Budget,
     /// Connections whose first request may take its next step.
     dirty: BTreeSet<ConnectionId>,
     /// Whether some request may have to be searched for.
@@ -285,14 +334,14 @@ pub struct ForwardQueue {
 impl ForwardQueue {
     pub fn new(config: QueueConfig) -> ForwardQueue {
         ForwardQueue {
+            budget: Budget::new(config.hold_count, config.hold_bytes),
+            budget_of_waiting_reads: Budget::new(config.waiting_reads, config.hold_bytes),
             config,
             location: MasterLocation::Unknown { epoch: 0 },
             matched_epoch: -1,
             requests: BTreeMap::new(),
             blocking: BTreeMap::new(),
             incomplete: BTreeMap::new(),
-            taken: Taken::default(),
-            taken_by: BTreeMap::new(),
             dirty: BTreeSet::new(),
             search_due: false,
             retry_at: 0,
@@ -333,18 +382,15 @@ impl ForwardQueue {
         self.matched_epoch != self.location.epoch()
     }
 
+    fn budget(&mut self, is_waiting_read: bool) -> &mut Budget {
+        if is_waiting_read { &mut self.budget_of_waiting_reads } else { &mut self.budget }
+    }
+
     fn on_arrived(&mut self, now: Millis, arrival: Arrival, out: &mut Vec<Output>) {
-        let QueueConfig { hold_count, hold_bytes, .. } = self.config;
-        let most = |all: usize| all - all / KEEP_ONE_IN;
-        let own = self.taken_by.get(&arrival.from).copied().unwrap_or_default();
-        let has_room = self.taken.admits(arrival.bytes, hold_count, hold_bytes)
-            && (own.count == 0 || own.admits(arrival.bytes, most(hold_count), most(hold_bytes)));
-        if !has_room {
+        if !self.budget(arrival.is_waiting_read).take(arrival.from, arrival.bytes) {
             let why = if arrival.append_epoch.is_some() { ForwardRefusal::Unknown } else { ForwardRefusal::Full };
             return out.push(Output::Refuse(arrival.request_id, why));
         }
-        self.taken.add(arrival.bytes);
-        self.taken_by.entry(arrival.from).or_default().add(arrival.bytes);
         if arrival.has_predecessors {
             self.incomplete.entry(arrival.connection_id).or_insert(self.location);
         }
@@ -358,6 +404,8 @@ impl ForwardQueue {
             absence: None,
             attempt: 0,
             until: now + self.config.hold_ms,
+            send_by: (now + self.config.hold_ms).saturating_sub(arrival.age),
+            is_waiting_read: arrival.is_waiting_read,
         };
         self.requests.insert(arrival.request_id, request);
         self.put(
@@ -494,13 +542,7 @@ impl ForwardQueue {
 
     fn end(&mut self, request_id: RequestId, with: Output, out: &mut Vec<Output>) {
         let Some(request) = self.requests.remove(&request_id) else { return };
-        self.taken.remove(request.bytes);
-        if let Some(own) = self.taken_by.get_mut(&request.from) {
-            own.remove(request.bytes);
-            if own.count == 0 {
-                self.taken_by.remove(&request.from);
-            }
-        }
+        self.budget(request.is_waiting_read).give_back(request.from, request.bytes);
         if let Some(connection_id) = self.blocking.get_mut(&request.connection_id) {
             connection_id.remove(&request_id);
         }
@@ -577,6 +619,10 @@ impl ForwardQueue {
                 self.end(request_id, Output::Refuse(request_id, ForwardRefusal::NotMaster), out);
             }
             (MasterLocation::Draining { .. } | MasterLocation::Unknown { .. }, _) => return false,
+            (_, None) if now > request.send_by => {
+                let why = request.refusal(ForwardRefusal::Outdated);
+                self.end(request_id, Output::Refuse(request_id, why), out);
+            }
             (MasterLocation::Local { epoch }, _) => {
                 request.attempt += 1;
                 out.push(Output::Run { request_id, attempt: request.attempt, epoch });

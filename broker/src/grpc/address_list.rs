@@ -1,11 +1,9 @@
 //! Writes the addresses of a set's replicas so that an SDK makes one channel of them. Pure.
 //!
-//! Only Java's and Rust's SDKs work with the protocol's own list. Node's does not start. The others name the whole list
+//! Only Java's SDK works with the protocol's own list. Node's does not start. The others name the whole list
 //! as the server, which h2 refuses in `:authority`, and rustls in a handshake. But they all pass `host:port` as it is
-//! to their gRPC library, so the host can be a target in that library's syntax. No SDK promises this. So it is only for
-//! the versions that `tests/interop` runs.
+//! to their gRPC library, so the host can be a target in that library's syntax.
 
-use super::call::Sdk;
 use proto::grpc::v2::{Address, AddressScheme, Endpoints};
 use std::net::SocketAddr;
 
@@ -21,18 +19,6 @@ pub enum Syntax {
 }
 
 impl Syntax {
-    /// `None` if this SDK is not known to work with several addresses.
-    pub fn of(sdk: Sdk) -> Option<Syntax> {
-        match (sdk.language, sdk.version, sdk.scheme) {
-            ("JAVA" | "RUST", _, _) => Some(Syntax::Plain),
-            ("GO", "5.1.4", _) => Some(Syntax::Go),
-            // With TLS these two verify each replica's certificate against the one name of the channel.
-            ("PYTHON", "5.1.2", "http") => Some(Syntax::Python),
-            ("NODE_JS", "1.0.8", "http") => Some(Syntax::Node),
-            _ => None,
-        }
-    }
-
     /// `None` if this syntax cannot express these addresses.
     pub fn endpoints(self, all: &[SocketAddr]) -> Option<Endpoints> {
         let (last, others) = all.split_last()?;
@@ -52,6 +38,16 @@ impl Syntax {
     }
 }
 
+/// One replica at the address that it has registered. A host name stays one, because certificates name it.
+pub fn single(address: &str) -> Option<Endpoints> {
+    if let Ok(address) = address.parse() {
+        return plain(&[address]);
+    }
+    let (host, port) = address.rsplit_once(':')?;
+    let addresses = vec![Address { host: host.to_owned(), port: port.parse().ok()? }];
+    Some(Endpoints { scheme: AddressScheme::DomainName.into(), addresses })
+}
+
 /// All addresses of a channel have one IP version.
 fn plain(all: &[SocketAddr]) -> Option<Endpoints> {
     let is_v4 = all.first()?.is_ipv4();
@@ -66,9 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_target_is_written_only_where_it_is_needed_and_known_to_work() {
-        assert_eq!(Syntax::of(Sdk { language: "GO", version: "5.1.5", scheme: "https" }), None);
-        assert_eq!(Syntax::of(Sdk { language: "PYTHON", version: "5.1.2", scheme: "https" }), None);
+    fn a_target_is_written_only_where_it_is_needed_and_possible() {
         let [v4, v6] = ["10.0.0.1:10911", "[::1]:10911"].map(|it| it.parse::<SocketAddr>().unwrap());
         assert_eq!(Syntax::Go.endpoints(&[v4]), plain(&[v4]));
         assert_eq!(Syntax::Go.endpoints(&[v6, v6]), None);

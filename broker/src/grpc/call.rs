@@ -1,22 +1,21 @@
 //! Admits a call: its names, its client, and the rights of its user. Only that gives a handler the client's session.
 
 use super::cluster::Cluster;
+use super::sdk::{Abilities, Sdk};
 use super::session::Session;
-use super::sessions::Sessions;
+use super::sessions::{Caller, Sessions};
 use auth::Check;
 use axum::http::HeaderMap;
-use axum::http::uri::Scheme;
 use messaging::clients::LONGEST_ID;
 use node::grpc::Peer;
 use proto::grpc::v2::{Code, Resource, Status};
-use proto::grpc::{AUTHORIZATION, CLIENT_ID, DATE_TIME, LANGUAGE, Signature, TIMEOUT, parse_timeout};
+use proto::grpc::{AUTHORIZATION, CLIENT_ID, CLIENT_VERSION, DATE_TIME, LANGUAGE, Signature, TIMEOUT, parse_timeout};
 use proto::remoting::Language;
 use proto::{light_queue, printable, topic};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-const CLIENT_VERSION: &str = "x-mq-client-version";
 /// No call with one request takes longer, whatever its client allows.
 const LONGEST: Duration = Duration::from_secs(60);
 /// The answer leaves so much before the client's deadline, or a tenth of its time.
@@ -24,27 +23,19 @@ const MARGIN: Duration = Duration::from_millis(200);
 /// Time between two looks whether a new replica has its set's tables.
 const TABLES_INTERVAL: Duration = Duration::from_millis(5);
 
-/// What a call says about the library that makes it.
-#[derive(Clone, Copy)]
-pub struct Sdk<'a> {
-    pub language: &'a str,
-    pub version: &'a str,
-    /// `https` if it uses TLS.
-    pub scheme: &'a str,
-}
-
 pub struct Arrival {
     sessions: Arc<Sessions>,
-    scheme: Option<Scheme>,
+    peer: Arc<Peer>,
+    has_tls: bool,
     headers: HeaderMap,
     /// When the call has to be answered.
     pub deadline: Instant,
 }
 
 impl Arrival {
-    pub fn new(sessions: Arc<Sessions>, scheme: Option<Scheme>, headers: HeaderMap) -> Arrival {
+    pub fn new(sessions: Arc<Sessions>, peer: Arc<Peer>, has_tls: bool, headers: HeaderMap) -> Arrival {
         let timeout = parse_timeout(text(&headers, TIMEOUT)).map_or(LONGEST, |it| it.min(LONGEST));
-        Arrival { sessions, scheme, headers, deadline: Instant::now() + timeout - MARGIN.min(timeout / 10) }
+        Arrival { sessions, peer, has_tls, headers, deadline: Instant::now() + timeout - MARGIN.min(timeout / 10) }
     }
 
     pub fn cluster(&self) -> &Cluster {
@@ -52,15 +43,16 @@ impl Arrival {
     }
 
     pub fn peer(&self) -> &Peer {
-        &self.sessions.peer
+        &self.peer
     }
 
-    pub fn sdk(&self) -> Sdk<'_> {
-        Sdk {
+    /// What the client's SDK takes.
+    pub fn abilities(&self) -> Abilities {
+        Abilities::of(Sdk {
             language: language(text(&self.headers, LANGUAGE)).name(),
             version: text(&self.headers, CLIENT_VERSION),
-            scheme: self.scheme.as_ref().map_or("", Scheme::as_str),
-        }
+            has_tls: self.has_tls,
+        })
     }
 
     /// `code` is that of the remoting request that does the same.
@@ -81,7 +73,7 @@ impl Arrival {
             server.access_control.admit_call(broker, &call).map_err(|why| Code::Unauthorized.because(why))?;
             user = signature.user;
         }
-        self.sessions.get(id, &user, || language(header(LANGUAGE)))
+        self.sessions.called(&Caller { id, user: &user, language: &|| language(header(LANGUAGE)), peer: &self.peer })
     }
 
     pub async fn admit_consumer(&self, code: i32, topic: &str, group: &str) -> Result<Arc<Session>, Status> {

@@ -1,19 +1,26 @@
 //! Takes an operation to the master of any broker set, and looks up what that set knows of topics and groups.
 
 use super::operation::{Failure, Here, Operation};
-use super::status::{internal, successful};
-use super::topology::{BrokerSet, Sets, Topology};
+use super::status::{self, internal, successful};
+use crate::forward;
+use crate::peers::topology::{BrokerSet, Freshness, NoSets, Sets, Topology};
 use crate::remoting::Rpc;
 use crate::server::Server;
 use crate::wire::BROKER_SET;
+use futures_util::future::join_all;
 use messaging::Broker;
+use messaging::catalog::on_demand::strictest;
+use node::clock::monotonic_ms;
 use node::remoting::{CallError, Client, Connection};
+use parking_lot::Mutex;
+use proto::Millis;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
 use proto::code::{request, response};
-use proto::grpc::v2::{MessageType, Status};
+use proto::grpc::v2::{Code, MessageType, Status};
 use proto::header::{GetSubscriptionGroupConfigRequest, GetTopicConfigRequest};
 use proto::printable;
 use proto::remoting::Command;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +28,10 @@ use std::time::Duration;
 const ANSWER: Duration = Duration::from_secs(10);
 /// After this time without a connection the next replica of another set is tried.
 const CONNECT: Duration = Duration::from_millis(700);
+/// How long the other sets may take to tell the settings of a group that one set lacks.
+const GROUP_SEARCH: Duration = Duration::from_secs(1);
+/// For so long after a failed send a set gets only the messages that no other one takes.
+const TROUBLE_LASTS: Millis = 5_000;
 
 /// A broker set, and a topic in whose route it is found.
 #[derive(Clone, Copy)]
@@ -31,13 +42,14 @@ pub struct Target<'a> {
 
 pub struct Cluster {
     rpc: Arc<Rpc>,
-    pub topology: Arc<Topology>,
     pub client: Client,
+    /// By broker set, until when it is in trouble.
+    troubles: Mutex<BTreeMap<String, Millis>>,
 }
 
 impl Cluster {
     pub fn new(rpc: Arc<Rpc>) -> Cluster {
-        Cluster { client: rpc.server.client_for_forwarding(), rpc, topology: Arc::default() }
+        Cluster { client: rpc.server.client_for_forwarding(), rpc, troubles: Mutex::default() }
     }
 
     pub fn server(&self) -> &Arc<Server> {
@@ -53,7 +65,35 @@ impl Cluster {
     }
 
     pub async fn sets(&self, topic: &str) -> Result<Sets, Status> {
-        self.topology.sets(self.server(), topic).await
+        Topology::sets(self.server(), topic, Freshness::USUAL).await.map_err(|why| no_sets(topic, why))
+    }
+
+    /// The sets over which message groups are spread.
+    pub async fn sets_for_groups(&self, topic: &str) -> Result<Sets, Status> {
+        let sets = Topology::sets(self.server(), topic, Freshness::ORDERED).await.map_err(|why| no_sets(topic, why))?;
+        self.server().topology.has_message_groups(topic);
+        Ok(sets)
+    }
+
+    pub async fn newest_sets(&self, topic: &str) -> Result<Sets, Status> {
+        Topology::newest_sets(self.server(), topic).await.map_err(|why| no_sets(topic, why))
+    }
+
+    /// A send to this set has failed, or has not been answered in time.
+    pub fn note_trouble(&self, set: &str) {
+        let now = monotonic_ms();
+        let mut troubles = self.troubles.lock();
+        troubles.retain(|_, until| now < *until);
+        troubles.insert(set.to_owned(), now + TROUBLE_LASTS);
+    }
+
+    pub fn is_in_trouble(&self, set: &BrokerSet) -> bool {
+        set.master.is_none() || self.troubles.lock().get(&set.name).is_some_and(|until| monotonic_ms() < *until)
+    }
+
+    /// Whether an operation with this code would stay in this process.
+    pub fn executes(&self, connection: &Connection, target: Target<'_>, code: i32) -> bool {
+        target.set == self.own_set() && self.rpc.executes(connection, code)
     }
 
     /// The one of `sets` that is reached with the fewest hops.
@@ -68,8 +108,7 @@ impl Cluster {
         target: Target<'_>,
         operation: &O,
     ) -> Result<O::Output, Status> {
-        let is_own = target.set == self.own_set();
-        if is_own && self.rpc.executes(connection, O::CODE) {
+        if self.executes(connection, target, O::CODE) {
             match operation.execute(Here { server: self.server(), connection }).await {
                 Ok(output) => return Ok(output),
                 Err(Failure::Refused(status)) => return Err(status),
@@ -77,7 +116,7 @@ impl Cluster {
             }
         }
         let frame = operation.encode().with_ext(BROKER_SET, target.set);
-        O::decode(match is_own {
+        O::decode(match target.set == self.own_set() {
             true => self.ask_own_set(connection, frame).await,
             false => Box::pin(self.ask_other_set(target, frame)).await?,
         })
@@ -96,10 +135,11 @@ impl Cluster {
                 why = format!("{address} does not answer");
                 continue;
             }
+            forward::check_age(self.server()).await.map_err(status::of_answer)?;
             why = match self.client.call(address, frame.clone(), ANSWER).await {
                 Ok(answer) if answer.code == response::GO_AWAY => format!("{address} is stopping"),
                 Ok(answer) => return Ok(answer),
-                Err(error @ CallError::Timeout { .. }) => return Err(internal(error)),
+                Err(error @ CallError::Timeout { .. }) => return Err(Code::ProxyTimeout.because(error.to_string())),
                 Err(error) => error.to_string(),
             };
         }
@@ -125,16 +165,47 @@ impl Cluster {
         Ok(of(&proto::json::from_slice(&answer.body).map_err(internal)?))
     }
 
-    /// A group that does not exist has the settings with which its first pop would create it.
+    /// A group that a set lacks has the settings with which its first pop would create it there: those of the topic's
+    /// other sets, or else the defaults.
     pub async fn group(&self, target: Target<'_>, name: &str) -> Result<Arc<SubscriptionGroupConfig>, Status> {
+        match self.group_in(target, name).await? {
+            Some(settings) => Ok(settings),
+            None => Ok(Box::pin(self.group_in_other_sets(target, name)).await.unwrap_or_default().into()),
+        }
+    }
+
+    async fn group_in_other_sets(
+        &self,
+        Target { set, topic }: Target<'_>,
+        name: &str,
+    ) -> Option<SubscriptionGroupConfig> {
+        let sets = if topic.is_empty() { return None } else { self.sets(topic).await.ok()? };
+        let mut questions = Vec::new();
+        for other in sets.iter().filter(|other| other.name != set) {
+            questions.push(tokio::time::timeout(GROUP_SEARCH, self.group_in(Target { set: &other.name, topic }, name)));
+        }
+        let found = join_all(questions).await.into_iter().filter_map(|answer| answer.ok()?.ok()?);
+        strictest(found.map(Arc::unwrap_or_clone))
+    }
+
+    async fn group_in(&self, target: Target<'_>, name: &str) -> Result<Option<Arc<SubscriptionGroupConfig>>, Status> {
         if target.set == self.own_set() {
-            return Ok(self.broker().metadata.settings().groups.get(name).cloned().unwrap_or_default());
+            return Ok(self.broker().metadata.settings().groups.get(name).cloned());
         }
         let header = GetSubscriptionGroupConfigRequest { group: name.to_owned() };
         let question = Command::request(request::GET_SUBSCRIPTIONGROUP_CONFIG).with_header(&header);
         match Box::pin(self.ask_other_set(target, question)).await? {
-            answer if answer.code == response::SUBSCRIPTION_GROUP_NOT_EXIST => Ok(Arc::default()),
-            answer => proto::json::from_slice(&successful(answer)?.body).map_err(internal),
+            answer if answer.code == response::SUBSCRIPTION_GROUP_NOT_EXIST => Ok(None),
+            answer => proto::json::from_slice(&successful(answer)?.body).map(Some).map_err(internal),
         }
+    }
+}
+
+fn no_sets(topic: &str, why: NoSets) -> Status {
+    match why {
+        NoSets::TopicMissing => {
+            Code::TopicNotFound.because(format!("topic {topic} does not exist: create it with `mqadmin updateTopic`"))
+        }
+        NoSets::NoNameserver => internal("no nameserver answers this broker"),
     }
 }

@@ -9,7 +9,27 @@ use proto::code::request;
 use proto::grpc::v2::offset_option::OffsetType;
 use proto::grpc::v2::{self, Code, LiteSubscriptionAction, Status};
 use proto::{Epoch, light_queue, printable};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+
+/// All lite topics that a client has named at this replica.
+pub struct KnownSubscription {
+    whole: LiteSubscription,
+    /// By broker set, the master that has been told of them.
+    told: BTreeMap<String, Master>,
+}
+
+/// What changes when a set gets another master, as far as this replica sees that.
+#[derive(Clone, PartialEq, Eq)]
+enum Master {
+    OfOwnSet(Epoch),
+    OfOtherSet(Option<String>),
+}
+
+impl KnownSubscription {
+    pub fn forget(&mut self, lite_topic: &str) {
+        self.whole.lite_topic_set.remove(lite_topic);
+    }
+}
 
 pub async fn subscribe(arrival: Arrival, request: v2::SyncLiteSubscriptionRequest) -> Result<(), Status> {
     let (topic, group) = (topic_name(&request.topic)?, group_name(&request.group)?);
@@ -32,44 +52,71 @@ pub async fn subscribe(arrival: Arrival, request: v2::SyncLiteSubscriptionReques
         offset_option: request.offset_option.and_then(|it| it.offset_type).map(offset),
         lite_topic_set: request.lite_topic_set.into_iter().collect(),
     };
-    let epoch = session.cluster.broker().role.borrow().master_epoch;
+    let mut masters = BTreeMap::new();
+    for set in sets_reached(&session, topic).await? {
+        masters.insert(set.clone(), master(&session, Target { set: &set, topic }).await);
+    }
     tell_masters(&session, subscription.clone()).await?;
-    remember(&session, subscription, epoch);
+    remember(&session, subscription, masters);
     Ok(())
 }
 
-fn remember(session: &Session, change: LiteSubscription, epoch: Epoch) {
+/// `masters` have heard of this change. One that has missed earlier ones still has to be told all.
+fn remember(session: &Session, change: LiteSubscription, mut masters: BTreeMap<String, Master>) {
     let mut known = session.lite.lock();
-    let (before, told) = known.take().map_or((BTreeSet::new(), epoch), |(it, told)| (it.lite_topic_set, told));
+    let before = known.take();
+    if let Some(before) = before.as_ref().filter(|_| change.action != LiteAction::CompleteAdd) {
+        masters.retain(|set, master| before.told.get(set) == Some(master));
+    }
+    let before = before.map(|before| before.whole.lite_topic_set).unwrap_or_default();
     let lite_topic_set = match change.action {
         LiteAction::PartialAdd => &before | &change.lite_topic_set,
         LiteAction::PartialRemove => &before - &change.lite_topic_set,
         LiteAction::CompleteAdd => change.lite_topic_set,
         LiteAction::CompleteRemove => return,
     };
-    let whole = LiteSubscription { action: LiteAction::CompleteAdd, offset_option: None, lite_topic_set, ..change };
-    *known = Some((whole, told)).filter(|it| it.0.lite_topic_set.len() <= LITE_QUOTA as usize);
-}
-
-/// Subscriptions are only in a master's memory, and the SDKs repeat them only every 30 s.
-pub async fn tell_new_master(session: &Session) {
-    let (set, epoch) = (session.cluster.own_set(), session.cluster.broker().role.borrow().master_epoch);
-    let untold = session.lite.lock().as_ref().filter(|it| it.1 != epoch).map(|it| it.0.clone());
-    let Some(whole) = untold else { return };
-    let (topic, request) = (&whole.topic.clone(), LiteSubscriptionRequest { subscription_set: vec![whole] });
-    if session.perform(Target { set, topic }, &request).await.is_ok() {
-        session.lite.lock().iter_mut().for_each(|it| it.1 = epoch);
+    if lite_topic_set.len() <= LITE_QUOTA as usize {
+        let whole = LiteSubscription { action: LiteAction::CompleteAdd, offset_option: None, lite_topic_set, ..change };
+        *known = Some(KnownSubscription { whole, told: masters });
     }
 }
 
-/// The client makes the same call at each endpoint of its route, so this tells only the sets that it reaches here.
+/// Subscriptions are only in a master's memory, and the SDKs repeat them only every 30 s.
+pub async fn tell_new_master(session: &Session, target: Target<'_>) {
+    let master = master(session, target).await;
+    let is_untold = |known: &&KnownSubscription| known.told.get(target.set) != Some(&master);
+    let Some(whole) = session.lite.lock().as_ref().filter(is_untold).map(|known| known.whole.clone()) else { return };
+    let request = LiteSubscriptionRequest { subscription_set: vec![whole] };
+    if session.perform(target, &request).await.is_ok()
+        && let Some(known) = &mut *session.lite.lock()
+        && known.whole.lite_topic_set == request.subscription_set[0].lite_topic_set
+    {
+        known.told.insert(target.set.to_owned(), master);
+    }
+}
+
+async fn master(session: &Session, Target { set, topic }: Target<'_>) -> Master {
+    if set == session.cluster.own_set() {
+        return Master::OfOwnSet(session.cluster.broker().role.borrow().master_epoch);
+    }
+    let sets = session.cluster.sets(topic).await.unwrap_or_default();
+    Master::OfOtherSet(sets.iter().find(|other| other.name == set).and_then(|other| other.master.clone()))
+}
+
+/// The client makes the same call at each endpoint of its route, so a change goes only to the sets that it reaches here.
+async fn sets_reached(session: &Session, topic: &str) -> Result<Vec<String>, Status> {
+    let sets = session.cluster.sets(topic).await?;
+    let roles = session.roles.borrow();
+    let is_reached = |name: &String| name == session.cluster.own_set() || roles.other_sets.contains_key(name);
+    Ok(sets.iter().map(|set| set.name.clone()).filter(is_reached).collect())
+}
+
 pub async fn tell_masters(session: &Session, subscription: LiteSubscription) -> Result<(), Status> {
     let topic = &subscription.topic.clone();
-    let (request, mut outcome) = (LiteSubscriptionRequest { subscription_set: vec![subscription] }, Ok(()));
-    for set in &*session.cluster.sets(topic).await? {
-        if set.name == session.cluster.own_set() || session.roles.borrow().other_sets.contains_key(&set.name) {
-            outcome = outcome.and(session.perform(Target { set: &set.name, topic }, &request).await);
-        }
+    let request = LiteSubscriptionRequest { subscription_set: vec![subscription] };
+    let mut outcome = Ok(());
+    for set in &sets_reached(session, topic).await? {
+        outcome = outcome.and(session.perform(Target { set, topic }, &request).await);
     }
     outcome
 }

@@ -12,8 +12,9 @@ use messaging::error::OperationError;
 use messaging::produce::end_transaction::end_transaction;
 use messaging::produce::recall::recall;
 use messaging::produce::send::{self, SendRequest};
+use node::clock::monotonic_ms;
 use node::remoting::Connection;
-use proto::body::LiteSubscriptionRequest;
+use proto::body::{GetConsumerListByGroupResponseBody, LiteSubscriptionRequest};
 use proto::code::{request, response};
 use proto::grpc::v2::Status;
 use proto::header::*;
@@ -67,6 +68,7 @@ impl Operation for Append {
 
     async fn execute(&self, Here { server, connection }: Here<'_>) -> Result<SendMessageResponse, Failure> {
         let (broker, header, body) = (&server.broker, self.header.clone(), self.body.clone());
+        let read_at = monotonic_ms();
         send::admit(broker, body.len())?;
         // The calls of a connection have no order, so each may wait.
         let (born_host, from) = (connection.peer, connection.source.ip());
@@ -79,6 +81,7 @@ impl Operation for Append {
             None => {
                 let request = ClientRequest::new(server, connection, self.encode(), None);
                 let mut request = request.map_err(|it| Failure::Refused(status::of_answer(it)))?;
+                request.read_at = read_at;
                 let (unacked, if_kept) = (request.appended(), wire::success().with_header(&sent.response));
                 Box::pin(forward::deposed(server, request, unacked, if_kept, sent.position)).await
             }
@@ -144,13 +147,14 @@ impl Operation for PopMessageRequest {
     }
 
     fn decode(answer: Command) -> Result<Polled, Status> {
-        let (result, messages) = (answer.code, answer.body.clone());
-        let (result, header) = match result {
+        let messages = answer.body.clone();
+        let is_repeated = answer.ext.contains_key(wire::REPEATED);
+        let (result, header) = match answer.code {
             response::POLLING_TIMEOUT | response::PULL_NOT_FOUND => (PollResult::Nothing, Default::default()),
             response::POLLING_FULL => (PollResult::Full, Default::default()),
             _ => (PollResult::HasMessages, header(answer)?),
         };
-        Ok(Polled { result, header, messages })
+        Ok(Polled { result, header, messages, is_repeated })
     }
 }
 
@@ -185,6 +189,27 @@ impl Operation for LiteSubscriptionRequest {
 
     fn decode(answer: Command) -> Result<(), Status> {
         done(answer)
+    }
+}
+
+/// The client ids of a group's consumers.
+pub struct Members(pub String);
+
+impl Operation for Members {
+    type Output = Vec<String>;
+    const CODE: i32 = request::GET_CONSUMER_LIST_BY_GROUP;
+
+    async fn execute(&self, here: Here<'_>) -> Result<Vec<String>, Failure> {
+        Ok(here.server.consumers(&self.0).into_iter().map(|(client, _)| client.id.to_string()).collect())
+    }
+
+    fn encode(&self) -> Command {
+        Command::request(Self::CODE).with_header(&GetConsumerListByGroupRequest { consumer_group: self.0.clone() })
+    }
+
+    fn decode(answer: Command) -> Result<Vec<String>, Status> {
+        let list = proto::json::from_slice::<GetConsumerListByGroupResponseBody>(&successful(answer)?.body);
+        list.map(|list| list.consumer_id_list).map_err(internal)
     }
 }
 

@@ -39,6 +39,7 @@ pub async fn announce(session: &Session) {
         Box::pin(announced.renew(session)).await;
         tokio::time::sleep(PAUSE).await;
         tokio::select! {
+            biased;
             Ok(()) = roles.changed() => {}
             Ok(()) = role.changed() => {}
             () = tokio::time::sleep(PERIOD) => {}
@@ -95,8 +96,8 @@ fn heartbeat(session: &Session) -> HeartbeatData {
     };
     HeartbeatData {
         client_id: session.id.clone(),
-        producer_data_set: roles.publishes.iter().filter(|_| can_be_asked).map(producer).collect(),
-        consumer_data_set: roles.group.iter().map(consumer).collect(),
+        producer_data_set: roles.publishes.iter().filter(|_| can_be_asked && !roles.is_away).map(producer).collect(),
+        consumer_data_set: roles.group.iter().filter(|_| !roles.is_away).map(consumer).collect(),
         ..Default::default()
     }
 }
@@ -122,7 +123,7 @@ async fn connect(session: &Session, master: &str) -> Option<Arc<ClientConnection
             return None;
         }
         let (client, link, opaque) = (client.clone(), link.get()?.upgrade()?, request.opaque);
-        tokio::spawn(async move { client.call(request, CLIENTS_ANSWER).await.map(|it| link.answer(opaque, it)) });
+        node::task::spawn(async move { client.call(request, CLIENTS_ANSWER).await.map(|it| link.answer(opaque, it)) });
         None
     };
     let link = Client::clone(&session.cluster.client).with_handler(Arc::new(handler)).connection(master).await.ok()?;

@@ -1,26 +1,31 @@
 //! The calls of producers: sends, ends of transactions, recalls.
 
 use super::call::{Arrival, topic_name};
-use super::cluster::Target;
+use super::cluster::{Cluster, Target};
 use super::operation::Append;
+use super::placement::{self, Place};
 use super::session::Session;
 use super::status::{self, internal};
-use super::topology::BrokerSet;
+use crate::peers::topology::BrokerSet;
 use auth::Check;
 use messaging::Broker;
+use messaging::produce::deduplication;
 use node::clock::wall_ms;
+use proto::Millis;
 use proto::batch::{self, BatchMessage};
 use proto::code::request;
 use proto::grpc::TransactionId;
-use proto::grpc::incoming::{Bounds, Incoming, shard};
+use proto::grpc::incoming::{Bounds, Incoming};
 use proto::grpc::v2::{self, Code, MessageType, SendResultEntry, Status, TransactionResolution};
 use proto::header::{EndTransactionRequest, RecallMessageRequest, SendMessageRequest, SendMessageResponse};
 use proto::message::{parse_offset_message_id, sys_flag};
 use proto::timer::RecallHandle;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-/// Lets the master choose.
-const ANY_QUEUE: i32 = -1;
+/// For so long a set without a master still gets the repeats of its messages, where they are to be stored once. An SDK
+/// has used up its attempts by then.
+const REPEATS_END: Millis = 10_000;
 
 pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v2::SendMessageResponse, Status> {
     let (resource, began) = (request.messages.first().and_then(|it| it.topic.clone()), Instant::now());
@@ -29,7 +34,12 @@ pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v
         return Err(Code::MessageCorrupted.because("the messages of one send have to be for one topic"));
     }
     let session = arrival.admit(request::SEND_MESSAGE_V2, &[Check::publish(topic)]).await?;
-    let (cluster, sets) = (&session.cluster, session.cluster.sets(topic).await?);
+    let cluster = &session.cluster;
+    let has_group = |system: &v2::SystemProperties| system.message_group.is_some() || system.lite_topic.is_some();
+    let sets = match request.messages.iter().flat_map(|message| &message.system_properties).any(has_group) {
+        true => cluster.sets_for_groups(topic).await?,
+        false => cluster.sets(topic).await?,
+    };
     let arrived: usize = request.messages.iter().map(|it| it.body.len()).sum();
     let messages = checked(cluster.broker(), topic, cluster.message_type(topic, &sets).await?, request.messages)?;
     let unpacked = messages.iter().map(|it| it.body.len()).sum::<usize>().saturating_sub(arrived);
@@ -62,7 +72,8 @@ fn checked(
     all: Vec<v2::Message>,
 ) -> Result<Vec<Incoming>, Status> {
     let config = broker.live();
-    let latest_delivery = wall_ms().saturating_add(config.longest_timer_s().saturating_mul(1000));
+    let limit = i64::try_from(config.max_delay_time_mills).ok().filter(|limit| *limit > 0).unwrap_or(i64::MAX);
+    let latest_delivery = wall_ms().saturating_add(config.longest_timer_s().saturating_mul(1000).min(limit));
     let mut bounds = Bounds { body_bytes: config.max_message_size, latest_delivery };
     let check = |message| {
         let message = Incoming::new(topic, message, bounds)?;
@@ -79,24 +90,7 @@ fn is_one_append(one: &Incoming, next: &Incoming) -> bool {
     may_be_batched && one.kind == next.kind && one.sharding_key == next.sharding_key
 }
 
-/// The set and queue of a message. The SDKs hash a message group in different ways, so the server does it for all.
-/// Other messages stay in this set, unless only another one can take them now.
-fn place<'a>(sets: &'a [BrokerSet], own_set: &str, message: &Incoming) -> Option<(&'a str, i32)> {
-    let Some(key) = &message.sharding_key else {
-        let turn = proto::properties::java_hash(&message.id).unsigned_abs() as usize % sets.len();
-        let writable = sets[turn..].iter().chain(&sets[..turn]).filter(|it| it.write_queues > 0);
-        return Some((&writable.max_by_key(|it| (it.master.is_some(), it.name == own_set))?.name, ANY_QUEUE));
-    };
-    let mut queue = shard(key, sets.iter().map(|it| it.write_queues as usize).sum());
-    for set in sets {
-        match queue.checked_sub(set.write_queues as usize) {
-            Some(behind) => queue = behind,
-            None => return Some((&set.name, queue as i32)),
-        }
-    }
-    None
-}
-
+/// Stores messages that go together. Those without a group go on to the next set if one refuses them.
 async fn append<'a>(
     session: &Session,
     topic: &str,
@@ -104,13 +98,74 @@ async fn append<'a>(
     messages: &[Incoming],
 ) -> Result<(&'a str, SendMessageResponse), Status> {
     let first = &messages[0];
-    let unwritable = || Code::Forbidden.because(format!("no broker set lets producers write to topic {topic}"));
-    let (set, queue_id) = place(sets, session.cluster.own_set(), first).ok_or_else(unwritable)?;
-    let (target, is_prepared) = (Target { set, topic }, first.kind == MessageType::Transaction);
-    if is_prepared {
-        session.publishes(topic);
-        session.reaches(target);
+    let places = match &first.sharding_key {
+        Some(key) => Vec::from_iter(placement::of_group(sets, key)),
+        None => places_without_group(session, topic, sets, &first.id),
+    };
+    let mut operation = operation(topic, messages)?;
+    let mut first_refusal = None;
+    for Place { set, queue_id } in places {
+        let target = Target { set, topic };
+        if first.kind == MessageType::Transaction {
+            session.publishes(topic);
+            session.reaches(target);
+        }
+        operation.header.queue_id = queue_id;
+        let mut trouble = Trouble { cluster: &session.cluster, set: Some(set) };
+        let refusal = match session.perform(target, &operation).await {
+            Ok(appended) => {
+                trouble.set = None;
+                return Ok((set, appended));
+            }
+            Err(refusal) => refusal,
+        };
+        match refusal.code() {
+            Code::InternalServerError | Code::TooManyRequests => {}
+            // These concern one topic, not the set.
+            Code::Forbidden | Code::TopicNotFound => trouble.set = None,
+            // The message may be stored, so only its client may repeat it.
+            Code::ProxyTimeout | Code::MasterPersistenceTimeout | Code::SlavePersistenceTimeout => return Err(refusal),
+            _ => {
+                trouble.set = None;
+                return Err(refusal);
+            }
+        }
+        first_refusal.get_or_insert(refusal);
     }
+    let unwritable = || Code::Forbidden.because(format!("no broker set lets producers write to topic {topic}"));
+    Err(first_refusal.unwrap_or_else(unwritable))
+}
+
+/// Notes the trouble of a set when it is dropped. So a send counts, too, that ends at its deadline.
+struct Trouble<'a> {
+    cluster: &'a Cluster,
+    set: Option<&'a str>,
+}
+
+impl Drop for Trouble<'_> {
+    fn drop(&mut self) {
+        self.set.iter().for_each(|set| self.cluster.note_trouble(set));
+    }
+}
+
+/// Where a message is to be stored once, its id alone chooses the set, because an SDK repeats it at another one.
+fn places_without_group<'a>(session: &Session, topic: &str, sets: &'a [BrokerSet], id: &str) -> Vec<Place<'a>> {
+    let cluster = &session.cluster;
+    let broker = cluster.broker();
+    let is_stored_once = match broker.metadata.settings().topics.config(topic) {
+        Some(config) => deduplication::applies(broker, config),
+        None => broker.live().deduplicate_sends,
+    };
+    if is_stored_once {
+        return placement::in_turn(sets, id, None, |set| set.absent_for.is_some_and(|time| time > REPEATS_END));
+    }
+    let chosen = session.chooses_sets.load(Ordering::Relaxed).then(|| cluster.own_set());
+    placement::in_turn(sets, id, chosen, |set| cluster.is_in_trouble(set))
+}
+
+fn operation(topic: &str, messages: &[Incoming]) -> Result<Append, Status> {
+    let first = &messages[0];
+    let is_prepared = first.kind == MessageType::Transaction;
     let (properties, body) = match messages {
         [only] => (Some(only.properties.clone()), only.body.clone()),
         _ => {
@@ -124,14 +179,13 @@ async fn append<'a>(
         topic: topic.to_owned(),
         // As its own template, a topic that was just deleted is not created again.
         default_topic: topic.to_owned(),
-        queue_id,
         sys_flag: if is_prepared { sys_flag::TRANSACTION_PREPARED } else { 0 },
         born_timestamp: first.born_timestamp.unwrap_or_else(wall_ms),
         properties,
         batch: Some(messages.len() > 1),
         ..Default::default()
     };
-    Ok((set, session.perform(target, &Append { header, body }).await?))
+    Ok(Append { header, body })
 }
 
 fn entry(set: &str, appended: &SendMessageResponse, (message, index): (&Incoming, i64)) -> SendResultEntry {
@@ -182,21 +236,4 @@ pub async fn recall(arrival: Arrival, request: v2::RecallMessageRequest) -> Resu
         RecallMessageRequest { producer_group: Some(topic.to_owned()), topic: topic.to_owned(), recall_handle };
     let message_id = session.perform(Target { set, topic }, &recall).await?;
     Ok(v2::RecallMessageResponse { status: Some(Status::ok()), message_id })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_message_without_a_group_leaves_a_set_that_has_no_master() {
-        let set = |name: &str, master| BrokerSet { name: name.into(), write_queues: 4, master, ..Default::default() };
-        let (whole, half) =
-            (["a", "b"].map(|it| set(it, Some(it.into()))), [set("a", None), set("b", Some("b".into()))]);
-        let (id, born_timestamp, properties, body) = Default::default();
-        let plain = Incoming { id, kind: MessageType::Normal, sharding_key: None, born_timestamp, properties, body };
-        assert_eq!([&whole, &half].map(|it| place(it, "a", &plain)), [Some(("a", -1)), Some(("b", -1))]);
-        let grouped = Incoming { sharding_key: Some("\0".into()), ..plain };
-        assert_eq!([&whole, &half].map(|it| place(it, "b", &grouped)), [Some(("a", 0)); 2]);
-    }
 }

@@ -1,8 +1,9 @@
 //! Turns what brokers ask of a client into commands on its Telemetry stream, and its answers back. The number of a
 //! request is the nonce of its command.
 
-use super::session::Session;
+use super::session::{Session, Stream};
 use crate::wire::{BROKER_SET, json, refuse};
+use node::clock::monotonic_ms;
 use prost::Message;
 use proto::body::{ConsumeMessageDirectlyResult, ConsumerRunningInfo, MessageQueue};
 use proto::code::{request, response};
@@ -17,9 +18,12 @@ use tokio::sync::mpsc;
 
 pub async fn pass_on(session: &Session, mut requests: mpsc::Receiver<Command>) {
     while let Some(request) = requests.recv().await {
-        let is_passed_on = match (session.stream(), command(session, &request)) {
-            (Some(stream), Some(command)) => stream.send(encoded(command)).await.is_ok(),
-            _ => false,
+        let is_passed_on = if let Some(stream) = session.stream()
+            && let Some(command) = command(session, &stream, &request)
+        {
+            stream.commands.send(encoded(command)).await.is_ok()
+        } else {
+            false
         };
         if !is_passed_on && !request.is_one_way() {
             let answer = match request.code {
@@ -38,12 +42,12 @@ pub fn encoded(command: Telemetry) -> Vec<u8> {
     v2::TelemetryCommand { status: Some(Status::ok()), command: Some(command) }.encode_to_vec()
 }
 
-fn command(session: &Session, request: &Command) -> Option<Telemetry> {
+fn command(session: &Session, stream: &Stream, request: &Command) -> Option<Telemetry> {
     let nonce = request.opaque.to_string();
     let message = |it: &Record<'_>| Some(Box::new(outgoing::message(it, &Resource::named(it.topic), MAX_FRAME)));
     Some(match request.code {
         request::CHECK_TRANSACTION_STATE => {
-            let half = Record::decode(&request.body).ok().filter(|it| may_write(session, it.topic))?;
+            let half = Record::decode(&request.body).ok().filter(|it| may_write(session, stream, it.topic))?;
             let header: CheckTransactionStateRequest = request.header().ok()?;
             let (half_offset, position) = (header.tran_state_table_offset, header.commit_log_offset);
             let id = TransactionId {
@@ -68,7 +72,7 @@ fn command(session: &Session, request: &Command) -> Option<Telemetry> {
         }
         request::NOTIFY_UNSUBSCRIBE_LITE => {
             let lite_topic = request.ext.get(LITE_TOPIC_FIELD)?.to_owned();
-            session.lite.lock().iter_mut().for_each(|it| _ = it.0.lite_topic_set.remove(&lite_topic));
+            session.lite.lock().iter_mut().for_each(|known| known.forget(&lite_topic));
             Telemetry::UnsubscribeLite(v2::UnsubscribeLite { lite_topic })
         }
         _ => return None,
@@ -76,9 +80,9 @@ fn command(session: &Session, request: &Command) -> Option<Telemetry> {
 }
 
 /// A check shows the message. A master in another process leaves it to this one to know the client's user.
-fn may_write(session: &Session, topic: &str) -> bool {
-    let (server, from) = (session.cluster.server(), session.connection.source.ip());
-    server.access_control.may_write(&server.broker.metadata.settings(), &session.user, topic, from)
+fn may_write(session: &Session, stream: &Stream, topic: &str) -> bool {
+    let server = session.cluster.server();
+    server.access_control.may_write(&server.broker.metadata.settings(), &session.user, topic, stream.source)
 }
 
 /// Takes what a client has written beside its settings.
@@ -97,7 +101,7 @@ pub async fn on_answer(session: &Session, status: Status, command: Telemetry) {
     }
 }
 
-/// An SDK tells only its threads. It pops all queues of its topics.
+/// An SDK tells only its threads. It pops all queues of its topics, and holds what this replica renews for it.
 async fn running_info(session: &Session, jstack: Option<String>) -> Command {
     let subscription_set: Vec<_> = session.roles.borrow().subscriptions.values().cloned().collect();
     let mut mq_pop_table = Vec::new();
@@ -107,6 +111,13 @@ async fn running_info(session: &Session, jstack: Option<String>) -> Command {
             mq_pop_table.push((queue, Default::default()));
         }
     }
-    let properties = [("PROP_CONSUME_TYPE".to_owned(), "CONSUME_POP".to_owned())].into();
+    let deliveries = session.renewals.deliveries.lock();
+    let oldest_age = deliveries.oldest_delivered_at().map_or(0, |then| monotonic_ms().saturating_sub(then));
+    let properties = [
+        ("PROP_CONSUME_TYPE", "CONSUME_POP".to_owned()),
+        ("BATON_HELD_MESSAGES", deliveries.len().to_string()),
+        ("BATON_OLDEST_HELD_MILLIS", oldest_age.to_string()),
+    ];
+    let properties = properties.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
     json(&ConsumerRunningInfo { jstack, subscription_set, mq_pop_table, properties, ..Default::default() })
 }

@@ -2,11 +2,12 @@
 
 use super::call::{Arrival, group_name, topic_name};
 use super::cluster::Target;
+use super::deliveries::Held;
 use super::operation::{Ack, Change, DeadLetter, Operation};
-use super::renewal::Held;
 use super::session::Session;
 use super::status;
 use futures_util::future::join_all;
+use messaging::config::Config;
 use node::clock::wall_ms;
 use proto::code::request;
 use proto::grpc::v2::{self, Code, Status};
@@ -14,13 +15,16 @@ use proto::grpc::{MOST_MESSAGES, Receipt};
 use proto::header::ChangeInvisibleTimeRequest;
 use proto::pop::ReceiptHandle;
 
-/// As in RocketMQ's proxy.
-const LONGEST_INVISIBLE_MS: i64 = 12 * 3_600_000;
-
-pub fn invisible_ms(duration: Option<v2::Duration>, least: i64) -> Result<i64, Status> {
+/// The invisible time that a client asks for, if it is at least `least` and at most `maxInvisibleTimeMills`.
+pub fn invisible_ms(config: &Config, duration: Option<v2::Duration>, least: u64) -> Result<i64, Status> {
     let ms = duration.unwrap_or_default().ms();
-    let illegal = || Code::IllegalInvisibleTime.because(format!("invisible for {ms} ms: want {least} ms to 12 hours"));
-    (least..=LONGEST_INVISIBLE_MS).contains(&ms).then_some(ms).ok_or_else(illegal)
+    let most = config.max_invisible_time_mills;
+    let wanted = match u64::try_from(ms) {
+        Ok(ms) if most > 0 && ms > most => format!("at most {most} ms (`maxInvisibleTimeMills`)"),
+        Ok(asked) if asked >= least => return Ok(ms),
+        _ => format!("at least {least} ms"),
+    };
+    Err(Code::IllegalInvisibleTime.because(format!("invisible for {ms} ms: want {wanted}")))
 }
 
 pub async fn ack(arrival: Arrival, request: v2::AckMessageRequest) -> Result<v2::AckMessageResponse, Status> {
@@ -44,7 +48,8 @@ pub async fn change(
 ) -> Result<v2::ChangeInvisibleDurationResponse, Status> {
     let (topic, group) = (topic_name(&request.topic)?, group_name(&request.group)?);
     let session = arrival.admit_consumer(request::CHANGE_MESSAGE_INVISIBLETIME, topic, group).await?;
-    let (ms, suspend) = (invisible_ms(request.invisible_duration, 0)?, request.suspend);
+    let ms = invisible_ms(&session.cluster.broker().live(), request.invisible_duration, 0)?;
+    let suspend = request.suspend;
     let change = |it: &Receipt| {
         Change(ChangeInvisibleTimeRequest { suspend, ..it.change(group, topic, ms) }, it.lite_topic.clone())
     };
@@ -79,7 +84,8 @@ async fn settle<O: Operation>(
     let receipt =
         Receipt::parse(handle).ok_or_else(|| invalid("pass on the receipt handle that came with the message"))?;
     if receipt.is_renewed {
-        session.renewals.end(&Held { handle: handle.to_owned(), topic: topic.to_owned(), group: group.to_owned() });
+        let message = Held { handle: handle.to_owned(), topic: topic.to_owned(), group: group.to_owned() };
+        session.renewals.deliveries.lock().settled(&message);
     }
     // The master is told all the same, because its clock decides.
     let has_expired = receipt.has_expired(wall_ms());
@@ -87,7 +93,7 @@ async fn settle<O: Operation>(
         Ok(_) if has_expired => Err(invalid("the message's invisible time was over, so it may be delivered again")),
         Ok(output) => Ok((receipt, output)),
         // A push consumer repeats the call for ever unless it gets this code.
-        Err(status) if matches!(status.code(), Code::BadRequest | Code::TopicNotFound) => Err(invalid(&status.message)),
+        Err(status) if matches!(status.code(), Code::BadRequest | Code::TopicNotFound) => Err(invalid(status.why())),
         Err(status) => Err(status),
     }
 }

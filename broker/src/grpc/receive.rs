@@ -1,69 +1,80 @@
 //! ReceiveMessage: pops until there is a message or the time is over, across changes of the master.
 
+use super::batch::{Batch, Source};
 use super::call::{Arrival, group_name, topic_name};
 use super::cluster::Target;
 use super::codec::Answer;
+use super::deliveries::{Assignment, Attempt, Held};
 use super::operation::{Ack, DeadLetter};
 use super::receipts::invisible_ms;
-use super::renewal::Held;
-use super::route::set_named;
+use super::route::{has_assignment_for_each_queue, set_named};
 use super::session::{Session, expression_type, tags};
 use super::settings::{LONGEST_POLL_MS, max_attempts};
 use super::status::internal;
+use super::{lite, renewal};
 use crate::access_control::group_with_same_retries;
+use crate::peers::topology::BrokerSet;
 use auth::Check;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use messaging::consume::lite_topics::BOUND_TO;
-use messaging::consume::pop::{PollResult, Polled};
-use node::clock::wall_ms;
+use messaging::consume::pop::PollResult;
+use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
 use prost::Message;
 use proto::body::SubscriptionGroupConfig;
 use proto::code::request;
-use proto::grpc::outgoing::{Delivery, Popped};
+use proto::grpc::outgoing::Delivery;
 use proto::grpc::v2::receive_message_response::Content;
-use proto::grpc::v2::{self, Code, Status};
+use proto::grpc::v2::{self, Code, Encoding, Status};
 use proto::header::{PopLiteMessageRequest, PopMessageRequest};
 use proto::pop::{INIT_MODE_MAX, MOST_MESSAGES};
 use proto::remoting::MAX_FRAME;
 use proto::topic::DLQ_PREFIX;
 use proto::{printable, properties};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A pop in another process goes on when its client has left, and would hide a message. So each one waits briefly.
+/// A pop in another process goes on when its client has left. So each one waits briefly.
 const LONGEST_POP: Duration = Duration::from_secs(3);
+/// A receive that reads several broker sets waits so long at each in turn.
+const LONGEST_TURN: Duration = Duration::from_millis(250);
 /// No pop begins with less time than this.
 const SHORTEST_POP: Duration = Duration::from_millis(100);
 /// The wait ends so much before the deadline. Messages that come too late for their client stay invisible.
 const MARGIN: Duration = Duration::from_millis(500);
 /// Time between two pops. A replica whose role is changing answers at once.
 const PAUSE: Duration = Duration::from_millis(5);
+/// The same while the master lets no more pops wait. An SDK would repeat a refused receive after 20 ms.
+const PAUSE_WHEN_FULL: Duration = Duration::from_secs(1);
 /// How long a stopping replica waits for a pop's answer, which may be under way with messages.
 const STOP_GRACE: Duration = Duration::from_millis(200);
 /// Bytes of an expression or an attempt's id, which have to fit the header of a forwarded pop.
 const LONGEST_TEXT: usize = 32 * 1024;
+const ANY_QUEUE: i32 = -1;
 
 static NOT_ENDED: LogLimiter = LogLimiter::new();
+static UNORDERED: LogLimiter = LogLimiter::new();
 
 struct Receive<'a> {
-    session: &'a Session,
+    session: &'a Arc<Session>,
     request: &'a v2::ReceiveMessageRequest,
-    target: Target<'a>,
     resource: v2::Resource,
-    group: &'a str,
     settings: Arc<SubscriptionGroupConfig>,
     filter: v2::FilterExpression,
+    queue_id: i32,
     invisible_time: i64,
 }
 
 pub async fn receive(arrival: Arrival, mut request: v2::ReceiveMessageRequest) -> Result<Answer, Status> {
     let queue = request.message_queue.take().unwrap_or_default();
     let filter = request.filter_expression.take().unwrap_or_default();
-    let (topic, group) = (topic_name(&queue.topic)?, group_name(&request.group)?);
-    let (cluster, mut checks) = (arrival.cluster(), vec![Check::subscribe(topic), Check::join(group)]);
+    let topic = topic_name(&queue.topic)?;
+    let group = group_name(&request.group)?;
+    let cluster = arrival.cluster();
+    let mut checks = vec![Check::subscribe(topic), Check::join(group)];
     let other_group = group_with_same_retries(cluster.broker(), group, topic);
     checks.extend(other_group.as_deref().map(Check::join));
     let session = &arrival.admit(request::POP_MESSAGE, &checks).await?;
@@ -71,150 +82,245 @@ pub async fn receive(arrival: Arrival, mut request: v2::ReceiveMessageRequest) -
         return Err(Code::IllegalFilterExpression.because(format!("want at most {LONGEST_TEXT} bytes")));
     }
     let invisible_time = match request.auto_renew {
-        true => cluster.broker().config.default_invisible_time_mills as i64,
-        false => invisible_ms(request.invisible_duration, 1)?,
+        true => session.renewals.invisible_time as i64,
+        false => {
+            let config = cluster.broker().live();
+            invisible_ms(&config, request.invisible_duration, config.min_invisible_time_mills_for_recv.max(1))?
+        }
     };
+    let broker = queue.broker.as_ref().map_or("", |broker| &broker.name);
+    let attempt = Attempt {
+        assignment: Assignment { topic: topic.to_owned(), broker: printable(broker), queue_id: queue.id },
+        id: request.attempt_id.clone().filter(|id| !id.is_empty()),
+        line: session.line(arrival.peer()),
+    };
+    let lost = session.renewals.deliveries.lock().asked_again(monotonic_ms(), &attempt);
 
-    let (sets, broker) = (cluster.sets(topic).await?, queue.broker.as_ref().map_or("", |it| &it.name));
-    let unknown = || internal(format!("the route of {topic} has no broker `{}` at present", printable(broker)));
-    let target = Target { set: &set_named(&sets, broker).ok_or_else(unknown)?.name, topic };
+    let sets = cluster.sets(topic).await?;
+    let named = set_named(&sets, broker);
+    let settings = cluster.group(Target { set: &named.unwrap_or(cluster.nearest(&sets)).name, topic }, group).await?;
+    let is_lite = settings.attributes.get(BOUND_TO).is_some_and(|bound| bound == topic);
     session.joins(group);
     session.subscribes(topic, &filter);
-    session.reaches(target);
-    let (settings, resource) = (cluster.group(target, group).await?, queue.topic.clone().unwrap_or_default());
-    let receive = Receive { session, request: &request, target, resource, group, settings, filter, invisible_time };
+    let sets_to_read: Vec<&BrokerSet> = match named {
+        // A simple consumer of lite topics asks only the first broker of its route.
+        Some(set) if !is_lite || request.auto_renew => vec![set],
+        _ if is_lite => sets.iter().filter(|set| set.read_queues > 0 || Some(*set) == named).collect(),
+        _ => return Err(internal(format!("the route of {topic} has no broker `{}` at present", printable(broker)))),
+    };
+    if let Some(set) = named {
+        session.reaches(Target { set: &set.name, topic });
+    }
+    // The pop of an ordered group takes its lost messages over.
+    if !is_lite && !settings.consume_message_orderly {
+        warn_if_order_is_expected(session, topic, group);
+        Box::pin(renewal::give_back(session, lost)).await;
+    }
+    // A simple consumer goes round the queues, and would wait at an empty one while others have messages.
+    let is_assigned = |set: &BrokerSet| has_assignment_for_each_queue(set, &settings) && queue.id < set.read_queues;
+    let queue_id = if request.auto_renew && named.is_some_and(is_assigned) { queue.id } else { ANY_QUEUE };
+    let source = |set: &BrokerSet| Source {
+        session: session.clone(),
+        set: set.name.clone(),
+        topic: topic.to_owned(),
+        group: group.to_owned(),
+        is_lite,
+        is_renewed: request.auto_renew,
+    };
+    let sources = sets_to_read.into_iter().map(source).map(Arc::new).collect();
+    let resource = queue.topic.clone().unwrap_or_default();
+    let receive = Receive { session, request: &request, resource, settings, filter, queue_id, invisible_time };
+    let messages = receive.until_the_end(&arrival, sources).await?;
 
-    let poll_ms = request.long_polling_timeout.map_or(LONGEST_POLL_MS, |it| it.ms().clamp(0, LONGEST_POLL_MS));
-    let until = (Instant::now() + Duration::from_millis(poll_ms as u64)).min(arrival.deadline - MARGIN);
-    let stop = &arrival.peer().graceful_stop;
-    let stopped = async {
-        stop.cancelled().await;
-        tokio::time::sleep(STOP_GRACE).await;
+    let renewed = messages.iter().filter(|_| request.auto_renew).flat_map(|message| &message.system_properties);
+    let held = |system: &v2::SystemProperties| Held {
+        handle: system.receipt_handle().into(),
+        topic: topic.into(),
+        group: group.into(),
     };
-    let time_left = || if stop.is_cancelled() { Duration::ZERO } else { until - Instant::now() };
-    let messages = tokio::select! {
-        messages = receive.wait(time_left) => messages?,
-        () = stopped => Vec::new(),
-    };
-    let renewed = messages.iter().filter(|_| request.auto_renew).flat_map(|it| &it.system_properties);
-    let held = renewed
-        .map(|it| Held { handle: it.receipt_handle().into(), topic: topic.into(), group: group.into() })
-        .collect();
-    Ok(answer(session.clone(), messages, held))
+    let held = renewed.map(held).collect();
+    Ok(answer(session.clone(), attempt, messages, held))
+}
+
+/// RocketMQ takes the order from the group alone, which surprises those who have only given the topic its type.
+fn warn_if_order_is_expected(session: &Session, topic: &str, group: &str) {
+    let settings = session.cluster.broker().metadata.settings();
+    let kind = settings.topics.config(topic).and_then(|config| config.attributes.get("message.type"));
+    if kind.is_some_and(|kind| kind == "FIFO") {
+        UNORDERED.log(|suppressed| {
+            let advice = format!("run `mqadmin updateSubGroup -c CLUSTER -g {group} -o true`");
+            tracing::warn!(topic, group, advice, suppressed, "a group receives a FIFO topic without order");
+        });
+    }
 }
 
 impl Receive<'_> {
-    async fn wait(&self, time_left: impl Fn() -> Duration) -> Result<Vec<v2::Message>, Status> {
+    /// Ends early if the broker stops, or the client says goodbye.
+    async fn until_the_end(
+        &self,
+        arrival: &Arrival,
+        sources: VecDeque<Arc<Source>>,
+    ) -> Result<Vec<v2::Message>, Status> {
+        let asked_ms = self.request.long_polling_timeout.map_or(LONGEST_POLL_MS, v2::Duration::ms);
+        let poll_time = Duration::from_millis(asked_ms.clamp(0, LONGEST_POLL_MS) as u64);
+        let until = (Instant::now() + poll_time).min(arrival.deadline - MARGIN);
+        let stop = &arrival.peer().graceful_stop;
+        let ended = async {
+            self.session.ended.cancelled().await;
+            if stop.is_cancelled() {
+                tokio::time::sleep(STOP_GRACE).await;
+            }
+        };
+        let time_left = || if stop.is_cancelled() { Duration::ZERO } else { until - Instant::now() };
+        tokio::select! {
+            biased;
+            () = ended => Ok(Vec::new()),
+            messages = self.wait(sources, time_left) => messages,
+        }
+    }
+
+    async fn wait(
+        &self,
+        mut sources: VecDeque<Arc<Source>>,
+        time_left: impl Fn() -> Duration,
+    ) -> Result<Vec<v2::Message>, Status> {
         let busy = |why| Err(Code::TooManyRequests.because(why));
-        loop {
-            if self.session.connection.output.is_exhausted() || self.session.renewals.is_full() {
+        // No set is always the last. Each is read once before the receive waits at any.
+        sources.rotate_left(monotonic_ms() as usize % sources.len().max(1));
+        let mut unread = sources.len();
+        while let Some(source) = sources.pop_front() {
+            if self.session.connection.output.is_exhausted() || !renewal::has_room(self.session).await {
                 return busy("too many received messages are not read or not acknowledged yet");
             }
-            let polled = self.pop(time_left().min(LONGEST_POP).as_millis() as i64).await?;
-            if polled.result == PollResult::Full {
-                return busy("too many receives wait for this topic (`popPollingSize`, `maxPopPollingSize`)");
-            }
-            let messages = self.deliver(&polled).await;
-            if !messages.is_empty() || time_left() < SHORTEST_POP {
+            unread = unread.saturating_sub(1);
+            let longest = match (unread, sources.is_empty()) {
+                (1.., _) => Duration::ZERO,
+                (0, true) => LONGEST_POP,
+                (0, false) => LONGEST_TURN,
+            };
+            let batch = match self.pop(&source, time_left().min(longest).as_millis() as i64).await {
+                Ok(batch) => batch,
+                Err(refusal) if sources.is_empty() => return Err(refusal),
+                Err(_) => continue,
+            };
+            let is_full = batch.polled.result == PollResult::Full;
+            let messages = self.deliver(batch).await;
+            if !messages.is_empty() {
                 return Ok(messages);
             }
-            tokio::time::sleep(PAUSE).await;
-        }
-    }
-
-    fn is_lite(&self) -> bool {
-        self.settings.attributes.get(BOUND_TO).is_some_and(|it| it == self.target.topic)
-    }
-
-    async fn pop(&self, poll_time: i64) -> Result<Polled, Status> {
-        let (consumer_group, topic) = (self.group.to_owned(), self.target.topic.to_owned());
-        let (count, invisible_time) = (self.request.batch_size.clamp(1, MOST_MESSAGES), self.invisible_time);
-        let (attempt_id, born_time) = (self.request.attempt_id.clone().filter(|it| !it.is_empty()), wall_ms());
-        if self.is_lite() {
-            if self.target.set == self.session.cluster.own_set() {
-                Box::pin(super::lite::tell_new_master(self.session)).await;
+            tokio::time::sleep(if is_full { PAUSE_WHEN_FULL.min(time_left()) } else { PAUSE }).await;
+            if unread == 0 && time_left() < SHORTEST_POP {
+                if is_full {
+                    return busy("too many receives wait for this topic (`popPollingSize`, `maxPopPollingSize`)");
+                }
+                break;
             }
-            let (client_id, max_msg_num) = (self.session.id.clone(), count);
+            sources.push_back(source);
+        }
+        Ok(Vec::new())
+    }
+
+    async fn pop(&self, source: &Arc<Source>, poll_time: i64) -> Result<Batch, Status> {
+        let count = self.request.batch_size.clamp(1, MOST_MESSAGES);
+        let attempt_id = self.request.attempt_id.clone().filter(|id| !id.is_empty());
+        if source.is_lite {
+            Box::pin(lite::tell_new_master(self.session, source.target())).await;
             let pop = PopLiteMessageRequest {
-                client_id,
-                consumer_group,
-                topic,
-                max_msg_num,
-                invisible_time,
+                client_id: self.session.id.clone(),
+                consumer_group: source.group.clone(),
+                topic: source.topic.clone(),
+                max_msg_num: count,
+                invisible_time: self.invisible_time,
                 poll_time,
-                born_time,
+                born_time: wall_ms(),
                 attempt_id,
             };
-            return self.session.perform(self.target, &pop).await;
+            return source.pop(pop).await;
         }
         let pop = PopMessageRequest {
-            consumer_group,
-            topic,
-            queue_id: -1,
+            consumer_group: source.group.clone(),
+            topic: source.topic.clone(),
+            queue_id: self.queue_id.max(ANY_QUEUE),
             max_msg_nums: count,
-            invisible_time,
+            invisible_time: self.invisible_time,
             poll_time,
-            born_time: Some(born_time),
+            born_time: Some(wall_ms()),
             init_mode: INIT_MODE_MAX,
             expression_type: Some(expression_type(&self.filter).to_owned()),
             expression: Some(self.filter.expression.clone()),
             order: Some(self.settings.consume_message_orderly),
             attempt_id,
         };
-        self.session.perform(self.target, &pop).await
+        source.pop(pop).await
     }
 
     /// The SDKs neither compare tags, which the queues know only by their hashes, nor count attempts. So such messages
     /// are ended here.
-    async fn deliver(&self, Polled { header, messages: records, .. }: &Polled) -> Vec<v2::Message> {
-        let (is_lite, is_renewed, tags) = (self.is_lite(), self.request.auto_renew, tags(&self.filter));
+    async fn deliver(&self, batch: Batch) -> Vec<v2::Message> {
+        let source = &*batch.source;
+        let tags = tags(&self.filter);
         // A dead letter has used up its attempts already.
-        let most = if self.target.topic.starts_with(DLQ_PREFIX) { i32::MAX } else { max_attempts(&self.settings) };
-        let (mut wanted, mut ending) = (Vec::new(), Vec::new());
-        for delivery in (Popped { broker_set: self.target.set, is_lite, is_renewed, header, records }).deliveries() {
+        let most = if source.topic.starts_with(DLQ_PREFIX) { i32::MAX } else { max_attempts(&self.settings) };
+        let mut wanted = Vec::new();
+        let mut ending = Vec::new();
+        for delivery in batch.deliveries() {
             let tag = || properties::get(delivery.record.properties, properties::TAGS).unwrap_or_default();
             let matches = tags.is_empty() || tags.contains(tag());
             match matches && delivery.attempt <= most {
                 true => wanted.push(delivery),
-                false => ending.push(self.end(delivery, matches)),
+                false => ending.push(end(source, delivery, matches)),
             }
         }
         join_all(ending).await;
-        let mut room = MAX_FRAME;
-        let message = |delivery: &Delivery<'_>| {
-            let message = delivery.message(&self.resource, room);
-            room = room.saturating_sub(message.body.len());
-            message
-        };
-        node::task::copying(records.len(), || wanted.iter().map(message).collect())
+        let messages = node::task::copying(batch.polled.messages.len(), || self.those_that_fit(&wanted));
+        source.give_back(wanted[messages.len()..].iter().map(|delivery| source.held(&delivery.receipt)).collect());
+        batch.hand_over();
+        messages
     }
 
-    /// After a failure the message comes again, and gets here once more.
-    async fn end(&self, Delivery { receipt, .. }: Delivery<'_>, is_dead_letter: bool) {
-        let (group, topic) = (self.group, self.target.topic);
-        let (request, lite_topic) = (receipt.ack(group, topic), receipt.lite_topic);
-        let ended = match is_dead_letter {
-            true => self.session.perform(self.target, &DeadLetter(request, lite_topic)).await,
-            false => self.session.perform(self.target, &Ack(request, lite_topic)).await,
-        };
-        if let Err(Status { message: why, .. }) = ended {
-            NOT_ENDED.log(|suppressed| tracing::warn!(group, topic, why, suppressed, "a message cannot be ended yet"));
+    /// The first messages, as many as can be unpacked into one answer.
+    fn those_that_fit(&self, deliveries: &[Delivery<'_>]) -> Vec<v2::Message> {
+        let mut messages = Vec::with_capacity(deliveries.len());
+        let mut room = MAX_FRAME;
+        for delivery in deliveries {
+            let message = delivery.message(&self.resource, room);
+            let is_packed = message.system_properties.iter().any(|system| system.body_encoding() == Encoding::Gzip);
+            if is_packed && !messages.is_empty() {
+                break;
+            }
+            room = room.saturating_sub(message.body.len());
+            messages.push(message);
         }
+        messages
+    }
+}
+
+/// After a failure the message comes again, and gets here once more.
+async fn end(source: &Source, Delivery { receipt, .. }: Delivery<'_>, is_dead_letter: bool) {
+    let Source { session, group, topic, .. } = source;
+    let request = receipt.ack(group, topic);
+    let ended = match is_dead_letter {
+        true => session.perform(source.target(), &DeadLetter(request, receipt.lite_topic)).await,
+        false => session.perform(source.target(), &Ack(request, receipt.lite_topic)).await,
+    };
+    if let Err(Status { message: why, .. }) = ended {
+        NOT_ENDED.log(|suppressed| tracing::warn!(group, topic, why, suppressed, "a message cannot be ended yet"));
     }
 }
 
 /// A status, the messages, and the present time.
-fn answer(session: Arc<Session>, messages: Vec<v2::Message>, held: Vec<Held>) -> Answer {
+fn answer(session: Arc<Session>, attempt: Attempt, messages: Vec<v2::Message>, held: Vec<Held>) -> Answer {
     let status = if messages.is_empty() { Code::MessageNotFound.because("no new message") } else { Status::ok() };
-    let (code, now) = (status.code(), Content::DeliveryTimestamp(v2::Timestamp::from_ms(wall_ms())));
-    let contents =
-        [Content::Status(status)].into_iter().chain(messages.into_iter().map(|it| Content::Message(it.into())));
-    let encoded: Vec<_> =
-        contents.chain([now]).map(|it| v2::ReceiveMessageResponse { content: Some(it) }.encode_to_vec()).collect();
+    let code = status.code();
+    let now = Content::DeliveryTimestamp(v2::Timestamp::from_ms(wall_ms()));
+    let messages = messages.into_iter().map(|message| Content::Message(message.into()));
+    let contents = [Content::Status(status)].into_iter().chain(messages).chain([now]);
+    let encode = |content| v2::ReceiveMessageResponse { content: Some(content) }.encode_to_vec();
+    let encoded: Vec<_> = contents.map(encode).collect();
     let unread = session.connection.output.reserve(encoded.iter().map(Vec::len).sum());
     // Nobody would acknowledge the messages of a call that is cancelled before it has all of them.
     let written = stream::once(async move {
-        held.into_iter().for_each(|it| session.renewals.begin(it));
+        session.renewals.deliveries.lock().delivered(monotonic_ms(), attempt, held);
         drop(unread);
         stream::empty()
     });

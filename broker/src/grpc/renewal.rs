@@ -1,86 +1,131 @@
 //! Keeps the messages of a push consumer invisible while it works on them, because the SDKs leave that to the server.
+//! [`Deliveries`] decides which.
 //!
-//! The replica that has delivered a message renews it, since only that one knows that the client has it. If the replica
-//! dies, the message can still be acknowledged at any other until its time is over, and then comes again.
+//! The replica that has delivered a message renews it, also after its client has moved to another replica. If it dies,
+//! the message can still be acknowledged at any other until its time is over, and then comes again.
 
-use super::cluster::{Cluster, Target};
-use super::operation::Renew;
+use super::cluster::Target;
+use super::deliveries::{Deliveries, Held};
+use super::operation::{Change, Members, Renew};
+use super::session::Session;
 use futures_util::{StreamExt, stream};
 use node::clock::monotonic_ms;
-use node::remoting::Connection;
 use parking_lot::Mutex;
 use proto::Millis;
 use proto::grpc::Receipt;
 use proto::grpc::v2::Code;
+use proto::header::ChangeInvisibleTimeRequest;
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-/// As in RocketMQ's proxy, a consumer that hangs loses a message after three hours.
-const LONGEST: Millis = 3 * 3_600_000;
-/// How soon the messages of a client that has gone are visible again, in ms.
+/// Rounds in one invisible time. So a renewal that fails is tried again in time.
+pub const ROUNDS: u64 = 4;
+/// How soon the messages of a client that has said goodbye are visible again, in ms.
 const AFTER_LEAVING: i64 = 1_000;
 /// Messages that a client may hold. SDKs take 1,024 by default.
-const MOST: usize = 20_000;
-/// Rounds in one invisible time. So a renewal that fails is tried again in time.
-const ROUNDS: u64 = 4;
+const MOST_HELD: usize = if cfg!(test) { 40 } else { 20_000 };
+/// So many of them are looked at to make room, and a look in vain is repeated after this time.
+const LOOKED_AT: usize = 1_024;
+const LOOK_AGAIN_AFTER: Millis = 1_000;
 const AT_A_TIME: usize = 32;
 
-/// A delivered message, as its consumer names it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Held {
-    pub handle: String,
-    pub topic: String,
-    pub group: String,
+pub struct Renewals {
+    pub deliveries: Mutex<Deliveries>,
+    pub invisible_time: Millis,
+    next_look: AtomicU64,
 }
 
-/// With the time of each delivery.
-#[derive(Default)]
-pub struct Renewals(Mutex<BTreeMap<Held, Millis>>);
-
 impl Renewals {
-    pub fn is_full(&self) -> bool {
-        self.0.lock().len() >= MOST
+    pub fn new(invisible_time: Millis) -> Renewals {
+        Renewals { deliveries: Deliveries::new(invisible_time).into(), invisible_time, next_look: AtomicU64::new(0) }
     }
 
-    pub fn begin(&self, message: Held) {
-        self.0.lock().insert(message, monotonic_ms());
+    fn is_full(&self) -> bool {
+        self.deliveries.lock().len() >= MOST_HELD
     }
+}
 
-    pub fn end(&self, message: &Held) {
-        self.0.lock().remove(message);
+/// Renews what was delivered `until` then. Most messages are acknowledged before their first round.
+pub async fn round(session: &Session, until: Millis) {
+    let is_connected = session.is_connected();
+    let mut due = session.renewals.deliveries.lock().due(monotonic_ms(), until, is_connected);
+    if !is_connected {
+        due = still_claimed(session, due).await;
     }
+    renew(session, due, session.renewals.invisible_time as i64).await;
+}
 
-    /// Never returns.
-    pub async fn run(&self, cluster: &Cluster, connection: &Arc<Connection>) {
-        let invisible = cluster.broker().config.default_invisible_time_mills;
-        loop {
-            let last_round = monotonic_ms();
-            tokio::time::sleep(Duration::from_millis(invisible / ROUNDS)).await;
-            self.0.lock().retain(|_, delivered| last_round < *delivered + LONGEST);
-            Box::pin(self.renew(cluster, connection, last_round, invisible as i64)).await;
+/// Whether the client may get more messages. It may have acknowledged at other replicas, which only the master knows.
+pub async fn has_room(session: &Session) -> bool {
+    let Session { renewals, .. } = session;
+    if renewals.is_full() && monotonic_ms() >= renewals.next_look.load(Ordering::Relaxed) {
+        let mut oldest = renewals.deliveries.lock().due(monotonic_ms(), Millis::MAX, true);
+        oldest.truncate(LOOKED_AT);
+        Box::pin(renew(session, oldest, renewals.invisible_time as i64)).await;
+        if renewals.is_full() {
+            renewals.next_look.store(monotonic_ms() + LOOK_AGAIN_AFTER, Ordering::Relaxed);
         }
     }
+    !renewals.is_full()
+}
 
-    /// The client has gone. Others get its messages.
-    pub async fn release(&self, cluster: &Cluster, connection: &Arc<Connection>) {
-        Box::pin(self.renew(cluster, connection, Millis::MAX, AFTER_LEAVING)).await;
-    }
+/// The client has said goodbye. Others get its messages.
+pub async fn release(session: &Session) {
+    let all = session.renewals.deliveries.lock().take_all();
+    let release = async |message: Held| _ = change_time(session, &message, AFTER_LEAVING).await;
+    stream::iter(all).for_each_concurrent(AT_A_TIME, release).await;
+}
 
-    /// Renews what was delivered `until` then. Most messages are acknowledged before their first round.
-    async fn renew(&self, cluster: &Cluster, connection: &Arc<Connection>, until: Millis, invisible_ms: i64) {
-        let due: Vec<Held> = self.0.lock().iter().filter(|it| *it.1 <= until).map(|it| it.0.clone()).collect();
-        let renew = |held: Held| async move {
-            let Some(receipt) = Receipt::parse(&held.handle).filter(|_| self.0.lock().contains_key(&held)) else {
-                return;
-            };
-            let operation = Renew(receipt.change(&held.group, &held.topic, invisible_ms), receipt.lite_topic.clone());
-            let renewed =
-                cluster.perform(connection, Target { set: &receipt.broker_set, topic: &held.topic }, &operation);
-            if renewed.await.is_err_and(|it| !matches!(it.code(), Code::InternalServerError | Code::TooManyRequests)) {
-                self.end(&held);
-            }
-        };
-        stream::iter(due).for_each_concurrent(AT_A_TIME, renew).await;
+/// Makes messages visible at once that no consumer has seen. That delivery does not count as an attempt.
+pub async fn give_back(session: &Session, messages: Vec<Held>) {
+    let give_back = async |Held { handle, topic, group }| {
+        let Some(receipt) = Receipt::parse(&handle) else { return };
+        let request = ChangeInvisibleTimeRequest { suspend: Some(true), ..receipt.change(&group, &topic, 0) };
+        let target = Target { set: &receipt.broker_set, topic: &topic };
+        let _or_it_runs_out = session.perform(target, &Change(request, receipt.lite_topic.clone())).await;
+    };
+    stream::iter(messages).for_each_concurrent(AT_A_TIME, give_back).await;
+}
+
+/// The messages whose masters know the client through another replica.
+async fn still_claimed(session: &Session, messages: Vec<Held>) -> Vec<Held> {
+    let mut is_member = BTreeMap::new();
+    let mut claimed = Vec::new();
+    for message in messages {
+        let Some(receipt) = Receipt::parse(&message.handle) else { continue };
+        let group_in_set = (message.group.clone(), receipt.broker_set.clone());
+        if !is_member.contains_key(&group_in_set) {
+            let target = Target { set: &receipt.broker_set, topic: &message.topic };
+            let members = session.perform(target, &Members(message.group.clone())).await;
+            is_member.insert(group_in_set.clone(), members.is_ok_and(|ids| ids.contains(&session.id)));
+        }
+        if is_member[&group_in_set] {
+            claimed.push(message);
+        }
     }
+    claimed
+}
+
+async fn renew(session: &Session, messages: Vec<Held>, invisible_ms: i64) {
+    let deliveries = &session.renewals.deliveries;
+    let renew = async |message: Held| {
+        if !deliveries.lock().contains(&message) {
+            return;
+        }
+        let asked_at = monotonic_ms();
+        match change_time(session, &message, invisible_ms).await {
+            Code::Ok => deliveries.lock().renewed(asked_at, &message),
+            Code::InvalidReceiptHandle => deliveries.lock().settled(&message),
+            // The next round tries again, until the message has run out.
+            _ => {}
+        }
+    };
+    stream::iter(messages).for_each_concurrent(AT_A_TIME, renew).await;
+}
+
+async fn change_time(session: &Session, Held { handle, topic, group }: &Held, invisible_ms: i64) -> Code {
+    let Some(receipt) = Receipt::parse(handle) else { return Code::InvalidReceiptHandle };
+    let operation = Renew(receipt.change(group, topic, invisible_ms), receipt.lite_topic.clone());
+    let changed = session.perform(Target { set: &receipt.broker_set, topic }, &operation).await;
+    changed.map_or_else(|refusal| refusal.code(), |()| Code::Ok)
 }

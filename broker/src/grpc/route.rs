@@ -1,18 +1,21 @@
 //! Tells a client where its queues are. SDKs ask only every 30 s, and never because of a failure. So the [`Form`] of
 //! the route decides what they survive.
 
-use super::address_list::Syntax;
+use super::address_list::{self, Syntax};
 use super::call::{Arrival, group_name, topic_name};
 use super::cluster::Target;
+use super::sdk::Replicas;
 use super::session::Session;
-use super::topology::{BrokerSet, Sets};
+use crate::peers::topology::{BrokerSet, Sets};
 use auth::Check;
 use messaging::consume::lite_topics::BOUND_TO;
 use proto::alias;
+use proto::body::SubscriptionGroupConfig;
 use proto::code::request;
 use proto::grpc::v2::{self, Code, Endpoints, MessageType, Permission, Resource, Status};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 
 /// Each queue of a route repeats its addresses. The server chooses the queue of a send or a pop, so a client misses
 /// nothing if it sees only so many of each set.
@@ -21,7 +24,7 @@ const MOST_QUEUES: i32 = 64;
 const MOST_ADDRESSES: usize = 64;
 const LONGEST_HOST: usize = 255;
 
-enum Form {
+pub enum Form {
     /// One broker for each set, with the addresses of all replicas. The client moves on when its connection breaks.
     List(Syntax),
     /// One broker for each live replica, for SDKs that cannot use a list. A failed send goes to the next one.
@@ -34,8 +37,10 @@ enum Form {
 pub async fn query(arrival: Arrival, request: v2::QueryRouteRequest) -> Result<v2::QueryRouteResponse, Status> {
     let topic = topic_name(&request.topic)?;
     let session = arrival.admit(request::GET_ROUTEINFO_BY_TOPIC, &[Check::look_up(topic)]).await?;
-    let sets = session.cluster.topology.newest_sets(session.cluster.server(), topic).await?;
-    let types = session.cluster.message_type(topic, &sets).await?.map_or(MessageType::ALL.to_vec(), |it| vec![it]);
+    let sets = session.cluster.newest_sets(topic).await?;
+    let only = session.cluster.message_type(topic, &sets).await?;
+    let known = arrival.abilities().message_types.iter().copied();
+    let types: Vec<_> = known.filter(|kind| only.is_none_or(|only| only == *kind)).collect();
     let mut message_queues = Vec::new();
     for (set, brokers) in brokers(&arrival, &session, topic, &sets, request.endpoints).await? {
         for id in 0..set.read_queues.max(set.write_queues).clamp(1, MOST_QUEUES) {
@@ -57,7 +62,7 @@ pub async fn assign(
     let sets = session.cluster.sets(topic).await?;
     let group = session.cluster.group(Target { set: &session.cluster.nearest(&sets).name, topic }, group).await?;
     // The SDK consumes the messages of such a receive one by one, so only more receives give it more threads.
-    let has_many = group.consume_message_orderly && !group.attributes.contains_key(BOUND_TO);
+    let has_many = is_ordered_by_queue(&group);
     let mut assignments = Vec::new();
     for (set, brokers) in brokers(&arrival, &session, topic, &sets, request.endpoints).await? {
         let ids = if has_many || set.read_queues == 0 { 0..set.read_queues.min(MOST_QUEUES) } else { -1..0 };
@@ -70,6 +75,15 @@ pub async fn assign(
         return Err(Code::Forbidden.because(format!("no broker set lets consumers read topic {topic}")));
     }
     Ok(v2::QueryAssignmentResponse { status: Some(Status::ok()), assignments })
+}
+
+fn is_ordered_by_queue(group: &SubscriptionGroupConfig) -> bool {
+    group.consume_message_orderly && !group.attributes.contains_key(BOUND_TO)
+}
+
+/// Whether the assignments of a push consumer name all queues of a set, so that each receive may read only its own.
+pub fn has_assignment_for_each_queue(set: &BrokerSet, group: &SubscriptionGroupConfig) -> bool {
+    is_ordered_by_queue(group) && set.read_queues <= MOST_QUEUES
 }
 
 /// The set that a broker of a route stands for.
@@ -119,50 +133,61 @@ async fn brokers<'a>(
                 session.reaches(Target { set: &set.name, topic });
                 vec![broker(set.name.clone(), entrance.clone())]
             }
-            Form::List(syntax) => match syntax.endpoints(&resolved(session.cluster.topology.addresses(set)).await) {
-                Some(list) => vec![broker(set.name.clone(), list)],
-                None => each_replica(set).await,
-            },
-            Form::Names => each_replica(set).await,
+            Form::List(syntax) => {
+                match syntax.endpoints(&resolved(session.cluster.server().topology.addresses(set)).await) {
+                    Some(list) => vec![broker(set.name.clone(), list)],
+                    None => each_replica(set),
+                }
+            }
+            Form::Names => each_replica(set),
         };
         all.push((set, brokers));
     }
     Ok(all)
 }
 
-async fn each_replica(set: &BrokerSet) -> Vec<v2::Broker> {
-    let addresses = resolved(set.replicas.iter().cloned().collect()).await;
-    let each = addresses.into_iter().filter_map(|it| Syntax::Plain.endpoints(&[it]));
-    each.zip(1..).map(|(it, number)| broker(alias::name(&set.name, number), it)).collect()
+/// A name belongs to one address for good, because C++'s SDK tells brokers apart by their names alone.
+fn each_replica(set: &BrokerSet) -> Vec<v2::Broker> {
+    let named = |address: &String| {
+        let number = i64::from(proto::properties::java_hash(address) as u32) + 1;
+        Some(broker(alias::name(&set.name, number), address_list::single(address)?))
+    };
+    set.replicas.iter().collect::<BTreeSet<_>>().into_iter().filter_map(named).collect()
 }
 
 fn broker(name: String, endpoints: Endpoints) -> v2::Broker {
     v2::Broker { name, id: 0, endpoints: Some(endpoints) }
 }
 
-async fn form(arrival: &Arrival, session: &Session, access_point: Endpoints) -> Result<Form, Status> {
+/// The form of a client's routes. Its session remembers whether they lead it to each set.
+pub async fn form(arrival: &Arrival, session: &Session, access_point: Endpoints) -> Result<Form, Status> {
     let named = &access_point.addresses;
     if named.len() > MOST_ADDRESSES || named.iter().any(|it| it.host.len() > LONGEST_HOST) {
         let why = format!("want at most {MOST_ADDRESSES} addresses, with hosts of at most {LONGEST_HOST} bytes");
         return Err(Code::IllegalAccessPoint.because(why));
     }
-    if !named.is_empty() && !names_a_broker(session, named).await {
-        return Ok(Form::Entrance(access_point));
-    }
-    Ok(Syntax::of(arrival.sdk()).map_or(Form::Names, Form::List))
+    let form = match arrival.abilities().replicas {
+        Replicas::Hidden if named.is_empty() => Form::Names,
+        Replicas::Hidden => Form::Entrance(access_point),
+        _ if !named.is_empty() && !names_a_broker(session, named).await => Form::Entrance(access_point),
+        Replicas::List(syntax) => Form::List(syntax),
+        Replicas::Names => Form::Names,
+    };
+    session.chooses_sets.store(!matches!(form, Form::Entrance(_)), Ordering::Relaxed);
+    Ok(form)
 }
 
 /// Whether the client knows a broker by its own address, and so can be expected to reach the others. That need not be
-/// this one: SDKs name their access point in the questions to every broker.
+/// this one: SDKs name their access point in the questions to every broker. Who comes by `grpcServerPort` may reach no
+/// other port.
 async fn names_a_broker(session: &Session, named: &[v2::Address]) -> bool {
     let broker = session.cluster.broker();
-    let mut known = session.cluster.topology.all_addresses();
+    let mut known = session.cluster.server().topology.all_addresses();
     known.insert(broker.address.clone());
     let has = |known: &BTreeSet<String>| {
         let parts = known.iter().filter_map(|it| it.rsplit_once(':'));
         parts.map(|(host, port)| (host.trim_matches(['[', ']']), port.parse().ok())).any(|(host, port)| {
-            let ports = [port, Some(i32::from(broker.config.grpc_server_port))];
-            named.iter().any(|it| it.host.trim_matches(['[', ']']) == host && ports.contains(&Some(it.port)))
+            named.iter().any(|it| it.host.trim_matches(['[', ']']) == host && port == Some(it.port))
         })
     };
     has(&known) || has(&resolved(known).await.iter().map(ToString::to_string).collect())

@@ -1,17 +1,25 @@
-//! What a replica knows of one client on one connection. The client's next replica learns all of it from its calls.
+//! What a replica knows of one client, over all its connections. The client's next replica learns all of it from its
+//! calls.
 
 use super::cluster::{Cluster, Target};
+use super::contact::Contact;
+use super::lite::KnownSubscription;
 use super::operation::Operation;
 use super::renewal::Renewals;
+use super::sessions::Caller;
+use node::clock::monotonic_ms;
+use node::grpc::Peer;
 use node::remoting::Connection;
 use parking_lot::Mutex;
-use proto::body::{LiteSubscription, SubscriptionData};
+use proto::body::SubscriptionData;
 use proto::grpc::v2::{self, Status};
-use proto::remoting::Language;
+use proto::remoting::{Command, Language};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
 
 /// Topics of a client that are announced to masters.
 const MOST_TOPICS: usize = 1_000;
@@ -26,17 +34,29 @@ pub struct Session {
     /// Stands for the client in the broker's tables.
     pub connection: Arc<Connection>,
     pub roles: watch::Sender<Roles>,
-    /// Lead to the client's Telemetry streams, the newest last.
-    pub telemetry: Mutex<Vec<mpsc::Sender<Vec<u8>>>>,
     pub renewals: Renewals,
-    /// All lite topics that the client has named here, and the epoch of the last master that was told.
-    pub lite: Mutex<Option<(LiteSubscription, proto::Epoch)>>,
-    pub has_called: AtomicBool,
+    pub lite: Mutex<Option<KnownSubscription>>,
+    /// Whether its routes lead it to each broker set, so that it spreads its messages itself.
+    pub chooses_sets: AtomicBool,
+    pub ended: CancellationToken,
+    contact: Mutex<Contact>,
+    /// Its Telemetry streams, the newest last.
+    streams: Mutex<Vec<Stream>>,
+}
+
+/// The server's end of a Telemetry stream.
+#[derive(Clone)]
+pub struct Stream {
+    pub commands: mpsc::Sender<Vec<u8>>,
+    pub source: IpAddr,
+    pub ended: CancellationToken,
 }
 
 /// What masters are told about a client.
 #[derive(Clone, Debug, Default)]
 pub struct Roles {
+    /// No master hears of a client that is away.
+    pub is_away: bool,
     /// The topics about whose transactions it may be asked.
     pub publishes: BTreeSet<String>,
     pub group: Option<String>,
@@ -46,19 +66,77 @@ pub struct Roles {
 }
 
 impl Session {
+    /// Also returns the requests that brokers make of the client.
+    pub fn new(cluster: Arc<Cluster>, caller: &Caller<'_>) -> (Arc<Session>, mpsc::Receiver<Command>) {
+        let invisible_time = cluster.broker().config.default_invisible_time_mills;
+        let ended = CancellationToken::new();
+        let (connection, requests) = caller.peer.client(ended.clone());
+        let session = Session {
+            cluster,
+            id: caller.id.to_owned(),
+            user: caller.user.to_owned(),
+            language: (caller.language)(),
+            connection,
+            roles: watch::Sender::default(),
+            renewals: Renewals::new(invisible_time),
+            lite: Mutex::default(),
+            chooses_sets: AtomicBool::new(false),
+            ended,
+            contact: Contact::new(monotonic_ms(), invisible_time / 2).into(),
+            streams: Mutex::default(),
+        };
+        session.called(caller.peer);
+        (Arc::new(session), requests)
+    }
+
+    pub fn called(&self, peer: &Peer) {
+        self.contact.lock().called(monotonic_ms(), peer.number, &peer.closed);
+        if self.roles.borrow().is_away {
+            self.update_presence();
+        }
+    }
+
+    pub fn is_connected(&self) -> bool {
+        self.contact.lock().is_connected(monotonic_ms())
+    }
+
+    pub fn update_presence(&self) {
+        self.roles.send_if_modified(|roles| {
+            let is_away = !self.is_connected();
+            std::mem::replace(&mut roles.is_away, is_away) != is_away
+        });
+    }
+
+    /// Ends its streams and receives. The client's next call begins another session.
+    pub fn end(&self) {
+        self.ended.cancel();
+    }
+
+    /// What breaks when the client loses the answer to a call of this peer. Behind a proxy only a stream shows that.
+    pub fn line(&self, peer: &Peer) -> CancellationToken {
+        self.streams.lock().last().map_or(&peer.closed, |stream| &stream.ended).clone()
+    }
+
     pub async fn perform<O: Operation>(&self, target: Target<'_>, operation: &O) -> Result<O::Output, Status> {
         self.cluster.perform(&self.connection, target, operation).await
     }
 
-    pub fn add_stream(&self, stream: mpsc::Sender<Vec<u8>>) {
-        let mut streams = self.telemetry.lock();
-        streams.retain(|it| !it.is_closed());
-        streams.push(stream);
+    pub fn add_stream(&self, stream: Stream) {
+        self.streams.lock().push(stream);
+        self.contact.lock().stream_opened();
         self.roles.send_modify(|_| {});
     }
 
-    pub fn stream(&self) -> Option<mpsc::Sender<Vec<u8>>> {
-        self.telemetry.lock().iter().rfind(|it| !it.is_closed()).cloned()
+    /// Masters must not ask a producer that cannot hear them, so they are told at once.
+    pub fn remove_stream(&self, stream: &Stream) {
+        stream.ended.cancel();
+        self.streams.lock().retain(|other| !other.ended.is_cancelled());
+        self.contact.lock().stream_ended();
+        self.roles.send_modify(|roles| roles.is_away = !self.is_connected());
+    }
+
+    pub fn stream(&self) -> Option<Stream> {
+        self.streams.lock().last().cloned()
     }
 
     pub fn publishes(&self, topic: &str) {

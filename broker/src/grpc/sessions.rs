@@ -1,80 +1,117 @@
-//! Begins and ends the sessions of a connection. An SDK has one, but a load balancer may bring several clients.
+//! Begins and ends the sessions of a replica. A session belongs to a client id and a user, and outlasts connections.
 
 use super::cluster::Cluster;
 use super::session::Session;
-use super::{presence, questions};
+use super::{presence, questions, renewal};
+use node::clock::monotonic_ms;
 use node::grpc::Peer;
 use parking_lot::Mutex;
 use proto::grpc::v2::{Code, Status};
 use proto::remoting::{Command, Language};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-/// Clients on one connection.
-const MOST: usize = 64;
-/// A session ends after such a period without a call. SDKs send a heartbeat every 10 s.
-const IDLE: Duration = Duration::from_secs(60);
+/// Clients of a replica, and those of them that may come from one address. A load balancer brings all from one.
+const MOST: usize = 65_536;
+const MOST_OF_ADDRESS: usize = if cfg!(test) { 100 } else { MOST / 4 * 3 };
 
 pub struct Sessions {
     pub cluster: Arc<Cluster>,
-    pub peer: Peer,
-    open: Mutex<Vec<(Arc<Session>, CancellationToken)>>,
+    table: Mutex<Table>,
+}
+
+#[derive(Default)]
+struct Table {
+    /// By client id, one for each user.
+    by_id: BTreeMap<String, Vec<Arc<Session>>>,
+    count: usize,
+    count_by_address: BTreeMap<IpAddr, usize>,
+}
+
+/// Who makes a call.
+pub struct Caller<'a> {
+    pub id: &'a str,
+    pub user: &'a str,
+    pub language: &'a dyn Fn() -> Language,
+    pub peer: &'a Peer,
 }
 
 impl Sessions {
-    pub fn new(cluster: Arc<Cluster>, peer: Peer) -> Sessions {
-        Sessions { cluster, peer, open: Mutex::default() }
+    pub fn new(cluster: Arc<Cluster>) -> Sessions {
+        Sessions { cluster, table: Mutex::default() }
     }
 
-    pub fn get(&self, id: &str, user: &str, language: impl FnOnce() -> Language) -> Result<Arc<Session>, Status> {
-        let mut open = self.open.lock();
-        open.retain(|(_, ended)| !ended.is_cancelled());
-        if let Some((session, _)) = open.iter().find(|(it, _)| it.id == id && it.user == user) {
-            session.has_called.store(true, Ordering::Relaxed);
+    /// The session of a call's client, which begins if there is none.
+    pub fn called(self: &Arc<Self>, caller: &Caller<'_>) -> Result<Arc<Session>, Status> {
+        let mut table = self.table.lock();
+        let is_callers = |session: &&Arc<Session>| session.user == caller.user && !session.ended.is_cancelled();
+        if let Some(session) = table.by_id.get(caller.id).and_then(|sessions| sessions.iter().find(is_callers)) {
+            session.called(caller.peer);
             return Ok(session.clone());
         }
-        if open.len() >= MOST {
-            return Err(Code::TooManyRequests.because(format!("this connection has {MOST} clients: open another one")));
+        let address = caller.peer.source.ip();
+        let of_address = table.count_by_address.get(&address).copied().unwrap_or(0);
+        if table.count >= MOST || of_address >= MOST_OF_ADDRESS {
+            let why = format!("this broker has {} clients, {of_address} of them from {address}", table.count);
+            return Err(Code::TooManyRequests.because(why + ": share clients, or spread them over more brokers"));
         }
-        let ((connection, requests), ended) = (self.peer.client(), self.peer.closed.child_token());
-        let (cluster, id, user, language) = (self.cluster.clone(), id.to_owned(), user.to_owned(), language());
-        let (roles, telemetry, renewals, lite, has_called) = Default::default();
-        let session =
-            Arc::new(Session { cluster, id, user, language, connection, roles, telemetry, renewals, lite, has_called });
-        tokio::spawn(run(session.clone(), requests, ended.clone(), self.peer.graceful_stop.clone()));
-        open.push((session.clone(), ended));
+        let (session, requests) = Session::new(self.cluster.clone(), caller);
+        table.by_id.entry(caller.id.to_owned()).or_default().push(session.clone());
+        table.count += 1;
+        table.count_by_address.insert(address, of_address + 1);
+        node::task::spawn(self.clone().run(session.clone(), requests, caller.peer.graceful_stop.clone()));
         Ok(session)
     }
-}
 
-async fn run(
-    session: Arc<Session>,
-    requests: mpsc::Receiver<Command>,
-    ended: CancellationToken,
-    stop: CancellationToken,
-) {
-    let Session { cluster, connection, renewals, .. } = &*session;
-    let idle = async {
-        tokio::time::sleep(IDLE).await;
-        while session.has_called.swap(false, Ordering::Relaxed) {
-            tokio::time::sleep(IDLE).await;
+    async fn run(self: Arc<Self>, session: Arc<Session>, requests: mpsc::Receiver<Command>, stop: CancellationToken) {
+        tokio::select! {
+            biased;
+            // A client that is sent to another replica still works on its messages, so they are not released.
+            () = stop.cancelled() => {}
+            () = session.ended.cancelled() => {}
+            () = self.keep(&session) => {}
+            () = presence::announce(&session) => {}
+            () = questions::pass_on(&session, requests) => {}
         }
-    };
-    tokio::select! {
-        () = ended.cancelled() => {}
-        () = idle => ended.cancel(),
-        () = presence::announce(&session) => {}
-        () = questions::pass_on(&session, requests) => {}
-        () = renewals.run(cluster, connection) => {}
+        session.end();
+        self.cluster.server().connection_closed(session.connection.id);
+        self.remove(&session);
     }
-    // This ends the stream, and a client that lives opens another one.
-    session.telemetry.lock().clear();
-    cluster.server().connection_closed(connection.id);
-    // A client that was sent to another replica still works on its messages.
-    if !stop.is_cancelled() {
-        Box::pin(renewals.release(cluster, connection)).await;
+
+    /// Renews the client's messages. Returns when the client has been away for an invisible time, and holds nothing.
+    async fn keep(&self, session: &Session) {
+        let period = Duration::from_millis(session.renewals.invisible_time / renewal::ROUNDS);
+        let mut rounds_away = 0;
+        loop {
+            let last_round = monotonic_ms();
+            tokio::time::sleep(period).await;
+            session.update_presence();
+            Box::pin(renewal::round(session, last_round)).await;
+            // Under this lock no call finds the session between the look and its end.
+            let _table = self.table.lock();
+            rounds_away = if session.is_connected() { 0 } else { rounds_away + 1 };
+            if rounds_away >= renewal::ROUNDS && session.renewals.deliveries.lock().is_empty() {
+                return session.end();
+            }
+        }
+    }
+
+    fn remove(&self, session: &Arc<Session>) {
+        let mut table = self.table.lock();
+        if let Some(of_id) = table.by_id.get_mut(&session.id) {
+            of_id.retain(|other| !Arc::ptr_eq(other, session));
+            if of_id.is_empty() {
+                table.by_id.remove(&session.id);
+            }
+        }
+        table.count -= 1;
+        let address = session.connection.source.ip();
+        if let Some(of_address) = table.count_by_address.remove(&address).filter(|count| *count > 1) {
+            table.count_by_address.insert(address, of_address - 1);
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! The settings that the server dictates to a client. Pure.
 
-use super::call::Sdk;
+use super::sdk::{Abilities, Pauses};
 use messaging::config::Config;
 use proto::body::SubscriptionGroupConfig;
 use proto::grpc::v2::retry_policy::Strategy;
@@ -30,28 +30,31 @@ pub fn complete_publishing(publishing: &mut v2::Publishing, config: &Config) -> 
 pub fn complete_subscription(
     subscription: &mut v2::Subscription,
     group: &SubscriptionGroupConfig,
-    sdk: Sdk,
+    sdk: Abilities,
 ) -> RetryPolicy {
     let quota = group.attributes.get("lite.sub.client.quota").and_then(|it| it.parse().ok());
     subscription.fifo = Some(group.consume_message_orderly);
-    // Go's SDK goes on with the rest of a batch while a failed message waits for its next attempt.
-    let would_overtake = group.consume_message_orderly && sdk.language == "GO";
+    let would_overtake = group.consume_message_orderly && !sdk.keeps_batch_in_order;
     subscription.receive_batch_size = Some(if would_overtake { 1 } else { MOST_MESSAGES });
     subscription.long_polling_timeout = Some(Duration::from_ms(LONGEST_POLL_MS));
     subscription.lite_subscription_quota = Some(quota.unwrap_or(LITE_QUOTA));
     subscription.max_lite_topic_size = Some(LONGEST_LITE_TOPIC as i32);
-    let strategy = if sdk.language == "NODE_JS" { for_node(backoff(group), sdk.version) } else { backoff(group) };
+    let strategy = match sdk.pauses {
+        Pauses::AsTheGroupHasThem => backoff(group),
+        Pauses::Exponential => doubling(backoff(group), |pause| pause),
+        Pauses::ExponentialInMilliseconds => {
+            doubling(backoff(group), |pause| Duration { seconds: pause.ms(), nanos: 0 })
+        }
+    };
     RetryPolicy { max_attempts: max_attempts(group), strategy: Some(strategy) }
 }
 
-/// Node's SDK ignores a policy with a list of pauses, and then makes a dead letter of an ordered message at its first
-/// failure. So it gets pauses that double from the first to the last. Version 1.0.8 takes their seconds for ms.
-fn for_node(strategy: Strategy, version: &str) -> Strategy {
+/// Turns a list into pauses that double from its first to its last.
+fn doubling(strategy: Strategy, as_read: fn(Duration) -> Duration) -> Strategy {
     let (initial, max, multiplier) = match strategy {
         Strategy::ExponentialBackoff(it) => (it.initial, it.max, it.multiplier),
         Strategy::CustomizedBackoff(it) => (it.next.first().copied(), it.next.last().copied(), 2.0),
     };
-    let as_read = |it: Duration| if version == "1.0.8" { Duration { seconds: it.ms(), nanos: 0 } } else { it };
     Strategy::ExponentialBackoff(v2::ExponentialBackoff {
         initial: initial.map(as_read),
         max: max.map(as_read),

@@ -4,6 +4,7 @@
 use crate::wire;
 use messaging::error::OperationError;
 use proto::code::response::*;
+use proto::forward::MAY_HAVE_EFFECT;
 use proto::grpc::v2::{Code, Status};
 use proto::remoting::Command;
 
@@ -18,6 +19,7 @@ pub fn of_answer(answer: Command) -> Status {
             return Code::SlavePersistenceTimeout.because("the slaves have not confirmed it in time");
         }
         SLAVE_NOT_AVAILABLE => return Code::HaNotAvailable.because("the message is stored, but no slave can copy it"),
+        _ if answer.ext.contains_key(MAY_HAVE_EFFECT) => Code::ProxyTimeout,
         SYSTEM_BUSY => Code::TooManyRequests,
         NO_PERMISSION => Code::Forbidden,
         INVALID_PARAMETER | MESSAGE_ILLEGAL | ILLEGAL_OPERATION => Code::BadRequest,

@@ -3,8 +3,8 @@
 use super::call::{Arrival, group_name, topic_name};
 use super::cluster::Target;
 use super::codec::Reply;
-use super::session::{Roles, Session};
-use super::{lite, questions, settings};
+use super::session::{Session, Stream};
+use super::{lite, questions, renewal, route, settings};
 use auth::Check;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -17,14 +17,34 @@ use proto::grpc::v2::telemetry_command::Command;
 use proto::grpc::v2::{self, ClientType, Code, Status};
 use std::sync::Arc;
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 use tonic::{Extensions, Streaming};
 
 struct Telemetry {
     arrival: Arrival,
     inbound: Streaming<Bytes>,
     memory: Option<RequestMemory>,
-    /// From the client's first settings on: its session, and the commands for it.
-    attached: Option<(Arc<Session>, mpsc::Receiver<Vec<u8>>)>,
+    /// From the client's first settings on.
+    attached: Option<Attached>,
+}
+
+struct Attached {
+    session: Arc<Session>,
+    stream: Stream,
+    commands: mpsc::Receiver<Vec<u8>>,
+}
+
+impl Attached {
+    /// `None` when the session has ended. A client that lives then opens another stream.
+    async fn next_command(&mut self) -> Option<Vec<u8>> {
+        self.session.ended.run_until_cancelled(self.commands.recv()).await?
+    }
+}
+
+impl Drop for Attached {
+    fn drop(&mut self) {
+        self.session.remove_stream(&self.stream);
+    }
 }
 
 pub fn open(arrival: Arrival, inbound: Streaming<Bytes>, extensions: &Extensions) -> Reply {
@@ -46,8 +66,9 @@ impl Telemetry {
     async fn next(&mut self) -> Result<Option<Vec<u8>>, Status> {
         loop {
             let written = tokio::select! {
+                biased;
                 written = self.inbound.message() => written.map_err(|it| Code::BadRequest.because(it.message()))?,
-                Some(command) = async { Some(self.attached.as_mut()?.1.recv().await) } => return Ok(command),
+                Some(command) = async { Some(self.attached.as_mut()?.next_command().await) } => return Ok(command),
             };
             let Some(written) = written else { return Ok(None) };
             self.memory.iter().for_each(RequestMemory::release_body);
@@ -58,7 +79,7 @@ impl Telemetry {
                     self.attach(session);
                     return Ok(Some(questions::encoded(Command::Settings(settings))));
                 }
-                (Some(answer), Some((session, _))) => {
+                (Some(answer), Some(Attached { session, .. })) => {
                     Box::pin(questions::on_answer(session, status.unwrap_or_default(), answer)).await;
                 }
                 _ => {}
@@ -68,19 +89,11 @@ impl Telemetry {
 
     fn attach(&mut self, session: Arc<Session>) {
         if self.attached.is_none() {
-            let (commands, outbound) = mpsc::channel(1);
-            session.add_stream(commands);
-            self.attached = Some((session, outbound));
-        }
-    }
-}
-
-/// Masters must not ask a producer that cannot hear them.
-impl Drop for Telemetry {
-    fn drop(&mut self) {
-        if let Some((session, outbound)) = self.attached.take() {
-            drop(outbound);
-            session.roles.send_modify(|_| {});
+            let (sender, commands) = mpsc::channel(1);
+            let source = self.arrival.peer().source.ip();
+            let stream = Stream { commands: sender, source, ended: CancellationToken::new() };
+            session.add_stream(stream.clone());
+            self.attached = Some(Attached { session, stream, commands });
         }
     }
 }
@@ -94,6 +107,9 @@ async fn complete(arrival: &Arrival, settings: &mut v2::Settings) -> Result<Arc<
             let checks: Vec<_> = topics.iter().copied().map(Check::publish).collect();
             let session = arrival.admit(HEART_BEAT, &checks).await?;
             topics.iter().for_each(|it| session.publishes(it));
+            if let Some(access_point) = settings.access_point.clone() {
+                route::form(arrival, &session, access_point).await?;
+            }
             (session, settings::complete_publishing(publishing, &arrival.cluster().broker().live()))
         }
         Some(PubSub::Subscription(subscription)) => subscribe(arrival, subscription).await?,
@@ -123,7 +139,7 @@ async fn subscribe(
     let sets = if topics.is_empty() { None } else { cluster.sets(topic).await.ok() };
     let set = sets.as_ref().map_or(cluster.own_set(), |it| &cluster.nearest(it).name);
     let group = cluster.group(Target { set, topic }, group).await?;
-    Ok((session, settings::complete_subscription(subscription, &group, arrival.sdk())))
+    Ok((session, settings::complete_subscription(subscription, &group, arrival.abilities())))
 }
 
 pub async fn heartbeat(arrival: Arrival, request: v2::HeartbeatRequest) -> Result<(), Status> {
@@ -134,7 +150,7 @@ pub async fn heartbeat(arrival: Arrival, request: v2::HeartbeatRequest) -> Resul
     arrival.admit(HEART_BEAT, &[Check::join(group)]).await.map(|it| it.joins(group))
 }
 
-/// The client may still finish its messages. The others become visible when its connection closes.
+/// The messages that the client still holds go to others.
 pub async fn terminate(arrival: Arrival, _: v2::NotifyClientTerminationRequest) -> Result<(), Status> {
     let session = arrival.admit(UNREGISTER_CLIENT, &[]).await?;
     session.lite.lock().take();
@@ -145,6 +161,8 @@ pub async fn terminate(arrival: Arrival, _: v2::NotifyClientTerminationRequest) 
         let none = LiteSubscription { action, client_id, group, topic, ..Default::default() };
         let _expires_anyway = lite::tell_masters(&session, none).await;
     }
-    session.roles.send_replace(Roles::default());
+    session.end();
+    // A client does not wait long for this answer.
+    node::task::spawn(async move { renewal::release(&session).await });
     Ok(())
 }

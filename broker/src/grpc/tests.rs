@@ -4,7 +4,10 @@ mod access;
 mod consuming;
 mod producing;
 mod refusals;
+mod routes;
+mod sessions;
 mod topic_kinds;
+mod two_sets;
 
 use crate::Config;
 use crate::remoting::tests::{DEADLINE, Fixture};
@@ -30,6 +33,23 @@ async fn connect(broker: &Fixture, id: &str) -> Client {
     Client::connect(&broker.address, id, &ClientOptions::default()).await.unwrap()
 }
 
+async fn connect_as(broker: &Fixture, language: &str, version: &str) -> Client {
+    let mut client = connect(broker, &format!("{language} {version}")).await;
+    client.headers.insert(proto::grpc::LANGUAGE, language.parse().unwrap());
+    client.headers.insert(proto::grpc::CLIENT_VERSION, version.parse().unwrap());
+    client
+}
+
+/// The route of `T` for a client that has come by this endpoint.
+async fn route(client: &Client, endpoint: &str) -> Vec<v2::MessageQueue> {
+    let (host, port) = endpoint.rsplit_once(':').unwrap();
+    let addresses = vec![v2::Address { host: host.into(), port: port.parse().unwrap() }];
+    let request = v2::QueryRouteRequest { topic: named("T"), endpoints: Some(v2::Endpoints { scheme: 3, addresses }) };
+    let answer: v2::QueryRouteResponse = client.unary("QueryRoute", &request).await.unwrap();
+    assert_eq!(answer.status, Some(Status::ok()));
+    answer.message_queues
+}
+
 async fn succeed(broker: &Fixture, request: Command) -> Command {
     let answer = broker.call(request).await;
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
@@ -46,6 +66,10 @@ async fn create_group(broker: &Fixture, config: SubscriptionGroupConfig) {
     succeed(broker, Command::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(body)).await;
 }
 
+async fn create_ordered_group(broker: &Fixture) {
+    create_group(broker, SubscriptionGroupConfig { consume_message_orderly: true, ..Default::default() }).await;
+}
+
 fn named(name: &str) -> Option<Resource> {
     Some(Resource::named(name))
 }
@@ -60,6 +84,21 @@ fn message(body: &str, change: impl FnOnce(&mut SystemProperties)) -> v2::Messag
         body: body.to_owned().into(),
         ..Default::default()
     }
+}
+
+/// A message group that belongs to this one of so many queues.
+fn group_of_queue(queue: usize, queues: usize) -> String {
+    let groups = (0..).map(|number| format!("order-{number}"));
+    groups.into_iter().find(|group| proto::grpc::incoming::shard(group, queues) == queue).unwrap()
+}
+
+/// A message for one of the four queues of `T`.
+fn in_queue(queue: usize, body: &str) -> v2::Message {
+    message(body, |system| system.message_group = Some(group_of_queue(queue, 4)))
+}
+
+fn bodies(messages: &[v2::Message]) -> Vec<&str> {
+    messages.iter().map(|message| str::from_utf8(&message.body).unwrap()).collect()
 }
 
 fn system(message: &v2::Message) -> &SystemProperties {
@@ -89,6 +128,13 @@ fn from(topic: &str) -> v2::ReceiveMessageRequest {
     }
 }
 
+/// A push consumer's receive from a queue of `T`.
+fn pushed(queue_id: i32, attempt_id: &str) -> v2::ReceiveMessageRequest {
+    let mut request = v2::ReceiveMessageRequest { auto_renew: true, attempt_id: Some(attempt_id.into()), ..from("T") };
+    request.message_queue.as_mut().unwrap().id = queue_id;
+    request
+}
+
 fn briefly(request: v2::ReceiveMessageRequest, ms: i64) -> v2::ReceiveMessageRequest {
     v2::ReceiveMessageRequest { long_polling_timeout: Some(v2::Duration::from_ms(ms)), ..request }
 }
@@ -114,6 +160,11 @@ fn ack(handle: &str) -> v2::AckMessageRequest {
 
 fn producer_of(topic: &str) -> PubSub {
     PubSub::Publishing(v2::Publishing { topics: vec![Resource::named(topic)], ..Default::default() })
+}
+
+fn consumer_of(topic: &str) -> PubSub {
+    let subscriptions = vec![v2::SubscriptionEntry { topic: named(topic), expression: None }];
+    PubSub::Subscription(v2::Subscription { group: named("G"), subscriptions, ..Default::default() })
 }
 
 async fn open_telemetry(client: &Client, pub_sub: PubSub) -> Call {

@@ -2,15 +2,17 @@
 
 use super::routes::Routes;
 use crate::forward::inbox::Forward;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use messaging::config::Config;
 use messaging::links::Peers;
 use node::log_limiter::LogLimiter;
 use node::remoting::Client;
 use parking_lot::Mutex;
-use proto::body::{TopicList, TopicRouteData};
+use proto::body::{BrokerData, SubscriptionGroupConfig, TopicList, TopicRouteData};
 use proto::code::{request, response};
-use proto::header::{QueryTopicsByConsumerRequest, SendMessageRequest, UpdateConsumerOffsetRequest};
+use proto::header::{
+    GetSubscriptionGroupConfigRequest, QueryTopicsByConsumerRequest, SendMessageRequest, UpdateConsumerOffsetRequest,
+};
 use proto::message::{Message, sys_flag};
 use proto::pop::popped_topic;
 use proto::remoting::Command;
@@ -60,6 +62,15 @@ impl Peers for OtherBrokers {
 
     fn may_know<'a>(&'a self, config: &'a Config, group: &'a str, topic: &'a str) -> BoxFuture<'a, bool> {
         Box::pin(self.ask_all(config, group, topic))
+    }
+
+    fn group_settings<'a>(
+        &'a self,
+        config: &'a Config,
+        group: &'a str,
+        topic: &'a str,
+    ) -> BoxFuture<'a, Vec<SubscriptionGroupConfig>> {
+        Box::pin(self.settings_in_other_sets(config, group, topic))
     }
 
     fn send(&self, config: &Config, message: Message, popped_by: Option<&str>) -> Result<(), String> {
@@ -133,6 +144,21 @@ impl OtherBrokers {
         false
     }
 
+    async fn settings_in_other_sets(&self, config: &Config, group: &str, topic: &str) -> Vec<SubscriptionGroupConfig> {
+        let route = tokio::time::timeout(QUESTION_TIMEOUT, self.routes.route(config, topic)).await;
+        let Ok(Ok(Some(mut route))) = route else { return Vec::new() };
+        route.leave_out_aliases();
+        let ask = async |set: BrokerData| {
+            let address = set.broker_addrs.values().next().filter(|_| set.broker_name != config.broker_name)?;
+            let header = GetSubscriptionGroupConfigRequest { group: group.to_owned() };
+            let question = Command::request(request::GET_SUBSCRIPTIONGROUP_CONFIG).with_header(&header);
+            let answer = self.client.call(address, question, QUESTION_TIMEOUT).await.ok()?;
+            let settings: SubscriptionGroupConfig = proto::json::from_slice(&answer.body).ok()?;
+            (answer.code == response::SUCCESS && settings.group_name == group).then_some(settings)
+        };
+        join_all(route.broker_datas.into_iter().map(ask)).await.into_iter().flatten().collect()
+    }
+
     async fn topics_with_progress(&self, address: &str, group: &str) -> Result<TopicList, String> {
         let header = QueryTopicsByConsumerRequest { group: group.to_owned() };
         let question = Command::request(request::QUERY_TOPICS_BY_CONSUMER).with_header(&header);
@@ -191,7 +217,7 @@ fn writable(mut route: TopicRouteData, own: &str) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::tests::message;
-    use proto::body::{BrokerData, QueueData};
+    use proto::body::QueueData;
 
     #[test]
     fn a_message_goes_to_a_master_that_takes_it() {

@@ -3,12 +3,11 @@
 
 mod conflicts;
 
-use super::work::after;
 use crate::connection_state::ConnectionState;
 use crate::server::Server;
-use crate::wire::{Answer, Handled, answered, body, header, json, later, refusal, refuse, success};
+use crate::wire::{Answer, Handled, body, header, json, later, refusal, refuse, success};
 use messaging::Broker;
-use messaging::catalog::on_demand::may_create;
+use messaging::catalog::on_demand::{as_in_other_sets, may_create};
 use messaging::catalog::{Change, groups, topics};
 use messaging::clients::{Client, HeartbeatForm, LONGEST_ID, MOST_GROUPS, beginning};
 use messaging::consume::pull_filter::check_expression_type;
@@ -39,6 +38,9 @@ const CONSUMER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the answer to a heartbeat waits for what it creates. Java's clients close their connection after 3 s, and
 /// then the broker forgets them.
 const CREATION_WAIT: Duration = Duration::from_secs(2);
+
+/// The `consumeType` of a consumer that only pops, as gRPC's do.
+const POPS: &str = "CONSUME_POP";
 
 /// Limits the warnings about refused heartbeats. Each client repeats its heartbeat every 30 s.
 static REFUSED: LogLimiter = LogLimiter::new();
@@ -71,7 +73,17 @@ pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, comm
                 log_unknown_group(connection, &data.client_id, &consumer.group_name);
                 continue;
             };
-            missing.extend(creates);
+            let topic = consumer.subscription_data_set.first().map(|subscription| subscription.topic.clone());
+            match (consumer.consume_type == POPS, topic) {
+                // Only its topic leads to the settings that a new group has in other sets.
+                (true, None) if broker.metadata.settings().groups.get(&consumer.group_name).is_none() => {}
+                (pops, topic) => {
+                    let popped_topic = topic.filter(|_| pops);
+                    missing.extend(
+                        creates.into_iter().map(|change| Missing { change, popped_topic: popped_topic.clone() }),
+                    );
+                }
+            }
             let registered = clients.register_consumer(consumer, connection.id, client.clone(), form);
             resend |= registered.lacks_subscriptions;
             changed.extend(registered.rebalance);
@@ -94,16 +106,34 @@ pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, comm
     if missing.is_empty() || !broker.is_master() {
         return Ok(Reply::Now(answer));
     }
-    let created = after(broker, missing, answer.clone())?;
+    let created = create(broker.clone(), missing, answer.clone());
     later(async move {
         // The task goes on if the client gives up.
-        let creating = node::task::spawn(answered(created));
+        let creating = node::task::spawn(created);
         match tokio::time::timeout(CREATION_WAIT, creating).await {
             Ok(Ok(answer)) => Ok(answer),
             // The client is registered. Its next heartbeat creates what is missing then.
             _ => Ok(answer),
         }
     })
+}
+
+/// A group or a retry topic that a consumer needs.
+struct Missing {
+    change: Change,
+    /// One of its topics, if the consumer pops.
+    popped_topic: Option<String>,
+}
+
+async fn create(broker: Arc<Broker>, missing: Vec<Missing>, answer: Command) -> Command {
+    let mut changes = Vec::with_capacity(missing.len());
+    for Missing { change, popped_topic } in missing {
+        changes.push(match popped_topic {
+            Some(topic) => as_in_other_sets(&broker, change, &topic).await,
+            None => change,
+        });
+    }
+    broker.change(changes).await.map_or_else(refusal, |_| answer)
 }
 
 /// What a heartbeat says of consumer groups, once for each. All other clients wait while these are registered.

@@ -6,6 +6,7 @@ use super::{
     queries, queues, runtime, slave_sync, statistics, topics, truncated, unserved, users,
 };
 use crate::forward::{Fallback, Forwarding, Idempotency};
+use crate::peers::topology;
 use crate::server::Server;
 use crate::wire::{Answer, Handled, consume, produce};
 use messaging::Broker;
@@ -69,7 +70,7 @@ const READ: Forwarding = Forwarding { fallback: Fallback::AnySlave, ..REPEATABLE
 const OFFSET: Forwarding = Forwarding { is_about_progress: true, ..READ };
 const GROUP_STATE: Forwarding = Forwarding { fallback: Fallback::ActingSlave, ..REPEATABLE };
 const RECEIPT: Forwarding = Forwarding { is_about_progress: true, ..GROUP_STATE };
-const POP: Forwarding = Forwarding { waits_for_clients: true, ..RECEIPT };
+const POP: Forwarding = Forwarding { waits_for_clients: true, is_waiting_read: true, ..RECEIPT };
 
 /// Only the master has the newest consumer offsets, queue locks and ends of queues. It also knows all consumers of a
 /// group. A replica that has just started knows few of them, and a consumer that believed it would take the others'
@@ -130,7 +131,7 @@ pub(super) fn of(code: i32) -> Request {
         BATON_RENEW_MESSAGE => Request { exemption: Always, ..master(Later(consume::renew), RECEIPT) },
         BATON_DEAD_LETTER => Request { exemption: OnSuccess, ..master(Later(consume::dead_letter), RECEIPT) },
         NOTIFICATION => {
-            let forwarding = Forwarding { waits_for_clients: true, ..GROUP_STATE };
+            let forwarding = Forwarding { waits_for_clients: true, is_waiting_read: true, ..GROUP_STATE };
             Request { metric: None, ..master(Connected(consume::notification), forwarding) }
         }
         PEEK_MESSAGE => master(Blocking(Peeks, consume::peek), GROUP_STATE),
@@ -167,6 +168,7 @@ pub(super) fn of(code: i32) -> Request {
         // RocketMQ's tools send this to every replica. A late repetition would delete a topic that was created again.
         DELETE_TOPIC_IN_BROKER => master(Connected(topics::delete), ONCE),
         GET_TOPIC_CONFIG => any(Now(topics::get)),
+        BATON_TOPIC_SETS => any(Connected(topology::tell_peer)),
         GET_ALL_TOPIC_CONFIG => any(Blocking(Tables, topics::all)),
         GET_SYSTEM_TOPIC_LIST_FROM_BROKER => any(Now(|it, _| topics::system(it))),
         GET_TOPIC_STATS_INFO => any(Blocking(Statistics, topics::stats)),

@@ -1,6 +1,6 @@
 //! The requests of consumers: pulls, pops with their receipts, and offsets.
 
-use super::{Answer, BROKER_SET, FROM_PULL, Handled, body, decoded, header, later, refusal, refuse, success};
+use super::{Answer, BROKER_SET, FROM_PULL, Handled, REPEATED, body, decoded, header, later, refusal, refuse, success};
 use crate::connection_state::ConnectionState;
 use crate::server::Server;
 use bytes::{Bytes, BytesMut};
@@ -123,8 +123,9 @@ pub(crate) fn pop(server: &Arc<Server>, connection: &Arc<Connection>, command: C
 }
 
 /// Clients read the header of an answer without messages, too.
-pub(crate) fn polled(Polled { result, header, messages }: Polled) -> Command {
+pub(crate) fn polled(Polled { result, header, messages, is_repeated }: Polled) -> Command {
     match result {
+        PollResult::HasMessages if is_repeated => found(messages).with_ext(REPEATED, true),
         PollResult::HasMessages => found(messages),
         PollResult::Nothing => refuse(response::POLLING_TIMEOUT, NO_MESSAGE),
         PollResult::Full => refuse(response::POLLING_FULL, NO_MESSAGE),

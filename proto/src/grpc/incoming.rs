@@ -143,7 +143,7 @@ fn check_system_properties(system: &SystemProperties, bounds: Bounds) -> Result<
         return illegal(Code::BadRequest, "priority", &system.priority().to_string(), "0 or more");
     }
     if let Some(due) = system.delivery_timestamp.filter(|it| !(0..=bounds.latest_delivery).contains(&it.ms())) {
-        let want = "ms since 1970, at most `timerMaxDelaySec` from now";
+        let want = "ms since 1970, at most `timerMaxDelaySec` and `maxDelayTimeMills` from now";
         return illegal(Code::IllegalDeliveryTime, "delivery time", &due.ms().to_string(), want);
     }
     match system.orphaned_transaction_recovery_duration.map_or(0, |it| it.seconds) {

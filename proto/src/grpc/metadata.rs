@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 pub const CLIENT_ID: &str = "x-mq-client-id";
+pub const CLIENT_VERSION: &str = "x-mq-client-version";
 pub const LANGUAGE: &str = "x-mq-language";
 pub const DATE_TIME: &str = "x-mq-date-time";
 pub const AUTHORIZATION: &str = "authorization";

@@ -7,10 +7,10 @@ mod read;
 
 use super::lite_topics::LiteClient;
 use super::long_polling;
-use super::pop_check::{PoppedTopic, check, filter};
+use super::pop_check::{PoppedTopic, check, filter, is_light_queue};
 use super::pull_filter::PullFilter;
 use crate::broker::Broker;
-use crate::catalog::on_demand::group_to_create;
+use crate::catalog::on_demand::{as_in_other_sets, group_to_create};
 use crate::error::OperationError;
 use crate::operation::{Answer, Caller, Outcome};
 use crate::waiting::pop::queue::PopOrder;
@@ -66,6 +66,8 @@ pub struct Polled {
     pub header: PopMessageResponse,
     /// The records, one after another.
     pub messages: Bytes,
+    /// Whether an earlier pop with the same attempt id has had these messages.
+    pub is_repeated: bool,
 }
 
 pub fn pop(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PopMessageRequest) -> Outcome<Polled> {
@@ -74,7 +76,7 @@ pub fn pop(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PopMessageRe
     };
     let (broker, caller) = (broker.clone(), caller.clone());
     Answer::later(async move {
-        broker.change(vec![create]).await?;
+        broker.change(vec![as_in_other_sets(&broker, create, &request.topic).await]).await?;
         Ok(Pop::new(&broker, &caller, request)?.answer(&broker).await)
     })
 }
@@ -112,7 +114,8 @@ impl Pop {
         }
         let from = check(broker, &header.topic, &header.consumer_group, header.queue_id)?;
         let filter = filter(header.expression_type.as_deref(), header.expression.as_deref())?;
-        let order = order(header.order, header.attempt_id.clone());
+        let in_order = is_light_queue(broker, &header.topic).then_some(true).or(header.order);
+        let order = order(in_order, header.attempt_id.clone());
         Ok(Pop { caller: caller.clone(), header, from, filter, order, deadline, lite: None })
     }
 
@@ -122,6 +125,11 @@ impl Pop {
     }
 
     async fn answer(self, broker: &Broker) -> Polled {
+        // Only now: a pop that waits may be one that its client has given up, and would take over its successor's batch.
+        let repeated = self.read_again(broker);
+        if repeated.has_messages() {
+            return Polled { is_repeated: true, ..self.found(broker, repeated) };
+        }
         let popped = self.read(broker).await;
         if popped.has_messages() {
             return self.found(broker, popped);
@@ -190,11 +198,11 @@ impl Pop {
             order_count_info: Some(info.counts).filter(|it| !it.is_empty()),
             ..self.response()
         };
-        Polled { result: PollResult::HasMessages, header, messages: popped.body.freeze() }
+        Polled { result: PollResult::HasMessages, header, messages: popped.body.freeze(), is_repeated: false }
     }
 
     fn nothing(&self, result: PollResult) -> Polled {
-        Polled { result, header: self.response(), messages: Bytes::new() }
+        Polled { result, header: self.response(), messages: Bytes::new(), is_repeated: false }
     }
 
     fn response(&self) -> PopMessageResponse {

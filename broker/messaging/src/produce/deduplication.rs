@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Whether repeats are recognized in this topic. Operators send the same message to a group's topics on purpose.
-pub(super) fn applies(broker: &Broker, topic: &TopicConfig) -> bool {
+pub fn applies(broker: &Broker, topic: &TopicConfig) -> bool {
     attributes::deduplicates(topic).unwrap_or(broker.live().deduplicate_sends) && group_of(&topic.topic_name).is_none()
 }
 

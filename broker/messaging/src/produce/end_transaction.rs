@@ -156,6 +156,12 @@ fn find<'a>(
         let group = &request.producer_group;
         return Err(wrong(format!("The producer group wrong: `{group}` has not prepared the message at {at}")));
     }
+    // A gRPC producer's group is its topic, and its rights were checked for that one.
+    let real_topic = properties::get(half.properties, properties::REAL_TOPIC);
+    if request.topic.as_ref() == Some(&request.producer_group) && real_topic != request.topic.as_deref() {
+        let topic = &request.producer_group;
+        return Err(OperationError::Forbidden(format!("the message at {at} is not one of topic {topic}")));
+    }
     if half.queue_offset != request.tran_state_table_offset {
         let (given, real) = (request.tran_state_table_offset, half.queue_offset);
         return Err(wrong(format!("The transaction state table offset wrong: {given}, not {real}")));

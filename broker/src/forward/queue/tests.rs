@@ -40,6 +40,10 @@ enum Step {
         append_epoch: Option<Epoch>,
         #[arg(key, optional)]
         has_predecessors: bool,
+        #[arg(key, optional)]
+        is_waiting_read: bool,
+        #[arg(key)]
+        age: Option<Millis>,
     },
     Complete(ConnectionId),
     Here(Epoch),
@@ -100,6 +104,7 @@ fn queue(hold: Option<Millis>, count: Option<usize>, bytes: Option<usize>) -> Fo
         hold_ms: hold.unwrap_or(2_500),
         hold_count: count.unwrap_or(100),
         hold_bytes: bytes.unwrap_or(1_000),
+        waiting_reads: count.unwrap_or(100),
         answer_ms: 5_000,
     })
 }
@@ -153,6 +158,8 @@ impl goldenscript::Runner for Stage {
                 required_epoch,
                 append_epoch,
                 has_predecessors,
+                is_waiting_read,
+                age,
             } => Input::Arrived(Arrival {
                 request_id: *request_id,
                 connection_id: connection_id.unwrap_or(1),
@@ -162,6 +169,8 @@ impl goldenscript::Runner for Stage {
                 required_epoch: *required_epoch,
                 append_epoch: *append_epoch,
                 has_predecessors: *has_predecessors,
+                is_waiting_read: *is_waiting_read,
+                age: age.unwrap_or(0),
             }),
             Step::Complete(connection_id) => Input::Complete(*connection_id),
             Step::Here(epoch) => Input::MasterLocation(MasterLocation::Local { epoch: *epoch }),
@@ -223,6 +232,8 @@ mod laws {
                 required_epoch,
                 append_epoch,
                 has_predecessors,
+                is_waiting_read: kind == RequestKind::Repeatable && request_id % 2 == 0,
+                age: 0,
             })
         });
         let location = (0..5, epoch.clone()).prop_map(|(which, epoch)| {
@@ -337,8 +348,12 @@ mod laws {
             prop_assert!(queue.requests.values().all(entering));
             let mut taken = Taken::default();
             queue.requests.values().for_each(|it| taken.add(it.bytes));
-            prop_assert_eq!(queue.taken, taken);
-            prop_assert_eq!(queue.taken_by.values().map(|it| it.count).sum::<usize>(), taken.count);
+            let budgets = [&queue.budget, &queue.budget_of_waiting_reads];
+            let count = budgets.iter().map(|budget| budget.taken.count).sum();
+            let bytes = budgets.iter().map(|budget| budget.taken.bytes).sum();
+            prop_assert_eq!(Taken { count, bytes }, taken);
+            let by_address = budgets.iter().flat_map(|budget| budget.taken_by.values());
+            prop_assert_eq!(by_address.map(|own| own.count).sum::<usize>(), taken.count);
         }
     }
 }

@@ -78,6 +78,28 @@ async fn a_repeated_call_makes_one_dead_letter_and_frees_the_queue() {
     broker.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bodies_that_cannot_be_unpacked_into_one_answer_come_with_the_next() {
+    let (broker, client) = start(|_| {}).await;
+    create_ordered_group(&broker).await;
+    let mut header = crate::remoting::tests::send_header("T", 0, "");
+    header.sys_flag = proto::message::sys_flag::COMPRESSED;
+    let body = proto::compression::compress(&vec![0; 6 << 20]).unwrap();
+    for _ in 0..3 {
+        succeed(&broker, Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body.clone())).await;
+    }
+    broker.until(|status| status.contains("\"dispatchBehind\":0")).await;
+    for count in [2, 1] {
+        let messages = receive(&client, &from("T")).await;
+        assert_eq!(messages.len(), count);
+        for message in &messages {
+            assert_eq!((message.body.len(), system(message).delivery_attempt()), (6 << 20, 1));
+            assert_eq!(status(&client, "AckMessage", &ack(system(message).receipt_handle())).await, Status::ok());
+        }
+    }
+    broker.stop().await;
+}
+
 #[tokio::test]
 async fn a_tag_that_only_shares_its_hash_is_not_delivered() {
     let (broker, client) = start(|_| {}).await;
@@ -90,9 +112,7 @@ async fn a_tag_that_only_shares_its_hash_is_not_delivered() {
 #[tokio::test]
 async fn operators_see_a_consumer_and_reach_it_until_it_leaves() {
     let (broker, client) = start(|_| {}).await;
-    let subscriptions = vec![v2::SubscriptionEntry { topic: named("T"), expression: None }];
-    let subscription = v2::Subscription { group: named("G"), subscriptions, ..Default::default() };
-    let mut stream = open_telemetry(&client, PubSub::Subscription(subscription)).await;
+    let mut stream = open_telemetry(&client, consumer_of("T")).await;
     let Telemetry::Settings(settings) = next_command(&mut stream).await else { panic!("no settings") };
     assert_eq!(settings.backoff_policy.unwrap().max_attempts, 17);
     broker.until(|it| it.contains("\"consumers\":1")).await;

@@ -1,34 +1,13 @@
-//! Routes, sends and transactions.
+//! Sends and transactions.
 
 use super::*;
 use proto::message::{Record, sys_flag};
 use std::io::Read;
 
 #[tokio::test]
-async fn a_route_has_the_form_that_its_client_can_use() {
-    let (broker, client) = start(|_| {}).await;
-    let (host, port) = broker.address.rsplit_once(':').unwrap();
-    let first = async |client: &Client, host: &str| {
-        let addresses = vec![v2::Address { host: host.into(), port: port.parse().unwrap() }];
-        let request =
-            v2::QueryRouteRequest { topic: named("T"), endpoints: Some(v2::Endpoints { scheme: 3, addresses }) };
-        let mut queues = client.unary::<v2::QueryRouteResponse>("QueryRoute", &request).await.unwrap().message_queues;
-        assert_eq!((queues.len(), queues[0].accept_message_types.len()), (4, 6));
-        let v2::Broker { name, endpoints, .. } = queues.remove(0).broker.unwrap();
-        format!("{name} {}", endpoints.unwrap().addresses[0].host)
-    };
-    assert_eq!(first(&client, host).await, format!("broker-a {host}"));
-    assert_eq!(first(&client, "balancer.example").await, "broker-a balancer.example");
-    let mut client = connect(&broker, "of Node.js").await;
-    client.headers.insert(proto::grpc::LANGUAGE, "HTTP".parse().unwrap());
-    assert_eq!(first(&client, host).await, format!("broker-a@1 {host}"));
-    broker.stop().await;
-}
-
-#[tokio::test]
 async fn remoting_receives_a_batch_of_one_group_in_order_and_unpacked() {
     let (broker, client) = start(|_| {}).await;
-    let group = (0..).map(|it| format!("order-{it}")).find(|it| proto::grpc::incoming::shard(it, 4) == 0).unwrap();
+    let group = group_of_queue(0, 4);
     let mut batch = ["a", "b"].map(|body| message(body, |it| it.message_group = Some(group.clone())));
     let mut packed = Vec::new();
     flate2::read::GzEncoder::new(&b"a"[..], Default::default()).read_to_end(&mut packed).unwrap();
@@ -81,6 +60,23 @@ async fn any_producer_of_the_topic_is_asked_about_a_transaction() {
     assert_eq!(system(&receive_one(&client, &from("T")).await).message_type(), v2::MessageType::Transaction);
     broker.stop().await;
     assert_eq!(stream.read::<v2::TelemetryCommand>().await.map(drop).ok(), Some(()), "a stop breaks no stream");
+}
+
+/// The caller's rights are checked for the topic that it names.
+#[tokio::test]
+async fn a_transaction_is_ended_only_in_its_own_topic() {
+    let (broker, client) = start(|_| {}).await;
+    create_topic(&broker, "payments", "").await;
+    let properties = proto::properties::build([("TRAN_MSG", "true"), ("PGROUP", "T"), ("UNIQ_KEY", "id")]);
+    let header = crate::remoting::tests::send_header("payments", 0, &properties);
+    let prepared =
+        succeed(&broker, Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("x")).await;
+    let (_, position) = proto::message::parse_offset_message_id(&prepared.ext["msgId"]).unwrap();
+    let transaction_id = format!("0 {position} false broker-a");
+    let commit =
+        v2::EndTransactionRequest { topic: named("T"), message_id: "id".into(), transaction_id, resolution: 1 };
+    assert_eq!(status(&client, "EndTransaction", &commit).await.code(), Code::Forbidden);
+    broker.stop().await;
 }
 
 #[tokio::test]

@@ -66,3 +66,26 @@ async fn a_call_whose_request_never_comes_is_answered_at_its_deadline() {
     assert_eq!(answer.and_then(|it| it.status).map(|it| it.code()), Some(Code::ProxyTimeout));
     broker.stop().await;
 }
+
+#[tokio::test]
+async fn the_limits_of_a_proxys_file_hold() {
+    let (broker, client) = start(|config| {
+        config.min_invisible_time_mills_for_recv = 10_000;
+        config.max_invisible_time_mills = 60_000;
+        config.max_delay_time_mills = 60_000;
+    })
+    .await;
+    for (ms, code) in
+        [(9_999, Code::IllegalInvisibleTime), (60_000, Code::MessageNotFound), (60_001, Code::IllegalInvisibleTime)]
+    {
+        let invisible_duration = Some(v2::Duration::from_ms(ms));
+        let request = briefly(v2::ReceiveMessageRequest { invisible_duration, ..from("T") }, 0);
+        assert_eq!(status(&client, "ReceiveMessage", &request).await.code(), code, "{ms}");
+    }
+    for (delay, code) in [(50_000, Code::Ok), (120_000, Code::IllegalDeliveryTime)] {
+        let due = Some(v2::Timestamp::from_ms(node::clock::wall_ms() + delay));
+        let messages = vec![message("a", |system| system.delivery_timestamp = due)];
+        assert_eq!(status(&client, "SendMessage", &v2::SendMessageRequest { messages }).await.code(), code);
+    }
+    broker.stop().await;
+}

@@ -51,7 +51,12 @@ pub(crate) fn until_stop(broker: &Arc<Broker>, code: i32, reply: Reply) -> Reply
         }
         tokio::time::timeout(STOP_GRACE, answer).await.unwrap_or_else(|_| match code {
             request::NOTIFICATION => notified(PollResult::Nothing),
-            _ => polled(Polled { result: PollResult::Nothing, header: Default::default(), messages: Bytes::new() }),
+            _ => polled(Polled {
+                result: PollResult::Nothing,
+                header: Default::default(),
+                messages: Bytes::new(),
+                is_repeated: false,
+            }),
         })
     }))
 }

@@ -203,6 +203,14 @@ pub(super) fn queues(broker: &Broker, client: &LiteClient) -> Vec<Arc<str>> {
     broker.consumption.lite_topics.lock().queues(monotonic_ms(), client)
 }
 
+/// The same, with each light queue in place of a wildcard.
+pub(super) fn readable_queues(broker: &Broker, client: &LiteClient) -> Vec<Arc<str>> {
+    match policy(broker, &client.group).is_wildcard {
+        true => broker.store.topics_with_messages(&light_queue::wildcard(&client.topic)),
+        false => queues(broker, client),
+    }
+}
+
 impl Pop {
     fn of_lite_topics(
         broker: &Broker,
@@ -236,10 +244,7 @@ impl Pop {
 
     /// Reads the client's lite topics. Each pop begins with any of them, so that all are read.
     pub(super) async fn read_lite_topics(&self, broker: &Broker, client: &LiteClient, popped: &mut Popped) {
-        let mut queues = match policy(broker, &client.group).is_wildcard {
-            true => broker.store.topics_with_messages(&light_queue::wildcard(&client.topic)),
-            false => queues(broker, client),
-        };
+        let mut queues = readable_queues(broker, client);
         if !queues.is_empty() {
             let first = rand::random_range(0..queues.len());
             queues.rotate_left(first);

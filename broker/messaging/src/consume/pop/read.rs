@@ -101,6 +101,28 @@ enum Next {
 }
 
 impl Pop {
+    /// Takes the messages that are in flight under this pop's attempt id. Its client has not got the answer with them.
+    pub(super) fn read_again(&self, broker: &Broker) -> Popped {
+        let mut popped = Popped { pop_time: wall_ms(), ..Popped::default() };
+        let (PopOrder::InOrder { attempt_id: Some(_) }, Some(pops)) = (&self.order, broker.pops()) else {
+            return popped;
+        };
+        let topics = match &self.lite {
+            Some(client) => super::lite::readable_queues(broker, client),
+            None => {
+                self.from.retry_topics(broker).into_iter().map(Arc::from).chain([self.from.topic.clone()]).collect()
+            }
+        };
+        let batches = pops.with_table(|table| table.batches_of_attempt(&topics, &self.from.group, &self.order));
+        // The handles of the lost answer must not work any more.
+        popped.pop_time = batches.iter().map(|batch| batch.pop_time + 1).fold(popped.pop_time, i64::max);
+        for batch in batches {
+            self.read_up_to(broker, batch.queue, batch.messages, &self.order, &mut popped);
+        }
+        self.filter.shrink();
+        popped
+    }
+
     /// Takes up to the wanted number of messages. A share of the pops begins with the retry topics
     /// (`popFromRetryProbability`), so that neither kind of message waits for the end of the other.
     pub(super) async fn read(&self, broker: &Broker) -> Popped {
@@ -194,7 +216,13 @@ impl Pop {
 
     pub(super) fn read_queue(&self, broker: &Broker, topic: &Arc<str>, queue_id: i32, popped: &mut Popped) {
         let queue = GroupQueue { topic: topic.clone(), group: self.from.group.clone(), queue_id };
-        let max_messages = (self.header.max_msg_nums.max(1) as usize).saturating_sub(popped.messages);
+        self.read_up_to(broker, queue, usize::MAX, &self.order.as_new_attempt(), popped);
+    }
+
+    /// `claimed_as` decides whether messages in flight hold this pop up.
+    fn read_up_to(&self, broker: &Broker, queue: GroupQueue, most: usize, claimed_as: &PopOrder, popped: &mut Popped) {
+        let GroupQueue { ref topic, queue_id, .. } = queue;
+        let max_messages = (self.header.max_msg_nums.max(1) as usize).saturating_sub(popped.messages).min(most);
         let max_bytes = broker.largest_read().saturating_sub(popped.body.len());
         if max_messages == 0 || max_bytes == 0 || popped.lacks_memory {
             // Without an offset, the queue's messages would not count as unread.
@@ -204,7 +232,7 @@ impl Pop {
             return popped.leave(&queue, broker.unpopped(&queue, &self.order));
         }
         while popped.vain_reads < MOST_VAIN_READS && popped.examined < MOST_EXAMINED {
-            let Some(claim) = self.claim(broker, &queue) else { return };
+            let Some(claim) = self.claim(broker, &queue, claimed_as) else { return };
             let (from, authority, began) = (claim.from, master_authority(broker), Instant::now());
             let filter = MeteredFilter { filter: &self.filter, examined: Cell::from_mut(&mut popped.examined) };
             let found = broker.store.get_filtered(topic, queue_id, from, max_messages, max_bytes, &filter);
@@ -224,10 +252,10 @@ impl Pop {
     }
 
     /// Where to read. `None` if the queue has nothing for this pop now.
-    fn claim<'a>(&self, broker: &Broker, queue: &'a GroupQueue) -> Option<Claim<'a>> {
+    fn claim<'a>(&self, broker: &Broker, queue: &'a GroupQueue, order: &PopOrder) -> Option<Claim<'a>> {
         let pops = broker.pops()?;
         for _ in 0..2 {
-            match broker.claim_pop(&pops, queue, &self.order) {
+            match broker.claim_pop(&pops, queue, order) {
                 Read::From(from) => return Some(Claim { pops, queue, from }),
                 Read::Busy | Read::Blocked | Read::Full => return None,
                 Read::NoOffset if self.begin(broker, queue) => {}

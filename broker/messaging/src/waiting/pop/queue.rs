@@ -32,6 +32,16 @@ pub enum PopOrder {
     InOrder { attempt_id: Option<String> },
 }
 
+impl PopOrder {
+    /// The same order, for a read that repeats no earlier one.
+    pub fn as_new_attempt(&self) -> PopOrder {
+        match self {
+            PopOrder::Any => PopOrder::Any,
+            PopOrder::InOrder { .. } => PopOrder::InOrder { attempt_id: None },
+        }
+    }
+}
+
 /// Whether a pop may read the queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claim {
@@ -163,6 +173,11 @@ impl PopQueue {
     /// Whether the client has not got the answer to its last pop, and sends that again.
     fn is_repeated(&self, order: &PopOrder) -> bool {
         matches!(order, PopOrder::InOrder { attempt_id: Some(_) }) && self.order == *order
+    }
+
+    /// When the messages in flight were popped, if that was by this attempt.
+    pub fn popped_by(&self, order: &PopOrder) -> Option<i64> {
+        self.is_repeated(order).then(|| self.in_flight.runs().map(|run| run.message.pop_time).max())?
     }
 
     /// Where a pop begins to read.

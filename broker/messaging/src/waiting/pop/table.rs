@@ -51,6 +51,14 @@ pub struct DueMessage {
     pub message: InFlight,
 }
 
+/// The messages of one queue that are in flight under an attempt's id.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AttemptBatch {
+    pub queue: GroupQueue,
+    pub messages: usize,
+    pub pop_time: i64,
+}
+
 /// What is to be done now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Due {
@@ -255,6 +263,19 @@ impl PopTable {
     /// group's committed offset on.
     pub fn next(&self, name: &GroupQueue, order: &PopOrder) -> Option<i64> {
         self.queues.get(name).map(|it| it.queue.begin(order))
+    }
+
+    /// What the attempt that `order` names has popped from these topics, and is still in flight.
+    pub fn batches_of_attempt(&self, topics: &[Arc<str>], group: &Arc<str>, order: &PopOrder) -> Vec<AttemptBatch> {
+        let of_topic = |topic: &Arc<str>| {
+            let queue = |queue_id| GroupQueue { topic: topic.clone(), group: group.clone(), queue_id };
+            self.queues.range(queue(0)..=queue(i32::MAX))
+        };
+        let batch = |(name, entry): (&GroupQueue, &Entry)| {
+            let pop_time = entry.queue.popped_by(order)?;
+            Some(AttemptBatch { queue: name.clone(), messages: entry.queue.in_flight(), pop_time })
+        };
+        topics.iter().flat_map(of_topic).filter_map(batch).collect()
     }
 
     pub fn is_blocked(&self, name: &GroupQueue, order: &PopOrder, now: i64) -> bool {

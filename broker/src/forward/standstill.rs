@@ -1,0 +1,81 @@
+//! Notices that this process has stood still. What it reads right afterwards may have waited in its sockets all that
+//! time, while the clients gave up and sent newer messages elsewhere.
+
+use crate::background::stopped;
+use crate::server::Server;
+use node::clock::monotonic_ms;
+use parking_lot::Mutex;
+use proto::Millis;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// Time between two looks at the clock.
+const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+/// A longer time between two looks is a standstill.
+const LONGEST_GAP: Millis = 1_000;
+/// How long the process takes to read what has piled up in its sockets.
+const BACKLOG_READ_IN: Millis = 500;
+
+#[derive(Default)]
+pub struct Standstill(Mutex<Looks>);
+
+#[derive(Default)]
+struct Looks {
+    last: Option<Millis>,
+    /// From the beginning of the last standstill until its backlog is read.
+    doubtful: Range<Millis>,
+}
+
+impl Standstill {
+    fn look(&self, now: Millis) -> Range<Millis> {
+        let mut looks = self.0.lock();
+        if let Some(before) = looks.last.replace(now).filter(|before| now > before + LONGEST_GAP) {
+            looks.doubtful = before..now + BACKLOG_READ_IN;
+        }
+        looks.doubtful.clone()
+    }
+
+    /// How long ago a request may have arrived that was read at `read_at`.
+    pub fn age(&self, now: Millis, read_at: Millis) -> Millis {
+        let doubtful = self.look(now);
+        now.saturating_sub(if doubtful.contains(&read_at) { doubtful.start } else { read_at })
+    }
+
+    /// Returns when new requests can be told from old ones again. A client that still waits repeats a refused request
+    /// at once, so an earlier refusal would use up its attempts.
+    pub async fn backlog_read(&self) {
+        let now = monotonic_ms();
+        let left = self.look(now).end.saturating_sub(now);
+        if left > 0 {
+            tokio::time::sleep(Duration::from_millis(left)).await;
+        }
+    }
+}
+
+/// Looks at the clock until stopped.
+pub async fn watch(server: Arc<Server>, stop: CancellationToken) {
+    loop {
+        server.forward.standstill.look(monotonic_ms());
+        if stopped(&stop, LOOK_INTERVAL).await {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_read_right_after_a_standstill_is_as_old_as_the_standstill() {
+        let standstill = Standstill::default();
+        standstill.look(5_000);
+        assert_eq!(standstill.age(5_200, 5_100), 100);
+        // The request is handled before the watching task runs.
+        assert_eq!(standstill.age(15_200, 15_200), 10_000);
+        assert_eq!(standstill.age(15_600, 15_500), 10_400);
+        assert_eq!(standstill.age(15_800, 15_700), 100);
+    }
+}

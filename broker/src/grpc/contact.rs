@@ -1,0 +1,81 @@
+//! Whether a client is connected to this replica. Pure.
+//!
+//! A connection does not tell that: nginx opens one for each call, and Envoy brings all its clients on one. A Telemetry
+//! stream does, but Go and Python may go without one for minutes, and a balancer may have led it to another replica.
+
+use proto::Millis;
+use std::collections::BTreeMap;
+use tokio_util::sync::CancellationToken;
+
+/// A client that makes no call for so long has vanished, whatever is still open. SDKs send a heartbeat every 10 to 30 s.
+const LONGEST_SILENCE: Millis = 90_000;
+
+pub struct Contact {
+    last_call: Millis,
+    /// How long a call shows that its client is there, once its connection has closed.
+    linger: Millis,
+    /// By their numbers, the connections that have brought its calls. Each token is cancelled at the close.
+    connections: BTreeMap<u64, CancellationToken>,
+    open_streams: usize,
+    /// Whether its last Telemetry stream has ended, and no call has come since.
+    has_hung_up: bool,
+}
+
+impl Contact {
+    pub fn new(now: Millis, linger: Millis) -> Contact {
+        Contact { last_call: now, linger, connections: BTreeMap::new(), open_streams: 0, has_hung_up: false }
+    }
+
+    pub fn called(&mut self, now: Millis, connection: u64, closed: &CancellationToken) {
+        self.last_call = now;
+        self.has_hung_up = false;
+        if !self.connections.contains_key(&connection) {
+            self.connections.retain(|_, closed| !closed.is_cancelled());
+            self.connections.insert(connection, closed.clone());
+        }
+    }
+
+    pub fn stream_opened(&mut self) {
+        self.open_streams += 1;
+    }
+
+    pub fn stream_ended(&mut self) {
+        self.open_streams -= 1;
+        self.has_hung_up = self.open_streams == 0;
+    }
+
+    pub fn is_connected(&self, now: Millis) -> bool {
+        let silence = now.saturating_sub(self.last_call);
+        let has_connection = || self.connections.values().any(|closed| !closed.is_cancelled());
+        let is_there = self.open_streams > 0 || !self.has_hung_up && (silence < self.linger || has_connection());
+        is_there && silence < LONGEST_SILENCE
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_whose_connections_close_after_each_call_stays_connected() {
+        let mut contact = Contact::new(0, 15_000);
+        let closed = CancellationToken::new();
+        closed.cancel();
+        contact.called(0, 1, &closed);
+        assert_eq!([14_000, 15_000].map(|now| contact.is_connected(now)), [true, false]);
+        contact.stream_opened();
+        assert_eq!([80_000, 90_000].map(|now| contact.is_connected(now)), [true, false]);
+    }
+
+    #[test]
+    fn a_client_on_a_shared_connection_leaves_with_its_stream_and_returns_with_a_call() {
+        let mut contact = Contact::new(0, 15_000);
+        let shared = CancellationToken::new();
+        contact.called(0, 1, &shared);
+        contact.stream_opened();
+        contact.stream_ended();
+        assert!(!contact.is_connected(1));
+        contact.called(2, 1, &shared);
+        assert!(contact.is_connected(60_000));
+    }
+}

@@ -1,0 +1,87 @@
+use super::*;
+
+const INVISIBLE: Millis = 30_000;
+
+fn attempt(id: &str) -> Attempt {
+    let assignment = Assignment { topic: "T".into(), broker: "a".into(), queue_id: 0 };
+    Attempt { assignment, id: Some(id.into()), line: CancellationToken::new() }
+}
+
+fn over_broken_line(id: &str) -> Attempt {
+    let attempt = attempt(id);
+    attempt.line.cancel();
+    attempt
+}
+
+fn held(handle: &str) -> Held {
+    Held { handle: handle.into(), topic: "T".into(), group: "G".into() }
+}
+
+fn with_delivery(attempt: Attempt) -> Deliveries {
+    let mut deliveries = Deliveries::new(INVISIBLE);
+    deliveries.delivered(0, attempt, vec![held("m0"), held("m1")]);
+    deliveries
+}
+
+/// Plays rounds until nothing is held. Returns the time of the last renewal of `m1`, in seconds.
+fn renewed_until(mut deliveries: Deliveries, is_connected: bool) -> Millis {
+    let mut last = 0;
+    for now in (1..).map(|round| round * 10_000) {
+        for message in deliveries.due(now, now, is_connected) {
+            deliveries.renewed(now, &message);
+            last = if message == held("m1") { now } else { last };
+        }
+        if deliveries.is_empty() {
+            break;
+        }
+    }
+    assert!(deliveries.deliveries.is_empty() && deliveries.assignments.is_empty());
+    last / 1_000
+}
+
+#[test]
+fn a_client_that_asks_again_at_once_has_its_messages_wherever_it_goes() {
+    for is_connected in [true, false] {
+        let mut deliveries = with_delivery(over_broken_line("first"));
+        assert_eq!(deliveries.asked_again(20, &attempt("second")), []);
+        assert_eq!(renewed_until(deliveries, is_connected), 3 * 3_600 - 10);
+    }
+}
+
+#[test]
+fn a_repeated_attempt_shows_that_the_answer_was_lost() {
+    let mut deliveries = with_delivery(attempt("first"));
+    assert_eq!(deliveries.asked_again(20, &attempt("first")), [held("m0"), held("m1")]);
+    assert_eq!(renewed_until(deliveries, true), 0);
+}
+
+#[test]
+fn a_pause_after_a_broken_line_ends_the_renewals_until_a_message_is_settled() {
+    let doubted = || {
+        let mut deliveries = with_delivery(over_broken_line("first"));
+        assert_eq!(deliveries.asked_again(1_000, &attempt("second")), []);
+        deliveries
+    };
+    assert_eq!(renewed_until(doubted(), true), 0);
+    let mut deliveries = doubted();
+    deliveries.settled(&held("m0"));
+    assert_eq!(renewed_until(deliveries, true), 3 * 3_600 - 10);
+}
+
+#[test]
+fn a_delivery_without_any_evidence_is_renewed_for_a_while_and_only_for_a_connected_client() {
+    let mut deliveries = with_delivery(attempt("first"));
+    deliveries.asked_again(1_000, &attempt("second"));
+    assert_eq!(renewed_until(deliveries, true), 290);
+    assert_eq!(renewed_until(with_delivery(attempt("first")), false), 0);
+}
+
+#[test]
+fn a_client_with_a_full_cache_keeps_what_waits_behind_its_older_messages() {
+    let mut deliveries = Deliveries::new(INVISIBLE);
+    deliveries.delivered(0, attempt("first"), vec![held("m0")]);
+    deliveries.asked_again(10, &attempt("second"));
+    deliveries.delivered(20, over_broken_line("second"), vec![held("m1")]);
+    deliveries.asked_again(2_000, &attempt("third"));
+    assert_eq!(renewed_until(deliveries, true), 3 * 3_600);
+}

@@ -1,0 +1,79 @@
+//! Chooses the broker set and the queue of a message. Pure.
+
+use crate::peers::topology::BrokerSet;
+use proto::grpc::incoming::shard;
+
+/// Lets the master choose.
+const ANY_QUEUE: i32 = -1;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Place<'a> {
+    pub set: &'a str,
+    pub queue_id: i32,
+}
+
+/// The one place of a message group or a lite topic. The SDKs hash these in different ways, so the server does it for
+/// all. `None` if no set has a queue to write to.
+pub fn of_group<'a>(sets: &'a [BrokerSet], key: &str) -> Option<Place<'a>> {
+    let mut queue = shard(key, sets.iter().map(|set| set.write_queues as usize).sum());
+    for set in sets {
+        match queue.checked_sub(set.write_queues as usize) {
+            Some(behind) => queue = behind,
+            None => return Some(Place { set: &set.name, queue_id: queue as i32 }),
+        }
+    }
+    None
+}
+
+/// The places to try for another message, one after another. The first is in `chosen`, or else in the set that the
+/// message's id leads to. So a producer's messages spread over all sets, and a repeated one finds its first copy. Sets
+/// that are `in_trouble` come last.
+pub fn in_turn<'a>(
+    sets: &'a [BrokerSet],
+    message_id: &str,
+    chosen: Option<&str>,
+    in_trouble: impl Fn(&BrokerSet) -> bool,
+) -> Vec<Place<'a>> {
+    let first = chosen.or_else(|| of_group(sets, message_id).map(|place| place.set));
+    let (before, from_first) = sets.split_at(sets.iter().position(|set| Some(&*set.name) == first).unwrap_or(0));
+    let mut writable: Vec<_> = from_first.iter().chain(before).filter(|set| set.write_queues > 0).collect();
+    writable.sort_by_cached_key(|set| in_trouble(set));
+    writable.into_iter().map(|set| Place { set: &set.name, queue_id: ANY_QUEUE }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sets(write_queues: [i32; 3]) -> Vec<BrokerSet> {
+        let set =
+            |(name, write_queues): (&str, i32)| BrokerSet { name: name.into(), write_queues, ..Default::default() };
+        ["a", "b", "c"].into_iter().zip(write_queues).map(set).collect()
+    }
+
+    fn names(places: Vec<Place<'_>>) -> String {
+        places.iter().map(|place| place.set).collect()
+    }
+
+    #[test]
+    fn messages_spread_over_the_sets_by_their_queues() {
+        let sets = sets([4, 0, 12]);
+        let first = |number: i32| in_turn(&sets, &format!("{number:032X}"), None, |_| false)[0].set;
+        let in_a = (0..1_000).filter(|number| first(*number) == "a").count();
+        assert!((200..300).contains(&in_a), "{in_a}");
+        assert!((0..1_000).all(|number| first(number) != "b"));
+    }
+
+    #[test]
+    fn the_chosen_set_comes_first_unless_it_is_in_trouble() {
+        let sets = sets([4, 4, 4]);
+        assert_eq!(names(in_turn(&sets, "id", Some("b"), |_| false)), "bca");
+        assert_eq!(names(in_turn(&sets, "id", Some("b"), |set| set.name == "b")), "cab");
+    }
+
+    #[test]
+    fn a_group_has_no_place_without_a_queue() {
+        assert_eq!(of_group(&sets([4, 4, 4]), "\0"), Some(Place { set: "a", queue_id: 0 }));
+        assert_eq!(of_group(&sets([0, 0, 0]), "order"), None);
+    }
+}

@@ -1,0 +1,304 @@
+//! Two broker sets behind one endpoint, with a nameserver that says what the test tells it.
+
+use super::*;
+use node::listener::{Limits, Listener};
+use node::remoting::{Connection, Handler, Reply};
+use parking_lot::Mutex;
+use proto::body::{BrokerData, QueueData, TopicRouteData};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// Routes the topic `T`.
+#[derive(Default)]
+struct Nameserver {
+    route: Mutex<TopicRouteData>,
+}
+
+impl Handler for Nameserver {
+    fn handle(&self, _: &Arc<Connection>, request: Command) -> Reply {
+        let route = self.route.lock();
+        Reply::Now(match request.code {
+            request::GET_ROUTEINFO_BY_TOPIC if &request.ext["topic"] == "T" && !route.queue_datas.is_empty() => {
+                Command::response(response::SUCCESS).with_body(proto::json::to_vec(&*route))
+            }
+            request::GET_ROUTEINFO_BY_TOPIC => Command::response(response::TOPIC_NOT_EXIST),
+            _ => Command::response(response::SUCCESS),
+        })
+    }
+
+    fn closed(&self, _: &Arc<Connection>) {}
+}
+
+struct Site {
+    nameserver: Arc<Nameserver>,
+    address: String,
+}
+
+impl Site {
+    /// Returns the sets `broker-a` and `broker-b`, each with four queues of `T`.
+    async fn start(attributes: &str, change: impl Fn(&mut Config)) -> (Site, Fixture, Fixture) {
+        let listener = Listener::bind("127.0.0.1:0").await.unwrap();
+        let site = Site { nameserver: Arc::default(), address: listener.local.to_string() };
+        tokio::spawn(listener.serve(site.nameserver.clone(), None, Limits::default(), CancellationToken::new()));
+        let a = site.broker("broker-a", &change).await;
+        let b = site.broker("broker-b", &change).await;
+        site.route(&[("broker-a", &a), ("broker-b", &b)], 4);
+        for broker in [&a, &b] {
+            create_topic(broker, "T", attributes).await;
+        }
+        (site, a, b)
+    }
+
+    async fn broker(&self, name: &str, change: impl Fn(&mut Config)) -> Fixture {
+        Fixture::start_with(|config| {
+            config.broker_name = name.into();
+            config.namesrv_addr = Some(self.address.clone());
+            change(config);
+        })
+        .await
+    }
+
+    fn route(&self, sets: &[(&str, &Fixture)], queues: i32) {
+        let mut route = TopicRouteData::default();
+        for (name, broker) in sets {
+            let broker_name = (*name).to_owned();
+            let broker_addrs = [(0, broker.address.clone())].into();
+            route.broker_datas.push(BrokerData {
+                broker_name: broker_name.clone(),
+                broker_addrs,
+                ..Default::default()
+            });
+            let queues = QueueData { read_queue_nums: queues, write_queue_nums: queues, perm: 6, ..Default::default() };
+            route.queue_datas.push(QueueData { broker_name, ..queues });
+        }
+        *self.nameserver.route.lock() = route;
+    }
+}
+
+/// Waits until a broker that no client has called knows both sets.
+async fn follows_both(broker: &Fixture) {
+    let question = Command::request(request::BATON_TOPIC_SETS).with_ext("topic", "T");
+    let knows = async {
+        while String::from_utf8_lossy(&succeed(broker, question.clone()).await.body).matches("broker-").count() < 2 {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(DEADLINE, knows).await.expect("the broker follows the route");
+}
+
+fn at(set: &str, mut request: v2::ReceiveMessageRequest) -> v2::ReceiveMessageRequest {
+    request.message_queue.as_mut().unwrap().broker = Some(v2::Broker { name: set.into(), ..Default::default() });
+    request
+}
+
+async fn stored_in(broker: &Fixture) -> i64 {
+    let mut count = 0;
+    for queue_id in 0..4 {
+        let question = Command::request(request::GET_MAX_OFFSET).with_ext("topic", "T").with_ext("queueId", queue_id);
+        count += succeed(broker, question).await.ext["offset"].parse::<i64>().unwrap();
+    }
+    count
+}
+
+async fn send_each(client: &Client, count: usize) {
+    for number in 0..count {
+        send(client, [message(&format!("message-{number}"), |_| {})]).await;
+    }
+}
+
+async fn try_send(client: &Client, message: v2::Message) -> Code {
+    status(client, "SendMessage", &v2::SendMessageRequest { messages: vec![message] }).await.code()
+}
+
+/// A message of a group that belongs to this one of eight queues.
+fn in_queue_of_eight(queue: usize) -> v2::Message {
+    message("grouped", |system| system.message_group = Some(group_of_queue(queue, 8)))
+}
+
+#[tokio::test]
+async fn a_producer_behind_one_endpoint_uses_both_sets_and_one_with_its_own_routes_the_set_that_it_calls() {
+    let (_site, a, b) = Site::start("", |_| {}).await;
+    send_each(&connect(&a, "behind a proxy").await, 64).await;
+    let spread = [stored_in(&a).await, stored_in(&b).await];
+    assert!(spread.iter().all(|count| *count >= 16), "{spread:?}");
+
+    let direct = connect_as(&a, "JAVA", "5.2.2").await;
+    route(&direct, &a.address).await;
+    send_each(&direct, 10).await;
+    assert_eq!([stored_in(&a).await, stored_in(&b).await], [spread[0] + 10, spread[1]]);
+}
+
+#[tokio::test]
+async fn a_message_without_a_group_goes_to_a_set_that_takes_it() {
+    let is_full = |config: &mut Config| {
+        if config.broker_name == "broker-a" {
+            config.disk_space_warning_level_ratio = 1;
+        }
+    };
+    let (_site, a, b) = Site::start("", is_full).await;
+    let client = connect(&a, "one").await;
+    while try_send(&client, in_queue_of_eight(0)).await == Code::Ok {}
+    send_each(&client, 16).await;
+    assert_eq!(stored_in(&b).await, 16);
+}
+
+#[tokio::test]
+async fn a_repeat_at_another_set_finds_its_first_copy() {
+    let (_site, a, b) = Site::start("", |config| config.deduplicate_sends = true).await;
+    for broker in [&a, &b] {
+        let direct = connect_as(broker, "JAVA", "5.2.2").await;
+        route(&direct, &broker.address).await;
+        send_each(&direct, 16).await;
+    }
+    assert_eq!(stored_in(&a).await + stored_in(&b).await, 16);
+}
+
+#[tokio::test]
+async fn no_broker_takes_the_groups_of_a_set_that_has_just_left() {
+    let (site, a, b) = Site::start("+message.type=FIFO", |_| {}).await;
+    follows_both(&a).await;
+    site.route(&[("broker-a", &a)], 4);
+    b.stop().await;
+    let started_later = site.broker("broker-c", |_| {}).await;
+    for broker in [&started_later, &a] {
+        let client = connect(broker, "one").await;
+        assert_eq!(try_send(&client, in_queue_of_eight(5)).await, Code::InternalServerError);
+        assert_eq!(try_send(&client, in_queue_of_eight(1)).await, Code::Ok);
+    }
+    assert_eq!(stored_in(&a).await, 2);
+}
+
+#[tokio::test]
+async fn a_set_from_which_the_topic_was_deleted_keeps_no_groups() {
+    let (site, a, b) = Site::start("+message.type=FIFO", |_| {}).await;
+    follows_both(&a).await;
+    succeed(&b, Command::request(request::DELETE_TOPIC_IN_BROKER).with_ext("topic", "T")).await;
+    site.route(&[("broker-a", &a)], 4);
+    let client = connect(&a, "one").await;
+    let is_taken = async {
+        while try_send(&client, in_queue_of_eight(5)).await != Code::Ok {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(DEADLINE, is_taken).await.expect("the group has moved");
+}
+
+#[tokio::test]
+async fn after_a_topic_has_grown_all_sends_of_a_group_use_the_new_queues() {
+    let (site, a, b) = Site::start("+message.type=FIFO", |_| {}).await;
+    let client = connect(&a, "one").await;
+    route(&client, &a.address).await;
+    site.route(&[("broker-a", &a), ("broker-b", &b)], 8);
+    let grown = crate::remoting::tests::settings::topic("T", 8, "");
+    for broker in [&a, &b] {
+        succeed(broker, Command::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&grown)).await;
+    }
+    let group = Some(group_of_queue(12, 16));
+    let sends =
+        (0..20).map(|number| send(&client, [message(&number.to_string(), |it| it.message_group = group.clone())]));
+    let entries = futures_util::future::join_all(sends).await;
+    let offsets: BTreeSet<_> = entries.iter().map(|entries| entries[0].offset).collect();
+    assert_eq!(offsets, (0..20).collect(), "all are in one queue");
+    assert_eq!(stored_in(&a).await + stored_in(&b).await, 0, "that is a new one");
+}
+
+#[tokio::test]
+async fn a_nameserver_that_has_started_again_fails_no_send() {
+    let (site, a, b) = Site::start("", |_| {}).await;
+    let without_the_topic = site.broker("broker-c", |_| {}).await;
+    let client = connect(&without_the_topic, "one").await;
+    route(&client, "balancer.example:8081").await;
+    site.route(&[], 4);
+    assert_eq!(route(&client, "balancer.example:8081").await.len(), 8);
+    for queue in [0, 7] {
+        assert_eq!(try_send(&client, in_queue_of_eight(queue)).await, Code::Ok);
+    }
+    assert_eq!([stored_in(&a).await, stored_in(&b).await], [1, 1]);
+}
+
+#[tokio::test]
+async fn a_set_that_lacks_a_group_takes_its_settings_from_the_others() {
+    for announces_itself_first in [false, true] {
+        let (_site, a, b) = Site::start("+message.type=FIFO", |_| {}).await;
+        create_ordered_group(&a).await;
+        let client = connect(&b, "one").await;
+        let question = Command::request(request::GET_SUBSCRIPTIONGROUP_CONFIG).with_ext("group", "G");
+        if announces_itself_first {
+            let mut stream = open_telemetry(&client, consumer_of("T")).await;
+            let Telemetry::Settings(settings) = next_command(&mut stream).await else { panic!("no settings") };
+            assert!(matches!(settings.pub_sub, Some(PubSub::Subscription(it)) if it.fifo == Some(true)));
+            while b.call(question.clone()).await.code != response::SUCCESS {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        }
+        send(&client, [in_queue_of_eight(5), in_queue_of_eight(5)]).await;
+        receive_one(&client, &at("broker-b", from("T"))).await;
+        assert_eq!(receive(&client, &at("broker-b", briefly(from("T"), 0))).await, []);
+        let created: SubscriptionGroupConfig = proto::json::from_slice(&succeed(&b, question).await.body).unwrap();
+        assert!(created.consume_message_orderly);
+    }
+}
+
+#[tokio::test]
+async fn a_pop_that_outlives_its_receive_gives_its_message_back_uncounted() {
+    let (_site, a, b) = Site::start("", |_| {}).await;
+    let settings = SubscriptionGroupConfig { consume_message_orderly: true, retry_max_times: 0, ..Default::default() };
+    create_group(&b, settings).await;
+    let leaving = connect(&a, "leaving").await;
+    let waiting = Command::request(request::POLLING_INFO).with_ext("topic", "T").with_ext("consumerGroup", "G");
+    let request = at("broker-b", from("T"));
+    tokio::select! {
+        messages = receive(&leaving, &request) => panic!("{messages:?}"),
+        () = async {
+            while succeed(&b, waiting.clone().with_ext("queueId", -1)).await.ext.get("pollingNum") != Some("1") {}
+        } => {}
+    }
+    // The broker has seen the end of the receive when it answers this.
+    assert_eq!(status(&leaving, "Heartbeat", &()).await, Status::ok());
+    let staying = connect(&b, "staying").await;
+    send(&staying, [in_queue_of_eight(5)]).await;
+    assert_eq!(system(&receive_one(&staying, &request).await).delivery_attempt(), 1);
+}
+
+#[tokio::test]
+async fn a_client_that_moves_to_another_broker_keeps_its_messages() {
+    let (_site, a, b) = Site::start("", |config| config.default_invisible_time_mills = 2_000).await;
+    create_ordered_group(&a).await;
+    let before = connect(&a, "one").await;
+    send(&before, [in_queue_of_eight(0)]).await;
+    receive_one(&before, &pushed(0, "first")).await;
+    assert_eq!(receive(&before, &briefly(pushed(0, "more"), 0)).await, []);
+    let after = connect(&b, "one").await;
+    assert_eq!(receive(&after, &briefly(pushed(0, "moved"), 0)).await, []);
+    drop(before);
+    let other = connect(&a, "other").await;
+    assert_eq!(receive(&other, &briefly(pushed(0, "other"), 5_000)).await, []);
+    drop(after);
+    assert_eq!(receive_one(&other, &pushed(0, "other")).await.body, "grouped");
+}
+
+#[tokio::test]
+async fn a_simple_consumer_of_lite_topics_gets_those_of_both_sets_from_the_first() {
+    let light_queues = |config: &mut Config| (config.enable_lmq, config.enable_multi_dispatch) = (true, true);
+    let (_site, a, b) = Site::start("+message.type=LITE", light_queues).await;
+    for broker in [&a, &b] {
+        let attributes = [("+lite.bind.topic".into(), "T".into())].into();
+        create_group(broker, SubscriptionGroupConfig { attributes, ..Default::default() }).await;
+    }
+    let client = connect(&a, "one").await;
+    let names = [1, 6].map(|queue| group_of_queue(queue, 8));
+    let subscription = v2::SyncLiteSubscriptionRequest {
+        action: v2::LiteSubscriptionAction::PartialAdd.into(),
+        topic: named("T"),
+        group: named("G"),
+        lite_topic_set: names.to_vec(),
+        ..Default::default()
+    };
+    assert_eq!(status(&client, "SyncLiteSubscription", &subscription).await, Status::ok());
+    for name in &names {
+        send(&client, [message(name, |system| system.lite_topic = Some(name.clone()))]).await;
+        assert_eq!(receive_one(&client, &from("T")).await.body, name);
+    }
+}
