@@ -11,6 +11,7 @@ pub mod connected_client;
 pub mod cpp;
 pub mod debian;
 pub mod every_command;
+pub mod examples;
 pub mod go;
 pub mod history;
 pub mod http;
