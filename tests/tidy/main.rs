@@ -4,6 +4,7 @@ mod configuration;
 mod configuration_page;
 mod layers;
 mod links;
+mod manual;
 mod scripts;
 mod source;
 mod units;

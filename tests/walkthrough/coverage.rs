@@ -1,20 +1,22 @@
 //! Checks that the tests type each code block of a page. A block that they cannot type is named here, with the reason.
 
-use crate::{DEPLOYMENT, OPERATING, blocks};
+use crate::production::PRODUCTION;
+use crate::{DEPLOYMENT, OPERATING, README, blocks};
 use std::path::Path;
 
 /// How each block begins that no test types, and why.
-const CANNOT_BE_TYPED: [(&str, &str); 2] = [
+const CANNOT_BE_TYPED: [(&str, &str); 4] = [
     ("brokerIP1=10.244.1.7", "these are lines of a file, with the addresses of other networks"),
     ("mqbench send", "it loads the machine for half a minute, and kills a process that the reader names"),
+    ("chown baton:", "it needs the Debian package, and systemd as init"),
+    ("python3 -m venv", "it fetches the SDK, with which examples.rs runs the same program"),
 ];
 
 /// Returns the blocks that are not among `typed`, each with its heading.
 fn left(page: &str, typed: &[String]) -> Vec<(String, String)> {
-    // `make` builds the programs that this test runs. A block with arrows is a picture.
-    let is_excused = |it: &str| {
-        it.starts_with("make ") || it.contains('▶') || CANNOT_BE_TYPED.iter().any(|(start, _)| it.starts_with(start))
-    };
+    // `make` builds the programs that this test runs.
+    let is_excused =
+        |it: &str| it.starts_with("make ") || CANNOT_BE_TYPED.iter().any(|(start, _)| it.starts_with(start));
     blocks(page).into_iter().filter(|(_, text)| !typed.contains(text) && !is_excused(text)).collect()
 }
 
@@ -38,7 +40,7 @@ pub fn assert_typed_here_or_elsewhere(page: &str, typed: &[String]) {
 
 #[test]
 fn each_block_that_cannot_be_typed_is_still_on_the_page() {
-    let all = [blocks(DEPLOYMENT), blocks(OPERATING)].concat();
+    let all = [DEPLOYMENT, OPERATING, PRODUCTION, README].map(blocks).concat();
     for (start, why) in CANNOT_BE_TYPED {
         assert!(all.iter().any(|it| it.1.starts_with(start)), "no block begins with `{start}` ({why})");
     }

@@ -3,11 +3,13 @@
 
 mod controllers;
 mod coverage;
+mod examples;
 mod forms;
 mod group;
 mod moves;
 mod one_machine;
 mod procedures;
+mod production;
 mod security;
 mod terminal;
 
@@ -24,7 +26,7 @@ const MIGRATION: &str = include_str!("../../docs/MIGRATION.md");
 const OPERATING: &str = include_str!("../../docs/OPERATING.md");
 const RECOVERY: &str = include_str!("../../docs/RECOVERY.md");
 const CONTROLLER: &str = include_str!("../../docs/CONTROLLER.md");
-const PROGRAM: &str = include_str!("../interop/java/FirstMessage.java");
+const BACKLOG: &str = include_str!("../../docs/BACKLOG.md");
 
 /// Lines that begin like this are left out: the programs are built and downloaded already.
 const NOT_TYPED: [&str; 2] = ["make ", "mvn "];
@@ -122,32 +124,48 @@ fn the_pages_can_be_typed_as_they_stand() {
     let mut machines = cluster(&mut pages, folder.path());
 
     let java = pages.block(TUTORIAL, "A first message from Java", 0);
-    let why = pages.block(TUTORIAL, "Why does my consumer get nothing?", 0);
+    let progress = pages.block(BACKLOG, "1. Measure the backlog", 0);
+    let why = pages.block(BACKLOG, "2. Ask for the reason", 0);
     if let Some(peer) = Java::find() {
         machines[0].has_java(&peer);
         let said = machines[0].types(&java);
         assert!(said.contains("SEND_OK") && said.contains("received: hello from Java"), "{said}");
         let said = machines[0].types(&why);
         assert!(said.contains("Nobody is connected as consumer group first-consumer."), "{said}");
+        let said = machines[0].types(&progress);
         assert!(said.contains("Consume Diff Total: "), "{said}");
     } else {
-        let said = machines[0].types(why.lines().next().expect("a line"));
+        let said = machines[0].types(&why);
         assert!(said.contains("No consumer has ever connected as group first-consumer."), "{said}");
     }
     let said = machines[0].types(&pages.block(OPERATING, "Why is there no master, or another one?", 0));
     assert!(said.contains("master none -> "), "{said}");
 
+    the_master_is_killed(&mut pages, &mut machines);
     a_replica_comes_and_one_goes(&mut pages, &mut machines, folder.path());
     a_running_broker_is_changed(&mut pages, &mut machines);
     a_lost_machine_is_replaced(&mut pages, &mut machines);
     planned_changes_are_made(&mut pages, &mut machines[0]);
 
-    for page in [README, TUTORIAL, OPERATING] {
+    for page in [README, BACKLOG, OPERATING] {
         coverage::assert_typed(page, &pages.typed);
     }
-    for page in [DEPLOYMENT, MIGRATION] {
+    for page in [TUTORIAL, DEPLOYMENT, MIGRATION] {
         coverage::assert_typed_here_or_elsewhere(page, &pages.typed);
     }
+}
+
+fn the_master_is_killed(pages: &mut Pages, machines: &mut [Terminal]) {
+    let is_whole = |said: &str| (1..=3).all(|id| is_in_sync(said, id)) && !said.contains("alive=false");
+    let said = machines[0].until(IN_SYNC, is_whole);
+    let master = said.lines().find_map(|line| line.strip_prefix("#MasterBrokerId\t")?.parse().ok()).expect("a master");
+    let machine = &mut machines[machine_of(&said, master)];
+    let steps = pages.block(TUTORIAL, "Kill the master", 0);
+    let (kill, look) = steps.split_once("sleep 1\n").expect("a pause behind the kill");
+    machine.types(kill);
+    machine.until(look, |said| said.contains(&format!("master {master} -> ")) && said.contains("BODY: first message"));
+    machine.types(&pages.block(TUTORIAL, "Kill the master", 1));
+    machine.until(IN_SYNC, is_whole);
 }
 
 fn a_replica_comes_and_one_goes(pages: &mut Pages, machines: &mut Vec<Terminal>, folder: &Path) {
@@ -206,11 +224,4 @@ fn planned_changes_are_made(pages: &mut Pages, machine: &mut Terminal) {
         machine.types(&pages.block(OPERATING, heading, 0));
     }
     machine.until("mqadmin consumeMessage -t orders", |said| said.contains("BODY: first message"));
-}
-
-#[test]
-fn the_java_lines_are_those_of_the_program_that_is_run() {
-    let lines = TUTORIAL.split("```java\n").nth(1).and_then(|it| it.split("```").next()).expect("lines in Java");
-    let in_main: String = lines.lines().map(|it| format!("        {it}\n")).collect();
-    assert!(PROGRAM.contains(&in_main), "docs/TUTORIAL.md and tests/interop/java/FirstMessage.java");
 }

@@ -2,10 +2,11 @@
 
 use crate::group::{START_BROKER, STOP_BROKER, steps};
 use crate::terminal::Terminal;
-use crate::{DEPLOYMENT, IN_SYNC, OPERATING, Pages, RECOVERY, cluster, is_in_sync, machine_of};
+use crate::{IN_SYNC, OPERATING, Pages, RECOVERY, cluster, is_in_sync, machine_of};
 use baton_tests::cluster::{free_broker_port, free_port};
 use baton_tests::{one_at_a_time, recovery};
 
+const DISKS: &str = include_str!("../../docs/DISKS.md");
 const PROCEDURES: [(&str, &str); 9] = [
     (OPERATING, "Add a replica"),
     (OPERATING, "Retire a replica"),
@@ -14,8 +15,8 @@ const PROCEDURES: [(&str, &str); 9] = [
     (RECOVERY, "Replace a dead broker or machine"),
     (RECOVERY, "Restore a broker from a backup"),
     (RECOVERY, "Send cut messages again"),
-    (DEPLOYMENT, "Keep messages for longer"),
-    (DEPLOYMENT, "The disk is full now"),
+    (DISKS, "Keep messages for longer"),
+    (DISKS, "The disk is full now"),
 ];
 
 struct Scene {

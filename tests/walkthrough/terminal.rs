@@ -87,7 +87,7 @@ impl Terminal {
         let link = |to: &Path, name: &str| std::os::unix::fs::symlink(to, self.folder.join(name)).expect("a link");
         std::fs::create_dir(self.folder.join("target")).expect("a folder");
         link(java.libraries(), "target/java");
-        link(Path::new(env!("CARGO_MANIFEST_DIR")), "tests");
+        link(&Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("examples"), "examples");
         // The client writes its logs to the user's home, which a JVM does not take from HOME.
         self.types("export JAVA_TOOL_OPTIONS=-Duser.home=$PWD");
     }
