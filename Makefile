@@ -47,7 +47,7 @@ build bench packed-program: BUILT := release
 
 .PHONY: bench chaos fuzz failover grpc-cost model help build programs test interop-long lint demo up down sim mutants tools
 .PHONY: fast-try regressions on-linux lint-tools check upgrade release-fixtures released-programs
-.PHONY: dev picture dist image dist-test packed-program versus elections
+.PHONY: book dev picture dist image dist-test packed-program versus elections
 
 help:
 	@echo "make dev     build and run baton dev: nameserver, broker, gRPC and console in one process"
@@ -60,6 +60,7 @@ help:
 	@echo "make dist    a tarball and a .deb in $(DIST); PROGRAM=path packs that baton and compiles nothing"
 	@echo "make image   a container image in the same folder, for docker load"
 	@echo "make dist-test  install and run the packages; as root. ONLY='tarball deb image compose chart cargo' for some"
+	@echo "make book    the manual as a book with search, in $(TARGET)/book; installs mdBook, and needs Python"
 	@echo "make picture take the README's picture of the console"
 	@echo "make bench   baton-bench, which measures the figures of docs/BENCHMARKS.md, and how clients fare while another one attacks"
 	@echo "make versus  Baton beside RocketMQ, Kafka, NATS and the machine's limit; needs Linux, Python, Maven, Go and 15 GB in OUT=folder"
@@ -167,6 +168,9 @@ mutants: tools
 
 regressions: tools
 	BATON_BUGS=$(BUG) cargo test --workspace --exclude baton-sim --test planted -- --ignored --nocapture
+
+book:
+	@mdbook=$$(sh dist/book/mdbook.sh) && python3 -B dist/book/build.py "$$mdbook" "$(TARGET)/book"
 
 picture: programs
 	cargo test -p baton-tests --test page -- --ignored console::picture

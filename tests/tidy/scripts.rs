@@ -1,4 +1,4 @@
-//! Lints the scripts that make the packages, are in them, or test them, and those of `make versus`.
+//! Lints the scripts that make the packages, are in them, or test them, and those of `make versus` and the manual.
 
 use crate::{files, root};
 use baton_tests::{debian, sdk};
@@ -20,6 +20,9 @@ fn the_python_scripts_pass_ruff_and_mypy() {
         let linted = sdk::lint_python_files(&folder.join("pyproject.toml"), &files(&folder, ".py"));
         linted.unwrap_or_else(|it| panic!("{it}"));
     }
+    let of_manual = ["dist/book/build.py", "examples/python/test_orders.py"].map(|file| root().join(file));
+    let linted = sdk::lint_python_files(&root().join("tests/dist/pyproject.toml"), &of_manual);
+    linted.unwrap_or_else(|findings| panic!("{findings}"));
 }
 
 /// The file belongs to no crate, so cargo does not see it.
