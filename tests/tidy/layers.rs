@@ -36,7 +36,9 @@ const MAY_USE: &[(&str, &[&str])] = &[
 fn dependencies() -> BTreeMap<String, Vec<String>> {
     let ours: Vec<_> = MAY_USE.iter().map(|it| it.0).collect();
     let mut found = BTreeMap::new();
-    for manifest in files(root(), "Cargo.toml") {
+    // The programs that drive RocketMQ's SDKs are no part of this workspace.
+    let drivers = root().join("tests/interop/grpc/drivers");
+    for manifest in files(root(), "Cargo.toml").into_iter().filter(|path| !path.starts_with(&drivers)) {
         let (mut section, mut package, mut used) = (String::new(), None, Vec::new());
         for line in read(&manifest).lines().map(str::trim) {
             if line.starts_with('[') {
