@@ -5,17 +5,39 @@
 
 use proto::Millis;
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use tokio_util::sync::CancellationToken;
 
 /// A client that makes no call for so long has vanished, whatever is still open. SDKs send a heartbeat every 10 to 30 s.
 const LONGEST_SILENCE: Millis = 90_000;
 
+/// The way by which an answer reaches the client.
+#[derive(Clone, Default)]
+pub struct Line {
+    /// Cancelled when something closes that the answer has to pass.
+    pub closed: CancellationToken,
+    /// The client's calls that the connection has brought so far.
+    pub calls: Arc<AtomicU64>,
+}
+
+impl Line {
+    /// Such a connection is a balancer's. Its close means nothing, and the next call may go to another replica.
+    pub fn is_for_one_call(&self) -> bool {
+        self.calls.load(Ordering::Relaxed) == 1
+    }
+
+    pub fn has_broken(&self) -> bool {
+        self.closed.is_cancelled() && !self.is_for_one_call()
+    }
+}
+
 pub struct Contact {
     last_call: Millis,
     /// How long a call shows that its client is there, once its connection has closed.
     linger: Millis,
-    /// By their numbers, the connections that have brought its calls. Each token is cancelled at the close.
-    connections: BTreeMap<u64, CancellationToken>,
+    /// By their numbers, the connections that have brought its calls.
+    connections: BTreeMap<u64, Line>,
     open_streams: usize,
     /// Whether its last Telemetry stream has ended, and no call has come since.
     has_hung_up: bool,
@@ -30,9 +52,14 @@ impl Contact {
         self.last_call = now;
         self.has_hung_up = false;
         if !self.connections.contains_key(&connection) {
-            self.connections.retain(|_, closed| !closed.is_cancelled());
-            self.connections.insert(connection, closed.clone());
+            self.connections.retain(|_, line| !line.closed.is_cancelled());
         }
+        let new_line = || Line { closed: closed.clone(), calls: Arc::default() };
+        self.connections.entry(connection).or_insert_with(new_line).calls.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub fn calls_on(&self, connection: u64) -> Arc<AtomicU64> {
+        self.connections.get(&connection).map(|line| line.calls.clone()).unwrap_or_default()
     }
 
     pub fn stream_opened(&mut self) {
@@ -46,7 +73,7 @@ impl Contact {
 
     pub fn is_connected(&self, now: Millis) -> bool {
         let silence = now.saturating_sub(self.last_call);
-        let has_connection = || self.connections.values().any(|closed| !closed.is_cancelled());
+        let has_connection = || self.connections.values().any(|line| !line.closed.is_cancelled());
         let is_there = self.open_streams > 0 || !self.has_hung_up && (silence < self.linger || has_connection());
         is_there && silence < LONGEST_SILENCE
     }
@@ -65,6 +92,18 @@ mod tests {
         assert_eq!([14_000, 15_000].map(|now| contact.is_connected(now)), [true, false]);
         contact.stream_opened();
         assert_eq!([80_000, 90_000].map(|now| contact.is_connected(now)), [true, false]);
+    }
+
+    #[test]
+    fn only_a_connection_that_has_brought_several_calls_can_break() {
+        let mut contact = Contact::new(0, 15_000);
+        let closed = CancellationToken::new();
+        contact.called(0, 1, &closed);
+        let line = Line { closed: closed.clone(), calls: contact.calls_on(1) };
+        closed.cancel();
+        assert!(!line.has_broken());
+        contact.called(0, 1, &closed);
+        assert!(line.has_broken());
     }
 
     #[test]

@@ -9,12 +9,12 @@
 //! | settles one of its messages, or receives again at once | confirmed | for three hours |
 //! | repeats the attempt's id | lost | no more, and given back |
 //! | receives again after that second, and its line has broken | doubted | no more |
-//! | none of these, as when its cache is full | unconfirmed | for ten invisible times, once it is the oldest |
+//! | none of these, as with a full cache or a balancer | unconfirmed | for ten invisible times, once it is the oldest |
 
+use super::contact::Line;
 use proto::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use tokio_util::sync::CancellationToken;
 
 /// As in RocketMQ's proxy, a consumer that hangs loses a message after three hours.
 const LONGEST: Millis = 3 * 3_600_000;
@@ -44,8 +44,7 @@ pub struct Assignment {
 pub struct Attempt {
     pub assignment: Assignment,
     pub id: Option<String>,
-    /// Cancelled when something breaks that the answer has to pass.
-    pub line: CancellationToken,
+    pub line: Line,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -150,7 +149,7 @@ impl Deliveries {
         }
         if pause < AFTER_FAILURE.start {
             delivery.evidence = Evidence::Confirmed;
-        } else if pause < AFTER_FAILURE.end && delivery.attempt.line.is_cancelled() && !delivery.was_behind_others {
+        } else if pause < AFTER_FAILURE.end && delivery.attempt.line.has_broken() && !delivery.was_behind_others {
             delivery.evidence = Evidence::Doubted;
         }
         Vec::new()
@@ -176,6 +175,7 @@ impl Deliveries {
 
     /// Begins a round. Returns the messages to renew among those that were delivered `until` then, the oldest first.
     /// A client that is not connected here cannot confirm anything, so it keeps only what it has confirmed.
+    /// But a balancer leads the confirmation to any replica, so what went through one is kept, too.
     pub fn due(&mut self, now: Millis, until: Millis, is_connected: bool) -> Vec<Held> {
         self.forget(|_, delivery| now >= delivery.visible_at);
         let mut assignments = BTreeSet::new();
@@ -184,9 +184,10 @@ impl Deliveries {
             if !assignments.insert(&attempt.assignment) {
                 *oldest_since = now;
             }
+            let may_have_them = is_connected || attempt.line.is_for_one_call();
             let is_renewed = match evidence {
                 Evidence::Confirmed => true,
-                Evidence::Unconfirmed => is_connected && now < *oldest_since + UNCONFIRMED_TIMES * self.invisible_time,
+                Evidence::Unconfirmed => may_have_them && now < *oldest_since + UNCONFIRMED_TIMES * self.invisible_time,
                 Evidence::Doubted => false,
             };
             if is_renewed && *delivered_at <= until && now < *delivered_at + LONGEST {

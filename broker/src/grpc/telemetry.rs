@@ -16,6 +16,7 @@ use proto::grpc::v2::settings::PubSub;
 use proto::grpc::v2::telemetry_command::Command;
 use proto::grpc::v2::{self, ClientType, Code, Status};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tonic::{Extensions, Streaming};
@@ -37,7 +38,12 @@ struct Attached {
 impl Attached {
     /// `None` when the session has ended. A client that lives then opens another stream.
     async fn next_command(&mut self) -> Option<Vec<u8>> {
-        self.session.ended.run_until_cancelled(self.commands.recv()).await?
+        let command = self.session.ended.run_until_cancelled(self.commands.recv()).await.flatten();
+        // Node.js's SDK does so even while it shuts down, and its process then never ends.
+        if command.is_none() && self.session.has_said_goodbye.load(Ordering::Relaxed) {
+            std::future::pending::<()>().await;
+        }
+        command
     }
 }
 
@@ -161,6 +167,7 @@ pub async fn terminate(arrival: Arrival, _: v2::NotifyClientTerminationRequest) 
         let none = LiteSubscription { action, client_id, group, topic, ..Default::default() };
         let _expires_anyway = lite::tell_masters(&session, none).await;
     }
+    session.has_said_goodbye.store(true, Ordering::Relaxed);
     session.end();
     // A client does not wait long for this answer.
     node::task::spawn(async move { renewal::release(&session).await });

@@ -256,6 +256,10 @@ impl Consumers {
     /// `here` has sent a heartbeat, and `other` has the same client id. Returns the addresses of both when they are
     /// first known to be alive at the same time. Otherwise one may be a lost connection of the other's client.
     pub(super) fn found_double(&mut self, here: ConnectionId, other: ConnectionId) -> Option<[Arc<str>; 2]> {
+        // Behind a balancer each replica announces the same gRPC client. Those share no queues by their ids anyway.
+        if self.only_pop() {
+            return None;
+        }
         let address = |connection| self.members.get(&connection).map(|it| it.client.address.clone());
         let addresses = [address(here)?, address(other)?];
         let are_elsewhere = host(&addresses[0]) != host(&addresses[1]);

@@ -86,6 +86,18 @@ fn each_member_has_its_own_subscriptions_and_the_first_difference_is_told() {
     assert!(table.consumers("G").is_some_and(|it| it.subscription(9, "T").is_some()), "all want the same");
 }
 
+#[test]
+fn a_client_that_pops_through_several_replicas_is_one_member() {
+    let mut table = ClientTable::default();
+    let data = ConsumerData { consume_type: "CONSUME_POP".into(), ..group(&[("T", 1)]) };
+    for connection in [1, 2, 1] {
+        let client = Client { address: format!("replica-{connection}:1").into(), ..client("x", 0) };
+        assert_eq!(table.register_consumer(&data, connection, client, FULL).same_id, None);
+    }
+    assert_eq!(table.conflicts(), Conflicts::default());
+    assert_eq!(table.consumers("G").expect("a group").ids("replica-1:1").len(), 1);
+}
+
 /// Two containers may both call themselves `172.17.0.1@1`. A client that has connected again looks the same at first.
 #[test]
 fn live_members_with_the_same_id_get_places_of_their_own() {

@@ -4,12 +4,12 @@ const INVISIBLE: Millis = 30_000;
 
 fn attempt(id: &str) -> Attempt {
     let assignment = Assignment { topic: "T".into(), broker: "a".into(), queue_id: 0 };
-    Attempt { assignment, id: Some(id.into()), line: CancellationToken::new() }
+    Attempt { assignment, id: Some(id.into()), line: Line::default() }
 }
 
 fn over_broken_line(id: &str) -> Attempt {
     let attempt = attempt(id);
-    attempt.line.cancel();
+    attempt.line.closed.cancel();
     attempt
 }
 
@@ -74,6 +74,16 @@ fn a_delivery_without_any_evidence_is_renewed_for_a_while_and_only_for_a_connect
     deliveries.asked_again(1_000, &attempt("second"));
     assert_eq!(renewed_until(deliveries, true), 290);
     assert_eq!(renewed_until(with_delivery(attempt("first")), false), 0);
+}
+
+/// The receive that has confirmed the delivery went to another replica, and a later one comes here.
+#[test]
+fn a_delivery_through_a_balancer_is_renewed_although_its_connection_has_closed() {
+    let mut balanced = over_broken_line("first");
+    balanced.line.calls = std::sync::Arc::new(1.into());
+    let mut deliveries = with_delivery(balanced);
+    deliveries.asked_again(2_000, &attempt("third"));
+    assert_eq!(renewed_until(deliveries, false), 290);
 }
 
 #[test]

@@ -47,6 +47,20 @@ async fn a_client_that_has_a_connection_for_each_call_keeps_its_messages() {
 }
 
 #[tokio::test]
+async fn a_client_that_has_said_goodbye_closes_its_stream_itself() {
+    let (broker, client) = with_ordered_message().await;
+    let mut stream = open_telemetry(&client, consumer_of("T")).await;
+    next_command(&mut stream).await;
+    broker.until(|status| status.contains("\"consumers\":1")).await;
+    assert_eq!(status(&client, "NotifyClientTermination", &()).await, Status::ok());
+    broker.until(|status| status.contains("\"consumers\":0")).await;
+    let settings = v2::Settings { pub_sub: Some(consumer_of("T")), ..Default::default() };
+    stream.write(&v2::TelemetryCommand { status: None, command: Some(Telemetry::Settings(settings.into())) }).unwrap();
+    assert!(matches!(next_command(&mut stream).await, Telemetry::Settings(_)), "the stream is still served");
+    broker.stop().await;
+}
+
+#[tokio::test]
 async fn a_shared_connection_brings_as_many_clients_as_its_address_may_have() {
     let (broker, mut shared) = start(|_| {}).await;
     let mut codes = Vec::new();
