@@ -3,7 +3,7 @@
 use super::new_groups;
 use super::page_cache::warm_beginning;
 use crate::broker::Broker;
-use crate::catalog::on_demand::group_settings;
+use crate::catalog::on_demand::{group_settings, is_light_group};
 use crate::error::{OperationError, group_missing, topic_missing};
 use crate::operation::{Answer, Outcome};
 use crate::quotas::LongWork;
@@ -83,7 +83,8 @@ pub fn update(broker: &Broker, request: &UpdateConsumerOffsetRequest, by: Commit
         return Err(topic_missing(&request.topic));
     }
     // Accept only queues that exist, because each offset takes memory, here and on every slave.
-    if !broker.has_queue(&request.topic, request.queue_id) || request.commit_offset < 0 {
+    let has_queue = broker.has_queue(&request.topic, request.queue_id) || awaits_first_message(broker, request);
+    if !has_queue || request.commit_offset < 0 {
         let (topic, queue_id, offset) = (&request.topic, request.queue_id, request.commit_offset);
         let remark = format!("topic {topic}, queue {queue_id}, offset {offset}: there is none such");
         return Err(OperationError::Failed(remark));
@@ -98,6 +99,12 @@ pub fn update(broker: &Broker, request: &UpdateConsumerOffsetRequest, by: Commit
         true => Ok(()),
         false => Err(OperationError::Failed("the broker has no room for more consumer offsets".into())),
     }
+}
+
+/// An MQTT device may subscribe before a light queue's first message. Without an offset it may later begin at the end.
+fn awaits_first_message(broker: &Broker, request: &UpdateConsumerOffsetRequest) -> bool {
+    let is_at_beginning = request.queue_id == 0 && request.commit_offset == 0;
+    is_at_beginning && light_queue::is_light(&request.topic) && is_light_group(broker, &request.consumer_group)
 }
 
 /// Stores a consumer's offset. False if the table has no room for it.

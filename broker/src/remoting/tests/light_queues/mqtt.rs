@@ -58,6 +58,32 @@ async fn a_device_has_offsets_without_a_stored_group() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_device_keeps_its_place_before_the_first_message_of_a_queue() {
+    const QUEUE: &str = "%LMQ%iot%a%";
+    const DEVICE: &str = "%LMQ%device";
+    let broker = Fixture::start_with(serve).await;
+    for (commit_offset, code) in [(0, response::SUCCESS), (1, response::SYSTEM_ERROR)] {
+        let commit = UpdateConsumerOffsetRequest {
+            consumer_group: DEVICE.into(),
+            topic: QUEUE.into(),
+            queue_id: 0,
+            commit_offset,
+        };
+        assert_eq!(broker.ask(request::UPDATE_CONSUMER_OFFSET, &commit).await.code, code);
+    }
+    let broker = Fixture::start_on(broker.stop().await, serve).await;
+    let query = QueryConsumerOffsetRequest {
+        consumer_group: DEVICE.into(),
+        topic: QUEUE.into(),
+        set_zero_if_not_found: Some(false),
+        ..Default::default()
+    };
+    let answer: OffsetResponse = broker.ask(request::QUERY_CONSUMER_OFFSET, &query).await.header().expect("an offset");
+    assert_eq!(answer.offset, 0);
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shared_subscription_gets_a_message_until_it_acknowledges_it() {
     const QUEUE: &str = "%LMQ%iot%+%";
     let broker = Fixture::start_with(serve).await;
