@@ -7,6 +7,7 @@ use super::session::{Session, Stream};
 use super::{lite, questions, renewal, route, settings};
 use auth::Check;
 use bytes::Bytes;
+use futures_util::future::join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use messaging::consume::lite_topics::BOUND_TO;
 use node::grpc::RequestMemory;
@@ -20,6 +21,9 @@ use std::sync::atomic::Ordering;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tonic::{Extensions, Streaming};
+
+/// Of so many topics a producer's settings make the broker ask for the route. Most topics lie in the same sets.
+const TOPICS_LOOKED_UP: usize = 32;
 
 struct Telemetry {
     arrival: Arrival,
@@ -40,7 +44,7 @@ impl Attached {
     async fn next_command(&mut self) -> Option<Vec<u8>> {
         let command = self.session.ended.run_until_cancelled(self.commands.recv()).await.flatten();
         // Node.js's SDK does so even while it shuts down, and its process then never ends.
-        if command.is_none() && self.session.has_said_goodbye.load(Ordering::Relaxed) {
+        if command.is_none() && self.session.has_terminated.load(Ordering::Relaxed) {
             std::future::pending::<()>().await;
         }
         command
@@ -116,6 +120,9 @@ async fn complete(arrival: &Arrival, settings: &mut v2::Settings) -> Result<Arc<
             if let Some(access_point) = settings.access_point.clone() {
                 route::form(arrival, &session, access_point).await?;
             }
+            if !session.chooses_sets.load(Ordering::Relaxed) {
+                reach_all_sets(&session, &topics).await;
+            }
             (session, settings::complete_publishing(publishing, &arrival.cluster().broker().live()))
         }
         Some(PubSub::Subscription(subscription)) => subscribe(arrival, subscription).await?,
@@ -125,6 +132,17 @@ async fn complete(arrival: &Arrival, settings: &mut v2::Settings) -> Result<Arc<
     };
     (settings.backoff_policy, settings.metric) = (Some(backoff), Some(v2::Metric::default()));
     Ok(session)
+}
+
+/// Behind a balancer the sends may go to other replicas, but only this one can ask the producer about them.
+async fn reach_all_sets(session: &Session, topics: &[&str]) {
+    let reach = |topic| async move {
+        for set in session.cluster.sets(topic).await.unwrap_or_default().iter() {
+            session.reaches(Target { set: &set.name, topic });
+        }
+    };
+    let reaching: Vec<_> = topics.iter().copied().take(TOPICS_LOOKED_UP).map(reach).collect();
+    join_all(reaching).await;
 }
 
 async fn subscribe(
@@ -167,7 +185,7 @@ pub async fn terminate(arrival: Arrival, _: v2::NotifyClientTerminationRequest) 
         let none = LiteSubscription { action, client_id, group, topic, ..Default::default() };
         let _expires_anyway = lite::tell_masters(&session, none).await;
     }
-    session.has_said_goodbye.store(true, Ordering::Relaxed);
+    session.has_terminated.store(true, Ordering::Relaxed);
     session.end();
     // A client does not wait long for this answer.
     node::task::spawn(async move { renewal::release(&session).await });

@@ -279,6 +279,31 @@ async fn a_client_that_moves_to_another_broker_keeps_its_messages() {
     assert_eq!(receive_one(&other, &pushed(0, "other")).await.body, "grouped");
 }
 
+/// A balancer has led its sends to one broker, and its stream to the other.
+#[tokio::test]
+async fn a_producer_is_asked_about_its_transactions_in_all_sets_wherever_its_stream_is() {
+    let check_soon = |config: &mut Config| {
+        config.transaction_time_out = 100;
+        config.transaction_check_interval = 1_000;
+    };
+    let (_site, a, b) = Site::start("", check_soon).await;
+    let sending = connect(&a, "one").await;
+    let mut open: BTreeSet<_> = (0..16).map(|number| format!("open-{number}")).collect();
+    for body in &open {
+        send(&sending, [message(body, |system| system.set_message_type(v2::MessageType::Transaction))]).await;
+    }
+    let listening = connect(&b, "one").await;
+    let mut stream = open_telemetry(&listening, producer_of("T")).await;
+    while !open.is_empty() {
+        let Telemetry::RecoverTransaction(check) = next_command(&mut stream).await else { continue };
+        let message_id = system(&check.message.expect("a message")).message_id.clone();
+        open.remove(&message_id);
+        let transaction_id = check.transaction_id;
+        let commit = v2::EndTransactionRequest { topic: named("T"), message_id, transaction_id, resolution: 1 };
+        assert_eq!(status(&sending, "EndTransaction", &commit).await, Status::ok());
+    }
+}
+
 #[tokio::test]
 async fn a_simple_consumer_of_lite_topics_gets_those_of_both_sets_from_the_first() {
     let light_queues = |config: &mut Config| (config.enable_lmq, config.enable_multi_dispatch) = (true, true);
