@@ -1,12 +1,15 @@
 //! RocketMQ 5's gRPC SDKs for Java, Go, Python and Node.js, on two broker sets. Each case is written once, and runs
 //! with every SDK at its defaults. So Java and Go come with TLS, and the others without.
 
+mod behind_proxies;
 mod case;
 mod consuming;
 mod cost;
 mod entrances;
 mod figures;
+mod further_sdks;
 mod producing;
+mod proxy;
 mod two_sets;
 mod users;
 
@@ -39,10 +42,11 @@ fn the_python_programs_pass_ruff_and_mypy() {
 
 #[test]
 fn every_sdk_sends_each_type_of_message() {
+    use producing::*;
     let (drivers, _turn) = (drivers(), three_at_a_time());
     let sets = TwoSets::start(&[]);
-    producing::message_groups(&sets.site, &drivers);
-    sets.site.run(&drivers, &[producing::both_protocols, producing::delay_and_recall, producing::transactions]);
+    message_groups(&sets.site, &drivers);
+    sets.site.run(&drivers, &[both_protocols, delay_and_recall, transactions, topic_without_a_type]);
 }
 
 #[test]
@@ -51,8 +55,8 @@ fn every_sdk_consumes_in_each_way() {
     use consuming::*;
     let (drivers, _turn) = (drivers(), three_at_a_time());
     let sets = TwoSets::start(&[]);
-    sets.site.run(&drivers, &[filters, invisibility, in_order]);
-    sets.site.run(&drivers, &[renewal, dead_letters, seen_by_mqadmin]);
+    sets.site.run(&drivers, &[filters, invisibility, in_order, in_order_one_by_one]);
+    sets.site.run(&drivers, &[renewal, in_order_while_slow, dead_letters, seen_by_mqadmin]);
 }
 
 #[test]

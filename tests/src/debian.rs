@@ -32,6 +32,21 @@ pub fn shellcheck() -> Option<Command> {
     command(&find("shellcheck", "usr/bin/shellcheck", &[&["download", "shellcheck"]]), "no shell script was checked")
 }
 
+/// Runs nginx. `None`, after a warning, if this machine cannot have it.
+pub fn nginx() -> Option<Command> {
+    command(&find_server("nginx"), "no client came through nginx")
+}
+
+/// Runs HAProxy. `None`, after a warning, if this machine cannot have it.
+pub fn haproxy() -> Option<Command> {
+    command(&find_server("haproxy"), "no client came through HAProxy")
+}
+
+fn find_server(name: &str) -> Result<Program, String> {
+    let download: &[&str] = &["install", "--download-only", "--no-install-recommends", name];
+    find_by("-v", name, &format!("usr/sbin/{name}"), &[download])
+}
+
 struct Program {
     file: PathBuf,
     /// The search path for the libraries that it needs and the system lacks.
@@ -45,8 +60,8 @@ impl Program {
         command
     }
 
-    fn if_it_runs(self) -> Result<Program, String> {
-        succeeds(self.command().arg("--version")).map(|()| self)
+    fn if_it_runs(self, version_option: &str) -> Result<Program, String> {
+        succeeds(self.command().arg(version_option)).map(|()| self)
     }
 }
 
@@ -56,7 +71,11 @@ fn command(found: &Result<Program, String>, consequence: &str) -> Option<Command
 
 /// The installed program `name`, or else `file` in the packages of the first of these `apt-get` commands that works.
 fn find(name: &str, file: &str, downloads: &[&[&str]]) -> Result<Program, String> {
-    Program { file: name.into(), libraries: None }.if_it_runs().or_else(|_| {
+    find_by("--version", name, file, downloads)
+}
+
+fn find_by(version_option: &str, name: &str, file: &str, downloads: &[&[&str]]) -> Result<Program, String> {
+    Program { file: name.into(), libraries: None }.if_it_runs(version_option).or_else(|_| {
         let root = cached(&format!("debian-{name}"), |root| {
             loudly(&format!("fetching {name} with apt-get"));
             unpack(downloads, root)
@@ -65,7 +84,7 @@ fn find(name: &str, file: &str, downloads: &[&[&str]]) -> Result<Program, String
         // PulseAudio's library looks for another one at a fixed place.
         let libraries = format!("{0}:{0}/pulseaudio", libraries.display());
         let fetched = Program { file: root.join(file), libraries: Some(libraries) };
-        fetched.if_it_runs().map_err(|why| format!("{why}; delete {} to fetch it again", root.display()))
+        fetched.if_it_runs(version_option).map_err(|why| format!("{why}; delete {} to fetch it again", root.display()))
     })
 }
 

@@ -2,15 +2,17 @@
 //! with them.
 
 mod driver;
+mod library;
 mod senders;
 
-use crate::java::{QUICK_START, cached, fetch_libraries, succeeds};
+use crate::java::{QUICK_START, fetch_libraries, succeeds};
 use crate::loudly;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
 pub use driver::{Client, Delivery, Driver, Fields};
+pub use library::{Feature, Library};
 pub use senders::Senders;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,11 +65,7 @@ impl Sdk {
         });
         command.env("HOME", home).current_dir(home);
         match self.language {
-            Language::Java => command
-                .args(QUICK_START)
-                .args(["user.home", "java.io.tmpdir"].map(|it| format!("-D{it}={}", home.display())))
-                .args(["-Xmx512m", "-cp", &format!("{0}:{0}/*", folder.display())])
-                .arg(name),
+            Language::Java => command.args(java_options(folder, home)).arg(name),
             Language::Go => &mut command,
             Language::Python => command.arg(source),
             Language::Node => command.env("NODE_PATH", folder.join("node_modules")).arg(source),
@@ -95,7 +93,7 @@ pub fn lint_python_files(pyproject: &Path, files: &[PathBuf]) -> Result<(), Stri
 impl Language {
     fn source(self, program: Program) -> PathBuf {
         let (example, driver) = match self {
-            Language::Java => ("java/Orders.java", "Driver.java"),
+            Language::Java => ("java/Orders.java", "NewestDriver.java"),
             Language::Go => ("go/orders.go", "driver.go"),
             Language::Python => ("python/orders.py", "driver.py"),
             Language::Node => ("nodejs/orders.js", "driver.js"),
@@ -113,30 +111,40 @@ impl Language {
     fn install(self) -> Result<PathBuf, String> {
         let [example, driver] = &self.sources();
         match self {
-            Language::Java => self.cached(&[&examples("java/pom.xml"), example, driver], install_java),
+            Language::Java => {
+                self.cached(&[&examples("java/pom.xml"), example, driver, &drivers("Driver.java")], install_java)
+            }
             Language::Go => self.cached(&[&examples("go/go.mod"), example, driver], install_go),
             Language::Python => self.cached(&python_packages().each_ref(), install_python),
             Language::Node => self.cached(&[&examples("nodejs/package.json")], install_node),
         }
     }
 
-    /// The folder's name contains a checksum of `inputs`, so it is made anew when one of them changes.
     fn cached(self, inputs: &[&PathBuf], install: fn(&Path) -> Result<(), String>) -> Result<PathBuf, String> {
-        let bytes: Vec<_> = inputs.iter().flat_map(|it| std::fs::read(it).expect("a source file")).collect();
-        cached(&format!("sdk-{self:?}-{:08x}", crc32fast::hash(&bytes)).to_lowercase(), |folder| {
-            loudly(&format!("fetching RocketMQ's gRPC SDK for {self:?}"));
-            std::fs::create_dir(folder).map_err(|it| it.to_string())?;
-            install(folder)
-        })
+        Library::Newest(self).cached(inputs, install)
     }
 }
 
 fn install_java(folder: &Path) -> Result<(), String> {
+    install_with_maven(&examples("java/pom.xml"), &Language::Java.sources(), folder)
+}
+
+/// Compiles `sources` together with the driver that all of Java's extend.
+fn install_with_maven(pom: &Path, sources: &[PathBuf], folder: &Path) -> Result<(), String> {
     succeeds(Command::new("javac").arg("-version"))?;
-    fetch_libraries(&examples("java/pom.xml"), folder)?;
+    fetch_libraries(pom, folder)?;
     let mut javac = Command::new("javac");
-    compile(javac.current_dir(folder).args(["-proc:none", "-cp", "*", "-d", "."]).args(Language::Java.sources()));
+    javac.current_dir(folder).args(["-proc:none", "-cp", "*", "-d", "."]);
+    compile(javac.arg(drivers("Driver.java")).args(sources));
     Ok(())
+}
+
+/// The options that come before a main class in `folder`.
+fn java_options(folder: &Path, home: &Path) -> Vec<String> {
+    let mut options = QUICK_START.map(str::to_owned).to_vec();
+    options.extend(["user.home", "java.io.tmpdir"].map(|key| format!("-D{key}={}", home.display())));
+    options.extend(["-Xmx512m".to_owned(), "-cp".to_owned(), format!("{0}:{0}/*", folder.display())]);
+    options
 }
 
 fn install_go(folder: &Path) -> Result<(), String> {

@@ -2,7 +2,7 @@
 
 use super::two_sets::Site;
 use baton_tests::cluster::CLUSTER_NAME;
-use baton_tests::sdk::{Client, Delivery, Driver, Fields, Sdk};
+use baton_tests::sdk::{Client, Delivery, Driver, Feature, Fields, Sdk};
 use baton_tests::{TIMEOUT, wait_for};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -35,7 +35,11 @@ impl Site {
 impl<'a> Case<'a> {
     pub fn new(site: &'a Site, driver: &'a Arc<Driver>) -> Case<'a> {
         static CASES: AtomicUsize = AtomicUsize::new(0);
-        Case { site, driver, name: format!("{:?}-{}", driver.language, CASES.fetch_add(1, Ordering::Relaxed)) }
+        Case { site, driver, name: format!("{}-{}", driver.library, CASES.fetch_add(1, Ordering::Relaxed)) }
+    }
+
+    pub fn has(&self, feature: Feature) -> bool {
+        self.driver.library.has(feature)
     }
 
     /// Creates the topic with this `message.type`, and starts a producer.
@@ -55,7 +59,12 @@ impl<'a> Case<'a> {
     }
 
     pub fn try_client(&self, kind: &str, more: Fields) -> Result<Client, String> {
-        self.driver.client(kind, &self.site.endpoint, &self.name, &[&[("group", &*self.name)], more].concat())
+        self.driver.client(
+            kind,
+            self.site.endpoint_for(self.driver),
+            &self.name,
+            &[&[("group", &*self.name)], more].concat(),
+        )
     }
 }
 

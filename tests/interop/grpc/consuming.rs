@@ -2,8 +2,9 @@
 
 use super::case::{Case, poll, pushed, take};
 use super::two_sets::body;
-use baton_tests::sdk::{Client, Delivery, Language};
+use baton_tests::sdk::{Client, Delivery, Feature};
 use baton_tests::{SECOND, TIMEOUT, ask_within, wait_for, wait_until};
+use std::time::Duration;
 
 pub fn filters(case: &Case) {
     let producer = case.producer("NORMAL");
@@ -43,6 +44,36 @@ pub fn in_order(case: &Case) {
     wait_for_dead_letter(case);
 }
 
+/// A simple consumer gets the next message of a group only when it has acknowledged the last.
+pub fn in_order_one_by_one(case: &Case) {
+    let producer = case.producer("FIFO");
+    case.create_group("-o true");
+    for body in ["1", "2", "3"] {
+        producer.send(body, &[("group", "customer")]);
+    }
+    let consumer = case.client("simple", &[]);
+    assert_eq!(wait_for("a message comes", TIMEOUT, || poll(&consumer, "600")).body, "1");
+    let overtaking = (0..4).find_map(|_| poll(&consumer, "600"));
+    assert!(overtaking.is_none(), "{overtaking:?}");
+    consumer.run("ack", &[("body", "1")]);
+    assert_eq!([(); 2].map(|()| take(&consumer).body), ["2", "3"]);
+}
+
+/// The same for a consumer that works for longer than `defaultInvisibleTimeMills`, beside a second one.
+pub fn in_order_while_slow(case: &Case) {
+    let producer = case.producer("FIFO");
+    case.create_group("-o true");
+    let consumers = [(); 2].map(|()| case.client("push", &[]));
+    let next = || consumers.iter().find_map(|consumer| consumer.delivery(Duration::ZERO));
+    producer.send("slow", &[("group", "customer")]);
+    assert_eq!(wait_for("the first message comes", TIMEOUT, next).body, "slow");
+    for body in ["2", "3"] {
+        producer.send(body, &[("group", "customer")]);
+    }
+    // A message whose time has run out would come again before these.
+    assert_eq!([(); 2].map(|()| wait_for("the next message comes", TIMEOUT, next).body), ["2", "3"]);
+}
+
 /// A push consumer works on a message for longer than `defaultInvisibleTimeMills`, and gets it once.
 pub fn renewal(case: &Case) {
     case.producer("NORMAL").send("slow", &[]);
@@ -67,7 +98,7 @@ pub fn seen_by_mqadmin(case: &Case) {
     let consumer = case.client("push", &[("tag", "paid")]);
     pushed(&consumer);
     let connections = site.mqadmin(&format!("consumerConnection -g {name}"));
-    let language = format!("{:?}", driver.language).to_uppercase();
+    let language = driver.library.language().to_uppercase();
     assert!(connections.contains(&language) && connections.contains("paid"), "{connections}");
     wait_until("the group has no lag", TIMEOUT, || {
         let progress = site.mqadmin(&format!("consumerProgress -g {name}"));
@@ -82,8 +113,7 @@ pub fn lite_push(case: &Case) {
 }
 
 pub fn lite_simple(case: &Case) {
-    // The other SDKs have no such consumer.
-    if matches!(case.driver.language, Language::Java | Language::Python) {
+    if case.has(Feature::LiteSimpleConsumer) {
         lite_topics(case, "lite-simple", take);
     }
 }

@@ -73,7 +73,7 @@ struct Application {
 
 impl Application {
     fn start(driver: &Arc<Driver>, cluster: &Cluster) -> Application {
-        let topic = format!("{:?}", driver.language);
+        let topic = driver.library.to_string();
         cluster.create_topic_everywhere(&topic, QUEUES);
         let client = |kind| driver.client(kind, &cluster.broker_list(), &topic, &[("group", &topic)]).expect(kind);
         let (consumer, producer) = (client("push"), client("producer"));

@@ -2,7 +2,7 @@
 
 use super::case::{Case, take};
 use super::two_sets::{Site, body};
-use baton_tests::sdk::Driver;
+use baton_tests::sdk::{Driver, Feature};
 use baton_tests::{TIMEOUT, queries, wait_until, wire};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
@@ -24,19 +24,33 @@ pub fn both_protocols(case: &Case) {
     assert!(["a", "b", "grpc"].iter().all(|body| received.iter().any(|it| it.body == *body)), "{received:?}");
 }
 
+/// Its route names several types, and an old SDK throws at one that it does not know.
+pub fn topic_without_a_type(case: &Case) {
+    case.site.create_topic_with(&case.name, "");
+    let producer = case.client("producer", &[]);
+    producer.send("normal", &[]);
+    producer.send("ordered", &[("group", "customer")]);
+    producer.send("delayed", &[("due", &in_seconds(1).to_string())]);
+    producer.send("transactional", &[("transaction", "commit")]);
+    let consumer = case.client("simple", &[]);
+    let mut received = [(); 4].map(|()| take(&consumer).body);
+    received.sort();
+    assert_eq!(received, ["delayed", "normal", "ordered", "transactional"]);
+}
+
 /// A message group has one queue, although each SDK hashes it in its own way.
 pub fn message_groups(site: &Site, drivers: &[Arc<Driver>]) {
     site.create_topic("groups", "FIFO");
     let groups: Vec<_> = (0..12).map(|it| format!("customer-{it}")).collect();
     for driver in drivers {
-        let producer = driver.client("producer", &site.endpoint, "groups", &[]).expect("a producer");
+        let producer = driver.client("producer", site.endpoint_for(driver), "groups", &[]).expect("a producer");
         for group in &groups {
             producer.send(group, &[("group", group)]);
         }
         let queues = site.queues("groups");
         for group in &groups {
             let homes = queues.iter().filter(|queue| queue.iter().any(|it| body(it) == *group));
-            assert_eq!(homes.count(), 1, "{:?}: {group}", driver.language);
+            assert_eq!(homes.count(), 1, "{}: {group}", driver.library);
         }
         assert!(queues.chunks(queues.len() / 2).all(|set| !set.concat().is_empty()), "one set has all groups");
     }
@@ -44,9 +58,10 @@ pub fn message_groups(site: &Site, drivers: &[Arc<Driver>]) {
 
 pub fn delay_and_recall(case: &Case) {
     let producer = case.producer("DELAY");
-    let soon = || UNIX_EPOCH.elapsed().expect("after 1970").as_secs() as i64 + 5;
+    let soon = || in_seconds(5);
     // The SDKs send to the two sets in turn, and recall at one.
-    for _ in 0..2 {
+    let recalls = if case.has(Feature::Recalls) { 2 } else { 0 };
+    for _ in 0..recalls {
         let handle = producer.send("recalled", &[("due", &soon().to_string())]);
         producer.run("recall", &[("handle", &handle)]);
     }
@@ -67,6 +82,10 @@ pub fn transactions(case: &Case) {
     }
     while producer.delivery(TIMEOUT).expect("the producer is asked").body != "bad-open" {}
     wait_for_only(case, &["bad", "good-1", "good-2"]);
+}
+
+fn in_seconds(seconds: i64) -> i64 {
+    UNIX_EPOCH.elapsed().expect("after 1970").as_secs() as i64 + seconds
 }
 
 #[track_caller]

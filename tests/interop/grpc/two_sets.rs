@@ -1,9 +1,11 @@
 //! A cluster of two broker sets, and what its operator does.
 
+use super::proxy::Proxy;
 use baton_tests::cluster::{CLUSTER_NAME, Node};
 use baton_tests::java::text;
 use baton_tests::process::binary;
 use baton_tests::record::Record;
+use baton_tests::sdk::{Driver, Feature};
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_until};
 use std::path::PathBuf;
 use std::process::Command;
@@ -31,6 +33,8 @@ pub struct TwoSets {
 pub struct Site {
     /// What SDKs are given. By default it is a slave of the first set.
     pub endpoint: String,
+    /// For the SDKs that come with TLS, if `endpoint` takes none.
+    tls_endpoint: Option<String>,
     pub masters: [String; 2],
     nameserver: String,
     /// Where mqadmin looks for `conf/tools.yml`.
@@ -50,6 +54,7 @@ impl TwoSets {
         second.start();
         let site = Site {
             endpoint: cluster.brokers[1].address.clone(),
+            tls_endpoint: None,
             masters: [cluster.brokers[0].address.clone(), second.address.clone()],
             nameserver: cluster.nameserver().to_owned(),
             home: cluster.folder().to_owned(),
@@ -60,9 +65,17 @@ impl TwoSets {
 }
 
 impl Site {
+    pub fn endpoint_for(&self, driver: &Driver) -> &str {
+        self.tls_endpoint.as_ref().filter(|_| driver.library.has(Feature::TlsByDefault)).unwrap_or(&self.endpoint)
+    }
+
     /// Keeps the SDKs at their endpoint, which then forwards to both masters.
     pub fn by_host_name(&self) -> Site {
         Site { endpoint: self.endpoint.replace("127.0.0.1", "localhost"), ..self.clone() }
+    }
+
+    pub fn behind(&self, proxy: &Proxy) -> Site {
+        Site { endpoint: proxy.address.clone(), tls_endpoint: Some(proxy.tls_address.clone()), ..self.clone() }
     }
 
     /// Returns mqadmin's output. Panics if it fails.
@@ -78,9 +91,11 @@ impl Site {
 
     /// `kind` is its `message.type`.
     pub fn create_topic(&self, topic: &str, kind: &str) {
-        self.mqadmin(&format!(
-            "updateTopic -c {CLUSTER_NAME} -t {topic} -r {QUEUES} -w {QUEUES} -a +message.type={kind}"
-        ));
+        self.create_topic_with(topic, &format!("-a +message.type={kind}"));
+    }
+
+    pub fn create_topic_with(&self, topic: &str, options: &str) {
+        self.mqadmin(&format!("updateTopic -c {CLUSTER_NAME} -t {topic} -r {QUEUES} -w {QUEUES} {options}"));
         self.wait_routed(topic);
     }
 

@@ -15,14 +15,17 @@
 //! | `ack` | body | |
 //! | `close` | | |
 //!
+//! A driver knows only the commands of its library's [`Feature`]s.
+//!
 //! For each message that a client receives or is asked about, the program prints the client and a [`Delivery`]. A push
 //! consumer fails the body `bad`, and takes 10 s for `slow`. A check commits the bodies that begin with `good`.
 
-use super::{Language, Program, Sdk};
+use super::{Feature, Library, Program, Sdk};
 use crate::TIMEOUT;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
-use std::process::{Child, Stdio};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
@@ -33,7 +36,7 @@ pub type Fields<'a> = &'a [(&'a str, &'a str)];
 
 /// The running program. It ends with its input, so it never outlives the test.
 pub struct Driver {
-    pub language: Language,
+    pub library: Library,
     child: Mutex<Child>,
     /// Who waits for the lines that begin with a number.
     listeners: Arc<Mutex<BTreeMap<u64, Sender<String>>>>,
@@ -59,18 +62,22 @@ pub struct Delivery {
 
 impl Driver {
     pub fn start(sdk: Sdk) -> Arc<Driver> {
+        Driver::spawn(Library::Newest(sdk.language), |home| sdk.command(Program::Driver, home))
+    }
+
+    pub(super) fn spawn(library: Library, command_in: impl FnOnce(&Path) -> Command) -> Arc<Driver> {
         let home = tempfile::Builder::new().prefix("baton-sdk-").tempdir().expect("temporary folder");
         let (output, writer) = std::io::pipe().expect("a pipe");
-        let mut command = sdk.command(Program::Driver, home.path());
+        let mut command = command_in(home.path());
         command.stdin(Stdio::piped()).stdout(writer.try_clone().expect("a pipe")).stderr(writer);
         let child = Mutex::new(command.spawn().expect("the driver starts"));
-        let driver = Driver { language: sdk.language, child, listeners: Arc::default(), next_id: 0.into(), home };
+        let driver = Driver { library, child, listeners: Arc::default(), next_id: 0.into(), home };
         let listeners = driver.listeners.clone();
         std::thread::spawn(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
                 match line.split_once('\t').and_then(|(id, rest)| Some((id.parse().ok()?, rest.to_owned()))) {
                     Some((id, rest)) => _ = listeners.lock().expect("listeners").get(&id).map(|it| it.send(rest)),
-                    None => eprintln!("{:?}: {line}", sdk.language),
+                    None => eprintln!("{library}: {line}"),
                 }
             }
             listeners.lock().expect("listeners").clear();
@@ -82,8 +89,7 @@ impl Driver {
     pub fn client(self: &Arc<Self>, kind: &str, endpoints: &str, topic: &str, more: Fields) -> Result<Client, String> {
         let (id, deliveries) = self.listen();
         let client = Client { driver: self.clone(), id, topic: topic.to_owned(), deliveries: Mutex::new(deliveries) };
-        // Only Java's SDK starts with several, for the reasons in `broker/grpc/address_list`.
-        let first = endpoints.split(';').next().filter(|_| self.language != Language::Java);
+        let first = endpoints.split(';').next().filter(|_| !self.library.has(Feature::SeveralEndpoints));
         client.call(kind, &[&[("endpoints", first.unwrap_or(endpoints))], more].concat())?;
         Ok(client)
     }

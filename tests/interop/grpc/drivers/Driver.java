@@ -1,4 +1,4 @@
-// Lets a test steer RocketMQ's Java SDK. tests/src/sdk/driver.rs describes the commands.
+// Lets a test steer RocketMQ's Java SDK, with what 5.0.7 has. tests/src/sdk/driver.rs describes the commands.
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
@@ -6,9 +6,10 @@ import java.io.*;
 import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.*;
+import java.util.function.Function;
 import org.apache.rocketmq.client.apis.*;
 import org.apache.rocketmq.client.apis.consumer.*;
-import org.apache.rocketmq.client.apis.message.MessageView;
+import org.apache.rocketmq.client.apis.message.*;
 import org.apache.rocketmq.client.apis.producer.*;
 
 public class Driver {
@@ -20,8 +21,12 @@ public class Driver {
     final Map<String, String> fields = new HashMap<>();
 
     public static void main(String[] args) {
+        serve(Driver::new);
+    }
+
+    static void serve(Function<String, Driver> parse) {
         var threads = Executors.newCachedThreadPool();
-        new BufferedReader(new InputStreamReader(System.in)).lines().forEach(it -> threads.execute(new Driver(it)::answer));
+        new BufferedReader(new InputStreamReader(System.in)).lines().forEach(it -> threads.execute(parse.apply(it)::answer));
         Runtime.getRuntime().halt(0);
     }
 
@@ -48,19 +53,12 @@ public class Driver {
         var message = RECEIVED.get(name + get("body"));
         switch (get("do")) {
             case "send" -> {
-                return send((Producer) client);
+                return send(client);
             }
-            case "recall" -> ((Producer) client).recallMessage(get("topic"), get("handle"));
             case "receive" -> {
-                for (var it : client instanceof LiteSimpleConsumer lite ? lite.receive(1, invisible())
-                        : ((SimpleConsumer) client).receive(1, invisible())) {
-                    RECEIVED.put(name + report(it), it);
-                }
+                for (var it : receive(client)) RECEIVED.put(name + report(it), it);
             }
-            case "ack" -> {
-                if (client instanceof LiteSimpleConsumer lite) lite.ack(message);
-                else ((SimpleConsumer) client).ack(message);
-            }
+            case "ack" -> acknowledge(client, message);
             case "change" -> ((SimpleConsumer) client).changeInvisibleDuration(message, invisible());
             case "close" -> client.close();
             default -> CLIENTS.put(name, start());
@@ -68,10 +66,22 @@ public class Driver {
         return "";
     }
 
-    Closeable start() throws ClientException {
+    List<MessageView> receive(Closeable client) throws ClientException {
+        return ((SimpleConsumer) client).receive(1, invisible());
+    }
+
+    void acknowledge(Closeable client, MessageView message) throws ClientException {
+        ((SimpleConsumer) client).ack(message);
+    }
+
+    ClientConfiguration configuration() {
         var builder = ClientConfiguration.newBuilder().setEndpoints(get("endpoints"));
         if (has("user")) builder.setCredentialProvider(new StaticSessionCredentialsProvider(get("user"), get("secret")));
-        var config = builder.build();
+        return builder.build();
+    }
+
+    Closeable start() throws ClientException {
+        var config = configuration();
         var topics = Map.of(get("topic"), has("sql") ? new FilterExpression(get("sql"), FilterExpressionType.SQL92)
                 : new FilterExpression(fields.getOrDefault("tag", "*")));
         return switch (get("do")) {
@@ -81,37 +91,36 @@ public class Driver {
                     .setSubscriptionExpressions(topics).setAwaitDuration(POLL).build();
             case "push" -> SDK.newPushConsumerBuilder().setClientConfiguration(config).setConsumerGroup(get("group"))
                     .setSubscriptionExpressions(topics).setMessageListener(this::consume).build();
-            case "lite-simple" -> {
-                var consumer = SDK.newLiteSimpleConsumerBuilder().setClientConfiguration(config)
-                        .setConsumerGroup(get("group")).bindTopic(get("topic")).setAwaitDuration(POLL).build();
-                consumer.subscribeLite(get("lite"));
-                yield consumer;
-            }
-            case "lite-push" -> {
-                var consumer = SDK.newLitePushConsumerBuilder().setClientConfiguration(config)
-                        .setConsumerGroup(get("group")).bindTopic(get("topic")).setMessageListener(this::consume).build();
-                consumer.subscribeLite(get("lite"));
-                yield consumer;
-            }
             default -> throw new IllegalArgumentException(get("do"));
         };
     }
 
-    String send(Producer producer) throws ClientException {
+    MessageBuilder message() {
         var message = SDK.newMessageBuilder().setTopic(get("topic")).setBody(get("body").getBytes(UTF_8));
         if (has("tag")) message.setTag(get("tag"));
         if (has("key")) message.setKeys(get("key"));
         if (has("color")) message.addProperty("color", get("color"));
         if (has("group")) message.setMessageGroup(get("group"));
-        if (has("lite")) message.setLiteTopic(get("lite"));
-        if (has("priority")) message.setPriority(Integer.parseInt(get("priority")));
         if (has("due")) message.setDeliveryTimestamp(Long.parseLong(get("due")) * 1000);
-        if (!has("transaction")) return producer.send(message.build()).getRecallHandle();
+        return message;
+    }
+
+    String send(Closeable client) throws ClientException {
+        var producer = (Producer) client;
+        if (!has("transaction")) return recallHandle(producer.send(message().build()));
         var transaction = producer.beginTransaction();
-        producer.send(message.build(), transaction);
+        producer.send(message().build(), transaction);
+        end(transaction);
+        return "";
+    }
+
+    String recallHandle(SendReceipt receipt) {
+        return "";
+    }
+
+    void end(Transaction transaction) throws ClientException {
         if (get("transaction").equals("commit")) transaction.commit();
         if (get("transaction").equals("rollback")) transaction.rollback();
-        return "";
     }
 
     TransactionResolution check(MessageView message) {
