@@ -9,6 +9,8 @@ shift
 cd "$(dirname "$0")"
 cache=$HOME/.cache/baton
 sdk=$cache/dist-python-$(cksum <../../examples/python/requirements.txt | cut -d' ' -f1)
+spring=$cache/dist-spring-$(cksum <../../examples/spring/pom.xml | cut -d' ' -f1)
+export BATON_SPRING_LIBRARIES="$spring"
 export BATON_DIST BATON_SDK_PYTHON="$sdk/bin/python" PYTHONDONTWRITEBYTECODE=1 PATH="$PATH:$cache/kubernetes/bin"
 
 debian() {
@@ -25,10 +27,21 @@ python_sdk() {
         { python3 -m venv "$sdk" && "$BATON_SDK_PYTHON" -m pip -q install -r ../../examples/python/requirements.txt; }
 }
 
+# The tests have no network, so Maven runs before them.
+spring_libraries() {
+    [ ! -d "$spring" ] || return 0
+    mvn -q -B -f ../../examples/spring/pom.xml dependency:copy-dependencies -DoutputDirectory="$spring.part" &&
+        mv "$spring.part" "$spring"
+}
+
+java_tools() {
+    { command -v javac && command -v mvn; } >/dev/null || debian default-jdk-headless maven
+}
+
 tools() {
     [ "$(id -u)" = 0 ] || return
     case $1 in
-    tarball*) debian iproute2 && python_sdk ;;
+    tarball*) debian iproute2 && python_sdk && java_tools && spring_libraries ;;
     deb*) debian iproute2 lintian man-db systemd ;;
     image*) debian iproute2 runc && python_sdk ;;
     *) debian iproute2 runc openssl && python_sdk && kubernetes ;;
@@ -45,7 +58,7 @@ for test; do
         unshare --net --pid --mount-proc --kill-child sh -ec \
             'ip link set lo up; mount -t tmpfs run /run; python3 -m unittest -v "$0"; exit' "test_$test" || status=1
     else
-        echo "SKIPPED: $test needs root, and its tools from apt-get, pip and micromamba" >&2
+        echo "SKIPPED: $test needs root, and its tools from apt-get, pip, Maven and micromamba" >&2
         status=1
     fi
 done

@@ -1,6 +1,7 @@
 """The tarball, unpacked by an ordinary user into a folder with a blank in its name."""
 
 import json
+import os
 from pathlib import Path
 from typing import Any
 
@@ -76,6 +77,15 @@ class Tarball(IsolatedTest):
         wait("the start", lambda: "boot success" in self.log("dev"))
         self.run_python_example("127.0.0.1:8081", self.top)
         self.assertIn("one tea", self.type("bin/baton tail orders --no-follow"))
+
+    def test_a_first_message_from_spring(self) -> None:
+        self.start("dev", "bin/baton", "dev", **self.user)
+        main = self.top / "examples/spring/src/main"
+        path = f"{self.folder}:{main}/resources:{os.environ['BATON_SPRING_LIBRARIES']}/*"
+        run("javac", "-proc:none", "-cp", path, "-d", self.folder, *main.glob("java/example/*.java"))
+        wait("the start", lambda: "boot success" in self.log("dev"))
+        folders = [f"-D{key}={self.folder}" for key in ("user.home", "java.io.tmpdir")]
+        self.assertIn("received one tea", run("java", *folders, "-cp", path, "example.OrdersApplication"))
 
     def test_demo_up_and_down(self) -> None:
         report = json.loads(self.type("bin/baton demo --before 1s --after 1s --json").splitlines()[-1])
