@@ -1,5 +1,5 @@
-//! A broker without sockets and threads, which registers with no nameserver. The simulation runs it: what it answers, copies, forwards and
-//! delivers is what a broker does.
+//! A broker without sockets and threads, which registers with no nameserver. The simulation runs it: what it
+//! answers, copies, forwards and delivers is what a broker does.
 
 use crate::access_control::AccessControl;
 use crate::disk::provenance::loss;

@@ -11,10 +11,10 @@ mod driver;
 mod idempotency;
 pub(crate) mod inbox;
 pub(crate) mod metrics;
+pub(crate) mod pause;
 mod queue;
 mod recover;
 mod search;
-pub(crate) mod standstill;
 
 pub use driver::run;
 pub use idempotency::{Fallback, Forwarding, Idempotency};
@@ -245,7 +245,7 @@ fn enqueue(
     let (answer, answered) = oneshot::channel();
     let requester = Some((connection, answer));
     // The replica that has passed a request on watches its age itself.
-    let age = if forward_header.is_none() { server.forward.standstill.age(monotonic_ms(), read_at) } else { 0 };
+    let age = if forward_header.is_none() { server.forward.pauses.age(monotonic_ms(), read_at) } else { 0 };
     let entry = Entry {
         permit,
         request_id,
@@ -266,24 +266,23 @@ fn enqueue(
         // A driver that stops may have sent the request already.
         let answer = answered.await.unwrap_or_else(|_| refusal(&server.broker, ForwardRefusal::Unknown));
         if answer.code == response::SERVICE_NOT_AVAILABLE && is_outdated(&server, age) {
-            server.forward.standstill.backlog_read().await;
+            server.forward.pauses.backlog_read().await;
         }
         for_requester(answer, forward_header)
     }))
 }
 
-/// Whether the client of a request of this age may have given it up, and sent newer ones elsewhere.
 fn is_outdated(server: &Server, age: Millis) -> bool {
-    age > server.broker.config.forward_hold_millis
+    age > queue::oldest_sent(server.broker.config.forward_hold_millis)
 }
 
-/// Refuses to pass a request on to another broker set if it may have waited through a standstill of this process.
+/// Refuses to pass a request on to another broker set if it may have waited through a pause of this process.
 pub async fn check_age(server: &Server) -> Result<(), Command> {
     let now = monotonic_ms();
-    if !is_outdated(server, server.forward.standstill.age(now, now)) {
+    if !is_outdated(server, server.forward.pauses.age(now, now)) {
         return Ok(());
     }
-    server.forward.standstill.backlog_read().await;
+    server.forward.pauses.backlog_read().await;
     Err(refusal(&server.broker, ForwardRefusal::Outdated))
 }
 

@@ -295,7 +295,7 @@ fn services(rpc: &Arc<Rpc>, client: &Client, stop: &CancellationToken) -> Vec<Bo
     let from_master = Arc::new(move |_: &str, request: Command| Some(pass_on(&passing_on, &request)));
     vec![
         forward::run(server.clone(), server.client_for_forwarding(), local, stop.clone()).boxed(),
-        forward::standstill::watch(server.clone(), stop.clone()).boxed(),
+        forward::pause::watch(server.clone(), stop.clone()).boxed(),
         topology::follow::run(server.clone(), stop.clone()).boxed(),
         access_control::follow_files(server.access_control.clone(), stop.clone()).boxed(),
         background::follow_role(server.clone(), stop.clone()).boxed(),

@@ -6,6 +6,7 @@
 mod clients;
 mod environment;
 mod follow;
+mod grpc;
 mod lead;
 mod memory;
 mod requests;
@@ -19,6 +20,7 @@ use crate::mutants::Mutant;
 use crate::net::{ConnId, Incoming, Port};
 use crate::packet::{Packet, SetId};
 use crate::records::Authors;
+use crate::sdk;
 use broker::{FlushDiskType, FreeSpace};
 use follow::Following;
 use ha::replica::master::Master;
@@ -221,6 +223,8 @@ impl Broker {
             broker_cluster_name: CLUSTER.to_owned(),
             broker_name: self.set.name().to_owned(),
             broker_ip1: Some(ctx.ip(self.node)),
+            namesrv_addr: profile.has_sdks.then(|| sdk::NAMESERVER.to_owned()),
+            default_invisible_time_mills: sdk::INVISIBLE_MS,
             enable_controller_mode: true,
             controller_addr: (0..profile.controllers).map(group::address).collect::<Vec<_>>().join(";"),
             origins: profile
@@ -300,6 +304,7 @@ impl Broker {
             Incoming::Failed | Incoming::Closed if self.master_link_closed(ctx, conn) || self.link_down(ctx, conn) => {}
             Incoming::Failed | Incoming::Closed => self.service_link_closed(conn),
             Incoming::Data(Packet::Remoting(it)) => self.on_remoting(ctx, conn, *it),
+            Incoming::Data(Packet::Grpc(frame)) => self.on_grpc(conn, *frame),
             Incoming::Data(Packet::SlaveHandshake(it)) => self.on_slave_handshake(ctx, conn, *it),
             Incoming::Data(Packet::Ack(offset)) => self.on_ack(ctx, conn, offset),
             Incoming::Data(other) => self.on_master_packet(ctx, conn, other),

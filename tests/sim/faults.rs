@@ -68,6 +68,8 @@ pub struct Profile {
     pub popped: u64,
     /// Whether brokers have `deduplicateSends`, and producers repeat a send that is not acknowledged.
     pub deduplicates: bool,
+    /// Whether there are a nameserver, and applications with gRPC SDKs.
+    pub has_sdks: bool,
     // faults
     pub drift_ppm: i64,
     pub faults_until: u64,
@@ -254,6 +256,7 @@ impl Profile {
             timers: 0,
             popped: 0,
             deduplicates: false,
+            has_sdks: false,
             drift_ppm: rng.pick(&[0, 200, 20_000]),
             faults_until: rng.between(15, 30) * 1_000_000,
             gap_us: rng.pick(&[300_000, 800_000, 2_000_000]),
@@ -375,6 +378,7 @@ impl Profile {
             timers: 0,
             popped: 0,
             deduplicates: false,
+            has_sdks: false,
             drift_ppm: 0,
             faults_until: 12_000_000,
             gap_us: 800_000,
@@ -399,8 +403,21 @@ impl Profile {
         Profile { replicas: 2, min_in_sync: 2, remade: 100, ..Profile::quiet() }
     }
 
+    /// Two sets that store repeated sends once. The other producers send rarely.
+    pub fn quiet_with_sdks() -> Profile {
+        Profile {
+            sets: 2,
+            has_sdks: true,
+            fixed_times: false,
+            deduplicates: true,
+            client_pause_us: 400_000,
+            ..Profile::quiet()
+        }
+    }
+
     pub fn nodes(&self) -> usize {
-        self.controllers + self.brokers() + self.sets * self.clients + self.consumers()
+        let of_sdks = if self.has_sdks { crate::sdk::HOSTS.len() } else { 0 };
+        self.controllers + self.brokers() + self.sets * self.clients + self.consumers() + of_sdks
     }
 
     /// Returns the number of brokers. Those of the first set come first.

@@ -1,7 +1,8 @@
 //! A deterministic simulation that searches for lost messages. It runs the real decisions of controllers and brokers on
 //! one thread, under virtual time, over a network and disks that fail. One seed decides everything.
 //!
-//! Begin with `schedule.rs` (what goes wrong) and `world.rs` (one run). `storage.rs` tests the store alone.
+//! Begin with `schedule.rs` (what goes wrong) and `world.rs` (one run). `storage.rs` tests the store alone, and
+//! `sdk.rs` adds applications with message groups.
 //!
 //! # Add a fault, a check or a bug
 //!
@@ -36,6 +37,7 @@ mod records;
 mod rng;
 mod scenarios;
 mod schedule;
+mod sdk;
 mod shrink;
 mod storage;
 mod tasks;
@@ -262,6 +264,7 @@ fn test_one_schedule() {
     let report = play(&schedule, mutant, TraceMode::Full);
     let (events, acknowledged, uses) = (report.trace.join("\n"), report.acknowledged, report.uses);
     println!("{events}\n{schedule}\n{acknowledged} messages acknowledged; {uses}");
+    if std::env::var_os("DBG").is_some() { return println!("{:?}", report.violation); } //DBG
     // The search for a shorter schedule may take minutes.
     report.violation.iter().for_each(|it| println!("{it:?}"));
     assert!(report.violation.is_none(), "{}", trace(&schedule, mutant).unwrap_or_default());

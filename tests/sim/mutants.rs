@@ -78,6 +78,9 @@ pub enum Mutant {
     IgnoresControllersThatHear,
     TakesNoAnswerForSilence,
     SuspectsWithinTheLease,
+    TakesReconnectionForLeaving,
+    RoutesChangeWithRestarts,
+    HidesLostAnswers,
 }
 
 impl Mutant {
@@ -205,6 +208,12 @@ pub const TOLD: &[Mutant] = &[
     Mutant::TakesNoAnswerForSilence,
     // A master that may be replaced early gets leases of the full length.
     Mutant::SuspectsWithinTheLease,
+    // A broker frees the messages of a consumer whose connection has broken.
+    Mutant::TakesReconnectionForLeaving,
+    // Brokers count other queues for message groups after a nameserver's restart.
+    Mutant::RoutesChangeWithRestarts,
+    // A broker cannot tell that an answer was lost, and renews its messages.
+    Mutant::HidesLostAnswers,
 ];
 
 /// Returns the bug with this name in [`Mutant`].

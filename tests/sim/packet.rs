@@ -1,6 +1,7 @@
 //! The messages between simulated processes: requests of RocketMQ and of Baton, decoded.
 
 use crate::records::{Entry, Topic};
+use crate::sdk::Frame;
 use controller::liveness::Heartbeat;
 use controller::raft::Hello;
 use ha::replica::role::BrokerSetView;
@@ -71,6 +72,8 @@ pub enum Packet {
     },
     /// A request to or from one of Baton's brokers, or the answer.
     Remoting(Box<Command>),
+    /// Between a proxy and a broker.
+    Grpc(Box<Frame>),
     /// A message of a client. `Sent` tells the client the result.
     Send(Sending),
     Sent {

@@ -31,6 +31,8 @@ pub enum Topic {
     Retried,
     /// Has copies of popped messages that their consumer has given up.
     Dead,
+    /// Has message groups, in all sets.
+    Fifo,
 }
 
 /// The consumer group that pops [`Topic::Popped`].
@@ -52,7 +54,7 @@ pub fn queue_of(message: u32) -> usize {
     (message % 7) as usize % in_use
 }
 
-const TOPICS: [Topic; 9] = [
+const TOPICS: [Topic; 10] = [
     Topic::Read,
     Topic::Remade,
     Topic::Delayed,
@@ -62,6 +64,7 @@ const TOPICS: [Topic; 9] = [
     Topic::Popped,
     Topic::Retried,
     Topic::Dead,
+    Topic::Fifo,
 ];
 
 impl Topic {
@@ -76,6 +79,7 @@ impl Topic {
             Topic::Popped => "p",
             Topic::Retried => "%RETRY%pops_p",
             Topic::Dead => "%DLQ%pops",
+            Topic::Fifo => "f",
         }
     }
 

@@ -215,6 +215,8 @@ pub enum Setting {
     Relaxed,
     /// As quiet, and a master that nobody hears is replaced before its timeout. Repeated sends are stored once.
     Adaptive,
+    /// Two such sets, and applications that send and receive message groups by gRPC.
+    Fifo,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -244,6 +246,7 @@ impl Schedule {
             Setting::Busy => Profile::quiet_and_busy(),
             Setting::Relaxed => Profile { copies: 1, ..Profile::quiet() },
             Setting::Adaptive => Profile { fixed_times: false, deduplicates: true, ..Profile::quiet() },
+            Setting::Fifo => Profile::quiet_with_sdks(),
             Setting::Pair => Profile::quiet_pair(),
         };
         it.faults_until = self.calm_at.unwrap_or(it.faults_until);

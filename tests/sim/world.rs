@@ -26,6 +26,7 @@ use crate::packet::{Packet, SetId};
 use crate::records::Authors;
 use crate::rng::Rng;
 use crate::schedule::Schedule;
+use crate::sdk::{self, Applications, Tally};
 use alone::Alone;
 use clients::Client;
 use controller::raft::MembershipRequest;
@@ -52,6 +53,7 @@ pub struct Report {
     /// Whether logs differed after that, which is RocketMQ's fault. From then on fewer rules are checked.
     pub diverged: bool,
     pub uses: Uses,
+    pub groups: Tally,
 }
 
 /// What a paused process receives when it goes on.
@@ -69,6 +71,7 @@ struct World {
     brokers: Vec<Broker>,
     clients: Vec<Client>,
     consumers: Vec<Consumer>,
+    applications: Option<Applications>,
     paused: Vec<bool>,
     /// By node: since when its monotonic clock stands still.
     frozen_since: Vec<Option<u64>>,
@@ -133,7 +136,7 @@ impl World {
                 break;
             }
         }
-        let World { ctx, stranded, .. } = world;
+        let World { ctx, stranded, applications, .. } = world;
         Report {
             violation: ctx.violation().cloned(),
             hash: ctx.trace.hash,
@@ -147,6 +150,7 @@ impl World {
             java_led: ctx.truths.iter().any(|it| it.java.has_led()),
             diverged: ctx.truths.iter().any(|it| it.java.has_diverged()),
             uses: ctx.truths.iter().fold(Uses::default(), |all, it| all + it.uses),
+            groups: applications.map(|applications| applications.order.tally).unwrap_or_default(),
         }
     }
 
@@ -154,8 +158,9 @@ impl World {
         let nodes = profile.nodes();
         let (controllers, brokers, clients) = (profile.controllers, profile.brokers(), profile.sets * profile.clients);
         let name = |kind: &str, count: usize| (1..=count).map(|it| format!("{kind}{it}")).collect::<Vec<_>>();
-        let names =
+        let mut names =
             [name("C", controllers), name("B", brokers), name("K", clients), name("R", profile.consumers())].concat();
+        names.extend(sdk::HOSTS.iter().filter(|_| profile.has_sdks).map(|host| (*host).to_owned()));
         let drift = profile.drift_ppm;
         let clocks = (0..nodes).map(|_| Clock {
             offset_ms: rng.below(100_000),
@@ -195,6 +200,7 @@ impl World {
             consumers: (0..ctx.profile.consumers())
                 .map(|it| Consumer::new(ctx.client(clients + it), SetId(it)))
                 .collect(),
+            applications: None,
             paused: vec![false; nodes],
             frozen_since: vec![None; nodes],
             inboxes: (0..nodes).map(|_| VecDeque::new()).collect(),
@@ -233,6 +239,10 @@ impl World {
             self.ctx.net.hosts[node.0].life = Some(0);
             let after = 500_000 + self.ctx.rng.below(500_000);
             self.ctx.timer(node, after, Timer::Client);
+        }
+        if self.ctx.profile.has_sdks {
+            let host = self.ctx.client(self.clients.len() + self.consumers.len());
+            self.applications = Some(Applications::start(&mut self.ctx, host));
         }
         self.ctx.event_queue.put(2_000_000, Event::Fault(Fault::Watch));
         self.ctx.event_queue.put(self.ctx.profile.faults_until, Event::Fault(Fault::Calm));
@@ -287,6 +297,14 @@ impl World {
             }
             if it.ended && it.process.is_some() {
                 self.stop(node);
+            }
+        } else if let Some(applications) = self.applications.as_mut().filter(|applications| applications.is_at(node)) {
+            match what {
+                Deferred::Incoming(conn, incoming) => {
+                    applications.on_incoming(&mut self.ctx, &self.brokers, node, conn, incoming);
+                }
+                Deferred::Timer(_) => applications.on_tick(&mut self.ctx, &self.brokers),
+                Deferred::Datagram(..) | Deferred::Ask(_) => {}
             }
         } else {
             self.on_client(node, what);

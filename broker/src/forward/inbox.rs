@@ -1,8 +1,8 @@
 //! The queue between the handlers of requests and the driver that forwards them.
 
 use super::idempotency::Forwarding;
+use super::pause::Pauses;
 use super::queue::{ConnectionId, ForwardRefusal, RequestId};
-use super::standstill::Standstill;
 use crate::wire::{BROKER_SET, FROM_PULL};
 use node::remoting::Connection;
 use parking_lot::Mutex;
@@ -33,7 +33,7 @@ pub struct Forward {
     waiting: Arc<Waiting>,
     /// Whether the driver has an open connection to the master.
     reaches_master: AtomicBool,
-    pub(super) standstill: Standstill,
+    pub(super) pauses: Pauses,
 }
 
 #[derive(Default)]
@@ -116,7 +116,7 @@ impl Default for Forward {
             receiver: Mutex::new(Some(receiver)),
             waiting: Arc::default(),
             reaches_master: AtomicBool::new(false),
-            standstill: Standstill::default(),
+            pauses: Pauses::default(),
         }
     }
 }

@@ -14,7 +14,7 @@
 //! - A request that may have been appended is sent again only after a newer master's log has shown that it was not. A
 //!   master appends a forwarded request at the epoch that the request names, or refuses it. So the log at the end of
 //!   that epoch tells. The next master may still have what this one lacks, so its log is searched again.
-//! - Count and bytes bound the memory. One address cannot take all slots, and reads that wait for messages have their own.
+//! - Count and bytes bound the memory. One address cannot take all slots, and waiting reads have their own.
 //! - Time bounds the wait, and no request is sent once its client may have given it up. It could overtake newer ones.
 
 use proto::{Epoch, Millis};
@@ -236,6 +236,12 @@ impl Taken {
     }
 }
 
+/// The age beyond which a request is not sent, because its client may have given it up and sent newer ones elsewhere.
+/// Clients wait longer than a second.
+pub fn oldest_sent(hold_ms: Millis) -> Millis {
+    hold_ms.max(1_000)
+}
+
 /// The room for one kind of request.
 #[derive(Debug)]
 struct Budget {
@@ -404,7 +410,7 @@ impl ForwardQueue {
             absence: None,
             attempt: 0,
             until: now + self.config.hold_ms,
-            send_by: (now + self.config.hold_ms).saturating_sub(arrival.age),
+            send_by: (now + oldest_sent(self.config.hold_ms)).saturating_sub(arrival.age),
             is_waiting_read: arrival.is_waiting_read,
         };
         self.requests.insert(arrival.request_id, request);

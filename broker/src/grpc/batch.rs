@@ -1,5 +1,5 @@
-//! Popped messages on their way to a client. If its call ends first, they are given back, so that they neither use up an
-//! attempt nor hold up their queue.
+//! Popped messages on their way to a client. If its call ends first, they are given back, so that they neither use up
+//! an attempt nor hold up their queue.
 
 use super::cluster::Target;
 use super::deliveries::Held;

@@ -9,16 +9,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio_util::sync::CancellationToken;
 
-/// A client that makes no call for so long has vanished, whatever is still open. SDKs send a heartbeat every 10 to 30 s.
+/// A client that makes no call for so long has vanished, whatever is still open. Heartbeats come every 10 to 30 s.
 const LONGEST_SILENCE: Millis = 90_000;
 
 /// The way by which an answer reaches the client.
 #[derive(Clone, Default)]
 pub struct Line {
-    /// Cancelled when something closes that the answer has to pass.
+    /// Cancelled when the call's connection closes.
     pub closed: CancellationToken,
     /// The client's calls that the connection has brought so far.
     pub calls: Arc<AtomicU64>,
+    /// Cancelled when the client's Telemetry stream ends. Behind a proxy only that shows a break on the client's side.
+    pub stream_ended: CancellationToken,
 }
 
 impl Line {
@@ -28,7 +30,7 @@ impl Line {
     }
 
     pub fn has_broken(&self) -> bool {
-        self.closed.is_cancelled() && !self.is_for_one_call()
+        self.stream_ended.is_cancelled() || self.closed.is_cancelled() && !self.is_for_one_call()
     }
 }
 
@@ -54,12 +56,12 @@ impl Contact {
         if !self.connections.contains_key(&connection) {
             self.connections.retain(|_, line| !line.closed.is_cancelled());
         }
-        let new_line = || Line { closed: closed.clone(), calls: Arc::default() };
+        let new_line = || Line { closed: closed.clone(), ..Line::default() };
         self.connections.entry(connection).or_insert_with(new_line).calls.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub fn calls_on(&self, connection: u64) -> Arc<AtomicU64> {
-        self.connections.get(&connection).map(|line| line.calls.clone()).unwrap_or_default()
+    pub fn line(&self, connection: u64) -> Line {
+        self.connections.get(&connection).cloned().unwrap_or_default()
     }
 
     pub fn stream_opened(&mut self) {
@@ -99,7 +101,7 @@ mod tests {
         let mut contact = Contact::new(0, 15_000);
         let closed = CancellationToken::new();
         contact.called(0, 1, &closed);
-        let line = Line { closed: closed.clone(), calls: contact.calls_on(1) };
+        let line = contact.line(1);
         closed.cancel();
         assert!(!line.has_broken());
         contact.called(0, 1, &closed);

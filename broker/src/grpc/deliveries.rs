@@ -2,26 +2,23 @@
 //!
 //! A broker does not learn whether an answer has arrived. Renewing a lost one would stop an ordered queue for hours, so
 //! this reads what the client does next. An SDK keeps one receive open for each assignment, and sends the next one at
-//! once after an answer, but a second after a failure.
+//! once after an answer, but only after a pause if it has failed.
 //!
 //! | what the client does | its last delivery is | and is renewed |
 //! |---|---|---|
 //! | settles one of its messages, or receives again at once | confirmed | for three hours |
 //! | repeats the attempt's id | lost | no more, and given back |
-//! | receives again after that second, and its line has broken | doubted | no more |
+//! | receives again after that pause, and its line has broken | doubted | no more |
 //! | none of these, as with a full cache or a balancer | unconfirmed | for ten invisible times, once it is the oldest |
 
 use super::contact::Line;
 use proto::Millis;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 /// As in RocketMQ's proxy, a consumer that hangs loses a message after three hours.
 const LONGEST: Millis = 3 * 3_600_000;
 /// For so many invisible times an unconfirmed delivery is renewed.
 const UNCONFIRMED_TIMES: u64 = 10;
-/// When the next receive comes after a failure. A later one may follow a receive that another replica has served.
-const AFTER_FAILURE: Range<Millis> = 900..15_000;
 
 /// A delivered message, as its consumer names it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +42,8 @@ pub struct Attempt {
     pub assignment: Assignment,
     pub id: Option<String>,
     pub line: Line,
+    /// How long its SDK waits at least before it repeats a failed receive.
+    pub repeated_after: Millis,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -82,6 +81,8 @@ pub struct Deliveries {
     deliveries: BTreeMap<u64, Delivery>,
     assignments: BTreeMap<Assignment, OfAssignment>,
     next_number: u64,
+    /// When there last was a sign that the client calls other replicas, too.
+    elsewhere_at: Option<Millis>,
 }
 
 impl Deliveries {
@@ -92,6 +93,7 @@ impl Deliveries {
             deliveries: BTreeMap::new(),
             assignments: BTreeMap::new(),
             next_number: 0,
+            elsewhere_at: None,
         }
     }
 
@@ -147,9 +149,9 @@ impl Deliveries {
         if next.id.is_some() && next.id == delivery.attempt.id {
             return self.forget(|candidate, _| candidate == number);
         }
-        if pause < AFTER_FAILURE.start {
+        if pause < next.repeated_after {
             delivery.evidence = Evidence::Confirmed;
-        } else if pause < AFTER_FAILURE.end && delivery.attempt.line.has_broken() && !delivery.was_behind_others {
+        } else if delivery.attempt.line.has_broken() && !delivery.was_behind_others {
             delivery.evidence = Evidence::Doubted;
         }
         Vec::new()
@@ -166,6 +168,20 @@ impl Deliveries {
         }
     }
 
+    pub fn was_elsewhere(&mut self, now: Millis) {
+        self.elsewhere_at = Some(now);
+    }
+
+    /// Whether the client may settle a message without this replica noticing. If a master then fails and takes that
+    /// acknowledgement with it, its successor must not renew the message, because nobody would settle it again.
+    pub fn may_settle_elsewhere(&self, message: &Held) -> bool {
+        let delivery = self.messages.get(message).and_then(|number| self.deliveries.get(number));
+        let Some(delivery) = delivery else { return false };
+        let line = &delivery.attempt.line;
+        let was_elsewhere = self.elsewhere_at.is_some_and(|time| time + self.invisible_time >= delivery.delivered_at);
+        was_elsewhere || line.is_for_one_call() || line.has_broken()
+    }
+
     /// The master has made a message invisible for another time, from `asked_at` on.
     pub fn renewed(&mut self, asked_at: Millis, message: &Held) {
         if let Some(delivery) = self.messages.get(message).and_then(|number| self.deliveries.get_mut(number)) {
@@ -178,13 +194,16 @@ impl Deliveries {
     /// But a balancer leads the confirmation to any replica, so what went through one is kept, too.
     pub fn due(&mut self, now: Millis, until: Millis, is_connected: bool) -> Vec<Held> {
         self.forget(|_, delivery| now >= delivery.visible_at);
+        if !is_connected {
+            self.was_elsewhere(now);
+        }
         let mut assignments = BTreeSet::new();
         let mut due = BTreeSet::new();
         for (number, Delivery { attempt, delivered_at, evidence, oldest_since, .. }) in &mut self.deliveries {
             if !assignments.insert(&attempt.assignment) {
                 *oldest_since = now;
             }
-            let may_have_them = is_connected || attempt.line.is_for_one_call();
+            let may_have_them = is_connected || attempt.line.is_for_one_call() && !attempt.line.has_broken();
             let is_renewed = match evidence {
                 Evidence::Confirmed => true,
                 Evidence::Unconfirmed => may_have_them && now < *oldest_since + UNCONFIRMED_TIMES * self.invisible_time,

@@ -103,7 +103,7 @@ async fn master(session: &Session, Target { set, topic }: Target<'_>) -> Master 
     Master::OfOtherSet(sets.iter().find(|other| other.name == set).and_then(|other| other.master.clone()))
 }
 
-/// The client makes the same call at each endpoint of its route, so a change goes only to the sets that it reaches here.
+/// The client makes the same call at each endpoint of its route, so a change goes only to the sets behind this one.
 async fn sets_reached(session: &Session, topic: &str) -> Result<Vec<String>, Status> {
     let sets = session.cluster.sets(topic).await?;
     let roles = session.roles.borrow();

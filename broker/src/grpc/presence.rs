@@ -17,7 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-const PERIOD: Duration = Duration::from_secs(10);
+/// Longest time between two announcements.
+const LONGEST_PERIOD: Duration = Duration::from_secs(10);
 /// Shortest time between two announcements.
 const PAUSE: Duration = Duration::from_millis(200);
 const ANSWER: Duration = Duration::from_secs(3);
@@ -35,6 +36,8 @@ struct Announced {
 pub async fn announce(session: &Session) {
     let (mut roles, mut role) = (session.roles.subscribe(), session.cluster.broker().role.clone());
     let mut announced = Announced::default();
+    // The client's last replica renews its messages only while their master knows it, also after a change of that.
+    let period = session.renewals.period().min(LONGEST_PERIOD);
     loop {
         Box::pin(announced.renew(session)).await;
         tokio::time::sleep(PAUSE).await;
@@ -42,7 +45,7 @@ pub async fn announce(session: &Session) {
             biased;
             Ok(()) = roles.changed() => {}
             Ok(()) = role.changed() => {}
-            () = tokio::time::sleep(PERIOD) => {}
+            () = tokio::time::sleep(period) => {}
         }
     }
 }
@@ -108,7 +111,8 @@ async fn masters(session: &Session, role: Role) -> Vec<String> {
     let other_sets = session.roles.borrow().other_sets.clone();
     for (name, topic) in other_sets {
         let sets = session.cluster.sets(&topic).await.unwrap_or_default();
-        masters.extend(sets.iter().find(|it| it.name == name).and_then(|it| it.master.clone()));
+        // While the nameserver lacks a set, the replica that was its master most likely still is.
+        masters.extend(sets.iter().find(|set| set.name == name).and_then(|set| set.replicas.first().cloned()));
     }
     masters
 }

@@ -148,7 +148,7 @@ impl Drop for Trouble<'_> {
     }
 }
 
-/// Where a message is to be stored once, its id alone chooses the set, because an SDK repeats it at another one.
+/// Where a message is to be stored once, its id alone chooses the set, because only that set knows its first copy.
 fn places_without_group<'a>(session: &Session, topic: &str, sets: &'a [BrokerSet], id: &str) -> Vec<Place<'a>> {
     let cluster = &session.cluster;
     let broker = cluster.broker();
@@ -157,7 +157,8 @@ fn places_without_group<'a>(session: &Session, topic: &str, sets: &'a [BrokerSet
         None => broker.live().deduplicate_sends,
     };
     if is_stored_once {
-        return placement::in_turn(sets, id, None, |set| set.absent_for.is_some_and(|time| time > REPEATS_END));
+        let is_given_up = |set: &BrokerSet| set.absent_for.is_some_and(|time| time > REPEATS_END);
+        return placement::in_turn(sets, id, None, is_given_up).into_iter().take(1).collect();
     }
     let chosen = session.chooses_sets.load(Ordering::Relaxed).then(|| cluster.own_set());
     placement::in_turn(sets, id, chosen, |set| cluster.is_in_trouble(set))

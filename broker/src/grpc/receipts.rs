@@ -8,7 +8,7 @@ use super::session::Session;
 use super::status;
 use futures_util::future::join_all;
 use messaging::config::Config;
-use node::clock::wall_ms;
+use node::clock::{monotonic_ms, wall_ms};
 use proto::code::request;
 use proto::grpc::v2::{self, Code, Status};
 use proto::grpc::{MOST_MESSAGES, Receipt};
@@ -85,7 +85,11 @@ async fn settle<O: Operation>(
         Receipt::parse(handle).ok_or_else(|| invalid("pass on the receipt handle that came with the message"))?;
     if receipt.is_renewed {
         let message = Held { handle: handle.to_owned(), topic: topic.to_owned(), group: group.to_owned() };
-        session.renewals.deliveries.lock().settled(&message);
+        let mut deliveries = session.renewals.deliveries.lock();
+        match deliveries.contains(&message) {
+            true => deliveries.settled(&message),
+            false => deliveries.was_elsewhere(monotonic_ms()),
+        }
     }
     // The master is told all the same, because its clock decides.
     let has_expired = receipt.has_expired(wall_ms());

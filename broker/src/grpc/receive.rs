@@ -89,10 +89,12 @@ pub async fn receive(arrival: Arrival, mut request: v2::ReceiveMessageRequest) -
         }
     };
     let broker = queue.broker.as_ref().map_or("", |broker| &broker.name);
+    let abilities = arrival.abilities();
     let attempt = Attempt {
         assignment: Assignment { topic: topic.to_owned(), broker: printable(broker), queue_id: queue.id },
         id: request.attempt_id.clone().filter(|id| !id.is_empty()),
         line: session.line(arrival.peer()),
+        repeated_after: abilities.repeats_receive_after,
     };
     let lost = session.renewals.deliveries.lock().asked_again(monotonic_ms(), &attempt);
 
@@ -118,7 +120,8 @@ pub async fn receive(arrival: Arrival, mut request: v2::ReceiveMessageRequest) -
     }
     // A simple consumer goes round the queues, and would wait at an empty one while others have messages.
     let is_assigned = |set: &BrokerSet| has_assignment_for_each_queue(set, &settings) && queue.id < set.read_queues;
-    let queue_id = if request.auto_renew && named.is_some_and(is_assigned) { queue.id } else { ANY_QUEUE };
+    let waits_at_each = request.auto_renew && abilities.receives_side_by_side;
+    let queue_id = if waits_at_each && named.is_some_and(is_assigned) { queue.id } else { ANY_QUEUE };
     let source = |set: &BrokerSet| Source {
         session: session.clone(),
         set: set.name.clone(),
@@ -155,7 +158,7 @@ fn warn_if_order_is_expected(session: &Session, topic: &str, group: &str) {
 }
 
 impl Receive<'_> {
-    /// Ends early if the broker stops, or the client says goodbye.
+    /// Ends early if the broker stops, or the client terminates.
     async fn until_the_end(
         &self,
         arrival: &Arrival,
@@ -192,13 +195,14 @@ impl Receive<'_> {
             if self.session.connection.output.is_exhausted() || !renewal::has_room(self.session).await {
                 return busy("too many received messages are not read or not acknowledged yet");
             }
+            let is_continued = unread == 0;
             unread = unread.saturating_sub(1);
             let longest = match (unread, sources.is_empty()) {
                 (1.., _) => Duration::ZERO,
                 (0, true) => LONGEST_POP,
                 (0, false) => LONGEST_TURN,
             };
-            let batch = match self.pop(&source, time_left().min(longest).as_millis() as i64).await {
+            let batch = match self.pop(&source, time_left().min(longest).as_millis() as i64, is_continued).await {
                 Ok(batch) => batch,
                 Err(refusal) if sources.is_empty() => return Err(refusal),
                 Err(_) => continue,
@@ -220,9 +224,10 @@ impl Receive<'_> {
         Ok(Vec::new())
     }
 
-    async fn pop(&self, source: &Arc<Source>, poll_time: i64) -> Result<Batch, Status> {
+    async fn pop(&self, source: &Arc<Source>, poll_time: i64, is_continued: bool) -> Result<Batch, Status> {
         let count = self.request.batch_size.clamp(1, MOST_MESSAGES);
         let attempt_id = self.request.attempt_id.clone().filter(|id| !id.is_empty());
+        let is_continued = is_continued.then_some(true);
         if source.is_lite {
             Box::pin(lite::tell_new_master(self.session, source.target())).await;
             let pop = PopLiteMessageRequest {
@@ -234,6 +239,7 @@ impl Receive<'_> {
                 poll_time,
                 born_time: wall_ms(),
                 attempt_id,
+                is_continued,
             };
             return source.pop(pop).await;
         }
@@ -250,6 +256,7 @@ impl Receive<'_> {
             expression: Some(self.filter.expression.clone()),
             order: Some(self.settings.consume_message_orderly),
             attempt_id,
+            is_continued,
         };
         source.pop(pop).await
     }

@@ -8,6 +8,7 @@ use super::cluster::Target;
 use super::deliveries::{Deliveries, Held};
 use super::operation::{Change, Members, Renew};
 use super::session::Session;
+use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use node::clock::monotonic_ms;
 use parking_lot::Mutex;
@@ -16,11 +17,12 @@ use proto::grpc::Receipt;
 use proto::grpc::v2::Code;
 use proto::header::ChangeInvisibleTimeRequest;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 /// Rounds in one invisible time. So a renewal that fails is tried again in time.
-pub const ROUNDS: u64 = 4;
-/// How soon the messages of a client that has said goodbye are visible again, in ms.
+const ROUNDS: u64 = 4;
+/// How soon the messages of a client that has terminated are visible again, in ms.
 const AFTER_LEAVING: i64 = 1_000;
 /// Messages that a client may hold. SDKs take 1,024 by default.
 const MOST_HELD: usize = if cfg!(test) { 40 } else { 20_000 };
@@ -40,19 +42,42 @@ impl Renewals {
         Renewals { deliveries: Deliveries::new(invisible_time).into(), invisible_time, next_look: AtomicU64::new(0) }
     }
 
+    /// Time between two rounds.
+    pub fn period(&self) -> Duration {
+        Duration::from_millis(self.invisible_time / ROUNDS)
+    }
+
     fn is_full(&self) -> bool {
         self.deliveries.lock().len() >= MOST_HELD
     }
 }
 
-/// Renews what was delivered `until` then. Most messages are acknowledged before their first round.
-pub async fn round(session: &Session, until: Millis) {
+/// Renews what was delivered `until` then. Most messages are acknowledged before their first round. Returns the time
+/// until the next round.
+pub async fn round(session: &Session, until: Millis) -> Duration {
+    let Session { renewals, .. } = session;
     let is_connected = session.is_connected();
-    let mut due = session.renewals.deliveries.lock().due(monotonic_ms(), until, is_connected);
-    if !is_connected {
-        due = still_claimed(session, due).await;
+    let due = renewals.deliveries.lock().due(monotonic_ms(), until, is_connected);
+    let is_missed = AtomicBool::new(false);
+    let renew_if_claimed = async |messages: Vec<Held>| match is_connected || is_member(session, &messages[0]).await {
+        true => renew(session, messages).await,
+        false => is_missed.store(true, Ordering::Relaxed),
+    };
+    side_by_side(session, due, renew_if_claimed).await;
+    // The client may be on its way between two replicas, so the masters are soon asked again.
+    if is_missed.into_inner() { renewals.period() / ROUNDS as u32 } else { renewals.period() }
+}
+
+/// Does `work` on the messages of each group in each broker set, for one period at most. So a set that hangs delays
+/// nothing in the others.
+async fn side_by_side<F: Future<Output = ()>>(session: &Session, messages: Vec<Held>, work: impl Fn(Vec<Held>) -> F) {
+    let mut parts = BTreeMap::<_, Vec<Held>>::new();
+    for message in messages {
+        let Some(receipt) = Receipt::parse(&message.handle) else { continue };
+        parts.entry((receipt.broker_set, message.group.clone())).or_default().push(message);
     }
-    renew(session, due, session.renewals.invisible_time as i64).await;
+    let working = join_all(parts.into_values().map(work));
+    let _or_the_rest_waits = tokio::time::timeout(session.renewals.period(), working).await;
 }
 
 /// Whether the client may get more messages. It may have acknowledged at other replicas, which only the master knows.
@@ -61,7 +86,7 @@ pub async fn has_room(session: &Session) -> bool {
     if renewals.is_full() && monotonic_ms() >= renewals.next_look.load(Ordering::Relaxed) {
         let mut oldest = renewals.deliveries.lock().due(monotonic_ms(), Millis::MAX, true);
         oldest.truncate(LOOKED_AT);
-        Box::pin(renew(session, oldest, renewals.invisible_time as i64)).await;
+        Box::pin(side_by_side(session, oldest, |messages| renew(session, messages))).await;
         if renewals.is_full() {
             renewals.next_look.store(monotonic_ms() + LOOK_AGAIN_AFTER, Ordering::Relaxed);
         }
@@ -69,7 +94,7 @@ pub async fn has_room(session: &Session) -> bool {
     !renewals.is_full()
 }
 
-/// The client has said goodbye. Others get its messages.
+/// The client has terminated. Others get its messages.
 pub async fn release(session: &Session) {
     let all = session.renewals.deliveries.lock().take_all();
     let release = async |message: Held| _ = change_time(session, &message, AFTER_LEAVING).await;
@@ -87,35 +112,27 @@ pub async fn give_back(session: &Session, messages: Vec<Held>) {
     stream::iter(messages).for_each_concurrent(AT_A_TIME, give_back).await;
 }
 
-/// The messages whose masters know the client through another replica.
-async fn still_claimed(session: &Session, messages: Vec<Held>) -> Vec<Held> {
-    let mut is_member = BTreeMap::new();
-    let mut claimed = Vec::new();
-    for message in messages {
-        let Some(receipt) = Receipt::parse(&message.handle) else { continue };
-        let group_in_set = (message.group.clone(), receipt.broker_set.clone());
-        if !is_member.contains_key(&group_in_set) {
-            let target = Target { set: &receipt.broker_set, topic: &message.topic };
-            let members = session.perform(target, &Members(message.group.clone())).await;
-            is_member.insert(group_in_set.clone(), members.is_ok_and(|ids| ids.contains(&session.id)));
-        }
-        if is_member[&group_in_set] {
-            claimed.push(message);
-        }
-    }
-    claimed
+/// Whether the master of a message knows the client through another replica.
+async fn is_member(session: &Session, Held { handle, topic, group }: &Held) -> bool {
+    let Some(receipt) = Receipt::parse(handle) else { return false };
+    let members = session.perform(Target { set: &receipt.broker_set, topic }, &Members(group.clone())).await;
+    members.is_ok_and(|ids| ids.contains(&session.id))
 }
 
-async fn renew(session: &Session, messages: Vec<Held>, invisible_ms: i64) {
+async fn renew(session: &Session, messages: Vec<Held>) {
     let deliveries = &session.renewals.deliveries;
     let renew = async |message: Held| {
         if !deliveries.lock().contains(&message) {
             return;
         }
         let asked_at = monotonic_ms();
-        match change_time(session, &message, invisible_ms).await {
+        match change_time(session, &message, session.renewals.invisible_time as i64).await {
             Code::Ok => deliveries.lock().renewed(asked_at, &message),
-            Code::InvalidReceiptHandle => deliveries.lock().settled(&message),
+            Code::InvalidReceiptHandle => {
+                let mut deliveries = deliveries.lock();
+                deliveries.was_elsewhere(asked_at);
+                deliveries.settled(&message);
+            }
             // The next round tries again, until the message has run out.
             _ => {}
         }
@@ -123,9 +140,12 @@ async fn renew(session: &Session, messages: Vec<Held>, invisible_ms: i64) {
     stream::iter(messages).for_each_concurrent(AT_A_TIME, renew).await;
 }
 
-async fn change_time(session: &Session, Held { handle, topic, group }: &Held, invisible_ms: i64) -> Code {
+async fn change_time(session: &Session, message: &Held, invisible_ms: i64) -> Code {
+    let Held { handle, topic, group } = message;
     let Some(receipt) = Receipt::parse(handle) else { return Code::InvalidReceiptHandle };
-    let operation = Renew(receipt.change(group, topic, invisible_ms), receipt.lite_topic.clone());
+    let needs_issuer = session.renewals.deliveries.lock().may_settle_elsewhere(message).then_some(true);
+    let request = ChangeInvisibleTimeRequest { needs_issuer, ..receipt.change(group, topic, invisible_ms) };
+    let operation = Renew(request, receipt.lite_topic.clone());
     let changed = session.perform(Target { set: &receipt.broker_set, topic }, &operation).await;
     changed.map_or_else(|refusal| refusal.code(), |()| Code::Ok)
 }

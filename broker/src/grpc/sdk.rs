@@ -3,6 +3,7 @@
 //! An SDK that the table lacks gets what RocketMQ's proxy answers, because that is what it was tested against.
 
 use super::address_list::Syntax;
+use proto::Millis;
 use proto::grpc::v2::MessageType;
 
 /// What a call says about the library that makes it.
@@ -21,6 +22,10 @@ pub struct Abilities {
     /// Whether it stops a batch of an ordered group at a message that waits for its next attempt.
     pub keeps_batch_in_order: bool,
     pub pauses: Pauses,
+    /// Its push consumer repeats a failed receive no sooner. So a receive that comes earlier follows an answer.
+    pub repeats_receive_after: Millis,
+    /// Whether its push consumer keeps a receive open for all its assignments at once, so that each may read one queue.
+    pub receives_side_by_side: bool,
 }
 
 /// How a route names the replicas of a set to a client that can reach them.
@@ -54,10 +59,18 @@ impl Abilities {
             replicas: Replicas::Hidden,
             keeps_batch_in_order: true,
             pauses: Pauses::AsTheGroupHasThem,
+            repeats_receive_after: 0,
+            receives_side_by_side: false,
         };
-        let known = Abilities { message_types: &MessageType::ALL, replicas: Replicas::Names, ..unknown };
+        let known = Abilities {
+            message_types: &MessageType::ALL,
+            replicas: Replicas::Names,
+            repeats_receive_after: 900,
+            receives_side_by_side: true,
+            ..unknown
+        };
         let java = Abilities { replicas: Replicas::List(Syntax::Plain), ..known };
-        let go = Abilities { keeps_batch_in_order: false, ..known };
+        let go = Abilities { keeps_batch_in_order: false, repeats_receive_after: 18, ..known };
         let node = Abilities { pauses: Pauses::ExponentialInMilliseconds, ..known };
         let version = numbers(sdk.version);
         // No SDK promises to take the other syntaxes, so only the versions that `tests/interop` runs get them. With
@@ -69,6 +82,7 @@ impl Abilities {
             ("GO", [5, 1, 4]) => Abilities { replicas: Replicas::List(Syntax::Go), ..go },
             ("GO", _) => go,
             ("PYTHON", [5, 1, 2]) if !sdk.has_tls => Abilities { replicas: Replicas::List(Syntax::Python), ..known },
+            ("PYTHON", _) if version < [5, 1, 2] => Abilities { receives_side_by_side: false, ..known },
             ("NODE_JS", [1, 0, 8]) if !sdk.has_tls => Abilities { replicas: Replicas::List(Syntax::Node), ..node },
             ("NODE_JS", [1, 0, 8]) => node,
             ("NODE_JS", _) => Abilities { pauses: Pauses::Exponential, ..known },

@@ -38,7 +38,7 @@ pub struct Session {
     pub lite: Mutex<Option<KnownSubscription>>,
     /// Whether its routes lead it to each broker set, so that it spreads its messages itself.
     pub chooses_sets: AtomicBool,
-    pub has_said_goodbye: AtomicBool,
+    pub has_terminated: AtomicBool,
     pub ended: CancellationToken,
     contact: Mutex<Contact>,
     /// Its Telemetry streams, the newest last.
@@ -82,7 +82,7 @@ impl Session {
             renewals: Renewals::new(invisible_time),
             lite: Mutex::default(),
             chooses_sets: AtomicBool::new(false),
-            has_said_goodbye: AtomicBool::new(false),
+            has_terminated: AtomicBool::new(false),
             ended,
             contact: Contact::new(monotonic_ms(), invisible_time / 2).into(),
             streams: Mutex::default(),
@@ -109,15 +109,14 @@ impl Session {
         });
     }
 
-    /// Ends its receives, and its streams unless it has said goodbye. The client's next call begins another session.
+    /// Ends its receives, and its streams unless it has terminated. The client's next call begins another session.
     pub fn end(&self) {
         self.ended.cancel();
     }
 
-    /// What breaks when the client loses the answer to a call of this peer. Behind a proxy only a stream shows that.
     pub fn line(&self, peer: &Peer) -> Line {
-        let closed = self.streams.lock().last().map_or(&peer.closed, |stream| &stream.ended).clone();
-        Line { closed, calls: self.contact.lock().calls_on(peer.number) }
+        let stream_ended = self.stream().map(|stream| stream.ended).unwrap_or_default();
+        Line { stream_ended, ..self.contact.lock().line(peer.number) }
     }
 
     pub async fn perform<O: Operation>(&self, target: Target<'_>, operation: &O) -> Result<O::Output, Status> {

@@ -1,6 +1,7 @@
 //! Begins and ends the sessions of a replica. A session belongs to a client id and a user, and outlasts connections.
 
 use super::cluster::Cluster;
+use super::renewal::Renewals;
 use super::session::Session;
 use super::{presence, questions, renewal};
 use node::clock::monotonic_ms;
@@ -11,7 +12,6 @@ use proto::remoting::{Command, Language};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -84,17 +84,19 @@ impl Sessions {
 
     /// Renews the client's messages. Returns when the client has been away for an invisible time, and holds nothing.
     async fn keep(&self, session: &Session) {
-        let period = Duration::from_millis(session.renewals.invisible_time / renewal::ROUNDS);
-        let mut rounds_away = 0;
+        let Renewals { deliveries, invisible_time, .. } = &session.renewals;
+        let mut pause = session.renewals.period();
+        let mut connected_at = monotonic_ms();
         loop {
             let last_round = monotonic_ms();
-            tokio::time::sleep(period).await;
+            tokio::time::sleep(pause).await;
             session.update_presence();
-            Box::pin(renewal::round(session, last_round)).await;
+            pause = Box::pin(renewal::round(session, last_round)).await;
             // Under this lock no call finds the session between the look and its end.
             let _table = self.table.lock();
-            rounds_away = if session.is_connected() { 0 } else { rounds_away + 1 };
-            if rounds_away >= renewal::ROUNDS && session.renewals.deliveries.lock().is_empty() {
+            if session.is_connected() {
+                connected_at = monotonic_ms();
+            } else if monotonic_ms() >= connected_at + invisible_time && deliveries.lock().is_empty() {
                 return session.end();
             }
         }

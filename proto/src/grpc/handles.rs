@@ -62,7 +62,7 @@ impl Receipt {
             extra_info,
             offset,
             invisible_time,
-            suspend: None,
+            ..Default::default()
         }
     }
 }

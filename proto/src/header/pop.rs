@@ -23,6 +23,8 @@ header! {
         order: Option<bool> = "order",
         /// Tells a repeated request for the same ordered messages from a new one.
         attempt_id: Option<String> = "attemptId",
+        /// Baton: it goes on where a pop of the same call has found nothing, so it repeats no attempt.
+        is_continued: Option<bool> = "batonContinued",
     }
     /// Answer to POP_MESSAGE (200050) and PEEK_MESSAGE (200052). Clients read the first four fields of every answer.
     pub struct PopMessageResponse {
@@ -48,6 +50,7 @@ header! {
         poll_time: i64 = "pollTime",
         born_time: i64 = "bornTime",
         attempt_id: Option<String> = "attemptId",
+        is_continued: Option<bool> = "batonContinued",
     }
     /// NOTIFY_UNSUBSCRIBE_LITE (200073), from the broker: another client has taken the lite topic.
     pub struct NotifyUnsubscribeLiteRequest {
@@ -104,6 +107,8 @@ header! {
         invisible_time: i64 = "invisibleTime",
         /// The next delivery does not count as an attempt.
         suspend: Option<bool> = "suspend",
+        /// Baton: only the master that has issued the handle may renew it.
+        needs_issuer: Option<bool> = "batonNeedsIssuer",
     }
     pub struct ChangeInvisibleTimeResponse {
         pop_time: i64 = "popTime",

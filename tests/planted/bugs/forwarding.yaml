@@ -143,3 +143,20 @@
     - file: broker/src/forward.rs
       sound: "broker.check_log().map_err(wire::refusal)?"
       faulty: "()"
+
+- name: OutdatedRequestIsPassedOn
+  what: a master that wakes up passes on sends that their clients have given up
+  test: forward::queue::tests::scripts::what_its_client_may_have_given_up_is_not_sent
+  edits:
+    - file: broker/src/forward/queue.rs
+      sound: now > request.send_by
+      faulty: 'false'
+
+- name: IdleReceivesCrowdOutSends
+  what: reads that wait at a slave take the places of sends
+  test: forward::queue::tests::scripts::idle_consumers_leave_the_places_of_writes_free
+  edits:
+    - file: broker/src/forward/queue.rs
+      after: 'fn budget(&mut self, is_waiting_read: bool) -> &mut Budget {'
+      sound: is_waiting_read
+      faulty: 'false'

@@ -1,14 +1,15 @@
 //! The broker's real service (`broker::Embedded`) over the simulated network: it answers clients and slaves, copies
 //! tables, forwards writes, delivers delayed messages and asks the controllers. This file only carries bytes.
 
-use super::Broker;
 use super::clients::Asked;
+use super::{Broker, grpc};
 use crate::ctx::{NodeId, SimContext};
 use crate::disk::StoreDisk;
 use crate::mutants::Mutant;
 use crate::net::{ConnId, Port};
 use crate::packet::Packet;
 use crate::records::Topic;
+use crate::sdk::Frame;
 use crate::tasks::Tasks;
 use broker::{Embedded, EmbeddedParts, SyncBody};
 use futures_util::FutureExt;
@@ -44,6 +45,7 @@ pub(super) enum Requester {
 struct Wanted {
     connections: Vec<(String, oneshot::Sender<Result<ClientConnection, CallError>>)>,
     answers: Vec<(Requester, Command)>,
+    grpc_answers: Vec<(ConnId, Frame)>,
 }
 
 /// Opens the connections of the service.
@@ -84,6 +86,7 @@ pub struct Service {
     outgoing: BTreeMap<ConnId, Outgoing>,
     clients: BTreeMap<NodeId, Peer>,
     replicas: BTreeMap<ConnId, Peer>,
+    proxies: BTreeMap<ConnId, grpc::Connection>,
     /// The server whose answer has come last.
     pub(super) answered_last: NodeId,
     /// For a planted bug: the topic that this slave does not know to be deleted.
@@ -103,8 +106,18 @@ impl Service {
         let connector = Connector(Arc::new(Network(wanted.clone())));
         let parts = EmbeddedParts { config, store: disk.store().clone(), recovery, replica, connector };
         let embedded = tasks.enter(|| Embedded::start(parts)).expect("the tables can be read");
-        let (outgoing, clients, replicas) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        Service { tasks, embedded, wanted, events, outgoing, clients, replicas, answered_last: NodeId(0), remade: None }
+        Service {
+            tasks,
+            embedded,
+            wanted,
+            events,
+            outgoing: BTreeMap::new(),
+            clients: BTreeMap::new(),
+            replicas: BTreeMap::new(),
+            proxies: BTreeMap::new(),
+            answered_last: NodeId(0),
+            remade: None,
+        }
     }
 
     fn answer(&self, peer: &Peer, requester: Requester, command: Command) {
@@ -161,7 +174,11 @@ impl Broker {
         }
         self.send_requests(ctx);
         let Some(it) = &mut self.process else { return false };
-        let Wanted { connections, answers } = std::mem::take(&mut *it.service.wanted.lock().expect("one thread"));
+        let Wanted { connections, answers, grpc_answers } =
+            std::mem::take(&mut *it.service.wanted.lock().expect("one thread"));
+        for (conn, answer) in grpc_answers {
+            ctx.send(conn, self.node, Packet::Grpc(Box::new(answer)));
+        }
         for (address, opened) in connections {
             // An address that no process has is never reached.
             if let Some(to) = ctx.at(&address) {
@@ -232,12 +249,30 @@ impl Broker {
                 end.close();
             }
             None => {
+                it.proxies.remove(&conn);
                 if let Some(peer) = it.replicas.remove(&conn) {
                     peer.closed.cancel();
                     peer.connection.close();
                     it.tasks.enter(|| it.embedded.closed(&peer.connection));
                 }
             }
+        }
+    }
+
+    pub(super) fn on_grpc(&mut self, conn: ConnId, frame: Frame) {
+        let Some(Service { tasks, embedded, wanted, proxies, .. }) = self.service_mut() else { return };
+        let proxy = proxies.entry(conn).or_insert_with(|| grpc::Connection::accept(embedded));
+        match frame {
+            Frame::Call(number, call) => {
+                let (answer, wanted) = (proxy.call(number, call), wanted.clone());
+                let answered = async move {
+                    let frame = answer.await.map(|messages| (conn, Frame::Answer(number, messages)));
+                    wanted.lock().expect("one thread").grpc_answers.extend(frame);
+                };
+                tasks.enter(|| drop(node::task::spawn(answered)));
+            }
+            Frame::Cancel(number) => proxy.end(number),
+            Frame::Answer(..) => {}
         }
     }
 
@@ -257,7 +292,7 @@ impl Broker {
         let peer = it.replicas.remove(&conn).unwrap_or_else(|| Peer::new(0));
         let is_send = matches!(command.code, request::SEND_MESSAGE | request::SEND_MESSAGE_V2);
         let sent = command.body.first_chunk().filter(|_| is_send).map(|it| u32::from_be_bytes(*it));
-        let pops = command.code == request::POP_MESSAGE;
+        let pops = command.code == request::POP_MESSAGE && command.ext.get("topic") == Some(Topic::Popped.name());
         it.answer(&peer, Requester::Replica { conn, opaque: command.opaque, sent, pops }, command);
         it.replicas.insert(conn, peer);
     }

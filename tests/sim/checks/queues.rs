@@ -39,7 +39,7 @@ impl GroundTruth {
             Topic::Remade => {
                 self.queues.to_remade.insert(message, ToRemade { sent: now, acknowledged: None, at: 0 });
             }
-            Topic::Read | Topic::Ended | Topic::Retried | Topic::Dead => {}
+            Topic::Read | Topic::Ended | Topic::Retried | Topic::Dead | Topic::Fifo => {}
         }
     }
 
@@ -69,7 +69,7 @@ impl GroundTruth {
                 self.uses.dead_letters += 1;
                 self.consumes(message);
             }
-            Topic::Delayed | Topic::Timer | Topic::Half | Topic::Ended => {}
+            Topic::Delayed | Topic::Timer | Topic::Half | Topic::Ended | Topic::Fifo => {}
         }
         self.on_waiting(&entry);
     }
@@ -83,7 +83,10 @@ impl GroundTruth {
 
     /// Whether the set's consumer does not read this message: another topic has it.
     pub(super) fn is_for_others(&self, message: u32) -> bool {
-        self.queues.to_remade.contains_key(&message) || self.pops.has(message) || self.waiting.is_undelivered(message)
+        message >= crate::sdk::FIRST_NUMBER
+            || self.queues.to_remade.contains_key(&message)
+            || self.pops.has(message)
+            || self.waiting.is_undelivered(message)
     }
 
     // ---- the deleted topic

@@ -62,7 +62,8 @@ impl World {
         if matches!(self.alone, Alone::Since(..)) {
             self.look_alone();
         } else if let Some(at) = self.ends_at {
-            if now >= at && self.reading_is_over(at) {
+            let are_groups_read = self.applications.as_ref().is_none_or(|applications| applications.order.is_drained());
+            if now >= at && self.reading_is_over(at) && are_groups_read {
                 self.over = true;
                 self.verify_the_end();
             }

@@ -33,7 +33,16 @@ impl World {
         self.drop_process(node);
     }
 
+    /// Tells the checks of message groups that a process dies, or stands still for so many microseconds.
+    pub(super) fn fails(&mut self, node: NodeId, lasts: u64) {
+        let broker = self.broker_index(node).map(|index| &self.brokers[index]);
+        if let (Some(applications), Some(broker)) = (&mut self.applications, broker) {
+            applications.order.broker_fails(self.ctx.now, lasts, broker.leads().map(|_| broker.set));
+        }
+    }
+
     fn drop_process(&mut self, node: NodeId) {
+        self.fails(node, 0);
         self.ctx.net.hosts[node.0].life = None;
         self.fuses[node.0] = None;
         self.frozen_since[node.0] = None;
@@ -44,7 +53,12 @@ impl World {
                 self.brokers[index].stop();
                 self.ctx.truth(self.brokers[index].set).process_is(index, None);
                 let now = self.ctx.now;
-                self.ctx.truth(self.brokers[index].set).forgets_pops(now, index);
+                let set = self.brokers[index].set;
+                self.ctx.truth(set).forgets_pops(now, index);
+                let is_down = self.replicas(set).iter().all(|replica| replica.process.is_none());
+                if let Some(applications) = self.applications.as_mut().filter(|_| is_down) {
+                    applications.order.set_fails(now, set);
+                }
             }
             None => self.controllers[node.0].process = None,
         }

@@ -163,6 +163,7 @@ impl World {
     fn pause(&mut self, node: NodeId, lasts: u64) {
         if !self.paused[node.0] {
             self.ctx.say(node, format_args!("is stopped for a while"));
+            self.fails(node, lasts);
             self.paused[node.0] = true;
             self.later(lasts, Fault::Resume(node));
         }

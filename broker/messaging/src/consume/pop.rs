@@ -125,9 +125,9 @@ impl Pop {
     }
 
     async fn answer(self, broker: &Broker) -> Polled {
-        // Only now: a pop that waits may be one that its client has given up, and would take over its successor's batch.
-        let repeated = self.read_again(broker);
-        if repeated.has_messages() {
+        // Only as a call begins: its client may give it up, and it would then take over its successor's batch.
+        let repeated = (self.header.is_continued != Some(true)).then(|| self.read_again(broker));
+        if let Some(repeated) = repeated.filter(|repeated| repeated.has_messages()) {
             return Polled { is_repeated: true, ..self.found(broker, repeated) };
         }
         let popped = self.read(broker).await;

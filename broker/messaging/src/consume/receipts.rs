@@ -75,6 +75,10 @@ pub fn change_invisible_time(
 /// Like [`change_invisible_time`], but the consumer's handle stays valid. Fails if the message is not in flight.
 pub fn renew(broker: &Arc<Broker>, request: ChangeInvisibleTimeRequest, lite_topic: Option<String>) -> Outcome<()> {
     when_loaded(broker, move |broker, pops| {
+        let issuer = pops.issuer(handle(broker, &request.extra_info)?.pop_time, || None);
+        if request.needs_issuer == Some(true) && issuer != Issuer::ThisMaster {
+            return Err(OperationError::MessageMissing("an earlier master has issued this handle".into()));
+        }
         match change(broker, pops, &request, lite_topic.as_deref(), Handle::Kept)? {
             (ReceiptOutcome::Done, _) => Ok(()),
             _ => Err(OperationError::MessageMissing("the message is not in flight under this handle".into())),
@@ -90,9 +94,15 @@ pub fn dead_letter(broker: &Arc<Broker>, request: AckMessageRequest, lite_topic:
         let (pops, lite_topic) = (loaded(&broker).await?, lite_topic.as_deref());
         let AckMessageRequest { consumer_group, topic, queue_id, extra_info, offset } = request.clone();
         let queue = popped_from(&broker, lite_topic, &topic, &consumer_group, queue_id)?;
-        let (invisible_time, suspend) = (DEAD_LETTER_MS, None);
-        let hold =
-            ChangeInvisibleTimeRequest { consumer_group, topic, queue_id, extra_info, offset, invisible_time, suspend };
+        let hold = ChangeInvisibleTimeRequest {
+            consumer_group,
+            topic,
+            queue_id,
+            extra_info,
+            offset,
+            invisible_time: DEAD_LETTER_MS,
+            ..Default::default()
+        };
         if change(&broker, &pops, &hold, lite_topic, Handle::Kept)?.0 != ReceiptOutcome::Done {
             return Ok(());
         }

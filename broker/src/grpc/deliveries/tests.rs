@@ -1,10 +1,13 @@
+//! What a replica renews for clients that behave in different ways.
+
 use super::*;
+use crate::grpc::sdk::{Abilities, Sdk};
 
 const INVISIBLE: Millis = 30_000;
 
 fn attempt(id: &str) -> Attempt {
     let assignment = Assignment { topic: "T".into(), broker: "a".into(), queue_id: 0 };
-    Attempt { assignment, id: Some(id.into()), line: Line::default() }
+    Attempt { assignment, id: Some(id.into()), line: Line::default(), repeated_after: 900 }
 }
 
 fn over_broken_line(id: &str) -> Attempt {
@@ -49,6 +52,14 @@ fn a_client_that_asks_again_at_once_has_its_messages_wherever_it_goes() {
 }
 
 #[test]
+fn an_sdk_that_repeats_a_failed_receive_at_once_does_not_confirm_the_lost_answer() {
+    let go = Abilities::of(Sdk { language: "GO", version: "5.1.4", has_tls: false });
+    let mut deliveries = with_delivery(over_broken_line("first"));
+    deliveries.asked_again(20, &Attempt { repeated_after: go.repeats_receive_after, ..attempt("second") });
+    assert_eq!(renewed_until(deliveries, true), 0);
+}
+
+#[test]
 fn a_repeated_attempt_shows_that_the_answer_was_lost() {
     let mut deliveries = with_delivery(attempt("first"));
     assert_eq!(deliveries.asked_again(20, &attempt("first")), [held("m0"), held("m1")]);
@@ -57,13 +68,14 @@ fn a_repeated_attempt_shows_that_the_answer_was_lost() {
 
 #[test]
 fn a_pause_after_a_broken_line_ends_the_renewals_until_a_message_is_settled() {
-    let doubted = || {
+    let doubted = |asked_at| {
         let mut deliveries = with_delivery(over_broken_line("first"));
-        assert_eq!(deliveries.asked_again(1_000, &attempt("second")), []);
+        assert_eq!(deliveries.asked_again(asked_at, &attempt("second")), []);
         deliveries
     };
-    assert_eq!(renewed_until(doubted(), true), 0);
-    let mut deliveries = doubted();
+    assert_eq!(renewed_until(doubted(1_000), true), 0);
+    assert_eq!(renewed_until(doubted(19_000), true), 0, "the line has hung before it broke");
+    let mut deliveries = doubted(1_000);
     deliveries.settled(&held("m0"));
     assert_eq!(renewed_until(deliveries, true), 3 * 3_600 - 10);
 }
@@ -81,9 +93,23 @@ fn a_delivery_without_any_evidence_is_renewed_for_a_while_and_only_for_a_connect
 fn a_delivery_through_a_balancer_is_renewed_although_its_connection_has_closed() {
     let mut balanced = over_broken_line("first");
     balanced.line.calls = std::sync::Arc::new(1.into());
-    let mut deliveries = with_delivery(balanced);
+    let mut deliveries = with_delivery(balanced.clone());
     deliveries.asked_again(2_000, &attempt("third"));
     assert_eq!(renewed_until(deliveries, false), 290);
+    balanced.line.stream_ended.cancel();
+    assert_eq!(renewed_until(with_delivery(balanced), false), 0, "the balancer has restarted");
+}
+
+#[test]
+fn only_a_client_that_has_stayed_on_its_connection_settles_everything_here() {
+    let mut deliveries = with_delivery(attempt("first"));
+    deliveries.due(1_000, 1_000, true);
+    assert!(!deliveries.may_settle_elsewhere(&held("m0")));
+    deliveries.due(2_000, 2_000, false);
+    assert!(deliveries.may_settle_elsewhere(&held("m0")));
+    deliveries.delivered(2_001 + INVISIBLE, attempt("second"), vec![held("m2")]);
+    assert!(!deliveries.may_settle_elsewhere(&held("m2")), "that was long before");
+    assert!(with_delivery(over_broken_line("first")).may_settle_elsewhere(&held("m0")));
 }
 
 #[test]

@@ -18,7 +18,7 @@ async fn ask_for_more(client: &Client) {
 }
 
 #[tokio::test]
-async fn a_client_keeps_its_ordered_batch_across_connections_until_it_says_goodbye() {
+async fn a_client_keeps_its_ordered_batch_across_connections_until_it_terminates() {
     let (broker, client) = with_ordered_message().await;
     receive_one(&client, &pushed(0, "first")).await;
     ask_for_more(&client).await;
@@ -47,7 +47,7 @@ async fn a_client_that_has_a_connection_for_each_call_keeps_its_messages() {
 }
 
 #[tokio::test]
-async fn a_client_that_has_said_goodbye_closes_its_stream_itself() {
+async fn a_client_that_has_terminated_closes_its_stream_itself() {
     let (broker, client) = with_ordered_message().await;
     let mut stream = open_telemetry(&client, consumer_of("T")).await;
     next_command(&mut stream).await;
@@ -99,6 +99,14 @@ async fn each_assignment_of_an_ordered_group_reads_its_own_queue() {
 }
 
 #[tokio::test]
+async fn an_sdk_with_few_threads_for_its_assignments_reads_any_queue() {
+    let (broker, _) = with_ordered_message().await;
+    let client = connect_as(&broker, "PYTHON", "5.1.1").await;
+    assert_eq!(receive_one(&client, &pushed(3, "a")).await.body, "first");
+    broker.stop().await;
+}
+
+#[tokio::test]
 async fn a_repeated_receive_gets_the_lost_batch_whatever_else_is_waiting() {
     let (broker, client) = with_ordered_message().await;
     let any_queue = pushed(-1, "lost");
@@ -129,7 +137,8 @@ async fn an_unordered_message_whose_answer_was_lost_comes_again_as_the_first_att
 async fn a_waiting_receive_does_not_take_over_the_batch_of_one_with_the_same_attempt_id() {
     let (broker, client) = start(|_| {}).await;
     create_ordered_group(&broker).await;
-    let request = briefly(pushed(0, "same"), 1_500);
+    // So long that each receive needs a second pop.
+    let request = briefly(pushed(0, "same"), 4_000);
     let sending = async {
         let waiting = Command::request(request::POLLING_INFO).with_ext("topic", "T").with_ext("consumerGroup", "G");
         let waiting = waiting.with_ext("queueId", 0);

@@ -183,7 +183,7 @@ impl LiteReader<'_> {
             invisible_time,
             poll_time: DEADLINE.as_millis() as i64 / 2,
             born_time: wall_ms(),
-            attempt_id: None,
+            ..Default::default()
         };
         self.broker.ask(request::POP_LITE_MESSAGE, &header).await
     }

@@ -94,17 +94,20 @@ async fn ack(broker: &Fixture, message: &PoppedMessage) -> i32 {
     broker.ask(request::ACK_MESSAGE, &request).await.code
 }
 
-async fn change(broker: &Fixture, message: &PoppedMessage, invisible_time: i64) -> ChangeInvisibleTimeResponse {
-    let request = ChangeInvisibleTimeRequest {
+fn change_request(message: &PoppedMessage, invisible_time: i64) -> ChangeInvisibleTimeRequest {
+    ChangeInvisibleTimeRequest {
         consumer_group: "CG".into(),
         topic: message.topic.clone(),
         queue_id: message.queue_id,
         extra_info: message.handle.clone(),
         offset: message.offset,
         invisible_time,
-        suspend: None,
-    };
-    let answer = broker.ask(request::CHANGE_MESSAGE_INVISIBLETIME, &request).await;
+        ..Default::default()
+    }
+}
+
+async fn change(broker: &Fixture, message: &PoppedMessage, invisible_time: i64) -> ChangeInvisibleTimeResponse {
+    let answer = broker.ask(request::CHANGE_MESSAGE_INVISIBLETIME, &change_request(message, invisible_time)).await;
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
     answer.header().expect("all fields")
 }
@@ -134,6 +137,20 @@ async fn send_all(broker: &Fixture, bodies: &[&str]) {
         assert_eq!(broker.send("T", at as i32 % 2, body).await.code, response::SUCCESS);
     }
     broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
+}
+
+#[tokio::test]
+async fn a_successor_does_not_renew_what_may_have_been_acknowledged_at_the_old_master() {
+    let broker = Fixture::start().await;
+    send_all(&broker, &["a"]).await;
+    let popped = pop(&broker, &request(LONG, Duration::ZERO)).await;
+    let plain = change_request(&popped[0], LONG);
+    let by_issuer = ChangeInvisibleTimeRequest { needs_issuer: Some(true), ..plain.clone() };
+    assert_eq!(broker.ask(request::BATON_RENEW_MESSAGE, &by_issuer).await.code, response::SUCCESS);
+    let broker = Fixture::start_on(broker.stop().await, |_| {}).await;
+    assert_eq!(broker.ask(request::BATON_RENEW_MESSAGE, &by_issuer).await.code, response::NO_MESSAGE);
+    assert_eq!(broker.ask(request::BATON_RENEW_MESSAGE, &plain).await.code, response::SUCCESS);
+    broker.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

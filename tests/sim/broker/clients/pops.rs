@@ -57,7 +57,7 @@ pub fn settle(popped: &Popped, how: Settling) -> Command {
             extra_info: handle,
             offset,
             invisible_time: KEEP_MS,
-            suspend: None,
+            ..Default::default()
         }),
     }
 }

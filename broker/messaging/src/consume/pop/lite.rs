@@ -229,6 +229,7 @@ impl Pop {
             init_mode: INIT_MODE_MIN,
             order: Some(true),
             attempt_id: request.attempt_id,
+            is_continued: request.is_continued,
             ..PopMessageRequest::default()
         };
         let pop = Pop::new(broker, caller, header)?;

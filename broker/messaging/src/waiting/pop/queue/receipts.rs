@@ -78,6 +78,8 @@ impl PopQueue {
         match self.in_flight.get(receipt.offset) {
             Some(run) if run.is_being_copied => ReceiptOutcome::Late,
             Some(run) if run.message.pop_time == receipt.pop_time => ReceiptOutcome::Done,
+            // Another consumer has it now. The messages behind it wait for that one, or they would overtake it there.
+            Some(run) if self.is_orderly() && run.message.pop_time > receipt.pop_time => ReceiptOutcome::Late,
             // The successor may have handed the message out a second time.
             Some(_) if receipt.issuer == Issuer::EarlierMaster => ReceiptOutcome::Done,
             Some(_) => ReceiptOutcome::Late,

@@ -96,6 +96,15 @@ fn a_successor_knows_what_is_in_flight_and_takes_the_old_handles() {
 }
 
 #[test]
+fn an_ordered_queue_waits_for_the_consumer_that_a_successor_has_given_its_messages() {
+    let mut queue = PopQueue::new(0);
+    assert_eq!(offsets(pop(&mut queue, &attempt("second"), 5, 1, 9)), [0]);
+    assert_eq!(queue.ack(of_earlier_master(0, 2)), ReceiptOutcome::Late);
+    assert_eq!(pop(&mut queue, &attempt("third"), 6, 1, 9), Err(Claim::Blocked));
+    assert_eq!(queue.ack(receipt(0, 5)), ReceiptOutcome::Done);
+}
+
+#[test]
 fn an_old_handle_does_not_count_for_a_message_that_came_later() {
     for (pop_time, stored, issuer) in [
         (100, None, Issuer::ThisMaster),

@@ -13,22 +13,22 @@ use tokio_util::sync::CancellationToken;
 
 /// Time between two looks at the clock.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
-/// A longer time between two looks is a standstill.
+/// A longer time between two looks is a pause.
 const LONGEST_GAP: Millis = 1_000;
 /// How long the process takes to read what has piled up in its sockets.
 const BACKLOG_READ_IN: Millis = 500;
 
 #[derive(Default)]
-pub struct Standstill(Mutex<Looks>);
+pub struct Pauses(Mutex<Looks>);
 
 #[derive(Default)]
 struct Looks {
     last: Option<Millis>,
-    /// From the beginning of the last standstill until its backlog is read.
+    /// From the beginning of the last pause until its backlog is read.
     doubtful: Range<Millis>,
 }
 
-impl Standstill {
+impl Pauses {
     fn look(&self, now: Millis) -> Range<Millis> {
         let mut looks = self.0.lock();
         if let Some(before) = looks.last.replace(now).filter(|before| now > before + LONGEST_GAP) {
@@ -57,7 +57,7 @@ impl Standstill {
 /// Looks at the clock until stopped.
 pub async fn watch(server: Arc<Server>, stop: CancellationToken) {
     loop {
-        server.forward.standstill.look(monotonic_ms());
+        server.forward.pauses.look(monotonic_ms());
         if stopped(&stop, LOOK_INTERVAL).await {
             return;
         }
@@ -69,13 +69,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_read_right_after_a_standstill_is_as_old_as_the_standstill() {
-        let standstill = Standstill::default();
-        standstill.look(5_000);
-        assert_eq!(standstill.age(5_200, 5_100), 100);
+    fn what_is_read_right_after_a_pause_is_as_old_as_the_pause() {
+        let pauses = Pauses::default();
+        pauses.look(5_000);
+        assert_eq!(pauses.age(5_200, 5_100), 100);
         // The request is handled before the watching task runs.
-        assert_eq!(standstill.age(15_200, 15_200), 10_000);
-        assert_eq!(standstill.age(15_600, 15_500), 10_400);
-        assert_eq!(standstill.age(15_800, 15_700), 100);
+        assert_eq!(pauses.age(15_200, 15_200), 10_000);
+        assert_eq!(pauses.age(15_600, 15_500), 10_400);
+        assert_eq!(pauses.age(15_800, 15_700), 100);
     }
 }

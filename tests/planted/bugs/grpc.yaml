@@ -1,0 +1,181 @@
+# Bugs in what the gRPC SDKs are told, and in where their messages go.
+
+- name: OldSdkHearsOfAllTypes
+  what: a route names message types at which an older SDK throws
+  test: grpc::tests::routes::a_route_names_only_the_types_that_its_sdk_knows
+  edits:
+    - file: broker/src/grpc/route.rs
+      sound: arrival.abilities().message_types
+      faulty: '&MessageType::ALL[..]'
+
+- name: EverySdkGetsReplicas
+  what: an SDK that does not leave a dead address is given all addresses
+  test: grpc::tests::routes::a_client_stays_at_its_endpoint_unless_that_is_a_replica_and_it_can_use_the_others
+  edits:
+    - file: broker/src/grpc/route.rs
+      sound: arrival.abilities().replicas
+      faulty: Replicas::List(Syntax::Plain)
+
+- name: ReplicasAreNumberedAnew
+  what: a broker's name in a route passes from one replica to another
+  test: grpc::tests::routes::a_replica_has_a_name_of_its_own_and_keeps_its_host_name
+  edits:
+    - file: broker/src/grpc/route.rs
+      sound: i64::from(proto::properties::java_hash(address) as u32)
+      faulty: set.replicas.iter().position(|replica| replica == address)? as i64
+
+- name: ConnectionIsTheClient
+  what: a client loses its messages when its connection closes
+  test: grpc::tests::sessions::a_client_keeps_its_ordered_batch_across_connections_until_it_terminates
+  edits:
+    - file: broker/src/grpc/sessions.rs
+      sound: node::task::spawn(self.clone().run(session.clone(), requests, caller.peer.graceful_stop.clone()))
+      faulty: >-
+        let (leaving, closed) = (session.clone(), caller.peer.closed.clone());
+        node::task::spawn(async move { closed.cancelled().await; leaving.end(); renewal::release(&leaving).await });
+        node::task::spawn(self.clone().run(session.clone(), requests, caller.peer.graceful_stop.clone()))
+
+- name: SharedConnectionHasFewClients
+  what: the 65th client of a proxy's connection is refused
+  test: grpc::tests::sessions::a_shared_connection_brings_as_many_clients_as_its_address_may_have
+  edits:
+    - file: broker/src/grpc/sessions.rs
+      sound: of_address >= MOST_OF_ADDRESS
+      faulty: of_address >= 64
+
+- name: AcknowledgedElsewhereStaysHeld
+  what: a client whose acknowledgements take another way gets no more messages
+  test: grpc::tests::sessions::what_a_client_has_acknowledged_elsewhere_does_not_count_as_held
+  edits:
+    - file: broker/src/grpc/renewal.rs
+      sound: monotonic_ms() >= renewals.next_look.load(Ordering::Relaxed)
+      faulty: 'false'
+
+- name: MovedClientLosesItsMessages
+  what: a replica stops renewing for a client that has gone on at another one
+  test: grpc::tests::two_sets::a_client_that_moves_to_another_broker_keeps_its_messages
+  edits:
+    - file: broker/src/grpc/renewal.rs
+      sound: ids.contains(&session.id)
+      faulty: 'false'
+
+- name: AssignmentReadsAnyQueue
+  what: the receive of an ordered assignment reads other queues than it names
+  test: grpc::tests::sessions::each_assignment_of_an_ordered_group_reads_its_own_queue
+  edits:
+    - file: broker/src/grpc/receive.rs
+      sound: named.is_some_and(is_assigned)
+      faulty: 'false'
+
+- name: RepeatedReceiveMissesItsBatch
+  what: a repeated ordered receive gets other messages, and its queue stands
+  test: grpc::tests::sessions::a_repeated_receive_gets_the_lost_batch_whatever_else_is_waiting
+  edits:
+    - file: broker/messaging/src/consume/pop/read.rs
+      sound: table.batches_of_attempt(&topics, &self.from.group, &self.order)
+      faulty: Vec::new()
+
+- name: AbandonedReceiveTakesOver
+  what: a receive that its client has given up takes the batch of its successor
+  test: grpc::tests::sessions::a_waiting_receive_does_not_take_over_the_batch_of_one_with_the_same_attempt_id
+  edits:
+    - file: broker/messaging/src/consume/pop.rs
+      sound: self.header.is_continued != Some(true)
+      faulty: 'true'
+
+- name: HungSetDelaysRenewals
+  what: a set that hangs lets the messages of another set run out
+  test: grpc::tests::two_sets::a_set_that_hangs_delays_no_renewal_in_another_set
+  edits:
+    - file: broker/src/grpc/renewal.rs
+      sound: session.renewals.period()
+      faulty: Duration::from_secs(60)
+
+- name: RepeatLeavesItsSet
+  what: a send that is to be stored once goes to another set when its own fails
+  test: grpc::tests::two_sets::a_repeat_at_another_set_finds_its_first_copy
+  edits:
+    - file: broker/src/grpc/produce.rs
+      after: is_given_up).into_iter().take(
+      sound: '1'
+      faulty: '2'
+
+- name: UnseenMessageUsesAnAttempt
+  what: a pop that outlives its receive keeps its messages
+  test: grpc::tests::two_sets::a_pop_that_outlives_its_receive_gives_its_message_back_uncounted
+  edits:
+    - file: broker/src/grpc/batch.rs
+      sound: '!self.polled.is_repeated'
+      faulty: 'false'
+
+- name: LiteReceiveReadsOneSet
+  what: a simple consumer of lite topics gets only those of the first set
+  test: grpc::tests::two_sets::a_simple_consumer_of_lite_topics_gets_those_of_both_sets_from_the_first
+  edits:
+    - file: broker/src/grpc/receive.rs
+      sound: '!is_lite || request.auto_renew'
+      faulty: 'true'
+
+- name: PackedBodiesGoOut
+  what: bodies that do not fit one answer go out packed, with a wrong label
+  test: grpc::tests::consuming::bodies_that_cannot_be_unpacked_into_one_answer_come_with_the_next
+  edits:
+    - file: broker/src/grpc/receive.rs
+      sound: is_packed && !messages.is_empty()
+      faulty: 'false'
+
+- name: NewSetForgetsTheOrder
+  what: an ordered group is unordered in a set that lacks it
+  test: grpc::tests::two_sets::a_set_that_lacks_a_group_takes_its_settings_from_the_others
+  edits:
+    - file: broker/messaging/src/catalog/on_demand.rs
+      sound: settings.into_iter().min_by_key(|group| !group.consume_message_orderly)
+      faulty: None
+
+- name: OneEndpointUsesOneSet
+  what: a producer behind a proxy sends everything to the proxy's own set
+  test: grpc::tests::two_sets::a_producer_behind_one_endpoint_uses_both_sets_and_one_with_its_own_routes_the_set_that_it_calls
+  edits:
+    - file: broker/src/grpc/produce.rs
+      sound: session.chooses_sets.load(Ordering::Relaxed)
+      faulty: 'true'
+
+- name: RefusedSendTriesNoOtherSet
+  what: a send without a group fails although another set would take it
+  test: grpc::tests::two_sets::a_message_without_a_group_goes_to_a_set_that_takes_it
+  edits:
+    - file: broker/src/grpc/produce.rs
+      sound: places_without_group(session, topic, sets, &first.id)
+      faulty: places_without_group(session, topic, sets, &first.id).into_iter().take(1).collect()
+
+- name: StaleViewPlacesGroups
+  what: a broker places a message group by the queues that its topic once had
+  test: grpc::tests::two_sets::after_a_topic_has_grown_all_sends_of_a_group_use_the_new_queues
+  edits:
+    - file: broker/src/peers/topology.rs
+      sound: is_trusted || !view.is_answered
+      faulty: 'true'
+
+- name: AbsentSetIsForgotten
+  what: a broker takes the message groups of a set that has only just left
+  test: grpc::tests::two_sets::no_broker_takes_the_groups_of_a_set_that_has_just_left
+  edits:
+    - file: broker/src/peers/topology/view.rs
+      sound: absent_for < QUEUES_KEPT
+      faulty: 'false'
+
+- name: EmptyNameserverFailsSends
+  what: a nameserver that has started again makes a broker forget a topic
+  test: grpc::tests::two_sets::a_nameserver_that_has_started_again_fails_no_send
+  edits:
+    - file: broker/src/peers/topology.rs
+      sound: View::after_check(now, before.as_ref(), routed, &remembered, own.as_ref())
+      faulty: View::after_check(now, before.as_ref(), routed, &[], None)
+
+- name: TransactionEndsInAnyTopic
+  what: the rights for one topic end a transaction of another
+  test: grpc::tests::producing::a_transaction_is_ended_only_in_its_own_topic
+  edits:
+    - file: broker/messaging/src/produce/end_transaction.rs
+      sound: real_topic != request.topic.as_deref()
+      faulty: 'false'

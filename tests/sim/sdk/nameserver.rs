@@ -1,0 +1,110 @@
+//! A nameserver that routes the topic of message groups. It starts empty, and brokers register one after another.
+//!
+//! Brokers remember a topic's sets only in memory. So while a whole set starts again, this one knows every live broker.
+
+use super::QUEUES;
+use crate::broker::Broker;
+use crate::ctx::{NodeId, SimContext};
+use crate::mutants::Mutant;
+use crate::net::ConnId;
+use crate::packet::{Packet, SetId};
+use crate::records::Topic;
+use proto::MASTER_ID;
+use proto::body::{BrokerData, QueueData, TopicRouteData};
+use proto::code::response;
+use proto::remoting::Command;
+use std::collections::BTreeSet;
+
+/// In so many of 1,000 ticks a live broker registers that is not registered.
+const REGISTRATIONS: u64 = 8;
+/// How long a set that has started again takes to learn of the others.
+const LEARNED_WITHIN_US: u64 = 2_000_000;
+
+pub struct Nameserver {
+    node: NodeId,
+    down_until: u64,
+    complete_until: u64,
+    lives: u32,
+    registered: BTreeSet<usize>,
+    has_known_all_sets: bool,
+}
+
+impl Nameserver {
+    pub fn new(node: NodeId) -> Nameserver {
+        Nameserver {
+            node,
+            down_until: 0,
+            complete_until: 0,
+            lives: 0,
+            registered: BTreeSet::new(),
+            has_known_all_sets: false,
+        }
+    }
+
+    /// Before that the topic is still being created, and message groups would move.
+    pub fn has_known_all_sets(&self) -> bool {
+        self.has_known_all_sets
+    }
+
+    pub fn restart(&mut self, ctx: &mut SimContext) {
+        if self.has_known_all_sets && ctx.now >= self.complete_until {
+            ctx.say(self.node, format_args!("restarts"));
+            ctx.hang_up(self.node);
+            ctx.net.hosts[self.node.0].life = None;
+            self.down_until = ctx.now + ctx.rng.between(10_000, 1_500_000);
+            self.registered.clear();
+        }
+    }
+
+    pub fn on_tick(&mut self, ctx: &mut SimContext, brokers: &[Broker]) {
+        if ctx.sets().any(|set| brokers.iter().all(|broker| broker.set != set || broker.process.is_none())) {
+            self.complete_until = ctx.now + LEARNED_WITHIN_US;
+        }
+        let is_complete = ctx.now < self.complete_until;
+        if ctx.now < self.down_until && !is_complete {
+            return;
+        }
+        if ctx.net.hosts[self.node.0].life.is_none() {
+            self.lives += 1;
+            ctx.net.hosts[self.node.0].life = Some(self.lives);
+        }
+        for broker in brokers {
+            if broker.process.is_none() {
+                self.registered.remove(&broker.index);
+            } else if self.lives == 1 || is_complete || ctx.rng.chance(REGISTRATIONS) {
+                self.registered.insert(broker.index);
+            }
+        }
+        self.has_known_all_sets |= ctx.sets().all(|set| self.master(brokers, set).is_some());
+    }
+
+    fn master<'a>(&self, brokers: &'a [Broker], set: SetId) -> Option<&'a Broker> {
+        let registered = brokers.iter().filter(|broker| broker.set == set && self.registered.contains(&broker.index));
+        registered.filter(|broker| broker.leads().is_some()).max_by_key(|broker| broker.leads())
+    }
+
+    pub fn answer(&self, ctx: &mut SimContext, brokers: &[Broker], conn: ConnId, question: &Command) {
+        let mut route = TopicRouteData::default();
+        for set in ctx.sets() {
+            let Some(master) = self.master(brokers, set) else { continue };
+            let id = |broker: &Broker| if broker.index == master.index { MASTER_ID } else { broker.index as i64 + 1 };
+            let replicas = self.registered.iter().map(|index| &brokers[*index]).filter(|broker| broker.set == set);
+            let broker_addrs = replicas.map(|broker| (id(broker), ctx.address(broker.node))).collect();
+            let broker_name = set.name().to_owned();
+            route.broker_datas.push(BrokerData {
+                broker_name: broker_name.clone(),
+                broker_addrs,
+                ..Default::default()
+            });
+            let forgets_a_queue = ctx.is(Mutant::RoutesChangeWithRestarts) && self.lives.is_multiple_of(2);
+            let write_queue_nums = QUEUES - i32::from(forgets_a_queue);
+            let queues = QueueData { read_queue_nums: QUEUES, write_queue_nums, perm: 6, ..Default::default() };
+            route.queue_datas.push(QueueData { broker_name, ..queues });
+        }
+        let answer = match question.ext.get("topic") == Some(Topic::Fifo.name()) && !route.queue_datas.is_empty() {
+            true => Command::response(response::SUCCESS).with_body(proto::json::to_vec(&route)),
+            false => Command::response(response::TOPIC_NOT_EXIST),
+        };
+        ctx.send(conn, self.node, Packet::Remoting(Box::new(answer.answering(question.opaque))));
+    }
+}

@@ -1,0 +1,80 @@
+//! The seeded test of message groups as a whole.
+
+use crate::mutants::Mutant;
+use crate::rng::Rng;
+use crate::schedule::Schedule;
+use crate::world::{Report, TraceMode, play};
+use crate::{all, number};
+use std::fmt::Write;
+
+/// Seeds that `make test` runs. `make sim` runs one for every ten of its own.
+const SEEDS: u64 = 6;
+const FAULTS_UNTIL_MS: u64 = 90_000;
+
+/// Restarts, hangs and switchovers of masters and slaves, and sets that are down as a whole.
+fn schedule(seed: u64) -> Schedule {
+    let mut rng = Rng::new(seed);
+    let mut text = format!("fifo; network {seed}; calm at {FAULTS_UNTIL_MS} ms");
+    let mut at = 8_000 + rng.below(8_000);
+    // Every third seed leaves the brokers alone, so that each batch has to be renewed for as long as it takes.
+    while at < FAULTS_UNTIL_MS - 10_000 && !seed.is_multiple_of(3) {
+        let set = rng.pick(&["a", "b"]);
+        let lasts = rng.pick(&[50, 1_000, 8_000]);
+        let act = match rng.below(6) {
+            0 | 1 => format!("kill {set}.master for {lasts} ms"),
+            2 => format!("kill {set}.slave for {lasts} ms"),
+            3 => format!("pause {set}.master for {lasts} ms"),
+            4 => format!("kill {set} for {lasts} ms"),
+            _ => format!("switch {set}"),
+        };
+        write!(text, "; {at} ms: {act}").expect("a text");
+        // A set that starts while the other one is down cannot know of it.
+        let outage = if act.starts_with(&format!("kill {set} ")) { lasts } else { 0 };
+        at += outage + rng.between(2_000, 16_000);
+    }
+    text.parse().expect("a schedule")
+}
+
+fn run(seed: u64, mutant: Option<Mutant>) -> Report {
+    play(&schedule(seed), mutant, TraceMode::Nothing)
+}
+
+#[test]
+fn no_seed_breaks_the_order_of_message_groups() {
+    let count = number("BATON_SIM_SEEDS").map_or(SEEDS, |seeds| seeds.div_ceil(10));
+    let first = number("BATON_SIM_SEED").unwrap_or(1);
+    let reports = all(first..first + count, |seed| run(seed, None));
+    let mut failures = String::new();
+    for (seed, Report { violation, .. }) in (first..).zip(&reports) {
+        if let Some(violation) = violation {
+            let command = format!("make sim SCHEDULE='{}'", schedule(seed).on_one_line());
+            writeln!(failures, "seed {seed}: {}: {}\n    {command}", violation.rule, violation.what).expect("a text");
+        }
+    }
+    let sum = |part: fn(&Report) -> usize| reports.iter().map(part).sum::<usize>();
+    let acknowledged = sum(|report| report.groups.acknowledged);
+    let renewed = sum(|report| report.groups.renewed);
+    println!(
+        "{count} seeds of message groups: {acknowledged} acknowledged messages in {} batches, of which {renewed} were \
+         kept beyond their invisible time, and {} given twice after a master's failure",
+        sum(|report| report.groups.batches),
+        sum(|report| report.groups.excused),
+    );
+    assert!(failures.is_empty(), "{failures}");
+    assert!(acknowledged as u64 > 300 * count && renewed > 0, "the runs have tried too little");
+}
+
+#[test]
+fn each_check_of_message_groups_finds_a_planted_bug() {
+    let planted = [
+        (Mutant::TakesReconnectionForLeaving, "has held"),
+        (Mutant::RoutesChangeWithRestarts, "is in"),
+        (Mutant::HidesLostAnswers, "nobody has had"),
+    ];
+    let found = all(0..planted.len() as u64, |index| {
+        let (mutant, words) = planted[index as usize];
+        let is_found = |seed| run(seed, Some(mutant)).violation.is_some_and(|violation| violation.what.contains(words));
+        (1..=10).map(|round| 3 * round).any(is_found)
+    });
+    assert_eq!(found, [true; 3]);
+}
