@@ -20,7 +20,7 @@ install -D -m 644 dist/deb/completion.bash "$share/bash-completion/completions/b
 for name in $names; do ln -s baton "$share/bash-completion/completions/$name"; done
 for name in baton $names; do sh dist/deb/man.sh "$root/usr/bin/$name" "$version" >"$share/man/man1/$name.1"; done
 
-copy "$doc" README.md CHANGELOG.md docs conf
+copy "$doc" README.md README.zh-CN.md CHANGELOG.md CONTRIBUTING.md docs conf examples
 install -m 644 dist/deb/copyright "$doc"
 cat >"$doc/changelog" <<EOF
 baton ($version) unstable; urgency=medium

@@ -1,4 +1,4 @@
-// The whole program of docs/TUTORIAL.md: sends a message and receives it. Argument: the nameservers.
+// Sends a message and receives it. Argument: the nameservers.
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
