@@ -16,8 +16,8 @@ impl Member {
             let (client, messages, seconds) = (&self.client_id, count(messages, "message"), oldest_ms / 1000);
             Reason(
                 format!("Consumer {client} holds {messages}, and has not finished the oldest in {seconds} s."),
-                "Its listener hangs or is slow, and no other consumer gets them meanwhile. Take a thread dump; a \
-                 restart frees them."
+                "Its listener hangs, is slow, or keeps failing on an ordered message, and no other consumer gets them \
+                 meanwhile. Read its log, and take a thread dump; a restart frees them."
                     .to_owned(),
             )
         })
