@@ -126,6 +126,7 @@ impl Applications {
             };
         }
         self.nameserver.on_tick(ctx, brokers);
+        self.order.masters_have(ctx.now, brokers.iter().filter_map(Broker::leads).sum());
         if is_new_second && ctx.now < ctx.profile.faults_until {
             self.strike(ctx);
         }

@@ -2,7 +2,8 @@
 //!
 //! - A message group has one queue, and its acknowledged messages are first delivered in the order of their sends.
 //! - No two batches of a queue are worked on within the invisible time of the first. If the broker could know that the
-//!   first has arrived, and no broker has failed since, that holds for as long as the work takes.
+//!   first has arrived, and no broker has failed and no master changed since, that holds for as long as the
+//!   work takes.
 //! - No queue with acknowledged messages stands.
 //!
 //! A master that fails takes its last pops with it, and a whole set those that it has not saved. These are excused from
@@ -23,8 +24,8 @@ const DEPOSED_US: u64 = 1_000_000;
 const UNSAVED_US: u64 = 5_200_000;
 /// How long an answer, or the receive behind it, may be under way.
 const UNDER_WAY_US: u64 = 100_000;
-/// A lost answer mostly costs a receive's deadline or an invisible time, but eleven of these if no broker sees a sign of
-/// the loss. Another loss may follow.
+/// A lost answer mostly costs a receive's deadline or an invisible time, but eleven of these if no broker sees a sign
+/// of the loss. Another loss may follow.
 const LONGEST_STAND_US: u64 = 15_000 * INVISIBLE_MS;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,7 +88,10 @@ pub struct Order {
     worked_at: BTreeMap<Queue, u64>,
     /// When the pops of a set may have been forgotten.
     failovers: Vec<(SetId, Range<u64>)>,
-    broker_failed_until: u64,
+    /// Renewals of what was received before this time may have ended.
+    brokers_troubled_until: u64,
+    /// The sum of the masters' epochs.
+    epochs: i32,
     pub tally: Tally,
 }
 
@@ -108,8 +112,14 @@ impl Order {
 
     /// A broker dies or stands still for so many microseconds. `leads` names its set if it is the master.
     pub fn broker_fails(&mut self, now: u64, lasts: u64, leads: Option<SetId>) {
-        self.broker_failed_until = self.broker_failed_until.max(now + lasts + DEPOSED_US);
+        self.brokers_troubled_until = self.brokers_troubled_until.max(now + lasts + DEPOSED_US);
         self.failovers.extend(leads.map(|set| (set, now.saturating_sub(FORGOTTEN_US)..now + lasts + DEPOSED_US)));
+    }
+
+    pub fn masters_have(&mut self, now: u64, epochs: i32) {
+        if std::mem::replace(&mut self.epochs, epochs) != epochs {
+            self.brokers_troubled_until = self.brokers_troubled_until.max(now);
+        }
     }
 
     /// The last process of a set has died.
@@ -171,7 +181,7 @@ impl Order {
             |time: u64| self.failovers.iter().any(|(set, span)| *set == queue.set && span.contains(&time));
         for held in self.held.values_mut().filter(|held| held.queue == queue) {
             let has_run_out = ctx.now + UNDER_WAY_US + skew_us(ctx) >= held.received_at + 1_000 * INVISIBLE_MS;
-            let may_be_unrenewed = held.is_unconfirmed || self.broker_failed_until > held.received_at;
+            let may_be_unrenewed = held.is_unconfirmed || self.brokers_troubled_until > held.received_at;
             if has_run_out && may_be_unrenewed {
                 continue;
             }
