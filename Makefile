@@ -37,7 +37,7 @@ unexport CARGO_BUILD_TARGET
 
 # On Apple Silicon the build of the crate raft-proto brings no protoc, and refuses today's versions.
 ifeq ($(shell uname -sm),Darwin arm64)
-export PROTOC ?= $(CURDIR)/bin/protoc-as-3.sh
+export PROTOC ?= $(CURDIR)/scripts/protoc-as-3.sh
 endif
 
 # What `tools` prepares: the programs in a folder of TARGET, or something else.
@@ -47,43 +47,37 @@ build bench packed-program: BUILT := release
 
 .PHONY: bench chaos fuzz failover grpc-cost model help build programs test interop-long lint demo up down sim mutants tools
 .PHONY: fast-try regressions on-linux lint-tools check upgrade release-fixtures released-programs
-.PHONY: book dev picture dist image dist-test packed-program versus elections
+.PHONY: test-long second-tier book dev picture dist image dist-test packed-program versus elections
 
+define HELP
+Run
+  dev           nameserver, broker, gRPC and console in one process
+  demo          kill a cluster's master under load, and account for every message
+  up, down      start and stop such a cluster (DIR=folder, FORM=dledger; also fast-try)
+Build
+  build         optimized programs in target/release
+  dist, image   a tarball and a .deb; a container image (PROGRAM=path compiles nothing)
+  book          the manual as a book with search; `picture` takes the console's picture
+Test
+  lint, check   format and lints; with the crates' own tests, before each commit
+  test          also the simulation and the first tier of real processes (ONLY=name)
+  test-long     the second tier, and then each of the following, for some hours:
+    sim           simulated clusters (SEEDS=1000 SEED=1, or SCHEDULE='seed 17')
+    chaos         faults at random on real processes, as root (MINUTES=10 SEED=7)
+    interop-long  RocketMQ's own programs and further SDKs (ONLY=name)
+    upgrade       from the last release, under load (RELEASE=commit; also release-fixtures)
+    model, fuzz   the safety rules, exhaustively; changed bytes (MINUTES=1)
+    mutants       bugs planted in the simulation (MUTANT=name); `regressions`: in the source
+    dist-test     each package, installed, as root (ONLY='tarball deb image compose chart cargo')
+Measure, as docs/BENCHMARKS.md describes
+  bench, versus        Baton alone; beside RocketMQ, Kafka and NATS
+  failover, grpc-cost  what clients go through; processor time for a gRPC message
+  elections            other election systems under the same faults (SEEDS=20 TRACE=bully)
+endef
+
+help: export TEXT = $(HELP)
 help:
-	@echo "make dev     build and run baton dev: nameserver, broker, gRPC and console in one process"
-	@echo "make demo    build, run a cluster of 3 controllers and 3 brokers, kill its master under load, show what became of every message"
-	@echo "make up      build and leave such a cluster running; DIR=folder for its files"
-	@echo "             FORM=dledger: the same two with a DLedger group, which needs no controllers"
-	@echo "make fast-try  make up FORM=dledger, by the name of RocketMQ's script"
-	@echo "make down    stop it"
-	@echo "make build   optimized programs in $(TARGET)/release, for production and for measuring"
-	@echo "make dist    a tarball and a .deb in $(DIST); PROGRAM=path packs that baton and compiles nothing"
-	@echo "make image   a container image in the same folder, for docker load"
-	@echo "make dist-test  install and run the packages; as root. ONLY='tarball deb image compose chart cargo' for some"
-	@echo "make book    the manual as a book with search, in $(TARGET)/book; installs mdBook, and needs Python"
-	@echo "make picture take the README's picture of the console"
-	@echo "make bench   baton-bench, which measures the figures of docs/BENCHMARKS.md, and how clients fare while another one attacks"
-	@echo "make versus  Baton beside RocketMQ, Kafka, NATS and the machine's limit; needs Linux, Python, Maven, Go and 15 GB in OUT=folder"
-	@echo "             ROUNDS=5 of SECONDS=5, after at most WARM=180 seconds for each JVM; PROGRAM=path compiles no baton"
-	@echo "             ONLY='shapes batch read queues sync' for some scenarios, ONLY='4x16 nats' for one shape and one peer"
-	@echo "make check   before a commit: format, lints and the crates' own tests, without clusters"
-	@echo "make test    format, lints and all tests, with some seconds of mutations for each of the targets of make fuzz"
-	@echo "make interop-long  the longer tests with RocketMQ's own programs, some of them with its servers for comparison"
-	@echo "make failover  what Java's clients and the gRPC SDKs go through when brokers die; RUNS=20, ROW=name or ROW=sdk for a part"
-	@echo "make grpc-cost  processor time for a gRPC message, in Baton and in RocketMQ's proxy and broker; WARM=90 seconds"
-	@echo "make upgrade build the last release, and upgrade a cluster of it under load; RELEASE=commit for another one"
-	@echo "make release-fixtures  RELEASE=commit FORMAT=3: let a new release write what make test opens from then on"
-	@echo "make lint    format and lints only"
-	@echo "make chaos   MINUTES=10 SEED=7: faults at random on real processes, their network, disks and clocks, under load; root and Linux"
-	@echo "make fuzz    MINUTES=1 of bytes that nobody sane has written into each target of fuzz/fuzz_targets"
-	@echo "make model   check the safety rules exhaustively, deeper than make test does"
-	@echo "make elections  Bully, Paxos, ZAB, Raft, Zen, MongoDB, Kafka, Eureka and Baton under the same faults, SEEDS=20 of each kind;"
-	@echo "             TRACE=bully draws the shortest run in which that model fails"
-	@echo "make sim     hunt lost messages in the simulation: SEEDS=1000 of them, from SEED=1 on; the first that breaks a rule is"
-	@echo "             shrunk and told. SCHEDULE='seed 17; 3000 ms: kill B1 for 40 ms' (or a file) plays one as it says"
-	@echo "make mutants plant bugs and count how many of them the simulation finds within SEEDS=1000 seeds, from SEED=1 on;"
-	@echo "             MUTANT=SkipsCuts,TailsNotKept: only these"
-	@echo "make regressions  plant the faults that Baton once had into a copy of the source: a test has to notice each; BUG=name"
+	@echo "$$TEXT"
 
 # The programs report the commit with their version.
 BUILD_RELEASE := BATON_COMMIT=$$(git describe --always --dirty 2>/dev/null) cargo build --release --workspace --exclude xtask --exclude baton-elections
@@ -108,23 +102,30 @@ dist-test: dist image
 bench: build
 	@"$(TARGET)/release/baton-bench" --help
 
+# Needs Linux, Python, Maven, Go and 15 GB in OUT. It measures ROUNDS of SECONDS, after at most WARM seconds for each JVM.
+# ONLY='shapes batch read queues sync' chooses scenarios, and ONLY='4x16 nats' one shape and one peer.
 versus: packed-program
-	@python3 -Bu tests/versus/versus.py "$(PACKED)" "$(or $(OUT),$(TARGET)/versus)" --only "$(ONLY)" \
+	@python3 -Bu bench/versus/versus.py "$(PACKED)" "$(or $(OUT),$(TARGET)/versus)" --only "$(ONLY)" \
 		--rounds $(or $(ROUNDS),5) --seconds $(or $(SECONDS),5) --warm $(or $(WARM),180)
 
 # Unoptimized programs, which are built quickly.
 programs: tools
 	cargo build --workspace --exclude xtask --exclude baton-elections --lib --bins
 
-test check: on-linux lint-tools
+check second-tier: on-linux lint-tools
 	@$(XTASK) $@
 
-interop-long: programs
-	cargo test -p baton-tests --test interop -- --ignored --skip failover_figures --skip cost_figures --nocapture
+test interop-long: on-linux lint-tools
+	@$(XTASK) $@ "$(ONLY)"
+
+# One after another, because each needs the machine. A failure does not keep the others from running.
+test-long:
+	@$(MAKE) --no-print-directory -j1 --keep-going second-tier sim chaos interop-long upgrade model fuzz mutants regressions dist-test
 
 # Measures the tables of Java clients and gRPC SDKs in docs/BENCHMARKS.md, with RocketMQ's servers for comparison. With RUNS=20 it takes more than a quarter of an hour.
+# ROW=name or ROW=sdk measures a part.
 failover: build
-	RUNS=$(or $(RUNS),20) ROW=$(ROW) cargo test --release -p baton-tests --test interop -- --ignored failover_figures --nocapture
+	RUNS=$(or $(RUNS),20) ROW=$(ROW) cargo test --release -p baton-tests --test interop -- --ignored failover_figures --nocapture --test-threads 1
 
 grpc-cost: build
 	WARM=$(or $(WARM),90) cargo test --release -p baton-tests --test interop -- --ignored cost_figures --nocapture
@@ -132,6 +133,7 @@ grpc-cost: build
 upgrade: released-programs
 	$(RELEASE_TESTS) rolling
 
+# With RELEASE=commit FORMAT=number a release writes what `make test` opens from then on.
 release-fixtures: released-programs
 	BATON_FORMAT=$(FORMAT) $(RELEASE_TESTS) record
 
@@ -166,14 +168,15 @@ elections: tools
 mutants: tools
 	@$(XTASK) mutants
 
+# BUG=name tries one.
 regressions: tools
 	BATON_BUGS=$(BUG) cargo test --workspace --exclude baton-sim --test planted -- --ignored --nocapture
 
 book:
-	@mdbook=$$(sh dist/book/mdbook.sh) && python3 -B dist/book/build.py "$$mdbook" "$(TARGET)/book"
+	@mdbook=$$(sh scripts/tool.sh mdbook 0.5.2) && python3 -B dist/book/build.py "$$mdbook" "$(TARGET)/book"
 
 picture: programs
-	cargo test -p baton-tests --test page -- --ignored console::picture
+	cargo test -p baton-tests --test operator -- --ignored console::picture
 
 dev: programs
 	@"$(DEBUG)/baton" dev
@@ -192,7 +195,7 @@ down:
 	@"$(DEBUG)/mqbench" down --dir "$(DIR)"
 
 tools:
-	@sh bin/before-build.sh "$(TARGET)" $(BUILT)
+	@sh scripts/before-build.sh "$(TARGET)" $(BUILT)
 
 lint-tools: tools
 	@{ cargo fmt --version && cargo clippy --version; } >/dev/null 2>&1 || \

@@ -4,7 +4,7 @@
 use baton_tests::cluster::{Node, broker_config, free_port};
 use baton_tests::supervised::send_signal;
 use baton_tests::wire::{self, Connection};
-use baton_tests::{SECOND, TIMEOUT, http, one_at_a_time, queries, wait_until};
+use baton_tests::{SECOND, TIMEOUT, http, queries, wait_until};
 use proto::remoting::Command;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
@@ -47,7 +47,6 @@ fn send(address: &str, queue: i32, size: usize) {
 #[test]
 fn pulls_held_for_a_peer_that_does_not_read_take_no_memory() {
     const PULLS: usize = 500;
-    let _turn = one_at_a_time();
     let folder = tempfile::tempdir().expect("temp dir");
     let mut broker = broker(&folder);
     // Create the groups first. Otherwise each pull creates its own, which takes so long on a busy machine that the
@@ -84,7 +83,6 @@ fn pulls_held_for_a_peer_that_does_not_read_take_no_memory() {
 #[test]
 fn peers_that_do_not_read_share_a_budget_and_give_it_back() {
     const PEERS: usize = 250;
-    let _turn = one_at_a_time();
     let folder = tempfile::tempdir().expect("temp dir");
     let mut broker = broker(&folder);
     let address = broker.address.clone();
@@ -117,7 +115,6 @@ fn peers_that_do_not_read_share_a_budget_and_give_it_back() {
 #[test]
 fn strangers_who_ask_for_all_tables_as_slaves_do_take_no_memory() {
     const ASKS: usize = 2000;
-    let _turn = one_at_a_time();
     let folder = tempfile::tempdir().expect("temp dir");
     let mut broker = broker(&folder);
     let topic = |n: usize| {
@@ -147,7 +144,6 @@ fn strangers_who_ask_for_all_tables_as_slaves_do_take_no_memory() {
 /// As JSON values the header's numbers would take 30 times its size.
 #[test]
 fn a_long_header_takes_neither_memory_nor_time() {
-    let _turn = one_at_a_time();
     let folder = tempfile::tempdir().expect("temp dir");
     let mut broker = broker(&folder);
     let before = broker.process().resident_kib();
@@ -188,7 +184,6 @@ fn register(connection: &mut Connection, address: &str, state_version: i64, topi
 /// The requests have 1.2 MB, the answers would have 2 GB.
 #[test]
 fn a_flood_of_lists_delays_neither_routes_nor_a_new_master() {
-    let _turn = one_at_a_time();
     let folder = tempfile::tempdir().expect("temp dir");
     let nameserver = nameserver(&folder);
     let open = || Connection::open(&nameserver.address, SECOND).expect("connects");
@@ -220,7 +215,6 @@ fn a_flood_of_lists_delays_neither_routes_nor_a_new_master() {
 /// SIGHUP ends a process by default. Other servers read their configuration again.
 #[test]
 fn a_hangup_signal_ends_no_server() {
-    let _turn = one_at_a_time();
     let folder = tempfile::tempdir().expect("temp dir");
     let mut nameserver = nameserver(&folder);
     send_signal(nameserver.process().id() as i32, Signal::HUP);

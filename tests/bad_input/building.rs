@@ -52,7 +52,7 @@ fn put(machine: &TempDir, program: &str, script: &str) {
 
 /// Runs the script, and returns its exit code and output.
 fn prepare(machine: &TempDir, profile: &str, environment: &[(&str, &str)]) -> (Option<i32>, String) {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../bin/before-build.sh");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/before-build.sh");
     let target = machine.path().join("target");
     let mut command = Command::new("/bin/sh");
     command.arg(script).arg(&target).arg(profile);

@@ -4,7 +4,7 @@ use crate::{assert_names, refusal, refusal_of};
 use baton_tests::cluster::{Node, broker_config, controller_config, free_port};
 use baton_tests::process::binary;
 use baton_tests::supervised::send_signal;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, one_at_a_time, queries, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, queries, wait_until, wire};
 use proto::code::request;
 use proto::remoting::Command;
 use rustix::process::Signal;
@@ -31,7 +31,6 @@ fn broker(root: &std::path::Path, lines: &[&str]) -> Node {
 
 #[test]
 fn an_unknown_key_is_a_warning_that_names_the_nearest_known_one() {
-    let _turn = one_at_a_time();
     let folder = folder();
     let mut nameserver = nameserver(folder.path(), "scanNotActiveBrokerIntervall=1000\n");
     nameserver.start();
@@ -107,7 +106,6 @@ fn a_peer_list_without_the_own_id_or_with_one_id_twice_is_refused() {
 
 #[test]
 fn an_even_number_of_controllers_is_a_warning() {
-    let _turn = one_at_a_time();
     let folder = folder();
     let (a, b) = (free_port(), free_port());
     let peers = format!("n0-127.0.0.1:{a};n1-127.0.0.1:{b}");
@@ -132,7 +130,6 @@ fn a_loopback_address_in_a_peer_list_of_several_hosts_is_refused() {
 
 #[test]
 fn a_wrong_address_of_the_controllers_is_one_warning_with_key_and_reason() {
-    let _turn = one_at_a_time();
     let folder = folder();
     let mut nameserver = nameserver(folder.path(), "");
     nameserver.start();
@@ -150,7 +147,6 @@ fn a_wrong_address_of_the_controllers_is_one_warning_with_key_and_reason() {
 /// The first commands that a newcomer pastes.
 #[test]
 fn options_of_rocketmqs_broker_do_what_people_mean_by_them() {
-    let _turn = one_at_a_time();
     let folder = folder();
     let mut broker = broker(folder.path(), &["brokerIP1=localhost"]);
     for argument in ["--enable-proxy", "-pc", "rmq-proxy.json", "autoCreateTopicEnable=true", "-n", "127.0.0.1:1"] {
@@ -169,7 +165,6 @@ fn send(broker: &str) -> Command {
 
 #[test]
 fn a_broker_is_ready_when_a_nameserver_knows_it() {
-    let _turn = one_at_a_time();
     let folder = folder();
     let mut nameserver = nameserver(folder.path(), "");
     let address: &'static str = nameserver.address.clone().leak();
@@ -212,7 +207,6 @@ fn mqadmin_refuses_an_unknown_time_zone() {
 /// RocketMQ's client does not report the refusal, and its user only sees that no message comes.
 #[test]
 fn a_refused_heartbeat_is_logged_with_client_and_group() {
-    let _turn = one_at_a_time();
     let folder = folder();
     let mut broker = broker(folder.path(), &[]);
     broker.start();
@@ -227,7 +221,6 @@ fn a_refused_heartbeat_is_logged_with_client_and_group() {
 /// Other controllers reach this one by an address that its host does not have, such as that of a published port.
 #[test]
 fn a_controller_behind_an_address_of_its_host_listens_everywhere_and_says_so() {
-    let _turn = one_at_a_time();
     let folder = folder();
     let port = free_port();
     let config = controller_config(folder.path(), "c", &format!("n0-192.0.2.1:{port}"), 0, &[]);
@@ -239,7 +232,6 @@ fn a_controller_behind_an_address_of_its_host_listens_everywhere_and_says_so() {
 
 #[test]
 fn a_replica_with_damaged_settings_takes_those_of_its_master() {
-    let _turn = one_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     let master = cluster.wait_master();
     let created = queries::create_topic(&cluster.brokers[master].address, "orders", 2).expect("an answer");
@@ -272,7 +264,6 @@ fn knows_a_broker(nameserver: &Node) -> bool {
 
 #[test]
 fn a_hangup_signal_gives_a_broker_the_nameservers_of_its_file() {
-    let _turn = one_at_a_time();
     for is_supervised in [false, true] {
         let ((old, folder), (new, _folder)) = (started_nameserver(), started_nameserver());
         let mut broker = broker(folder.path(), &[&format!("namesrvAddr={}", old.address)]);
@@ -299,7 +290,6 @@ fn a_hangup_signal_gives_a_broker_the_nameservers_of_its_file() {
 
 #[test]
 fn a_broker_whose_name_a_newer_master_has_says_so_and_is_not_ready() {
-    let _turn = one_at_a_time();
     let cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() });
     let (master, folder) = (&cluster.brokers[0], folder());
     let known = || queries::master_address(cluster.nameserver(), "broker-a", "broker-a");
@@ -318,7 +308,6 @@ fn a_broker_whose_name_a_newer_master_has_says_so_and_is_not_ready() {
 
 #[test]
 fn each_server_logs_where_its_files_are() {
-    let _turn = one_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() });
     cluster.nameservers[0].process().wait_for_output("kv_config=/", TIMEOUT);
     cluster.controllers[0].process().wait_for_output("the controller's store path=/", TIMEOUT);
@@ -327,7 +316,6 @@ fn each_server_logs_where_its_files_are() {
 
 #[test]
 fn a_single_broker_says_its_address_and_what_is_open_and_counts_from_0() {
-    let _turn = one_at_a_time();
     let folder = folder();
     let mut broker = broker(folder.path(), &["bindAddress=0.0.0.0"]);
     broker.start();
@@ -354,7 +342,6 @@ fn a_part_of_the_store_in_another_place_is_named() {
 /// A headless service gets its address only when the process runs. That may be one of either IP version.
 #[test]
 fn a_controller_whose_name_has_no_address_yet_listens_on_both_ip_versions() {
-    let _turn = one_at_a_time();
     let folder = folder();
     let port = free_port();
     let config = controller_config(folder.path(), "c", &format!("n0-not-yet.invalid:{port}"), 0, &[]);

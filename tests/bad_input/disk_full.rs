@@ -5,7 +5,7 @@ use baton_tests::cluster::{broker_config, free_port};
 use baton_tests::process::{Process, binary};
 use baton_tests::small_disk::on_small_disk;
 use baton_tests::wire::Connection;
-use baton_tests::{SECOND, TIMEOUT, holds_within, one_at_a_time, queries, wait_for, wait_until};
+use baton_tests::{SECOND, TIMEOUT, holds_within, queries, wait_for, wait_until};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -14,7 +14,6 @@ const BODY: usize = 64 * 1024;
 
 #[test]
 fn a_full_disk_fails_sends_keeps_reads_and_heals() {
-    let _turn = one_at_a_time();
     let folder = tempfile::tempdir().expect("temporary folder");
     let Some((mut broker, address)) = start_on_small_disk(folder.path(), &[]) else { return };
     // The broker's store in that namespace, as other processes reach it.
@@ -50,7 +49,6 @@ fn a_full_disk_fails_sends_keeps_reads_and_heals() {
 
 #[test]
 fn a_broker_that_may_clean_forcibly_takes_more_than_its_disk_holds() {
-    let _turn = one_at_a_time();
     let folder = tempfile::tempdir().expect("temporary folder");
     let keys = ["cleanFileForciblyEnable=true", "diskSpaceCleanForciblyRatio=50", "cleanResourceInterval=20"];
     let Some((broker, address)) = start_on_small_disk(folder.path(), &keys) else { return };
@@ -63,7 +61,6 @@ fn a_broker_that_may_clean_forcibly_takes_more_than_its_disk_holds() {
 
 #[test]
 fn no_message_is_deleted_forcibly_for_the_room_that_old_logs_take() {
-    let _turn = one_at_a_time();
     let folder = tempfile::tempdir().expect("temporary folder");
     let keys = ["cleanFileForciblyEnable=true", "diskSpaceCleanForciblyRatio=60", "cleanResourceInterval=20"];
     let Some((mut broker, address)) = start_on_small_disk(folder.path(), &keys) else { return };
@@ -91,7 +88,6 @@ fn no_message_is_deleted_forcibly_for_the_room_that_old_logs_take() {
 /// Two files take two thirds of the disk, which is below `diskSpaceCleanForciblyRatio`.
 #[test]
 fn a_disk_without_room_for_another_log_file_counts_as_full() {
-    let _turn = one_at_a_time();
     let folder = tempfile::tempdir().expect("temporary folder");
     let keys = ["cleanFileForciblyEnable=true", "mappedFileSizeCommitLog=14100000", "cleanResourceInterval=3000"];
     let Some((mut broker, address)) = start_on_small_disk(folder.path(), &keys) else { return };
@@ -104,7 +100,6 @@ fn a_disk_without_room_for_another_log_file_counts_as_full() {
 
 #[test]
 fn a_disk_at_the_warning_level_refuses_sends_until_there_is_room() {
-    let _turn = one_at_a_time();
     let folder = tempfile::tempdir().expect("temporary folder");
     let keys = ["diskSpaceWarningLevelRatio=60", "cleanResourceInterval=20"];
     let Some((mut broker, address)) = start_on_small_disk(folder.path(), &keys) else { return };

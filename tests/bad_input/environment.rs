@@ -2,7 +2,7 @@
 
 use baton_tests::cluster::{Node, broker_config, controller_config, free_port};
 use baton_tests::process::binary;
-use baton_tests::{TIMEOUT, http, three_at_a_time, wait_until};
+use baton_tests::{TIMEOUT, http, wait_until};
 use rustix::fs::{CWD, Mode, OFlags, mkfifoat};
 use std::io::Write;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -31,7 +31,6 @@ fn full_pipe(path: &Path) -> std::fs::File {
 
 #[test]
 fn a_broker_starts_serves_and_stops_although_its_outputs_block_or_fail() {
-    let _turn = three_at_a_time();
     for (output, drops_at_once) in [("pipe", false), ("/dev/full", true)] {
         let folder = folder();
         let mut broker = single_broker(folder.path());
@@ -51,7 +50,6 @@ fn a_broker_starts_serves_and_stops_although_its_outputs_block_or_fail() {
 
 #[test]
 fn a_supervisor_follows_the_link_to_its_program_and_outlasts_its_absence() {
-    let _turn = three_at_a_time();
     let folder = folder();
     let (link, newer) = (folder.path().join("current"), folder.path().join("newer"));
     let script = format!("#!/bin/sh\necho the newer version\nexec '{}' \"$@\"\n", binary("mqbroker").display());
@@ -74,7 +72,6 @@ fn a_supervisor_follows_the_link_to_its_program_and_outlasts_its_absence() {
 /// The other controllers never start.
 #[test]
 fn a_controller_that_waits_to_join_does_not_look_as_if_it_hangs() {
-    let _turn = three_at_a_time();
     for program in ["mqcontroller", "mqnamesrv"] {
         let folder = folder();
         let [own, second, third] = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));

@@ -2,7 +2,7 @@
 //! the server still serves others.
 
 use baton_tests::wire::{self, Connection};
-use baton_tests::{Cluster, ClusterSpec, SECOND, one_at_a_time, queries};
+use baton_tests::{Cluster, ClusterSpec, SECOND, queries};
 use proto::remoting::Command;
 use std::io::ErrorKind;
 
@@ -31,7 +31,6 @@ fn damaged() -> Vec<(&'static str, Vec<u8>)> {
 
 #[test]
 fn damaged_frames_cost_their_own_connection_only() {
-    let _turn = one_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
     let addresses =
@@ -67,7 +66,6 @@ fn damaged_frames_cost_their_own_connection_only() {
 /// The HA port has another protocol. Foreign bytes there must not disturb replication.
 #[test]
 fn strangers_on_the_replication_port_disturb_nobody() {
-    let _turn = one_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
     let master = cluster.wait_master();

@@ -2,7 +2,7 @@
 
 use crate::{assert_lines, assert_names, refusal_of};
 use baton_tests::cluster::{Node, broker_config, controller_config, free_port};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries, three_at_a_time};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries};
 
 fn single_controller() -> Cluster {
     Cluster::start(ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() })
@@ -10,7 +10,6 @@ fn single_controller() -> Cluster {
 
 #[test]
 fn a_controllers_data_directory_of_another_node_is_refused() {
-    let _turn = three_at_a_time();
     let folder = tempfile::tempdir().expect("temporary folder");
     let (a, b) = (free_port(), free_port());
     let peers = format!("n0-127.0.0.1:{a};n1-127.0.0.1:{b}");
@@ -29,7 +28,6 @@ fn a_controllers_data_directory_of_another_node_is_refused() {
 
 #[test]
 fn a_second_controller_with_a_taken_id_does_not_start() {
-    let _turn = three_at_a_time();
     let cluster = single_controller();
     let config = std::fs::read_to_string(cluster.controllers[0].config()).expect("its configuration");
     let other_store = config.replace("controller-n0/store", "twin/store");
@@ -51,7 +49,6 @@ fn stopped_with_messages() -> Cluster {
 /// RocketMQ's users pass on the advice to delete this file.
 #[test]
 fn a_log_whose_epoch_file_was_deleted_is_refused() {
-    let _turn = three_at_a_time();
     let mut cluster = stopped_with_messages();
     let broker = &mut cluster.brokers[0];
     std::fs::remove_file(broker.store().join("epochFileCheckpoint")).expect("the file");
@@ -66,7 +63,6 @@ fn a_log_whose_epoch_file_was_deleted_is_refused() {
 
 #[test]
 fn a_master_names_the_topics_that_the_backup_of_its_table_lacks() {
-    let _turn = three_at_a_time();
     let mut cluster = stopped_with_messages();
     let broker = &mut cluster.brokers[0];
     for (file, text) in [("config/topics.json", ""), ("config/topics.json.bak", "{}")] {
@@ -78,7 +74,6 @@ fn a_master_names_the_topics_that_the_backup_of_its_table_lacks() {
 
 #[test]
 fn a_log_without_tables_and_queues_is_refused() {
-    let _turn = three_at_a_time();
     let mut cluster = stopped_with_messages();
     let broker = &mut cluster.brokers[0];
     for folder in ["config", "consumequeue"] {
@@ -91,7 +86,6 @@ fn a_log_without_tables_and_queues_is_refused() {
 /// The start would cut the history to the empty log. The real log would then count as the oldest.
 #[test]
 fn an_epoch_file_without_its_store_is_refused() {
-    let _turn = three_at_a_time();
     let mut cluster = single_controller();
     cluster.create_topic("orders", 1);
     let load = Load::start(cluster.nameserver(), "orders", 1);
@@ -114,7 +108,6 @@ fn an_epoch_file_without_its_store_is_refused() {
 
 #[test]
 fn a_store_directory_in_use_is_refused() {
-    let _turn = three_at_a_time();
     let cluster = single_controller();
     let config = std::fs::read_to_string(cluster.brokers[0].config()).expect("its configuration");
     let config = format!("{config}\nlistenPort={}\nhaListenPort={}\n", free_port(), free_port());
@@ -133,7 +126,6 @@ fn a_store_directory_in_use_is_refused() {
 /// replica by its check code.
 #[test]
 fn a_second_broker_with_a_taken_name_and_id_never_joins() {
-    let _turn = three_at_a_time();
     let cluster = single_controller();
     let real = cluster.wait_whole();
     let lines: Vec<String> = [

@@ -2,7 +2,7 @@
 
 use crate::{assert_lines, assert_names, refusal_of};
 use baton_tests::cluster::{BROKER_SET, Node};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_until, wire};
 
 const OTHER_SET: &str = "broker-b";
 const MASTER: &str = "brokerRole=SYNC_MASTER\nbrokerId=0";
@@ -12,7 +12,6 @@ const REFUSES_LATER: &str = "this replica refuses its master, and copies nothing
 
 #[test]
 fn a_slave_that_does_not_fit_its_master_says_what_to_change() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     // A send to the first master succeeds only when the slave has the message, too.
@@ -74,7 +73,6 @@ fn a_slave_that_does_not_fit_its_master_says_what_to_change() {
 
 #[test]
 fn a_slave_that_starts_before_its_master_refuses_it_when_it_comes() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     // The master's store keeps its size, and that counts, although its file has the slave's by now.
@@ -95,7 +93,6 @@ fn a_slave_that_starts_before_its_master_refuses_it_when_it_comes() {
 /// A master with a wrong `brokerIP1` registers the address of another broker.
 #[test]
 fn a_slave_whose_master_has_another_name_does_not_start() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     let mut other = cluster.prepare_broker("other", OTHER_SET, &[MASTER, "namesrvAddr="]);
@@ -109,7 +106,6 @@ fn a_slave_whose_master_has_another_name_does_not_start() {
 
 #[test]
 fn a_master_starts_although_another_set_has_got_its_former_address() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     let mut other = cluster.prepare_broker("other", OTHER_SET, &[MASTER]);
@@ -127,7 +123,6 @@ fn a_master_starts_although_another_set_has_got_its_former_address() {
 
 #[test]
 fn a_slave_copies_nothing_from_another_set_that_its_master_names() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     let mut master = cluster.prepare_broker("master", BROKER_SET, &[MASTER, "brokerIP2=127.0.0.2"]);
@@ -145,7 +140,6 @@ fn a_slave_copies_nothing_from_another_set_that_its_master_names() {
 
 #[test]
 fn a_new_replica_with_another_size_of_files_copies_nothing_from_the_master_of_its_controllers() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
     let sent = wire::call(&cluster.brokers[0].address, queries::send_request("orders", 0, "x"), TIMEOUT);

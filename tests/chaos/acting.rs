@@ -1,7 +1,7 @@
 //! A slave with a fixed role acts for its master while that is away (`enableSlaveActingMaster`).
 
 use baton_tests::cluster::{BROKER_SET, Node};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, record, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, record, wait_for, wait_until, wire};
 use proto::code::request;
 use proto::header::PopMessageRequest;
 use proto::remoting::Command;
@@ -93,7 +93,6 @@ fn two_sets() -> Cluster {
 
 #[test]
 fn popped_messages_go_only_to_a_master_that_has_their_topic() {
-    let _turn = three_at_a_time();
     let mut cluster = two_sets();
     let mut unrelated = broker(&cluster, "unrelated", "broker-c", &["brokerRole=ASYNC_MASTER"]);
     unrelated.start();
@@ -116,7 +115,6 @@ fn popped_messages_go_only_to_a_master_that_has_their_topic() {
 
 #[test]
 fn a_slave_delivers_to_another_master_and_gives_the_progress_back() {
-    let _turn = three_at_a_time();
     let mut cluster = two_sets();
     let [master, slave, other] = [0, 1, 2].map(|it: usize| cluster.brokers[it].address.clone());
     let send = |body: &str, properties: &str| {

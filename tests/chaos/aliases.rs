@@ -1,7 +1,7 @@
 //! Failover aliases: who carries a set's alias while replicas join, lead and die, and where sends to it go.
 
 use baton_tests::queries::{OK, send_request};
-use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, http, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, http, wait_for, wait_until, wire};
 use proto::remoting::Command;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -57,7 +57,6 @@ fn wait_slave_carries(cluster: &Cluster, former: Option<usize>) -> usize {
 
 #[test]
 fn the_alias_is_handed_on_and_the_queues_of_the_route_stay() {
-    let _turn = three_at_a_time();
     let mut cluster = cluster();
     wait_slave_carries(&cluster, None);
     let master = cluster.wait_master();
@@ -77,7 +76,6 @@ fn the_alias_is_handed_on_and_the_queues_of_the_route_stay() {
 
 #[test]
 fn a_carrier_that_stops_serves_its_producers_until_they_have_gone() {
-    let _turn = three_at_a_time();
     let mut cluster = cluster();
     let slave = wait_slave_carries(&cluster, None);
     let mut producer = wire::Connection::open(&cluster.brokers[slave].address, TIMEOUT).expect("connected");
@@ -98,7 +96,6 @@ fn a_carrier_that_stops_serves_its_producers_until_they_have_gone() {
 
 #[test]
 fn a_slave_that_is_cut_off_from_its_master_has_no_alias() {
-    let _turn = three_at_a_time();
     let Some(spec) = ClusterSpec::default().broker_key("enableFailoverAlias=true").on_a_network() else { return };
     let network = spec.network.clone().expect("a network");
     let cluster = Cluster::start(spec);
@@ -114,7 +111,6 @@ fn a_slave_that_is_cut_off_from_its_master_has_no_alias() {
 
 #[test]
 fn the_alias_of_a_hung_slave_runs_out_and_another_one_takes_it() {
-    let _turn = three_at_a_time();
     let mut cluster = cluster();
     let hung = wait_slave_carries(&cluster, None);
     cluster.brokers[hung].pause();
@@ -124,7 +120,6 @@ fn the_alias_of_a_hung_slave_runs_out_and_another_one_takes_it() {
 
 #[test]
 fn aliases_are_writeable_brokers_in_routes_and_nothing_elsewhere() {
-    let _turn = three_at_a_time();
     let cluster = cluster();
     wait_slave_carries(&cluster, None);
     let names = aliases(&cluster, TOPIC);
@@ -166,7 +161,6 @@ fn sent(address: &str, alias: &str) -> Result<i32, (i32, String)> {
 
 #[test]
 fn all_sends_of_an_alias_go_to_one_queue_of_the_set_whoever_gets_them() {
-    let _turn = three_at_a_time();
     let cluster = cluster();
     wait_slave_carries(&cluster, None);
     let names = aliases(&cluster, TOPIC);

@@ -26,7 +26,7 @@ use baton_tests::interposed::Disk;
 use baton_tests::java::Java;
 use baton_tests::netns::Network;
 use baton_tests::readers::Readers;
-use baton_tests::{Load, loudly, one_at_a_time};
+use baton_tests::{Load, loudly};
 use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::{RngCore, SeedableRng};
 use std::any::Any;
@@ -99,7 +99,6 @@ enum Clients {
 
 #[test]
 fn faults_at_random_lose_nothing_acknowledged() {
-    let _turn = one_at_a_time();
     let number = |key: &str| std::env::var(key).ok().and_then(|it| it.parse::<u64>().ok());
     let minutes = number("BATON_CHAOS_MINUTES");
     let seed = number("BATON_CHAOS_SEED").unwrap_or_else(|| minutes.map_or(SEED, |_| rand::random_range(1..1_000_000)));

@@ -8,7 +8,7 @@ use baton_tests::process::{Process, binary};
 use baton_tests::queries::{self, OK, TEST_GROUP};
 use baton_tests::supervised::send_signal;
 use baton_tests::wire::{self, Connection};
-use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, one_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, wait_until};
 use rustix::process::{Pid, Signal, test_kill_process};
 use stay::ConnectedClients;
 use std::net::TcpListener;
@@ -69,7 +69,6 @@ fn five_times(strike: fn(&mut Node)) -> (Vec<String>, Vec<String>, String) {
 
 #[test]
 fn a_killed_broker_refuses_nobody_and_answers_who_asked_meanwhile() {
-    let _turn = one_at_a_time();
     let (complaints, lost, output) = five_times(Node::kill_supervised);
     assert!(complaints.is_empty(), "{complaints:?}");
     // A killed process cannot answer the requests that it has read: each time at most one send and one pull.
@@ -79,7 +78,6 @@ fn a_killed_broker_refuses_nobody_and_answers_who_asked_meanwhile() {
 
 #[test]
 fn a_restart_loses_no_request_at_all() {
-    let _turn = one_at_a_time();
     let (complaints, lost, _) = five_times(Node::restart_supervised);
     assert!(complaints.is_empty() && lost.is_empty(), "{complaints:?} {lost:?}");
 }
@@ -87,7 +85,6 @@ fn a_restart_loses_no_request_at_all() {
 /// Restarts every broker in turn, as an upgrade does. Each client talks to one replica only, whatever its role is.
 #[test]
 fn a_rolling_restart_of_supervised_brokers_fails_no_send_and_no_pull() {
-    let _turn = one_at_a_time();
     let mut cluster = supervised_cluster();
     cluster.launch_all();
     cluster.wait_whole();
@@ -112,7 +109,6 @@ fn a_rolling_restart_of_supervised_brokers_fails_no_send_and_no_pull() {
 /// registers. The old master returns as a slave and forwards the sends that it gets.
 #[test]
 fn a_killed_master_serves_at_its_address_again_as_a_slave() {
-    let _turn = one_at_a_time();
     let mut cluster = supervised_cluster();
     cluster.launch_all();
     cluster.create_topic("orders", 1);
@@ -169,7 +165,6 @@ fn a_supervisor_ends_with_the_error_of_a_broker_that_never_served() {
 /// broker returns by itself.
 #[test]
 fn a_broker_that_cannot_start_for_a_while_is_started_until_it_can() {
-    let _turn = one_at_a_time();
     let folder = folder();
     let mut broker = alone(folder.path(), &[]);
     broker.start();
@@ -214,7 +209,6 @@ fn a_supervisor_that_is_told_to_end_ends_the_broker_first() {
 #[test]
 fn a_broker_serves_a_socket_that_is_handed_over() {
     use std::os::unix::process::CommandExt;
-    let _turn = one_at_a_time();
     let folder = folder();
     let mut broker = alone(folder.path(), &["enableVipListener=false".to_owned()]);
     let socket = TcpListener::bind(&broker.address).expect("its port");

@@ -1,12 +1,11 @@
 //! Controllers die or lose their stores, alone or together with the master.
 
 use baton_tests::commands::{Commands, wait_same};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, wait_until};
 
 /// Brokers acknowledge messages without any controller (S8).
 #[test]
 fn a_killed_controller_leader_changes_no_master() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let before = cluster.wait_whole();
@@ -26,7 +25,6 @@ fn a_killed_controller_leader_changes_no_master() {
 
 #[test]
 fn without_any_controller_the_set_goes_on_acknowledging() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let before = cluster.wait_whole();
@@ -44,7 +42,6 @@ fn without_any_controller_the_set_goes_on_acknowledging() {
 
 #[test]
 fn explain_consumer_says_that_a_set_without_controllers_waits_for_a_dead_slave() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
     cluster.wait_whole();
@@ -62,7 +59,6 @@ fn explain_consumer_says_that_a_set_without_controllers_waits_for_a_dead_slave()
 
 #[test]
 fn controller_leader_and_master_killed_together_lose_nothing_acknowledged() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let load = Load::start(cluster.nameserver(), "orders", 2);
@@ -84,7 +80,6 @@ fn controller_leader_and_master_killed_together_lose_nothing_acknowledged() {
 
 #[test]
 fn brokers_whose_files_name_one_controller_outlive_it_and_their_master() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec::default());
     let (all, first) = (cluster.controller_list(), cluster.controllers[0].address.clone());
     for broker in &cluster.brokers {
@@ -102,7 +97,6 @@ fn brokers_whose_files_name_one_controller_outlive_it_and_their_master() {
 
 #[test]
 fn running_brokers_fail_over_under_controllers_that_were_added() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec::default());
     let first = cluster.controllers[0].address.clone();
     cluster.controllers[0].set_keys(&[&format!("controllerDLegerPeers=n0-{first}")]);
@@ -126,7 +120,6 @@ fn running_brokers_fail_over_under_controllers_that_were_added() {
 /// They go on, because each can take the state from the others while these run.
 #[test]
 fn controllers_whose_stores_are_deleted_say_so() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 0, nameservers: 0, ..ClusterSpec::default() });
     cluster.launch_all();
     cluster.wait_leader();
@@ -137,7 +130,6 @@ fn controllers_whose_stores_are_deleted_say_so() {
 /// One of three controllers is killed again and again under load. Snapshots are taken and installed all the time.
 #[test]
 fn a_controller_killed_again_and_again_loses_no_acknowledged_command() {
-    let _turn = three_at_a_time();
     let keys = vec!["snapshotEntries=40".to_owned()];
     let spec = ClusterSpec { brokers: 0, nameservers: 0, controller_keys: keys, ..ClusterSpec::default() };
     let mut cluster = Cluster::prepare(&spec);

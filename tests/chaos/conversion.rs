@@ -1,7 +1,7 @@
 //! Brokers go from fixed roles to controllers and back, in ways that would lose messages.
 
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Node};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_until, wire};
 
 const MESSAGES: usize = 30;
 
@@ -42,7 +42,6 @@ fn restart(broker: &mut Node, has_controllers: bool) {
 
 #[test]
 fn a_slave_without_the_oldest_files_does_not_join_the_set() {
-    let _turn = three_at_a_time();
     let mut cluster = fixed_pair();
     restart(&mut cluster.brokers[0], true);
     let slave = &mut cluster.brokers[1];
@@ -62,7 +61,6 @@ fn a_slave_without_the_oldest_files_does_not_join_the_set() {
 
 #[test]
 fn a_longer_log_that_comes_while_the_first_master_is_down_is_not_cut() {
-    let _turn = three_at_a_time();
     let mut cluster = fixed_pair();
     send(&cluster.brokers[0].address);
     assert!(cluster.brokers[0].stop().success());
@@ -79,7 +77,6 @@ fn a_longer_log_that_comes_while_the_first_master_is_down_is_not_cut() {
 
 #[test]
 fn a_slave_with_an_id_from_earlier_controllers_waits_for_its_fixed_master() {
-    let _turn = three_at_a_time();
     let mut cluster = fixed_pair();
     cluster.brokers.iter_mut().for_each(|it| restart(it, true));
     cluster.wait_whole();
@@ -98,7 +95,6 @@ fn a_slave_with_an_id_from_earlier_controllers_waits_for_its_fixed_master() {
 
 #[test]
 fn a_former_master_with_other_messages_does_not_join_a_longer_log() {
-    let _turn = three_at_a_time();
     let mut cluster = fixed_pair();
     let only_here = queries::send_request("orders", 0, "only here".to_owned());
     wire::call(&cluster.brokers[0].address, only_here, TIMEOUT).expect("an answer");
@@ -116,7 +112,6 @@ fn a_former_master_with_other_messages_does_not_join_a_longer_log() {
 /// The way back is that of docs/MIGRATION.md.
 #[test]
 fn the_longest_log_leads_when_a_set_returns_to_controllers_that_have_erased_it() {
-    let _turn = three_at_a_time();
     let mut cluster = fixed_pair();
     restart(&mut cluster.brokers[0], true);
     cluster.wait_whole();

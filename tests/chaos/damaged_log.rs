@@ -1,7 +1,7 @@
 //! A disk changes messages of a broker's log while the broker is stopped.
 
 use baton_tests::cluster::{BROKER_SET, Node};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, logs, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, logs, queries, wait_until, wire};
 use proto::message::{Record, records};
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
@@ -37,7 +37,6 @@ pub(super) fn wait_places(node: &Node, state: &str, places: f64) {
 /// The master finds the damage when a consumer reads the messages, and takes the bytes of a slave.
 #[test]
 fn a_changed_message_is_read_as_it_was_sent_and_the_log_is_repaired() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 2);
     let load = Load::start(cluster.nameserver(), "orders", 2);
@@ -60,7 +59,6 @@ fn a_changed_message_is_read_as_it_was_sent_and_the_log_is_repaired() {
 #[test]
 fn sectors_that_the_disk_cannot_read_come_from_another_replica() {
     const FILE_SIZE: u64 = 65_536;
-    let _turn = three_at_a_time();
     let spec = ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() };
     let mut cluster = Cluster::start(spec.broker_key(&format!("mappedFileSizeCommitLog={FILE_SIZE}")));
     cluster.create_topic("orders", 1);
@@ -84,7 +82,6 @@ fn sectors_that_the_disk_cannot_read_come_from_another_replica() {
 /// The slave cannot copy past the damage, so it never learns the master's new epoch.
 #[test]
 fn a_slave_that_was_away_for_an_epoch_repairs_a_message_near_its_end() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::one_controller() });
     cluster.create_topic("orders", 1);
     cluster.wait_whole();
@@ -113,7 +110,6 @@ fn a_slave_that_was_away_for_an_epoch_repairs_a_message_near_its_end() {
 /// There is nobody to ask. Consumers get all other messages.
 #[test]
 fn a_broker_alone_goes_on_behind_a_changed_message() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     cluster.brokers[0].start();

@@ -3,7 +3,7 @@
 use crate::left_behind::expiring_at_once;
 use baton_tests::cluster::BROKER_SET;
 use baton_tests::wire::{Connection, call};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_for, wait_until};
 use proto::remoting::Command;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -56,7 +56,6 @@ fn delivered(broker: &str) -> Option<i64> {
 
 #[test]
 fn what_waits_when_the_master_dies_is_delivered_by_its_successor() {
-    let _turn = three_at_a_time();
     let mut cluster = cluster("1s 5s 5s");
     let before = cluster.wait_whole();
     let master = cluster.wait_master();
@@ -81,7 +80,6 @@ fn what_waits_when_the_master_dies_is_delivered_by_its_successor() {
 /// RocketMQ's C++ client closes its connection when an answer is late, and moves on as if the broker had the message.
 #[test]
 fn a_message_that_is_sent_back_comes_again_although_its_consumer_hangs_up() {
-    let _turn = three_at_a_time();
     let cluster = cluster("1s");
     let master = &cluster.brokers[cluster.wait_master()].address;
     let original = call(master, queries::send_request("orders", 0, "failed"), PROMPT).expect("the master answers");
@@ -94,7 +92,6 @@ fn a_message_that_is_sent_back_comes_again_although_its_consumer_hangs_up() {
 /// A message that the slaves know to be delivered is not delivered again. One that was not delivered is not lost.
 #[test]
 fn a_failover_among_deliveries_goes_on_where_the_old_master_was() {
-    let _turn = three_at_a_time();
     let mut cluster = cluster("1s");
     let before = cluster.wait_whole();
     let master = cluster.wait_master();
@@ -126,7 +123,6 @@ fn a_failover_among_deliveries_goes_on_where_the_old_master_was() {
 
 #[test]
 fn a_switchover_repeats_no_delivery_and_keeps_the_last_offset() {
-    let _turn = three_at_a_time();
     let cluster = cluster("1s");
     cluster.create_group("billing");
     let (mut wanted, mut checked) = (BTreeSet::new(), 0);
@@ -170,7 +166,6 @@ fn a_switchover_repeats_no_delivery_and_keeps_the_last_offset() {
 /// not say where the queue continues. Consumers and delay levels are far beyond 0 by then.
 #[test]
 fn a_replica_that_joins_after_a_queue_has_expired_goes_on_with_its_numbers() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(expiring_at_once().broker_key("messageDelayLevel=1s"));
     ["orders", "others"].iter().for_each(|it| cluster.create_topic(it, 1));
     let old: BTreeSet<String> = (0..20).map(|i| format!("message {i}")).collect();

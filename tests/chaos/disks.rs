@@ -5,7 +5,7 @@ use baton_tests::interposed::Disk;
 use baton_tests::process::binary;
 use baton_tests::queries::{self, Replicas};
 use baton_tests::small_disk::on_small_disk;
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, wait_until, wire};
 
 /// Starts three replicas and two producers. The test can change the clock and the disk of every process.
 fn loaded() -> (Cluster, Load, Replicas) {
@@ -45,7 +45,6 @@ fn wait_explained_by_own_disk(cluster: &Cluster, slave: usize) {
 /// The kernel may have dropped what it could not write. Only a new process knows what is on the disk (S11, S14).
 #[test]
 fn a_master_whose_disk_fails_is_replaced_and_is_not_believed_before_it_starts_anew() {
-    let _turn = three_at_a_time();
     let (mut cluster, load, before) = loaded();
     let old = cluster.wait_master();
     cluster.brokers[old].interposed().set_disk(Disk::Fails);
@@ -65,7 +64,6 @@ fn a_master_whose_disk_fails_is_replaced_and_is_not_believed_before_it_starts_an
 
 #[test]
 fn a_slave_whose_disk_fails_leaves_the_set_and_returns_when_it_starts_anew() {
-    let _turn = three_at_a_time();
     let (mut cluster, load, before) = loaded();
     let slave = (cluster.wait_master() + 1) % 3;
     cluster.brokers[slave].interposed().set_disk(Disk::Fails);
@@ -85,7 +83,6 @@ fn a_slave_whose_disk_fails_leaves_the_set_and_returns_when_it_starts_anew() {
 /// Both heal by themselves as soon as there is room.
 #[test]
 fn a_full_disk_of_master_or_slave_loses_nothing_and_heals() {
-    let _turn = three_at_a_time();
     let (cluster, load, _) = loaded();
     let master = cluster.wait_master();
     for broker in [(master + 1) % 3, master] {
@@ -102,7 +99,6 @@ fn a_full_disk_of_master_or_slave_loses_nothing_and_heals() {
 /// The slave's log has room for the new master's bytes. Only the entry of the new epoch needs another file.
 #[test]
 fn a_slave_that_cannot_write_a_new_epoch_names_its_own_disk() {
-    let _turn = three_at_a_time();
     let (mut cluster, load, _) = loaded();
     let old = cluster.wait_master();
     let slave = (old + 1) % 3;
@@ -116,7 +112,6 @@ fn a_slave_that_cannot_write_a_new_epoch_names_its_own_disk() {
 
 #[test]
 fn a_slave_that_returns_succeeds_a_lone_master_whose_disk_is_full() {
-    let _turn = three_at_a_time();
     let (mut cluster, load, before) = loaded();
     let master = cluster.wait_master();
     let slaves = [(master + 1) % 3, (master + 2) % 3];
@@ -139,7 +134,6 @@ fn a_slave_that_returns_succeeds_a_lone_master_whose_disk_is_full() {
 /// Small files still fit on its disk.
 #[test]
 fn a_master_without_room_for_another_log_file_is_replaced() {
-    let _turn = three_at_a_time();
     let spec = ClusterSpec::default().broker_key("mappedFileSizeCommitLog=4194304");
     let mut cluster = Cluster::prepare(&spec.broker_key("mappedFileSizeConsumeQueue=60000"));
     let small = &mut cluster.brokers[0];
@@ -161,7 +155,6 @@ fn a_master_without_room_for_another_log_file_is_replaced() {
 
 #[test]
 fn a_replica_that_would_refuse_sends_is_elected_last() {
-    let _turn = three_at_a_time();
     let spec = ClusterSpec::default().broker_key("mappedFileSizeCommitLog=4194304");
     let mut cluster = Cluster::prepare(&spec.broker_key("mappedFileSizeConsumeQueue=60000"));
     let full = &mut cluster.brokers[2];
@@ -192,7 +185,6 @@ fn a_replica_that_would_refuse_sends_is_elected_last() {
 /// A master that was started anew reads its old messages from the disk, and only for the slave that lacks them.
 #[test]
 fn a_slow_read_for_one_slave_holds_up_nobody_else() {
-    let _turn = three_at_a_time();
     let (mut cluster, load, _) = loaded();
     let old = cluster.wait_master();
     let (new, empty) = ((old + 1) % 3, (old + 2) % 3);
@@ -214,7 +206,6 @@ fn a_slow_read_for_one_slave_holds_up_nobody_else() {
 /// Each slave is elected and has no room to begin its epoch. The old master has room, and every acknowledged message.
 #[test]
 fn the_old_master_leads_again_if_no_slave_can_begin_an_epoch() {
-    let _turn = three_at_a_time();
     let (mut cluster, load, before) = loaded();
     let old = cluster.wait_master();
     let slaves = [(old + 1) % 3, (old + 2) % 3];
@@ -233,7 +224,6 @@ fn the_old_master_leads_again_if_no_slave_can_begin_an_epoch() {
 
 #[test]
 fn a_controller_leader_whose_disk_fails_is_replaced_and_changes_no_master() {
-    let _turn = three_at_a_time();
     for disk in [Disk::Fails, Disk::Full] {
         let (mut cluster, load, before) = loaded();
         let leader = cluster.wait_leader();
@@ -258,7 +248,6 @@ fn a_controller_leader_whose_disk_fails_is_replaced_and_changes_no_master() {
 /// RocketMQ's brokers and `mqadmin` believe the first controller that names a leader.
 #[test]
 fn a_controller_leader_whose_disk_hangs_stops_calling_itself_the_leader() {
-    let _turn = three_at_a_time();
     let (mut cluster, load, _) = loaded();
     let (leader, slave) = (cluster.wait_leader(), (cluster.wait_master() + 1) % 3);
     cluster.controllers[leader].interposed().set_disk(Disk::Slow(2 * TIMEOUT));
@@ -274,7 +263,6 @@ fn a_controller_leader_whose_disk_hangs_stops_calling_itself_the_leader() {
 /// Deadlines, leases and timeouts use the monotonic clock.
 #[test]
 fn a_wall_clock_that_is_set_changes_nothing() {
-    let _turn = three_at_a_time();
     let (mut cluster, load, before) = loaded();
     let hour = 3_600_000;
     let (master, leader) = (cluster.wait_master(), cluster.wait_leader());
@@ -295,7 +283,6 @@ fn a_wall_clock_that_is_set_changes_nothing() {
 
 #[test]
 fn a_disk_of_the_queues_alone_has_the_same_thresholds() {
-    let _turn = three_at_a_time();
     let spec = ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() };
     let keys = ["mappedFileSizeConsumeQueue=20000", "diskSpaceWarningLevelRatio=90", "cleanResourceInterval=20"];
     let mut cluster = Cluster::prepare(&keys.into_iter().fold(spec, ClusterSpec::broker_key));

@@ -4,9 +4,7 @@ use baton_tests::cluster::{BROKER_SET, FIXED_HEARTBEATS, Node, free_broker_port,
 use baton_tests::process::binary;
 use baton_tests::queries::{self, OK, Replicas};
 use baton_tests::recovery::Rest;
-use baton_tests::{
-    Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, http, three_at_a_time, wait_for, wait_until, wire,
-};
+use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, http, wait_for, wait_until, wire};
 use proto::remoting::Command;
 
 const FILES: [&str; 3] = [
@@ -101,7 +99,6 @@ fn with_values(file: &str, values: &[(&str, String)]) -> String {
 
 #[test]
 fn a_dledger_group_replaces_its_killed_master_and_keeps_every_acknowledged_message() {
-    let _turn = three_at_a_time();
     let mut group = Group::start();
     let nameserver = group.cluster.nameserver().to_owned();
     let before = group.wait_whole();
@@ -152,7 +149,6 @@ fn every_slave_serves_what_the_master_has(group: &Group, master: &str) {
 
 #[test]
 fn a_master_that_has_lost_its_disk_comes_back_with_all_messages_and_without_an_operator() {
-    let _turn = three_at_a_time();
     let mut group = Group::start();
     let before = group.wait_whole();
     let load = group.load(&before.master_address);
@@ -185,7 +181,6 @@ fn a_master_that_has_lost_its_disk_comes_back_with_all_messages_and_without_an_o
 /// The steps of docs/RECOVERY.md for a group that has lost two of its three disks.
 #[test]
 fn the_broker_that_is_left_begins_a_new_group_and_the_others_join_it() {
-    let _turn = three_at_a_time();
     let mut group = Group::start();
     let before = group.wait_whole();
     let acknowledged = group.load(&before.master_address).stop();
@@ -232,7 +227,6 @@ fn the_broker_that_is_left_begins_a_new_group_and_the_others_join_it() {
 /// The steps of docs/DEPLOYMENT.md to grow a group.
 #[test]
 fn a_group_of_one_grows_to_three_and_survives_its_first_broker() {
-    let _turn = three_at_a_time();
     let mut group = Group::prepare();
     let first = &mut group.cluster.brokers[0];
     let whole_list = std::fs::read_to_string(first.config()).expect("its file");
@@ -284,7 +278,6 @@ fn store_without_group(broker: &mut Node, messages: usize) {
 
 #[test]
 fn a_former_master_keeps_the_messages_that_the_first_master_of_its_group_lacks() {
-    let _turn = three_at_a_time();
     let mut group = Group::prepare();
     store_without_group(&mut group.cluster.brokers[0], 10);
     store_without_group(&mut group.cluster.brokers[1], 5);
@@ -307,7 +300,6 @@ fn a_former_master_keeps_the_messages_that_the_first_master_of_its_group_lacks()
 /// The other brokers have older logs, with epochs. Those would win against a log without any.
 #[test]
 fn the_log_of_the_last_master_leads_its_group_when_the_rest_of_its_store_is_lost() {
-    let _turn = three_at_a_time();
     let mut group = Group::start();
     let master = group.wait_whole().master_address;
     let (load, master) = (group.load(&master), group.broker_at(&master));
@@ -330,7 +322,6 @@ fn the_log_of_the_last_master_leads_its_group_when_the_rest_of_its_store_is_lost
 /// Logs without controllers are what a move from RocketMQ's DLedger begins with.
 #[test]
 fn a_broker_that_is_behind_and_an_empty_one_wait_for_the_third() {
-    let _turn = three_at_a_time();
     let mut group = Group::start();
     let load = group.load(&group.wait_whole().master_address);
     load.wait_progress(20);

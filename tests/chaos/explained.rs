@@ -1,11 +1,10 @@
 //! What `mqadmin explain` and `mqadmin history` say after a failover, and of a replica that copies nothing.
 
 use baton_tests::cluster::BROKER_SET;
-use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, http, queries, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, http, queries, wait_for, wait_until, wire};
 
 #[test]
 fn mqadmin_explains_why_the_master_changed() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     let before = cluster.wait_whole();
     let old = cluster.wait_master();
@@ -33,7 +32,6 @@ fn mqadmin_explains_why_the_master_changed() {
 
 #[test]
 fn mqadmin_explains_why_a_replica_copies_nothing_until_it_does() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
     let config = std::fs::read_to_string(cluster.brokers[0].config()).expect("its file");
     // The master names an address for replication at which it does not listen.
@@ -64,7 +62,6 @@ fn mqadmin_explains_why_a_replica_copies_nothing_until_it_does() {
 
 #[test]
 fn a_replica_that_no_nameserver_registers_is_elected_last() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, ..ClusterSpec::default() });
     cluster.brokers[2].set_keys(&["namesrvAddr=127.0.0.1:1", "brokerElectionPriority=1"]);
     cluster.start_in_order();
@@ -81,7 +78,6 @@ fn a_replica_that_no_nameserver_registers_is_elected_last() {
 
 #[test]
 fn a_replica_with_a_wrong_address_is_elected_last() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, ..ClusterSpec::default() });
     let wrong = "127.0.0.2";
     cluster.brokers[2].set_keys(&[&format!("brokerIP1={wrong}"), "bindAddress=127.0.0.1", "brokerElectionPriority=1"]);
@@ -106,7 +102,6 @@ const OTHER_BROKER: &str = "another broker answers at this replica's address";
 /// A copied file keeps `brokerIP1`. The controllers can connect there, but clients and slaves reach the other replica.
 #[test]
 fn a_replica_with_the_address_of_another_one_is_elected_last() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, ..ClusterSpec::default() });
     let copied = format!("brokerIP1={}", cluster.brokers[2].address);
     cluster.brokers[1].set_keys(&[&copied, "brokerElectionPriority=1"]);
@@ -162,7 +157,6 @@ fn a_replica_with_the_address_of_another_one_is_elected_last() {
 
 #[test]
 fn a_replica_that_would_send_its_slaves_to_another_broker_names_the_key() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
     let file = std::fs::read_to_string(cluster.brokers[0].config()).expect("readable");
     let ports: Vec<_> = file.lines().filter(|it| it.contains("istenPort=")).collect();
@@ -178,7 +172,6 @@ fn a_replica_that_would_send_its_slaves_to_another_broker_names_the_key() {
 /// `enableElectUncleanMaster` would also cost other sets their messages, whose last member is only restarting.
 #[test]
 fn the_advised_unclean_election_needs_no_key() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
     cluster.wait_whole();
     let master = cluster.wait_master();
@@ -196,7 +189,6 @@ fn the_advised_unclean_election_needs_no_key() {
 
 #[test]
 fn a_master_that_no_nameserver_registers_hands_over() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
     cluster.brokers[0].set_keys(&["namesrvAddr=127.0.0.1:1"]);
     cluster.nameservers[0].start();

@@ -6,7 +6,7 @@ use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::http::metric;
 use baton_tests::interposed::Disk;
 use baton_tests::recovery::Rest;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, logs, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, logs, queries, wait_until, wire};
 use proto::remoting::Command;
 use std::time::Duration;
 
@@ -28,7 +28,6 @@ fn send(master: &str, body: &str) -> Option<i32> {
 
 #[test]
 fn a_slave_has_each_acknowledged_message_and_serves_readers_while_its_master_is_down() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     cluster.brokers.push(broker(&cluster, "master", &["brokerRole=SYNC_MASTER", "brokerId=0", "inSyncReplicas=2"]));
@@ -74,7 +73,6 @@ fn a_slave_has_each_acknowledged_message_and_serves_readers_while_its_master_is_
 #[test]
 fn a_master_that_waits_for_no_slave_waits_for_a_hanging_disk_only_as_long_as_its_file_says() {
     const FLUSH_DISK_TIMEOUT: i32 = 10;
-    let _turn = three_at_a_time();
     let cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     let keys = ["brokerRole=ASYNC_MASTER", "brokerId=0", "flushDiskType=SYNC_FLUSH", "syncFlushTimeout=100"];
     let mut master = broker(&cluster, "master", &keys);
@@ -89,7 +87,6 @@ fn a_master_that_waits_for_no_slave_waits_for_a_hanging_disk_only_as_long_as_its
 
 #[test]
 fn slaves_of_one_host_that_connect_at_the_same_moment_get_different_ids() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     let mut master = broker(&cluster, "master", &["brokerRole=SYNC_MASTER", "brokerId=0", "haTrustedAddresses=*"]);
@@ -107,7 +104,6 @@ fn slaves_of_one_host_that_connect_at_the_same_moment_get_different_ids() {
 fn a_retry_that_no_slave_confirms_fails() {
     const SYSTEM_ERROR: i32 = 1;
     const FLUSH_SLAVE_TIMEOUT: i32 = 12;
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     let keys = ["brokerRole=SYNC_MASTER", "brokerId=0", "inSyncReplicas=2", "slaveTimeout=200"];
@@ -130,7 +126,6 @@ fn a_retry_that_no_slave_confirms_fails() {
 
 #[test]
 fn a_slave_that_was_away_while_a_topic_was_deleted_and_created_again_has_only_its_new_messages() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     cluster.brokers.push(broker(&cluster, "master", &["brokerRole=ASYNC_MASTER", "brokerId=0"]));
@@ -194,7 +189,6 @@ fn pair_with_stopped_master() -> (Cluster, i64) {
 fn a_message_that_the_masters_disk_has_changed_comes_from_its_slave() {
     /// From a record's magic number to its body.
     const MAGIC: usize = 84;
-    let _turn = three_at_a_time();
     let (mut cluster, sent) = pair_with_stopped_master();
     let master = cluster.brokers[0].address.clone();
     change(&cluster.brokers[0], &[20, sent as usize - 3]);
@@ -211,7 +205,6 @@ fn a_message_that_the_masters_disk_has_changed_comes_from_its_slave() {
 /// The slave cannot copy past the damage.
 #[test]
 fn a_master_does_not_wait_for_a_repair_by_an_empty_slave() {
-    let _turn = three_at_a_time();
     let (mut cluster, _) = pair_with_stopped_master();
     cluster.brokers[1].kill();
     std::fs::remove_dir_all(cluster.brokers[1].store()).expect("the store");
@@ -223,7 +216,6 @@ fn a_master_does_not_wait_for_a_repair_by_an_empty_slave() {
 
 #[test]
 fn a_slave_with_another_log_than_its_master_serves_no_consumer() {
-    let _turn = three_at_a_time();
     let (mut cluster, _) = pair_with_stopped_master();
     std::fs::remove_dir_all(cluster.brokers[0].store()).expect("the store");
     cluster.brokers[0].start();
@@ -253,7 +245,6 @@ fn a_slave_with_another_log_than_its_master_serves_no_consumer() {
 /// Follows "Let one log lead" in docs/RECOVERY.md.
 #[test]
 fn an_exchange_of_roles_keeps_the_messages_and_the_progress_that_the_master_has_lost() {
-    let _turn = three_at_a_time();
     let mut cluster = pair(&[]);
     let [master, slave] = [0, 1].map(|it: usize| cluster.brokers[it].address.clone());
     let fill = |count: i64, read: i64| {
@@ -293,7 +284,6 @@ fn progress(broker: &str) -> Option<i64> {
 
 #[test]
 fn a_slave_below_its_masters_first_byte_says_what_to_do() {
-    let _turn = three_at_a_time();
     let mut cluster = pair(&expiring_at_once().broker_keys);
     let end = queries::log_end(&cluster.brokers[1].address).expect("an answer");
     cluster.brokers[1].kill();
@@ -313,7 +303,6 @@ fn a_slave_below_its_masters_first_byte_says_what_to_do() {
 
 #[test]
 fn a_second_master_of_one_name_is_refused() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     for name in ["first", "second"] {
@@ -332,7 +321,6 @@ fn a_second_master_of_one_name_is_refused() {
 /// The new controllers know no master, so they would make the slave a second one.
 #[test]
 fn a_slave_gets_controllers_only_after_its_master() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     cluster.brokers.push(broker(&cluster, "master", &["brokerRole=ASYNC_MASTER"]));
@@ -350,7 +338,6 @@ fn a_slave_gets_controllers_only_after_its_master() {
 /// Such a broker would copy nothing, and let consumers read old messages.
 #[test]
 fn a_broker_without_controllers_does_not_join_a_set_that_has_them() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() });
     let master = cluster.brokers[0].address.clone();
     let why = format!("the master of `brokerName={BROKER_SET}` at {master} has controllers");
@@ -388,7 +375,6 @@ fn pair_with_a_reader() -> Cluster {
 
 #[test]
 fn a_reset_reaches_a_consumer_that_reads_from_the_slave() {
-    let _turn = three_at_a_time();
     let cluster = pair_with_a_reader();
     let fields = [("topic", "orders"), ("group", "readers"), ("timestamp", "0"), ("isForce", "true")];
     let reset = fields.into_iter().fold(Command::request(RESET_OFFSET), |it, (key, value)| it.with_ext(key, value));
@@ -403,7 +389,6 @@ fn a_reset_reaches_a_consumer_that_reads_from_the_slave() {
 /// The client would take the group for a new one, and begin at the queue's end.
 #[test]
 fn a_slave_that_has_lost_its_offsets_tells_no_group_where_to_begin() {
-    let _turn = three_at_a_time();
     let mut cluster = pair_with_a_reader();
     assert!(cluster.brokers[1].stop().success());
     cluster.brokers[0].kill();
@@ -423,7 +408,6 @@ fn a_slave_that_has_lost_its_offsets_tells_no_group_where_to_begin() {
 
 #[test]
 fn monitoring_sees_a_refused_slave_during_its_attempts_too() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     cluster.brokers.push(broker(&cluster, "master", &["brokerRole=SYNC_MASTER", "brokerId=0"]));
@@ -445,7 +429,6 @@ fn monitoring_sees_a_refused_slave_during_its_attempts_too() {
 
 #[test]
 fn clients_in_zone_mode_find_only_the_brokers_of_their_zone() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     let mut master = broker(&cluster, "master", &["brokerRole=ASYNC_MASTER", "brokerId=0", "brokerZone=north"]);

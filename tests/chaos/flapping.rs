@@ -1,12 +1,11 @@
 //! Elections of a set whose master changes too often have to wait. The status, the metrics, the history and `explain`
 //! all say so.
 
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, three_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, wait_for, wait_until};
 use serde_json::Value;
 
 #[test]
 fn a_set_that_has_to_wait_says_so_in_status_metrics_history_and_explain() {
-    let _turn = three_at_a_time();
     let mut spec = ClusterSpec::default();
     // The first automatic change is already one too many.
     spec.controller_keys.push("maxAutomaticMasterChanges=1".to_owned());

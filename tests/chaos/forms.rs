@@ -1,6 +1,6 @@
 //! The same failover in each form of deploying the controllers.
 
-use baton_tests::{Cluster, ClusterSpec, ControllerForm, Load, three_at_a_time};
+use baton_tests::{Cluster, ClusterSpec, ControllerForm, Load};
 
 #[test]
 fn controllers_in_nameservers_replace_a_killed_master() {
@@ -14,7 +14,6 @@ fn controllers_with_jraft_files_replace_a_killed_master() {
 
 /// Kills the master, then the controller leader, which may have a nameserver around it. Then both return.
 fn fail_over(form: ControllerForm) {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::of(form));
     assert!(
         cluster.controllers.iter().all(|it| !it.output().contains("unknown key")),

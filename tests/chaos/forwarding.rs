@@ -4,9 +4,7 @@ use baton_tests::cluster::Node;
 use baton_tests::queries::{self, OK};
 use baton_tests::record::Record;
 use baton_tests::wire::Connection;
-use baton_tests::{
-    Cluster, ClusterSpec, Load, SECOND, TIMEOUT, loudly, one_at_a_time, three_at_a_time, wait_until, wire,
-};
+use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, skipped, wait_until, wire};
 use proto::batch::{self, BatchMessage};
 use proto::code::request::{POP_MESSAGE, QUERY_CONSUMER_OFFSET};
 use proto::code::response::POLLING_TIMEOUT;
@@ -41,7 +39,6 @@ fn read_all(cluster: &Cluster, topic: &str, queue: i32) -> Vec<Record> {
 
 #[test]
 fn a_send_to_a_slave_is_stored_once_as_the_clients() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 2);
     let mut connection = open(&cluster.brokers[a_slave(&cluster)]);
@@ -57,7 +54,6 @@ fn a_send_to_a_slave_is_stored_once_as_the_clients() {
 /// The master would close the connection at such a frame, and with it end the sends of all the slave's clients.
 #[test]
 fn a_slave_refuses_what_would_not_fit_a_frame_when_it_is_passed_on() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 1);
     let large = queries::send_request("orders", 0, vec![0; MAX_FRAME - 1_000]);
@@ -68,7 +64,6 @@ fn a_slave_refuses_what_would_not_fit_a_frame_when_it_is_passed_on() {
 /// Java's client would wait for the whole time-out of a pop that has no answer.
 #[test]
 fn a_stopping_slave_answers_the_pops_that_wait_on_its_master() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 1);
     cluster.create_group(queries::TEST_GROUP);
@@ -94,7 +89,6 @@ fn a_stopping_slave_answers_the_pops_that_wait_on_its_master() {
 /// A Java client behaves like this between two updates of its route: it uses one replica while the masters change.
 #[test]
 fn a_client_that_stays_with_one_replica_sees_no_failed_send_in_switchovers() {
-    let _turn = one_at_a_time();
     let cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 3);
     let address = cluster.brokers[cluster.wait_master()].address.clone();
@@ -236,7 +230,6 @@ impl ForwardingClients {
 
 #[test]
 fn sends_in_flight_through_a_slave_survive_their_master_exactly_once() {
-    let _turn = one_at_a_time();
     let mut passing = ForwardingClients::start();
     for _ in 0..8 {
         let (master, epoch) = passing.another_master();
@@ -251,7 +244,6 @@ fn sends_in_flight_through_a_slave_survive_their_master_exactly_once() {
 /// When the master resumes, it finds the earlier requests in its sockets and still believes to be master.
 #[test]
 fn a_master_that_hangs_with_sends_in_flight_stores_none_of_them_a_second_time() {
-    let _turn = one_at_a_time();
     let mut passing = ForwardingClients::start();
     for _ in 0..3 {
         let (master, epoch) = passing.another_master();
@@ -267,7 +259,6 @@ fn a_master_that_hangs_with_sends_in_flight_stores_none_of_them_a_second_time() 
 
 #[test]
 fn two_elections_in_a_row_lose_and_repeat_nothing_that_waits() {
-    let _turn = one_at_a_time();
     let mut passing = ForwardingClients::start();
     for _ in 0..3 {
         let (first, epoch) = passing.another_master();
@@ -288,7 +279,6 @@ fn two_elections_in_a_row_lose_and_repeat_nothing_that_waits() {
 /// The master must get every form of request as the client sent it.
 #[test]
 fn batches_old_names_and_one_way_sends_are_passed_on_as_they_are() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 3);
     let mut connection = open(&cluster.brokers[a_slave(&cluster)]);
@@ -354,7 +344,6 @@ fn without_master(cluster: &mut Cluster) -> usize {
 
 #[test]
 fn a_request_that_finds_no_master_waits_and_is_refused_and_memory_is_bounded() {
-    let _turn = one_at_a_time();
     let spec = ClusterSpec::default().broker_key("forwardHoldMillis=1500").broker_key("forwardHoldCount=13");
     let mut cluster = Cluster::start(spec);
     cluster.create_topic("orders", 1);
@@ -378,9 +367,8 @@ fn a_request_that_finds_no_master_waits_and_is_refused_and_memory_is_bounded() {
 /// Clients still reach the slave, but it reaches no other process and gets no error.
 #[test]
 fn a_slave_that_is_cut_off_says_that_it_does_not_know() {
-    let _turn = one_at_a_time();
     let Some(spec) = ClusterSpec::default().on_a_network() else {
-        return loudly("no network namespaces here: a slave that is cut off is not tried");
+        return skipped("no network namespaces here: a slave that is cut off is not tried");
     };
     let network = spec.network.clone().expect("a network");
     let cluster = Cluster::start(spec);
@@ -408,7 +396,6 @@ fn a_slave_that_is_cut_off_says_that_it_does_not_know() {
 
 #[test]
 fn what_a_client_asked_before_it_went_away_is_not_appended_when_a_master_comes() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default().broker_key("forwardHoldMillis=60000"));
     cluster.create_topic("orders", 1);
     let slave = without_master(&mut cluster);
@@ -435,7 +422,6 @@ fn what_a_client_asked_before_it_went_away_is_not_appended_when_a_master_comes()
 
 #[test]
 fn what_was_passed_on_once_is_not_passed_on_again() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 1);
     let epoch = cluster.wait_whole().master_epoch;
@@ -466,7 +452,6 @@ fn what_was_passed_on_once_is_not_passed_on_again() {
 /// After a refusal such a client would begin at offset 0.
 #[test]
 fn without_a_master_an_old_client_gets_the_slaves_copy_of_its_offset() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default().broker_key("flushConsumerOffsetInterval=100"));
     cluster.create_topic("orders", 1);
     cluster.create_group("readers");
@@ -494,7 +479,6 @@ fn without_a_master_an_old_client_gets_the_slaves_copy_of_its_offset() {
 /// Consumers' requests are forwarded, too: committed offsets, locks, and the ends of queues.
 #[test]
 fn a_slave_asks_the_master_about_progress_locks_and_ends() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 1);
     let (master, slave) = (cluster.wait_master(), a_slave(&cluster));
@@ -523,7 +507,6 @@ fn a_slave_asks_the_master_about_progress_locks_and_ends() {
 /// The producer has given the first send up, and its later one is stored.
 #[test]
 fn a_replica_that_has_hung_does_not_pass_on_what_has_waited_in_its_sockets() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic_everywhere("orders", 1);
     // It hangs first as the master, and then as a slave.

@@ -1,11 +1,10 @@
 //! A master that steps down with a freeze stays away from mastership, although it is preferred (S10).
 
 use crate::observers::until_told;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, wait_until};
 
 #[test]
 fn a_freeze_outlasts_the_controllers_leader_and_ends_by_itself() {
-    let _turn = three_at_a_time();
     let spec = ClusterSpec::default().controller_key("enablePreferredMaster=true");
     let mut cluster = Cluster::start(spec.controller_key("preferredMasterDelayMills=200"));
     let all = &cluster.controller_list();

@@ -1,6 +1,6 @@
 //! gRPC on replicated brokers, without an SDK.
 
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, wait_until};
 use node::grpc::Client;
 use node::remoting::ClientOptions;
 use proto::grpc::v2::{QueryRouteRequest, QueryRouteResponse, Resource};
@@ -8,7 +8,6 @@ use proto::grpc::v2::{QueryRouteRequest, QueryRouteResponse, Resource};
 /// An SDK leaves a replica only when its connection breaks. So a replica that cannot serve has to break it.
 #[test]
 fn a_replica_that_is_cut_off_closes_its_grpc_connections_until_it_is_back() {
-    let _turn = three_at_a_time();
     let Some(spec) = ClusterSpec::one_controller().on_a_network() else { return };
     let cluster = Cluster::start(spec);
     cluster.create_topic_everywhere("orders", 1);
@@ -36,7 +35,6 @@ fn a_replica_that_is_cut_off_closes_its_grpc_connections_until_it_is_back() {
 
 #[test]
 fn mqbench_receives_by_grpc_what_it_has_sent_by_grpc() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec::one_controller());
     let count = |line: &str| {
         let mut mqbench = std::process::Command::new(baton_tests::process::binary("mqbench"));

@@ -4,7 +4,7 @@ use baton_tests::cluster::BROKER_SET;
 use baton_tests::java::text;
 use baton_tests::wire::{Connection, call};
 use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT};
-use baton_tests::{holds_within, logs, queries, three_at_a_time, wait_for, wait_until};
+use baton_tests::{holds_within, logs, queries, wait_for, wait_until};
 
 /// Brokers with log files of 64 KiB, which expire as soon as they are full.
 pub fn expiring_at_once() -> ClusterSpec {
@@ -31,7 +31,6 @@ fn change(cluster: &Cluster, broker: &str, key: &str, value: &str) {
 /// Its master has deleted the bytes that follow its log (S9).
 #[test]
 fn a_replica_that_was_away_for_too_long_begins_anew_and_keeps_its_old_log() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(expiring_at_once().broker_key("maxHaTransferByteInSecond=1000"));
     ["orders", "idle", "long"].iter().for_each(|it| cluster.create_topic(it, 1));
     let master = cluster.wait_master();
@@ -80,7 +79,6 @@ fn a_replica_that_was_away_for_too_long_begins_anew_and_keeps_its_old_log() {
 /// The master of a relaxed set confirms messages that a member lacks.
 #[test]
 fn a_master_keeps_what_a_member_of_its_set_lacks() {
-    let _turn = three_at_a_time();
     let keys = [
         "allAckInSyncStateSet=false",
         "inSyncReplicas=1",
@@ -104,7 +102,6 @@ fn a_master_keeps_what_a_member_of_its_set_lacks() {
 /// Otherwise consumers would skip their backlog once this slave is the master.
 #[test]
 fn a_slave_with_a_shorter_retention_keeps_what_its_master_has() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 2, ..expiring_at_once() });
     cluster.brokers[0].extend_program("fileReservedTime=72");
     cluster.start_in_order();
@@ -122,7 +119,6 @@ fn a_slave_with_a_shorter_retention_keeps_what_its_master_has() {
 /// A learner does not wait until its master deletes a file. Neither does a slave with an almost full disk.
 #[test]
 fn a_slave_keeps_an_expired_file_while_a_transaction_in_it_is_open() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { brokers: 1, ..expiring_at_once() });
     cluster.create_topic("orders", 1);
     let master = cluster.brokers[0].address.clone();
@@ -142,7 +138,6 @@ fn a_slave_keeps_an_expired_file_while_a_transaction_in_it_is_open() {
 
 #[test]
 fn a_slave_says_that_it_lacks_a_message_that_still_waits() {
-    let _turn = three_at_a_time();
     let spec = ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() };
     let mut cluster = Cluster::start(spec.broker_key("mappedFileSizeCommitLog=65536"));
     cluster.create_topic("orders", 1);

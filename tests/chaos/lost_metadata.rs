@@ -3,9 +3,7 @@
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Node};
 use baton_tests::queries::Replicas;
 use baton_tests::recovery::Rest;
-use baton_tests::{
-    Cluster, ClusterSpec, Load, TIMEOUT, holds_within, queries, three_at_a_time, wait_for, wait_until, wire,
-};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, holds_within, queries, wait_for, wait_until, wire};
 use proto::code::{request, response};
 use proto::remoting::Command;
 use std::time::{Duration, Instant};
@@ -63,7 +61,6 @@ fn knows_a_replica(cluster: &Cluster) -> bool {
 /// The procedure in docs/MIGRATION.md that replaces RocketMQ's controllers.
 #[test]
 fn new_controllers_find_a_stopped_set_again() {
-    let _turn = three_at_a_time();
     let (mut cluster, load, before) = cluster_with_a_past();
     cluster.brokers.iter_mut().for_each(|it| it.kill());
     replace_controllers(&mut cluster);
@@ -79,7 +76,6 @@ fn new_controllers_find_a_stopped_set_again() {
 /// A replica with a new disk is the first to register. It must not lead with its empty log.
 #[test]
 fn new_controllers_keep_a_living_set_and_elect_no_new_replica() {
-    let _turn = three_at_a_time();
     let (mut cluster, load, before) = cluster_with_a_past();
     let slave = (cluster.wait_master() + 1) % 3;
     cluster.brokers[slave].kill();
@@ -97,7 +93,6 @@ fn new_controllers_keep_a_living_set_and_elect_no_new_replica() {
 /// The other replica is behind, and then empty.
 #[test]
 fn new_controllers_elect_the_newest_log_although_it_has_lost_its_id() {
-    let _turn = three_at_a_time();
     for other_is_empty in [false, true] {
         let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
         cluster.create_topic("orders", 1);
@@ -124,7 +119,6 @@ fn new_controllers_elect_the_newest_log_although_it_has_lost_its_id() {
 /// All controllers start once without their disks. Then their state names a slave that has fallen behind as in sync.
 #[test]
 fn controllers_that_get_their_old_disks_back_learn_that_the_set_has_gone_on() {
-    let _turn = three_at_a_time();
     let (mut cluster, load, before) = cluster_with_a_past();
     cluster.controllers.iter_mut().for_each(unmount);
     cluster.controllers.iter_mut().for_each(|it| it.launch());
@@ -151,7 +145,6 @@ fn controllers_that_get_their_old_disks_back_learn_that_the_set_has_gone_on() {
 fn empty_brokers_with_ids_from_other_controllers_do_not_take_the_places_of_the_replicas() {
     // The id belongs to another store, or is in use by a live one.
     const REFUSAL: &str = "follow `Choose the log that stays`";
-    let _turn = three_at_a_time();
     let (mut cluster, load, _) = cluster_with_a_past();
     let history = load.stop();
     cluster.controllers.iter_mut().chain(&mut cluster.brokers).for_each(unmount);
@@ -189,7 +182,6 @@ fn has_unread_bytes(port: u16) -> bool {
 /// Both sets have the master 1 at one address, and the same epoch. Only the controllers know which process is meant.
 #[test]
 fn a_slave_does_not_follow_an_empty_master_from_other_controllers() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::default() });
     cluster.create_topic("orders", 2);
     cluster.wait_whole();
@@ -227,7 +219,6 @@ fn a_slave_does_not_follow_an_empty_master_from_other_controllers() {
 /// The replica that is started first lacks acknowledged messages, and the controllers no longer know that.
 #[test]
 fn the_brokers_of_a_cleaned_set_return_with_every_message() {
-    let _turn = three_at_a_time();
     let (mut cluster, load, before) = cluster_with_a_past();
     let behind = (cluster.wait_master() + 1) % 3;
     cluster.brokers[behind].kill();
@@ -251,7 +242,6 @@ fn the_brokers_of_a_cleaned_set_return_with_every_message() {
 /// Both histories are at epoch 1, and the master of both has the id 1. The old replica keeps running.
 #[test]
 fn an_empty_broker_that_new_controllers_have_elected_takes_no_old_replica() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::default() });
     cluster.create_topic("orders", 2);
     cluster.wait_whole();
@@ -283,7 +273,6 @@ fn an_empty_broker_that_new_controllers_have_elected_takes_no_old_replica() {
 /// The same while the old replica runs on. It believes itself registered, and asks who is master.
 #[test]
 fn a_running_slave_does_not_follow_an_empty_broker_that_new_controllers_have_elected() {
-    let _turn = three_at_a_time();
     let broker_keys = vec!["haTrustedAddresses=127.0.0.1".to_owned()];
     let mut cluster = Cluster::start(ClusterSpec { brokers: 2, broker_keys, ..ClusterSpec::default() });
     cluster.create_topic("orders", 2);
@@ -318,7 +307,6 @@ fn a_running_slave_does_not_follow_an_empty_broker_that_new_controllers_have_ele
 /// To the other controllers it would look like a set whose metadata they have lost.
 #[test]
 fn a_slave_with_the_address_of_other_controllers_does_not_become_a_second_master() {
-    let _turn = three_at_a_time();
     let spec = || ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() };
     let (mut cluster, mut other) = (Cluster::start(spec()), Cluster::prepare(&spec()));
     other.controllers[0].start();
@@ -335,7 +323,6 @@ fn a_slave_with_the_address_of_other_controllers_does_not_become_a_second_master
 
 #[test]
 fn a_slave_that_starts_first_with_other_controllers_does_not_become_a_second_master() {
-    let _turn = three_at_a_time();
     let spec = || ClusterSpec { controllers: 1, brokers: 3, ..ClusterSpec::default() };
     let (mut cluster, mut other) = (Cluster::start(spec()), Cluster::prepare(&spec()));
     other.controllers[0].start();
@@ -382,7 +369,6 @@ fn broker_with_the_address_of_a_second_group() -> (Cluster, Cluster) {
 
 #[test]
 fn a_broker_whose_file_names_two_groups_of_controllers_registers_with_one_at_most() {
-    let _turn = three_at_a_time();
     let (mut cluster, mut other) = broker_with_the_address_of_a_second_group();
     other.controllers[0].start();
     cluster.brokers[0].process().wait_for_output("leads to two groups", TIMEOUT);
@@ -401,7 +387,6 @@ fn with_stable_leader(brokers: usize) -> ClusterSpec {
 /// The right group still counts that controller as its member, so the two lists overlap.
 #[test]
 fn brokers_ignore_a_controller_that_was_set_up_anew_with_itself_as_the_only_member() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&with_stable_leader(1));
     cluster.nameservers[0].start();
     cluster.controllers[1..].iter_mut().for_each(Node::launch);
@@ -431,7 +416,6 @@ fn brokers_ignore_a_controller_that_was_set_up_anew_with_itself_as_the_only_memb
 /// The wrong controller knows the set, so it answers heartbeats as a leader does. Its master has a newer epoch.
 #[test]
 fn a_replica_keeps_its_log_although_a_controller_with_a_wrong_list_has_elected_a_stale_one() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(with_stable_leader(2));
     cluster.create_topic("orders", 1);
     cluster.wait_whole();
@@ -461,7 +445,6 @@ fn a_replica_keeps_its_log_although_a_controller_with_a_wrong_list_has_elected_a
 
 #[test]
 fn a_running_broker_joins_the_group_that_appears_after_its_own_is_lost() {
-    let _turn = three_at_a_time();
     let (mut cluster, mut new) = broker_with_the_address_of_a_second_group();
     cluster.controllers[0].kill();
     new.controllers[0].start();
@@ -471,7 +454,6 @@ fn a_running_broker_joins_the_group_that_appears_after_its_own_is_lost() {
 /// The master goes on without its lost controllers. The new ones would elect the first replica that reaches them.
 #[test]
 fn a_stale_slave_waits_until_its_live_master_has_the_addresses_of_new_controllers() {
-    let _turn = three_at_a_time();
     let spec = || ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() };
     let (mut cluster, mut new) = (Cluster::start(spec()), Cluster::prepare(&spec()));
     cluster.create_topic("orders", 1);
@@ -500,7 +482,6 @@ fn a_stale_slave_waits_until_its_live_master_has_the_addresses_of_new_controller
 /// An operator has exchanged a controller for that one, and has not changed the brokers' files yet.
 #[test]
 fn a_leader_that_no_file_names_hears_the_brokers_and_replaces_their_master() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 2, ..ClusterSpec::default() });
     let unnamed = format!(";{}", cluster.controllers[2].address);
     cluster.brokers.iter().for_each(|it| replace_in_file(it, &unnamed, ";127.0.0.1:1"));
@@ -529,7 +510,6 @@ fn a_leader_that_no_file_names_hears_the_brokers_and_replaces_their_master() {
 /// A successor without the file would let every group begin at the end of its queues.
 #[test]
 fn a_new_member_has_the_offsets_on_its_disk() {
-    let _turn = three_at_a_time();
     let spec = ClusterSpec { brokers: 2, ..ClusterSpec::default() }.broker_key("flushConsumerOffsetInterval=600000");
     let mut cluster = Cluster::start(spec);
     cluster.create_topic("orders", 1);

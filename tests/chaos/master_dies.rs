@@ -1,12 +1,11 @@
 //! Kills the master with `kill -9` under load, again and again.
 
-use baton_tests::{Cluster, ClusterSpec, Load, SECOND, one_at_a_time, queries, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, SECOND, queries, wait_until};
 use std::collections::BTreeSet;
 
 /// The killed master returns as a slave between the rounds, so each round begins with all three replicas in the set.
 #[test]
 fn thirty_masters_killed_in_a_row_lose_nothing_acknowledged() {
-    let _turn = one_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 4);
     let load = Load::start(cluster.nameserver(), "orders", 4);
@@ -34,7 +33,6 @@ fn thirty_masters_killed_in_a_row_lose_nothing_acknowledged() {
 /// One failover in detail: the new master, the route, and the role of the old master.
 #[test]
 fn a_killed_master_returns_as_a_slave_of_its_successor() {
-    let _turn = one_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let before = cluster.wait_whole();
@@ -63,7 +61,6 @@ fn a_killed_master_returns_as_a_slave_of_its_successor() {
 /// The project's own client follows the master by itself. Its sends are slow for a moment, but never fail.
 #[test]
 fn our_clients_sends_do_not_fail_while_masters_are_killed() {
-    let _turn = one_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 3);
     let load = Load::with_our_client(cluster.nameserver(), "orders", 3);

@@ -2,7 +2,7 @@
 //! happened.
 
 use baton_tests::wire::Connection;
-use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, one_at_a_time, queries};
+use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, queries};
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,6 @@ const REQUESTS: usize = 50;
 /// itself (S2, S3). It forwards them, and acknowledges what its successor stores, once and in order (S10).
 #[test]
 fn a_resumed_master_acknowledges_only_what_its_successor_stores() {
-    let _turn = one_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default().broker_key("forwardHoldMillis=60000"));
     cluster.create_topic("orders", 3);
     let before = cluster.wait_whole();
@@ -68,7 +67,6 @@ fn bodies_of_queue_2(cluster: &Cluster) -> Vec<Vec<u8>> {
 /// A stopped slave delays a strict set only until the controllers have removed the slave.
 #[test]
 fn a_stopped_slave_leaves_the_set_and_returns_when_it_goes_on() {
-    let _turn = one_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let before = cluster.wait_whole();

@@ -2,7 +2,7 @@
 //! `tests/walkthrough/group.rs` has the changes of the group that an operator makes.
 
 use baton_tests::commands::{Commands, wait_same};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, wait_until};
 
 fn controllers_alone() -> Cluster {
     let keys = vec!["snapshotEntries=40".to_owned()];
@@ -26,7 +26,6 @@ fn listed(cluster: &Cluster, name: &str) -> Option<String> {
 
 #[test]
 fn a_controller_that_has_lost_its_disk_comes_back_by_itself_as_a_new_member() {
-    let _turn = three_at_a_time();
     let mut cluster = controllers_alone();
     let commands = Commands::start(addresses(&cluster));
     commands.wait_progress(100);

@@ -2,12 +2,11 @@
 
 use baton_tests::cluster::Node;
 use baton_tests::wire::call;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_for, wait_until};
 use std::time::Duration;
 
 #[test]
 fn a_topic_created_just_before_the_kill_is_on_the_successor() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::one_controller());
     for round in 0..3 {
         let before = cluster.wait_whole();
@@ -34,7 +33,6 @@ fn a_topic_created_just_before_the_kill_is_on_the_successor() {
 
 #[test]
 fn a_topic_that_is_only_in_journals_survives_the_kill_of_all_replicas_and_a_stop_folds_them() {
-    let _turn = three_at_a_time();
     // Journals are folded at this interval.
     let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key("flushConsumerOffsetInterval=600000"));
     let many: Vec<_> = (0..600).map(|it| serde_json::json!({ "topicName": format!("old-{it}") })).collect();
@@ -73,7 +71,6 @@ fn a_topic_that_is_only_in_journals_survives_the_kill_of_all_replicas_and_a_stop
 #[test]
 fn a_set_below_its_minimum_creates_no_topic_and_says_truly_what_it_did() {
     const SYSTEM_ERROR: i32 = 1;
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key("minInSyncReplicas=2"));
     cluster.create_topic("orders", 1);
     let master = cluster.wait_master();
@@ -105,7 +102,6 @@ fn a_set_below_its_minimum_creates_no_topic_and_says_truly_what_it_did() {
 /// The successor finishes the deletion, or no replica has deleted a message.
 #[test]
 fn a_master_that_dies_while_a_topic_is_deleted_leaves_the_same_messages_everywhere() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::one_controller());
     for round in 0..6 {
         let topic = format!("deleted-in-round-{round}");
@@ -143,7 +139,6 @@ fn a_master_that_dies_while_a_topic_is_deleted_leaves_the_same_messages_everywhe
 /// Consumer offsets reach the slaves by themselves, without a request that waits for them.
 #[test]
 fn offsets_committed_shortly_before_the_kill_are_kept() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 2);
     let master = cluster.wait_master();
@@ -176,7 +171,6 @@ fn offsets_committed_shortly_before_the_kill_are_kept() {
 /// that slave is elected, it finishes the deletion. The test writes such a mark.
 #[test]
 fn a_deletion_that_is_finished_late_keeps_the_messages_of_later_masters() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { brokers: 1, ..ClusterSpec::one_controller() });
     cluster.create_topic("orders", 1);
     let address = cluster.brokers[0].address.clone();
@@ -206,7 +200,6 @@ fn a_deletion_that_is_finished_late_keeps_the_messages_of_later_masters() {
 /// A replica may have copied an offset, but not the messages below it (rmq#4797).
 #[test]
 fn a_new_master_moves_back_an_offset_beyond_the_end_of_its_queue() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
     cluster.create_group("billing");

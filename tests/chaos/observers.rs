@@ -1,7 +1,7 @@
 //! An observer follows the log and answers questions, but counts for no majority.
 
 use baton_tests::cluster::{Node, free_port};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, process, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, process, wait_until, wire};
 use proto::code::{request, response};
 use proto::remoting::Command;
 
@@ -31,7 +31,6 @@ fn newcomer(cluster: &Cluster) -> Node {
 /// The group has one voter, which would lose its majority with a second one.
 #[test]
 fn an_observer_answers_questions_and_its_loss_changes_no_quorum() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::one_controller() });
     let mut node = newcomer(&cluster);
     let (leader, observer) = (&cluster.controller_list(), &node.address.clone());

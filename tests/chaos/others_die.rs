@@ -1,11 +1,10 @@
 //! Kills a slave, the nameserver, or all processes at once.
 
-use baton_tests::{Cluster, ClusterSpec, Load, three_at_a_time};
+use baton_tests::{Cluster, ClusterSpec, Load};
 
 /// The death of a slave never changes the master (S14).
 #[test]
 fn a_killed_slave_leaves_the_set_and_comes_back() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let before = cluster.wait_whole();
@@ -31,7 +30,6 @@ fn a_killed_slave_leaves_the_set_and_comes_back() {
 /// S2: a restarted master is elected again at a new epoch, even if there was no other master.
 #[test]
 fn everything_killed_and_restarted_keeps_every_acknowledged_message() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let before = cluster.wait_whole();
@@ -51,7 +49,6 @@ fn everything_killed_and_restarted_keeps_every_acknowledged_message() {
 
 #[test]
 fn everything_stopped_in_order_ends_cleanly_and_comes_back() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let load = Load::start(cluster.nameserver(), "orders", 2);
@@ -73,7 +70,6 @@ fn everything_stopped_in_order_ends_cleanly_and_comes_back() {
 /// Nameservers keep no state: brokers register everything again with a new one.
 #[test]
 fn a_killed_nameserver_learns_its_routes_again() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let load = Load::start(cluster.nameserver(), "orders", 2);

@@ -6,7 +6,7 @@
 use baton_tests::cluster::{BROKER_SET, Cluster, ClusterSpec};
 use baton_tests::netns::Network;
 use baton_tests::wire::Connection;
-use baton_tests::{Load, SECOND, TIMEOUT, loudly, one_at_a_time, queries, wait_for, wait_until};
+use baton_tests::{Load, SECOND, TIMEOUT, queries, skipped, wait_for, wait_until};
 use std::sync::Arc;
 
 /// A cluster on a network. Producers of the topic `orders` ask where the master is, and producers of `faithful` do not.
@@ -70,7 +70,6 @@ impl PartitionedCluster {
 /// over the leadership.
 #[test]
 fn a_controller_that_hears_the_master_leads_instead_of_one_that_does_not() {
-    let _turn = one_at_a_time();
     let spec = ClusterSpec::default().controller_key("witnessWaitMills=1000");
     let Some(apart) = PartitionedCluster::start(spec) else { return };
     let before = apart.cluster.wait_whole();
@@ -87,7 +86,6 @@ fn a_controller_that_hears_the_master_leads_instead_of_one_that_does_not() {
 /// The master is cut off from all others. Producers still reach it, and nothing that it acknowledges is lost (S3).
 #[test]
 fn an_isolated_master_acknowledges_nothing_that_is_lost() {
-    let _turn = one_at_a_time();
     // An isolated master soon closes its slaves' connections. The slaves count all the same.
     let spec = ClusterSpec::default().broker_key("haHousekeepingInterval=1000");
     let Some(apart) = PartitionedCluster::start(spec) else { return };
@@ -118,7 +116,6 @@ fn a_master_isolated_with_the_controller_leader_acknowledges_nothing_that_is_los
 }
 
 fn isolated_together(with: fn(usize) -> usize) {
-    let _turn = one_at_a_time();
     let Some(apart) = PartitionedCluster::start(ClusterSpec::default()) else { return };
     let before = apart.cluster.wait_whole();
     let (load, faithful) = (apart.load(), apart.faithful_load());
@@ -137,7 +134,6 @@ fn isolated_together(with: fn(usize) -> usize) {
 /// The controller leader is cut off from all others. It answers nothing from memory, and no master changes.
 #[test]
 fn an_isolated_controller_leader_answers_nothing_and_changes_no_master() {
-    let _turn = one_at_a_time();
     let Some(mut apart) = PartitionedCluster::start(ClusterSpec::default()) else { return };
     let before = apart.cluster.wait_whole();
     let load = apart.load();
@@ -163,7 +159,6 @@ fn an_isolated_controller_leader_answers_nothing_and_changes_no_master() {
 /// The relaxed profile needs one copy only. So only the lease prevents two masters from acknowledging at once (S4, S5).
 #[test]
 fn an_isolated_relaxed_master_stops_acknowledging_before_its_successor_begins() {
-    let _turn = one_at_a_time();
     let spec = ClusterSpec::default().broker_key("allAckInSyncStateSet=false").broker_key("inSyncReplicas=1");
     let Some(apart) = PartitionedCluster::start(spec) else { return };
     let before = apart.cluster.wait_whole();
@@ -184,7 +179,6 @@ fn an_isolated_relaxed_master_stops_acknowledging_before_its_successor_begins() 
 /// gets the answer, so the removed members still count (S3).
 #[test]
 fn a_master_that_is_heard_and_hears_nobody_acknowledges_nothing_that_is_lost() {
-    let _turn = one_at_a_time();
     let Some(apart) = PartitionedCluster::start(ClusterSpec::default()) else { return };
     let before = apart.cluster.wait_whole();
     let (load, faithful) = (apart.load(), apart.faithful_load());
@@ -202,7 +196,6 @@ fn a_master_that_is_heard_and_hears_nobody_acknowledges_nothing_that_is_lost() {
 /// returns.
 #[test]
 fn a_slave_whose_acknowledgements_vanish_leaves_the_set_and_comes_back() {
-    let _turn = one_at_a_time();
     let Some(apart) = PartitionedCluster::start(ClusterSpec::default()) else { return };
     let before = apart.cluster.wait_whole();
     let load = apart.load();
@@ -220,7 +213,6 @@ fn a_slave_whose_acknowledgements_vanish_leaves_the_set_and_comes_back() {
 
 #[test]
 fn a_master_that_no_slave_reaches_is_replaced_as_explain_advises() {
-    let _turn = one_at_a_time();
     let Some(apart) = PartitionedCluster::start(ClusterSpec::default().broker_key("minInSyncReplicas=2")) else {
         return;
     };
@@ -240,12 +232,11 @@ fn a_master_that_no_slave_reaches_is_replaced_as_explain_advises() {
 /// Packets of the master are late or lost. It is slow, but nothing else happens.
 #[test]
 fn a_master_behind_a_bad_cable_loses_nothing_acknowledged() {
-    let _turn = one_at_a_time();
     let Some(apart) = PartitionedCluster::start(ClusterSpec::default()) else { return };
     let (load, faithful) = (apart.load(), apart.faithful_load());
     let master = apart.cluster.wait_master();
     if !apart.network.impair(apart.broker(master)) {
-        loudly("SKIPPED: this kernel has neither netem nor tbf, so no packets come late");
+        skipped("this kernel has neither netem nor tbf, so no packets come late");
         return;
     }
     load.wait_progress(50);
@@ -255,7 +246,6 @@ fn a_master_behind_a_bad_cable_loses_nothing_acknowledged() {
 /// The isolated broker still believes to be master, and its queues are shorter than those of the new master.
 #[test]
 fn an_isolated_master_moves_no_consumer_back() {
-    let _turn = one_at_a_time();
     let Some(apart) = PartitionedCluster::start(ClusterSpec::default()) else { return };
     let (load, old) = (apart.load(), apart.cluster.wait_master());
     let before = apart.cluster.wait_whole();

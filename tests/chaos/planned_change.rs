@@ -1,6 +1,6 @@
 //! Planned changes of master under load (S10). Nothing is lost, and no send of the project's own client fails.
 
-use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, one_at_a_time, queries, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, queries, wait_until, wire};
 use std::sync::atomic::Ordering::Relaxed;
 
 #[track_caller]
@@ -11,7 +11,6 @@ fn is_refused(cluster: &Cluster, args: &[&str], why: &str) {
 }
 
 fn twenty_switchovers(spec: ClusterSpec) {
-    let _turn = one_at_a_time();
     let cluster = Cluster::start(spec);
     cluster.create_topic("orders", 3);
     let load = Load::with_our_client(cluster.nameserver(), "orders", 3);
@@ -44,7 +43,6 @@ fn twenty_switchovers_lose_nothing_that_a_single_copy_acknowledged() {
 /// A graceful stop and start of each broker in turn.
 #[test]
 fn a_rolling_restart_loses_nothing_and_fails_no_send() {
-    let _turn = one_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 3);
     let load = Load::with_our_client(cluster.nameserver(), "orders", 3);
@@ -68,7 +66,6 @@ fn a_rolling_restart_loses_nothing_and_fails_no_send() {
 
 #[test]
 fn a_drained_replica_is_kept_away_from_mastership_and_a_pause_from_elections() {
-    let _turn = one_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default().broker_key("minInSyncReplicas=2"));
     cluster.create_topic("orders", 1);
     let first = cluster.wait_whole();
@@ -117,7 +114,6 @@ fn a_drained_replica_is_kept_away_from_mastership_and_a_pause_from_elections() {
 /// The controller leader dies between the drain and the election. The master resumes by its own clock.
 #[test]
 fn a_drain_without_an_election_ends_by_itself() {
-    let _turn = one_at_a_time();
     let cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let load = Load::with_our_client(cluster.nameserver(), "orders", 2);
@@ -150,7 +146,6 @@ fn a_drain_without_an_election_ends_by_itself() {
 /// Java's producers do not read the answer to a commit. After a refusal their message would wait for a check.
 #[test]
 fn commits_that_meet_a_switchover_go_to_the_new_master() {
-    let _turn = one_at_a_time();
     let cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
     let address = cluster.wait_whole().master_address;

@@ -1,12 +1,11 @@
 //! Mastership returns to the preferred replica by a planned change (S10).
 
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, wait_until};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// All replicas are on one host and have the same priority, so the one with the smallest id is preferred.
 #[test]
 fn mastership_returns_to_the_preferred_replica_without_loss_or_a_failed_send() {
-    let _turn = three_at_a_time();
     let mut spec = ClusterSpec::default();
     spec.controller_keys.extend(["enablePreferredMaster=true", "preferredMasterDelayMills=500"].map(str::to_owned));
     let mut cluster = Cluster::start(spec);

@@ -4,7 +4,7 @@
 
 use baton_tests::cluster::Node;
 use baton_tests::recovery::{Rest, block};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, logs, queries, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, logs, queries, wait_until};
 use std::process::Command;
 
 /// Starts a broker whose error has to name this procedure.
@@ -22,7 +22,6 @@ fn in_store(broker: &Node, script: &str) {
 
 /// Only the last master has the messages. `damage` strikes its store, and `rest` gets the index of the other replica.
 fn the_last_masters_log_leads(damage: &str, rest: fn(usize) -> Rest) {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
     let master = cluster.wait_master();
@@ -55,7 +54,6 @@ fn a_log_without_its_epochs_is_refused_until_an_operator_lets_it_lead() {
 
 #[test]
 fn the_only_replica_is_repaired_part_by_part() {
-    let _turn = three_at_a_time();
     let spec = ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() };
     let mut cluster = Cluster::start(spec.broker_key("mappedFileSizeCommitLog=65536"));
     cluster.create_topic("orders", 1);

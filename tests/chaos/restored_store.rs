@@ -2,7 +2,7 @@
 
 use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT};
-use baton_tests::{holds_within, logs, queries, three_at_a_time, wait_until};
+use baton_tests::{holds_within, logs, queries, wait_until};
 use std::process::Command;
 
 /// The master stops last, so it is the only member of the SyncStateSet.
@@ -17,7 +17,6 @@ fn stop_all(cluster: &mut Cluster) -> usize {
 
 #[test]
 fn the_last_member_does_not_lead_with_a_backup_while_another_replica_has_more() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 2, ..ClusterSpec::default() });
     // These files outlive the store, and must not vouch for the backup.
     for it in &cluster.brokers {
@@ -48,7 +47,6 @@ fn the_last_member_does_not_lead_with_a_backup_while_another_replica_has_more() 
 /// Nothing else tells whether its newest log files are gone too.
 #[test]
 fn the_last_member_without_its_checkpoint_waits_for_all_replicas() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
     let load = Load::start(cluster.nameserver(), "orders", 1);
@@ -66,7 +64,6 @@ fn the_last_member_without_its_checkpoint_waits_for_all_replicas() {
 /// is killed before they have heard it for another heartbeat timeout.
 #[test]
 fn the_last_member_takes_its_id_back_from_a_copy_of_its_store() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec::default().broker_key("controllerHeartBeatTimeoutMills=30000"));
     let mut copy = cluster.brokers.remove(2);
     cluster.launch_all();
@@ -133,7 +130,6 @@ fn lose_all_but_the_id(broker: &Node) {
 /// The controllers never hear a learner as a candidate, so they must not wait for it either.
 #[test]
 fn the_last_member_does_not_lead_with_an_empty_store_and_its_old_id() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
     cluster.wait_whole();
@@ -155,7 +151,6 @@ fn the_last_member_does_not_lead_with_an_empty_store_and_its_old_id() {
 
 /// After `lose_master` only a learner has the messages. It has to lead when it restarts as an ordinary replica.
 fn learner_keeps_the_messages(lose_master: impl FnOnce(&mut Cluster)) {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
     let mut learner = start_learner(&cluster);
@@ -206,7 +201,6 @@ fn new_controllers_elect_no_empty_replica_while_a_learner_has_the_messages() {
 /// Only the checkpoint tells how long the log was.
 #[test]
 fn a_member_without_its_checkpoint_and_its_newest_log_file_does_not_lead() {
-    let _turn = three_at_a_time();
     let spec = ClusterSpec { brokers: 2, ..ClusterSpec::default() };
     let mut cluster = Cluster::start(spec.broker_key("mappedFileSizeCommitLog=65536"));
     cluster.create_topic("orders", 1);
@@ -235,7 +229,6 @@ fn a_member_without_its_checkpoint_and_its_newest_log_file_does_not_lead() {
 
 #[test]
 fn a_replica_without_the_oldest_files_is_elected_last() {
-    let _turn = three_at_a_time();
     let spec = ClusterSpec { controllers: 1, ..ClusterSpec::default() };
     let mut cluster = Cluster::prepare(&spec.broker_key("mappedFileSizeCommitLog=65536"));
     cluster.start_in_order();

@@ -2,7 +2,7 @@
 //! has disabled these tests.
 
 use baton_tests::cluster::{Cluster, ClusterSpec, ControllerForm, Node};
-use baton_tests::{Load, SECOND, TIMEOUT, http, logs, queries, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Load, SECOND, TIMEOUT, http, logs, queries, wait_for, wait_until, wire};
 use std::path::Path;
 use std::process::Command;
 
@@ -28,7 +28,6 @@ fn holding_back(spec: &ClusterSpec, late: usize) -> (Cluster, Vec<Node>) {
 
 #[test]
 fn c1_two_brokers_are_in_the_set_and_a_stopped_slave_leaves_it() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(spec(2));
     assert_eq!(cluster.wait_whole().in_sync.len(), 2);
     let slave = 1 - cluster.wait_master();
@@ -38,7 +37,6 @@ fn c1_two_brokers_are_in_the_set_and_a_stopped_slave_leaves_it() {
 
 #[test]
 fn c2_a_slave_follows_a_killed_master_which_returns_as_its_slave() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(spec(2));
     cluster.create_topic("before", 1);
     send(&cluster, "before", 10);
@@ -62,7 +60,6 @@ fn c2_a_slave_follows_a_killed_master_which_returns_as_its_slave() {
 
 #[test]
 fn c3_a_broker_that_comes_back_at_another_address_has_the_same_id() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(spec(1));
     cluster.create_topic("orders", 1);
     send(&cluster, "orders", 10);
@@ -85,7 +82,6 @@ fn c3_a_broker_that_comes_back_at_another_address_has_the_same_id() {
 /// An operator takes the master's host for lost, and starts a copy of its disk on another one.
 #[test]
 fn a_master_whose_id_another_process_has_taken_steps_down() {
-    let _turn = three_at_a_time();
     let (mut cluster, held) = holding_back(&spec(2), 1);
     cluster.create_topic("orders", 1);
     let before = cluster.wait_whole();
@@ -106,7 +102,6 @@ fn a_master_whose_id_another_process_has_taken_steps_down() {
 /// The second file has kept the `brokerIP1` of the first. So clients reach the old master, whichever of the two leads.
 #[test]
 fn a_master_steps_down_for_a_successor_with_its_own_address() {
-    let _turn = three_at_a_time();
     let spec = ClusterSpec { brokers: 2, ..ClusterSpec::one_controller() };
     let (mut cluster, held) = holding_back(&spec.controller_key("enableElectUncleanMaster=true"), 1);
     cluster.create_topic("orders", 1);
@@ -133,7 +128,6 @@ fn a_master_steps_down_for_a_successor_with_its_own_address() {
 /// Both sets have a replica 2 on this host, and both are at epoch 1.
 #[test]
 fn a_master_refuses_the_slave_of_another_set() {
-    let _turn = three_at_a_time();
     let (cluster, _slave) = holding_back(&spec(2), 1);
     let port = cluster.brokers[0].replication_address().port();
     let (mode, controllers) = ("enableControllerMode=true", format!("controllerAddr={}", cluster.controller_list()));
@@ -164,7 +158,6 @@ fn send_more(cluster: &Cluster) {
 
 #[test]
 fn c4_sends_and_replication_go_on_without_controllers() {
-    let _turn = three_at_a_time();
     // Here the nameservers are separate processes. Otherwise they would end with their controllers.
     let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
@@ -180,7 +173,6 @@ fn c4_sends_and_replication_go_on_without_controllers() {
 
 #[test]
 fn c5_a_third_broker_joins_and_gets_what_was_and_what_comes() {
-    let _turn = three_at_a_time();
     let (mut cluster, held) = holding_back(&spec(3), 1);
     cluster.create_topic("orders", 1);
     let load = Load::start(cluster.nameserver(), "orders", 1);
@@ -197,7 +189,6 @@ fn c5_a_third_broker_joins_and_gets_what_was_and_what_comes() {
 /// member.
 #[test]
 fn c6_a_new_replica_copies_a_log_whose_beginning_is_gone() {
-    let _turn = three_at_a_time();
     const FILE: i64 = 128 * 1024;
     let spec = spec(3).broker_key(&format!("mappedFileSizeCommitLog={FILE}")).broker_key("maxMessageSize=65536");
     let (mut cluster, held) = holding_back(&spec, 1);

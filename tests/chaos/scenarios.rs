@@ -4,7 +4,7 @@
 use crate::stub::{Stub, elect, get_id, register};
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Cluster, ClusterSpec, ControllerForm};
 use baton_tests::queries::{self, Replicas};
-use baton_tests::{SECOND, TIMEOUT, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{SECOND, TIMEOUT, wait_for, wait_until, wire};
 use proto::remoting::Command;
 use std::collections::BTreeSet;
 
@@ -82,7 +82,6 @@ fn at_leader(cluster: &Cluster, request: Command) -> Option<Command> {
 
 /// The scenarios E1 to E3 with a group of controllers.
 fn f1_three_controllers_have_one_leader_and_elect_through_it(form: ControllerForm) {
-    let _turn = three_at_a_time();
     let cluster = group(form, &[]);
     let leader = &cluster.controllers[cluster.wait_leader()].address;
     wait_until("all name the same leader", TIMEOUT, || {
@@ -100,7 +99,6 @@ fn f1_three_controllers_have_one_leader_and_elect_through_it(form: ControllerFor
 }
 
 fn f2_two_of_three_controllers_down_decide_nothing_and_nothing_is_remembered(form: ControllerForm) {
-    let _turn = three_at_a_time();
     let mut cluster = group(form, &[]);
     let stubs = replicas(&cluster, 2);
     first_leads(&cluster, &stubs, &[1, 2]);
@@ -123,7 +121,6 @@ fn f2_two_of_three_controllers_down_decide_nothing_and_nothing_is_remembered(for
 }
 
 fn f3_without_unclean_election_nobody_follows_until_the_member_returns(form: ControllerForm) {
-    let _turn = three_at_a_time();
     let cluster = group(form, &[]);
     let mut stubs = replicas(&cluster, 2);
     first_leads(&cluster, &stubs, &[1]);
@@ -142,7 +139,6 @@ fn f3_without_unclean_election_nobody_follows_until_the_member_returns(form: Con
 }
 
 fn f4_with_unclean_election_another_is_elected_alone(form: ControllerForm) {
-    let _turn = three_at_a_time();
     let cluster = group(form, &["enableElectUncleanMaster=true"]);
     let mut stubs = replicas(&cluster, 2);
     first_leads(&cluster, &stubs, &[1]);
@@ -152,7 +148,6 @@ fn f4_with_unclean_election_another_is_elected_alone(form: ControllerForm) {
 }
 
 fn f5_another_leader_knows_master_epoch_and_set(form: ControllerForm) {
-    let _turn = three_at_a_time();
     let mut cluster = group(form, &[]);
     let stubs = replicas(&cluster, 3);
     let before = first_leads(&cluster, &stubs, &[1, 2, 3]);
@@ -163,7 +158,6 @@ fn f5_another_leader_knows_master_epoch_and_set(form: ControllerForm) {
 }
 
 fn f6_a_master_whose_heartbeats_stop_is_replaced(form: ControllerForm) {
-    let _turn = three_at_a_time();
     let cluster = group(form, &[]);
     let stubs = replicas(&cluster, 2);
     first_leads(&cluster, &stubs, &[1, 2]);
@@ -175,7 +169,6 @@ fn f6_a_master_whose_heartbeats_stop_is_replaced(form: ControllerForm) {
 }
 
 fn f7_a_broker_without_a_second_heartbeat_is_reported_inactive(form: ControllerForm) {
-    let _turn = three_at_a_time();
     let mut cluster = group(form, &[]);
     let stubs = replicas(&cluster, 2);
     first_leads(&cluster, &stubs, &[1]);
@@ -191,7 +184,6 @@ fn f7_a_broker_without_a_second_heartbeat_is_reported_inactive(form: ControllerF
 }
 
 fn f8_configuration_is_changed_but_not_what_is_black_listed(form: ControllerForm) {
-    let _turn = three_at_a_time();
     let cluster = group(form, &[]);
     let controller = &cluster.controllers[0].address;
     let update = |line: &str| {

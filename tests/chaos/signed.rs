@@ -2,7 +2,7 @@
 //! what other processes can do there.
 
 use baton_tests::cluster::Node;
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries, three_at_a_time, wait_for};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries, wait_for};
 use proto::remoting::Command as Request;
 use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
@@ -28,7 +28,6 @@ pub(super) fn write_tools(home: &Path) {
 
 #[test]
 fn with_signatures_mastership_moves_by_order_and_by_death_and_a_replica_joins() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(with_the_secret());
     cluster.create_topic("orders", 2);
     let load = Load::start(cluster.nameserver(), "orders", 2);
@@ -58,7 +57,6 @@ fn with_signatures_mastership_moves_by_order_and_by_death_and_a_replica_joins() 
 /// The secret protects the nameservers' routes. It does not protect the topics of brokers without users.
 #[test]
 fn an_unsigned_delete_topic_says_that_the_brokers_have_done_it() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(with_the_secret());
     cluster.create_topic("orders", 2);
     let run = cluster.mqadmin_by_nameserver(&["deleteTopic", "-t", "orders", "-c", baton_tests::cluster::CLUSTER_NAME]);
@@ -71,7 +69,6 @@ fn an_unsigned_delete_topic_says_that_the_brokers_have_done_it() {
 /// docs/SECURITY.md has operators create the users before the brokers check them. Tools tell every replica.
 #[test]
 fn users_are_changed_through_a_slave_before_they_are_checked() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, ..with_the_secret() });
     cluster.wait_whole();
     write_tools(cluster.folder());
@@ -96,7 +93,6 @@ fn restart_with(node: &mut Node, lines: &[&str]) {
 /// The procedure in docs/SECURITY.md: first all processes sign, then all require signatures.
 #[test]
 fn the_secret_is_introduced_while_the_cluster_works() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let load = Load::with_our_client(cluster.nameserver(), "orders", 2);

@@ -1,13 +1,10 @@
 //! Failover in broker sets of different sizes, in one with a learner, and across zones.
 
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
-use baton_tests::{
-    Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, http, queries, three_at_a_time, wait_until, wire,
-};
+use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, http, queries, wait_until, wire};
 
 #[test]
 fn a_set_of_any_size_fails_over_until_one_replica_is_left() {
-    let _turn = three_at_a_time();
     for replicas in [1, 2, 3, 5] {
         println!("a set of {replicas}");
         let mut cluster = Cluster::start(ClusterSpec { brokers: replicas, ..ClusterSpec::default() });
@@ -38,7 +35,6 @@ fn a_set_of_any_size_fails_over_until_one_replica_is_left() {
 /// The learner starts first, and is the only replica that always lives.
 #[test]
 fn a_learner_never_counts_and_never_becomes_master() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec::default());
     let config = std::fs::read_to_string(cluster.brokers[0].config()).expect("its configuration");
     std::fs::write(cluster.brokers[0].config(), format!("{config}asyncLearner=true\n")).expect("its configuration");
@@ -81,7 +77,6 @@ fn a_learner_never_counts_and_never_becomes_master() {
 /// Otherwise the smaller id would win.
 #[test]
 fn a_replica_in_another_zone_succeeds_the_master() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, ..ClusterSpec::default() });
     for (broker, zone) in cluster.brokers.iter().zip(["brokerZone=east", "brokerZone=east", "brokerZone=west"]) {
         broker.set_keys(&[zone]);

@@ -1,7 +1,7 @@
 //! Consumers that read from slaves: one whose route is old, and one that the master sends there.
 
 use baton_tests::wire::{Connection, call};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_for, wait_until};
 use proto::remoting::Command;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -29,7 +29,6 @@ fn number(answer: &Command, field: &str) -> i64 {
 /// A Java consumer updates its route every 30 s. Until then it pulls from the old master.
 #[test]
 fn a_restarted_old_master_serves_what_it_has_and_moves_nobody() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 1);
     cluster.create_group("readers");
@@ -62,7 +61,6 @@ fn a_restarted_old_master_serves_what_it_has_and_moves_nobody() {
 /// A broker that has restarted knows few of a group's consumers, but a consumer must learn of all of them.
 #[test]
 fn a_slave_lets_the_master_say_who_is_in_a_group() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 1);
     let master = cluster.wait_master();
@@ -86,7 +84,6 @@ fn a_slave_lets_the_master_say_who_is_in_a_group() {
 /// others.
 #[test]
 fn readers_are_spread_over_the_replicas_that_keep_up() {
-    let _turn = three_at_a_time();
     let spec = ClusterSpec::one_controller().broker_key("slaveReadEnable=true").broker_key("slaveReadSpread=true");
     let mut cluster = Cluster::start(spec);
     cluster.create_topic("orders", QUEUES);

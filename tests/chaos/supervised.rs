@@ -1,7 +1,7 @@
 //! Another process holds the brokers' listening sockets. They accept connections even while the broker is dead (S6).
 
 use baton_tests::relay::relay;
-use baton_tests::{Cluster, ClusterSpec, SECOND, queries, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, SECOND, queries, wait_until};
 use std::net::{TcpListener, TcpStream};
 
 /// The address of the sockets that this test holds. The brokers themselves use 127.0.0.1.
@@ -11,7 +11,6 @@ const HELD: &str = "127.0.0.2";
 /// dead.
 #[test]
 fn a_killed_master_whose_socket_is_held_is_replaced_and_a_killed_slave_leaves_the_set() {
-    let _turn = three_at_a_time();
     let mut spec = ClusterSpec::default();
     spec.broker_keys.extend([format!("brokerIP1={HELD}"), "controllerHeartBeatTimeoutMills=600000".to_owned()]);
     let mut cluster = Cluster::prepare(&spec);

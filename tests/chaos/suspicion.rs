@@ -3,7 +3,7 @@
 //! A busy machine may leave any one failure to the timeout. So each test repeats its fault until that has not happened.
 
 use baton_tests::http::metric;
-use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, one_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, wait_until};
 
 fn has_logged(cluster: &Cluster, is_wanted: impl Fn(&str) -> bool) -> bool {
     cluster.controllers.iter().any(|it| it.output().lines().any(&is_wanted))
@@ -24,7 +24,6 @@ fn settled_master(cluster: &Cluster) -> (usize, i32) {
 
 #[test]
 fn a_master_is_replaced_before_its_timeout_when_its_slaves_do_not_hear_it_either() {
-    let _turn = one_at_a_time();
     let spec = ClusterSpec { adaptive_heartbeats: true, ..ClusterSpec::one_controller() };
     let Some(spec) = spec.on_a_network() else { return };
     let mut cluster = Cluster::start(spec);
@@ -54,7 +53,6 @@ fn a_master_is_replaced_before_its_timeout_when_its_slaves_do_not_hear_it_either
 
 #[test]
 fn the_followers_prove_the_death_of_their_leader() {
-    let _turn = one_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 0, nameservers: 0, ..ClusterSpec::default() });
     cluster.launch_all();
     wait_until("a follower has the proof", TIMEOUT, || {

@@ -1,7 +1,7 @@
 //! A master dies with bytes that no slave has. When it returns, they are cut at the right byte and kept (S9).
 
 use baton_tests::wire::Connection;
-use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, logs, queries, three_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, logs, queries, wait_for, wait_until};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,7 +12,6 @@ const BODY: usize = 256 * 1024;
 
 #[test]
 fn an_old_masters_diverged_tail_is_cut_at_the_right_byte_and_kept() {
-    let _turn = three_at_a_time();
     // The master must not remove the stopped slaves from the set. Alone in the set it could acknowledge the tail.
     let spec = ClusterSpec::one_controller()
         .broker_key("haMaxTimeSlaveNotCatchup=120000")

@@ -5,7 +5,7 @@ mod figures;
 use baton_tests::process::binary;
 use baton_tests::small_disk::on_small_disk;
 use baton_tests::wire::call;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_for, wait_until};
 use proto::properties::{self, TIMER_DELAY_MS, TIMER_DELIVER_MS, UNIQ_KEY};
 use proto::remoting::Command;
 use std::collections::BTreeMap;
@@ -62,7 +62,6 @@ fn wait_delivered(cluster: &Cluster, wanted: &BTreeMap<String, i64>) -> BTreeMap
 /// Both replicas that stay take the sends and recalls of a client that does not know the master.
 #[test]
 fn timers_and_recalls_outlive_their_master() {
-    let _turn = three_at_a_time();
     let mut cluster = cluster();
     let before = cluster.wait_whole();
     let master = cluster.wait_master();
@@ -85,7 +84,6 @@ fn timers_and_recalls_outlive_their_master() {
 /// What the slaves know to be delivered is not delivered again. What was not delivered is not lost.
 #[test]
 fn a_failover_among_timers_goes_on_where_the_old_master_was() {
-    let _turn = three_at_a_time();
     let mut cluster = cluster();
     let before = cluster.wait_whole();
     let master = cluster.wait_master();
@@ -125,7 +123,6 @@ fn first_open(broker: &str) -> Option<i64> {
 /// A delivery needs room for a copy, and the timers that wait keep the log's first file.
 #[test]
 fn timers_that_have_filled_a_disk_give_way_only_if_the_operator_accepts_their_loss() {
-    let _turn = three_at_a_time();
     let spec = ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() };
     let keys = ["mappedFileSizeCommitLog=1048576", "mappedFileSizeConsumeQueue=6000", "cleanResourceInterval=50"];
     let spec = keys.into_iter().fold(spec, ClusterSpec::broker_key);

@@ -5,7 +5,7 @@ mod fixed_roles;
 mod listening;
 
 use crate::signed::{with_the_secret, write_tools};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, one_at_a_time, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, wait_for, wait_until, wire};
 use listening::{Heard, Relay};
 use proto::body::{RegisterBrokerBody, TopicConfig};
 use proto::ha::{
@@ -43,7 +43,6 @@ fn cut(signed: &Request, code: i32, name: &str) -> Request {
 
 #[test]
 fn an_overheard_heartbeat_of_rocketmqs_becomes_nothing_else() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(with_the_secret());
     let before = cluster.wait_whole();
     let leader = &cluster.controllers[cluster.wait_leader()].address;
@@ -64,7 +63,6 @@ fn an_overheard_heartbeat_of_rocketmqs_becomes_nothing_else() {
 
 #[test]
 fn nobody_deposes_a_master_or_stops_its_writes_without_the_secret() {
-    let _turn = one_at_a_time();
     let cluster = Cluster::start(with_the_secret());
     let before = cluster.wait_whole();
     let (newer, other) = (before.master_epoch + 7, before.addresses.keys().find(|id| **id != before.master_id));
@@ -133,7 +131,6 @@ fn registration(address: &str) -> Request {
 
 #[test]
 fn a_broker_lists_no_million_queues_that_a_stranger_has_registered() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() });
     let _route = register_queues(cluster.nameserver(), "127.0.0.1:1", "wide", 1_000_000);
     wait_until("the broker refuses", TIMEOUT, || {
@@ -145,7 +142,6 @@ fn a_broker_lists_no_million_queues_that_a_stranger_has_registered() {
 /// The master would stop reading the connection that has all forwarded sends.
 #[test]
 fn a_slave_forwards_few_large_requests_that_wait() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() });
     cluster.create_topic("orders", 1);
     cluster.create_group("readers");
@@ -162,7 +158,6 @@ fn a_slave_forwards_few_large_requests_that_wait() {
 
 #[test]
 fn a_signed_request_cannot_be_passed_on_to_a_process_that_it_was_not_meant_for() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(with_the_secret());
     write_tools(cluster.folder());
     let target = &cluster.controllers[0].address;
@@ -206,7 +201,6 @@ fn received(mut stream: TcpStream) -> Vec<u8> {
 
 #[test]
 fn nobody_acknowledges_in_the_name_of_a_slave_without_the_secret() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(with_the_secret());
     cluster.create_topic("orders", 2);
     let load = Load::start(cluster.nameserver(), "orders", 2);
@@ -232,7 +226,6 @@ fn nobody_acknowledges_in_the_name_of_a_slave_without_the_secret() {
 
 #[test]
 fn a_program_at_the_address_of_a_dead_master_erases_no_messages() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, ..with_the_secret() });
     cluster.create_topic("orders", 1);
     let load = Load::start(cluster.nameserver(), "orders", 1);
@@ -257,7 +250,6 @@ fn a_program_at_the_address_of_a_dead_master_erases_no_messages() {
 
 #[test]
 fn without_a_secret_a_slave_comes_from_where_the_controllers_know_it() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec::default());
     let before = cluster.wait_whole();
     let port = cluster.brokers[cluster.wait_master()].replication_address();
@@ -269,7 +261,6 @@ fn without_a_secret_a_slave_comes_from_where_the_controllers_know_it() {
 
 #[test]
 fn silent_connections_to_the_replication_port_end_and_keep_no_slave_out() {
-    let _turn = one_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     let before = cluster.wait_whole();
     let master = cluster.wait_master();
@@ -287,7 +278,6 @@ fn silent_connections_to_the_replication_port_end_and_keep_no_slave_out() {
 
 #[test]
 fn a_nameserver_with_the_secret_believes_its_brokers_only() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(with_the_secret());
     cluster.create_topic("orders", 2);
     let nameserver = cluster.nameserver();
@@ -318,7 +308,6 @@ fn a_nameserver_with_the_secret_believes_its_brokers_only() {
 /// Only the test itself reaches processes on its own network.
 #[test]
 fn a_start_that_others_can_reach_without_a_secret_says_what_is_open() {
-    let _turn = three_at_a_time();
     let each_warns = |times: usize, spec: ClusterSpec| {
         let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, brokers: 1, ..spec });
         cluster.launch_all();
@@ -338,7 +327,6 @@ fn a_start_that_others_can_reach_without_a_secret_says_what_is_open() {
 
 #[test]
 fn a_trusted_address_cannot_connect_under_any_number_of_invented_ids() {
-    let _turn = three_at_a_time();
     let broker_keys = vec!["haTrustedAddresses=*".to_owned()];
     let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, broker_keys, ..ClusterSpec::default() });
     cluster.wait_whole();

@@ -3,7 +3,7 @@
 
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Cluster, ClusterSpec, Node};
 use baton_tests::wire::Connection;
-use baton_tests::{TIMEOUT, one_at_a_time, queries, wait_for, wait_until};
+use baton_tests::{TIMEOUT, queries, wait_for, wait_until};
 
 const BODY: &str = "sent in between";
 
@@ -40,7 +40,6 @@ fn elect(cluster: &Cluster, broker: &Node) -> i32 {
 
 #[test]
 fn a_send_to_a_master_whose_epoch_vanished_is_acknowledged_only_if_it_is_stored() {
-    let _turn = one_at_a_time();
     // With these keys no replica leaves the set, and the send to the master in between waits until the end.
     let keys = [
         "haMaxTimeSlaveNotCatchup=120000",

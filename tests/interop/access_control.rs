@@ -5,7 +5,7 @@ use baton_tests::cluster::CLUSTER_NAME;
 use baton_tests::cpp::Cpp;
 use baton_tests::go::Go;
 use baton_tests::java::{JAVA_TIMEOUT, Java};
-use baton_tests::{Cluster, ClusterSpec, three_at_a_time};
+use baton_tests::{Cluster, ClusterSpec};
 
 pub const KEYS: [&str; 4] = [
     "authenticationEnabled=true",
@@ -16,7 +16,6 @@ pub const KEYS: [&str; 4] = [
 
 #[test]
 fn java_clients_work_as_users_and_users_survive_the_master() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let spec = KEYS.iter().fold(ClusterSpec::default(), |spec, key| spec.broker_key(key));
     let spec = spec.controller_key("controllerAccessKey=inner").controller_key("controllerSecretKey=inner-secret");

@@ -3,14 +3,13 @@
 use baton_tests::cluster::BROKER_SET;
 use baton_tests::java::{JAVA_TIMEOUT, Java, again_if};
 use baton_tests::relay::relay;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_until};
 use std::net::TcpListener;
 use std::sync::atomic::Ordering;
 
 /// 127.0.0.2 is the host's address outside. All clients of this test are outside.
 #[test]
 fn clients_outside_use_the_published_port() {
-    let _turn = three_at_a_time();
     let published = TcpListener::bind("127.0.0.2:0").expect("a port");
     let outside = published.local_addr().expect("it is bound").to_string();
     let spec = ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() };

@@ -8,7 +8,6 @@ use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
 use baton_tests::every_command::Scene;
 use baton_tests::java::{Java, text};
 use baton_tests::process::binary;
-use baton_tests::three_at_a_time;
 use differences::Comparison;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -73,7 +72,6 @@ fn options(help: &str) -> Vec<String> {
 
 #[test]
 fn every_command_of_rocketmq_has_the_same_options() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut tool = JavaTool::start(&java);
     for name in served(&mut tool) {
@@ -137,7 +135,6 @@ fn both_print(scene: &Scene, tool: &mut JavaTool, name: &str, line: &str) -> [St
 
 #[test]
 fn both_tools_print_the_same_about_the_same_cluster() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut tool = JavaTool::start(&java);
     let scene = Scene::start();

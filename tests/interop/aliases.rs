@@ -5,7 +5,7 @@ use crate::admin_tool::Tools;
 use crate::nobody_notices::{Fault, nobody_notices};
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
 use baton_tests::java::Java;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_until};
 use expect_test::{Expect, expect};
 use std::collections::BTreeMap;
 
@@ -106,7 +106,6 @@ fn check_clusters(tools: &Tools, javas: &Expect) {
 
 #[test]
 fn javas_mqadmin_sees_our_nameservers_aliases_in_routes_only() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let tools = Tools::start_all_of(prepared(), java);
     with_a_topic(&tools);
@@ -122,7 +121,6 @@ fn javas_mqadmin_sees_our_nameservers_aliases_in_routes_only() {
 
 #[test]
 fn javas_nameserver_shows_aliases_as_brokers_of_a_cluster_of_their_own() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut tools = Tools::start_all_of(prepared_under_javas_nameserver(&java), java);
     with_a_topic(&tools);
@@ -153,7 +151,6 @@ fn javas_nameserver_shows_aliases_as_brokers_of_a_cluster_of_their_own() {
 #[test]
 #[ignore = "half a minute more of what nobody_notices shows with our nameserver"]
 fn nobody_notices_a_killed_master_under_javas_nameserver() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let start = || {
         let mut cluster = prepared_under_javas_nameserver(&java);

@@ -1,7 +1,7 @@
 //! Java applications that run through a failover.
 
 use baton_tests::java::Java;
-use baton_tests::{Cluster, ClusterSpec, queries, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, queries, wait_until};
 use std::time::Duration;
 
 /// A Java client updates its route every 30 s. With default settings its gap may be as long.
@@ -9,7 +9,6 @@ const JAVA_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[test]
 fn a_java_client_creates_sends_pulls_and_lists_through_a_failover() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = Cluster::start(ClusterSpec::default());
     let before = cluster.wait_whole();
@@ -34,7 +33,6 @@ fn a_java_client_creates_sends_pulls_and_lists_through_a_failover() {
 /// Most applications use these: group membership, queue assignment, long polling and committed offsets.
 #[test]
 fn a_java_push_consumer_goes_on_after_a_failover() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let spec = ClusterSpec::default().broker_key("autoCreateTopicEnable=true");
     let mut cluster = Cluster::start(spec);

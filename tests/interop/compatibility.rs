@@ -2,7 +2,7 @@
 
 use crate::features::{FEATURES, Feature, run, spec};
 use baton_tests::java::{Java, start_all};
-use baton_tests::{Cluster, loudly, one_at_a_time};
+use baton_tests::{Cluster, loudly};
 use std::path::PathBuf;
 
 /// The text above this line is written by hand.
@@ -39,7 +39,6 @@ fn the_compatibility_page_lists_the_features_that_are_tested() {
 #[test]
 #[ignore = "minutes: make interop-long"]
 fn every_feature_works_with_baton() {
-    let _turn = one_at_a_time();
     let outcomes = outcomes(&mut Cluster::start(spec()));
     write_column(BATON, &outcomes);
     assert!(outcomes.iter().all(|(_, outcome)| *outcome == "yes"), "what fails is printed above");
@@ -48,7 +47,6 @@ fn every_feature_works_with_baton() {
 #[test]
 #[ignore = "minutes, with RocketMQ's servers for comparison: make interop-long"]
 fn the_same_features_run_with_rocketmqs_servers() {
-    let _turn = one_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = Cluster::prepare(&spec());
     java.takes_over_all(&mut cluster);

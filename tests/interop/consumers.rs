@@ -3,7 +3,7 @@
 use crate::admin_tool::{Tools, sorted};
 use crate::reset_offsets::send;
 use baton_tests::java::{JAVA_TIMEOUT, Java};
-use baton_tests::{Cluster, ClusterSpec, ask_within, three_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, ask_within, wait_for, wait_until};
 use std::time::Duration;
 
 const GROUP: &str = "java-push-consumer";
@@ -32,7 +32,6 @@ fn without_numbers(printed: &str) -> String {
 
 #[test]
 fn javas_and_our_mqadmin_agree_on_consumers() {
-    let _turn = three_at_a_time();
     let (Some(java), Some(application), Some(other)) = (Java::find(), Java::find(), Java::find()) else { return };
     let tools = Tools::start(java);
     tools.ours("updateTopic -c test-cluster -t orders -r 2 -w 2");
@@ -96,7 +95,6 @@ fn javas_and_our_mqadmin_agree_on_consumers() {
 /// With RocketMQ's broker both consumers read the same queue, and nobody reads the other.
 #[test]
 fn java_consumers_with_the_same_client_id_share_the_queues() {
-    let _turn = three_at_a_time();
     let (Some(one), Some(other)) = (Java::find(), Java::find()) else { return };
     let cluster = Cluster::start(ClusterSpec { brokers: 1, ..ClusterSpec::one_controller() });
     cluster.create_topic("orders", 2);

@@ -4,12 +4,11 @@
 use crate::admin_tool::{Tools, sorted};
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
 use baton_tests::java::Java;
-use baton_tests::{TIMEOUT, three_at_a_time, wait_until};
+use baton_tests::{TIMEOUT, wait_until};
 use expect_test::expect;
 
 #[test]
 fn javas_mqadmin_operates_our_controllers() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut tools = Tools::start(java);
     let leader = tools.cluster.controllers[tools.cluster.wait_leader()].address.clone();

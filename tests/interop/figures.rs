@@ -7,7 +7,7 @@
 use crate::nobody_notices::{Fault, QUEUES, cluster};
 use baton_tests::application::{Application, Period, stored};
 use baton_tests::java::{self, JAVA_KEYS, Java};
-use baton_tests::{Cluster, ClusterSpec, SECOND, one_at_a_time};
+use baton_tests::{Cluster, ClusterSpec, SECOND};
 
 /// Which servers a row measures.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -119,7 +119,6 @@ const ROWS: [Row; 9] = [
 #[test]
 #[ignore = "a measurement: make failover"]
 fn failover_figures() {
-    let _turn = one_at_a_time();
     let wanted = std::env::var("ROW").unwrap_or_default();
     // `grpc::figures` has those rows.
     if wanted.starts_with("sdk") {

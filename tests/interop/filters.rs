@@ -1,13 +1,12 @@
 //! Java consumers that choose messages by SQL92 expressions.
 
 use baton_tests::java::{JAVA_TIMEOUT, Java};
-use baton_tests::{Cluster, ClusterSpec, three_at_a_time};
+use baton_tests::{Cluster, ClusterSpec};
 use std::path::Path;
 
 /// The push consumer has its expression in its heartbeats, so the new master has to know it before the next pull.
 #[test]
 fn java_consumers_get_what_matches_their_expression_before_and_after_a_failover() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key("enablePropertyFilter=true"));
     cluster.create_topic("orders", 2);
@@ -28,7 +27,6 @@ fn java_consumers_get_what_matches_their_expression_before_and_after_a_failover(
 /// RocketMQ's default, too. The consumer does not start, and its error says which key allows the expression.
 #[test]
 fn a_java_consumer_is_told_which_key_allows_its_expression() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let cluster = Cluster::start(ClusterSpec { brokers: 1, ..ClusterSpec::one_controller() });
     cluster.create_topic("orders", 2);

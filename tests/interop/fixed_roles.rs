@@ -3,7 +3,7 @@
 use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::java::{JAVA_KEYS, JAVA_TIMEOUT, Java};
 use baton_tests::process::binary;
-use baton_tests::{Cluster, ClusterSpec, Load, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, Load, queries, wait_until, wire};
 use std::process::Command;
 
 /// RocketMQ's master waits for a slave only with `inSyncReplicas=2`.
@@ -34,7 +34,6 @@ fn broker(cluster: &Cluster, name: &str, keys: &[&str]) -> Node {
 }
 
 fn copies(theirs: Theirs) {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
@@ -75,7 +74,6 @@ fn copies(theirs: Theirs) {
 /// Each broker restarts once, the master first (MIGRATION.md). The slave goes on with the log that it has.
 #[test]
 fn a_java_pair_gets_our_program_and_controllers_with_one_restart() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 0, ..ClusterSpec::default() });
     cluster.launch_all();
@@ -123,7 +121,6 @@ fn a_java_pair_gets_our_program_and_controllers_with_one_restart() {
 #[test]
 #[ignore = "starts more of RocketMQ's brokers: make interop-long"]
 fn our_master_takes_back_the_offsets_that_a_java_slave_has_kept() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let nameserver_keys = vec!["supportActingMaster=true".to_owned()];
     let spec = ClusterSpec { controllers: 0, brokers: 0, nameserver_keys, ..ClusterSpec::default() };

@@ -15,13 +15,13 @@ mod users;
 
 use baton_tests::process::Process;
 use baton_tests::sdk::{Program, Sdk, lint_python};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, three_at_a_time};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT};
 use case::drivers;
 use two_sets::TwoSets;
 
 #[test]
 fn the_examples_receive_what_they_send() {
-    let (sdks, _turn) = (Sdk::all(), three_at_a_time());
+    let sdks = Sdk::all();
     let cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::one_controller() });
     cluster.create_topic("orders", 4);
     let start = |sdk: Sdk| {
@@ -43,7 +43,7 @@ fn the_python_programs_pass_ruff_and_mypy() {
 #[test]
 fn every_sdk_sends_each_type_of_message() {
     use producing::*;
-    let (drivers, _turn) = (drivers(), three_at_a_time());
+    let drivers = drivers();
     let sets = TwoSets::start(&[]);
     message_groups(&sets.site, &drivers);
     sets.site.run(&drivers, &[both_protocols, delay_and_recall, transactions, topic_without_a_type]);
@@ -53,7 +53,7 @@ fn every_sdk_sends_each_type_of_message() {
 #[ignore = "long: make interop-long"]
 fn every_sdk_consumes_in_each_way() {
     use consuming::*;
-    let (drivers, _turn) = (drivers(), three_at_a_time());
+    let drivers = drivers();
     let sets = TwoSets::start(&[]);
     sets.site.run(&drivers, &[filters, invisibility, in_order, in_order_one_by_one]);
     sets.site.run(&drivers, &[renewal, in_order_while_slow, dead_letters, seen_by_mqadmin]);
@@ -62,7 +62,7 @@ fn every_sdk_consumes_in_each_way() {
 #[test]
 #[ignore = "long: make interop-long"]
 fn every_sdk_has_lite_topics_and_priorities() {
-    let (drivers, _turn) = (drivers(), three_at_a_time());
+    let drivers = drivers();
     let sets = TwoSets::start(&["enableLmq=true", "enableMultiDispatch=true"]);
     sets.site.run(&drivers, &[consuming::lite_push, consuming::lite_simple, consuming::priorities]);
 }

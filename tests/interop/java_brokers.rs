@@ -3,7 +3,7 @@
 
 use baton_tests::cluster::BROKER_SET;
 use baton_tests::java::{JAVA_KEYS, JAVA_TIMEOUT, Java};
-use baton_tests::{Cluster, ClusterSpec, Load, SECOND, one_at_a_time, queries, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, SECOND, queries, wait_until};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -49,7 +49,6 @@ fn ids(cluster: &Cluster) -> BTreeMap<i64, String> {
 
 #[test]
 fn a_java_set_grows_shrinks_and_outlives_its_master_and_our_leader() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = java_set(&java);
     let ids_at_first = ids(&cluster);
@@ -91,7 +90,6 @@ fn a_java_set_grows_shrinks_and_outlives_its_master_and_our_leader() {
 #[test]
 #[ignore = "starts more of RocketMQ's brokers: make interop-long"]
 fn a_java_set_lives_through_a_rolling_restart_of_our_controllers() {
-    let _turn = one_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = java_set(&java);
     let before = cluster.wait_whole();

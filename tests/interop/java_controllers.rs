@@ -8,7 +8,7 @@ mod terminal;
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
 use baton_tests::java::JAVA_TIMEOUT;
 use baton_tests::java::{Java, text};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries, three_at_a_time, wait_for};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries, wait_for};
 use std::time::Duration;
 use terminal::Terminal;
 
@@ -21,7 +21,6 @@ const WAIT_FOR_LOGS: Duration = Duration::from_secs(5);
 
 #[test]
 fn our_brokers_fail_over_under_java_controllers() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = Cluster::prepare(&ClusterSpec::default());
     cluster.controllers.iter_mut().for_each(|it| java.runs(it, "org.apache.rocketmq.controller.ControllerStartup"));

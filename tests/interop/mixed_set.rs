@@ -2,14 +2,13 @@
 
 use crate::java_brokers::spec;
 use baton_tests::java::{JAVA_TIMEOUT, Java};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, logs, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, logs, queries, wait_until, wire};
 
 /// The index of RocketMQ's broker.
 const JAVA: usize = 1;
 
 #[test]
 fn masters_of_both_kinds_replicate_to_slaves_of_both_kinds() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     switched_both_ways(&java, 1 << 20);
 }
@@ -18,7 +17,6 @@ fn masters_of_both_kinds_replicate_to_slaves_of_both_kinds() {
 #[test]
 #[ignore = "takes minutes: make interop-long"]
 fn masters_of_both_kinds_replicate_much_to_slaves_of_both_kinds() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     switched_both_ways(&java, 28 << 20);
 }
@@ -27,7 +25,6 @@ fn masters_of_both_kinds_replicate_much_to_slaves_of_both_kinds() {
 #[test]
 #[ignore = "starts more of RocketMQ's brokers: make interop-long"]
 fn an_empty_slave_joins_a_java_master_that_had_messages_before_it_had_controllers() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, ..spec(2) });
     cluster.nameservers[0].start();
@@ -58,7 +55,6 @@ fn an_empty_slave_joins_a_java_master_that_had_messages_before_it_had_controller
 /// RocketMQ's broker deletes no file in its first minute. So it copies a log whose beginning is deleted already.
 #[test]
 fn a_slave_that_a_java_master_has_left_behind_names_the_cure() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let spec = ClusterSpec { controllers: 1, ..spec(3) };
     let mut cluster = Cluster::prepare(&spec.broker_key("mappedFileSizeCommitLog=65536"));

@@ -6,7 +6,7 @@
 use baton_tests::application::{Application, Numbers, Period, stored};
 use baton_tests::http::metric;
 use baton_tests::java::Java;
-use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, loudly, one_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, loudly, wait_until};
 use std::collections::BTreeMap;
 
 pub const QUEUES: i32 = 8;
@@ -190,7 +190,6 @@ fn nothing_is_lost(cluster: &Cluster, told: &Told) {
 
 #[test]
 fn nobody_notices_a_killed_master_whose_slaves_have_aliases() {
-    let _turn = one_at_a_time();
     let Some(java) = Java::find() else { return };
     // No process has the address of those sends until the broker is back.
     nobody_notices(&java, || cluster(true, false), Fault::Kill, u64::MAX);
@@ -198,7 +197,6 @@ fn nobody_notices_a_killed_master_whose_slaves_have_aliases() {
 
 #[test]
 fn nobody_notices_a_killed_master_whose_supervisor_restarts_it() {
-    let _turn = one_at_a_time();
     let Some(java) = Java::find() else { return };
     // Each thread may have one such send under way when the connection breaks.
     nobody_notices(&java, || cluster(true, true), Fault::KillSupervised, 4);
@@ -206,7 +204,6 @@ fn nobody_notices_a_killed_master_whose_supervisor_restarts_it() {
 
 #[test]
 fn what_a_producer_repeats_after_a_failover_is_stored_once() {
-    let _turn = one_at_a_time();
     let Some(java) = Java::find() else { return };
     let spec = ClusterSpec::default().broker_key("enableFailoverAlias=true").broker_key("deduplicateSends=true");
     let (mut cluster, modes) = (Cluster::start(spec), ["sync", "async", "batch"]);
@@ -237,14 +234,12 @@ fn what_a_producer_repeats_after_a_failover_is_stored_once() {
 
 #[test]
 fn nobody_notices_a_switchover() {
-    let _turn = one_at_a_time();
     let Some(java) = Java::find() else { return };
     nobody_notices(&java, || cluster(true, false), Fault::Switchover, 0);
 }
 
 #[test]
 fn nobody_notices_a_rolling_restart() {
-    let _turn = one_at_a_time();
     let Some(java) = Java::find() else { return };
     nobody_notices(&java, || cluster(true, true), Fault::RollingRestart, 0);
 }
@@ -253,7 +248,6 @@ fn nobody_notices_a_rolling_restart() {
 #[test]
 #[ignore = "each carrier of the alias serves for half a minute more"]
 fn nobody_notices_that_the_carrier_of_the_alias_stops() {
-    let _turn = one_at_a_time();
     let Some(java) = Java::find() else { return };
     let start = || Cluster::start(ClusterSpec::default().broker_key("enableFailoverAlias=true"));
     nobody_notices(&java, start, Fault::StopSlaves, 0);

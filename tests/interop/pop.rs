@@ -5,7 +5,7 @@ use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::java::{JAVA_KEYS, JAVA_TIMEOUT, Java};
 use baton_tests::process::binary;
 use baton_tests::record::{self, Record};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_until, wire};
 use proto::header::{AckMessageRequest, PopMessageRequest, PopMessageResponse};
 use proto::pop::ReceiptHandle;
 use std::collections::BTreeSet;
@@ -37,7 +37,6 @@ fn find_java() -> Option<Java> {
 
 #[test]
 fn a_java_consumer_pops_every_message_although_the_master_dies() {
-    let _turn = three_at_a_time();
     let Some(java) = find_java() else { return };
     let mut cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 2);
@@ -78,7 +77,6 @@ fn start(broker: &mut Node) {
 #[test]
 #[ignore = "the same with RocketMQ's servers, for comparison: make interop-long"]
 fn a_java_consumer_pops_the_same_from_rocketmqs_servers() {
-    let _turn = three_at_a_time();
     let Some(java) = find_java() else { return };
     let mut cluster = alone(|cluster| java.takes_over_all(cluster));
     let set = queries::let_pop(&cluster.brokers[0].address, "orders", GROUP);
@@ -90,7 +88,6 @@ fn a_java_consumer_pops_the_same_from_rocketmqs_servers() {
 #[test]
 fn a_new_master_knows_what_is_popped_and_takes_the_old_handles() {
     const ORDERED: &str = "ordered";
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 1);
     let before = cluster.wait_whole();
@@ -127,7 +124,6 @@ fn a_new_master_knows_what_is_popped_and_takes_the_old_handles() {
 /// RocketMQ's master says only in its store what it has handed out. Its Baton slave copies that.
 #[test]
 fn what_a_java_master_has_popped_comes_again_after_its_death() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = Cluster::prepare(&crate::java_brokers::spec(2));
     java.takes_over(&mut cluster.brokers[0]);
@@ -154,7 +150,6 @@ fn what_a_java_master_has_popped_comes_again_after_its_death() {
 #[test]
 #[ignore = "minutes: make interop-long"]
 fn popped_messages_change_hands_with_the_store() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = alone(|cluster| java.takes_over(&mut cluster.brokers[0]));
     let address = cluster.brokers[0].address.clone();

@@ -4,7 +4,7 @@
 use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::java::{JAVA_KEYS, JAVA_TIMEOUT, Java};
 use baton_tests::process::{Process, binary};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_until, wire};
 use proto::code::request;
 use proto::header::QueryMessageRequest;
 use std::process::Command;
@@ -36,7 +36,6 @@ fn finds(broker: &Node, key: &str) -> bool {
 
 #[test]
 fn a_java_client_finds_its_messages_after_a_failover_and_without_the_index_files() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("orders", 2);
@@ -71,7 +70,6 @@ fn a_java_client_finds_its_messages_after_a_failover_and_without_the_index_files
 
 #[test]
 fn each_broker_finds_messages_in_the_index_of_the_other() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let spec = ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() };
     let mut cluster = Cluster::prepare(&JAVA_KEYS.iter().fold(spec, |spec, key| spec.broker_key(key)));

@@ -4,7 +4,7 @@
 use crate::java_brokers;
 use baton_tests::java::{JAVA_KEYS, Java};
 use baton_tests::process::binary;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_for, wait_until, wire};
 use std::process::Command;
 use std::time::Duration;
 
@@ -47,7 +47,6 @@ fn assert_attempts_counted(output: &str) {
 
 #[test]
 fn a_java_consumer_gets_again_what_it_failed_and_then_it_is_a_dead_letter() {
-    let _turn = three_at_a_time();
     let Some(java) = find_java() else { return };
     assert_attempts_counted(&consume(&java, &mut cluster(), "concurrent", |_| {}));
 }
@@ -56,7 +55,6 @@ fn a_java_consumer_gets_again_what_it_failed_and_then_it_is_a_dead_letter() {
 #[test]
 fn the_first_failed_message_of_a_new_group_comes_again_after_its_delay() {
     const UNTIL_THE_NEXT_ROUTES_MS: u64 = 25_000;
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let cluster = cluster();
     let mut application = java.start("FirstFailure.java", &[&cluster.nameserver_list(), "orders"]);
@@ -70,7 +68,6 @@ fn the_first_failed_message_of_a_new_group_comes_again_after_its_delay() {
 /// broker moves it to the dead letters, because the group holds locks of queues.
 #[test]
 fn an_orderly_java_consumer_gives_up_into_the_dead_letters() {
-    let _turn = three_at_a_time();
     let Some(java) = find_java() else { return };
     assert_attempts_counted(&consume(&java, &mut cluster(), "orderly", |_| {}));
 }
@@ -79,7 +76,6 @@ fn an_orderly_java_consumer_gives_up_into_the_dead_letters() {
 /// compared here: a Java client that repeats a send to the retry topic leaves their number out.
 #[test]
 fn a_failed_message_of_a_java_consumer_outlives_the_master() {
-    let _turn = three_at_a_time();
     let Some(java) = find_java() else { return };
     let mut cluster = cluster();
     let before = cluster.wait_whole();
@@ -97,7 +93,6 @@ fn a_failed_message_of_a_java_consumer_outlives_the_master() {
 #[test]
 #[ignore = "starts more of RocketMQ's brokers: make interop-long"]
 fn delayed_messages_change_hands_with_the_store() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let spec = ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() };
     let spec = JAVA_KEYS.iter().fold(spec, |spec, key| spec.broker_key(key));
@@ -152,7 +147,6 @@ fn wait_delivered(cluster: &Cluster, broker: usize, wanted: &[String]) {
 #[ignore = "takes a minute: make interop-long"]
 fn masters_of_both_kinds_deliver_what_the_other_has_not() {
     const JAVA: usize = 1;
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = Cluster::prepare(&java_brokers::spec(2).broker_key("messageDelayLevel=1s 20s"));
     java.takes_over(&mut cluster.brokers[JAVA]);

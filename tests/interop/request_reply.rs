@@ -2,7 +2,7 @@
 
 use baton_tests::java::{JAVA_TIMEOUT, Java};
 use baton_tests::process::Process;
-use baton_tests::{Cluster, ClusterSpec, three_at_a_time};
+use baton_tests::{Cluster, ClusterSpec};
 
 fn start(java: &Java, cluster: &Cluster) -> Process {
     let mut application = java.start_told("RequestReply.java", &[&cluster.nameserver_list(), "questions"]);
@@ -24,7 +24,6 @@ fn ask(application: &mut Process, answered: usize) -> usize {
 /// With failover aliases a producer is connected to every replica. So the new master can give it the reply.
 #[test]
 fn java_requests_are_answered_before_and_after_the_master_dies() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key("enableFailoverAlias=true"));
     cluster.create_topic("questions", 2);
@@ -40,7 +39,6 @@ fn java_requests_are_answered_before_and_after_the_master_dies() {
 /// The requester is still connected to the old master only. The new one gives it the replies through that slave.
 #[test]
 fn java_requests_are_answered_through_a_slave_after_a_planned_change() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("questions", 2);
@@ -54,7 +52,6 @@ fn java_requests_are_answered_through_a_slave_after_a_planned_change() {
 #[test]
 #[ignore = "the same with RocketMQ's servers, for comparison: make interop-long"]
 fn rocketmqs_broker_answers_the_same_java_requests() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let cluster = crate::java_brokers::alone(&java, "questions");
     ask(&mut start(&java, &cluster), 20);

@@ -3,7 +3,7 @@
 use crate::admin_tool::{Tools, sorted};
 use baton_tests::java::{JAVA_TIMEOUT, Java, text};
 use baton_tests::process::Process;
-use baton_tests::{Cluster, TIMEOUT, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, TIMEOUT, queries, wait_until, wire};
 
 const COUNT: usize = 20;
 const TO_THE_BEGINNING: &str = "resetOffsetByTime -g moved -t orders -s 0";
@@ -28,7 +28,6 @@ fn send_all(broker: &str) {
 
 #[test]
 fn java_consumers_follow_a_reset_whether_they_run_or_not_and_when_the_master_dies() {
-    let _turn = three_at_a_time();
     let (Some(java), Some(application)) = (Java::find(), Java::find()) else { return };
     let mut tools = Tools::start(java);
     tools.ours("updateTopic -c test-cluster -t orders -r 2 -w 2");
@@ -64,7 +63,6 @@ fn java_consumers_follow_a_reset_whether_they_run_or_not_and_when_the_master_die
 #[test]
 #[ignore = "the same with RocketMQ's servers, for comparison: make interop-long"]
 fn rocketmqs_broker_moves_the_same_consumers() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let cluster = crate::java_brokers::alone(&java, "orders");
     send_all(&cluster.brokers[0].address);

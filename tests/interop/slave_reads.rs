@@ -1,7 +1,7 @@
 //! A Java push consumer whose queues are spread over the replicas (`slaveReadSpread`).
 
 use baton_tests::java::Java;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, queries, wait_until, wire};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -29,7 +29,6 @@ fn send(cluster: &Cluster, numbers: Range<i32>) {
 
 #[test]
 fn a_java_push_consumer_reads_from_every_replica_and_outlives_a_slave() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let spec = ClusterSpec::one_controller().broker_key("slaveReadEnable=true").broker_key("slaveReadSpread=true");
     let mut cluster = Cluster::start(spec);

@@ -3,7 +3,7 @@
 use baton_tests::cluster::{BROKER_SET, Node, free_port};
 use baton_tests::java::{JAVA_KEYS, JAVA_TIMEOUT, Java};
 use baton_tests::process::binary;
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries, three_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries, wait_for, wait_until};
 use std::process::Command;
 use std::time::Duration;
 
@@ -15,7 +15,6 @@ enum Leave {
 
 #[test]
 fn each_broker_reads_everything_that_the_other_has_stored() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let spec = ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() };
     let mut cluster = Cluster::prepare(&JAVA_KEYS.iter().fold(spec, |spec, key| spec.broker_key(key)));
@@ -49,7 +48,6 @@ fn each_broker_reads_everything_that_the_other_has_stored() {
 /// RocketMQ's three brokers are killed while one of them is behind. Their logs differ, and only two have every message.
 #[test]
 fn a_dledger_group_of_ours_has_what_rocketmqs_has_stored() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = prepare_dledger_group();
     cluster.nameservers[0].start();

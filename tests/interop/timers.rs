@@ -3,7 +3,7 @@
 use crate::java_brokers;
 use baton_tests::java::{JAVA_KEYS, JAVA_TIMEOUT, Java};
 use baton_tests::process::binary;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_for, wait_until, wire};
 use std::collections::BTreeSet;
 use std::process::Command;
 
@@ -34,7 +34,6 @@ fn outlive(java: &Java, cluster: &mut Cluster, count: usize, after_s: &str, earl
 
 #[test]
 fn timers_outlive_their_master_and_come_at_their_time() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key(RECALLS));
     let again = outlive(&java, &mut cluster, 20, "15", "0");
@@ -45,7 +44,6 @@ fn timers_outlive_their_master_and_come_at_their_time() {
 #[test]
 #[ignore = "minutes: make interop-long"]
 fn timers_outlive_a_master_of_rocketmq_too() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = Cluster::prepare(&java_brokers::spec(3).broker_key(RECALLS).broker_key(USUAL_FLUSH));
     cluster.brokers.iter_mut().for_each(|it| java.takes_over(it));
@@ -62,7 +60,6 @@ fn timers_outlive_a_master_of_rocketmq_too() {
 #[test]
 #[ignore = "minutes: make interop-long"]
 fn timers_change_hands_within_a_mixed_set() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = Cluster::prepare(&java_brokers::spec(3).broker_key(USUAL_FLUSH));
     java.takes_over(&mut cluster.brokers[JAVA]);
@@ -96,7 +93,6 @@ const JAVA_POLL: std::time::Duration = std::time::Duration::from_secs(4);
 #[test]
 #[ignore = "minutes: make interop-long"]
 fn timers_change_hands_with_the_store() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let spec = ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() };
     let mut cluster =

@@ -2,13 +2,11 @@
 
 use baton_tests::cluster::{Node, free_port};
 use baton_tests::java::Java;
-use baton_tests::three_at_a_time;
 
 const SECRET: &str = "12345678";
 
 #[test]
 fn javas_mqadmin_comes_in_through_tls_with_the_secret_and_not_without() {
-    let _turn = three_at_a_time();
     let Some(mut java) = Java::find() else { return };
     let folder = tempfile::tempdir().expect("temporary folder");
     let address = format!("127.0.0.1:{}", free_port());

@@ -3,7 +3,7 @@
 use crate::admin_tool::{Tools, sorted};
 use baton_tests::java::{JAVA_TIMEOUT, Java};
 use baton_tests::process::Process;
-use baton_tests::{Cluster, ClusterSpec, SECOND, holds_within, three_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, SECOND, holds_within, wait_for, wait_until};
 
 /// Sends a message, and returns its id when it is consumed.
 fn traced(application: &mut Process, body: &str) -> String {
@@ -41,7 +41,6 @@ fn wait_traced(tools: &Tools, application: &mut Process) -> String {
 
 #[test]
 fn the_trace_of_java_clients_is_found_before_and_after_the_master_dies() {
-    let _turn = three_at_a_time();
     let (Some(java), Some(application)) = (Java::find(), Java::find()) else { return };
     let mut tools =
         Tools::start_all_of(Cluster::prepare(&ClusterSpec::one_controller().broker_key("traceTopicEnable=true")), java);
@@ -62,7 +61,6 @@ fn the_trace_of_java_clients_is_found_before_and_after_the_master_dies() {
 /// RocketMQ's default is `traceTopicEnable=false`. The first trace creates the topic, if topics may be created.
 #[test]
 fn java_clients_trace_their_messages_without_a_trace_topic_too() {
-    let _turn = three_at_a_time();
     let (Some(java), Some(application)) = (Java::find(), Java::find()) else { return };
     let alone = ClusterSpec { brokers: 1, ..ClusterSpec::one_controller() };
     let tools = Tools::start_all_of(Cluster::prepare(&alone.broker_key("autoCreateTopicEnable=true")), java);

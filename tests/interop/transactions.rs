@@ -2,7 +2,7 @@
 
 use baton_tests::java::{JAVA_KEYS, JAVA_TIMEOUT, Java};
 use baton_tests::process::{Process, binary};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_for, wait_until, wire};
 use proto::topic::TRANS_OP_HALF_TOPIC;
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -31,7 +31,6 @@ fn wait_seen(mut application: Process, count: usize) {
 
 #[test]
 fn a_java_producer_commits_rolls_back_and_is_asked() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let cluster = Cluster::start(spec(ClusterSpec::one_controller()));
     cluster.create_topic("orders", 2);
@@ -41,7 +40,6 @@ fn a_java_producer_commits_rolls_back_and_is_asked() {
 /// The producer's commits go to a dead master. Its successor asks, and each message is committed once.
 #[test]
 fn a_transaction_outlives_a_master_that_dies_between_prepare_and_commit() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let mut cluster = Cluster::start(spec(ClusterSpec::one_controller()));
     cluster.create_topic("orders", 2);
@@ -58,7 +56,6 @@ fn a_transaction_outlives_a_master_that_dies_between_prepare_and_commit() {
 /// A slave passes the end of a transaction on to the master, as it passes on sends.
 #[test]
 fn a_slave_passes_a_commit_on() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(spec(ClusterSpec::one_controller()));
     cluster.create_topic("orders", 1);
     cluster.wait_whole();
@@ -75,7 +72,6 @@ fn a_slave_passes_a_commit_on() {
 #[test]
 #[ignore = "minutes: make interop-long"]
 fn transactions_change_hands_with_the_store() {
-    let _turn = three_at_a_time();
     let Some(java) = Java::find() else { return };
     let alone = ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() };
     let mut cluster = Cluster::prepare(&JAVA_KEYS.iter().fold(spec(alone), |spec, key| spec.broker_key(key)));

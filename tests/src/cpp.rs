@@ -1,8 +1,8 @@
 //! Runs an application with RocketMQ's C++ client, by way of the Python package that contains the compiled client.
 
 use crate::java::{cached, succeeds};
-use crate::loudly;
 use crate::process::Process;
+use crate::{loudly, skipped};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
@@ -18,7 +18,7 @@ impl Cpp {
     pub fn find() -> Option<Cpp> {
         static PACKAGES: OnceLock<Result<PathBuf, String>> = OnceLock::new();
         let skip = |why: &&String| {
-            loudly(&format!("SKIPPED: no C++ client here, so what needs one did not run: {why}"));
+            skipped(&format!("no C++ client here, so what needs one did not run: {why}"));
         };
         let packages = PACKAGES.get_or_init(install).as_ref().inspect_err(skip).ok()?.clone();
         let logs = tempfile::Builder::new().prefix("baton-cpp-").tempdir().expect("temporary folder");

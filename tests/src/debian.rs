@@ -1,7 +1,7 @@
 //! Fetches programs of Debian's into the user's cache. That needs no root, changes no system and starts no service.
 
 use crate::java::{cached, succeeds};
-use crate::loudly;
+use crate::{loudly, skipped};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
@@ -66,7 +66,7 @@ impl Program {
 }
 
 fn command(found: &Result<Program, String>, consequence: &str) -> Option<Command> {
-    found.as_ref().inspect_err(|why| loudly(&format!("SKIPPED: {consequence}: {why}"))).ok().map(Program::command)
+    found.as_ref().inspect_err(|why| skipped(&format!("{consequence}: {why}"))).ok().map(Program::command)
 }
 
 /// The installed program `name`, or else `file` in the packages of the first of these `apt-get` commands that works.

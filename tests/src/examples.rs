@@ -1,7 +1,7 @@
 //! Compiles the Maven projects of `examples/` into the user's cache, and runs their programs.
 
 use crate::java::{QUICK_START, cached, fetch_libraries, succeeds};
-use crate::loudly;
+use crate::skipped;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -22,7 +22,7 @@ impl JavaProject {
             compile(&files, folder);
             Ok(())
         });
-        let skip = |why: &String| loudly(&format!("SKIPPED: examples/{name} did not run: {why}"));
+        let skip = |why: &String| skipped(&format!("examples/{name} did not run: {why}"));
         folder.inspect_err(skip).ok().map(|folder| JavaProject { folder })
     }
 

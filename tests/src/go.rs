@@ -1,8 +1,8 @@
 //! Builds and runs an application with RocketMQ's Go client.
 
-use crate::java::succeeds;
-use crate::loudly;
+use crate::java::{locked, succeeds};
 use crate::process::Process;
+use crate::skipped;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
@@ -23,7 +23,7 @@ impl Go {
                 Some(Go { program: program.clone(), logs })
             }
             Err(why) => {
-                loudly(&format!("SKIPPED: no Go client here, so what needs one did not run: {why}"));
+                skipped(&format!("no Go client here, so what needs one did not run: {why}"));
                 None
             }
         }
@@ -46,6 +46,7 @@ fn build() -> Result<PathBuf, String> {
     };
     succeeds(&mut go(&["mod", "download"]))?;
     let program = std::env::current_exe().expect("the running test has a path").with_file_name("go-client");
+    let _lock = locked(&program.with_extension("lock"))?;
     let mut build = go(&["build", "-o"]);
     succeeds(build.arg(&program)).unwrap_or_else(|error| panic!("tests/interop/go: {error}"));
     Ok(program)

@@ -2,7 +2,8 @@
 
 use crate::cluster::{Cluster, Node};
 use crate::process::Process;
-use crate::{loudly, wait_for};
+use crate::{loudly, skipped, started_again, wait_for};
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::OnceLock;
@@ -82,7 +83,7 @@ impl Java {
                 Some(Java { libraries: libraries.clone(), home, properties: Vec::new() })
             }
             Err(why) => {
-                loudly(&format!("SKIPPED: no Java peer here, so what needs one did not run: {why}"));
+                skipped(&format!("no Java peer here, so what needs one did not run: {why}"));
                 None
             }
         }
@@ -210,10 +211,15 @@ impl Java {
     }
 }
 
-/// Runs a program up to three times. RocketMQ's clients load classes during their first request, and on a busy machine
+/// Runs a program once or twice. RocketMQ's clients load classes during their first request, and on a busy machine
 /// that can take longer than the request's timeout. `began_too_slowly` recognizes such a run.
 pub fn again_if<T>(began_too_slowly: impl Fn(&T) -> bool, mut run: impl FnMut() -> T) -> T {
-    (0..2).map(|_| run()).find(|it| !began_too_slowly(it)).unwrap_or_else(run)
+    let first = run();
+    if !began_too_slowly(&first) {
+        return first;
+    }
+    started_again("a Java client's first request has timed out");
+    run()
 }
 
 /// Creates the folders that RocketMQ reads and that JVMs write to.
@@ -310,16 +316,23 @@ pub(crate) fn cached(name: &str, fetch: impl FnOnce(&Path) -> Result<(), String>
         return Ok(folder);
     }
     std::fs::create_dir_all(&cache).map_err(|error| format!("{}: {error}", cache.display()))?;
+    // Each test is a process, and several may want the same folder at once.
+    let _lock = locked(&cache.join(format!("{name}.lock")))?;
+    if folder.exists() {
+        return Ok(folder);
+    }
     // The download goes to a temporary folder and is renamed. So an interrupted download does not count.
     let aside = tempfile::tempdir_in(&cache).map_err(|error| format!("{}: {error}", cache.display()))?;
     let fetched = aside.path().join(name);
     fetch(&fetched)?;
-    match std::fs::rename(&fetched, &folder) {
-        Ok(()) => Ok(folder),
-        // Another process has fetched it meanwhile.
-        Err(_) if folder.exists() => Ok(folder),
-        Err(error) => Err(format!("{}: {error}", folder.display())),
-    }
+    std::fs::rename(&fetched, &folder).map_err(|error| format!("{}: {error}", folder.display()))?;
+    Ok(folder)
+}
+
+/// Waits until no other process holds this file, and holds it until the result is dropped.
+pub(crate) fn locked(path: &Path) -> Result<File, String> {
+    let file = File::create(path).and_then(|file| file.lock().map(|()| file));
+    file.map_err(|error| format!("{}: {error}", path.display()))
 }
 
 pub(crate) fn succeeds(command: &mut Command) -> Result<(), String> {

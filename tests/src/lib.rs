@@ -32,36 +32,11 @@ pub mod small_disk;
 pub mod supervised;
 pub mod wire;
 
-use std::sync::{Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::{Duration, Instant};
 
 pub use cluster::{Cluster, ClusterSpec, ControllerForm};
 pub use history::History;
 pub use load::Load;
-
-/// Tests may run a cluster while they hold a slot.
-static SLOTS: [Mutex<()>; 3] = [const { Mutex::new(()) }; 3];
-
-/// Waits until no other test of this program has a cluster. Tests that measure times need this on two cores. Their
-/// limits must still allow for one more busy program: `make test` runs two at a time.
-pub fn one_at_a_time() -> [MutexGuard<'static, ()>; 3] {
-    // A test that fails poisons the lock, which does not affect the next one.
-    SLOTS.each_ref().map(|slot| slot.lock().unwrap_or_else(PoisonError::into_inner))
-}
-
-/// Waits until at most two other tests of this program have a cluster. This suits tests that measure no time.
-pub fn three_at_a_time() -> MutexGuard<'static, ()> {
-    loop {
-        for slot in &SLOTS {
-            match slot.try_lock() {
-                Ok(turn) => return turn,
-                Err(TryLockError::Poisoned(poisoned)) => return poisoned.into_inner(),
-                Err(TryLockError::WouldBlock) => {}
-            }
-        }
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
 
 /// Calls `ask` until it returns an answer. Returns `None` after `within`.
 pub fn ask_within<T>(within: Duration, mut ask: impl FnMut() -> Option<T>) -> Option<T> {
@@ -99,7 +74,17 @@ pub const SECOND: Duration = Duration::from_secs(1);
 /// answers.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Prints text past the test runner's output capture, such as that a test was skipped.
+/// Says what this machine cannot run, and why. The report of `make test` lists it, and in CI it is a failure.
+pub fn skipped(what: &str) {
+    loudly(&format!("SKIPPED: {what}"));
+}
+
+/// Says that a foreign program has not come up, and gets another start. The report of `make test` counts these.
+pub fn started_again(why: &str) {
+    loudly(&format!("STARTED AGAIN: {why}"));
+}
+
+/// Prints text past the test runner's output capture.
 pub fn loudly(text: &str) {
     use std::io::Write;
     let _ = writeln!(std::io::stderr(), "\n*** {text}");

@@ -16,7 +16,7 @@
 
 mod delay;
 
-use crate::loudly;
+use crate::skipped;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -74,7 +74,7 @@ impl Network {
         match network.build() {
             Ok(()) => Some(network),
             Err(why) => {
-                loudly(&format!("SKIPPED: network namespaces cannot be used here, so this case did not run: {why}"));
+                skipped(&format!("network namespaces cannot be used here, so this case did not run: {why}"));
                 None
             }
         }
@@ -237,7 +237,7 @@ fn free_subnet() -> Option<u8> {
     let routes = match ip(&["-4", "route", "show", "table", "all"]) {
         Ok(routes) => routes,
         Err(why) => {
-            loudly(&format!("SKIPPED: no networks can be made here, so this case did not run: {why}"));
+            skipped(&format!("no networks can be made here, so this case did not run: {why}"));
             return None;
         }
     };

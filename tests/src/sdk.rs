@@ -6,7 +6,7 @@ mod library;
 mod senders;
 
 use crate::java::{QUICK_START, fetch_libraries, succeeds};
-use crate::loudly;
+use crate::skipped;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
@@ -41,7 +41,7 @@ impl Sdk {
     /// Returns `None`, after a warning, if the language is missing, or if its SDK is neither cached nor can be fetched.
     pub fn find(language: Language) -> Option<Sdk> {
         static FOLDERS: [OnceLock<Result<PathBuf, String>>; 4] = [const { OnceLock::new() }; 4];
-        let skip = |why: &&String| loudly(&format!("SKIPPED: what needs the SDK for {language:?} did not run: {why}"));
+        let skip = |why: &&String| skipped(&format!("what needs the SDK for {language:?} did not run: {why}"));
         let folder = FOLDERS[language as usize].get_or_init(|| language.install()).as_ref().inspect_err(skip).ok()?;
         Some(Sdk { language, folder })
     }

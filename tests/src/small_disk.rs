@@ -1,6 +1,6 @@
 //! A small disk for one process: a tmpfs in a mount namespace of its own. Nothing stays mounted if the test is killed.
 
-use crate::loudly;
+use crate::skipped;
 use std::path::Path;
 use std::process::Command;
 
@@ -14,7 +14,7 @@ pub fn on_small_disk(size: &'static str, folder: &Path) -> Option<impl Fn(&Path)
     };
     let ways: [&[&str]; 2] = [&["--mount"], &["--user", "--map-root-user", "--mount"]];
     let Some(way) = ways.into_iter().find(works) else {
-        loudly("SKIPPED: no mount namespace can be had here, so no small disk: a full disk was not tried");
+        skipped("no mount namespace can be had here, so no small disk: a full disk was not tried");
         return None;
     };
     std::fs::create_dir_all(folder).expect("folder of the small disk");

@@ -144,7 +144,7 @@ fn pure_files_touch_no_outside_world() {
         "broker/messaging/src/waiting/pop/table",
         "broker/messaging/src/waiting/transactions/open",
         "proto/src",
-        "tests/elections/src/models",
+        "bench/elections/src/models",
     ];
     const FORBIDDEN: [&str; 14] = [
         "std::fs",

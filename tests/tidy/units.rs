@@ -1,8 +1,8 @@
 //! Checks the units in conf/systemd.
 
 use crate::{assert_none, files, name, read, root};
-use baton_tests::loudly;
 use baton_tests::process::binary;
+use baton_tests::skipped;
 use std::path::Path;
 use std::process::Command;
 
@@ -10,7 +10,7 @@ use std::process::Command;
 #[test]
 fn systemd_accepts_every_unit() {
     if Command::new("systemd-analyze").arg("--version").output().is_err() {
-        return loudly("skipped: there is no systemd-analyze to check conf/systemd");
+        return skipped("there is no systemd-analyze to check conf/systemd");
     }
     let folder = tempfile::tempdir().expect("temporary folder");
     let units =

@@ -2,7 +2,7 @@
 
 use crate::{Programs, api, fixtures, record, released_formats};
 use baton_tests::cluster::Node;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, holds_within, http, queries, three_at_a_time};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, holds_within, http, queries};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -25,7 +25,6 @@ const ROUTES: [&str; 9] = [
 
 #[test]
 fn all_that_a_release_has_offered_is_still_there() {
-    let _turn = three_at_a_time();
     let read = |format| std::fs::read_to_string(fixtures(format).join("names.txt")).expect("a list of names");
     let lists: String = released_formats().map(read).collect();
     let mut missing: BTreeSet<_> = lists.lines().filter(|it| !SUPERSEDED.contains(it)).collect();

@@ -1,7 +1,7 @@
 //! A program for format 2 that makes requests of its own with `client::Admin`. The list of names does not look into
 //! the types of `proto` that `Admin` takes and returns. Do not adapt this program: it has to compile as it is.
 
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, three_at_a_time};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT};
 use client::{Admin, AdminOptions};
 use proto::Command;
 use proto::code::request::{GET_KV_CONFIG, PUT_KV_CONFIG};
@@ -23,7 +23,6 @@ impl Header for Value {
 
 #[test]
 fn the_fields_of_a_command_are_a_map() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec::one_controller());
     cluster.nameservers[0].start();
     let address = &cluster.nameservers[0].address;

@@ -3,7 +3,7 @@
 use crate::Programs;
 use baton_tests::cluster::Node;
 use baton_tests::queries::{self, OK};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, loudly, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, skipped, wait_for, wait_until, wire};
 use proto::remoting::Command;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -19,7 +19,7 @@ fn a_rolling_upgrade_fails_no_send() {
 #[ignore = "`make upgrade` runs this"]
 fn a_rolling_upgrade_with_a_secret_fails_no_send() {
     if Programs::released().format() == 1 {
-        return loudly("SKIPPED: with a secret, format 1 cannot run beside a later release");
+        return skipped("with a secret, format 1 cannot run beside a later release");
     }
     upgrade_under_load(&SECRET);
 }
@@ -117,7 +117,6 @@ fn raise(cluster: &Cluster) -> (bool, String) {
 
 #[test]
 fn the_version_rises_when_all_are_heard_and_then_keeps_earlier_releases_out() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::default() });
     assert!(cluster.mqadmin_says(&["getFormatVersion"]).starts_with("format version 2\ncontroller n0 "));
     let slave = 1 - cluster.wait_master();

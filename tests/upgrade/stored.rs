@@ -2,7 +2,7 @@
 
 use crate::record::{ARCHIVE, ORDERS, spec};
 use crate::{Programs, fixtures, released_formats, shell};
-use baton_tests::{Cluster, TIMEOUT, queries, three_at_a_time, wait_for};
+use baton_tests::{Cluster, TIMEOUT, queries, wait_for};
 use serde_json::Value;
 use std::path::Path;
 
@@ -83,7 +83,6 @@ fn a_backup_is_restored_with_its_history() {
 #[test]
 fn a_cluster_goes_on_with_every_acknowledged_message_and_no_deleted_one() {
     for format in released_formats() {
-        let _turn = three_at_a_time();
         let mut cluster = Cluster::prepare(&spec());
         unpack(format, cluster.folder());
         shell(

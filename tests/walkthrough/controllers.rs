@@ -3,7 +3,7 @@
 use crate::terminal::Terminal;
 use crate::{MIGRATION, blocks, is_in_sync};
 use baton_tests::cluster::{BROKER_SET, broker_config, free_broker_port};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, one_at_a_time, queries, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries, wait_until, wire};
 use std::sync::atomic::Ordering::Relaxed;
 
 const HEADING: &str = "From fixed roles to controllers";
@@ -28,7 +28,6 @@ fn machine(cluster: &Cluster, name: &str, role: &str, start: &str) -> Machine {
 
 #[test]
 fn a_master_and_its_slave_get_controllers_and_lose_no_message() {
-    let _turn = one_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 0, ..ClusterSpec::default() });
     cluster.launch_all();
     cluster.wait_leader();

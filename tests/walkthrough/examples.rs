@@ -6,7 +6,7 @@ use baton_tests::examples::JavaProject;
 use baton_tests::java::JAVA_TIMEOUT;
 use baton_tests::process::{Process, binary};
 use baton_tests::sdk::{Language, Program, Sdk};
-use baton_tests::{TIMEOUT, three_at_a_time, wait_for};
+use baton_tests::{TIMEOUT, wait_for};
 use serde_json::Value;
 use std::path::Path;
 use std::process::Command;
@@ -73,7 +73,6 @@ fn output_behind<'a>(page: &'a str, command: &str) -> &'a str {
 #[test]
 fn the_java_examples_print_what_their_pages_show() {
     let (Some(sdk), Some(remoting)) = (JavaProject::find("java"), JavaProject::find("remoting")) else { return };
-    let _turn = three_at_a_time();
     let mut dev = Dev::start();
     // Each program is killed behind its last line, because closing a push consumer takes the SDK 20 s.
     for (project, page, heading) in [
@@ -94,7 +93,6 @@ fn the_java_examples_print_what_their_pages_show() {
 #[test]
 fn the_spring_application_needs_no_preparation() {
     let Some(spring) = JavaProject::find("spring") else { return };
-    let _turn = three_at_a_time();
     let mut dev = Dev::start();
     let mut application = dev.follow(&spring, SPRING, "Use Spring");
     assert!(application.wait_for_end(JAVA_TIMEOUT).success(), "{}", application.output());
@@ -102,7 +100,6 @@ fn the_spring_application_needs_no_preparation() {
 
 #[test]
 fn the_first_message_of_the_tutorial_comes_back() {
-    let _turn = three_at_a_time();
     let (_, commands) = blocks(TUTORIAL).into_iter().find(|(title, _)| title == "One process").expect("the commands");
     let said = Dev::start().terminal.types(&commands);
     assert!(said.contains("sent to orders") && said.contains("hello\t"), "{said}");
@@ -113,7 +110,6 @@ fn the_first_message_of_the_tutorial_comes_back() {
 fn the_python_test_passes_with_a_server_of_its_own() {
     assert!(README.contains("examples/python/orders.py") && TESTING.contains("python -m unittest test_orders"));
     let Some(sdk) = Sdk::find(Language::Python) else { return };
-    let _turn = three_at_a_time();
     let folder = tempfile::tempdir().expect("temporary folder");
     let example = sdk.command(Program::Example, folder.path());
     let python = Path::new(example.get_program()).display();

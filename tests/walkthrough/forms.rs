@@ -4,7 +4,7 @@
 use crate::terminal::Terminal;
 use crate::{DEPLOYMENT, blocks};
 use baton_tests::cluster::{FIXED_HEARTBEATS, free_broker_port, free_port};
-use baton_tests::{TIMEOUT, one_at_a_time, queries, wait_until};
+use baton_tests::{TIMEOUT, queries, wait_until};
 use std::path::Path;
 
 const FIXED_ROLES: &str = "Masters and slaves with fixed roles";
@@ -60,7 +60,6 @@ fn machines(heading: &str, conf: Option<&str>, parent: &Path, here: &Here) -> Ve
 
 #[test]
 fn each_form_starts_with_its_files_and_commands() {
-    let _turn = one_at_a_time();
     for (heading, conf, brokers) in [
         ("Controllers in the nameservers", None, 3),
         ("Three controllers of their own", None, 1),

@@ -6,7 +6,7 @@ use crate::{CONTROLLER, IN_SYNC, Pages, SECOND_LINES, TUTORIAL, cluster, coverag
 use baton_tests::cluster::{BROKER_SET, free_port};
 use baton_tests::commands::{Commands, wait_same};
 use baton_tests::queries::{self, Replicas};
-use baton_tests::{Load, TIMEOUT, one_at_a_time, wait_for, wait_until};
+use baton_tests::{Load, TIMEOUT, wait_for, wait_until};
 use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -29,7 +29,6 @@ struct Scene {
 
 #[test]
 fn the_page_on_controllers_can_be_typed_as_it_stands() {
-    let _turn = one_at_a_time();
     let folder = tempfile::Builder::new().prefix("baton-group-").tempdir().expect("temporary folder");
     let mut scene = Scene::start(folder.path());
     scene.change_a_setting();
@@ -51,7 +50,6 @@ fn the_page_on_controllers_can_be_typed_as_it_stands() {
 
 #[test]
 fn brokers_can_be_led_to_new_controllers_at_other_addresses() {
-    let _turn = one_at_a_time();
     let folder = tempfile::Builder::new().prefix("baton-addresses-").tempdir().expect("temporary folder");
     let mut scene = Scene::start(folder.path());
     scene.lead_the_brokers_to_other_addresses();

@@ -15,7 +15,6 @@ mod terminal;
 
 use baton_tests::cluster::{FIXED_HEARTBEATS, free_broker_port, free_port};
 use baton_tests::java::Java;
-use baton_tests::one_at_a_time;
 use std::path::Path;
 use terminal::Terminal;
 
@@ -118,7 +117,6 @@ fn machine_of(said: &str, id: i64) -> usize {
 
 #[test]
 fn the_pages_can_be_typed_as_they_stand() {
-    let _turn = one_at_a_time();
     let folder = tempfile::Builder::new().prefix("baton-walkthrough-").tempdir().expect("temporary folder");
     let mut pages = Pages::new();
     let mut machines = cluster(&mut pages, folder.path());

@@ -4,7 +4,7 @@ use crate::terminal::Terminal;
 use crate::{MIGRATION, blocks, is_in_sync};
 use baton_tests::cluster::{BROKER_SET, broker_config, free_broker_port, free_port};
 use baton_tests::queries::{self, OK, Replicas};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, one_at_a_time, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, wait_for, wait_until};
 use std::sync::atomic::Ordering::Relaxed;
 
 const FROM_DLEDGER: &str = "From a DLedger group to controllers";
@@ -81,7 +81,6 @@ fn is_whole(said: &str) -> bool {
 
 #[test]
 fn the_controllers_of_a_dledger_group_leave_its_brokers_and_no_message_is_lost() {
-    let _turn = one_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
     cluster.launch_all();
     let mut group = Group::start(&cluster);
@@ -146,7 +145,6 @@ fn the_controllers_of_a_dledger_group_leave_its_brokers_and_no_message_is_lost()
 /// Baton's controllers stand in for RocketMQ's here. tests/interop has the real ones, and no broker that dies.
 #[test]
 fn no_message_is_lost_if_the_master_dies_while_all_controllers_are_replaced() {
-    let _turn = one_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     let of_page = blocks(MIGRATION).into_iter().filter(|it| it.0 == FROM_ROCKETMQ);
     let steps: Vec<String> = of_page.map(|it| it.1.replace(CONTROLLERS, &cluster.controller_list())).collect();

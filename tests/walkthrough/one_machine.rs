@@ -4,7 +4,6 @@ use crate::terminal::Terminal;
 use crate::{DEPLOYMENT, blocks, is_in_sync};
 use admin::mqbench::quick_start;
 use baton_tests::cluster::free_broker_port;
-use baton_tests::one_at_a_time;
 use baton_tests::process::binary;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -59,14 +58,12 @@ fn start_and_use(commands: &str, cluster: &str) {
 
 #[test]
 fn the_quick_start_serves_a_message() {
-    let _turn = one_at_a_time();
     let [start] = &below("Quick start on one machine")[..] else { panic!("the page has other commands") };
     start_and_use(start, "quick-start");
 }
 
 #[test]
 fn a_dledger_group_starts_on_one_machine_and_on_three() {
-    let _turn = one_at_a_time();
     let [start, file, look] = &below("DLedger groups")[..] else { panic!("the page has other commands") };
     start_and_use(start, "RaftCluster");
 
@@ -87,7 +84,6 @@ fn a_dledger_group_starts_on_one_machine_and_on_three() {
 /// These are the commands behind `make fast-try` and `make down`.
 #[test]
 fn fast_try_leaves_a_dledger_group_running_until_it_is_stopped() {
-    let _turn = one_at_a_time();
     let folder = tempfile::Builder::new().prefix("baton-fast-try-").tempdir().expect("temporary folder");
     // A new folder would get the usual ports.
     let ports = serde_json::to_vec(&quick_start::Ports::free().expect("free ports")).expect("JSON");

@@ -4,7 +4,7 @@ use crate::group::{START_BROKER, STOP_BROKER, steps};
 use crate::terminal::Terminal;
 use crate::{IN_SYNC, OPERATING, Pages, RECOVERY, cluster, is_in_sync, machine_of};
 use baton_tests::cluster::{free_broker_port, free_port};
-use baton_tests::{one_at_a_time, recovery};
+use baton_tests::recovery;
 
 const DISKS: &str = include_str!("../../docs/DISKS.md");
 const PROCEDURES: [(&str, &str); 9] = [
@@ -26,7 +26,6 @@ struct Scene {
 
 #[test]
 fn the_procedures_can_be_followed_as_they_stand() {
-    let _turn = one_at_a_time();
     let folder = tempfile::Builder::new().prefix("baton-procedures-").tempdir().expect("temporary folder");
     let mut pages = Pages::new();
     let mut scene = Scene { machines: cluster(&mut pages, folder.path()), pages };

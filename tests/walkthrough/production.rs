@@ -2,7 +2,6 @@
 
 use crate::terminal::Terminal;
 use crate::{IN_SYNC, Pages, SECOND_LINES, coverage, is_in_sync, machine_of};
-use baton_tests::three_at_a_time;
 
 pub const PRODUCTION: &str = include_str!("../../docs/PRODUCTION.md");
 const LOST_DISK: &str = include_str!("../../docs/LOST-DISK.md");
@@ -14,7 +13,6 @@ fn once(command: &str) -> String {
 
 #[test]
 fn three_hosts_refuse_strangers_and_survive_a_lost_disk() {
-    let _turn = three_at_a_time();
     let folder = tempfile::Builder::new().prefix("baton-production-").tempdir().expect("temporary folder");
     let mut pages = Pages::new();
     let variables = pages.block(PRODUCTION, "2. Write the files", 0);

@@ -2,7 +2,6 @@
 
 use crate::terminal::Terminal;
 use crate::{IN_SYNC, Pages, SECOND_LINES, TUTORIAL, is_in_sync};
-use baton_tests::three_at_a_time;
 use std::process::Command;
 
 const SECURITY: &str = include_str!("../../docs/SECURITY.md");
@@ -17,10 +16,9 @@ const ANOTHER_SECRET: [&str; 3] = [
 #[test]
 fn a_closed_cluster_serves_only_its_users_and_gets_another_secret() {
     if Command::new("openssl").arg("version").output().is_err() {
-        return eprintln!("SKIPPED: there is no openssl for the commands of docs/SECURITY.md");
+        return baton_tests::skipped("there is no openssl for the commands of docs/SECURITY.md");
     }
     assert!(SECURITY.contains(MQADMIN));
-    let _turn = three_at_a_time();
     let folder = tempfile::Builder::new().prefix("baton-closed-").tempdir().expect("temporary folder");
     let mut pages = Pages::new();
     let mut shared = Terminal::open(folder.path(), "etc");

@@ -1,4 +1,4 @@
-//! Finds in the log of a test run why each test has failed, because the end of a long output is what people see.
+//! Finds in a test's output why it has failed.
 
 use std::collections::VecDeque;
 

@@ -2,7 +2,10 @@
 
 mod cargo;
 mod failures;
-mod schedule;
+mod nextest;
+mod report;
+mod testing;
+mod tiers;
 
 use anyhow::bail;
 use cargo::{Packages, run};
@@ -26,14 +29,24 @@ fn main() -> ExitCode {
 
 fn dispatch(arguments: &[&str]) -> anyhow::Result<()> {
     match arguments {
-        ["lint"] => run(&mut cargo::format()).and_then(|()| run(&mut cargo::clippy())),
-        ["check"] => schedule::check(),
-        ["test"] => schedule::test(),
-        ["optimized", rest @ ..] => run(Packages::read()?.others("test").args(rest)),
+        ["lint"] => testing::lint(),
+        ["check"] => testing::check(),
+        ["test", ""] => testing::first_tier(),
+        ["test", name] => testing::named(name),
+        ["second-tier"] => testing::second_tier(),
+        ["interop-long", name] => testing::long_interop(name),
+        ["optimized", rest @ ..] => run(optimized_tests()?.args(rest)),
         ["mutants"] => mutants(),
         ["fuzz", minutes] => fuzz(minutes),
-        _ => bail!("usage: xtask lint | check | test | optimized ARGUMENTS_OF_CARGO_TEST | mutants | fuzz MINUTES"),
+        _ => bail!(
+            "usage: xtask lint | check | test NAME | second-tier | interop-long NAME | mutants | fuzz MINUTES | \
+             optimized ARGUMENTS_OF_CARGO_TEST"
+        ),
     }
+}
+
+fn optimized_tests() -> anyhow::Result<Command> {
+    Ok(cargo::command(&format!("test {}", Packages::read()?.others())))
 }
 
 fn target_folder() -> PathBuf {
@@ -44,7 +57,7 @@ fn target_folder() -> PathBuf {
 fn mutants() -> anyhow::Result<()> {
     let table = std::path::absolute(target_folder().join("mutants.txt"))?;
     std::fs::write(&table, "")?;
-    let mut test = Packages::read()?.others("test");
+    let mut test = optimized_tests()?;
     test.args(["--test", "sim", "planted", "--", "--nocapture"]).env("BATON_SIM_TABLE", &table);
     let outcome = run(test.stdout(std::io::stderr()));
     print!("{}", std::fs::read_to_string(table)?);

@@ -57,7 +57,7 @@ impl Action {
     }
 
     /// The codes of the requests that the command sends, besides those that look for servers (105, 106, 1005).
-    /// `tests/page/commands.rs` compares them with what is sent.
+    /// `tests/operator/commands.rs` compares them with what is sent.
     pub fn codes(&self) -> &[i32] {
         match self {
             Action::Change(change) => std::slice::from_ref(&change.code),

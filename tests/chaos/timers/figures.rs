@@ -7,7 +7,7 @@
 use super::{now_ms, timer};
 use baton_tests::cluster::Node;
 use baton_tests::wire::Connection;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, one_at_a_time, queries, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_until};
 use proto::message::Message;
 use proto::properties::{self, REAL_QUEUE_ID, REAL_TOPIC, TIMER_DELIVER_MS, TIMER_OUT_MS, UNIQ_KEY};
 use proto::topic::TIMER_TOPIC;
@@ -25,7 +25,6 @@ const LONG: Duration = Duration::from_secs(300);
 #[test]
 #[ignore = "minutes: a measurement"]
 fn timer_figures() {
-    let _turn = one_at_a_time();
     let waiting = std::env::var("WAITING").ok().and_then(|it| it.parse().ok()).unwrap_or(1_000_000);
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() });
     cluster.nameservers[0].start();

@@ -2,7 +2,7 @@
 
 use super::received;
 use baton_tests::cluster::BROKER_SET;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_until, wire};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
@@ -33,7 +33,6 @@ fn ask_for_log(cluster: &Cluster) -> TcpStream {
 
 #[test]
 fn a_strict_master_serves_only_a_slave_that_signs() {
-    let _turn = three_at_a_time();
     let secret = ["controllerAclEnable=true", "controllerAccessKey=operators", "controllerSecretKey=12345678"];
     let cluster = pair(&[&secret[..], &["controllerAclStrict=true"]].concat());
     assert!(received(ask_for_log(&cluster)).is_empty());
@@ -41,7 +40,6 @@ fn a_strict_master_serves_only_a_slave_that_signs() {
 
 #[test]
 fn the_address_of_a_former_slave_gets_no_log() {
-    let _turn = three_at_a_time();
     let mut cluster = pair(&[]);
     assert!(cluster.brokers[1].stop().success());
     wait_until("the master refuses it", TIMEOUT, || ask_for_log(&cluster).read_exact(&mut [0]).is_err());

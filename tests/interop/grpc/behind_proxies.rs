@@ -7,12 +7,11 @@ use super::producing::{message_groups, topic_without_a_type};
 use super::proxy::Proxy;
 use super::two_sets::TwoSets;
 use baton_tests::sdk::{Language, Library};
-use baton_tests::{TIMEOUT, three_at_a_time, wait_until};
+use baton_tests::{TIMEOUT, wait_until};
 
 #[test]
 fn an_old_sdk_behind_nginx_gets_each_message_once_and_in_order() {
     let Some(driver) = Library::OldJava.driver() else { return };
-    let _turn = three_at_a_time();
     let sets = TwoSets::start(&[]);
     let Some(proxy) = Proxy::nginx(&all_brokers(&sets)) else { return };
     sets.site.behind(&proxy).run(&[driver], &[topic_without_a_type, renewal, in_order_while_slow]);
@@ -37,7 +36,6 @@ fn every_sdk_works_behind_a_proxy_that_shares_connections() {
 fn one_connection_brings_eighty_clients() {
     const CLIENTS: usize = 80;
     let Some(driver) = Library::Newest(Language::Go).driver() else { return };
-    let _turn = three_at_a_time();
     let sets = TwoSets::start(&[]);
     let Some(proxy) = Proxy::haproxy(&[&sets.site.endpoint]) else { return };
     let site = sets.site.behind(&proxy);
@@ -55,7 +53,6 @@ fn one_connection_brings_eighty_clients() {
 fn every_sdk_works_behind(start: fn(&[&str]) -> Option<Proxy>) -> Option<Proxy> {
     let mut drivers = drivers();
     drivers.extend([Library::OldJava, Library::Spring, Library::Rust].into_iter().filter_map(Library::driver));
-    let _turn = three_at_a_time();
     let sets = TwoSets::start(&[]);
     let proxy = start(&all_brokers(&sets))?;
     let site = sets.site.behind(&proxy);

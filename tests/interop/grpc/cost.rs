@@ -6,7 +6,7 @@ use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Node, free_port};
 use baton_tests::java::{JAVA_KEYS, JAVA_TIMEOUT, Java};
 use baton_tests::process::Process;
 use baton_tests::sdk::{Driver, Language, Sdk, Senders};
-use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, one_at_a_time, queries, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, queries, wait_for, wait_until};
 use std::time::{Duration, Instant};
 
 const TOPIC: &str = "orders";
@@ -17,7 +17,6 @@ const REST: Duration = Duration::from_millis(10);
 #[test]
 #[ignore = "a measurement: make grpc-cost"]
 fn cost_figures() {
-    let _turn = one_at_a_time();
     let (Some(sdk), Some(java)) = (Sdk::find(Language::Java), Java::with_proxy()) else { return };
     let ours = {
         let mut cluster = start(|_| {});

@@ -4,15 +4,15 @@ use super::case::{Case, drivers, pushed};
 use super::consuming::in_order;
 use super::producing::{both_protocols, delay_and_recall, message_groups, transactions};
 use super::two_sets::TwoSets;
+use baton_tests::TIMEOUT;
 use baton_tests::cluster::free_port;
 use baton_tests::process::{Process, binary};
-use baton_tests::{TIMEOUT, three_at_a_time};
 use std::process::Command;
 
 #[test]
 #[ignore = "long: make interop-long"]
 fn a_slave_with_enable_proxy_serves_both_sets_on_the_port_of_its_file() {
-    let (drivers, _turn) = (drivers(), three_at_a_time());
+    let drivers = drivers();
     let (mut sets, port) = (TwoSets::start(&[]), free_port());
     let slave = &mut sets.cluster.brokers[1];
     slave.kill();
@@ -28,7 +28,7 @@ fn a_slave_with_enable_proxy_serves_both_sets_on_the_port_of_its_file() {
 #[test]
 #[ignore = "long: make interop-long"]
 fn clients_of_mqproxy_go_on_when_its_brokers_are_killed() {
-    let (drivers, _turn) = (drivers(), three_at_a_time());
+    let drivers = drivers();
     let (mut sets, port) = (TwoSets::start(&[]), free_port());
     let file = sets.cluster.folder().join("rmq-proxy.json");
     std::fs::write(&file, format!(r#"{{"grpcServerPort": {port}, "bindAddress": "127.0.0.1"}}"#)).expect("a file");

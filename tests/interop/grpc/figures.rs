@@ -7,7 +7,7 @@ use crate::figures::{median_and_worst, runs};
 use crate::nobody_notices::Fault;
 use baton_tests::application::{Period, number_of, stored};
 use baton_tests::sdk::{Client, Driver, Senders};
-use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, one_at_a_time};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +24,6 @@ const ROWS: [(&str, Fault); 4] = [
 #[test]
 #[ignore = "a measurement: make failover"]
 fn failover_figures() {
-    let _turn = one_at_a_time();
     let wanted = std::env::var("ROW").unwrap_or_default();
     let rows = ROWS.iter().filter(|it| it.0.starts_with(&wanted));
     let lines: Vec<_> = rows.flat_map(|it| measure(it.1)).collect();

@@ -5,7 +5,6 @@ use super::consuming::*;
 use super::producing::*;
 use super::two_sets::TwoSets;
 use baton_tests::sdk::Library;
-use baton_tests::three_at_a_time;
 
 /// What every library can do.
 pub const SENDING: [fn(&Case); 4] = [both_protocols, delay_and_recall, transactions, topic_without_a_type];
@@ -34,7 +33,6 @@ fn rusts_sdk_sends_and_receives_in_each_way() {
 fn run(library: Library, rounds: &[&[fn(&Case)]]) {
     let Some(driver) = library.driver() else { return };
     let drivers = [driver];
-    let _turn = three_at_a_time();
     let sets = TwoSets::start(&[]);
     message_groups(&sets.site, &drivers);
     for cases in rounds {

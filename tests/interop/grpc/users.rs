@@ -3,14 +3,14 @@
 use super::case::{Case, drivers, take};
 use super::two_sets::TwoSets;
 use crate::access_control::KEYS;
+use baton_tests::ClusterSpec;
 use baton_tests::cluster::CLUSTER_NAME;
-use baton_tests::{ClusterSpec, three_at_a_time};
 use std::collections::BTreeSet;
 
 #[test]
 #[ignore = "long: make interop-long"]
 fn every_sdk_may_do_only_what_its_user_may() {
-    let (drivers, _turn) = (drivers(), three_at_a_time());
+    let drivers = drivers();
     let spec = ClusterSpec::one_controller().controller_key("controllerAccessKey=inner");
     let sets = TwoSets::start_with(spec.controller_key("controllerSecretKey=inner-secret"), &KEYS);
     let conf = sets.cluster.folder().join("conf");

@@ -4,7 +4,7 @@ use crate::interposed::Interposed;
 use crate::java::JAVA_TIMEOUT;
 use crate::netns::Network;
 use crate::process::{Process, binary, written};
-use crate::{TIMEOUT, holds_within, loudly};
+use crate::{TIMEOUT, holds_within, started_again};
 use std::cell::Cell;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -149,7 +149,7 @@ impl Node {
     pub fn wait_booted(&mut self) {
         // On a busy machine RocketMQ's broker has been seen to stay silent after a restart. It is not under test.
         if self.is_jvm && !holds_within(JAVA_TIMEOUT, || self.has_booted() || self.has_ended_by_itself()) {
-            loudly(&format!("RocketMQ's {} has not started in {JAVA_TIMEOUT:?}, and is started again", self.name));
+            started_again(&format!("RocketMQ's {} has not started in {JAVA_TIMEOUT:?}", self.name));
             self.kill();
             self.launch();
         }

@@ -2,7 +2,7 @@
 
 use super::{Driver, Language, Sdk, compile, drivers, examples, install_with_maven, java_options};
 use crate::java::{cached, succeeds};
-use crate::loudly;
+use crate::{loudly, skipped};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -40,7 +40,7 @@ impl Library {
             Library::Spring => self.cached_java(&examples("spring/pom.xml"), &[drivers("SpringDriver.java")]),
             Library::Rust => self.cached(&RUST_FILES.map(|file| drivers("rust").join(file)).each_ref(), install_rust),
         };
-        let skip = |why: &String| loudly(&format!("SKIPPED: what needs the SDK for {self} did not run: {why}"));
+        let skip = |why: &String| skipped(&format!("what needs the SDK for {self} did not run: {why}"));
         let folder = installed.inspect_err(skip).ok()?;
         Some(Driver::spawn(self, |home| {
             let mut command = Command::new(if self == Library::Rust { folder.join("driver") } else { "java".into() });

@@ -285,7 +285,7 @@ impl Findings {
 mod tests {
     use super::*;
 
-    /// `tests/page/doctor.rs` plants the others in real processes.
+    /// `tests/operator/doctor.rs` plants the others in real processes.
     #[test]
     fn versions_and_the_limits_of_this_host_are_compared() {
         let facts = |build: &str, map_limit| {

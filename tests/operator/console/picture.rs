@@ -2,7 +2,7 @@
 
 use super::browser::Browser;
 use baton_tests::wire::Connection;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, one_at_a_time, queries};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,6 @@ const WATCHED: Duration = Duration::from_secs(45);
 #[test]
 #[ignore = "writes docs/console.png: make picture"]
 fn for_the_readme() {
-    let _turn = one_at_a_time();
     let mut browser = Browser::start().expect("Chromium");
     let mut cluster = Cluster::prepare(&ClusterSpec::default().broker_key("brokerClusterName=shop"));
     cluster.start_in_order();

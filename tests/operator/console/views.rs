@@ -3,7 +3,7 @@
 use super::Dev;
 use super::browser::Browser;
 use baton_tests::connected_client::{self, ConnectedClient};
-use baton_tests::{Cluster, ClusterSpec, ControllerForm, TIMEOUT, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, ControllerForm, TIMEOUT, queries, wait_until, wire};
 use proto::code::request;
 use proto::remoting::Command;
 use serde_json::json;
@@ -21,7 +21,6 @@ fn send(browser: &mut Browser, body: &str, key: &str) {
 
 #[test]
 fn a_new_user_sends_finds_and_reads_messages_and_moves_a_group() {
-    let _turn = three_at_a_time();
     let Some(mut browser) = Browser::start() else { return };
     // Clients are told an address at which nobody listens, as with a container's mapped port.
     let mut dev = Dev::start(&["brokerIP1=127.0.0.9"], &[]);
@@ -80,7 +79,6 @@ fn a_new_user_sends_finds_and_reads_messages_and_moves_a_group() {
 
 #[test]
 fn ten_thousand_topics_come_in_pages_and_can_be_filtered() {
-    let _turn = three_at_a_time();
     let Some(mut browser) = Browser::start() else { return };
     let dev = Dev::start(&[], &[]);
     let name = |number| format!("tenant-{number:04}-{}", "events".repeat(if number == 27 { 19 } else { 1 }));
@@ -101,7 +99,6 @@ fn ten_thousand_topics_come_in_pages_and_can_be_filtered() {
 
 #[test]
 fn every_server_shows_the_cluster_and_follows_a_switchover_and_a_kill() {
-    let _turn = three_at_a_time();
     let Some(mut browser) = Browser::start() else { return };
     let mut cluster = Cluster::start(ClusterSpec::default());
     let follower = &cluster.controllers[(cluster.wait_leader() + 1) % 3];
@@ -136,7 +133,6 @@ fn every_server_shows_the_cluster_and_follows_a_switchover_and_a_kill() {
 
 #[test]
 fn two_broker_sets_are_shown_together_by_a_controller_in_a_nameserver() {
-    let _turn = three_at_a_time();
     let Some(mut browser) = Browser::start() else { return };
     let form = ControllerForm::InNameservers;
     let cluster = Cluster::start(ClusterSpec { brokers: 1, form, ..ClusterSpec::one_controller() });
@@ -165,7 +161,6 @@ fn two_broker_sets_are_shown_together_by_a_controller_in_a_nameserver() {
 
 #[test]
 fn a_master_and_a_slave_with_fixed_roles_are_used_over_tls() {
-    let _turn = three_at_a_time();
     let Some(mut browser) = Browser::start() else { return };
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 2, ..ClusterSpec::default() });
     let tls = ["tls.server.mode=enforcing", "tls.enable=true", "tls.test.mode.enable=true"];

@@ -3,7 +3,7 @@
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
 use baton_tests::java::text;
 use baton_tests::process::binary;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_until};
 use std::process::{Command, Output};
 
 pub const INNER: (&str, &str) = ("inner", "inner-secret");
@@ -47,7 +47,6 @@ pub fn succeeds(cluster: &Cluster, by: (&str, &str), line: &str) {
 
 #[test]
 fn each_server_logs_who_has_changed_what() {
-    let _turn = three_at_a_time();
     let cluster = start();
     let master = &cluster.brokers[cluster.wait_master()];
     succeeds(&cluster, ADMIN, &format!("createUser -b {} -u anna -p hush-hush", master.address));
@@ -75,7 +74,6 @@ fn each_server_logs_who_has_changed_what() {
 
 #[test]
 fn a_change_of_the_own_password_succeeds_on_all_replicas() {
-    let _turn = three_at_a_time();
     let cluster = start();
     succeeds(&cluster, ADMIN, &format!("updateUser -c {CLUSTER_NAME} -u admin -p another"));
     for broker in &cluster.brokers {

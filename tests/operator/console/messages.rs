@@ -2,7 +2,7 @@
 
 use super::Dev;
 use super::api::Api;
-use baton_tests::{queries, three_at_a_time};
+use baton_tests::queries;
 use serde_json::{Value, json};
 
 fn rows(page: &Value) -> Vec<Value> {
@@ -11,7 +11,6 @@ fn rows(page: &Value) -> Vec<Value> {
 
 #[test]
 fn pages_have_each_message_once_and_searches_find_it_by_time_key_and_id() {
-    let _turn = three_at_a_time();
     let dev = Dev::start(&[], &[]);
     let api = Api::at(&dev.nameserver);
     let newest = json!({ "call": "browse", "topic": "orders" });
@@ -47,7 +46,6 @@ fn pages_have_each_message_once_and_searches_find_it_by_time_key_and_id() {
 
 #[test]
 fn bodies_that_are_large_binary_or_damaged_stay_small_and_hide_no_other() {
-    let _turn = three_at_a_time();
     let dev = Dev::start(&[], &[]);
     let api = Api::at(&dev.broker);
     let packed = |body: &[u8]| proto::compression::compress(body).expect("compressed");

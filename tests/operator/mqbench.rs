@@ -1,12 +1,11 @@
 //! What `mqbench` counts, compared with what a broker has stored.
 
 use baton_tests::process::binary;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, wait_until};
 use std::process::Command;
 
 #[test]
 fn each_message_of_a_batch_is_counted_and_stored() {
-    let _turn = three_at_a_time();
     let cluster = Cluster::start(ClusterSpec::one_controller());
     let count = |line: &str| {
         let mut mqbench = Command::new(binary("mqbench"));

@@ -1,7 +1,7 @@
 //! What the health checks of supervisors and load balancers get from each process in each of its states.
 
 use baton_tests::http::status;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, wait_until};
 
 const LIVE: &str = "/health/live";
 const READY: &str = "/health/ready";
@@ -18,7 +18,6 @@ fn expect(state: &str, address: &str, wanted: &[(&str, u16)]) {
 
 #[test]
 fn every_process_says_in_every_state_what_it_is_good_for() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec::default());
     cluster.nameservers.iter_mut().chain(&mut cluster.brokers[..1]).for_each(|it| it.start());
     let nameserver = cluster.nameserver().to_owned();
@@ -70,7 +69,6 @@ fn every_process_says_in_every_state_what_it_is_good_for() {
 
 #[test]
 fn a_rolling_update_learns_when_it_may_go_on() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 2, ..ClusterSpec::one_controller() });
     cluster.nameservers[0].set_keys(&["waitSecondsForService=1000"]);
     cluster.nameservers.iter_mut().chain(&mut cluster.controllers).for_each(|it| it.start());

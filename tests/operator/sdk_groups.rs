@@ -2,7 +2,7 @@
 
 use crate::mistakes::says;
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_for, wait_until, wire};
 use node::remoting::{Client, ClientOptions};
 use proto::code::request;
 use proto::remoting::Command;
@@ -27,7 +27,6 @@ fn join(broker: &str, group: &str, topic: &str) -> impl Sized + use<> {
 
 #[test]
 fn the_tools_name_a_lost_order_and_count_lite_topics() {
-    let _turn = three_at_a_time();
     let spec = ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() };
     let cluster = Cluster::start(spec.broker_key("enableLmq=true").broker_key("enableMultiDispatch=true"));
     let mut second = cluster.prepare_broker("b", "b", &[]);

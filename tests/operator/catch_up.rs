@@ -3,7 +3,7 @@
 use crate::console::browser::Browser;
 use baton_tests::cluster::CLUSTER_NAME;
 use baton_tests::java::text;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, queries, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, queries, wait_for, wait_until, wire};
 
 /// Bytes per second. The replica is far behind for minutes at this rate.
 const LIMIT: f64 = 100_000.0;
@@ -12,7 +12,6 @@ const LIMIT: f64 = 100_000.0;
 fn a_new_replica_keeps_to_the_limit_and_its_time_left_is_shown_everywhere() {
     // Fetching it may take longer than the copy.
     let browser = Browser::start();
-    let _turn = three_at_a_time();
     let spec = ClusterSpec { controllers: 1, brokers: 2, ..ClusterSpec::default() };
     let spec = spec.broker_key("haFlowControlEnable=true").broker_key(&format!("maxHaTransferByteInSecond={LIMIT}"));
     let mut cluster = Cluster::prepare(&spec);

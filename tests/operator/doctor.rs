@@ -3,7 +3,7 @@
 use baton_tests::cluster::free_port;
 use baton_tests::process::binary;
 use baton_tests::small_disk::on_small_disk;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, holds_within, three_at_a_time};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, holds_within};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -32,7 +32,6 @@ fn finds(nameservers: &str, file_limit: u32, planted: &[&str]) {
 
 #[test]
 fn it_is_silent_on_a_sound_cluster_and_follows_its_decay() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default().broker_key("minInSyncReplicas=3"));
     let nameserver = &cluster.nameserver_list();
     finds(nameserver, 4096, &[]);
@@ -51,7 +50,6 @@ fn it_is_silent_on_a_sound_cluster_and_follows_its_decay() {
 
 #[test]
 fn it_finds_mistakes_in_settings_and_machines() {
-    let _turn = three_at_a_time();
     let spec = ClusterSpec { nameservers: 2, brokers: 2, ..ClusterSpec::one_controller() };
     let mut cluster = Cluster::prepare(&spec.controller_key("enableElectUncleanMaster=true"));
     cluster.brokers[0].set_keys(&["allAckInSyncStateSet=false", "maxMessageSize=1000000"]);
@@ -84,7 +82,6 @@ fn it_finds_mistakes_in_settings_and_machines() {
 
 #[test]
 fn it_finds_what_other_hosts_can_and_cannot_reach() {
-    let _turn = three_at_a_time();
     let Some(spec) = (ClusterSpec { brokers: 2, ..ClusterSpec::one_controller() }).on_a_network() else { return };
     let mut cluster = Cluster::prepare(&spec);
     cluster.brokers[1].set_keys(&["brokerAddressByNetwork=0.0.0.0/0=127.0.0.1"]);

@@ -63,7 +63,7 @@ echo 'enum class E { a }; int main() { using enum E; }' |
 [ "$system" != "Darwin arm64" ] || command -v protoc >/dev/null ||
     fail "protoc is missing: run 'brew install protobuf', then run make again."
 [ -z "${PROTOC:-}" ] || "$PROTOC" --version 2>/dev/null | grep -q '^libprotoc 3\.' ||
-    fail "PROTOC names '$PROTOC', which is no protoc 3: unset it, or name bin/protoc-as-3.sh by its full path."
+    fail "PROTOC names '$PROTOC', which is no protoc 3: unset it, or name scripts/protoc-as-3.sh by its full path."
 
 any_file() {
     for file; do

@@ -1,4 +1,4 @@
-# What the rules for Prometheus do in each situation. `promtool test rules tests/page/alerts.yml` runs this.
+# What the rules for Prometheus do in each situation. `promtool test rules tests/operator/alerts.yml` runs this.
 
 rule_files: [../../conf/prometheus/baton.rules.yml]
 evaluation_interval: 10s

@@ -2,7 +2,6 @@
 
 use baton_tests::cluster::CLUSTER_NAME;
 use baton_tests::every_command::Scene;
-use baton_tests::one_at_a_time;
 use baton_tests::process::binary;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader};
@@ -73,7 +72,6 @@ fn documented() -> BTreeMap<&'static str, BTreeSet<i32>> {
 /// Prints how long each command takes, which docs/BENCHMARKS.md shows.
 #[test]
 fn every_command_answers_at_once_and_sends_what_is_documented() {
-    let _turn = one_at_a_time();
     let scene = Scene::start();
     let mut sent = BTreeMap::<String, BTreeSet<i32>>::new();
     let (mut times, mut wrong) = (Vec::new(), Vec::new());

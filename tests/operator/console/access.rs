@@ -6,7 +6,7 @@ use super::browser::Browser;
 use crate::access_control::{self, ADMIN, INNER};
 use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::process::binary;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_until};
 use serde_json::{Value, json};
 use std::process::Command;
 
@@ -26,7 +26,6 @@ fn has_logged(server: &Node, parts: &[&str]) {
 
 #[test]
 fn users_have_their_own_rights_and_changes_are_audited_with_the_browsers_address() {
-    let _turn = three_at_a_time();
     let cluster = access_control::start();
     let (master, console) = (&cluster.brokers[cluster.wait_master()], &cluster.controllers[0]);
     for line in [
@@ -101,7 +100,6 @@ fn users_have_their_own_rights_and_changes_are_audited_with_the_browsers_address
 
 #[test]
 fn a_browser_gets_neither_the_servers_place_on_a_white_list_nor_its_way_to_open_controllers() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 1, ..ClusterSpec::one_controller() });
     let conf = cluster.folder().join("conf");
     std::fs::create_dir(&conf).expect("a folder");
@@ -119,7 +117,6 @@ fn a_browser_gets_neither_the_servers_place_on_a_white_list_nor_its_way_to_open_
 
 #[test]
 fn the_console_shows_only_a_client_certificate_of_its_own() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() });
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
     let pem = cluster.folder().join("all.pem");
@@ -148,7 +145,6 @@ fn the_console_shows_only_a_client_certificate_of_its_own() {
 
 #[test]
 fn pages_of_other_sites_can_neither_change_nor_read() {
-    let _turn = three_at_a_time();
     let dev = Dev::start(&["publishedAddresses=mq.example:9876"], &[]);
     let (own, topics) = (Api::at(&dev.nameserver), json!({ "call": "topics" }));
     for headers in [
@@ -172,7 +168,6 @@ fn pages_of_other_sites_can_neither_change_nor_read() {
 
 #[test]
 fn an_operator_can_switch_changes_and_reading_off() {
-    let _turn = three_at_a_time();
     for (mode, reading) in [("read-only", 200), ("overview", 403)] {
         let dev = Dev::start(&[], &[("BATON_CONSOLE", mode)]);
         let api = Api::at(&dev.nameserver);
@@ -184,7 +179,6 @@ fn an_operator_can_switch_changes_and_reading_off() {
 
 #[test]
 fn nobody_signs_in_where_strangers_can_register_brokers() {
-    let _turn = three_at_a_time();
     let Some(spec) = (ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() }).on_a_network() else {
         return;
     };

@@ -1,8 +1,8 @@
 //! `mqproxy` with the commands and files of RocketMQ's users.
 
+use baton_tests::TIMEOUT;
 use baton_tests::cluster::{broker_config, free_port};
 use baton_tests::process::{Process, binary};
-use baton_tests::{TIMEOUT, three_at_a_time};
 use proto::grpc::v2;
 use std::path::Path;
 use std::process::Command;
@@ -37,7 +37,7 @@ async fn heartbeat(port: u16) -> Result<v2::Code, String> {
 
 #[test]
 fn both_modes_serve_both_ports_and_a_file_that_asks_for_users_gets_only_brokers_that_check_them() {
-    let (_turn, folder) = (three_at_a_time(), tempfile::tempdir().unwrap());
+    let folder = tempfile::tempdir().unwrap();
     let [open_ports, closed_ports, proxy_ports] = [(); 3].map(|()| [free_port(), free_port()]);
     let admin = r#"initAuthenticationUser={"username":"root","password":"long-enough"}"#;
     let _open = start_local(folder.path(), "open", open_ports, &[]);

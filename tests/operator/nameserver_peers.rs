@@ -1,7 +1,7 @@
 //! Nameservers that know each other keep their routes while no broker reaches them.
 
 use crate::console::browser::Browser;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, queries, wait_until, wire};
 use proto::code::{request, response};
 use proto::remoting::Command;
 use std::sync::mpsc::{TryRecvError, channel};
@@ -30,7 +30,6 @@ fn route(nameserver: &str) -> Option<(i32, bytes::Bytes)> {
 
 #[test]
 fn nameservers_restart_in_turn_while_no_broker_reaches_them_and_no_route_request_fails() {
-    let _turn = three_at_a_time();
     let browser = Browser::start();
     let spec = ClusterSpec { controllers: 0, nameservers: 3, brokers: 2, ..ClusterSpec::default() };
     let (mut cluster, network) = (Cluster::prepare(&spec), Runtime::new().expect("threads"));

@@ -1,7 +1,7 @@
 //! Compares the `/metrics` of every process with docs/OBSERVABILITY.md, which lists all of them.
 
 use baton_tests::wire;
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, three_at_a_time, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, wait_until};
 use std::collections::BTreeSet;
 
 /// Metrics that appear only after an event that does not happen in this test.
@@ -65,7 +65,6 @@ fn commit(broker: &str, topic: &str, offset: i64) {
 
 #[test]
 fn what_is_printed_is_documented_and_what_is_documented_is_printed() {
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let before = cluster.wait_whole();

@@ -4,7 +4,7 @@ use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
 use baton_tests::every_command::{cut_messages, cut_with_properties};
 use baton_tests::java::text;
 use baton_tests::process::binary;
-use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, queries, three_at_a_time, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, queries, wait_until, wire};
 use proto::code::{request, response};
 use proto::topic::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use std::net::SocketAddrV4;
@@ -56,7 +56,6 @@ fn has_no_note(cluster: &Cluster, line: &str) {
 /// After a recovery, the messages that are not shown would look like lost ones.
 #[test]
 fn consume_message_says_that_it_stops_at_its_default_count() {
-    let _turn = three_at_a_time();
     let cluster = start();
     ends(&cluster, "checkMsgSendRT -t orders -a 100", 0);
     has_no_note(&cluster, "consumeMessage -t orders");
@@ -67,7 +66,6 @@ fn consume_message_says_that_it_stops_at_its_default_count() {
 
 #[test]
 fn a_change_of_configuration_reaches_the_slaves() {
-    let _turn = three_at_a_time();
     let cluster = start();
     let replicas_with = |hours: &str| {
         let config = ends(&cluster, &format!("getBrokerConfig -c {CLUSTER_NAME}"), 0);
@@ -86,7 +84,6 @@ fn a_change_of_configuration_reaches_the_slaves() {
 
 #[test]
 fn a_change_of_configuration_needs_no_slave_and_names_the_one_that_is_down() {
-    let _turn = three_at_a_time();
     let mut cluster = start_with(ClusterSpec::default().broker_key("minInSyncReplicas=2"));
     cluster.brokers[1].kill();
     wait_until("the nameserver has only the master", TIMEOUT, || {
@@ -105,7 +102,6 @@ fn a_change_of_configuration_needs_no_slave_and_names_the_one_that_is_down() {
 /// RocketMQ's `MQAdminExt#deleteTopic` asks all replicas in any order, and stops at the first refusal.
 #[test]
 fn a_slave_has_its_master_delete_a_topic() {
-    let _turn = three_at_a_time();
     let cluster = start();
     for broker in cluster.brokers.iter().rev() {
         let answer = queries::delete_topic(&broker.address, "orders").expect("an answer");
@@ -116,7 +112,6 @@ fn a_slave_has_its_master_delete_a_topic() {
 
 #[test]
 fn a_master_that_hangs_does_not_hide_what_the_others_have() {
-    let _turn = three_at_a_time();
     let cluster = start();
     let mut other = cluster.prepare_broker("other", "a-first", &[]);
     other.start();
@@ -139,7 +134,6 @@ fn a_master_that_hangs_does_not_hide_what_the_others_have() {
 
 #[test]
 fn what_a_master_that_hangs_does_not_tell_is_not_shown_as_zero() {
-    let _turn = three_at_a_time();
     let cluster = start();
     let mut other = cluster.prepare_broker("other", "a-first", &[]);
     other.start();
@@ -169,7 +163,6 @@ fn what_a_master_that_hangs_does_not_tell_is_not_shown_as_zero() {
 /// rmq#1465
 #[test]
 fn queues_that_producers_fill_and_no_consumer_reads_are_named_and_counted() {
-    let _turn = three_at_a_time();
     let cluster = start();
     let all = format!("-c {CLUSTER_NAME}");
     says(&cluster, &format!("updateTopic {all} -t wide -w 16"), 0, "consumers read only 8: repeat this with -r 16");
@@ -188,7 +181,6 @@ fn queues_that_producers_fill_and_no_consumer_reads_are_named_and_counted() {
 
 #[test]
 fn replaced_entries_and_masters_with_other_users_are_named() {
-    let _turn = three_at_a_time();
     let cluster = start();
     let (all, anna) = (format!("-c {CLUSTER_NAME}"), format!("-c {CLUSTER_NAME} -s User:anna -d Allow"));
     ends(&cluster, &format!("createUser {all} -u anna -p secret"), 0);
@@ -213,7 +205,6 @@ fn replaced_entries_and_masters_with_other_users_are_named() {
 
 #[test]
 fn a_resource_is_deleted_from_the_policies_of_both_types() {
-    let _turn = three_at_a_time();
     let cluster = start();
     let anna = format!("-c {CLUSTER_NAME} -s User:anna");
     ends(&cluster, &format!("createUser -c {CLUSTER_NAME} -u anna -p secret"), 0);
@@ -229,7 +220,6 @@ fn a_resource_is_deleted_from_the_policies_of_both_types() {
 
 #[test]
 fn options_that_are_left_out_keep_their_values() {
-    let _turn = three_at_a_time();
     let cluster = start();
     let (topic, group) = (format!("updateTopic -c {CLUSTER_NAME} -t"), format!("updateSubGroup -c {CLUSTER_NAME} -g"));
     says(&cluster, &format!("{topic} orders -p 4 -u true"), 0, "readQueueNums=16, writeQueueNums=16, perm=R--");
@@ -255,7 +245,6 @@ fn query_first(address: &str) -> String {
 
 #[test]
 fn a_message_that_is_not_confirmed_yet_is_not_called_expired() {
-    let _turn = three_at_a_time();
     let mut cluster = start();
     let master = cluster.brokers[0].address.clone();
     let mut producer = wire::Connection::open(&master, TIMEOUT).expect("connected");
@@ -276,7 +265,6 @@ fn view_first(address: &str) -> Option<i32> {
 
 #[test]
 fn an_offset_id_is_found_whichever_replica_it_names() {
-    let _turn = three_at_a_time();
     let cluster = start();
     ends(&cluster, "sendMessage -t orders -p first", 0);
     let new = cluster.switch_to(1).master_address;
@@ -301,7 +289,6 @@ fn an_offset_id_is_found_whichever_replica_it_names() {
 
 #[test]
 fn a_deletion_says_what_stays_and_what_was_not_there() {
-    let _turn = three_at_a_time();
     let cluster = start();
     cluster.create_group("readers");
     ends(&cluster, "resetOffsetByTime -g readers -t orders -s 0", 0);
@@ -321,7 +308,6 @@ fn a_deletion_says_what_stays_and_what_was_not_there() {
 
 #[test]
 fn the_retry_topic_of_a_pop_is_not_taken_for_a_group() {
-    let _turn = three_at_a_time();
     let cluster = start();
     let (master, retry) = (&cluster.brokers[0].address, "%RETRY%shop_orders");
     cluster.create_group("shop");
@@ -346,7 +332,6 @@ fn the_retry_topic_of_a_pop_is_not_taken_for_a_group() {
 
 #[test]
 fn a_group_that_nobody_knows_and_a_search_that_is_cut_short_get_a_note() {
-    let _turn = three_at_a_time();
     let cluster = start();
     cluster.create_group("readers");
     for _ in 0..2 {
@@ -360,7 +345,6 @@ fn a_group_that_nobody_knows_and_a_search_that_is_cut_short_get_a_note() {
 
 #[test]
 fn wrong_values_are_named() {
-    let _turn = three_at_a_time();
     let cluster = start();
     let broker = &cluster.brokers[0].address;
     for line in ["brokerStatus -b broker-a", "clusterList -n localhost", "sendMessage -t orders -p x -n localhost"] {
@@ -384,7 +368,6 @@ fn wrong_values_are_named() {
 
 #[test]
 fn a_cut_message_that_cannot_be_sent_does_not_keep_the_others_back() {
-    let _turn = three_at_a_time();
     let cluster = start();
     let part = cut_messages(&cluster.brokers[0].store(), &["deleted", "orders"]);
     let list = format!("truncatedMessages -b {}", cluster.brokers[0].address);
@@ -398,7 +381,6 @@ fn a_cut_message_that_cannot_be_sent_does_not_keep_the_others_back() {
 
 #[test]
 fn what_was_cut_first_goes_when_there_is_too_much_of_it() {
-    let _turn = three_at_a_time();
     let cluster =
         start_with(ClusterSpec::default().broker_key("maxTruncatedBytes=1").broker_key("cleanResourceInterval=50"));
     let store = cluster.brokers[0].store();
@@ -412,7 +394,6 @@ fn what_was_cut_first_goes_when_there_is_too_much_of_it() {
 
 #[test]
 fn cut_messages_that_still_waited_wait_again_and_are_sent_once() {
-    let _turn = three_at_a_time();
     let cluster = start();
     let in_an_hour = node::clock::wall_ms() + 3_600_000;
     let messages = [
@@ -438,7 +419,6 @@ fn cut_messages_that_still_waited_wait_again_and_are_sent_once() {
 
 #[test]
 fn the_list_of_cut_parts_names_a_replica_that_is_down() {
-    let _turn = three_at_a_time();
     let mut cluster = start();
     cluster.brokers[1].kill();
     wait_until("mqadmin names it", TIMEOUT, || {

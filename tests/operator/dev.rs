@@ -2,7 +2,7 @@
 
 use baton_tests::netns::Network;
 use baton_tests::process::{Process, binary};
-use baton_tests::{TIMEOUT, loudly, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{TIMEOUT, skipped, wait_for, wait_until, wire};
 use proto::grpc::v2;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -62,7 +62,7 @@ fn route(nameserver: &str, topic: &str) -> String {
 
 #[test]
 fn messages_are_sent_followed_and_counted() {
-    let (_turn, folder) = (three_at_a_time(), tempfile::tempdir().unwrap());
+    let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(baton(), folder.path(), &[]);
     let mut tail = Process::start("tail", dev.command("baton", "tail orders"), &folder.path().join("tail"));
     tail.wait_for_output("there is no topic orders; waiting", TIMEOUT);
@@ -84,7 +84,7 @@ fn messages_are_sent_followed_and_counted() {
 
 #[test]
 fn a_topic_appears_when_a_client_of_either_protocol_asks_for_it() {
-    let (_turn, folder) = (three_at_a_time(), tempfile::tempdir().unwrap());
+    let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(baton(), folder.path(), &[]);
     wait_until("there is a route", TIMEOUT, || route(&dev.namesrv, "old").contains(&dev.grpc));
     let question = v2::QueryRouteRequest { topic: Some(v2::Resource::named("new")), endpoints: None };
@@ -100,7 +100,7 @@ fn a_topic_appears_when_a_client_of_either_protocol_asks_for_it() {
 
 #[test]
 fn nothing_is_kept_unless_a_folder_is_named() {
-    let (_turn, folder) = (three_at_a_time(), tempfile::tempdir().unwrap());
+    let folder = tempfile::tempdir().unwrap();
     let start = |arguments| Dev::start(baton(), folder.path(), arguments);
     let temporary = || std::fs::read_dir(folder.path().join("tmp")).unwrap().count();
     let (mut killed, mut first) = (start(&[]), start(&[]));
@@ -118,7 +118,7 @@ fn nothing_is_kept_unless_a_folder_is_named() {
 
 #[test]
 fn a_client_is_told_the_address_by_which_it_came_or_the_one_that_was_announced() {
-    let (_turn, folder) = (three_at_a_time(), tempfile::tempdir().unwrap());
+    let folder = tempfile::tempdir().unwrap();
     let Some(network) = Network::of(&["laptop"]) else { return };
     let dev = Dev::start(network.command("laptop", &binary("baton")), folder.path(), &["--bind", "0.0.0.0"]);
     let [namesrv, broker] = [&dev.namesrv, &dev.grpc].map(|it| it.replace("127.0.0.1", network.ip("laptop")));
@@ -153,14 +153,14 @@ fn signals_end_a_tool_that_is_the_first_process_of_a_container_and_stop_a_server
         command
     };
     if !contained(Path::new("true")).output().is_ok_and(|it| it.status.success()) {
-        return loudly("SKIPPED: no tool was tried as a first process, because `unshare --user --pid` fails");
+        return skipped("no tool was tried as a first process, because `unshare --user --pid` fails");
     }
     let exit_code = |unshare: &mut Process, signal: Signal| {
         let child = std::fs::read_to_string(format!("/proc/{0}/task/{0}/children", unshare.id())).unwrap();
         kill_process(Pid::from_raw(child.trim().parse().unwrap()).unwrap(), signal).unwrap();
         unshare.wait_for_end(TIMEOUT).code()
     };
-    let (_turn, folder) = (three_at_a_time(), tempfile::tempdir().unwrap());
+    let folder = tempfile::tempdir().unwrap();
     let mut dev = Dev::start(contained(&binary("baton")), folder.path(), &[]);
     for (signal, code) in [(Signal::INT, 130), (Signal::TERM, 143)] {
         let mut command = contained(&binary("baton"));

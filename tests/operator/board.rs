@@ -2,7 +2,7 @@
 
 use baton_tests::cluster::{BROKER_SET, free_port};
 use baton_tests::process::Process;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, debian, holds_within, http, queries, three_at_a_time};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, debian, holds_within, http, queries};
 use serde_json::{Value, json};
 
 fn has_data(prometheus: &str, query: &str) -> bool {
@@ -16,7 +16,6 @@ fn has_data(prometheus: &str, query: &str) -> bool {
 #[test]
 fn each_panel_gets_data() {
     let Some(mut prometheus) = debian::prometheus() else { return };
-    let _turn = three_at_a_time();
     let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::default() });
     let targets: Vec<_> = cluster.nodes_mut().map(|it| it.address.clone()).collect();
     let job = json!({ "job_name": "baton", "scrape_interval": "1s", "static_configs": [{ "targets": targets }] });

@@ -3,7 +3,7 @@
 use crate::mistakes::says;
 use baton_tests::cluster::BROKER_SET;
 use baton_tests::queries::{self, OK};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, three_at_a_time, wait_for, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, wait_for, wait_until, wire};
 use proto::code::request;
 use proto::remoting::Command;
 
@@ -23,7 +23,6 @@ fn succeeds(cluster: &Cluster, request: Command) -> Command {
 
 #[test]
 fn a_dead_letter_reaches_its_group_at_once_whatever_it_had_waited_for() {
-    let _turn = three_at_a_time();
     let cluster = start();
     let (master, dead, retry) = (&cluster.brokers[0].address, "%DLQ%shop", "%RETRY%shop");
     cluster.create_topic(retry, 1);
@@ -44,7 +43,6 @@ fn a_dead_letter_reaches_its_group_at_once_whatever_it_had_waited_for() {
 
 #[test]
 fn cloned_offsets_name_the_retries_that_stay_behind() {
-    let _turn = three_at_a_time();
     let cluster = start();
     let (master, retry) = (&cluster.brokers[0].address, "%RETRY%shop_orders");
     cluster.create_topic(retry, 1);
