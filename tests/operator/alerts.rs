@@ -19,7 +19,7 @@ fn the_alerts_about_broker_sets_ask_the_leader() {
 
 #[test]
 fn prometheus_fires_the_alerts_that_are_wanted() {
-    let situations = Path::new(env!("CARGO_MANIFEST_DIR")).join("page/alerts.yml");
+    let situations = Path::new(env!("CARGO_MANIFEST_DIR")).join("operator/alerts.yml");
     let Some(mut promtool) = debian::promtool() else { return };
     let result = promtool.args(["test", "rules"]).arg(situations).output().expect("promtool runs");
     let said = [result.stdout, result.stderr].concat();

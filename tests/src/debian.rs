@@ -75,7 +75,9 @@ fn find(name: &str, file: &str, downloads: &[&[&str]]) -> Result<Program, String
 }
 
 fn find_by(version_option: &str, name: &str, file: &str, downloads: &[&[&str]]) -> Result<Program, String> {
-    Program { file: name.into(), libraries: None }.if_it_runs(version_option).or_else(|_| {
+    let installed = |file: PathBuf| Program { file, libraries: None }.if_it_runs(version_option);
+    // apt-get downloads nothing for a package that is installed.
+    installed(name.into()).or_else(|_| installed(Path::new("/").join(file))).or_else(|_| {
         let root = cached(&format!("debian-{name}"), |root| {
             loudly(&format!("fetching {name} with apt-get"));
             unpack(downloads, root)

@@ -83,6 +83,8 @@ pub struct Deliveries {
     next_number: u64,
     /// When there last was a sign that the client calls other replicas, too.
     elsewhere_at: Option<Millis>,
+    /// The messages whose settlement here has not succeeded yet, and when it began. The client repeats a failed one.
+    settling: BTreeMap<Held, Millis>,
 }
 
 impl Deliveries {
@@ -94,6 +96,7 @@ impl Deliveries {
             assignments: BTreeMap::new(),
             next_number: 0,
             elsewhere_at: None,
+            settling: BTreeMap::new(),
         }
     }
 
@@ -158,7 +161,7 @@ impl Deliveries {
     }
 
     /// The client is done with a message, at this replica or another. So it has the others of that delivery, too.
-    pub fn settled(&mut self, message: &Held) {
+    fn settled(&mut self, message: &Held) {
         let Some(number) = self.messages.remove(message) else { return };
         let Some(delivery) = self.deliveries.get_mut(&number) else { return };
         delivery.evidence = Evidence::Confirmed;
@@ -168,8 +171,26 @@ impl Deliveries {
         }
     }
 
-    pub fn was_elsewhere(&mut self, now: Millis) {
-        self.elsewhere_at = Some(now);
+    /// The client asks this replica to settle a message, which another one may have delivered.
+    pub fn begin_settling(&mut self, now: Millis, message: &Held) {
+        if self.contains(message) || self.settling.contains_key(message) {
+            self.settled(message);
+            self.settling.insert(message.clone(), now);
+        } else {
+            self.elsewhere_at = Some(now);
+        }
+    }
+
+    pub fn end_settling(&mut self, message: &Held) {
+        self.settling.remove(message);
+    }
+
+    /// The master does not renew a message. Unless the client has just settled it here, it has done so elsewhere.
+    pub fn refused(&mut self, now: Millis, message: &Held) {
+        if self.contains(message) {
+            self.elsewhere_at = Some(now);
+            self.settled(message);
+        }
     }
 
     /// Whether the client may settle a message without this replica noticing. If a master then fails and takes that
@@ -195,8 +216,9 @@ impl Deliveries {
     pub fn due(&mut self, now: Millis, until: Millis, is_connected: bool) -> Vec<Held> {
         self.forget(|_, delivery| now >= delivery.visible_at);
         if !is_connected {
-            self.was_elsewhere(now);
+            self.elsewhere_at = Some(now);
         }
+        self.settling.retain(|_, began| now < *began + self.invisible_time);
         let mut assignments = BTreeSet::new();
         let mut due = BTreeSet::new();
         for (number, Delivery { attempt, delivered_at, evidence, oldest_since, .. }) in &mut self.deliveries {

@@ -83,17 +83,19 @@ async fn settle<O: Operation>(
     let invalid = |why: &str| Code::InvalidReceiptHandle.because(why);
     let receipt =
         Receipt::parse(handle).ok_or_else(|| invalid("pass on the receipt handle that came with the message"))?;
-    if receipt.is_renewed {
-        let message = Held { handle: handle.to_owned(), topic: topic.to_owned(), group: group.to_owned() };
-        let mut deliveries = session.renewals.deliveries.lock();
-        match deliveries.contains(&message) {
-            true => deliveries.settled(&message),
-            false => deliveries.was_elsewhere(monotonic_ms()),
-        }
+    let deliveries = &session.renewals.deliveries;
+    let held = || Held { handle: handle.to_owned(), topic: topic.to_owned(), group: group.to_owned() };
+    let renewed = receipt.is_renewed.then(held);
+    if let Some(message) = &renewed {
+        deliveries.lock().begin_settling(monotonic_ms(), message);
     }
     // The master is told all the same, because its clock decides.
     let has_expired = receipt.has_expired(wall_ms());
-    match session.perform(Target { set: &receipt.broker_set, topic }, &operation(&receipt)).await {
+    let outcome = session.perform(Target { set: &receipt.broker_set, topic }, &operation(&receipt)).await;
+    if let Some(message) = renewed.filter(|_| outcome.is_ok()) {
+        deliveries.lock().end_settling(&message);
+    }
+    match outcome {
         Ok(_) if has_expired => Err(invalid("the message's invisible time was over, so it may be delivered again")),
         Ok(output) => Ok((receipt, output)),
         // A push consumer repeats the call for ever unless it gets this code.

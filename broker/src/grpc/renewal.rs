@@ -128,11 +128,7 @@ async fn renew(session: &Session, messages: Vec<Held>) {
         let asked_at = monotonic_ms();
         match change_time(session, &message, session.renewals.invisible_time as i64).await {
             Code::Ok => deliveries.lock().renewed(asked_at, &message),
-            Code::InvalidReceiptHandle => {
-                let mut deliveries = deliveries.lock();
-                deliveries.was_elsewhere(asked_at);
-                deliveries.settled(&message);
-            }
+            Code::InvalidReceiptHandle => deliveries.lock().refused(asked_at, &message),
             // The next round tries again, until the message has run out.
             _ => {}
         }

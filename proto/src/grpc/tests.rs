@@ -49,7 +49,7 @@ fn a_timeout_has_a_number_and_a_unit() {
 #[test]
 fn a_send_of_countless_empty_messages_or_keys_is_refused() {
     let refusal = decode_send([0x0a, 0].repeat(100_000).into()).expect_err("too many");
-    assert_eq!(refusal.message, "a send of 100000 messages: want 1 to 1000");
+    assert_eq!(refusal.why(), "a send of 100000 messages: want 1 to 1000");
     let system_properties = Some(v2::SystemProperties { keys: vec![String::new(); 300_000], ..Default::default() });
     let request = v2::SendMessageRequest { messages: vec![v2::Message { system_properties, ..Default::default() }] };
     assert_eq!(

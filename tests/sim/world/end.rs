@@ -62,12 +62,13 @@ impl World {
         if matches!(self.alone, Alone::Since(..)) {
             self.look_alone();
         } else if let Some(at) = self.ends_at {
-            let are_groups_read = self.applications.as_ref().is_none_or(|applications| applications.order.is_drained());
-            if now >= at && self.reading_is_over(at) && are_groups_read {
+            if now >= at && self.reading_is_over(at) {
                 self.over = true;
                 self.verify_the_end();
             }
         } else if self.operator.is_idle()
+            // The loss of the masters would free a queue that stands.
+            && self.applications.as_ref().is_none_or(|applications| applications.order.is_drained())
             && self.ctx.sets().all(|it| self.acknowledged_since[it.0] && self.is_whole(it))
         {
             match self.last_blow {

@@ -113,6 +113,18 @@ fn only_a_client_that_has_stayed_on_its_connection_settles_everything_here() {
 }
 
 #[test]
+fn a_repeated_acknowledgement_is_no_sign_of_another_replica_but_an_unknown_one_is() {
+    let mut deliveries = with_delivery(attempt("first"));
+    deliveries.begin_settling(100, &held("m0"));
+    deliveries.begin_settling(1_100, &held("m0"));
+    deliveries.end_settling(&held("m0"));
+    deliveries.refused(1_100, &held("m0"));
+    assert!(!deliveries.may_settle_elsewhere(&held("m1")));
+    deliveries.begin_settling(1_200, &held("from another replica"));
+    assert!(deliveries.may_settle_elsewhere(&held("m1")));
+}
+
+#[test]
 fn a_client_with_a_full_cache_keeps_what_waits_behind_its_older_messages() {
     let mut deliveries = Deliveries::new(INVISIBLE);
     deliveries.delivered(0, attempt("first"), vec![held("m0")]);
