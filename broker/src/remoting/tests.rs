@@ -134,7 +134,7 @@ impl Fixture {
         self.root
     }
 
-    async fn send(&self, topic: &str, queue_id: i32, body: &str) -> Command {
+    pub(crate) async fn send(&self, topic: &str, queue_id: i32, body: &str) -> Command {
         self.call(send(topic, queue_id, body, "TAGS\u{1}TagA\u{2}UNIQ_KEY\u{1}k\u{2}")).await
     }
 

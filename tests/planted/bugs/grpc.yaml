@@ -100,6 +100,22 @@
       sound: '1'
       faulty: '2'
 
+- name: FewThreadsWaitAtOneQueueEach
+  what: an SDK with fewer threads than assignments leaves queues unread
+  test: grpc::tests::sessions::an_sdk_with_few_threads_for_its_assignments_reads_any_queue
+  edits:
+    - file: broker/src/grpc/receive.rs
+      sound: abilities.receives_side_by_side
+      faulty: 'true'
+
+- name: SuccessorRenewsForEver
+  what: a successor renews a message whose acknowledgement was lost with the old master
+  test: remoting::tests::pop::a_successor_does_not_renew_what_may_have_been_acknowledged_at_the_old_master
+  edits:
+    - file: broker/messaging/src/consume/receipts.rs
+      sound: request.needs_issuer == Some(true)
+      faulty: 'false'
+
 - name: UnseenMessageUsesAnAttempt
   what: a pop that outlives its receive keeps its messages
   test: grpc::tests::two_sets::a_pop_that_outlives_its_receive_gives_its_message_back_uncounted

@@ -30,6 +30,9 @@ async fn a_client_stays_at_its_endpoint_unless_that_is_a_replica_and_it_can_use_
     for endpoint in [broker.address.clone(), "balancer.example:443".to_owned(), format!("127.0.0.1:{port}")] {
         assert_eq!(first_broker(route(&java, &endpoint).await), format!("broker-a {endpoint}"));
     }
+    broker.stop().await;
+    // A list of replicas would have the address instead of this name.
+    let (broker, _) = start(|config| config.broker_ip1 = Some("localhost".into())).await;
     for language in ["RUST", "PHP"] {
         let client = connect_as(&broker, language, "5.0.0").await;
         assert_eq!(first_broker(route(&client, &broker.address).await), format!("broker-a {}", broker.address));

@@ -139,7 +139,8 @@ async fn a_message_without_a_group_goes_to_a_set_that_takes_it() {
     };
     let (_site, a, b) = Site::start("", is_full).await;
     let client = connect(&a, "one").await;
-    while try_send(&client, in_queue_of_eight(0)).await == Code::Ok {}
+    // By remoting, so that the front end does not know of the trouble beforehand.
+    while a.send("T", 0, "until it is full").await.code == response::SUCCESS {}
     send_each(&client, 16).await;
     assert_eq!(stored_in(&b).await, 16);
 }
