@@ -126,7 +126,9 @@ impl Applications {
             };
         }
         self.nameserver.on_tick(ctx, brokers);
-        self.order.masters_have(ctx.now, brokers.iter().filter_map(Broker::leads).sum());
+        for broker in brokers {
+            broker.leads().into_iter().for_each(|epoch| self.order.master_has(ctx.now, broker.set, epoch));
+        }
         if is_new_second && ctx.now < ctx.profile.faults_until {
             self.strike(ctx);
         }

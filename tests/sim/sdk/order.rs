@@ -6,12 +6,13 @@
 //!   work takes.
 //! - No queue with acknowledged messages stands.
 //!
-//! A master that fails takes its last pops with it, and a whole set those that it has not saved. These are excused from
-//! the second rule.
+//! A master that fails or hands over takes its last pops with it, and a whole set those that it has not saved. Such a
+//! batch and its second delivery are excused from the second rule.
 
 use super::INVISIBLE_MS;
 use crate::ctx::{NodeId, SimContext};
 use crate::packet::SetId;
+use proto::Epoch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -60,6 +61,7 @@ struct Held {
     received_at: u64,
     /// Whether the consumer's next receive may have failed, so that no broker has learned of the arrival.
     is_unconfirmed: bool,
+    is_excused: bool,
 }
 
 /// What a run has come across, so that a test can tell that it has tried something.
@@ -69,7 +71,7 @@ pub struct Tally {
     pub batches: usize,
     /// Batches that were kept beyond their invisible time.
     pub renewed: usize,
-    /// Batches that two consumers had within the invisible time, because a master had failed.
+    /// Batches that two consumers had within the invisible time, because the master had changed.
     pub excused: usize,
 }
 
@@ -90,8 +92,8 @@ pub struct Order {
     failovers: Vec<(SetId, Range<u64>)>,
     /// Renewals of what was received before this time may have ended.
     brokers_troubled_until: u64,
-    /// The sum of the masters' epochs.
-    epochs: i32,
+    /// The newest epoch that a master of each set has had.
+    epochs: BTreeMap<SetId, Epoch>,
     pub tally: Tally,
 }
 
@@ -116,9 +118,12 @@ impl Order {
         self.failovers.extend(leads.map(|set| (set, now.saturating_sub(FORGOTTEN_US)..now + lasts + DEPOSED_US)));
     }
 
-    pub fn masters_have(&mut self, now: u64, epochs: i32) {
-        if std::mem::replace(&mut self.epochs, epochs) != epochs {
+    pub fn master_has(&mut self, now: u64, set: SetId, epoch: Epoch) {
+        let newest = self.epochs.entry(set).or_insert(epoch);
+        if epoch > *newest {
+            *newest = epoch;
             self.brokers_troubled_until = self.brokers_troubled_until.max(now);
+            self.failovers.push((set, now.saturating_sub(FORGOTTEN_US)..now));
         }
     }
 
@@ -138,7 +143,9 @@ impl Order {
         let Received { consumer, queue, messages, is_unconfirmed } = received;
         let first = messages[0] - FIRST_NUMBER;
         ctx.say(host(ctx), format_args!("consumer-{consumer} gets {} from {queue:?}, first {first}", messages.len()));
+        let excused_before = self.tally.excused;
         self.verify_that_nobody_else_holds(ctx, consumer, queue);
+        let is_excused = self.tally.excused > excused_before;
         for number in messages {
             let group = self.groups[(number - FIRST_NUMBER) as usize];
             let before = self.queues.insert(group, queue).unwrap_or(queue);
@@ -153,7 +160,8 @@ impl Order {
             }
         }
         self.tally.batches += 1;
-        self.held.insert(self.tally.batches, Held { consumer, queue, received_at: ctx.now, is_unconfirmed });
+        let held = Held { consumer, queue, received_at: ctx.now, is_unconfirmed, is_excused };
+        self.held.insert(self.tally.batches, held);
         self.tally.batches
     }
 
@@ -179,7 +187,7 @@ impl Order {
     fn verify_that_nobody_else_holds(&mut self, ctx: &mut SimContext, consumer: usize, queue: Queue) {
         let in_failover =
             |time: u64| self.failovers.iter().any(|(set, span)| *set == queue.set && span.contains(&time));
-        for held in self.held.values_mut().filter(|held| held.queue == queue) {
+        for held in self.held.values_mut().filter(|held| held.queue == queue && !held.is_excused) {
             let has_run_out = ctx.now + UNDER_WAY_US + skew_us(ctx) >= held.received_at + 1_000 * INVISIBLE_MS;
             let may_be_unrenewed = held.is_unconfirmed || self.brokers_troubled_until > held.received_at;
             if has_run_out && may_be_unrenewed {
@@ -187,7 +195,7 @@ impl Order {
             }
             if in_failover(held.received_at) || in_failover(ctx.now) {
                 self.tally.excused += 1;
-                held.received_at = 0;
+                held.is_excused = true;
                 continue;
             }
             let (holder, age_ms) = (held.consumer, (ctx.now - held.received_at) / 1_000);

@@ -56,7 +56,7 @@ fn no_seed_breaks_the_order_of_message_groups() {
     let renewed = sum(|report| report.groups.renewed);
     println!(
         "{count} seeds of message groups: {acknowledged} acknowledged messages in {} batches, of which {renewed} were \
-         kept beyond their invisible time, and {} given twice after a master's failure",
+         kept beyond their invisible time, and {} given twice after a change of master",
         sum(|report| report.groups.batches),
         sum(|report| report.groups.excused),
     );

@@ -75,8 +75,11 @@ pub fn change_invisible_time(
 /// Like [`change_invisible_time`], but the consumer's handle stays valid. Fails if the message is not in flight.
 pub fn renew(broker: &Arc<Broker>, request: ChangeInvisibleTimeRequest, lite_topic: Option<String>) -> Outcome<()> {
     when_loaded(broker, move |broker, pops| {
-        let issuer = pops.issuer(handle(broker, &request.extra_info)?.pop_time, || None);
-        if request.needs_issuer == Some(true) && issuer != Issuer::ThisMaster {
+        let pop_time = handle(broker, &request.extra_info)?.pop_time;
+        let is_inherited = || pops.with_table(|table| table.is_inherited(pop_time));
+        if request.needs_issuer == Some(true)
+            && (pops.issuer(pop_time, || None) != Issuer::ThisMaster || is_inherited())
+        {
             return Err(OperationError::MessageMissing("an earlier master has issued this handle".into()));
         }
         match change(broker, pops, &request, lite_topic.as_deref(), Handle::Kept)? {

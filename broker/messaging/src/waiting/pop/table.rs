@@ -101,6 +101,8 @@ pub struct PopTable {
     /// The sum of [`Entry::published_runs`].
     published_runs: usize,
     clock: SetBackDetector,
+    /// The times of the pops that were in flight under an earlier master.
+    inherited: BTreeSet<i64>,
     /// Acknowledged messages of an earlier master that are not known to be in flight. `None` once the records of a
     /// RocketMQ master are read.
     acked_early: Option<BTreeSet<(GroupQueue, i64)>>,
@@ -109,10 +111,9 @@ pub struct PopTable {
 impl PopTable {
     pub fn restored(queues: impl IntoIterator<Item = (GroupQueue, i64, PopProgress)>) -> PopTable {
         let mut table = PopTable { acked_early: Some(BTreeSet::new()), ..PopTable::default() };
-        let mut newest = 0;
         for (name, committed, progress) in queues {
             let published_runs = progress.in_flight.len();
-            newest = progress.in_flight.iter().map(|it| it.message.pop_time).fold(newest, i64::max);
+            table.inherited.extend(progress.in_flight.iter().map(|run| run.message.pop_time));
             let entry = Entry { queue: PopQueue::restored(progress), committed, published_runs, ..Entry::default() };
             table.in_flight += entry.queue.in_flight();
             table.published_runs += published_runs;
@@ -120,8 +121,13 @@ impl PopTable {
             table.reschedule(&name);
         }
         // The clock of the last master may have been ahead of this one.
-        table.clock = SetBackDetector::since(newest);
+        table.clock = SetBackDetector::since(table.inherited.last().copied().unwrap_or(0));
         table
+    }
+
+    /// Whether an earlier master has made a pop of this time. Its clock may have been ahead, so the time does not tell.
+    pub fn is_inherited(&self, pop_time: i64) -> bool {
+        self.inherited.contains(&pop_time)
     }
 
     /// Messages in flight of each topic and group.
