@@ -69,7 +69,7 @@ fn documented() -> BTreeMap<&'static str, BTreeSet<i32>> {
     rows.filter_map(row).collect()
 }
 
-/// Prints how long each command takes, which docs/BENCHMARKS.md shows.
+/// Prints how long each command takes.
 #[test]
 fn every_command_answers_at_once_and_sends_what_is_documented() {
     let scene = Scene::start();
