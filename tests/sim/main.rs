@@ -264,9 +264,6 @@ fn test_one_schedule() {
     let report = play(&schedule, mutant, TraceMode::Full);
     let (events, acknowledged, uses) = (report.trace.join("\n"), report.acknowledged, report.uses);
     println!("{events}\n{schedule}\n{acknowledged} messages acknowledged; {uses}");
-    if std::env::var_os("DBG").is_some() {
-        return println!("{:?}", report.violation);
-    } //DBG
     // The search for a shorter schedule may take minutes.
     report.violation.iter().for_each(|it| println!("{it:?}"));
     assert!(report.violation.is_none(), "{}", trace(&schedule, mutant).unwrap_or_default());
