@@ -15,6 +15,7 @@ pub mod http;
 pub mod load;
 pub mod meter;
 pub mod observer;
+mod proxy_client;
 pub mod quick_start;
 mod read_back;
 pub mod report;

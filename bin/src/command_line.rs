@@ -1,7 +1,7 @@
 //! The servers' command lines: RocketMQ's options, and commands from its documentation that newcomers paste.
 
 use crate::Print;
-use crate::proxy_file::{self, Mode, ProxyFile};
+use crate::proxy_file::{Mode, ProxyFile};
 use clap::Parser;
 use node::properties::{Mistake, Mistakes, Origin, Sources};
 use proto::release::Release;
@@ -167,13 +167,17 @@ impl BrokerArgs {
         if let Some(why) = obstacle {
             sources.remark(format!("`grpcServerPort` stays closed: {why}"));
             sources.argument("grpcServerPort", "0");
-            if sources.has("grpcSecondPort") {
-                sources.remark(format!("`grpcSecondPort` stays closed: {why}"));
-                sources.argument("grpcSecondPort", "0");
+            for key in ["grpcSecondPort", "remotingListenPort"] {
+                if sources.has(key) {
+                    sources.remark(format!("`{key}` stays closed: {why}"));
+                }
+                sources.argument(key, "0");
             }
         }
-        if self.enable_proxy && !sources.has("grpcServerPort") {
-            sources.argument("grpcServerPort", &proxy_file::PORT.to_string());
+        for (key, port) in [("grpcServerPort", proxy::GRPC_PORT), ("remotingListenPort", proxy::REMOTING_PORT)] {
+            if self.enable_proxy && !sources.has(key) {
+                sources.argument(key, &port.to_string());
+            }
         }
         if let Some(addresses) = &self.server.namesrv {
             sources.argument("namesrvAddr", addresses);

@@ -2,7 +2,7 @@
 
 mod folder;
 
-use crate::{Program, ServerArgs, report, serve, serving};
+use crate::{Program, ServerArgs, local_proxy, report, serve, serving};
 use anyhow::{Context, bail};
 use client::{Admin, AdminOptions};
 use folder::Folder;
@@ -52,7 +52,7 @@ pub fn main(args: &DevArgs) -> ExitCode {
 }
 
 async fn run(args: &DevArgs, folder: &Path, stop: CancellationToken) -> anyhow::Result<()> {
-    let mut config = args.broker_config(folder)?;
+    let DevConfig { broker: mut config, proxy } = args.config(folder)?;
     args.check_ports(&mut config)?;
     let nameserver = namesrv::Config {
         bind_address: if args.bind.is_ipv6() { format!("[{}]", args.bind) } else { args.bind.to_string() },
@@ -68,10 +68,16 @@ async fn run(args: &DevArgs, folder: &Path, stop: CancellationToken) -> anyhow::
     let namesrv = SocketAddr::new(args.own_ip(), nameserver.address.port());
     config.namesrv_addr = Some(namesrv.to_string());
     let grpc_port = config.grpc_port();
-    let running = broker::start_with(config, console, stop).await?;
+    let proxy = proxy.map(|remoting| local_proxy::config(&config, remoting));
+    let running = broker::start_with(config, console, stop.clone()).await?;
     tokio::time::timeout(REGISTERS_WITHIN, registered(namesrv)).await.context("the broker has not registered")??;
     let grpc = grpc_port.map_or_else(|| running.address.clone(), |it| SocketAddr::new(args.own_ip(), it).to_string());
-    serving(&args.announcement(namesrv, &running.address, &grpc));
+    let remoting = match proxy {
+        Some(config) => local_proxy::start(config, &running, &stop).await?.remoting_address,
+        None => None,
+    };
+    let remoting = remoting.map(|address| SocketAddr::new(args.own_ip(), address.port()));
+    serving(&args.announcement(namesrv, &running.address, &grpc, remoting));
     let ended = running.finished().await;
     last.cancel();
     ended.and(nameserver.finished().await)
@@ -85,20 +91,28 @@ async fn registered(namesrv: SocketAddr) -> anyhow::Result<()> {
     Ok(())
 }
 
+struct DevConfig {
+    broker: broker::Config,
+    proxy: Option<proxy::RemotingConfig>,
+}
+
 impl DevArgs {
     fn own_ip(&self) -> IpAddr {
         if self.bind.is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { self.bind }
     }
 
-    fn broker_config(&self, folder: &Path) -> anyhow::Result<broker::Config> {
+    fn config(&self, folder: &Path) -> anyhow::Result<DevConfig> {
         let mut sources = Sources::default();
         sources.text("baton dev", SETTINGS);
-        sources.text("baton dev", if self.port == USUAL_PORT { "grpcServerPort=8081" } else { "listenPort=0" });
+        let ports =
+            if self.port == USUAL_PORT { "grpcServerPort=8081\nremotingListenPort=8080" } else { "listenPort=0" };
+        sources.text("baton dev", ports);
         ServerArgs::add_settings(&self.settings, &mut sources)?;
         for (key, instead) in [("storePathRootDir", "--dir"), ("bindAddress", "--bind"), ("namesrvAddr", "--port")] {
             anyhow::ensure!(!sources.has(key), "`{key}` cannot be set here: use {instead}");
         }
         let mut loaded: Loaded<broker::Config> = sources.read();
+        let proxy = local_proxy::read(&sources, &mut loaded);
         report(&[Program::Broker], &[], &loaded.unknown);
         let config = &mut loaded.config;
         config.store_path_root_dir = Some(folder.join(folder::STORE).display().to_string());
@@ -107,8 +121,9 @@ impl DevArgs {
         let told = config.broker_ip1.replace(self.own_ip().to_string());
         let told = told.as_deref().unwrap_or(proto::network::NAMESERVERS_HOST);
         config.broker_address_by_network.insert_str(0, &format!("0.0.0.0/0={told};::/0={told};"));
-        let problems: Vec<_> = config.problems().iter().map(ToString::to_string).collect();
-        Ok(loaded.checked(problems)?.config)
+        let mut problems: Vec<_> = config.problems().iter().map(ToString::to_string).collect();
+        problems.extend(proxy.iter().flat_map(proxy::RemotingConfig::problems));
+        Ok(DevConfig { broker: loaded.checked(problems)?.config, proxy })
     }
 
     /// Many other programs for developers listen on 8081, so it is given up. gRPC is on the broker's port, too.
@@ -126,7 +141,7 @@ impl DevArgs {
         Ok(())
     }
 
-    fn announcement(&self, namesrv: SocketAddr, broker: &str, grpc: &str) -> String {
+    fn announcement(&self, namesrv: SocketAddr, broker: &str, grpc: &str, proxy: Option<SocketAddr>) -> String {
         let console = format!("http://{namesrv}/");
         let option = match self.port {
             0 => {
@@ -138,6 +153,7 @@ impl DevArgs {
         };
         let data =
             self.dir.as_ref().map_or("deleted at the end; --dir FOLDER keeps it".into(), |it| it.to_string_lossy());
+        let proxy = proxy.map(|address| format!("\n  proxy       {address}")).unwrap_or_default();
         // Test harnesses wait for RocketMQ's words.
         format!(
             "Baton for development: boot success
@@ -145,7 +161,7 @@ impl DevArgs {
   console     {console}
   gRPC        {grpc}
   nameserver  {namesrv}
-  broker      {broker}
+  broker      {broker}{proxy}
   data        {data}
 
 Try `baton send{option} orders hello` and `baton tail{option} orders`. Ctrl-C stops it."

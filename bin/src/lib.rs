@@ -10,10 +10,10 @@ mod console;
 mod dev;
 pub mod dledger;
 pub mod ignored_keys;
+mod local_proxy;
 pub mod notify;
 mod offline;
 pub mod programs;
-pub mod proxy;
 mod proxy_file;
 pub mod supervise;
 

@@ -4,12 +4,17 @@ use node::properties::{Mistake, Origin, Sources};
 use serde_json::{Map, Value};
 use std::path::{Path, PathBuf};
 
-/// Where applications expect RocketMQ's proxy.
-pub const PORT: u16 = 8081;
-
 const ACCESS_CONTROL: [&str; 3] = ["authenticationEnabled", "authorizationEnabled", "enableACL"];
 /// Keys that both programs have.
-const SHARED: [&str; 2] = ["grpcServerPort", "namesrvAddr"];
+const SHARED: [&str; 7] = [
+    "grpcServerPort",
+    "namesrvAddr",
+    "remotingListenPort",
+    "remotingAccessAddr",
+    "brokerSetPorts",
+    "remotingAdministrationEnabled",
+    "trustedProxies",
+];
 /// Keys about the content of calls, which only a broker reads.
 const OF_CALLS: [&str; 5] = [
     "enableTopicMessageTypeCheck",
@@ -18,15 +23,8 @@ const OF_CALLS: [&str; 5] = [
     "maxInvisibleTimeMills",
     "maxDelayTimeMills",
 ];
-const OTHERS: [&str; 7] = [
-    "proxyMode",
-    "remotingListenPort",
-    "brokerConfigPath",
-    "rocketMQClusterName",
-    "tlsTestModeEnable",
-    "tlsCertPath",
-    "tlsKeyPath",
-];
+const OTHERS: [&str; 6] =
+    ["proxyMode", "brokerConfigPath", "rocketMQClusterName", "tlsTestModeEnable", "tlsCertPath", "tlsKeyPath"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Mode {
@@ -89,7 +87,6 @@ impl ProxyFile {
         for setting in self.add_shared(sources) {
             match setting.key.as_str() {
                 key if OF_CALLS.contains(&key) => setting.add_as(key, sources),
-                "remotingListenPort" => setting.add_as("grpcSecondPort", sources),
                 "rocketMQClusterName" => {}
                 "brokerConfigPath" if broker_file == Some(Path::new(&setting.value)) => {}
                 "brokerConfigPath" => setting.ignore("here: the command line names the broker's file", sources),
@@ -175,7 +172,7 @@ mod tests {
         sources.read()
     }
 
-    fn for_proxy(text: &str) -> Loaded<crate::proxy::Config> {
+    fn for_proxy(text: &str) -> Loaded<proxy::Config> {
         let mut sources = Sources::default();
         read(text).unwrap().add_for_proxy(&mut sources);
         sources.read()
@@ -214,12 +211,14 @@ mod tests {
     fn ports_that_were_meant_for_users_are_not_opened_for_everybody() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, r#"{"authenticationEnabled": true, "remotingListenPort": 18080}"#).unwrap();
-        for (setting, ports) in [("authenticationEnabled=false", [0, 0]), ("authenticationEnabled=true", [PORT, 18080])]
+        for (setting, ports) in
+            [("authenticationEnabled=false", [0, 0]), ("authenticationEnabled=true", [proxy::GRPC_PORT, 18080])]
         {
             let line = ["mqbroker", "--enable-proxy", "--proxyConfigPath", file.path().to_str().unwrap(), setting];
             let sources = <crate::BrokerArgs as clap::Parser>::parse_from(line).sources().unwrap();
             let config = sources.read::<broker::Config>().config;
-            assert_eq!([config.grpc_server_port, config.grpc_second_port], ports);
+            let remoting = sources.read::<proxy::RemotingConfig>().config;
+            assert_eq!([config.grpc_server_port, remoting.remoting_listen_port], ports);
         }
     }
 

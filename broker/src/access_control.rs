@@ -1,6 +1,7 @@
 //! Lets only those clients in that the broker's file admits: users with policies (access control 2.0), accounts in
 //! `plain_acl.yml` (1.0), or both. The crate `auth` decides.
 
+use crate::connection_state::ConnectionState;
 use anyhow::Context;
 use arc_swap::ArcSwap;
 use auth::{Authorization, Caller, Edit, PlainAcl, PlainAclFiles, Received, Rules, Whitelist};
@@ -73,6 +74,7 @@ impl AccessControl {
         let received = Received {
             command,
             from: connection.source.ip(),
+            behind_proxy: ConnectionState::of(connection).relay.get().map(|_| connection.peer.ip()),
             topic_at: &topic_at,
             has_topic: &has_topic,
             has_group: &|group| has_consumed(broker, group),

@@ -1,6 +1,7 @@
 //! What the broker keeps for each connection.
 
 use node::remoting::Connection;
+use proto::header::RelayHelloRequest;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use tokio::sync::{Notify, watch};
@@ -15,6 +16,8 @@ pub struct ConnectionState {
     pub doubts_offset_until: AtomicU64,
     /// Set once the client has sent through the failover alias at this slave.
     pub alias_user: OnceLock<watch::Receiver<()>>,
+    /// Set if a proxy, or a broker of another set, passes the requests on.
+    pub relay: OnceLock<RelayHelloRequest>,
 }
 
 impl ConnectionState {

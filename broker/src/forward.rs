@@ -3,16 +3,15 @@
 //! Java's clients read their routes only every 30 s. After a change of the master they go on writing to the old one,
 //! which is a slave by then.
 //!
-//! Begin with [`route`]. [`queue`] decides where each request goes, and [`driver`] carries that out. [`recover`] finds
-//! out whether the log has a send whose answer was lost.
+//! Begin with [`route`]. [`forwarding::queue`] decides where each request goes, and [`driver`] carries that out.
+//! [`recover`] finds out whether the log has a send whose answer was lost. The master does that too, for a send that a
+//! proxy repeats.
 
 mod connection;
 mod driver;
 mod idempotency;
 pub(crate) mod inbox;
 pub(crate) mod metrics;
-pub(crate) mod pause;
-mod queue;
 mod recover;
 mod search;
 
@@ -23,6 +22,7 @@ use crate::connection_state::ConnectionState;
 use crate::server::Server;
 use crate::wire::{self, answered, refuse, with_send_fields};
 pub(crate) use connection::call_master;
+use forwarding::queue::{self, ForwardRefusal, MasterLocation, RequestId};
 use ha::{Refusal, Role};
 use inbox::{DeposedAppend, Entry};
 use messaging::Broker;
@@ -31,10 +31,9 @@ use node::clock::monotonic_ms;
 use node::remoting::{Connection, Reply};
 use node::unique_key;
 use proto::code::response;
-use proto::forward::{ForwardHeader, ForwardOutcome, MAY_HAVE_EFFECT};
+use proto::forward::{BY_OUTSIDER, ForwardHeader, ForwardOutcome, repeat_age};
 use proto::remoting::{Command, MAX_FIELDS, MAX_FRAME, MAX_LONG_HEADER};
 use proto::{Epoch, Millis, Offset, properties};
-use queue::{ForwardRefusal, MasterLocation, RequestId};
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
@@ -61,7 +60,7 @@ pub struct ClientRequest {
     request_id: RequestId,
     connection: Arc<Connection>,
     pub command: Command,
-    /// Set if another replica has forwarded the request; `None` if a client sent it.
+    /// Set if another replica or a proxy has passed the request on; `None` if a client sent it.
     pub forward_header: Option<ForwardHeader>,
     /// `None` if the request did not pass through the queue, so that no later request waits for it.
     order_guard: Option<OrderGuard>,
@@ -76,7 +75,7 @@ impl ClientRequest {
         command: Command,
         order_guard: Option<OrderGuard>,
     ) -> Result<ClientRequest, Command> {
-        let forward_header = forward_header(&command)?;
+        let forward_header = forward_header(connection, &command)?;
         Ok(ClientRequest {
             request_id: server.forward.request_id(),
             connection: connection.clone(),
@@ -130,7 +129,7 @@ pub fn route(
         broker.check_log().map_err(wire::refusal)?;
         return Ok(Route::Local);
     }
-    let forward_header = forward_header(command)?;
+    let forward_header = forward_header(connection, command)?;
     let location = location(broker);
     let here = match (location, forward_header) {
         (MasterLocation::Local { epoch }, Some(forward_header)) => {
@@ -141,13 +140,19 @@ pub fn route(
         (MasterLocation::Draining { .. }, None) => idempotency == Idempotency::Repeatable && !is_about_progress,
         _ => false,
     };
-    match here && (idempotency == Idempotency::Repeatable || server.forward.is_free(connection.id)) {
+    let may_append_now =
+        || server.forward.is_free(connection.id) && (forward_header.is_none() || repeat_age(&command.ext).is_none());
+    match here && (idempotency == Idempotency::Repeatable || may_append_now()) {
         true => Ok(Route::Local),
         false => Ok(Route::Forwarded),
     }
 }
 
-fn forward_header(command: &Command) -> Result<Option<ForwardHeader>, Command> {
+/// A proxy cannot add fields to what its client has signed, so it names the epoch once for its connection.
+fn forward_header(connection: &Connection, command: &Command) -> Result<Option<ForwardHeader>, Command> {
+    if let Some(epoch) = ConnectionState::of(connection).relay.get().and_then(|hello| hello.epoch) {
+        return Ok(Some(ForwardHeader { by: BY_OUTSIDER, born_host: connection.peer, epoch }));
+    }
     ForwardHeader::read(&command.ext).map_err(|error| refuse(response::SYSTEM_ERROR, error.to_string()))
 }
 
@@ -231,7 +236,10 @@ fn enqueue(
 ) -> Reply {
     let ClientRequest { request_id, connection, mut command, forward_header, order_guard, read_at } = request;
     drop(order_guard);
-    if forwarding.idempotency == Idempotency::Send {
+    let is_send = forwarding.idempotency == Idempotency::Send;
+    let repeat_age = repeat_age(&command.ext).filter(|_| is_send && forward_header.is_some());
+    // A new key would hide the first copy of a repeat.
+    if is_send && repeat_age.is_none() {
         with_key(&server.broker, &mut command);
     }
     if forward_header.is_none() && deposed_append.is_none() && !fits_a_frame(&command) {
@@ -254,6 +262,7 @@ fn enqueue(
         forward_header,
         requester,
         deposed_append,
+        repeat_age,
         has_predecessors,
         age,
     };
@@ -325,20 +334,7 @@ fn with_key(broker: &Broker, command: &mut Command) {
 }
 
 fn refusal(broker: &Broker, why: ForwardRefusal) -> Command {
-    let unavailable = |why: &str| refuse(response::SERVICE_NOT_AVAILABLE, format!("service not available now: {why}"));
-    let answer = match why {
-        // A slave must not try this one again: later requests of its client may have found room.
-        ForwardRefusal::Full => unavailable("too many requests wait for a new master"),
-        ForwardRefusal::Late => unavailable("no master was found in time"),
-        ForwardRefusal::NotMaster => {
-            ForwardOutcome::NotAppended.write(unavailable("this replica is not the master, nor to pass it on"))
-        }
-        ForwardRefusal::Outdated => unavailable("the request has waited here for too long to be passed on"),
-        ForwardRefusal::Unknown => unavailable("the master was lost on the way; the message may have been stored")
-            .with_ext(MAY_HAVE_EFFECT, true),
-        ForwardRefusal::ShuttingDown => unavailable("this replica is stopping"),
-    };
-    with_send_fields(broker, answer)
+    with_send_fields(broker, forwarding::remoting::refusal(why))
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ mod deliveries;
 mod isolation;
 mod lite;
 mod operation;
+mod other_sets;
 mod placement;
 mod presence;
 mod produce;

@@ -11,10 +11,11 @@
 //! - `wire` turns frames into operations, and their results and errors into frames.
 //! - `grpc` turns the calls of RocketMQ 5's SDKs into the same operations. One becomes a frame only if another process
 //!   has to execute it.
-//! - `forward` sends clients' requests on to the master.
+//! - `forward` sends clients' requests on to the master, by the rules of the crate `forwarding`.
 //! - `peers/sync` copies topics, groups, users and offsets from the master (S13).
 //! - `peers/registration` registers the broker, and the set's alias, with the nameservers.
 //! - `peers/repair` replaces what this disk has lost or changed of the log with the bytes of another replica.
+//! - `peers/silent_slaves` calls a slave whose acknowledgement is overdue.
 //! - `peers/acting` lets a slave with a fixed role act for its master while that is away.
 //! - `disk` deletes the log's oldest files (`retention`), and checks whose store this is (`provenance`), and of which
 //!   format.
@@ -44,7 +45,7 @@ use crate::access_control::AccessControl;
 use crate::disk::provenance::{self, Provenance, loss};
 use crate::disk::{dledger_store, retention, store_format};
 use crate::observe::status;
-use crate::peers::{acting, address_check, alias, registration, repair, sync, topology};
+use crate::peers::{acting, address_check, alias, registration, repair, silent_slaves, sync, topology};
 use crate::remoting::Rpc;
 use crate::remoting::reply::pass_on;
 use crate::server::Server;
@@ -87,6 +88,8 @@ pub struct Running {
     pub role: watch::Receiver<RoleState>,
     /// Takes another `namesrvAddr` while the broker runs.
     pub namesrv_addr: watch::Sender<Option<String>>,
+    /// Serves gRPC, for further ports of this process.
+    pub grpc_service: Arc<dyn node::grpc::Service>,
     main: JoinHandle<anyhow::Result<()>>,
 }
 
@@ -190,8 +193,39 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     let server = Server::new(parts, access_control, client.clone());
     let role = server.broker.role.clone();
     let (namesrv_addr, nameservers) = (server.namesrv_addr.clone(), server.namesrv_addr.subscribe());
-    let main = tokio::spawn(run(server, (listener, routes), others, client, nameservers, stop, inner));
-    Ok(Running { address, role, namesrv_addr, main })
+    let front_ends = FrontEnds::new(server, listener.local)?;
+    let grpc_service = front_ends.grpc_service.clone();
+    let main = tokio::spawn(run(front_ends, (listener, routes), others, client, nameservers, stop, inner));
+    Ok(Running { address, role, namesrv_addr, grpc_service, main })
+}
+
+/// What answers the two protocols.
+struct FrontEnds {
+    rpc: Arc<Rpc>,
+    grpc: Arc<grpc::FrontEnd>,
+    grpc_service: Arc<dyn node::grpc::Service>,
+}
+
+impl FrontEnds {
+    fn new(server: Arc<Server>, listening: SocketAddr) -> anyhow::Result<FrontEnds> {
+        let broker = &server.broker;
+        let settings = &broker.config.access;
+        let by_network = broker.config.address_by_network(broker.store_host.port())?;
+        let names = settings.published().chain([broker.address.clone()]);
+        let names = names.chain(by_network.addresses().map(str::to_owned)).collect();
+        let access = Access::new(settings.secret(broker.config.wanted_credentials()?), names);
+        let checks_users = server.access_control.is_on();
+        if broker.config.has_controllers() {
+            access.warn_if_open(listening, "end its mastership, hold its writes and copy its topics and groups");
+        } else if !checks_users {
+            let anybody =
+                "copy its topics and groups as a slave and, until it has users, delete them and change settings";
+            access.warn_if_open(listening, anybody);
+        }
+        let rpc = Arc::new(Rpc { server, access });
+        let grpc = grpc::FrontEnd::new(rpc.clone());
+        Ok(FrontEnds { grpc_service: node::grpc::greeting(grpc.clone(), checks_users), rpc, grpc })
+    }
 }
 
 /// The second port, `listenPort` - 2. Only Java's slaves need it, so the broker also starts without it.
@@ -295,7 +329,8 @@ fn services(rpc: &Arc<Rpc>, client: &Client, stop: &CancellationToken) -> Vec<Bo
     let from_master = Arc::new(move |_: &str, request: Command| Some(pass_on(&passing_on, &request)));
     vec![
         forward::run(server.clone(), server.client_for_forwarding(), local, stop.clone()).boxed(),
-        forward::pause::watch(server.clone(), stop.clone()).boxed(),
+        server.forward.pauses.clone().watch(stop.clone()).boxed(),
+        silent_slaves::run(server.clone(), stop.clone()).boxed(),
         topology::follow::run(server.clone(), stop.clone()).boxed(),
         access_control::follow_files(server.access_control.clone(), stop.clone()).boxed(),
         background::follow_role(server.clone(), stop.clone()).boxed(),
@@ -317,7 +352,7 @@ fn services(rpc: &Arc<Rpc>, client: &Client, stop: &CancellationToken) -> Vec<Bo
 }
 
 async fn run(
-    server: Arc<Server>,
+    front_ends: FrontEnds,
     (listener, routes): (Listener, ExtraRoutes),
     others: Vec<Listener>,
     client: Client,
@@ -325,24 +360,14 @@ async fn run(
     stop: CancellationToken,
     inner: CancellationToken,
 ) -> anyhow::Result<()> {
+    let FrontEnds { rpc: handler, grpc, grpc_service: service } = front_ends;
+    let server = handler.server.clone();
     let (broker, mut tasks) = (&server.broker, JoinSet::new());
-    let settings = &broker.config.access;
-    let by_network = broker.config.address_by_network(broker.store_host.port())?;
-    let names = settings.published().chain([broker.address.clone()]).chain(by_network.addresses().map(str::to_owned));
-    let names = names.collect();
-    let access = Access::new(settings.secret(broker.config.wanted_credentials()?), names);
-    if broker.config.has_controllers() {
-        access.warn_if_open(listener.local, "end its mastership, hold its writes and copy its topics and groups");
-    } else if !server.access_control.is_on() {
-        let anybody = "copy its topics and groups as a slave and, until it has users, delete them and change settings";
-        access.warn_if_open(listener.local, anybody);
-    }
-    let handler = Arc::new(Rpc { server: server.clone(), access });
     let http = routes.added_to(status::router(server.clone()));
     let (mut listening, graceful_stop) = (JoinSet::new(), CancellationToken::new());
-    let limits = Limits::default();
-    let grpc = grpc::FrontEnd::new(handler.clone());
-    let service = node::grpc::greeting(grpc.clone(), server.access_control.is_on());
+    let trusted_proxies =
+        node::listener::trusted_proxies(&broker.config.trusted_proxies).map_err(anyhow::Error::msg)?;
+    let limits = Limits { trusted_proxies: trusted_proxies.into(), ..Limits::default() };
     let prepared = |it: Listener| it.with_graceful_stop(graceful_stop.clone()).with_service(service.clone());
     for other in others {
         listening.spawn(prepared(other).serve(handler.clone(), None, limits.clone(), inner.clone()));

@@ -9,5 +9,6 @@ pub(crate) mod other_brokers;
 pub(crate) mod registration;
 pub(crate) mod repair;
 pub(crate) mod routes;
+pub(crate) mod silent_slaves;
 pub(crate) mod sync;
 pub(crate) mod topology;

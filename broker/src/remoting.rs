@@ -19,6 +19,7 @@ mod progress;
 mod queries;
 mod queues;
 mod quirks;
+mod relays;
 pub(crate) mod reply;
 mod requests;
 pub(crate) mod runtime;

@@ -180,6 +180,10 @@ impl Server {
         has_room
     }
 
+    pub fn slave_connection(&self, id: BrokerId) -> Option<Arc<Connection>> {
+        self.slaves.lock().get(&id).cloned()
+    }
+
     pub fn slave_connections(&self) -> Vec<Arc<Connection>> {
         self.slaves.lock().values().filter(|it| !it.is_closed()).cloned().collect()
     }

@@ -4,6 +4,7 @@
 mod owner;
 
 use crate::metrics::Metrics;
+use crate::proxies::Proxies;
 use crate::published::Published;
 use crate::route::{Aliases, Asker, ConnectionId, Known, Member, Registration, Round};
 use crate::rpc::{Nameserver, Peer, Registering};
@@ -18,7 +19,9 @@ use node::remoting::{Connection, Handler, Reply};
 pub(crate) use owner::run;
 use parking_lot::RwLock;
 use proto::alias::WITH_ALIASES;
+use proto::body::PROXY_REPORT;
 use proto::code::{request, response};
+use proto::header::CheckReplicaRequest;
 use proto::remoting::Command;
 use proto::{BrokerId, Millis};
 use std::collections::BTreeMap;
@@ -35,6 +38,8 @@ const QUEUE: usize = 10_000;
 const LARGE: usize = 64 * 1024;
 /// How long a broker may take to answer when another one claims its name.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(1);
+/// The same for a replica that has left its SyncStateSet. One that is only slow registers again.
+const QUICK_SIGN_OF_LIFE: Duration = Duration::from_millis(250);
 /// After this many attempts the registration is refused, and the broker tries again later.
 const ROUNDS: usize = 3;
 
@@ -52,6 +57,8 @@ pub(crate) enum Input {
     Closed(ConnectionId),
     /// Removes a broker that does not answer although its connection is open.
     Forget(ConnectionId),
+    /// Asks for the connection over which a replica has registered.
+    ConnectionOf(CheckReplicaRequest, oneshot::Sender<Option<Arc<Connection>>>),
     Known(oneshot::Sender<Known>),
     Reconcile(Round, Vec<Peer>),
 }
@@ -68,6 +75,7 @@ pub(crate) struct Registry {
     decoders: Arc<Semaphore>,
     /// Routes without aliases are for them.
     tools: Arc<RwLock<Tools>>,
+    proxies: Arc<RwLock<Proxies>>,
 }
 
 /// The side of the task that owns the tables. It receives what a [`Registry`] sends.
@@ -81,8 +89,14 @@ pub(crate) fn channel(nameserver: Nameserver) -> (Registry, Inbox) {
     let published = Arc::new(ArcSwap::from_pointee(Published::new(nameserver)));
     let decoders = Arc::new(Semaphore::new(1));
     let published_here = published.clone();
-    let registry =
-        Registry { owner, published: published_here, metrics: Arc::default(), decoders, tools: Arc::default() };
+    let registry = Registry {
+        owner,
+        published: published_here,
+        metrics: Arc::default(),
+        decoders,
+        tools: Arc::default(),
+        proxies: Arc::default(),
+    };
     (registry, Inbox { inputs, published })
 }
 
@@ -92,7 +106,8 @@ impl Registry {
     }
 
     pub(crate) fn status(&self) -> Status {
-        Status::of(&self.published.load().nameserver, monotonic_ms())
+        let now = monotonic_ms();
+        Status::of(&self.published.load().nameserver, self.proxies.read().list(now).proxies, now)
     }
 
     /// How many broker sets take no message of any topic.
@@ -185,6 +200,25 @@ impl Registry {
         self.ask(|reply| Input::Register { from, registration, reply })
     }
 
+    /// Takes a replica out of the routes if it does not answer. Its host may be lost, which closes no connection.
+    fn check_replica(&self, request: &Command) -> BoxFuture<'static, Command> {
+        let connection = request.header().map(|replica| self.ask(|reply| Input::ConnectionOf(replica, reply)));
+        let owner = self.owner.clone();
+        Box::pin(async move {
+            let replica = match connection {
+                Ok(connection) => connection.await.ok().flatten(),
+                Err(error) => return Command::error(response::SYSTEM_ERROR, error.to_string()),
+            };
+            if let Some(replica) = replica
+                && replica.call(Command::request(request::BROKER_HEARTBEAT), QUICK_SIGN_OF_LIFE).await.is_err()
+            {
+                replica.close();
+                let _stopping = owner.send(Input::Forget(replica.id)).await;
+            }
+            Command::response(response::SUCCESS)
+        })
+    }
+
     /// If two brokers claim one name, the one that answers keeps it. The other one is told the address of the first.
     async fn resolve_conflict(&self, from: &Arc<Connection>, first: Asked<Outcome>) -> Command {
         let mut outcome = first.await;
@@ -246,13 +280,22 @@ impl Handler for Registry {
                 request.ext.insert(WITH_ALIASES, wanted.as_deref().unwrap_or("false"));
             }
         }
-        let answer = self.published.load().answer(now, asker, &request);
+        if let Some(report) = request.ext.get(PROXY_REPORT).filter(|_| code == request::GET_BROKER_CLUSTER_INFO) {
+            self.proxies.write().on_report(now, asker, report);
+        }
+        let answer = match code {
+            request::BATON_PROXIES => Some(
+                Command::response(response::SUCCESS).with_body(proto::json::to_vec(&self.proxies.read().list(now))),
+            ),
+            _ => self.published.load().answer(now, asker, &request),
+        };
         if let Some(answer) = answer {
             self.metrics.answered(code, answer.code, began.elapsed());
             return Reply::Now(answer);
         }
         let answer = match code {
             request::REGISTER_BROKER => self.register(connection, request),
+            request::BATON_CHECK_REPLICA => self.check_replica(&request),
             _ => self.change(request),
         };
         let metrics = self.metrics.clone();
@@ -265,6 +308,7 @@ impl Handler for Registry {
 
     fn closed(&self, connection: &Arc<Connection>) {
         self.tools.write().remove(asker(connection));
+        self.proxies.write().on_closed(connection.id);
         // This input must not be lost: a dead master would stay in its route until it expires.
         if let Err(mpsc::error::TrySendError::Full(input)) = self.owner.try_send(Input::Closed(connection.id)) {
             let sender = self.owner.clone();

@@ -280,6 +280,12 @@ impl RouteTable {
         expired
     }
 
+    /// The connection over which a replica has registered here.
+    pub(crate) fn connection_of(&self, broker_set: &str, id: BrokerId) -> Option<ConnectionId> {
+        let set = self.sets.get(broker_set)?;
+        self.live_in(broker_set, &set.cluster, set.addresses.get(&id)?)?.connection()
+    }
+
     /// The number of replicas that have registered here. Aliases do not count.
     pub(crate) fn live_replicas(&self) -> usize {
         self.replicas().filter(|it| it.connection().is_some()).count()

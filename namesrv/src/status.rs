@@ -9,9 +9,12 @@ use axum::http::{StatusCode, header::CONTENT_TYPE};
 use axum::response::IntoResponse;
 use axum::routing::get;
 use proto::Millis;
-use proto::body::ClusterInfo;
+use proto::body::{ClusterInfo, ProxyReport};
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
+
+/// A console reads a megabyte of the status at most.
+const MOST_PROXIES: usize = 100;
 
 /// The content of `/status.json`.
 #[derive(Debug, Serialize)]
@@ -30,10 +33,16 @@ pub(crate) struct Status {
     pub(crate) aliases: usize,
     pub(crate) topics: usize,
     pub(crate) cluster: ClusterInfo,
+    /// Some of the proxies, those with problems first.
+    proxies: Vec<ProxyReport>,
+    proxy_count: usize,
 }
 
 impl Status {
-    pub(crate) fn of(nameserver: &Nameserver, now: Millis) -> Status {
+    pub(crate) fn of(nameserver: &Nameserver, mut proxies: Vec<ProxyReport>, now: Millis) -> Status {
+        let proxy_count = proxies.len();
+        proxies.sort_by_key(|proxy| proxy.problems.is_empty());
+        proxies.truncate(MOST_PROXIES);
         Status {
             version: proto::VERSION_NAME,
             bind_address: nameserver.config.bind_address.clone(),
@@ -46,6 +55,8 @@ impl Status {
             aliases: nameserver.table.aliases(),
             topics: nameserver.table.topics().len(),
             cluster: nameserver.table.cluster_info(Aliases::Hidden),
+            proxies,
+            proxy_count,
         }
     }
 }

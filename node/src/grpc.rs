@@ -13,7 +13,7 @@ pub use body::RequestMemory;
 pub use client::{Call, Client};
 pub use layers::greeting;
 pub(crate) use layers::with_pages;
-pub use upstream::{Upstream, unavailable};
+pub use upstream::{CallFailure, Upstream};
 pub use wrong_port::WrongPort;
 
 use crate::remoting::server::{AddressShare, Turn};

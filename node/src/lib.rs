@@ -31,6 +31,7 @@ pub mod metrics;
 pub mod ownership;
 pub mod parent;
 pub mod properties;
+mod proxy_header;
 pub mod remoting;
 pub mod resolver;
 pub mod shared_page;

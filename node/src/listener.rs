@@ -2,7 +2,7 @@
 //!
 //! `PRI ` begins HTTP/2, any other upper-case letter HTTP/1. Everything else is remoting. Each protocol may come inside
 //! TLS, which begins with the byte 16 (hexadecimal). A PROXY v1 or v2 header may come first and replaces the peer's
-//! address.
+//! address. Only from a trusted proxy does it also replace the address that rights and quotas go by.
 
 mod bind;
 mod connection_limit;
@@ -28,10 +28,11 @@ use crate::remoting::server::AddressShare;
 use crate::remoting::{Connection, Handler, server};
 use crate::socket::{Rewound, Socket, unmapped};
 use crate::tls::{Grpc, ServerTls};
-use connection_limit::{ConnectionLimit, LimitReached};
+use connection_limit::{ConnectionLimit, ConnectionPermit, LimitReached};
 pub use connection_limit::{SharedConnections, file_limit, raise_file_limit};
 use http::Versions;
 use preface::{Preface, Protocol, read_preface};
+use proto::network::Network;
 use starting::Waiting;
 use std::convert::Infallible;
 use std::io;
@@ -261,7 +262,7 @@ async fn accept(
     let limit = |all: usize| ConnectionLimit::new(all, (all.saturating_mul(per_address) / 100).max(1), address_memory);
     let of_server = serving.limits.open.0.get_or_init(|| limit(most));
     let of_process = OF_PROCESS.get_or_init(|| limit(raise_file_limit()));
-    let refused = LogLimiter::new();
+    let limits = Arc::new(ConnectionLimits { of_server: of_server.clone(), of_process: of_process.clone() });
     loop {
         // A flood of new connections must not keep this thread from the open ones.
         tokio::task::yield_now().await;
@@ -273,30 +274,23 @@ async fn accept(
                 continue;
             }
         };
-        let (permit, descriptor) = match of_server.take(peer.ip()).and_then(|it| Ok((it, of_process.take(peer.ip())?)))
-        {
-            Ok(permits) => permits,
-            Err(full) => {
-                refused.log(|suppressed| match full {
-                    LimitReached::All(limit) => {
-                        warn!(%peer, limit, suppressed, "connection refused: too many are open")
-                    }
-                    LimitReached::Address(limit) => {
-                        warn!(%peer, limit, suppressed, "connection refused: this address has too many")
-                    }
-                });
-                continue;
-            }
-        };
+        let Some(mut permits) = limits.admit(peer) else { continue };
         let serving = serving.clone();
+        let limits = limits.clone();
         // Each stage and each protocol is boxed, so that an idle connection keeps only the state of its own.
         connections.spawn(async move {
             let opened = match arrival {
-                Arrival::New(stream) => Box::pin(serving.opened(stream, peer, &permit.share)).await,
+                Arrival::New(stream) => Box::pin(serving.opened(stream, peer, &permits.of_server.share)).await,
                 Arrival::Waited(opened) => Some(*opened),
             };
+            let client = opened.as_ref().and_then(|opened| serving.client_behind(peer, opened));
+            if let Some(client) = client {
+                let Some(of_client) = limits.admit(client) else { return };
+                permits = of_client;
+            }
+            let Permits { of_server: permit, descriptor } = permits;
             if let Some(opened) = opened {
-                serving.connection(opened, peer, permit.share.clone()).await;
+                serving.connection(opened, client.unwrap_or(peer), permit.share.clone()).await;
             }
             drop(descriptor);
             // The quotas are forgotten with the address's last connection, so hanging up must not renew them.
@@ -304,6 +298,42 @@ async fn accept(
             drop(permit);
         });
     }
+}
+
+struct ConnectionLimits {
+    of_server: Arc<ConnectionLimit>,
+    of_process: Arc<ConnectionLimit>,
+}
+
+struct Permits {
+    of_server: ConnectionPermit,
+    descriptor: ConnectionPermit,
+}
+
+impl ConnectionLimits {
+    /// Logs why there is no room for a connection.
+    fn admit(&self, peer: SocketAddr) -> Option<Permits> {
+        static REFUSED: LogLimiter = LogLimiter::new();
+        let take =
+            || Ok(Permits { of_server: self.of_server.take(peer.ip())?, descriptor: self.of_process.take(peer.ip())? });
+        let log = |full| {
+            REFUSED.log(|suppressed| match full {
+                LimitReached::All(limit) => warn!(%peer, limit, suppressed, "connection refused: too many are open"),
+                LimitReached::Address(limit) => {
+                    warn!(%peer, limit, suppressed, "connection refused: this address has too many")
+                }
+            });
+        };
+        take().map_err(log).ok()
+    }
+}
+
+/// Reads `trustedProxies`. An error names the wrong entry.
+pub fn trusted_proxies(text: &str) -> Result<Vec<Network>, String> {
+    let mistake = |entry| {
+        format!("`trustedProxies`: `{}`: want an IP address, or a network such as 10.0.0.0/24", proto::printable(entry))
+    };
+    crate::properties::list(text).map(|entry| Network::parse(entry).ok_or_else(|| mistake(entry))).collect()
 }
 
 /// What an HTTP connection costs its quota at least. The listener and the kernel work for it, too.
@@ -344,6 +374,12 @@ impl Serving {
             Err(_) => debug!(%peer, "connection closed: it never said enough"),
         }
         None
+    }
+
+    /// The client that a trusted proxy names.
+    fn client_behind(&self, peer: SocketAddr, opened: &Opened) -> Option<SocketAddr> {
+        let is_trusted = || self.limits.trusted_proxies.iter().any(|network| network.contains(peer.ip()));
+        opened.preface.peer.filter(|_| is_trusted()).map(unmapped)
     }
 
     async fn connection(&self, opened: Opened, peer: SocketAddr, share: AddressShare) {

@@ -208,6 +208,14 @@ pub mod request {
     pub const BATON_TOPIC_SETS: i32 = 31042;
     /// Baton, between nameservers: return the brokers that you know, and their topics.
     pub const BATON_PEER_ROUTES: i32 = 31050;
+    /// Baton, operator to nameserver: return the proxies that use you.
+    pub const BATON_PROXIES: i32 = 31051;
+    /// Baton, master to nameserver: this replica has left the SyncStateSet, so check whether it still answers.
+    pub const BATON_CHECK_REPLICA: i32 = 31052;
+    /// Baton, proxy or broker of another set to a replica: a long poll for the next change of its role.
+    pub const BATON_WATCH_ROLE: i32 = 31060;
+    /// Baton, from the same to a replica, first on a connection: the following requests are passed on for clients.
+    pub const BATON_RELAY_HELLO: i32 = 31061;
 }
 
 /// How a request ended (`RemotingSysResponseCode`, `ResponseCode`).

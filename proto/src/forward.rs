@@ -3,8 +3,9 @@
 
 use crate::header::{HeaderError, Member};
 use crate::remoting::{Command, PackedFields};
-use crate::{BrokerId, Epoch, Offset};
+use crate::{BrokerId, Epoch, Millis, Offset};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 const HEADER: &str = "forwarded request";
 const FORWARDED_BY: &str = "batonForwardedBy";
@@ -14,6 +15,20 @@ const NOT_APPENDED: &str = "batonNotAppended";
 const UNKNOWN: &str = "batonUnknown";
 /// Marks the refusal of a request that may have taken effect all the same.
 pub const MAY_HAVE_EFFECT: &str = "batonMayHaveEffect";
+/// Marks a request that a proxy sends again: the milliseconds since its first attempt. A master searches that much of
+/// its log for a send before it appends it, and lets a pull wait that much less.
+pub const REPEAT_AGE: &str = "batonRepeatAge";
+/// In place of a replica's id: a proxy, or a broker of another set.
+pub const BY_OUTSIDER: BrokerId = -1;
+/// A replica answers BATON_WATCH_ROLE after this time, even if nothing has changed.
+pub const LONGEST_ROLE_WATCH: Duration = Duration::from_secs(5);
+
+/// Reads [`REPEAT_AGE`].
+pub fn repeat_age(ext: &PackedFields) -> Option<Millis> {
+    /// No proxy holds a request longer.
+    const LONGEST: Millis = 120_000;
+    ext.get(REPEAT_AGE)?.parse().ok().map(|age| LONGEST.min(age))
+}
 
 /// Marks a request as forwarded. The receiver executes or refuses it, and never passes it on again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,7 +10,10 @@ mod reserved;
 pub mod v2;
 
 pub use handles::{Receipt, TransactionId};
-pub use metadata::{AUTHORIZATION, CLIENT_ID, CLIENT_VERSION, DATE_TIME, LANGUAGE, Signature, TIMEOUT, parse_timeout};
+pub use metadata::{
+    AUTHORIZATION, CLIENT_ID, CLIENT_VERSION, DATE_TIME, LANGUAGE, MASTER_EPOCH, REPEAT_AGE, Signature, TIMEOUT,
+    parse_timeout,
+};
 
 use bytes::Bytes;
 use prost::Message;

@@ -11,6 +11,7 @@ mod client;
 mod controller;
 mod namesrv;
 mod pop;
+mod proxy;
 
 pub use auth::*;
 pub use broker::*;
@@ -19,6 +20,7 @@ pub use client::*;
 pub use controller::*;
 pub use namesrv::*;
 pub use pop::*;
+pub use proxy::*;
 
 use crate::command::ExtFields;
 pub use crate::remoting::PackedFields;

@@ -27,6 +27,7 @@ pub mod properties;
 pub mod queue_entry;
 pub mod release;
 pub mod remoting;
+pub mod route_json;
 pub mod signature;
 pub mod timer;
 pub mod topic;

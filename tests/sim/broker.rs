@@ -119,6 +119,7 @@ fn replica_config(ctx: &SimContext, node: NodeId) -> ReplicaConfig {
         },
         min_in_sync_replicas: lead::least(ctx),
         max_time_not_catchup_ms: ctx.profile.not_catchup_ms,
+        suspects_slaves: !ctx.profile.fixed_times,
     }
 }
 

@@ -25,6 +25,7 @@
 //! S12       readers::on_readable               no queue offset is given twice
 //! S13       readers::serves, offset_told       a new master has the acknowledged topics and offsets
 //! S14       world/end.rs: verify_healing       a set has a master in time, and is whole in time
+//! proxy     proxied::on_proxied                what a proxy repeats is stored once, and in its order
 //! the end   verify_the_end,                    every acknowledged message is there, and was consumed
 //!           readers::verify_delivery
 //! ```
@@ -38,6 +39,7 @@ mod java;
 mod moves;
 mod pops;
 mod proof;
+mod proxied;
 mod queues;
 mod readers;
 mod uses;
@@ -144,6 +146,7 @@ pub struct GroundTruth {
     queues: queues::Queues,
     waiting: waiting::Waiting,
     pops: pops::Pops,
+    proxied: proxied::Proxied,
     pub uses: Uses,
     /// By broker: up to which offset its log has been compared with `confirmed`.
     compared: Vec<Offset>,
@@ -195,6 +198,7 @@ impl GroundTruth {
             queues: queues::Queues::default(),
             waiting: waiting::Waiting::default(),
             pops: pops::Pops::default(),
+            proxied: proxied::Proxied::default(),
             uses: Uses::default(),
             compared: vec![0; brokers],
             agreement: Agreement::new(brokers),

@@ -81,6 +81,7 @@ pub enum Mutant {
     TakesReconnectionForLeaving,
     RoutesChangeWithRestarts,
     HidesLostAnswers,
+    ProxyMarksNoRepeat,
 }
 
 impl Mutant {
@@ -214,6 +215,8 @@ pub const TOLD: &[Mutant] = &[
     Mutant::RoutesChangeWithRestarts,
     // A broker cannot tell that an answer was lost, and renews its messages.
     Mutant::HidesLostAnswers,
+    // A proxy repeats a send, and does not tell the new master.
+    Mutant::ProxyMarksNoRepeat,
 ];
 
 /// Returns the bug with this name in [`Mutant`].

@@ -33,6 +33,8 @@ pub enum Topic {
     Dead,
     /// Has message groups, in all sets.
     Fifo,
+    /// Gets the sends of a producer behind a proxy.
+    Proxied,
 }
 
 /// The consumer group that pops [`Topic::Popped`].
@@ -54,7 +56,7 @@ pub fn queue_of(message: u32) -> usize {
     (message % 7) as usize % in_use
 }
 
-const TOPICS: [Topic; 10] = [
+const TOPICS: [Topic; 11] = [
     Topic::Read,
     Topic::Remade,
     Topic::Delayed,
@@ -65,6 +67,7 @@ const TOPICS: [Topic; 10] = [
     Topic::Retried,
     Topic::Dead,
     Topic::Fifo,
+    Topic::Proxied,
 ];
 
 impl Topic {
@@ -80,6 +83,7 @@ impl Topic {
             Topic::Retried => "%RETRY%pops_p",
             Topic::Dead => "%DLQ%pops",
             Topic::Fifo => "f",
+            Topic::Proxied => "x",
         }
     }
 

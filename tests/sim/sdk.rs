@@ -3,12 +3,15 @@
 //!
 //! `link` carries calls, `producer` and `consumer` behave as the SDKs do, and `order` has the checks. The brokers'
 //! faults come from the schedule. Those of connections, proxy and nameserver are drawn here.
+//!
+//! `proxy` adds a remoting producer for each set, behind the real decisions of `mqproxy`.
 
 mod consumer;
 mod link;
 mod nameserver;
 mod order;
 mod producer;
+mod proxy;
 mod seeds;
 
 pub use link::{Call, Frame};
@@ -29,6 +32,7 @@ use proto::body::SubscriptionGroupConfig;
 use proto::code::{request, response};
 use proto::header::CreateTopicRequest;
 use proto::remoting::Command;
+use proxy::ProxiedProducer;
 use std::collections::BTreeSet;
 
 /// The names of the host of all applications, and of the nameserver's.
@@ -40,6 +44,8 @@ const GROUP: &str = "fifo";
 /// Queues of the topic in each set.
 const QUEUES: i32 = 2;
 const CLIENTS_OF_EACH_KIND: usize = 3;
+/// Topics and groups that the operator creates in each set.
+const CREATIONS: usize = 3;
 const TICK_US: u64 = 10_000;
 /// Of 1,000 seconds so many have a restart of the proxy, one of the nameserver, and a break of a client's connections.
 const PROXY_RESTARTS: u64 = 60;
@@ -53,6 +59,7 @@ pub struct Applications {
     created: BTreeSet<i32>,
     producers: Vec<(Link, Producer)>,
     consumers: Vec<(Link, Consumer)>,
+    proxied: Vec<ProxiedProducer>,
     pub order: Order,
     ticks: u64,
 }
@@ -67,6 +74,7 @@ impl Applications {
         let producer = |number| (link("producer", number, Sdk::Java), Producer::new(number));
         ctx.net.hosts[host.0].life = Some(0);
         ctx.timer(host, TICK_US, Timer::Client);
+        let proxied = ctx.sets().map(|set| ProxiedProducer::new(ctx, host, set)).collect();
         let consumer = |number| {
             let sdk = ctx.rng.pick(&[Sdk::Java, Sdk::Java, Sdk::Python, Sdk::Go]);
             let sdk = if ctx.is(Mutant::HidesLostAnswers) { Sdk::Java } else { sdk };
@@ -78,6 +86,7 @@ impl Applications {
             created: BTreeSet::new(),
             producers: (0..CLIENTS_OF_EACH_KIND).map(producer).collect(),
             consumers: (0..CLIENTS_OF_EACH_KIND).map(consumer).collect(),
+            proxied,
             order: Order::default(),
             ticks: 0,
         }
@@ -100,6 +109,9 @@ impl Applications {
         conn: u64,
         incoming: Incoming,
     ) {
+        if node == self.host && self.proxied.iter_mut().any(|producer| producer.on_incoming(ctx, conn, &incoming)) {
+            return;
+        }
         match incoming {
             Incoming::Data(Packet::Remoting(question)) if node != self.host => {
                 self.nameserver.answer(ctx, brokers, conn, &question);
@@ -120,12 +132,13 @@ impl Applications {
         ctx.timer(self.host, TICK_US, Timer::Client);
         self.ticks += 1;
         let is_new_second = self.ticks.is_multiple_of(1_000_000 / TICK_US);
-        if self.created.len() < 2 * ctx.profile.sets {
+        if self.created.len() < CREATIONS * ctx.profile.sets {
             return if is_new_second {
                 self.create_topic_and_group(ctx, brokers)
             };
         }
         self.nameserver.on_tick(ctx, brokers);
+        self.proxied.iter_mut().for_each(|producer| producer.on_tick(ctx));
         for broker in brokers {
             broker.leads().into_iter().for_each(|epoch| self.order.master_has(ctx.now, broker.set, epoch));
         }
@@ -182,13 +195,15 @@ impl Applications {
             consume_message_orderly: true,
             ..Default::default()
         };
-        let requests = [
+        let proxied = CreateTopicRequest { topic: Topic::Proxied.name().to_owned(), attributes: None, ..topic.clone() };
+        let requests: [Command; CREATIONS] = [
+            Command::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&proxied),
             Command::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&topic),
             Command::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(proto::json::to_vec(&group)),
         ];
         for master in brokers.iter().filter(|broker| broker.leads().is_some()) {
             let SetId(set) = master.set;
-            for (opaque, request) in (2 * set as i32..).zip(requests.clone()) {
+            for (opaque, request) in ((CREATIONS * set) as i32..).zip(requests.clone()) {
                 let conn = ctx.connect(self.host, master.node, Port::Main);
                 ctx.send(conn, self.host, Packet::Remoting(Box::new(Command { opaque, ..request })));
             }

@@ -169,6 +169,9 @@ pub struct DemoArgs {
     /// Load after the old master is back
     #[arg(long, value_parser = duration, default_value = "3s")]
     pub after: Duration,
+    /// Freeze the master instead of killing it. It then falls silent, as a host that loses power
+    #[arg(long)]
+    pub freeze: bool,
     /// Keep the folder with configuration, data and logs
     #[arg(long)]
     pub keep: bool,

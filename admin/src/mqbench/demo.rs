@@ -1,12 +1,14 @@
 //! `mqbench demo`, `up` and `down`: run the quick-start cluster on this machine.
 
 use super::args::{DemoArgs, DownArgs, Programs, UpArgs};
-use super::failover::{Fault, Setup, Trial};
+use super::failover::{Fault, Report, Setup, Trial};
+use super::proxy_client::{Experience, ProxyClient};
 use super::quick_start::{self, Form, Lifetime, Node, Ports, Process, QuickStart, REPLICAS, Supervision};
 use super::timeline::Phase;
 use super::topic;
 use anyhow::{Context, bail};
 use client::{Admin, AdminOptions};
+use rustix::process::Signal;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -21,9 +23,18 @@ const REJOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the killed master stays away, so that the live view shows the set without it.
 const AWAY: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(20);
+/// The controllers suspect no master that has just been elected.
+const BEFORE_FREEZE: Duration = Duration::from_millis(2_500);
 
-/// Starts the cluster, kills its master under load, lets it return, and checks every message. All processes end with
-/// this one.
+#[derive(serde::Serialize)]
+struct DemoReport {
+    #[serde(flatten)]
+    trial: Report,
+    proxy_client: Experience,
+}
+
+/// Starts the cluster, kills or freezes its master under load, lets it return, and checks every message. All processes
+/// end with this one.
 pub async fn run(args: DemoArgs) -> anyhow::Result<ExitCode> {
     let folder = std::env::temp_dir().join(format!("baton-demo-{}", std::process::id()));
     let cleaner = Cleaner { folder: (!args.keep).then(|| folder.clone()) };
@@ -72,33 +83,47 @@ async fn show(args: &DemoArgs, folder: &Path, interrupt: &CancellationToken) -> 
         send_timeout: Duration::from_secs(10),
     };
     let trial = Trial::start(setup).await?;
-    trial.live_until(Instant::now() + args.before, interrupt).await?;
+    let proxy_client = ProxyClient::start(&cluster).await?;
+    let before = if args.freeze { args.before.max(BEFORE_FREEZE) } else { args.before };
+    trial.live_until(Instant::now() + before, interrupt).await?;
 
     let old_master = trial.observer.view().route.unwrap_or_else(|| trial.old_master.clone());
     let index = cluster.ports.broker_addresses().iter().position(|it| *it == old_master);
     let index = index.with_context(|| format!("the master, {old_master}, is none of ours"))?;
     let node = Node::Broker(index);
     let process = processes.iter_mut().find(|it| it.node == node).context("the master is not running")?;
-    eprintln!("        SIGKILL to {}, the master (process {})", node.name(), process.pid());
-    let fault = Fault::now(old_master.clone(), format!("SIGKILL to {}, master at {old_master}", node.name()));
-    process.kill()?;
+    let signal = if args.freeze { "SIGSTOP" } else { "SIGKILL" };
+    eprintln!("        {signal} to {}, the master (process {})", node.name(), process.pid());
+    let fault = Fault::now(old_master.clone(), format!("{signal} to {}, master at {old_master}", node.name()));
+    match args.freeze {
+        true => quick_start::signal(process.pid(), Signal::STOP)?,
+        false => process.kill()?,
+    }
     trial.live_until(fault.at + AWAY, interrupt).await?;
 
-    eprintln!("        starting {} again", node.name());
     let restarted = Instant::now();
-    *process = cluster.start(node, Lifetime::WithUs)?;
+    if args.freeze {
+        eprintln!("        SIGCONT to {}", node.name());
+        quick_start::signal(process.pid(), Signal::CONT)?;
+    } else {
+        eprintln!("        starting {} again", node.name());
+        *process = cluster.start(node, Lifetime::WithUs)?;
+    }
     let rejoined = live_until_back(&trial, &old_master, interrupt).await?;
     trial.live_until(Instant::now() + args.after, interrupt).await?;
     for process in &mut processes {
         process.check_running()?;
     }
-    let report = trial.finish(Some(fault), &[(Phase::Restarted, restarted), (Phase::Rejoined, rejoined)]).await?;
+    let proxy_client = proxy_client.finish().await?;
+    let trial = trial.finish(Some(fault), &[(Phase::Restarted, restarted), (Phase::Rejoined, rejoined)]).await?;
     eprintln!("stopping");
     for process in processes.iter_mut().rev() {
         process.stop()?;
     }
-    args.format.print(&report, &format!("\n{}", report.text()))?;
-    Ok(if report.is_clean() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let text = format!("\n{}\n{}", trial.text(), proxy_client.text());
+    let is_clean = trial.is_clean() && proxy_client.lost == 0;
+    args.format.print(&DemoReport { trial, proxy_client }, &text)?;
+    Ok(if is_clean { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Shows the live view until the old master is a member again. Returns when that was.

@@ -2,8 +2,8 @@
 //! the same file.
 
 use crate::dledger::{self, EmbeddedController};
-use crate::ignored_keys;
 use crate::{BrokerArgs, Program, finish, parse, print_config, print_unmissed, report, serve, serving, supervise};
+use crate::{ignored_keys, local_proxy};
 use node::properties::{Loaded, Mistakes, UnknownKey, with_origins};
 use std::process::ExitCode;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -26,7 +26,7 @@ pub(super) fn run(program: &str, args: BrokerArgs, second_line: Option<&str>) ->
         let programs = &[Program::Broker, Program::Controller][..1 + read.controller.iter().len()];
         let ignored = read.ignored();
         report(programs, &read.broker.remarks, &ignored);
-        let Configuration { broker: mut loaded, controller } = read.checked()?;
+        let Configuration { broker: mut loaded, controller, proxy } = read.checked()?;
         if let Some(what) = args.server.prints() {
             loaded.config = loaded.config.in_force();
             print_config(what, &loaded)?;
@@ -40,6 +40,7 @@ pub(super) fn run(program: &str, args: BrokerArgs, second_line: Option<&str>) ->
         if nameservers.is_empty() {
             tracing::warn!("`namesrvAddr` is not set: this broker registers nowhere, and clients do not find it");
         }
+        let proxy = proxy.map(|remoting| local_proxy::config(&loaded.config, remoting));
         let hangup = signal(SignalKind::hangup())?;
         let started = match crate::console::of_broker(&loaded.config) {
             Ok(console) => broker::start_with(loaded.config, console, stop.clone()).await,
@@ -47,6 +48,9 @@ pub(super) fn run(program: &str, args: BrokerArgs, second_line: Option<&str>) ->
         };
         let running = started.map_err(|why| anyhow::Error::msg(with_origins(&format!("{why:#}"), &loaded.origins)))?;
         tokio::spawn(follow_nameservers(args, hangup, running.namesrv_addr.clone()));
+        if let Some(config) = proxy {
+            local_proxy::start(config, &running, &stop).await?;
+        }
         let controller = match controller {
             None => None,
             Some(it) => match EmbeddedController::start(it.config, running.role.clone(), &stop).await {
@@ -88,10 +92,11 @@ async fn follow_nameservers(args: BrokerArgs, mut hangup: Signal, broker: watch:
     }
 }
 
-/// The configuration of the broker, and that of the controller in its process if it belongs to a DLedger group.
+/// The configuration of the broker, and those of a proxy and of a DLedger group's controller in its process.
 struct Configuration {
     broker: Loaded<broker::Config>,
     controller: Option<Loaded<controller::Config>>,
+    proxy: Option<proxy::RemotingConfig>,
 }
 
 impl Configuration {
@@ -102,10 +107,11 @@ impl Configuration {
         broker.remarks.extend(broker.config.remarks());
         broker.remarks.extend(broker.config.beyond_limits());
         broker.config = broker.config.within_limits();
+        let proxy = local_proxy::read(&sources, &mut broker);
         let root = broker.config.root();
         broker.remarks.extend(broker.unknown.iter().filter_map(|it| ignored_keys::misplaced(it, &root)));
         let controller = dledger::read(&sources, &broker);
-        Ok(Configuration { broker, controller })
+        Ok(Configuration { broker, controller, proxy })
     }
 
     /// The keys that neither the broker nor its controller knows.
@@ -118,9 +124,10 @@ impl Configuration {
 
     /// Fails with the mistakes of both configurations, each only once.
     fn checked(self) -> Result<Configuration, Mistakes> {
-        let Configuration { mut broker, controller } = self;
+        let Configuration { mut broker, controller, proxy } = self;
         let mut problems: Vec<_> = broker.config.problems().iter().map(ToString::to_string).collect();
         problems.extend(broker.config.check_new_broker(&broker.origins).err().map(|it| it.to_string()));
+        problems.extend(proxy.iter().flat_map(proxy::RemotingConfig::problems));
         broker.mistakes.extend(ignored_keys::transactions_in_rocksdb(&broker.unknown));
         if let Some(embedded) = &controller {
             // Many of the controller's values follow from the broker's, and are as wrong as these.
@@ -131,7 +138,7 @@ impl Configuration {
             broker.mistakes.extend(theirs);
             broker.origins.extend(embedded.origins.clone());
         }
-        Ok(Configuration { broker: broker.checked(problems)?, controller })
+        Ok(Configuration { broker: broker.checked(problems)?, controller, proxy })
     }
 }
 

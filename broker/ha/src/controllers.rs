@@ -70,6 +70,8 @@ pub(crate) struct Controllers {
     /// Whether this is the store's first process, which gets its id.
     has_new_id: bool,
     leader: Mutex<Option<String>>,
+    /// Notified when a heartbeat has shown another leader.
+    leader_changed: tokio::sync::Notify,
     /// The group of the leader that was found last.
     group: Mutex<Option<Group>>,
     /// What has answered beside that group.
@@ -150,6 +152,7 @@ impl Controllers {
             boot_ids,
             has_new_id,
             leader: Mutex::default(),
+            leader_changed: tokio::sync::Notify::new(),
             group: Mutex::default(),
             other_groups: Mutex::default(),
             search: Mutex::new(no_failure()),
@@ -530,7 +533,13 @@ impl Controllers {
             .with_header(&header)
             .with_body(proto::json::to_vec(&body));
         let Ok(leader) = self.leader().await else { return never_sent(purpose) };
-        match self.client.call(&leader, request, ALTER_TIMEOUT).await {
+        // The leader may have been on the host of the very slave that has to leave.
+        let answer = tokio::select! {
+            biased;
+            answer = self.client.call(&leader, request, ALTER_TIMEOUT) => answer,
+            () = self.leader_changed.notified() => return ProposalOutcome::Unknown,
+        };
+        match answer {
             Ok(answer) => altered(&answer),
             Err(CallError::Refused { .. } | CallError::Connect { .. }) => {
                 self.forget(&leader);
@@ -555,7 +564,10 @@ impl Controllers {
         let header: BrokerHeartbeatResponse = answer.header().ok()?;
         // A leader that does not know this process may lead another group. Only a search compares the groups.
         if header.lease_mills.is_some() && header.registered != Some(false) {
-            *self.leader.lock() = Some(address.to_owned());
+            let before = self.leader.lock().replace(address.to_owned());
+            if before.as_deref() != Some(address) {
+                self.leader_changed.notify_waiters();
+            }
         }
         Some(header)
     }

@@ -15,6 +15,7 @@ pub mod metadata_reports;
 pub mod published;
 pub mod role;
 pub mod slave;
+pub mod slave_probes;
 pub mod sync_state_set;
 
 use crate::{Acknowledgement, RoleState};
@@ -171,6 +172,8 @@ pub struct ReplicaConfig {
     pub acknowledgement: Acknowledgement,
     pub min_in_sync_replicas: usize,
     pub max_time_not_catchup_ms: Millis,
+    /// See [`slave_probes`].
+    pub suspects_slaves: bool,
 }
 
 pub struct Replica {
@@ -318,6 +321,9 @@ impl Replica {
         if let Some(lease) = lease.and_then(|it| u64::try_from(it).ok()) {
             self.lease_until = self.lease_until.max(sent.saturating_add(lease));
             self.step_lease(env, master::Input::Lease { until: self.lease_until });
+            if lease > 0 {
+                self.published.lease_asked_at.send_modify(|asked_at| *asked_at = sent.max(*asked_at));
+            }
         }
         if answer.registered == Some(false) {
             self.role_inputs.push_back(role::Input::Unregistered);
@@ -328,6 +334,9 @@ impl Replica {
     }
 
     fn on_tick(&mut self, env: &mut impl ReplicaEnvironment) {
+        for probe in self.published.slave_probes.take_unanswered() {
+            self.step_master_of(env, probe.epoch, master::Input::Unanswered(probe));
+        }
         self.step_master(env, master::Input::Tick);
         self.role_inputs.push_back(role::Input::Tick);
         self.published.pending_acks.sweep();
@@ -392,6 +401,7 @@ impl Replica {
                 }
                 env.propose(mastership.epoch, set, set_epoch, purpose);
             }
+            master::Output::Probe(probe) => self.published.slave_probes.ask_for(probe),
             master::Output::Reread => self.role_inputs.push_back(role::Input::PollNow),
             master::Output::CloseLink { link, why } => env.close_link(link, &why),
             master::Output::SetChanged => {
@@ -559,6 +569,7 @@ impl Replica {
                 acknowledgement: self.config.acknowledgement,
                 min_in_sync_replicas: self.config.min_in_sync_replicas,
                 max_time_not_catchup_ms: self.config.max_time_not_catchup_ms,
+                suspects_slaves: self.config.suspects_slaves,
             },
             set.clone(),
             set_epoch,

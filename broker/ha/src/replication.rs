@@ -17,6 +17,7 @@ use crate::replica::epochs::EpochHistory;
 use crate::replica::maximal_set::MaximalSet;
 use crate::replica::published::Published;
 use crate::replica::role::{Promise, RoleConfig};
+use crate::replica::slave_probes::SlaveProbes;
 use crate::replica::{Replica, ReplicaConfig, ReplicaEvent};
 use crate::role_requests::RoleRequests;
 use crate::role_source::{FixedRoles, OtherReplicas, RoleSource};
@@ -135,6 +136,7 @@ impl Replication {
             acknowledgement: config.acknowledgement,
             min_in_sync_replicas: config.min_in_sync_replicas,
             max_time_not_catchup_ms: config.ha_max_time_slave_not_catchup_ms,
+            suspects_slaves: config.adaptive_heartbeats && fixed_role.is_none(),
         };
         let published = Arc::new(Published::new(config.min_in_sync_replicas));
         let shared = Arc::new(Shared::new(config, store, epochs, published));
@@ -385,6 +387,24 @@ impl Replication {
     /// when a planned change may have been committed (S10). Controllers that grant no leases count only for the latter.
     pub fn may_be_deposed(&self) -> bool {
         self.shared.published.lease.lock().may_be_deposed(monotonic_ms())
+    }
+
+    /// Whether no successor had been elected at `time`: a heartbeat that was sent later has got a lease. An older lease
+    /// does not prove that for a strict master, because a new leader of the controllers does not wait for it (S5). True
+    /// under controllers that grant no leases.
+    pub fn was_master_at(&self, time: Millis) -> bool {
+        let asked_at = *self.shared.published.lease_asked_at.borrow();
+        asked_at == 0 || asked_at > time
+    }
+
+    /// Returns when [`Replication::was_master_at`] has become true.
+    pub async fn until_confirmed_for(&self, time: Millis) {
+        let mut asked_at = self.shared.published.lease_asked_at.subscribe();
+        let _never_closed = asked_at.wait_for(|asked_at| *asked_at == 0 || *asked_at > time).await.map(drop);
+    }
+
+    pub fn slave_probes(&self) -> &SlaveProbes {
+        &self.shared.published.slave_probes
     }
 
     /// The epoch history of the log, oldest epoch first. With a fixed role the whole log is of epoch 0.

@@ -330,8 +330,11 @@ pub struct Config {
     /// The broker also serves this port, on which applications expect RocketMQ's proxy. 0 opens none, because gRPC is
     /// served on `listenPort` anyway. `--enable-proxy` makes it 8081. RocketMQ: 8081, a key of its proxy.
     pub grpc_server_port: u16,
-    /// One more port that is served like `grpcServerPort`. `remotingListenPort` in the proxy's file sets it.
+    /// One more port that is served like `grpcServerPort`.
     pub grpc_second_port: u16,
+    /// Proxies and load balancers whose PROXY headers name the real client, for policies, quotas and the audit log.
+    /// Addresses or networks, separated by `;`. Default: none.
+    pub trusted_proxies: String,
     /// A topic with the attribute `message.type` takes only messages of that type from gRPC clients.
     /// RocketMQ: a key of its proxy.
     pub enable_topic_message_type_check: bool,

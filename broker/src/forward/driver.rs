@@ -4,15 +4,15 @@
 use super::connection::{MasterConnection, maintain};
 use super::idempotency::Idempotency;
 use super::inbox::Entry;
-use super::queue::{
-    Arrival, AttemptOutcome, ConnectionId, ForwardQueue, ForwardRefusal, Input, MasterLocation, Output, QueueConfig,
-    RequestId, RequestKind, SearchOutcome,
-};
 use super::recover::{self, Scan};
 use super::search::{Finding, Job, log_matches, search};
 use super::{OrderGuard, location, refusal};
 use crate::connection_state::ConnectionState;
 use crate::server::Server;
+use forwarding::queue::{
+    Arrival, AttemptOutcome, ConnectionId, ForwardQueue, ForwardRefusal, Input, MasterLocation, Output, QueueConfig,
+    RequestId, RequestKind, SearchOutcome,
+};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
@@ -183,9 +183,10 @@ impl Driver {
 
     fn arrived(&mut self, entry: Entry) {
         let kind = match entry.forwarding.idempotency {
-            // A send that was appended here has a known place in the log and needs no key.
+            // A send that was appended here has a known place in the log and needs no key. A repeat without a key is
+            // refused by its search.
             Idempotency::Send => RequestKind::Append {
-                searchable: entry.deposed_append.is_some() || recover::identity(&entry.command).is_some(),
+                searchable: entry.may_be_appended() || recover::identity(&entry.command).is_some(),
             },
             Idempotency::Append => RequestKind::Append { searchable: false },
             Idempotency::Repeatable => RequestKind::Repeatable,
@@ -193,6 +194,9 @@ impl Driver {
         if let Some((connection, _)) = entry.requester.as_ref().filter(|_| entry.has_predecessors) {
             self.incomplete.insert(entry.permit.connection_id, connection.clone());
         }
+        // A proxy repeats a send only at a later master than that of its last attempt.
+        let epoch_before_repeat =
+            entry.repeat_age.and(entry.forward_header).map(|header| header.epoch.saturating_sub(1));
         let arrival = Arrival {
             request_id: entry.request_id,
             connection_id: entry.permit.connection_id,
@@ -200,9 +204,10 @@ impl Driver {
             kind,
             bytes: entry.command.body.len() + entry.command.header_memory() + OVERHEAD,
             required_epoch: entry.forward_header.map(|it| it.epoch),
-            append_epoch: entry.deposed_append.as_ref().map(|it| it.epoch),
+            append_epoch: entry.deposed_append.as_ref().map(|it| it.epoch).or(epoch_before_repeat),
             has_predecessors: entry.has_predecessors,
             is_waiting_read: entry.forwarding.is_waiting_read,
+            patience: 0,
             age: entry.age,
         };
         self.slots.insert(entry.request_id, OpenRequest::new(entry));
@@ -413,8 +418,11 @@ impl Driver {
         let at = self.server.broker.role.borrow().master_epoch;
         let job = |request_id| {
             let slot = self.slots.get(&request_id)?;
-            let what = slot.scan.and_then(|_| recover::identity(&slot.entry.command));
-            Some(Job { request_id, appended: slot.appended.clone(), own_begin: slot.own_begin, scan: slot.scan, what })
+            let OpenRequest { own_begin, scan, .. } = *slot;
+            let repeat_age = slot.entry.repeat_age;
+            let what =
+                (scan.is_some() || repeat_age.is_some()).then(|| recover::identity(&slot.entry.command)).flatten();
+            Some(Job { request_id, appended: slot.appended.clone(), own_begin, scan, repeat_age, what })
         };
         let jobs: Vec<_> = request_ids.into_iter().filter_map(job).collect();
         if !jobs.is_empty() {

@@ -1,9 +1,9 @@
 //! The queue between the handlers of requests and the driver that forwards them.
 
 use super::idempotency::Forwarding;
-use super::pause::Pauses;
-use super::queue::{ConnectionId, ForwardRefusal, RequestId};
 use crate::wire::{BROKER_SET, FROM_PULL};
+use forwarding::pause::Pauses;
+use forwarding::queue::{ConnectionId, ForwardRefusal, RequestId};
 use node::remoting::Connection;
 use parking_lot::Mutex;
 use proto::forward::ForwardHeader;
@@ -33,7 +33,7 @@ pub struct Forward {
     waiting: Arc<Waiting>,
     /// Whether the driver has an open connection to the master.
     reaches_master: AtomicBool,
-    pub(super) pauses: Pauses,
+    pub pauses: Arc<Pauses>,
 }
 
 #[derive(Default)]
@@ -93,10 +93,18 @@ pub(super) struct Entry {
     pub(super) requester: Option<(Arc<Connection>, oneshot::Sender<Command>)>,
     /// Set if this replica appended the send, and its mastership ended before the acknowledgement.
     pub(super) deposed_append: Option<DeposedAppend>,
+    /// Set for a send that a proxy repeats: the time since its first attempt.
+    pub(super) repeat_age: Option<Millis>,
     /// Whether earlier sends of its connection still waited for their acknowledgement. They may yet enter the queue.
     pub(super) has_predecessors: bool,
     /// How long ago it may have reached this host.
     pub(super) age: Millis,
+}
+
+impl Entry {
+    pub(super) fn may_be_appended(&self) -> bool {
+        self.deposed_append.is_some() || self.repeat_age.is_some()
+    }
 }
 
 /// The bytes of the send are `begin..end`. `answer` is for the client if they survive the change of the master.
@@ -116,7 +124,7 @@ impl Default for Forward {
             receiver: Mutex::new(Some(receiver)),
             waiting: Arc::default(),
             reaches_master: AtomicBool::new(false),
-            pauses: Pauses::default(),
+            pauses: Arc::default(),
         }
     }
 }
@@ -158,7 +166,7 @@ impl Forward {
             return Err(ForwardRefusal::Full);
         }
         self.sender.try_send(entry).map_err(|error| match error {
-            TrySendError::Full(it) | TrySendError::Closed(it) if it.deposed_append.is_some() => ForwardRefusal::Unknown,
+            TrySendError::Full(it) | TrySendError::Closed(it) if it.may_be_appended() => ForwardRefusal::Unknown,
             TrySendError::Full(_) => ForwardRefusal::Full,
             TrySendError::Closed(_) => ForwardRefusal::ShuttingDown,
         })
@@ -178,6 +186,7 @@ impl Forward {
             forward_header: None,
             requester: None,
             deposed_append: None,
+            repeat_age: None,
             has_predecessors: false,
             age: 0,
         };

@@ -1,6 +1,6 @@
 //! Metrics of forwarded requests.
 
-use super::queue::ForwardRefusal;
+use forwarding::queue::ForwardRefusal;
 use node::metrics::{Counters, Registry, as_micros, micros};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
@@ -70,15 +70,7 @@ impl ForwardMetrics {
 }
 
 fn reason(why: ForwardRefusal) -> Vec<(&'static str, String)> {
-    let reason = match why {
-        ForwardRefusal::Full => "full",
-        ForwardRefusal::Late => "no_master",
-        ForwardRefusal::Outdated => "outdated",
-        ForwardRefusal::NotMaster => "not_master",
-        ForwardRefusal::Unknown => "unknown",
-        ForwardRefusal::ShuttingDown => "stopping",
-    };
-    vec![("reason", reason.to_owned())]
+    vec![("reason", why.label().to_owned())]
 }
 
 fn outcome(name: &str) -> Vec<(&'static str, String)> {

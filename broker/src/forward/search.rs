@@ -1,14 +1,14 @@
 //! Searches this replica's log for sends whose answer was lost, once the log matches the new master's.
 
-use super::queue::{RequestId, SearchOutcome};
 use super::recover::{
     HistoryResult, LogSearch, Scan, SearchResult, SendIdentity, acknowledged, search_history, survives,
 };
 use crate::wire::with_send_fields;
-use ha::Role;
+use forwarding::queue::{RequestId, SearchOutcome};
+use ha::{EpochSpan, Role};
 use messaging::Broker;
 use proto::remoting::Command;
-use proto::{Epoch, Offset};
+use proto::{Epoch, Millis, Offset};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -16,6 +16,8 @@ use tokio::sync::mpsc;
 /// Most bytes of the log that are searched for one send. A replica that does not know where to begin would have to read
 /// a whole epoch.
 const LONGEST: Offset = 1 << 30;
+/// Allows for the time that a repeat has taken from its proxy to the search.
+const TRANSIT_MS: Millis = 250;
 /// Time between two checks whether a send that was found is confirmed.
 const CONFIRMED_PERIOD: Duration = Duration::from_millis(2);
 
@@ -27,6 +29,8 @@ pub(super) struct Job {
     /// Where this replica's own append began, if it was the master.
     pub own_begin: Option<(Epoch, Offset)>,
     pub scan: Option<Scan>,
+    /// For a send that a proxy repeats: the time since its first attempt. Nothing else is known of that.
+    pub repeat_age: Option<Millis>,
     pub what: Option<SendIdentity>,
 }
 
@@ -79,9 +83,14 @@ async fn evaluate(broker: &Arc<Broker>, jobs: Vec<Job>) -> (Vec<(RequestId, Sear
     let spans = broker.replication.epochs();
     let (mut judged, mut stored) = (Vec::new(), Vec::new());
     let mut search = LogSearch::new(&broker.config.broker_name);
-    for Job { request_id, mut appended, own_begin, scan, what } in jobs {
+    let of_repeats = match jobs.iter().filter_map(|job| job.repeat_age).max() {
+        Some(age) => recent_part(broker, spans.clone(), age).await,
+        None => HistoryResult::Absent,
+    };
+    for Job { request_id, mut appended, own_begin, scan, repeat_age, what } in jobs {
         let ends: Vec<_> = appended.iter().map(|(epoch, end, _)| (*epoch, *end)).collect();
-        match (search_history(&spans, &ends, scan), what) {
+        let place = if repeat_age.is_some() { of_repeats } else { search_history(&spans, &ends, scan) };
+        match (place, what) {
             (HistoryResult::Survives(at), _) => {
                 let (_, end, answer) = appended.swap_remove(at);
                 stored.push(Stored { request_id, end, answer: acknowledged(answer) });
@@ -110,6 +119,30 @@ async fn evaluate(broker: &Arc<Broker>, jobs: Vec<Job>) -> (Vec<(RequestId, Sear
     }
     stored.sort_by_key(|it| it.end);
     (judged, stored)
+}
+
+/// The part of the log that has all that was appended in the last `age`.
+///
+/// Each master has stamped its records by its own clock. So the time is counted back from the last record of each
+/// epoch, which is never later than now.
+async fn recent_part(broker: &Broker, spans: Vec<EpochSpan>, age: Millis) -> HistoryResult {
+    let store = broker.store.clone();
+    let end = store.max_offset();
+    let find_start = move || {
+        let mut start = end;
+        for span in spans.iter().rev().filter(|span| span.start < end.min(span.end)) {
+            start = start.min(store.record_stored_before(end.min(span.end), age + TRANSIT_MS));
+            if start > span.start {
+                break;
+            }
+        }
+        start
+    };
+    match node::task::blocking(find_start).await {
+        Ok(start) if start < end => HistoryResult::Between(start, end),
+        Ok(_) => HistoryResult::Absent,
+        Err(_) => HistoryResult::Unclear,
+    }
 }
 
 /// Reads the log once for all sends. `None` for a send that was not found, if the log could not be read completely.

@@ -9,9 +9,12 @@ use axum::http::HeaderMap;
 use messaging::clients::LONGEST_ID;
 use node::grpc::Peer;
 use proto::grpc::v2::{Code, Resource, Status};
-use proto::grpc::{AUTHORIZATION, CLIENT_ID, CLIENT_VERSION, DATE_TIME, LANGUAGE, Signature, TIMEOUT, parse_timeout};
+use proto::grpc::{
+    AUTHORIZATION, CLIENT_ID, CLIENT_VERSION, DATE_TIME, LANGUAGE, MASTER_EPOCH, REPEAT_AGE, Signature, TIMEOUT,
+    parse_timeout,
+};
 use proto::remoting::Language;
-use proto::{light_queue, printable, topic};
+use proto::{Epoch, Millis, light_queue, printable, topic};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -32,6 +35,14 @@ pub struct Arrival {
     pub deadline: Instant,
 }
 
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Relayed {
+    /// This replica appends the call's messages at this epoch, or leaves them to the proxy.
+    pub epoch: Option<Epoch>,
+    /// The time since the first attempt, if the proxy repeats the call.
+    pub repeat_age: Option<Millis>,
+}
+
 impl Arrival {
     pub fn new(sessions: Arc<Sessions>, peer: Arc<Peer>, has_tls: bool, headers: HeaderMap) -> Arrival {
         let timeout = parse_timeout(text(&headers, TIMEOUT)).map_or(LONGEST, |it| it.min(LONGEST));
@@ -44,6 +55,12 @@ impl Arrival {
 
     pub fn peer(&self) -> &Peer {
         &self.peer
+    }
+
+    /// What `mqproxy` says about the call.
+    pub fn relayed(&self) -> Relayed {
+        let epoch = text(&self.headers, MASTER_EPOCH).parse().ok();
+        Relayed { epoch, repeat_age: epoch.and(text(&self.headers, REPEAT_AGE).parse().ok()) }
     }
 
     /// What the client's SDK takes.

@@ -1,6 +1,7 @@
 //! Takes an operation to the master of any broker set, and looks up what that set knows of topics and groups.
 
 use super::operation::{Failure, Here, Operation};
+use super::other_sets::OtherSets;
 use super::status::{self, internal, successful};
 use crate::forward;
 use crate::peers::topology::{BrokerSet, Freshness, NoSets, Sets, Topology};
@@ -11,7 +12,7 @@ use futures_util::future::join_all;
 use messaging::Broker;
 use messaging::catalog::on_demand::strictest;
 use node::clock::monotonic_ms;
-use node::remoting::{CallError, Client, Connection};
+use node::remoting::{Client, Connection};
 use parking_lot::Mutex;
 use proto::Millis;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
@@ -26,8 +27,6 @@ use std::time::Duration;
 
 /// Longest wait for another set. Mostly the call's deadline comes first.
 const ANSWER: Duration = Duration::from_secs(10);
-/// After this time without a connection the next replica of another set is tried.
-const CONNECT: Duration = Duration::from_millis(700);
 /// How long the other sets may take to tell the settings of a group that one set lacks.
 const GROUP_SEARCH: Duration = Duration::from_secs(1);
 /// For so long after a failed send a set gets only the messages that no other one takes.
@@ -43,13 +42,18 @@ pub struct Target<'a> {
 pub struct Cluster {
     rpc: Arc<Rpc>,
     pub client: Client,
+    other_sets: OtherSets,
     /// By broker set, until when it is in trouble.
     troubles: Mutex<BTreeMap<String, Millis>>,
 }
 
 impl Cluster {
     pub fn new(rpc: Arc<Rpc>) -> Cluster {
-        Cluster { client: rpc.server.client_for_forwarding(), rpc, troubles: Mutex::default() }
+        let server = &rpc.server;
+        let client = server.client_for_forwarding();
+        let hold_ms = server.broker.config.forward_hold_millis;
+        let other_sets = OtherSets::new(client.clone(), server.forward.pauses.clone(), hold_ms);
+        Cluster { client, other_sets, rpc, troubles: Mutex::default() }
     }
 
     pub fn server(&self) -> &Arc<Server> {
@@ -108,7 +112,7 @@ impl Cluster {
         target: Target<'_>,
         operation: &O,
     ) -> Result<O::Output, Status> {
-        if self.executes(connection, target, O::CODE) {
+        if self.executes(connection, target, O::CODE) && !operation.needs_frame() {
             match operation.execute(Here { server: self.server(), connection }).await {
                 Ok(output) => return Ok(output),
                 Err(Failure::Refused(status)) => return Err(status),
@@ -126,24 +130,14 @@ impl Cluster {
         crate::wire::answered(self.rpc.serve_admitted(connection, frame))
     }
 
-    /// Any replica will do, because it forwards to its master.
     async fn ask_other_set(&self, target: Target<'_>, frame: Command) -> Result<Command, Status> {
         let sets = self.sets(target.topic).await?;
-        let mut why = format!("the route of {} does not have it", target.topic);
-        for address in sets.iter().filter(|it| it.name == target.set).flat_map(|it| &it.replicas) {
-            if tokio::time::timeout(CONNECT, self.client.connection(address)).await.is_err() {
-                why = format!("{address} does not answer");
-                continue;
-            }
-            forward::check_age(self.server()).await.map_err(status::of_answer)?;
-            why = match self.client.call(address, frame.clone(), ANSWER).await {
-                Ok(answer) if answer.code == response::GO_AWAY => format!("{address} is stopping"),
-                Ok(answer) => return Ok(answer),
-                Err(error @ CallError::Timeout { .. }) => return Err(Code::ProxyTimeout.because(error.to_string())),
-                Err(error) => error.to_string(),
-            };
-        }
-        Err(internal(format!("broker set {} cannot be reached: {why}", printable(target.set))))
+        let Some(set) = sets.iter().find(|set| set.name == target.set) else {
+            let (set, topic) = (printable(target.set), target.topic);
+            return Err(internal(format!("broker set {set} cannot be reached: the route of {topic} does not have it")));
+        };
+        forward::check_age(self.server()).await.map_err(status::of_answer)?;
+        tokio::time::timeout(ANSWER, self.other_sets.ask(set, frame)).await.map_err(|_| status::late())
     }
 
     /// The only type of messages that a topic takes. `None` if it takes all.

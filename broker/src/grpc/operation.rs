@@ -14,8 +14,10 @@ use messaging::produce::recall::recall;
 use messaging::produce::send::{self, SendRequest};
 use node::clock::monotonic_ms;
 use node::remoting::Connection;
+use proto::Millis;
 use proto::body::{GetConsumerListByGroupResponseBody, LiteSubscriptionRequest};
 use proto::code::{request, response};
+use proto::forward::{ForwardHeader, ForwardOutcome, REPEAT_AGE};
 use proto::grpc::v2::Status;
 use proto::header::*;
 use proto::light_queue::LITE_TOPIC_FIELD;
@@ -28,6 +30,10 @@ pub trait Operation: Sync {
     const CODE: i32;
 
     fn execute(&self, here: Here<'_>) -> impl Future<Output = Result<Self::Output, Failure>> + Send;
+    /// Whether the master has to get it as a frame even in this process.
+    fn needs_frame(&self) -> bool {
+        false
+    }
     fn encode(&self) -> Command;
     fn decode(answer: Command) -> Result<Self::Output, Status>;
 }
@@ -60,23 +66,29 @@ fn header<H: PackedHeader>(answer: Command) -> Result<H, Status> {
 pub struct Append {
     pub header: SendMessageRequest,
     pub body: Bytes,
+    /// Set if a proxy takes the send to this set's next master itself.
+    pub forward_header: Option<ForwardHeader>,
+    /// See [`REPEAT_AGE`].
+    pub repeat_age: Option<Millis>,
 }
 
 impl Operation for Append {
-    type Output = SendMessageResponse;
+    /// `None` if the mastership of the forward header is over.
+    type Output = Option<SendMessageResponse>;
     const CODE: i32 = request::SEND_MESSAGE_V2;
 
-    async fn execute(&self, Here { server, connection }: Here<'_>) -> Result<SendMessageResponse, Failure> {
+    async fn execute(&self, Here { server, connection }: Here<'_>) -> Result<Self::Output, Failure> {
         let (broker, header, body) = (&server.broker, self.header.clone(), self.body.clone());
         let read_at = monotonic_ms();
         send::admit(broker, body.len())?;
         // The calls of a connection have no order, so each may wait.
         let (born_host, from) = (connection.peer, connection.source.ip());
-        let request = SendRequest { header, body, born_host, from, epoch: None, may_wait: true };
+        let epoch = self.forward_header.map(|forwarded| forwarded.epoch);
+        let request = SendRequest { header, body, born_host, from, epoch, may_wait: true };
         let mut sent = send::send(broker, request)?.wait().await?;
-        let Some(durability) = sent.durability() else { return Ok(sent.response) };
+        let Some(durability) = sent.durability() else { return Ok(Some(sent.response)) };
         let answer = match wire::produce::code_of(durability.await?) {
-            Some(response::SUCCESS) => return Ok(sent.response),
+            Some(response::SUCCESS) => return Ok(Some(sent.response)),
             Some(code) => Command::response(code),
             None => {
                 let request = ClientRequest::new(server, connection, self.encode(), None);
@@ -89,13 +101,20 @@ impl Operation for Append {
         Self::decode(answer).map_err(Failure::Refused)
     }
 
-    fn encode(&self) -> Command {
-        let code = if self.header.batch == Some(true) { request::SEND_BATCH_MESSAGE } else { Self::CODE };
-        Command::request(code).with_header(&self.header).with_body(self.body.clone())
+    /// Only `forward` searches the log.
+    fn needs_frame(&self) -> bool {
+        self.repeat_age.is_some()
     }
 
-    fn decode(answer: Command) -> Result<SendMessageResponse, Status> {
-        header(answer)
+    fn encode(&self) -> Command {
+        let code = if self.header.batch == Some(true) { request::SEND_BATCH_MESSAGE } else { Self::CODE };
+        let mut frame = Command::request(code).with_header(&self.header).with_body(self.body.clone());
+        self.forward_header.iter().for_each(|forwarded| forwarded.write(&mut frame.ext));
+        self.repeat_age.iter().fold(frame, |frame, age| frame.with_ext(REPEAT_AGE, age))
+    }
+
+    fn decode(answer: Command) -> Result<Self::Output, Status> {
+        if ForwardOutcome::read(&answer).is_some() { Ok(None) } else { header(answer).map(Some) }
     }
 }
 

@@ -1,6 +1,6 @@
 //! The calls of producers: sends, ends of transactions, recalls.
 
-use super::call::{Arrival, topic_name};
+use super::call::{Arrival, Relayed, topic_name};
 use super::cluster::{Cluster, Target};
 use super::operation::Append;
 use super::placement::{self, Place};
@@ -14,6 +14,7 @@ use node::clock::wall_ms;
 use proto::Millis;
 use proto::batch::{self, BatchMessage};
 use proto::code::request;
+use proto::forward::{BY_OUTSIDER, ForwardHeader};
 use proto::grpc::TransactionId;
 use proto::grpc::incoming::{Bounds, Incoming};
 use proto::grpc::v2::{self, Code, MessageType, SendResultEntry, Status, TransactionResolution};
@@ -49,7 +50,7 @@ pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v
     let _counted = session.connection.output.reserve(unpacked);
     let mut entries = Vec::with_capacity(messages.len());
     for batch in messages.chunk_by(is_one_append) {
-        match append(&session, topic, &sets, batch).await {
+        match append(&session, topic, &sets, batch, arrival.relayed()).await {
             Ok((set, appended)) => entries.extend(batch.iter().zip(0..).map(|it| entry(set, &appended, it))),
             // No later message may overtake these.
             Err(status) => {
@@ -96,13 +97,14 @@ async fn append<'a>(
     topic: &str,
     sets: &'a [BrokerSet],
     messages: &[Incoming],
+    relayed: Relayed,
 ) -> Result<(&'a str, SendMessageResponse), Status> {
     let first = &messages[0];
     let places = match &first.sharding_key {
         Some(key) => Vec::from_iter(placement::of_group(sets, key)),
-        None => places_without_group(session, topic, sets, &first.id),
+        None => places_without_group(session, topic, sets, &first.id, relayed),
     };
-    let mut operation = operation(topic, messages)?;
+    let mut operation = Append { repeat_age: relayed.repeat_age, ..operation(topic, messages)? };
     let mut first_refusal = None;
     for Place { set, queue_id } in places {
         let target = Target { set, topic };
@@ -111,10 +113,15 @@ async fn append<'a>(
             session.reaches(target);
         }
         operation.header.queue_id = queue_id;
+        let own_epoch = relayed.epoch.filter(|_| set == session.cluster.own_set());
+        operation.forward_header =
+            own_epoch.map(|epoch| ForwardHeader { by: BY_OUTSIDER, born_host: session.connection.peer, epoch });
         let mut trouble = Trouble { cluster: &session.cluster, set: Some(set) };
         let refusal = match session.perform(target, &operation).await {
             Ok(appended) => {
                 trouble.set = None;
+                // Without an answer the proxy repeats the call at the next master, of which it is about to hear.
+                let Some(appended) = appended else { return std::future::pending().await };
                 return Ok((set, appended));
             }
             Err(refusal) => refusal,
@@ -149,7 +156,13 @@ impl Drop for Trouble<'_> {
 }
 
 /// Where a message is to be stored once, its id alone chooses the set, because only that set knows its first copy.
-fn places_without_group<'a>(session: &Session, topic: &str, sets: &'a [BrokerSet], id: &str) -> Vec<Place<'a>> {
+fn places_without_group<'a>(
+    session: &Session,
+    topic: &str,
+    sets: &'a [BrokerSet],
+    id: &str,
+    relayed: Relayed,
+) -> Vec<Place<'a>> {
     let cluster = &session.cluster;
     let broker = cluster.broker();
     let is_stored_once = match broker.metadata.settings().topics.config(topic) {
@@ -161,7 +174,9 @@ fn places_without_group<'a>(session: &Session, topic: &str, sets: &'a [BrokerSet
         return placement::in_turn(sets, id, None, is_given_up).into_iter().take(1).collect();
     }
     let chosen = session.chooses_sets.load(Ordering::Relaxed).then(|| cluster.own_set());
-    placement::in_turn(sets, id, chosen, |set| cluster.is_in_trouble(set))
+    // This set has been in trouble just now, and may have the first copy of a repeat all the same.
+    let may_have_copy = |set: &BrokerSet| relayed.repeat_age.is_some() && set.name == cluster.own_set();
+    placement::in_turn(sets, id, chosen, |set| cluster.is_in_trouble(set) && !may_have_copy(set))
 }
 
 fn operation(topic: &str, messages: &[Incoming]) -> Result<Append, Status> {
@@ -186,7 +201,7 @@ fn operation(topic: &str, messages: &[Incoming]) -> Result<Append, Status> {
         batch: Some(messages.len() > 1),
         ..Default::default()
     };
-    Ok(Append { header, body })
+    Ok(Append { header, body, forward_header: None, repeat_age: None })
 }
 
 fn entry(set: &str, appended: &SendMessageResponse, (message, index): (&Incoming, i64)) -> SendResultEntry {

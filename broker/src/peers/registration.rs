@@ -20,7 +20,9 @@ use node::remoting::{CallError, Client, ClientConnection};
 use proto::MASTER_ID;
 use proto::alias::HAS_ALIAS;
 use proto::code::{request, response};
-use proto::header::{BrokerHeartbeatRequest, RegisterBrokerRequest, RegisterBrokerResponse, UnregisterBrokerRequest};
+use proto::header::{
+    BrokerHeartbeatRequest, CheckReplicaRequest, RegisterBrokerRequest, RegisterBrokerResponse, UnregisterBrokerRequest,
+};
 use proto::network::ADDRESS_BY_NETWORK;
 use proto::remoting::Command;
 use requests::{LARGEST, Requests, requests};
@@ -67,7 +69,10 @@ pub async fn run(
     let one = move |server: Arc<Server>, nameserver: String, stop: CancellationToken| {
         let (client, apart) = (client.clone(), apart.clone());
         async move {
+            let reported = report_departures(server.broker.clone(), client.clone(), nameserver.clone());
+            let reported = stop.clone().run_until_cancelled_owned(reported);
             let registered = keep_registered(server.clone(), client, nameserver.clone(), stop.clone());
+            let registered = async { tokio::join!(registered, reported) };
             match server.broker.config.enable_failover_alias {
                 true => drop(tokio::join!(registered, alias::keep_announced(server, apart, nameserver, stop))),
                 false => drop(tokio::join!(registered, keep_alive(server.broker.clone(), apart, nameserver, stop))),
@@ -167,6 +172,23 @@ async fn keep_registered(server: Arc<Server>, client: Client, nameserver: String
     // A nameserver unregisters by address, and would remove the broker that owns it.
     if registered && !server.presence.is_address_taken.load(Ordering::Relaxed) {
         unregister(broker, &client, &nameserver).await;
+    }
+}
+
+/// As master, has the nameserver check each replica that leaves the SyncStateSet. It would otherwise keep one on a lost
+/// host in its routes for minutes. Ends when the broker stops.
+async fn report_departures(broker: Arc<Broker>, client: Client, nameserver: String) {
+    let mut role = broker.role.clone();
+    let mut members = role.borrow_and_update().sync_state_set.clone();
+    while role.changed().await.is_ok() {
+        let state = role.borrow_and_update().clone();
+        let departed = members.difference(&state.sync_state_set);
+        for id in departed.filter(|_| state.role == Role::Master && broker.config.has_controllers()) {
+            let header = CheckReplicaRequest { broker_name: broker.config.broker_name.clone(), broker_id: *id };
+            let check = Command::request(request::BATON_CHECK_REPLICA).with_header(&header);
+            let _or_it_expires = client.notify(&nameserver, check).await;
+        }
+        members = state.sync_state_set;
     }
 }
 

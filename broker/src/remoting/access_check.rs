@@ -46,6 +46,9 @@ impl Rpc {
         if self.access.has_signed(connection, command) {
             return Ok(Admission::Signed);
         }
+        if request.is_public {
+            return Ok(Admission::Unsigned);
+        }
         control.admit(&self.server.broker, connection, command).map_err(|refusal| {
             // A peer with a wrong shared secret names no user, so the users' refusal would mislead.
             let has_failed = self.access.has_asked_for_challenge(connection) && !connection.is_trusted();

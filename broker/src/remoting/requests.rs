@@ -3,7 +3,7 @@
 
 use super::{
     accounts, assignment, cleaning, clients, configuration, connections, groups, ha, lite_topics, locks, progress,
-    queries, queues, runtime, slave_sync, statistics, topics, truncated, unserved, users,
+    queries, queues, relays, runtime, slave_sync, statistics, topics, truncated, unserved, users,
 };
 use crate::forward::{Fallback, Forwarding, Idempotency};
 use crate::peers::topology;
@@ -24,6 +24,8 @@ pub(super) struct Request {
     /// Whether only controllers and slaves of this set may send it. Its sender could make this broker a slave, stop its
     /// writes, or copy its messages, topics and groups.
     pub is_for_replicas: bool,
+    /// Whether anybody may send it, because it tells no more than a health check and gives no right.
+    pub is_public: bool,
     /// Whether it has offsets, which mean other messages in another broker set.
     pub has_offsets: bool,
     pub on_close: OnClose,
@@ -146,6 +148,9 @@ pub(super) fn of(code: i32) -> Request {
         GET_ALL_PRODUCER_INFO => any(Blocking(Statistics, |it, _| connections::all_producers(it))),
         QUERY_SUBSCRIPTION_BY_CONSUMER => any(Now(connections::subscription)),
 
+        BATON_WATCH_ROLE => Request { is_public: true, metric: None, ..any(Later(relays::watch_role)) },
+        BATON_RELAY_HELLO => Request { is_public: true, ..any(Connected(relays::hello)) },
+
         NOTIFY_BROKER_ROLE_CHANGED => for_replicas(Now(ha::role_changed)),
         BATON_HOLD_WRITES => for_replicas(Later(ha::hold_writes)),
         BATON_RELEASE_WRITES => for_replicas(Later(ha::release_writes)),
@@ -226,6 +231,7 @@ fn any(handler: Handler) -> Request {
         handler,
         forwarding: None,
         is_for_replicas: false,
+        is_public: false,
         has_offsets: false,
         on_close: OnClose::Cancel,
         exemption: Exemption::Never,

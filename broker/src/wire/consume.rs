@@ -16,7 +16,10 @@ use messaging::operation::{self, Caller, Outcome};
 use node::clock::wall_ms;
 use node::remoting::{Connection, Reply};
 use proto::code::{request, response};
-use proto::header::{NotificationResponse, OffsetResponse, PollingInfoResponse, PopMessageResponse};
+use proto::forward::repeat_age;
+use proto::header::{
+    NotificationResponse, OffsetResponse, PollingInfoResponse, PopMessageResponse, PullMessageRequest, pull_sys_flag,
+};
 use proto::light_queue;
 use proto::remoting::Command;
 use std::net::IpAddr;
@@ -71,7 +74,13 @@ fn reply<T: 'static>(outcome: Outcome<T>, encode: fn(T) -> Command) -> Handled {
 
 /// PULL_MESSAGE (11), LITE_PULL_MESSAGE (361).
 pub(crate) fn pull(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
-    reply(pull::pull(&server.broker, &caller(connection), header(&command)?), pulled)
+    let mut request: PullMessageRequest = header(&command)?;
+    if let Some(age) = repeat_age(&command.ext) {
+        // The client has been waiting, and may have committed a newer offset meanwhile.
+        request.suspend_timeout_millis = request.suspend_timeout_millis.saturating_sub(age as i64).max(0);
+        request.sys_flag &= !pull_sys_flag::COMMIT_OFFSET;
+    }
+    reply(pull::pull(&server.broker, &caller(connection), request), pulled)
 }
 
 fn pulled(pulled: Pulled) -> Command {

@@ -142,7 +142,19 @@ impl Shared {
 
     /// A record that is older than the window, or about `longest` bytes before the end of the queues.
     fn window_start(&self, longest: Offset) -> Offset {
-        let (end, oldest) = (self.dispatched_offset(), node::clock::wall_ms() - WINDOW_MS as i64);
+        self.record_older_than(node::clock::wall_ms() - WINDOW_MS as i64, self.dispatched_offset(), longest)
+    }
+
+    /// A record that was stored at least `time_ms` before the last one below `end`, or else the log's first.
+    pub fn record_stored_before(&self, end: Offset, time_ms: u64) -> Offset {
+        let time_at = |at| store_timestamp(&self.message_at(at).ok()??);
+        let last = self.log.find(end - 1).map(|file| self.record_before(&file, end - 1, |at| time_at(at).is_some()));
+        let oldest = last.and_then(time_at).map_or(i64::MIN, |time| time - time_ms as i64);
+        self.record_older_than(oldest, end, Offset::MAX).max(self.log.min())
+    }
+
+    /// A record that was stored before `oldest`, or about `longest` bytes before `end`.
+    fn record_older_than(&self, oldest: i64, end: Offset, longest: Offset) -> Offset {
         let time_at = |at| store_timestamp(&self.message_at(at).ok()??);
         let mut distance = 1 << 20;
         while let Some(file) = self.log.find(end - distance) {

@@ -134,8 +134,9 @@ impl MonitoredSet {
         settings: &Settings,
     ) -> Option<Inquiry> {
         let (master, timeout) = self.view.master.zip(self.suspicion.timeout)?;
-        // Leases from another leader, or for an earlier epoch, may have had the full length.
-        let earliest = not_before.max(leading_since.max(self.master_changed) + self.statuses.get(&master)?.timeout);
+        // A new master is busy, and its pace is not known yet. Leases from another leader need not be awaited: a strict
+        // master relies only on one that it gets after a consumer's question.
+        let earliest = not_before.max(leading_since).max(self.master_changed + self.statuses.get(&master)?.timeout);
         if now < earliest || now >= self.suspicion.ask_at {
             self.suspicion.state = State::Trusted;
         }

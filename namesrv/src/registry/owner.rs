@@ -102,7 +102,11 @@ impl Owner {
             Input::Known(reply) => self.answer(reply, self.nameserver.table.known(monotonic_ms())),
             Input::Reconcile(round, peers) => self.nameserver.reconcile(monotonic_ms(), round, peers),
             Input::Closed(connection) => self.closed(connection, "its connection closed"),
-            Input::Forget(connection) => self.closed(connection, "it does not answer, and another has its name"),
+            Input::Forget(connection) => self.closed(connection, "it does not answer"),
+            Input::ConnectionOf(replica, reply) => {
+                let connection = self.nameserver.table.connection_of(&replica.broker_name, replica.broker_id);
+                self.answer(reply, connection.and_then(|id| self.brokers.get(&id)).cloned());
+            }
         }
     }
 

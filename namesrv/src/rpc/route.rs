@@ -3,16 +3,13 @@
 use super::{Nameserver, Result, success};
 use crate::kv::ORDER_TOPIC_CONFIG;
 use crate::route::{Aliases, Asker, Zone};
-use crate::route_json::{self, Form};
 use proto::Millis;
 use proto::alias::WITH_ALIASES;
 use proto::code::response;
 use proto::header::GetRouteInfoRequest;
 use proto::network::REGISTERED_ADDRESSES;
 use proto::remoting::Command;
-
-/// The first version that reads strict JSON here (V4_9_4).
-const STANDARD_JSON: i32 = 401;
+use proto::route_json::{self, Form};
 
 impl Nameserver {
     pub(super) fn route_info(&self, now: Millis, asker: Asker, request: &Command) -> Result {
@@ -40,12 +37,9 @@ impl Nameserver {
         if self.config.order_message_enable {
             route.order_topic_conf = self.kv.get(ORDER_TOPIC_CONFIG, topic).map(str::to_owned);
         }
-        let standard = request.version >= STANDARD_JSON || header.accept_standard_json_only == Some(true);
-        let mut form = if standard { Form::Standard } else { Form::Legacy };
         if let (Some(true), Some(zone)) = (header.zone_mode, header.zone_name) {
             Zone(zone).filter(&mut route);
-            form = Form::Legacy; // as Java does when it encodes a filtered route
         }
-        Ok(success().with_body(route_json::encode(&route, form)))
+        Ok(success().with_body(route_json::encode(&route, Form::wanted_by(request))))
     }
 }

@@ -26,6 +26,8 @@ pub struct Received<'a> {
     pub command: &'a Command,
     /// The address that the client's connection comes from. The client must not be able to choose it.
     pub from: IpAddr,
+    /// The client that a proxy names. The proxy need not be trusted, so this only takes rights away.
+    pub behind_proxy: Option<IpAddr>,
     /// Returns the topic of the message at this place of the commit log. For a message that waits in a system topic it
     /// is the one that it waits for. Some requests name a message by its place, so the topic that they name says
     /// nothing.
@@ -39,10 +41,11 @@ pub struct Received<'a> {
 }
 
 impl<'a> Received<'a> {
-    /// The canonical addresses that all need the rights: the connection's, and that of a console's browser.
+    /// The canonical addresses that all need the rights: the connection's, and that of a proxy's client or a console's
+    /// browser.
     pub(crate) fn sources(&self) -> impl Iterator<Item = IpAddr> {
         let browser = self.command.ext.get(proto::network::ON_BEHALF_OF).and_then(|it| it.parse().ok());
-        browser.into_iter().chain([self.from]).map(|it| it.to_canonical())
+        browser.into_iter().chain(self.behind_proxy).chain([self.from]).map(|it| it.to_canonical())
     }
 
     /// A request to a process without messages and topics.
@@ -50,6 +53,7 @@ impl<'a> Received<'a> {
         Received {
             command,
             from,
+            behind_proxy: None,
             topic_at: &|_| None,
             has_topic: &|_| false,
             has_group: &|_| false,
@@ -258,6 +262,7 @@ pub fn only_reads(code: i32) -> bool {
             | GET_KV_CONFIG
             | GET_KVLIST_BY_NAMESPACE
             | GET_BROKER_CLUSTER_INFO
+            | BATON_PROXIES
             | GET_ALL_TOPIC_LIST_FROM_NAMESERVER
             | GET_TOPICS_BY_CLUSTER
             | GET_SYSTEM_TOPIC_LIST_FROM_NS
@@ -459,6 +464,7 @@ mod tests {
         let topics = [(7, "S"), (8, "%RETRY%g_T"), (10, "%RETRY%g"), (11, "%RETRY%gh")];
         let topic_at = |offset| topics.iter().find(|it| it.0 == offset).map(|it| it.1.to_owned());
         let received = Received {
+            behind_proxy: None,
             command: &request,
             from: [1, 2, 3, 4].into(),
             topic_at: &topic_at,

@@ -19,13 +19,12 @@ pub struct RequestMemory(Arc<Mutex<Held>>);
 struct Held {
     budget: ConnectionBudget,
     call: usize,
-    /// `None` if the body is not kept.
-    body: Option<usize>,
+    body: usize,
 }
 
 impl RequestMemory {
     pub(super) fn new(budget: &Arc<OutputBudget>, headers: usize) -> RequestMemory {
-        RequestMemory(Arc::new(Mutex::new(Held { budget: budget.reserve(0), call: CALL + headers, body: Some(0) })))
+        RequestMemory(Arc::new(Mutex::new(Held { budget: budget.reserve(0), call: CALL + headers, body: 0 })))
     }
 
     pub(super) fn add(&self, bytes: usize) -> Result<(), Status> {
@@ -33,20 +32,15 @@ impl RequestMemory {
         if budget.is_exhausted() {
             return Err(Status::resource_exhausted("the open calls of this address take too much memory; try again"));
         }
-        *body = body.map(|it| it + bytes);
-        budget.hold(*call + body.unwrap_or(0));
+        *body += bytes;
+        budget.hold(*call + *body);
         Ok(())
-    }
-
-    /// The body goes on to another server, whose window bounds what is read of it.
-    pub(super) fn pass_through(&self) {
-        self.0.lock().body = None;
     }
 
     /// What has arrived so far is dealt with. Call this after each message of a stream.
     pub fn release_body(&self) {
         let Held { budget, call, body } = &mut *self.0.lock();
-        *body = body.and(Some(0));
+        *body = 0;
         budget.hold(*call);
     }
 }

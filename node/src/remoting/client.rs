@@ -10,6 +10,7 @@ pub use connection::ClientConnection;
 pub use detached::{Connect, Connector, DetachedEnd};
 
 use super::pending::Pending;
+use crate::proxy_header::ProxyHeader;
 use crate::task::Task;
 use crate::tls::ClientTls;
 use futures_util::FutureExt;
@@ -18,6 +19,7 @@ use parking_lot::Mutex;
 use proto::code::response;
 use proto::remoting::Command;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -99,6 +101,7 @@ pub struct Client {
 struct Pool {
     options: ClientOptions,
     handler: Option<PeerHandler>,
+    proxy_header: Option<ProxyHeader>,
     slots: Mutex<BTreeMap<String, Slot>>,
     next_attempt: AtomicU64,
 }
@@ -114,17 +117,23 @@ enum Slot {
 
 impl Client {
     pub fn new(options: ClientOptions) -> Client {
-        Client { pool: Arc::new(Pool::new(options, None)) }
+        Client { pool: Arc::new(Pool::new(options)) }
     }
 
     /// Lets `handler` answer the requests that servers send over the client's connections (39, 40, 220, …).
     pub fn with_handler(self, handler: PeerHandler) -> Client {
-        Client { pool: Arc::new(Pool::new(self.pool.options.clone(), Some(handler))) }
+        Client { pool: Arc::new(Pool { handler: Some(handler), ..self.pool.without_connections() }) }
     }
 
     /// A client with the same options and its own connections. Its requests never wait behind requests of this client.
     pub fn with_own_connections(&self) -> Client {
-        Client { pool: Arc::new(Pool::new(self.pool.options.clone(), self.pool.handler.clone())) }
+        Client { pool: Arc::new(self.pool.without_connections()) }
+    }
+
+    /// Begins each connection with a PROXY header that names a proxy's client, and the address that it has reached.
+    pub fn on_behalf_of(self, client: SocketAddr, reached: SocketAddr) -> Client {
+        let proxy_header = Some(ProxyHeader { client, reached });
+        Client { pool: Arc::new(Pool { proxy_header, ..self.pool.without_connections() }) }
     }
 
     /// As [`Client::with_own_connections`], but without signatures. It passes on requests that other clients have made.
@@ -134,7 +143,7 @@ impl Client {
             true => options.signing = Signing::ProofOnly,
             false => options.credentials = None,
         }
-        Client { pool: Arc::new(Pool::new(options, self.pool.handler.clone())) }
+        Client { pool: Arc::new(Pool { options, ..self.pool.without_connections() }) }
     }
 
     /// Sends a request and waits for its answer. Connects first if necessary. `timeout` covers both.
@@ -185,8 +194,12 @@ impl Client {
 }
 
 impl Pool {
-    fn new(options: ClientOptions, handler: Option<PeerHandler>) -> Pool {
-        Pool { options, handler, slots: Mutex::default(), next_attempt: AtomicU64::new(0) }
+    fn new(options: ClientOptions) -> Pool {
+        Pool { options, handler: None, proxy_header: None, slots: Mutex::default(), next_attempt: AtomicU64::new(0) }
+    }
+
+    fn without_connections(&self) -> Pool {
+        Pool { handler: self.handler.clone(), proxy_header: self.proxy_header, ..Pool::new(self.options.clone()) }
     }
 
     fn open(&self, address: &str) -> Option<Arc<ClientConnection>> {
@@ -228,7 +241,7 @@ impl Pool {
 
     async fn connect(pool: Arc<Pool>, address: String, id: u64) -> Result<Arc<ClientConnection>, CallError> {
         let opened = match &pool.options.connector {
-            None => connection::connect(&address, &pool.options, pool.handler.clone()).await,
+            None => connection::connect(&address, &pool.options, pool.handler.clone(), pool.proxy_header).await,
             Some(connector) => connector.0.connect(&address).await,
         };
         let opened = opened.map(Arc::new);

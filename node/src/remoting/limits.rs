@@ -2,6 +2,7 @@
 
 use super::OutputBudget;
 use crate::listener::SharedConnections;
+use proto::network::Network;
 use proto::remoting::MAX_FRAME;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,6 +43,8 @@ pub struct Limits {
     /// The open connections and the quotas of their addresses. Clones of these limits share them, so that a second port
     /// gives an address nothing more.
     pub open: SharedConnections,
+    /// A connection from one of these counts as one from the client that its PROXY header names (`trustedProxies`).
+    pub trusted_proxies: Arc<[Network]>,
 }
 
 impl Default for Limits {
@@ -58,6 +61,7 @@ impl Default for Limits {
             arriving: Arc::new(OutputBudget::new(ARRIVING)),
             waiting: Arc::new(OutputBudget::new(WAITING)),
             open: SharedConnections::default(),
+            trusted_proxies: Arc::default(),
         }
     }
 }

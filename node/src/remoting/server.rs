@@ -82,7 +82,8 @@ pub struct Connection {
     pub id: u64,
     /// The peer's address, or the one that a PROXY header names.
     pub peer: SocketAddr,
-    /// The address that the connection comes from. Unlike `peer` no client can choose it.
+    /// The address that the connection comes from, or that a trusted proxy names. Unlike `peer` no client can choose
+    /// it.
     pub source: SocketAddr,
     pub local: SocketAddr,
     /// See [`Connection::state`].

@@ -8,6 +8,10 @@ pub const LANGUAGE: &str = "x-mq-language";
 pub const DATE_TIME: &str = "x-mq-date-time";
 pub const AUTHORIZATION: &str = "authorization";
 pub const TIMEOUT: &str = "grpc-timeout";
+/// From `mqproxy`: the broker appends a send at this epoch or not at all, and forwards it to no successor.
+pub const MASTER_EPOCH: &str = "baton-master-epoch";
+/// From `mqproxy`: see [`crate::forward::REPEAT_AGE`].
+pub const REPEAT_AGE: &str = "baton-repeat-age";
 
 /// `MQv2-HMAC-SHA1 Credential=USER[/…], SignedHeaders=x-mq-date-time, Signature=HEX`
 ///

@@ -52,6 +52,11 @@ header! {
         broker_addr: String = "brokerAddr",
         broker_id: i64 = "brokerId",
     }
+    /// BATON_CHECK_REPLICA (31052).
+    pub struct CheckReplicaRequest {
+        broker_name: String = "brokerName",
+        broker_id: i64 = "brokerId",
+    }
     /// GET_ROUTEINFO_BY_TOPIC (105).
     pub struct GetRouteInfoRequest {
         topic: Option<String> = "topic",

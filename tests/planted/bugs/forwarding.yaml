@@ -66,9 +66,9 @@
 
 - name: AbsenceOutlivesItsMaster
   what: after two quick elections a send is stored twice
-  test: forward::queue::tests::scripts::what_one_master_lacks_is_looked_for_again_under_the_next
+  test: queue::tests::scripts::what_one_master_lacks_is_looked_for_again_under_the_next
   edits:
-    - file: broker/src/forward/queue.rs
+    - file: broker/forwarding/src/queue.rs
       sound: 'it.searched_at < self.location.epoch()'
       faulty: 'false'
 
@@ -146,17 +146,17 @@
 
 - name: OutdatedRequestIsPassedOn
   what: a master that wakes up passes on sends that their clients have given up
-  test: forward::queue::tests::scripts::what_its_client_may_have_given_up_is_not_sent
+  test: queue::tests::scripts::what_its_client_may_have_given_up_is_not_sent
   edits:
-    - file: broker/src/forward/queue.rs
+    - file: broker/forwarding/src/queue.rs
       sound: now > request.send_by
       faulty: 'false'
 
 - name: IdleReceivesCrowdOutSends
   what: reads that wait at a slave take the places of sends
-  test: forward::queue::tests::scripts::idle_consumers_leave_the_places_of_writes_free
+  test: queue::tests::scripts::idle_consumers_leave_the_places_of_writes_free
   edits:
-    - file: broker/src/forward/queue.rs
+    - file: broker/forwarding/src/queue.rs
       after: 'fn budget(&mut self, is_waiting_read: bool) -> &mut Budget {'
       sound: is_waiting_read
       faulty: 'false'

@@ -186,6 +186,13 @@ impl Broker {
                 it.service.outgoing.insert(conn, Outgoing::Opening(to, address, opened));
             }
         }
+        for (conn, peer) in &mut it.service.replicas {
+            // The master's call of a slave that is overdue.
+            let is_probe = |request: &Command| request.code == request::EXCHANGE_BROKER_HA_INFO;
+            for probe in std::iter::from_fn(|| peer.pushed.try_recv().ok()).filter(is_probe) {
+                ctx.send(*conn, self.node, Packet::Remoting(Box::new(probe)));
+            }
+        }
         let pushed = it.service.clients.iter_mut().filter(|it| it.1.is_registered);
         let pushed =
             pushed.flat_map(|(client, it)| std::iter::from_fn(move || Some((*client, it.pushed.try_recv().ok()?))));
@@ -277,9 +284,14 @@ impl Broker {
     }
 
     /// Takes a request of another replica, or an answer to one of this broker's.
-    pub(super) fn on_remoting(&mut self, ctx: &SimContext, conn: ConnId, mut command: Command) {
+    pub(super) fn on_remoting(&mut self, ctx: &mut SimContext, conn: ConnId, mut command: Command) {
+        let node = self.node;
         let Some(it) = self.service_mut() else { return };
         if let Some(Outgoing::Open(from, end, _)) = it.outgoing.get(&conn) {
+            if !command.is_response() {
+                let answer = Command::response(response::REQUEST_CODE_NOT_SUPPORTED).answering(command.opaque);
+                return ctx.send(conn, node, Packet::Remoting(Box::new(answer)));
+            }
             it.answered_last = *from;
             if ctx.is(Mutant::HidesDeletedTopics) {
                 hide_deletion(&mut it.remade, &mut command);
@@ -289,9 +301,13 @@ impl Broker {
             }
             return end.answer(command);
         }
+        if command.is_response() {
+            return it.replicas.get(&conn).into_iter().for_each(|peer| peer.connection.answered(command.clone()));
+        }
         let peer = it.replicas.remove(&conn).unwrap_or_else(|| Peer::new(0));
         let is_send = matches!(command.code, request::SEND_MESSAGE | request::SEND_MESSAGE_V2);
         let sent = command.body.first_chunk().filter(|_| is_send).map(|it| u32::from_be_bytes(*it));
+        let sent = sent.filter(|_| command.ext.get("b") != Some(Topic::Proxied.name()));
         let pops = command.code == request::POP_MESSAGE && command.ext.get("topic") == Some(Topic::Popped.name());
         it.answer(&peer, Requester::Replica { conn, opaque: command.opaque, sent, pops }, command);
         it.replicas.insert(conn, peer);

@@ -1,7 +1,7 @@
 //! S6 and S14: a master is replaced unasked only after it was silent for its whole timeout, or after its process was
 //! really gone. So the death of a follower never changes the master. S5: no lease is longer than the controllers wait,
 //! and none comes from a deposed controller leader.
-//! A strict master may go sooner, if its lease is over and its witnesses do not hear it.
+//! A strict master may go sooner, if its lease from this leader is over and its witnesses do not hear it.
 
 use super::GroundTruth;
 use crate::broker::boot_id;
@@ -27,8 +27,8 @@ pub struct Proof {
     adaptive: BTreeSet<BrokerId>,
     /// By controller and replica: since the last heartbeat a slave has confirmed the silence, and no witness denied it.
     confirmed: BTreeSet<(usize, BrokerId)>,
-    /// By replica: until when it trusts a lease, in microseconds.
-    leases: BTreeMap<BrokerId, u64>,
+    /// By controller and replica: until when it trusts a lease, in microseconds.
+    leases: BTreeMap<(usize, BrokerId), u64>,
     /// Brokers that have reported a stalled disk, or had no room to begin an epoch.
     unable: BTreeSet<usize>,
     leads_since: BTreeMap<usize, u64>,
@@ -101,7 +101,7 @@ impl GroundTruth {
 
     /// S5: whatever the clocks show, a lease ends before its controller may elect another master.
     pub fn trusts_lease(&mut self, broker: usize, id: BrokerId, controller: usize, until: u64) {
-        self.proof.leases.entry(id).and_modify(|it| *it = until.max(*it)).or_insert(until);
+        self.proof.leases.entry((controller, id)).and_modify(|it| *it = until.max(*it)).or_insert(until);
         let it = &self.proof;
         let Some((heard, timeout)) = it.heard.get(&(controller, id)).zip(it.timeouts.get(&id)) else { return };
         let waits = timeout * 10 * SURELY;
@@ -123,7 +123,7 @@ impl GroundTruth {
             self.proof.justified.insert((set.master_epoch, master));
             // A leader that was deposed commits nothing.
             let leads = self.proof.leader.is_some_and(|it| it.1 == controller);
-            if leads && self.proof.leases.get(&master).is_some_and(|until| now < *until) {
+            if leads && self.proof.leases.get(&(controller, master)).is_some_and(|until| now < *until) {
                 self.fail("S5", format!("C{} replaces replica {master}, which trusts its lease", controller + 1));
             }
         }

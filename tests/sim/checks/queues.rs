@@ -69,6 +69,7 @@ impl GroundTruth {
                 self.uses.dead_letters += 1;
                 self.consumes(message);
             }
+            Topic::Proxied => self.on_proxied(message),
             Topic::Delayed | Topic::Timer | Topic::Half | Topic::Ended | Topic::Fifo => {}
         }
         self.on_waiting(&entry);

@@ -16,6 +16,8 @@ pub struct Uses {
     pub popped_again: u64,
     pub renewed: u64,
     pub dead_letters: u64,
+    /// Sends that were acknowledged after a proxy had repeated them.
+    pub repeated_by_proxy: u64,
     /// Writes of a promise that a disk has refused.
     pub refused_promises: u64,
 }
@@ -33,6 +35,7 @@ impl Add for Uses {
             popped_again: self.popped_again + it.popped_again,
             renewed: self.renewed + it.renewed,
             dead_letters: self.dead_letters + it.dead_letters,
+            repeated_by_proxy: self.repeated_by_proxy + it.repeated_by_proxy,
             refused_promises: self.refused_promises + it.refused_promises,
         }
     }
@@ -49,13 +52,14 @@ impl Display for Uses {
             popped_again,
             renewed,
             dead_letters,
+            repeated_by_proxy,
             refused_promises,
         } = self;
         write!(
             f,
             "{committed} transactions committed and {rolled_back} rolled back, {timers} timers delivered and \
              {recalled} recalled, {popped} messages popped, {popped_again} of them again, {renewed} renewed, \
-             {dead_letters} dead letters, \
+             {dead_letters} dead letters, {repeated_by_proxy} sends repeated by a proxy, \
              {refused_promises} promises refused by disks"
         )
     }

@@ -60,8 +60,10 @@ fn no_seed_breaks_the_order_of_message_groups() {
         sum(|report| report.groups.batches),
         sum(|report| report.groups.excused),
     );
+    let repeated = sum(|report| report.uses.repeated_by_proxy);
+    println!("{repeated} sends were acknowledged after a proxy had repeated them");
     assert!(failures.is_empty(), "{failures}");
-    assert!(acknowledged as u64 > 300 * count && renewed > 0, "the runs have tried too little");
+    assert!(acknowledged as u64 > 300 * count && renewed > 0 && repeated > 0, "the runs have tried too little");
 }
 
 #[test]
@@ -77,4 +79,12 @@ fn each_check_of_message_groups_finds_a_planted_bug() {
         (1..=10).map(|round| 3 * round).any(is_found)
     });
     assert_eq!(found, [true; 3]);
+}
+
+#[test]
+fn a_send_that_a_proxy_repeats_without_its_mark_is_found_twice() {
+    let schedule = "fifo; calm at 12000 ms; 8000 ms: pause a.master for 3000 ms; 8500 ms: kill b.master for 1000 ms";
+    let violation = |mutant| play(&schedule.parse().expect("a schedule"), mutant, TraceMode::Nothing).violation;
+    assert!(violation(Some(Mutant::ProxyMarksNoRepeat)).is_some_and(|violation| violation.what.contains("twice")));
+    assert!(violation(None).is_none());
 }

@@ -60,6 +60,8 @@ function join({ servers, ...rest }) {
     checksUsers: brokers.some(it => it.accessControl),
     events: groups.flatMap(it => it.events).sort((a, b) => a.atMs - b.atMs),
     nameservers: named.length ? named : nameservers,
+    proxies: unique(statuses("nameserver").flatMap(it => it.proxies ?? []), it => `${it.host}:${it.grpcPort}`),
+    proxyCount: Math.max(0, ...statuses("nameserver").map(it => it.proxyCount ?? 0)),
     controllers: [
       ...groups.flatMap(it => controllers(it, byAddress)),
       ...silent.map(({ address }) => ({ address, state: ["bad", "no answer"] })),

@@ -1,4 +1,4 @@
-// The first view: traffic, broker sets, nameservers, controllers and the timeline. It needs no user.
+// The first view: traffic, broker sets, nameservers, controllers, proxies and the timeline. It needs no user.
 
 import { charts, cluster } from "./cluster.js";
 import { sendDialog, statusDialog, switchoverDialog } from "./dialogs.js";
@@ -48,7 +48,8 @@ export function overview() {
           !sets.length && h("section.card", cluster.sets.length
             ? empty("No broker set matches", "Change the filter to see the others.")
             : empty("No broker is registered", "Start `mqbroker` with this server's address, and it appears here.")),
-          h("div.tiles", nameservers(), controllers())),
+          h("div.tiles", nameservers(), controllers()),
+          cluster.proxies.length > 0 && proxies()),
         cluster.events.length > 0 && timeline(cluster.events.filter(it => names.has(it.brokerName)))),
     ];
   }
@@ -137,4 +138,19 @@ function controllers() {
     ? h("ul.servers", cluster.controllers.map(it => h("li", { "data-controller": it.id },
       h("span", h("b.id", it.id), address(it), it.term && h("span.dim", ` · term ${it.term}`)), badge(...it.state))))
     : h("p.dim", "There are no controllers, so the roles are fixed, and no slave replaces a dead master."));
+}
+
+function proxies() {
+  const unlisted = cluster.proxyCount - cluster.proxies.length;
+  const state = proxy => proxy.problems.length
+    ? [badge("bad", "trouble"), proxy.problems.map(problem => h("small", problem))] : badge("good", "serving");
+  return card("Proxies",
+    table([
+      ["Host", proxy => h("span.mono", proxy.host)],
+      ["State", state, "name"],
+      ["Remoting", proxy => proxy.remotingPort || "–", "number"],
+      ["gRPC", proxy => proxy.grpcPort || "–", "number"],
+      ["Connections", proxy => proxy.connections, "number"],
+    ], cluster.proxies, proxy => ({ "data-proxy": proxy.host })),
+    unlisted > 0 && h("p.dim", `${unlisted} more are not listed. Those with problems come first.`));
 }

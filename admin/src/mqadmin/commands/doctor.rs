@@ -15,6 +15,7 @@ pub(super) const DOCTOR: Command = Command {
     options: &[super::JSON],
     action: Action::of(
         &[
+            BATON_PROXIES,
             GET_BROKER_CONFIG,
             GET_BROKER_RUNTIME_INFO,
             CONTROLLER_GET_SYNC_STATE_DATA,

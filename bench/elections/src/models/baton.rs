@@ -91,6 +91,7 @@ impl Baton {
                         acknowledgement: Acknowledgement::AllInSyncStateSet,
                         min_in_sync_replicas: MIN_IN_SYNC_REPLICAS,
                         max_time_not_catchup_ms: millis(TIMEOUT),
+                        suspects_slaves: false,
                     };
                     self.master = Some(Master::new(millis(cx.now), config, set, set_epoch, self.end(), 0));
                     self.confirmed = 0;

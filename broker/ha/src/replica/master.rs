@@ -14,6 +14,7 @@
 use crate::Acknowledgement;
 use crate::replica::lease::Lease;
 use crate::replica::metadata_reports::MetadataState;
+use crate::replica::slave_probes::{SlaveProbe, Suspicion};
 use crate::replica::sync_state_set::{ProposalOutcome, SyncStateSetTracker};
 use proto::ha::SlaveKind;
 use proto::{BrokerId, Epoch, Millis, Offset};
@@ -60,6 +61,8 @@ pub struct MasterConfig {
     /// A member that is behind and makes no progress for this long leaves the set. A slave may join if it had
     /// everything within this time.
     pub max_time_not_catchup_ms: Millis,
+    /// Whether a member that is silent altogether leaves sooner.
+    pub suspects_slaves: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -101,6 +104,8 @@ pub enum Input {
         slave: BrokerId,
         state: MetadataState,
     },
+    /// The slave has not answered this [`Output::Probe`].
+    Unanswered(SlaveProbe),
     Tick,
 }
 
@@ -122,6 +127,8 @@ pub enum Output {
     },
     /// The committed set has changed.
     SetChanged,
+    /// Call a member whose acknowledgement is overdue.
+    Probe(SlaveProbe),
 }
 
 /// What the master knows of one slave. It is kept until the mastership ends, so that a disconnected member still
@@ -145,6 +152,7 @@ struct SlaveProgress {
     /// How long the slave has needed for its last two targets, the older one first.
     rounds: [Millis; 2],
     gone_since: Millis,
+    suspicion: Suspicion,
 }
 
 #[derive(Debug)]
@@ -232,7 +240,8 @@ impl Master {
             Input::Lease { until } => self.lease.grant(until),
             Input::SuspendLease { until } => self.lease.suspend(until),
             Input::Metadata { slave, state } => self.on_metadata(now, slave, state),
-            Input::Tick => {}
+            Input::Unanswered(probe) => self.on_unanswered(probe),
+            Input::Tick => self.probe_overdue(now, out),
         }
         self.confirm(now, out);
         self.propose(now, out);
@@ -328,6 +337,7 @@ impl Master {
         slave.ack = Some(offset);
         if slave.highest_ack < Some(offset) {
             slave.highest_ack = Some(offset);
+            slave.suspicion.on_progress(now.saturating_sub(slave.progress_at), self.config.max_time_not_catchup_ms);
             slave.progress_at = now;
         }
         if offset >= max_offset {
@@ -344,6 +354,28 @@ impl Master {
             return;
         }
         slave.catch_up_target = (max_offset, now);
+    }
+
+    /// Only where a removal lets sends go on. RocketMQ's slaves cannot be called.
+    fn probe_overdue(&mut self, now: Millis, out: &mut Vec<Output>) {
+        let MasterConfig { epoch, acknowledgement, max_time_not_catchup_ms: limit, .. } = self.config;
+        let may_shrink = self.in_sync_count() > self.config.min_in_sync_replicas;
+        if !self.config.suspects_slaves || acknowledgement != Acknowledgement::AllInSyncStateSet || !may_shrink {
+            return;
+        }
+        for (id, slave) in &mut self.slaves {
+            let is_awaited = self.in_sync.committed().contains(id) && slave.highest_ack < Some(self.own_end);
+            if is_awaited && slave.kind == SlaveKind::Baton {
+                let wait = slave.suspicion.probe(now, now.saturating_sub(slave.progress_at), limit);
+                out.extend(wait.map(|wait| Output::Probe(SlaveProbe { epoch, slave: *id, began: now, wait })));
+            }
+        }
+    }
+
+    fn on_unanswered(&mut self, probe: SlaveProbe) {
+        if let Some(slave) = self.slaves.get_mut(&probe.slave) {
+            slave.suspicion.on_silence(probe.began);
+        }
     }
 
     fn on_metadata(&mut self, now: Millis, slave: BrokerId, state: MetadataState) {
@@ -551,7 +583,8 @@ impl Master {
             Some(it) if it.link.is_none() => now >= it.gone_since + DISCONNECT_GRACE_MS,
             Some(it) => {
                 let limit = self.config.max_time_not_catchup_ms;
-                it.ack < Some(self.own_end) && (now >= it.progress_at + limit || it.lag(now) >= LAG_LIMIT * limit)
+                let is_stuck = it.suspicion.is_confirmed() || now >= it.progress_at + limit;
+                it.ack < Some(self.own_end) && (is_stuck || it.lag(now) >= LAG_LIMIT * limit)
             }
         }
     }
@@ -596,6 +629,7 @@ impl SlaveProgress {
             catch_up_target: (Offset::MAX, now),
             rounds: [Millis::MAX; 2],
             gone_since: now,
+            suspicion: Suspicion::default(),
         }
     }
 

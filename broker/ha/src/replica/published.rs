@@ -4,6 +4,7 @@ use crate::pending_acks::PendingAcks;
 use crate::replica::lease::Lease;
 use crate::replica::maximal_set::MaximalSet;
 use crate::replica::metadata_reports::MetadataReports;
+use crate::replica::slave_probes::SlaveProbes;
 use crate::{Refusal, RoleState, TooFewInSync, WritePermit};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
@@ -21,6 +22,9 @@ pub struct Published {
     pub state: watch::Sender<RoleState>,
     /// The controllers' lease for the current or last mastership, in monotonic milliseconds (S5).
     pub lease: Mutex<Lease>,
+    /// When the newest heartbeat was sent that has got a lease. 0 before the first.
+    pub lease_asked_at: watch::Sender<Millis>,
+    pub slave_probes: SlaveProbes,
     /// Which topics and groups the slaves have, by the broker's reports (S13). The replica holds this lock during each
     /// step of the master core, until `required_replicas` is up to date. So a slave that is reported to lack something
     /// is not proposed afterwards, and changes wait for a slave that was proposed before.
@@ -69,6 +73,8 @@ impl Published {
             gate_changed: tokio::sync::Notify::new(),
             state: watch::Sender::default(),
             lease: Mutex::default(),
+            lease_asked_at: watch::Sender::new(0),
+            slave_probes: SlaveProbes::default(),
             metadata_reports: Mutex::default(),
             required_replicas: watch::Sender::new(None),
             heartbeats: Heartbeats::default(),

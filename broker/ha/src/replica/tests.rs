@@ -55,6 +55,7 @@ async fn no_lease_from_before_the_machine_stood_still_counts() {
         acknowledgement: Acknowledgement::AllInSyncStateSet,
         min_in_sync_replicas: 1,
         max_time_not_catchup_ms: 15_000,
+        suspects_slaves: false,
     };
     let published = Arc::new(Published::new(1));
     let mut replica = Replica::new(config, published.clone(), Promise::default());

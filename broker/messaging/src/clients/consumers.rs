@@ -32,6 +32,8 @@ pub(super) struct Member {
     pub client: Client,
     /// Whether a newer member has the same client id, and both are alive.
     pub has_double: bool,
+    /// The newer connection of the same process, which reaches this broker by two addresses.
+    twin: Option<ConnectionId>,
     /// Fingerprint of the last V2 heartbeat; 0 before the first.
     fingerprint: i32,
     /// Whether it wants to begin at the end of queues that the group has never read. Only push consumers say so: for
@@ -208,6 +210,7 @@ impl Consumers {
         let mut member = before.unwrap_or_else(|| Member {
             client: client.clone(),
             has_double: false,
+            twin: None,
             fingerprint: 0,
             wants_last_offset: false,
             subscriptions: Subscriptions::new(),
@@ -263,7 +266,13 @@ impl Consumers {
         let address = |connection| self.members.get(&connection).map(|it| it.client.address.clone());
         let addresses = [address(here)?, address(other)?];
         let are_elsewhere = host(&addresses[0]) != host(&addresses[1]);
+        let are_twins = !are_elsewhere && self.members[&here].has_subscribed_with(&self.members[&other]);
         let older = self.members.get_mut(&here.min(other)).filter(|it| !it.has_double)?;
+        let newer = Some(here.max(other));
+        if are_twins || older.twin == newer {
+            older.twin = newer;
+            return None;
+        }
         older.has_double = here < other || are_elsewhere;
         older.has_double.then_some(addresses)
     }
@@ -286,6 +295,18 @@ impl Consumers {
             same_id::names(id, own.unwrap_or(0), same.len())
         };
         by_id.into_iter().flat_map(names).collect()
+    }
+}
+
+impl Member {
+    /// Whether both have made their subscriptions at the same instant, which clients send as the version. Two processes
+    /// hardly ever do.
+    fn has_subscribed_with(&self, other: &Member) -> bool {
+        /// Milliseconds since 1970 or a finer unit, and not the mark of a subscription without a version.
+        const INSTANTS: std::ops::Range<i64> = 1 << 40..i64::MAX;
+        let versions = self.subscriptions.values().map(|subscribed| subscribed.version);
+        versions.clone().any(|version| INSTANTS.contains(&version))
+            && versions.eq(other.subscriptions.values().map(|subscribed| subscribed.version))
     }
 }
 

@@ -107,6 +107,7 @@ impl Default for Config {
             use_server_side_reset_offset: true,
             grpc_server_port: 0,
             grpc_second_port: 0,
+            trusted_proxies: String::new(),
             enable_topic_message_type_check: true,
             default_invisible_time_mills: 30_000,
             min_invisible_time_mills_for_recv: 1,

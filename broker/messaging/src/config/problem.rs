@@ -48,6 +48,8 @@ pub enum ConfigProblem {
          conf/plain_acl.yml"
     )]
     NoAccounts,
+    #[error("{0}")]
+    TrustedProxies(String),
     #[error(
         "access control of a set needs \
          `innerClientAuthenticationCredentials={{\"accessKey\":\"…\",\"secretKey\":\"…\"}}`, the same in \
@@ -429,6 +431,7 @@ impl Config {
             let (key, value) = ("deduplicationWindowMessages", self.deduplication_window_messages as i64);
             wrong.push(ConfigProblem::OutOfRange { key, value, want: "1 to 50000000" });
         }
+        wrong.extend(node::listener::trusted_proxies(&self.trusted_proxies).err().map(ConfigProblem::TrustedProxies));
         if ![0, 2, 4, 6].contains(&self.broker_permission) {
             let (key, value) = ("brokerPermission", self.broker_permission.into());
             wrong.push(ConfigProblem::OutOfRange { key, value, want: "0, 2 (write), 4 (read) or 6" });

@@ -21,9 +21,10 @@ use crate::error::OperationError;
 use crate::filter::subscription::TAG;
 use crate::operation::{Answer, Caller, Outcome};
 use check::{Checked, check};
-use proto::MASTER_ID;
+use node::clock::monotonic_ms;
 use proto::body::SubscriptionGroupConfig;
 use proto::header::{PullMessageRequest, PullMessageResponse, UpdateConsumerOffsetRequest, pull_sys_flag};
+use proto::{MASTER_ID, Millis};
 use std::sync::Arc;
 use std::time::Duration;
 use store::{GetResult, GetStatus, LogSlice};
@@ -45,6 +46,8 @@ const MOST_VAIN_READS: usize = 64;
 /// Bytes of messages for a connection that leaves too much unread. With its header, such an answer is so small
 /// that it is always sent.
 pub const SMALL_READ: usize = 32 << 10;
+/// How long a pull beyond the end of its queue waits for the master's next lease. Heartbeats are more frequent.
+const LEASE_WAIT: Duration = Duration::from_secs(1);
 /// No queue has a message at this offset, so a group that an operator has moved is never there.
 const NOWHERE: i64 = -1;
 
@@ -56,12 +59,13 @@ struct Pull {
     group: Arc<SubscriptionGroupConfig>,
     filter: PullFilter,
     subscription: Option<Arc<Subscription>>,
+    arrived: Millis,
 }
 
 impl Checked {
     fn of(self, caller: &Arc<dyn Caller>, header: PullMessageRequest) -> Pull {
         let Checked { topic, group, filter, subscription } = self;
-        Pull { caller: caller.clone(), header, topic, group, filter, subscription }
+        Pull { caller: caller.clone(), header, topic, group, filter, subscription, arrived: monotonic_ms() }
     }
 }
 
@@ -197,6 +201,21 @@ impl Pull {
         if header.sys_flag & pull_sys_flag::COMMIT_OFFSET != 0 && header.commit_offset >= 0 && !is_reset() {
             self.commit(broker, header.commit_offset);
         }
+        let end = || broker.store.queue_bounds(&self.topic, header.queue_id).map_or(0, |(_, end)| end);
+        if !broker.is_master() || header.queue_offset <= end() {
+            return self.read(broker);
+        }
+        // The consumer may have read on at a successor, of which this master knows nothing (S5).
+        let broker = broker.clone();
+        Answer::later(async move {
+            let _or_unsure =
+                tokio::time::timeout(LEASE_WAIT, broker.replication.until_confirmed_for(self.arrived)).await;
+            self.read(&broker)?.wait().await
+        })
+    }
+
+    fn read(self, broker: &Arc<Broker>) -> Outcome<Pulled> {
+        let header = &self.header;
         if header.sys_flag & pull_sys_flag::SUSPEND == 0 {
             return self.read_once(broker);
         }
@@ -372,6 +391,12 @@ impl Pull {
         };
         broker.statistics.pulled(read);
         broker.metrics.got(read.topic, read.group, found_messages, found_bytes, read.took);
+        let is_unconfirmed = || offset > found.max_offset && !broker.replication.was_master_at(self.arrived);
+        let authority = if authority == ReadAuthority::Master && is_unconfirmed() {
+            ReadAuthority::UnsureMaster
+        } else {
+            authority
+        };
         self.decide(broker, authority, &view, offset, found)
     }
 

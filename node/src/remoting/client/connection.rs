@@ -3,6 +3,7 @@
 use super::signer::Signer;
 use super::task::{self, Outgoing};
 use super::{CallError, ClientOptions, PeerHandler};
+use crate::proxy_header::ProxyHeader;
 use crate::remoting::pending::Pending;
 use crate::socket::Socket;
 use crate::telemetry::REQUESTS;
@@ -42,9 +43,11 @@ pub(super) async fn connect(
     address: &str,
     options: &ClientOptions,
     handler: Option<PeerHandler>,
+    proxy_header: Option<ProxyHeader>,
 ) -> Result<ClientConnection, CallError> {
     let failed = |why: String| CallError::Connect { address: address.to_owned(), why };
-    let stream = match tokio::time::timeout(options.connect_timeout, open(address, options.tls.as_ref())).await {
+    let opening = open(address, options.tls.as_ref(), proxy_header);
+    let stream = match tokio::time::timeout(options.connect_timeout, opening).await {
         Ok(Ok(opened)) => opened,
         Ok(Err(e)) if e.kind() == io::ErrorKind::ConnectionRefused => {
             return Err(CallError::Refused { address: address.to_owned() });
@@ -74,9 +77,16 @@ pub(super) async fn connect(
 }
 
 /// Connects, and returns the socket and the peer's address.
-async fn open(address: &str, tls: Option<&ClientTls>) -> io::Result<(Socket, SocketAddr)> {
-    let stream = crate::resolver::connect(address).await?;
+async fn open(
+    address: &str,
+    tls: Option<&ClientTls>,
+    proxy_header: Option<ProxyHeader>,
+) -> io::Result<(Socket, SocketAddr)> {
+    let mut stream = crate::resolver::connect(address).await?;
     configure(&stream)?;
+    if let Some(header) = proxy_header {
+        header.write(&mut stream).await?;
+    }
     let reached = stream.peer_addr()?;
     match tls {
         None => Ok((stream.into(), reached)),

@@ -7,7 +7,7 @@ use client::{Admin, AdminError, AdminOptions};
 use futures_util::future::join_all;
 use node::clock::wall_ms;
 use proto::Command;
-use proto::body::{ClusterInfo, ReplicasInfo, SubscriptionGroupConfig};
+use proto::body::{ClusterInfo, ProxyList, ProxyReport, ReplicasInfo, SubscriptionGroupConfig};
 use proto::code::request;
 use rustix::process::{Resource, getrlimit};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +20,8 @@ pub(super) struct Facts {
     pub nameservers: Vec<Nameserver>,
     pub sets: BTreeMap<String, Vec<Replica>>,
     pub controllers: Vec<Controllers>,
+    /// As they describe themselves to the nameservers, by their addresses.
+    pub proxies: BTreeMap<String, ProxyReport>,
     /// By the names of the sets whose masters have answered.
     pub consumers: BTreeMap<String, Answer<Consumers>>,
     /// Of this host: the hard limit of open files, and `vm.max_map_count`.
@@ -84,6 +86,7 @@ pub(super) async fn gather(context: &Context) -> Answer<Facts> {
         Nameserver { address: address.clone(), cluster: only.cluster_info().await }
     };
     let nameservers = join_all(admin.namesrv().iter().map(nameserver)).await;
+    let proxies = proxies(admin, &nameservers).await;
     let sets = sets(admin, &nameservers).await;
     let of_set = async |(name, replicas): (&String, &Vec<Replica>)| {
         let master = replicas.iter().find(|it| it.is_master)?;
@@ -101,7 +104,26 @@ pub(super) async fn gather(context: &Context) -> Answer<Facts> {
     let admin = Admin::new(AdminOptions { credentials, ..admin.options().clone() });
     let controllers = join_all(groups.iter().map(|(named, sets)| controllers(&admin, named, sets))).await;
     let map_limit = std::fs::read_to_string("/proc/sys/vm/max_map_count").ok().and_then(|it| it.trim().parse().ok());
-    Ok(Facts { nameservers, sets, controllers, consumers, file_limit: getrlimit(Resource::Nofile).maximum, map_limit })
+    Ok(Facts {
+        nameservers,
+        sets,
+        controllers,
+        proxies,
+        consumers,
+        file_limit: getrlimit(Resource::Nofile).maximum,
+        map_limit,
+    })
+}
+
+/// RocketMQ's nameservers know none.
+async fn proxies(admin: &Admin, nameservers: &[Nameserver]) -> BTreeMap<String, ProxyReport> {
+    let ask = async |nameserver: &Nameserver| {
+        let answer = admin.succeed(&nameserver.address, Command::request(request::BATON_PROXIES)).await.ok()?;
+        proto::json::from_slice::<ProxyList>(&answer.body).ok()
+    };
+    let lists = join_all(nameservers.iter().filter(|nameserver| nameserver.cluster.is_ok()).map(ask)).await;
+    let all = lists.into_iter().flatten().flat_map(|list| list.proxies);
+    all.map(|proxy| (format!("{}:{}", proxy.host, proxy.grpc_port), proxy)).collect()
 }
 
 async fn sets(admin: &Admin, nameservers: &[Nameserver]) -> BTreeMap<String, Vec<Replica>> {

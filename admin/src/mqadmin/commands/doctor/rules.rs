@@ -64,6 +64,10 @@ pub(super) fn diagnose(facts: &Facts) -> Vec<Finding> {
         replicas.iter().for_each(|it| found.replica(name, it));
     }
     found.consumers(facts);
+    for (address, proxy) in &facts.proxies {
+        let cure = "check the ports and the network of the proxy's host; its log has more (PROXY.md)";
+        proxy.problems.iter().for_each(|problem| found.add("proxy", &format!("proxy {address}"), problem, cure));
+    }
     let replicas = || facts.sets.values().flatten();
     if let Some(versions) = differing(replicas(), "brokerVersionDesc").or(differing(replicas(), "batonBuild")) {
         found.add("versions", "brokers", format!("versions differ: {versions}"), "finish the upgrade (UPGRADING.md)");

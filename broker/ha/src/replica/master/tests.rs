@@ -24,6 +24,8 @@ enum Step {
         copies: usize,
         #[arg(key, optional)]
         min: usize,
+        #[arg(key, optional)]
+        suspects: bool,
     },
     Append(i64),
     Up {
@@ -59,6 +61,12 @@ enum Step {
         #[arg(key, optional)]
         behind: Option<u64>,
     },
+    /// The slave has not answered the call that began at this time.
+    Unanswered {
+        slave: i64,
+        #[arg(key)]
+        began: u64,
+    },
     /// Time passes, in ticks of 20 ms.
     Wait(u64),
 }
@@ -93,13 +101,15 @@ impl goldenscript::Runner for Stage {
 
     fn run(&mut self, step: &Step, _: &goldenscript::Context) -> Result<String, Box<dyn Error>> {
         let out = match step {
-            Step::Lead { set, end, confirm, copies, min } => {
+            Step::Lead { set, end, confirm, copies, min, suspects } => {
                 let acknowledgement = match copies {
                     0 => Acknowledgement::AllInSyncStateSet,
                     it => Acknowledgement::InSyncReplicas(*it),
                 };
                 self.end = *end;
-                self.master = Some(leader(acknowledgement, *min, set, *end, *confirm));
+                let mut master = leader(acknowledgement, *min, set, *end, *confirm);
+                master.config.suspects_slaves = *suspects;
+                self.master = Some(master);
                 self.input(Input::Tick)?
             }
             Step::Append(end) => {
@@ -134,6 +144,9 @@ impl goldenscript::Runner for Stage {
                 let state = behind.map_or(MetadataState::Complete, MetadataState::Behind);
                 self.input(Input::Metadata { slave: *slave, state })?
             }
+            Step::Unanswered { slave, began } => {
+                self.input(Input::Unanswered(SlaveProbe { epoch: 5, slave: *slave, began: *began, wait: 0 }))?
+            }
             Step::Wait(ms) => {
                 let until = self.now + ms;
                 let (mut text, mut last) = (String::new(), None);
@@ -162,6 +175,7 @@ fn leader(acknowledgement: Acknowledgement, min: usize, set: &[i64], end: Offset
         acknowledgement,
         min_in_sync_replicas: min,
         max_time_not_catchup_ms: 1000,
+        suspects_slaves: false,
     };
     Master::new(0, config, set.iter().copied().collect(), 10, end, confirm)
 }

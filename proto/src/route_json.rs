@@ -4,14 +4,29 @@
 //! quotes (`{0:"10.0.0.1:10911"}`), as fastjson does for maps with integer keys. Old clients in other languages read
 //! only that.
 
-use proto::body::TopicRouteData;
+use crate::body::TopicRouteData;
+use crate::header::GetRouteInfoRequest;
+use crate::remoting::Command;
 use serde_json::Value;
 use std::fmt::Write;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
+pub enum Form {
     Standard,
     Legacy,
+}
+
+impl Form {
+    /// The form in which the sender of GET_ROUTEINFO_BY_TOPIC (105) expects its answer.
+    pub fn wanted_by(request: &Command) -> Form {
+        /// The first version that reads strict JSON here (V4_9_4).
+        const STANDARD_JSON: i32 = 401;
+        let header: GetRouteInfoRequest = request.header().unwrap_or_default();
+        let reads_standard = request.version >= STANDARD_JSON || header.accept_standard_json_only == Some(true);
+        // Java encodes a route anew when it has filtered it by a zone.
+        let is_filtered = header.zone_mode == Some(true) && header.zone_name.is_some();
+        if reads_standard && !is_filtered { Form::Standard } else { Form::Legacy }
+    }
 }
 
 /// The type that the keys of a map have in Java.
@@ -24,8 +39,8 @@ enum Keys {
 /// Maps whose keys are integers in Java.
 const INTEGER_KEYED: [&str; 2] = ["brokerAddrs", "currIdMap"];
 
-pub(crate) fn encode(route: &TopicRouteData, form: Form) -> Vec<u8> {
-    let standard = proto::json::to_vec(route);
+pub fn encode(route: &TopicRouteData, form: Form) -> Vec<u8> {
+    let standard = crate::json::to_vec(route);
     if form == Form::Standard && standard.is_ascii() {
         return standard;
     }
@@ -92,7 +107,7 @@ fn write_text(out: &mut String, text: &str, form: Form) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::body::BrokerData;
+    use crate::body::BrokerData;
 
     fn route() -> TopicRouteData {
         let addresses = [(0, "10.0.0.1:10911"), (2, "10.0.0.2:10911")];

@@ -1,8 +1,6 @@
 //! Notices that this process has stood still. What it reads right afterwards may have waited in its sockets all that
 //! time, while the clients gave up and sent newer messages elsewhere.
 
-use crate::background::stopped;
-use crate::server::Server;
 use node::clock::monotonic_ms;
 use parking_lot::Mutex;
 use proto::Millis;
@@ -52,14 +50,12 @@ impl Pauses {
             tokio::time::sleep(Duration::from_millis(left)).await;
         }
     }
-}
 
-/// Looks at the clock until stopped.
-pub async fn watch(server: Arc<Server>, stop: CancellationToken) {
-    loop {
-        server.forward.pauses.look(monotonic_ms());
-        if stopped(&stop, LOOK_INTERVAL).await {
-            return;
+    /// Looks at the clock until stopped.
+    pub async fn watch(self: Arc<Self>, stop: CancellationToken) {
+        self.look(monotonic_ms());
+        while stop.run_until_cancelled(tokio::time::sleep(LOOK_INTERVAL)).await.is_some() {
+            self.look(monotonic_ms());
         }
     }
 }

@@ -4,7 +4,7 @@ use super::*;
 use std::error::Error;
 use std::path::Path;
 
-test_each_file::test_each_path! { in "./broker/src/forward/queue/scripts" as scripts => run_script }
+test_each_file::test_each_path! { in "./broker/forwarding/src/queue/scripts" as scripts => run_script }
 
 fn run_script(path: &Path) {
     goldenscript::run(&mut Stage::default(), path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
@@ -170,6 +170,7 @@ impl goldenscript::Runner for Stage {
                 append_epoch: *append_epoch,
                 has_predecessors: *has_predecessors,
                 is_waiting_read: *is_waiting_read,
+                patience: 0,
                 age: age.unwrap_or(0),
             }),
             Step::Complete(connection_id) => Input::Complete(*connection_id),
@@ -233,6 +234,7 @@ mod laws {
                 append_epoch,
                 has_predecessors,
                 is_waiting_read: kind == RequestKind::Repeatable && request_id % 2 == 0,
+                patience: 0,
                 age: 0,
             })
         });

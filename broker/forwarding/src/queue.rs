@@ -1,4 +1,4 @@
-//! Holds the requests of clients that this replica cannot answer itself, and decides where and when each of them goes
+//! Holds the requests of clients that this process cannot answer itself, and decides where and when each of them goes
 //! (S10). Begin with [`ForwardQueue::step`].
 //!
 //! ```text
@@ -59,6 +59,8 @@ pub enum MasterLocation {
     Unknown { epoch: Epoch },
     /// This process is stopping, and there is no other master.
     ShuttingDown { epoch: Epoch },
+    /// This process is outside the set, and reaches none of its replicas.
+    Unreachable { epoch: Epoch },
 }
 
 impl MasterLocation {
@@ -68,7 +70,8 @@ impl MasterLocation {
             | MasterLocation::Draining { epoch }
             | MasterLocation::Remote { epoch }
             | MasterLocation::Unknown { epoch }
-            | MasterLocation::ShuttingDown { epoch } => epoch,
+            | MasterLocation::ShuttingDown { epoch }
+            | MasterLocation::Unreachable { epoch } => epoch,
         }
     }
 }
@@ -100,6 +103,8 @@ pub struct Arrival {
     /// Whether earlier requests of the connection may still arrive. This one waits for them.
     pub has_predecessors: bool,
     pub is_waiting_read: bool,
+    /// How much longer than others its client waits, because the master may hold the request.
+    pub patience: Millis,
     /// How long ago it may have reached this host.
     pub age: Millis,
 }
@@ -166,6 +171,37 @@ pub enum ForwardRefusal {
     /// The request may have been appended, and the log did not tell in time.
     Unknown,
     ShuttingDown,
+    /// See [`MasterLocation::Unreachable`].
+    Unreachable,
+}
+
+impl ForwardRefusal {
+    /// Its name in metrics.
+    pub fn label(self) -> &'static str {
+        match self {
+            ForwardRefusal::Full => "full",
+            ForwardRefusal::Late => "no_master",
+            ForwardRefusal::Outdated => "outdated",
+            ForwardRefusal::NotMaster => "not_master",
+            ForwardRefusal::Unknown => "unknown",
+            ForwardRefusal::ShuttingDown => "stopping",
+            ForwardRefusal::Unreachable => "unreachable",
+        }
+    }
+}
+
+impl std::fmt::Display for ForwardRefusal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            ForwardRefusal::Full => "too many requests wait for a new master",
+            ForwardRefusal::Late => "no master was found in time",
+            ForwardRefusal::Outdated => "the request has waited here for too long to be passed on",
+            ForwardRefusal::NotMaster => "this replica is not the master, nor to pass it on",
+            ForwardRefusal::Unknown => "the master was lost on the way; the message may have been stored",
+            ForwardRefusal::ShuttingDown => "this replica is stopping",
+            ForwardRefusal::Unreachable => "no replica of the broker set can be reached",
+        })
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -383,6 +419,11 @@ impl ForwardQueue {
         matches!(state, Some(State::Sent { epoch, .. }) if self.location == MasterLocation::Local { epoch })
     }
 
+    /// How many requests have arrived and not ended.
+    pub fn count(&self) -> usize {
+        self.requests.len()
+    }
+
     /// Whether the queue still lacks [`Input::LogMatches`] of the present epoch.
     pub fn lacks_log_match(&self) -> bool {
         self.matched_epoch != self.location.epoch()
@@ -409,8 +450,8 @@ impl ForwardQueue {
             state: State::Waiting,
             absence: None,
             attempt: 0,
-            until: now + self.config.hold_ms,
-            send_by: (now + oldest_sent(self.config.hold_ms)).saturating_sub(arrival.age),
+            until: now + arrival.patience + self.config.hold_ms,
+            send_by: (now + arrival.patience + oldest_sent(self.config.hold_ms)).saturating_sub(arrival.age),
             is_waiting_read: arrival.is_waiting_read,
         };
         self.requests.insert(arrival.request_id, request);
@@ -613,6 +654,10 @@ impl ForwardQueue {
             (_, Some(required_epoch)) if required_epoch > location.epoch() => return false,
             (MasterLocation::ShuttingDown { .. }, None) => {
                 let why = request.refusal(ForwardRefusal::ShuttingDown);
+                self.end(request_id, Output::Refuse(request_id, why), out);
+            }
+            (MasterLocation::Unreachable { .. }, _) => {
+                let why = request.refusal(ForwardRefusal::Unreachable);
                 self.end(request_id, Output::Refuse(request_id, why), out);
             }
             (_, Some(required_epoch)) if required_epoch < location.epoch() => {

@@ -1,0 +1,79 @@
+//! Serves gRPC clients. Each connection gets a link to one broker set's master, which reaches the other sets itself.
+//! Begin with [`Client`].
+
+mod body;
+mod link;
+mod telemetry;
+
+use crate::Proxy;
+use forwarding::driver::Driver;
+use forwarding::queue::ForwardRefusal;
+use forwarding::relay::{Order, Treatment};
+use futures_util::future::BoxFuture;
+use link::{Grpc, UnaryCall};
+use node::grpc::{Channel, Peer, Request, Response, Service};
+use proto::grpc::{MASTER_EPOCH, REPEAT_AGE, SERVICE, TIMEOUT, parse_timeout};
+use proto::remoting::MAX_FRAME;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// No call waits longer for messages.
+const LONGEST_WAIT: Duration = Duration::from_secs(60);
+
+impl Service for Proxy {
+    fn accept(self: Arc<Self>, peer: Peer) -> Option<Arc<dyn Channel>> {
+        let surroundings = self.surroundings.clone();
+        Some(Arc::new(Client { driver: Driver::start(Grpc::new(self, peer), Order::Any, surroundings) }))
+    }
+}
+
+/// A client's connection.
+struct Client {
+    driver: Arc<Driver<Grpc>>,
+}
+
+impl Channel for Client {
+    fn call(self: Arc<Self>, mut request: Request) -> BoxFuture<'static, Response> {
+        for own_header in [MASTER_EPOCH, REPEAT_AGE] {
+            request.headers_mut().remove(own_header);
+        }
+        Box::pin(async move {
+            match request.uri().path().strip_prefix(SERVICE) {
+                Some("Telemetry") => telemetry::open(self.driver.transport(), request),
+                _ => self.unary(request).await.unwrap_or_else(tonic::Status::into_http),
+            }
+        })
+    }
+
+    fn dismissed(&self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::pending())
+    }
+}
+
+impl Client {
+    /// Keeps the request until it has its answer, so that the next master can get it.
+    async fn unary(&self, request: Request) -> Result<Response, tonic::Status> {
+        let (head, body) = request.into_parts();
+        let timeout = head.headers.get(TIMEOUT).and_then(|text| parse_timeout(text.to_str().ok()?));
+        let deadline = timeout.map(|timeout| Instant::now() + timeout);
+        let treatment = match head.uri.path().strip_prefix(SERVICE) {
+            Some("SendMessage") => Treatment::SEND,
+            Some("ReceiveMessage") => {
+                let patience = timeout.unwrap_or(LONGEST_WAIT).min(LONGEST_WAIT).as_millis() as u64;
+                Treatment { patience, ..Treatment::REPEATABLE }
+            }
+            _ => Treatment::REPEATABLE,
+        };
+        let body = body::read_request(body, MAX_FRAME).await?;
+        let proxy = &self.driver.transport().proxy;
+        proxy.metrics.requests.inc();
+        let call = UnaryCall { uri: head.uri, headers: head.headers, body, deadline };
+        self.driver.call(call, treatment).await.map_err(|why| {
+            proxy.metrics.refused(why);
+            let cause = self.driver.transport().last_failure().filter(|_| why != ForwardRefusal::Unknown);
+            // SDKs repeat a call with this status.
+            tonic::Status::unavailable(format!("mqproxy reaches no broker: {}", cause.unwrap_or(why.to_string())))
+        })
+    }
+}

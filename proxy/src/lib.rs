@@ -1,0 +1,102 @@
+//! `mqproxy` gives clients an address that outlives every broker. Begin with [`start`].
+//!
+//! RocketMQ's clients keep calling a dead host until their next route. So the proxy names itself in routes, and
+//! gives each client a link to the master. At a new epoch it opens a link to the next master, and repeats what was
+//! open. The crate `forwarding` decides all that. The proxy keeps nothing that its clients and the brokers would not
+//! tell it again.
+//!
+//! - `remoting` and `grpc` serve the two protocols.
+//! - `discovery` learns the broker sets from the `nameservers`.
+//! - `ports` says which port stands for which set, `listeners` opens it, and `routes` tells clients.
+//! - `observe` serves health checks, `/status.json` and `/metrics`.
+
+mod config;
+mod discovery;
+mod grpc;
+mod listeners;
+mod nameservers;
+mod observe;
+mod ports;
+mod remoting;
+mod routes;
+
+pub use config::{Config, GRPC_PORT, REMOTING_PORT, RemotingConfig};
+
+use forwarding::driver::Surroundings;
+use forwarding::masters::Masters;
+use listeners::Listeners;
+use nameservers::Nameservers;
+use node::grpc::Service;
+use node::remoting::{Client, ClientOptions};
+use node::tls::{ClientTls, Tls};
+use observe::Metrics;
+use parking_lot::Mutex;
+use ports::Ports;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+/// What all connections share.
+struct Proxy {
+    config: Config,
+    /// Has no credentials, because the requests that it passes on are its clients'.
+    client: Client,
+    tls: Option<ClientTls>,
+    nameservers: Nameservers,
+    masters: Arc<Masters>,
+    surroundings: Surroundings,
+    ports: Mutex<Ports>,
+    listeners: Listeners,
+    metrics: Metrics,
+}
+
+/// A started proxy.
+pub struct Running {
+    /// `None` if `grpcServerPort` is 0.
+    pub grpc_address: Option<SocketAddr>,
+    /// `None` if `remotingListenPort` is 0, or another program has it.
+    pub remoting_address: Option<SocketAddr>,
+    proxy: Arc<Proxy>,
+}
+
+impl Running {
+    /// Returns when the token given to [`start`] is cancelled and the clients have left.
+    pub async fn finished(self) {
+        self.proxy.listeners.closed().await;
+    }
+}
+
+/// Fails if a setting is wrong, or `grpcServerPort` is in use. A proxy in a broker's process leaves gRPC to that
+/// broker's `grpc_service`.
+pub async fn start(
+    config: Config,
+    grpc_service: Option<Arc<dyn Service>>,
+    stop: CancellationToken,
+) -> anyhow::Result<Running> {
+    let tls = Tls::new(&config.tls)?;
+    let ports = Ports::new(&config.remoting).map_err(anyhow::Error::msg)?;
+    let client = Client::new(ClientOptions { tls: tls.client.clone(), ..ClientOptions::default() });
+    let masters = Masters::new(&client, config.forward_hold_millis);
+    let surroundings = Surroundings {
+        availabilities: masters.subscribe(),
+        pauses: Arc::default(),
+        hold_ms: config.forward_hold_millis,
+    };
+    let proxy = Arc::new(Proxy {
+        nameservers: Nameservers::new(&config, &client, tls.client.clone()),
+        listeners: Listeners::new(&config, tls.server, grpc_service, stop.clone())?,
+        tls: tls.client,
+        ports: Mutex::new(ports),
+        metrics: Metrics::new(),
+        config,
+        client,
+        masters,
+        surroundings,
+    });
+    let grpc_address = listeners::open_grpc_port(&proxy).await?;
+    let remoting_address = listeners::open_remoting_port(&proxy).await;
+    listeners::open_set_ports(&proxy).await;
+    tokio::spawn(proxy.surroundings.pauses.clone().watch(stop.clone()));
+    tokio::spawn(stop.run_until_cancelled_owned(discovery::run(proxy.clone())));
+    Ok(Running { grpc_address, remoting_address, proxy })
+}

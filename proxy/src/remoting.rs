@@ -1,0 +1,205 @@
+//! Serves remoting clients, to which the proxy is nameserver and broker at once. Begin with [`Port`].
+
+mod link;
+mod registration;
+mod route;
+
+use crate::Proxy;
+use forwarding::driver::Driver;
+use forwarding::queue::ForwardRefusal;
+use forwarding::relay::{Order, Treatment};
+use futures_util::FutureExt;
+use link::Remoting;
+use node::remoting::{Connection, Handler, Reply};
+use parking_lot::Mutex;
+use proto::code::{request, response};
+use proto::header::{MSG_REGION, TRACE_ON};
+use proto::remoting::Command;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Every client has given up a request by then.
+const TOO_LATE: Duration = Duration::from_secs(6);
+
+/// What answers the remoting requests on one port.
+pub struct Port {
+    pub proxy: Arc<Proxy>,
+    /// The broker set that the port stands for, if it is one set's own.
+    pub set: Option<String>,
+}
+
+/// What the proxy keeps for a connection, from its first request to a broker on.
+type ClientDriver = Mutex<Option<Arc<Driver<Remoting>>>>;
+
+/// Who answers a request.
+#[derive(Debug, PartialEq, Eq)]
+enum Destination {
+    AnyNameserver,
+    AllNameservers,
+    BrokerSet(Treatment),
+}
+
+/// `None` for a request that the proxy refuses. It never passes on what servers ask of each other.
+fn destination(command: &Command, allows_administration: bool) -> Option<Destination> {
+    use request::*;
+    if let Some(treatment) = forwarding::remoting::treatment(command) {
+        return Some(Destination::BrokerSet(treatment));
+    }
+    match command.code {
+        GET_ROUTEINFO_BY_TOPIC => Some(Destination::AnyNameserver),
+        _ if !allows_administration => None,
+        GET_BROKER_CLUSTER_INFO | GET_ALL_TOPIC_LIST_FROM_NAMESERVER | GET_TOPICS_BY_CLUSTER => {
+            Some(Destination::AnyNameserver)
+        }
+        GET_KV_CONFIG | GET_KVLIST_BY_NAMESPACE => Some(Destination::AnyNameserver),
+        PUT_KV_CONFIG | DELETE_KV_CONFIG | DELETE_TOPIC_IN_NAMESRV => Some(Destination::AllNameservers),
+        WIPE_WRITE_PERM_OF_BROKER | ADD_WRITE_PERM_OF_BROKER => Some(Destination::AllNameservers),
+        NOTIFY_BROKER_ROLE_CHANGED | BATON_METADATA_SYNC..=BATON_RELAY_HELLO => None,
+        _ => Some(Destination::BrokerSet(Treatment::AT_MOST_ONCE)),
+    }
+}
+
+impl Handler for Port {
+    fn handle(&self, connection: &Arc<Connection>, command: Command) -> Reply {
+        let settings = &self.proxy.config.remoting;
+        if settings.remoting_listen_port == 0 {
+            let why = "this mqproxy serves only gRPC (`remotingListenPort=0`): give this client a nameserver's address";
+            return Reply::Now(Command::error(response::REQUEST_CODE_NOT_SUPPORTED, why));
+        }
+        let proxy = self.proxy.clone();
+        match destination(&command, settings.remoting_administration_enabled) {
+            Some(Destination::BrokerSet(treatment)) => self.relay(connection, command, treatment),
+            Some(Destination::AnyNameserver) => Reply::Later(route::ask(proxy, connection.local, command).boxed()),
+            Some(Destination::AllNameservers) => Reply::Later(route::change(proxy, command).boxed()),
+            None => Reply::Now(not_for_applications(command.code)),
+        }
+    }
+
+    fn outlives_connection(&self, code: i32, is_one_way: bool) -> bool {
+        is_one_way || code == request::CONSUMER_SEND_MSG_BACK
+    }
+
+    /// The broker's quota decides, because only that one knows what a request costs. The proxy reads these two itself.
+    fn is_exempt(&self, code: i32, _: Option<&Command>) -> bool {
+        !matches!(code, request::GET_ROUTEINFO_BY_TOPIC | request::HEART_BEAT)
+    }
+
+    /// The link closes with the client's last request, so the broker notices that the client has left.
+    fn closed(&self, connection: &Arc<Connection>) {
+        connection.state::<ClientDriver>().lock().take();
+    }
+}
+
+impl Port {
+    fn relay(&self, connection: &Arc<Connection>, command: Command, treatment: Treatment) -> Reply {
+        let code = command.code;
+        let Some(driver) = self.driver(connection, &command) else {
+            let why = "mqproxy cannot tell the broker set that this request is for; the client's next route names the \
+                       set's own port";
+            return Reply::Later(refuse(code, Command::error(response::SERVICE_NOT_AVAILABLE, why)).boxed());
+        };
+        self.proxy.metrics.requests.inc();
+        driver.transport().note(&command);
+        if matches!(code, request::GET_CONSUMER_LIST_BY_GROUP | request::QUERY_ASSIGNMENT) {
+            return Reply::Later(ask_for_members(driver, command, treatment).boxed());
+        }
+        let call = driver.call(command, treatment);
+        Reply::Later(Box::pin(async move {
+            match call.await {
+                Ok(answer) => answer,
+                Err(why) => Box::pin(unanswered(&driver.transport().proxy, code, why)).await,
+            }
+        }))
+    }
+
+    /// A connection stays with the set of its first request, so it outlasts the arrival of a second set.
+    fn driver(&self, connection: &Arc<Connection>, command: &Command) -> Option<Arc<Driver<Remoting>>> {
+        let mut driver = connection.state::<ClientDriver>().lock();
+        if driver.is_none() {
+            let set = self.set.clone().or_else(|| self.set_on_main_port(command))?;
+            let transport = Remoting::new(self.proxy.clone(), connection.clone(), set);
+            *driver = Some(Driver::start(transport, Order::OfArrival, self.proxy.surroundings.clone()));
+        }
+        driver.clone()
+    }
+
+    /// A proxy that has just started knows no set yet. Its link then waits for the only one.
+    fn set_on_main_port(&self, command: &Command) -> Option<String> {
+        let ports = self.proxy.ports.lock();
+        let named = command.ext.get("bname").filter(|set| ports.is_known(set));
+        let is_starting = self.proxy.surroundings.availabilities.borrow().is_empty();
+        ports.only_set().or(named).or(is_starting.then_some(link::ONLY_SET)).map(str::to_owned)
+    }
+}
+
+/// A new master knows a group's members only when all of them have moved. A consumer that believed an earlier answer
+/// would take the others' queues.
+async fn ask_for_members(driver: Arc<Driver<Remoting>>, question: Command, treatment: Treatment) -> Command {
+    loop {
+        let answer = driver.call(question.clone(), treatment).await;
+        match (answer, driver.transport().unsettled_until()) {
+            (Ok(_), Some(settled)) => tokio::time::sleep_until(settled).await,
+            (Ok(answer), None) => return answer,
+            (Err(why), _) => return unanswered(&driver.transport().proxy, question.code, why).await,
+        }
+    }
+}
+
+async fn unanswered(proxy: &Proxy, code: i32, why: ForwardRefusal) -> Command {
+    proxy.metrics.refused(why);
+    if why == ForwardRefusal::Outdated {
+        proxy.surroundings.pauses.backlog_read().await;
+    }
+    refuse(code, forwarding::remoting::refusal(why)).await
+}
+
+async fn refuse(code: i32, refusal: Command) -> Command {
+    use request::*;
+    match code {
+        // Clients fail on an answer to a send without these fields.
+        SEND_MESSAGE | SEND_MESSAGE_V2 | SEND_BATCH_MESSAGE => {
+            refusal.with_ext(MSG_REGION, "DefaultRegion").with_ext(TRACE_ON, true)
+        }
+        // Some clients take a refusal of these for a success, or for "no offset". So they time out, as at a dead
+        // broker.
+        CONSUMER_SEND_MSG_BACK | QUERY_CONSUMER_OFFSET => {
+            tokio::time::sleep(TOO_LATE).await;
+            refusal
+        }
+        _ => refusal,
+    }
+}
+
+fn not_for_applications(code: i32) -> Command {
+    let why = format!(
+        "mqproxy serves producers and consumers, and refuses request {code}: give tools the address of a nameserver, \
+         or start the proxy with `remotingAdministrationEnabled=true`"
+    );
+    Command::error(response::NO_PERMISSION, why)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use request::*;
+
+    #[test]
+    fn administration_needs_its_key_and_what_servers_ask_of_each_other_never_passes() {
+        let passes = |code| [false, true].map(|allowed| destination(&Command::request(code), allowed).is_some());
+        assert_eq!([SEND_MESSAGE_V2, GET_ROUTEINFO_BY_TOPIC].map(passes), [[true, true]; 2]);
+        let of_operators = [DELETE_TOPIC_IN_BROKER, UPDATE_BROKER_CONFIG, DELETE_TOPIC_IN_NAMESRV, AUTH_CREATE_USER];
+        assert_eq!(of_operators.map(passes), [[false, true]; 4]);
+        let of_servers = [NOTIFY_BROKER_ROLE_CHANGED, BATON_HOLD_WRITES, BATON_CHALLENGE, BATON_RELAY_HELLO];
+        assert_eq!(of_servers.map(passes), [[false, false]; 4]);
+        let to_nameservers = destination(&Command::request(REGISTER_BROKER), true);
+        assert!(matches!(to_nameservers, Some(Destination::BrokerSet(_))), "no client registers a broker");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refusal_that_a_client_would_misread_comes_after_its_timeout() {
+        let is_prompt =
+            |code| refuse(code, Command::response(response::SERVICE_NOT_AVAILABLE)).now_or_never().is_some();
+        let codes = [SEND_MESSAGE_V2, PULL_MESSAGE, CONSUMER_SEND_MSG_BACK, QUERY_CONSUMER_OFFSET];
+        assert_eq!(codes.map(is_prompt), [true, true, false, false]);
+    }
+}

@@ -1,0 +1,121 @@
+//! The link of one remoting client to a broker. For the broker it is that client's own connection.
+
+use super::registration::Registration;
+use crate::Proxy;
+use crate::observe::CountedClient;
+use forwarding::driver::{Attempt, Transport};
+use forwarding::masters::{Access, Availabilities, Target};
+use futures_util::future::BoxFuture;
+use node::remoting::client::PeerHandler;
+use node::remoting::{ClientConnection, Connection};
+use parking_lot::Mutex;
+use proto::Millis;
+use proto::remoting::Command;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// In place of a set's name: the only set, which is not known yet.
+pub const ONLY_SET: &str = "";
+/// All proxies have moved their clients to a new master by then.
+const SETTLES_WITHIN: Duration = Duration::from_secs(1);
+/// How long a client may take to answer a broker.
+const CLIENTS_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub struct Remoting {
+    pub proxy: Arc<Proxy>,
+    client: Arc<Connection>,
+    set: String,
+    registration: Mutex<Registration>,
+    /// `None` before the first link.
+    settles_at: Mutex<Option<Instant>>,
+    _counted: CountedClient,
+}
+
+impl Remoting {
+    pub fn new(proxy: Arc<Proxy>, client: Arc<Connection>, set: String) -> Remoting {
+        let _counted = proxy.metrics.count_client();
+        Remoting { proxy, client, set, registration: Mutex::default(), settles_at: Mutex::default(), _counted }
+    }
+
+    /// Call this for each request, in their order.
+    pub fn note(&self, command: &Command) {
+        if Registration::is_changed_by(command.code) {
+            self.registration.lock().note(command, &self.client.output);
+        }
+    }
+
+    /// `Some` while other clients may still be on their way to this link's broker.
+    pub fn unsettled_until(&self) -> Option<Instant> {
+        self.settles_at.lock().filter(|settled| Instant::now() < *settled)
+    }
+
+    /// Passes the requests of the broker on to the client, and its answers back.
+    fn way_back(&self, link: Arc<OnceLock<Weak<ClientConnection>>>) -> PeerHandler {
+        let client = self.client.clone();
+        Arc::new(move |_: &str, request: Command| {
+            if request.is_one_way() {
+                client.push(request);
+                return None;
+            }
+            let client = client.clone();
+            let link = link.get()?.clone();
+            tokio::spawn(async move {
+                let opaque = request.opaque;
+                if let (Ok(answer), Some(link)) = (client.call(request, CLIENTS_TIMEOUT).await, link.upgrade()) {
+                    link.answer(opaque, answer);
+                }
+            });
+            None
+        })
+    }
+}
+
+impl Transport for Remoting {
+    type Request = Command;
+    type Answer = Command;
+    type Link = Arc<ClientConnection>;
+
+    fn set<'a>(&'a self, all: &'a Availabilities, linked: Option<&'a str>) -> Option<&'a str> {
+        match &*self.set {
+            ONLY_SET => linked.or_else(|| all.keys().next().filter(|_| all.len() == 1).map(String::as_str)),
+            set => Some(set),
+        }
+    }
+
+    async fn connect(&self, target: &Target) -> Result<Arc<ClientConnection>, String> {
+        let own_link = Arc::new(OnceLock::new());
+        let mut client = self.proxy.client.clone().with_handler(self.way_back(own_link.clone()));
+        // Older brokers close a connection that begins with a PROXY header.
+        if target.access != Access::Foreign {
+            client = client.on_behalf_of(self.client.source, self.client.local);
+        }
+        let link = forwarding::remoting::connect(&client, target).await?;
+        own_link.get_or_init(|| Arc::downgrade(&link));
+        for request in self.registration.lock().requests() {
+            // The client has had its answer from an earlier broker.
+            drop(forwarding::remoting::send(&link, request, None));
+        }
+        let mut settles_at = self.settles_at.lock();
+        let has_moved = settles_at.is_some();
+        *settles_at = Some(Instant::now() + if has_moved { SETTLES_WITHIN } else { Duration::ZERO });
+        self.proxy.metrics.moves.inc_by(u64::from(has_moved));
+        Ok(link)
+    }
+
+    async fn closed(link: &Arc<ClientConnection>) {
+        link.closed().await;
+    }
+
+    fn send(
+        &self,
+        link: &Arc<ClientConnection>,
+        request: &Command,
+        repeat_age: Option<Millis>,
+    ) -> BoxFuture<'static, Attempt<Command>> {
+        if repeat_age.is_some() {
+            self.proxy.metrics.repeats.inc();
+        }
+        forwarding::remoting::send(link, request, repeat_age)
+    }
+}

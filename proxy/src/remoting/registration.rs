@@ -1,0 +1,82 @@
+//! The requests that make a client known to a broker. A new master gets them before all others, because the client's
+//! next heartbeat may be 30 s away.
+
+use node::remoting::{ConnectionBudget, OutputBudget};
+use proto::body::HeartbeatData;
+use proto::code::request::{HEART_BEAT, UNREGISTER_CLIENT};
+use proto::remoting::Command;
+use std::sync::Arc;
+
+/// Bytes of the largest heartbeat that is kept. That is enough for thousands of subscriptions.
+const LARGEST: usize = 1 << 20;
+const MOST_REQUESTS: usize = 64;
+
+#[derive(Default)]
+pub struct Registration {
+    /// The last heartbeat with subscriptions, and what has followed it.
+    requests: Vec<Command>,
+    /// The index of the one heartbeat among them that has no subscriptions.
+    short_heartbeat: Option<usize>,
+    memory: Option<ConnectionBudget>,
+}
+
+impl Registration {
+    pub fn is_changed_by(code: i32) -> bool {
+        matches!(code, HEART_BEAT | UNREGISTER_CLIENT)
+    }
+
+    /// If the request cannot be kept, nothing is: the rest might register the client for a group that it has left.
+    pub fn note(&mut self, request: &Command, budget: &Arc<OutputBudget>) {
+        let size = memory_of(request);
+        if size > LARGEST || self.requests.len() >= MOST_REQUESTS || !budget.admits(size) {
+            *self = Registration::default();
+            return;
+        }
+        if request.code == HEART_BEAT {
+            let heartbeat = proto::json::from_request::<HeartbeatData>(&request.body);
+            if heartbeat.is_ok_and(|heartbeat| heartbeat.without_sub) {
+                self.short_heartbeat.map(|index| self.requests.remove(index));
+                self.short_heartbeat = Some(self.requests.len());
+            } else {
+                *self = Registration::default();
+            }
+        }
+        self.requests.push(request.clone());
+        self.memory = Some(budget.reserve(self.requests.iter().map(memory_of).sum()));
+    }
+
+    pub fn requests(&self) -> &[Command] {
+        &self.requests
+    }
+}
+
+fn memory_of(request: &Command) -> usize {
+    request.body.len() + request.header_memory()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn kept_after(requests: &[&str]) -> Vec<i32> {
+        let budget = Arc::new(OutputBudget::new(usize::MAX));
+        let mut registration = Registration::default();
+        for (opaque, name) in (0..).zip(requests) {
+            let heartbeat = HeartbeatData { without_sub: *name == "short", ..Default::default() };
+            let request = match *name {
+                "unregister" => Command::request(UNREGISTER_CLIENT),
+                "huge" => Command::request(HEART_BEAT).with_body(vec![b' '; LARGEST + 1]),
+                _ => Command::request(HEART_BEAT).with_body(proto::json::to_vec(&heartbeat)),
+            };
+            registration.note(&Command { opaque, ..request }, &budget);
+        }
+        registration.requests().iter().map(|request| request.opaque).collect()
+    }
+
+    #[test]
+    fn the_last_subscriptions_are_kept_with_what_has_changed_since() {
+        assert_eq!(kept_after(&["full", "unregister", "full"]), [2]);
+        assert_eq!(kept_after(&["full", "short", "unregister", "short", "short"]), [0, 2, 4]);
+        assert_eq!(kept_after(&["full", "huge"]), [0; 0]);
+    }
+}
