@@ -74,7 +74,10 @@ fn a_slave_passes_a_commit_on() {
 fn transactions_change_hands_with_the_store() {
     let Some(java) = Java::find() else { return };
     let alone = ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() };
-    let mut cluster = Cluster::prepare(&JAVA_KEYS.iter().fold(spec(alone), |spec, key| spec.broker_key(key)));
+    // RocketMQ's broker copies a half message at each check, and writes the end of a transaction 3 s late. A check
+    // within these seconds leaves a copy that nothing ends, so a broker of either kind would commit the message again.
+    let keys = ["transactionTimeOut=1000", "transactionCheckInterval=10000"];
+    let mut cluster = Cluster::prepare(&JAVA_KEYS.iter().chain(&keys).fold(alone, |spec, key| spec.broker_key(key)));
     cluster.nameservers[0].start();
     cluster.brokers[0].start();
     wait_until("the broker creates a topic", TIMEOUT, || {
