@@ -56,7 +56,9 @@ fn an_empty_slave_joins_a_java_master_that_had_messages_before_it_had_controller
 #[test]
 fn a_slave_that_a_java_master_has_left_behind_names_the_cure() {
     let Some(java) = Java::find() else { return };
-    let spec = ClusterSpec { controllers: 1, ..spec(3) };
+    // A process that stalls must cause no election. After one the replica would begin anew by itself: under Baton's
+    // master, or because RocketMQ's master knows none of its epochs.
+    let spec = ClusterSpec { controllers: 1, ..spec(3) }.broker_key("controllerHeartBeatTimeoutMills=600000");
     let mut cluster = Cluster::prepare(&spec.broker_key("mappedFileSizeCommitLog=65536"));
     let hours = (0..24).map(|it| format!("{it:02}")).collect::<Vec<_>>().join(";");
     let config = std::fs::read_to_string(cluster.brokers[0].config()).expect("its file");

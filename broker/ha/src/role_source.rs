@@ -27,8 +27,11 @@ use tracing::warn;
 
 /// The epoch of all fixed roles.
 const FIXED_EPOCH: Epoch = 0;
-/// Longest wait for a master's figures. RocketMQ's brokers look at their disks for them.
+/// Longest wait for a master's figures, where other work waits behind the question.
 pub(crate) const FIGURES: Duration = Duration::from_secs(3);
+/// The same for a slave that can copy nothing without them. RocketMQ's brokers go through their whole timer wheel for
+/// each answer, which takes seconds on a busy host. After 20 s they close the connection of a silent slave.
+const FIGURES_FOR_COPYING: Duration = Duration::from_secs(15);
 /// How long a slave looks for its master before it logs a warning. Both may just be starting.
 const START_TIME: Duration = Duration::from_secs(3);
 /// How long until the same warning is logged again.
@@ -92,12 +95,30 @@ impl RoleSource {
     /// Asks a master for its HA address with EXCHANGE_BROKER_HA_INFO (906). Neither nameservers nor controllers know
     /// that of RocketMQ's brokers.
     pub(crate) async fn ha_address(self, master: String) -> Option<String> {
-        let client = match &self {
+        let question = Command::request(request::EXCHANGE_BROKER_HA_INFO);
+        let answer = self.client().call(&master, question, FIND_TIMEOUT).await;
+        answer.ok()?.ext.remove("masterHaAddress").filter(|it| !it.is_empty())
+    }
+
+    /// Asks a master where its log begins and ends, with GET_BROKER_RUNTIME_INFO (28). RocketMQ's master reports no
+    /// error if a slave asks for bytes outside its log.
+    pub(crate) async fn master_log(&self, master: &MasterAddress) -> anyhow::Result<MasterLog> {
+        let question = Command::request(request::GET_BROKER_RUNTIME_INFO);
+        let answer = self.client().call(&master.address, question, FIGURES_FOR_COPYING).await?;
+        let figures: KvTable = proto::json::from_slice(&answer.body).unwrap_or_default();
+        let offset = |key: &str| {
+            let told = figures.table.get(key).and_then(|it| it.parse::<Offset>().ok());
+            let refused = || format!("{} does not tell its {key}: {:?}", master.address, answer.remark);
+            told.with_context(refused)
+        };
+        Ok(MasterLog { min: offset("commitLogMinOffset")?, max: offset("commitLogMaxOffset")? })
+    }
+
+    fn client(&self) -> &Client {
+        match self {
             RoleSource::Controllers(it) => &it.client,
             RoleSource::Fixed(it) => &it.client,
-        };
-        let answer = client.call(&master, Command::request(request::EXCHANGE_BROKER_HA_INFO), FIND_TIMEOUT).await;
-        answer.ok()?.ext.remove("masterHaAddress").filter(|it| !it.is_empty())
+        }
     }
 }
 
@@ -232,20 +253,6 @@ impl FixedRoles {
         let Some(address) = master.second_address() else { return Ok(()) };
         let second = MasterSettings::ask(&self.client, &address, master_settings::QUICK_ANSWER).await;
         second.map_or(Ok(()), |it| master.check_second(&it))
-    }
-
-    /// Asks a master where its log begins and ends, with GET_BROKER_RUNTIME_INFO (28). RocketMQ's master reports no
-    /// error if a slave asks for bytes outside its log.
-    pub(crate) async fn master_log(&self, master: &MasterAddress) -> anyhow::Result<MasterLog> {
-        let question = Command::request(request::GET_BROKER_RUNTIME_INFO);
-        let answer = self.client.call(&master.address, question, FIGURES).await?;
-        let figures: KvTable = proto::json::from_slice(&answer.body).unwrap_or_default();
-        let offset = |key: &str| {
-            let told = figures.table.get(key).and_then(|it| it.parse::<Offset>().ok());
-            let refused = || format!("{} does not tell its {key}: {:?}", master.address, answer.remark);
-            told.with_context(refused)
-        };
-        Ok(MasterLog { min: offset("commitLogMinOffset")?, max: offset("commitLogMaxOffset")? })
     }
 }
 

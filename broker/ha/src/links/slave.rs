@@ -10,11 +10,12 @@ use crate::links::slave_session::{SlaveEnvironment, SlaveSession, Trouble};
 use crate::replica::ReplicaEvent;
 use crate::replica::epochs::EpochHistory;
 use crate::replica::slave::{FIRST_RETRY_MS, MasterLog, Peer, SlaveConfig};
-use crate::role_source::{FixedRoles, RoleSource};
+use crate::role_source::RoleSource;
 use crate::shared::Shared;
 use crate::{HaError, MasterAddress, MasterMismatch};
 use anyhow::Context;
 use bytes::BytesMut;
+use futures_util::future::{Fuse, FusedFuture, FutureExt};
 use node::access::Secret;
 use node::properties::with_origins;
 use node::time_slice::BatchScheduling;
@@ -27,6 +28,7 @@ use proto::{BrokerId, Decoded, Epoch, Millis, Offset};
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -51,6 +53,8 @@ const OWN_DISK: &str = "check this replica's own disk, and the errors in its log
 const OUT_OF_RANGE: &str = "this replica cannot catch up: its log ends where the master has no bytes any more. It has \
                             to copy the master's log into an empty store: follow `Copy a replica anew` in \
                             docs/RECOVERY.md";
+const NO_OLDEST: &str = "the master holds back bytes that this replica lacks, and does not say whether it has deleted \
+                         them: see whether the master is overloaded";
 const AHEAD: &str = "this slave copies nothing: it has messages that its master has lost. If the master runs on a \
                      wrong folder, follow `Before you touch a file` in docs/RECOVERY.md. Otherwise only one log can \
                      stay: follow `Choose the log that stays` in docs/RECOVERY.md";
@@ -210,17 +214,9 @@ impl MasterLink {
         Ok(stream)
     }
 
-    async fn ask_log(&self, roles: &Arc<FixedRoles>) -> anyhow::Result<MasterLog> {
-        let (roles, master) = (roles.clone(), self.master.clone());
+    async fn ask_log(&self) -> anyhow::Result<MasterLog> {
+        let (roles, master) = (self.roles.clone(), self.master.clone());
         self.runtime.spawn(async move { roles.master_log(&master).await }).await?
-    }
-
-    async fn ask_oldest(&self) -> Option<Offset> {
-        let (controllers, master) = match &self.roles {
-            RoleSource::Fixed(roles) => return self.ask_log(roles).await.ok().map(|it| it.min),
-            RoleSource::Controllers(controllers) => (controllers.clone(), self.master.clone()),
-        };
-        self.runtime.spawn(async move { controllers.oldest_offset(&master).await }).await.ok()?
     }
 
     /// The secret with which the master has to sign. Any program may take a dead master's address, and a slave cuts its
@@ -259,12 +255,15 @@ impl MasterLink {
             let signed = tokio::time::timeout(SIGNATURE_TIMEOUT, connection.exchange_signatures(secret, challenge));
             signed.await.context("timeout").flatten().context("the master has not signed with the shared secret")?;
         }
-        if let RoleSource::Fixed(roles) = &self.roles {
-            let log = self.ask_log(roles).await?;
+        if let RoleSource::Fixed(_) = &self.roles {
+            let log = self.ask_log().await?;
             let checked = slave.on_master_log(&mut connection, log);
             connection.deliver(checked).await?;
         }
         let mut batch = BatchScheduling::default();
+        // The answer may take seconds, during which the master may send bytes after all.
+        let mut asked_log = pin!(Fuse::terminated());
+        let mut unanswered = FailureWarning::new(Duration::ZERO, WARNING_INTERVAL);
         loop {
             // No producer waits for this replica yet, but some may wait for another broker on this host.
             batch.set(slave.is_far_behind());
@@ -273,14 +272,19 @@ impl MasterLink {
                     anyhow::ensure!(read? > 0, "closed by the master");
                     let taken = slave.on_bytes(&mut connection, &mut buf);
                     connection.deliver(taken).await?;
-                    if std::mem::take(&mut connection.wants_oldest)
-                        && let Some(oldest) = self.ask_oldest().await
-                    {
-                        slave.on_oldest(&mut connection, oldest)?;
+                    if std::mem::take(&mut connection.wants_oldest) && asked_log.is_terminated() {
+                        asked_log.set(self.ask_log().fuse());
                     }
                     // Begins at the front again, which is still in the processor's cache.
                     buf.reserve(READ_BUFFER.saturating_sub(buf.len()).max(READ_BUFFER / 2));
                 }
+                answer = &mut asked_log => match answer {
+                    Ok(log) => slave.on_oldest(&mut connection, log.min)?,
+                    Err(why) if unanswered.should_warn(Instant::now()) => {
+                        warn!(master = self.master.id, why = format!("{why:#}"), "{NO_OLDEST}");
+                    }
+                    Err(_) => {}
+                },
                 _ = flushed.changed(), if self.shared.config.sync_flush => {}
                 _ = tick.tick() => {
                     let looked = slave.on_tick(&mut connection);
