@@ -7,7 +7,7 @@ use baton_tests::wire::{self, Connection};
 use baton_tests::{SECOND, TIMEOUT, http, queries, wait_until};
 use proto::remoting::Command;
 use rustix::process::Signal;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 
 const MIB: u64 = 1024;
@@ -200,15 +200,16 @@ fn a_flood_of_lists_delays_neither_routes_nor_a_new_master() {
             (n % 2 == 0).then_some(greedy)
         })
         .collect();
-    let began = Instant::now();
     let master = || queries::master_address(&nameserver.address, "topic-7", "broker-a");
     for _ in 0..200 {
         assert_eq!(master().as_deref(), Some("10.0.0.1:10911"));
     }
     register(&mut new, "10.0.0.2:10911", 2, 10_000);
     assert_eq!(master().as_deref(), Some("10.0.0.2:10911"));
-    let took = began.elapsed();
-    assert!(took < 10 * SECOND, "200 look-ups and a change of master took {took:?}");
+    // The lists are the only requests here that have no label of their own.
+    let lists = http::metric(&nameserver.address, r#"baton_namesrv_requests_total{request_code="other""#);
+    let lists = lists.expect("lists were answered");
+    assert!(lists < 4_500.0, "look-ups and a change of master came behind {lists} of 18,000 lists");
     drop(staying);
 }
 

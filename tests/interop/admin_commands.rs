@@ -18,8 +18,6 @@ use std::process::{Command, Stdio};
 const OTHERWISE: [&str; 2] = ["addBroker", "removeBroker"];
 /// It never ends, so it is the last line. Its header and its first row count.
 const ENDLESS: &str = "clusterRT";
-/// How often the tools run a line until they agree. A figure may change between the two.
-const ATTEMPTS: usize = 3;
 
 /// Returns the commands of RocketMQ's tool that Baton serves.
 #[track_caller]
@@ -121,16 +119,26 @@ fn values(path: &str, json: &Value) -> Vec<String> {
     }
 }
 
-/// Returns what RocketMQ's tool prints, and what Baton's prints after it.
+/// Runs a line with RocketMQ's tool and then with Baton's, and compares what they print.
+///
+/// A figure may change between the two runs. So Baton's one output has to equal RocketMQ's before it, or after it.
 #[track_caller]
-fn both_print(scene: &Scene, tool: &mut JavaTool, name: &str, line: &str) -> [String; 2] {
-    let line = format!("{line} -n {}", scene.cluster.nameserver());
-    let java = with_export(if name == ENDLESS { tool.begins_with(&line, 2) } else { tool.prints(&line) });
-    if let Some(undo) = undoing(scene, name) {
+fn compare(scene: &Scene, tool: &mut JavaTool, comparison: &mut Comparison, line: &str) -> Result<(), String> {
+    let name = line.split(' ').next().unwrap_or_default();
+    let whole_line = format!("{line} -n {}", scene.cluster.nameserver());
+    let before = with_export(if name == ENDLESS { tool.begins_with(&whole_line, 2) } else { tool.prints(&whole_line) });
+    let undo = undoing(scene, name);
+    if let Some(undo) = &undo {
         scene.cluster.wait_whole();
-        prepare(scene, &undo);
+        prepare(scene, undo);
     }
-    [java, with_export(ours_prints(scene, &line))]
+    let ours = with_export(ours_prints(scene, &whole_line));
+    match comparison.of(line, [before, ours.clone()]) {
+        Err(_) if name != ENDLESS && undo.is_none() => {
+            comparison.of(line, [with_export(tool.prints(&whole_line)), ours])
+        }
+        outcome => outcome,
+    }
 }
 
 #[test]
@@ -146,13 +154,7 @@ fn both_tools_print_the_same_about_the_same_cluster() {
             prepare(&scene, &line);
             continue;
         }
-        let attempts = if name == ENDLESS || undoing(&scene, name).is_some() { 1 } else { ATTEMPTS };
-        let mut outcomes = (0..attempts).map(|_| comparison.of(&line, both_print(&scene, &mut tool, name, &line)));
-        if let Some(Err(first)) = outcomes.next()
-            && outcomes.all(|it| it.is_err())
-        {
-            wrong.push(first);
-        }
+        wrong.extend(compare(&scene, &mut tool, &mut comparison, &line).err());
         left.remove(name);
     }
     wrong.extend(left.iter().map(|it| format!("{it} has no line in tests/src/every_command.rs")));

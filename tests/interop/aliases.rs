@@ -152,12 +152,9 @@ fn javas_nameserver_shows_aliases_as_brokers_of_a_cluster_of_their_own() {
 #[ignore = "half a minute more of what nobody_notices shows with our nameserver"]
 fn nobody_notices_a_killed_master_under_javas_nameserver() {
     let Some(java) = Java::find() else { return };
-    let start = || {
-        let mut cluster = prepared_under_javas_nameserver(&java);
-        cluster.launch_all();
-        cluster.wait_whole();
-        cluster
-    };
+    let mut cluster = prepared_under_javas_nameserver(&java);
+    cluster.launch_all();
+    cluster.wait_whole();
     // Sends may fail if a selector chose their queue: no process has their address until the broker is back.
-    nobody_notices(&java, start, Fault::Kill, u64::MAX);
+    nobody_notices(&java, cluster, Fault::Kill, u64::MAX);
 }

@@ -6,7 +6,7 @@
 use baton_tests::application::{Application, Numbers, Period, stored};
 use baton_tests::http::metric;
 use baton_tests::java::Java;
-use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, loudly, wait_until};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, queries, wait_for, wait_until};
 use std::collections::BTreeMap;
 
 pub const QUEUES: i32 = 8;
@@ -129,32 +129,23 @@ fn live_through(java: &Java, cluster: &mut Cluster, fault: Fault) -> Told {
     Told { periods, acknowledged, received: consumers.stop() }
 }
 
-/// Strikes a new cluster, and checks that nothing is lost and no send fails.
+/// Strikes the cluster, and checks that nothing is lost and no send fails.
 ///
 /// `unrepeated` sends may fail if a selector chose their queue, because Java's client never repeats those. If a
 /// connection breaks, one send of each other mode may fail, too, or the asynchronous ones that are under way. Java's
 /// client may wait out its three seconds on the closed connection (docs/FAILOVER.md).
-///
-/// A JVM that gets no processor notices a closed connection late, and then more sends wait in this way. So failed sends
-/// count only if a second cluster has them, too. A loss counts at once.
 #[track_caller]
-pub fn nobody_notices(java: &Java, start: impl Fn() -> Cluster, fault: Fault, unrepeated: u64) {
-    let noticed = || {
-        let mut cluster = start();
-        let told = live_through(java, &mut cluster, fault);
-        nothing_is_lost(&cluster, &told);
-        let may_fail = |mode| match mode {
+pub fn nobody_notices(java: &Java, mut cluster: Cluster, fault: Fault, unrepeated: u64) {
+    let told = live_through(java, &mut cluster, fault);
+    nothing_is_lost(&cluster, &told);
+    for mode in PRODUCERS {
+        let may_fail = match mode {
             _ if unrepeated == 0 => 0,
             "ordered" => unrepeated,
             "async" => ASYNC_IN_FLIGHT,
             _ => 1,
         };
-        let mode = PRODUCERS.into_iter().find(|it| told.periods[*it].failed > may_fail(*it))?;
-        Some(format!("{mode}: {:?}", told.periods[mode]))
-    };
-    if let Some(first) = noticed() {
-        loudly(&format!("{fault:?} is tried again, because sends have failed. {first}"));
-        assert_eq!(noticed(), None, "and before: {first}");
+        assert!(told.periods[mode].failed <= may_fail, "{mode}: {:?}", told.periods[mode]);
     }
 }
 
@@ -192,39 +183,40 @@ fn nothing_is_lost(cluster: &Cluster, told: &Told) {
 fn nobody_notices_a_killed_master_whose_slaves_have_aliases() {
     let Some(java) = Java::find() else { return };
     // No process has the address of those sends until the broker is back.
-    nobody_notices(&java, || cluster(true, false), Fault::Kill, u64::MAX);
+    nobody_notices(&java, cluster(true, false), Fault::Kill, u64::MAX);
 }
 
 #[test]
 fn nobody_notices_a_killed_master_whose_supervisor_restarts_it() {
     let Some(java) = Java::find() else { return };
     // Each thread may have one such send under way when the connection breaks.
-    nobody_notices(&java, || cluster(true, true), Fault::KillSupervised, 4);
+    nobody_notices(&java, cluster(true, true), Fault::KillSupervised, 4);
 }
 
 #[test]
 fn what_a_producer_repeats_after_a_failover_is_stored_once() {
     let Some(java) = Java::find() else { return };
     let spec = ClusterSpec::default().broker_key("enableFailoverAlias=true").broker_key("deduplicateSends=true");
+    // A paused slave stays in the set, so that the master acknowledges nothing more.
+    let spec = spec.broker_key("haMaxTimeSlaveNotCatchup=15000").broker_key("controllerHeartBeatTimeoutMills=15000");
     let (mut cluster, modes) = (Cluster::start(spec), ["sync", "async", "batch"]);
     modes.iter().for_each(|it| cluster.create_topic(it, QUEUES));
     let mut producers = Application::produces(&java, &cluster.nameserver_list(), RATE, &modes);
     producers.wait_undisturbed();
-    wait_until("a successor has met a repeat", 5 * TIMEOUT, || {
-        let (before, master) = (cluster.wait_whole(), cluster.wait_master());
-        // The sends of this moment reach the slaves, and get no answer.
-        let slave = (master + 1) % cluster.brokers.len();
-        cluster.brokers[slave].pause();
-        std::thread::sleep(SECOND / 5);
-        cluster.brokers[master].kill();
-        cluster.brokers[slave].resume();
-        cluster.wait_master_after(before.master_epoch);
-        cluster.brokers[master].start();
-        producers.wait_undisturbed();
-        let repeats = metric(&cluster.brokers[cluster.wait_master()].address, "baton_deduplicated_messages_total");
-        println!("repeats: {repeats:?}");
-        repeats > Some(0.0)
-    });
+    let (before, master) = (cluster.wait_whole(), cluster.wait_master());
+    let [paused, copying] = [1, 2].map(|step| (master + step) % cluster.brokers.len());
+    let log_end =
+        |cluster: &Cluster, broker: usize| Some(queries::epochs(&cluster.brokers[broker].address)?.max_offset);
+    cluster.brokers[paused].pause();
+    let acknowledged_end = wait_for("the master tells its log's end", TIMEOUT, || log_end(&cluster, master));
+    wait_until("a slave has sends that get no answer", TIMEOUT, || log_end(&cluster, copying) > Some(acknowledged_end));
+    cluster.brokers[master].kill();
+    cluster.brokers[paused].resume();
+    cluster.wait_master_after(before.master_epoch);
+    cluster.brokers[master].start();
+    producers.wait_undisturbed();
+    let repeats = metric(&cluster.brokers[cluster.wait_master()].address, "baton_deduplicated_messages_total");
+    assert!(repeats > Some(0.0), "the successor has met no repeat");
     let acknowledged = producers.stop();
     for mode in modes {
         let stored = stored(&cluster.brokers[cluster.wait_master()].address, mode, QUEUES);
@@ -235,13 +227,13 @@ fn what_a_producer_repeats_after_a_failover_is_stored_once() {
 #[test]
 fn nobody_notices_a_switchover() {
     let Some(java) = Java::find() else { return };
-    nobody_notices(&java, || cluster(true, false), Fault::Switchover, 0);
+    nobody_notices(&java, cluster(true, false), Fault::Switchover, 0);
 }
 
 #[test]
 fn nobody_notices_a_rolling_restart() {
     let Some(java) = Java::find() else { return };
-    nobody_notices(&java, || cluster(true, true), Fault::RollingRestart, 0);
+    nobody_notices(&java, cluster(true, true), Fault::RollingRestart, 0);
 }
 
 /// The keys of the ordered producer keep their queues, and none of its sends fails.
@@ -249,6 +241,6 @@ fn nobody_notices_a_rolling_restart() {
 #[ignore = "each carrier of the alias serves for half a minute more"]
 fn nobody_notices_that_the_carrier_of_the_alias_stops() {
     let Some(java) = Java::find() else { return };
-    let start = || Cluster::start(ClusterSpec::default().broker_key("enableFailoverAlias=true"));
-    nobody_notices(&java, start, Fault::StopSlaves, 0);
+    let cluster = Cluster::start(ClusterSpec::default().broker_key("enableFailoverAlias=true"));
+    nobody_notices(&java, cluster, Fault::StopSlaves, 0);
 }

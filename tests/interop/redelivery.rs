@@ -51,17 +51,16 @@ fn a_java_consumer_gets_again_what_it_failed_and_then_it_is_a_dead_letter() {
     assert_attempts_counted(&consume(&java, &mut cluster(), "concurrent", |_| {}));
 }
 
-/// With RocketMQ's nameserver the consumer learns of its retry topic only after 30 s.
+/// With RocketMQ's nameserver the consumer learns of its retry topic only when it asks for its routes again. This
+/// consumer never does.
 #[test]
 fn the_first_failed_message_of_a_new_group_comes_again_after_its_delay() {
-    const UNTIL_THE_NEXT_ROUTES_MS: u64 = 25_000;
-    let Some(java) = Java::find() else { return };
+    let Some(mut java) = Java::find() else { return };
+    // A periodic look for new queues would ask for the missing route, too.
+    java.set("rocketmq.client.rebalance.waitInterval=3600000");
     let cluster = cluster();
     let mut application = java.start("FirstFailure.java", &[&cluster.nameserver_list(), "orders"]);
-    application.wait_for_output("AGAIN ", JAVA_TIMEOUT);
-    let output = application.output();
-    let took = output.lines().find_map(|it| it.strip_prefix("AGAIN ")?.parse::<u64>().ok()).expect("a number");
-    assert!(took < UNTIL_THE_NEXT_ROUTES_MS, "{took} ms");
+    application.wait_for_output("AGAIN", JAVA_TIMEOUT);
 }
 
 /// An ordered consumer retries a failed message in place. Then its client sends the message to the retry topic. The

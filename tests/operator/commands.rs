@@ -1,4 +1,4 @@
-//! What operators get from mqadmin: each command answers at once, and sends the requests that docs/COMMANDS.md lists.
+//! What operators get from mqadmin: each command succeeds, and sends the requests that docs/COMMANDS.md lists.
 
 use baton_tests::cluster::CLUSTER_NAME;
 use baton_tests::every_command::Scene;
@@ -7,11 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-
-/// A command that takes longer on an idle cluster waits for something. The printed figures tell how long it needs.
-const PROMPT: Duration = Duration::from_millis(500);
-/// How often a command may miss [`PROMPT`], because other programs use the machine, too.
-const ATTEMPTS: usize = 10;
 
 /// These look for servers: a topic's brokers, all brokers, the controllers' leader.
 const LOOK_UPS: [i32; 3] = [105, 106, 1005];
@@ -69,38 +64,42 @@ fn documented() -> BTreeMap<&'static str, BTreeSet<i32>> {
     rows.filter_map(row).collect()
 }
 
-/// Prints how long each command takes.
-#[test]
-fn every_command_answers_at_once_and_sends_what_is_documented() {
-    let scene = Scene::start();
-    let mut sent = BTreeMap::<String, BTreeSet<i32>>::new();
-    let (mut times, mut wrong) = (Vec::new(), Vec::new());
+fn command_lines(scene: &Scene) -> impl Iterator<Item = String> {
     // RocketMQ's tool changes other brokers with this line, so the lines that both tools run do not have it.
     let of_cluster = format!("updateBrokerConfig -c {CLUSTER_NAME} -k fileReservedTime -v 72");
-    for line in scene.lines().into_iter().chain([of_cluster]) {
-        let name = line.split(' ').next().unwrap_or_default().to_owned();
-        let first = run(&scene, &line);
-        if first.is_done != (name != REFUSED) {
-            wrong.push(format!("{line}\n{}", first.said));
-        }
-        let mut took = first.took;
-        for _ in 1..ATTEMPTS {
-            if took > PROMPT {
-                took = run(&scene, &line).took.min(took);
-            }
-        }
-        if took > PROMPT {
-            wrong.push(format!("{line}: takes {took:?}"));
-        }
-        times.push((took, line));
-        sent.entry(name).or_default().extend(first.requests);
-    }
+    scene.lines().into_iter().chain([of_cluster])
+}
+
+/// Prints how long each command takes:
+/// `cargo test -p baton-tests --test operator -- --ignored command_figures --nocapture`
+#[test]
+#[ignore = "a measurement, for an idle machine"]
+fn command_figures() {
+    /// A command that takes longer on an idle cluster waits for something.
+    const PROMPT: Duration = Duration::from_millis(500);
+    let scene = Scene::start();
+    let mut times: Vec<_> = command_lines(&scene).map(|line| (run(&scene, &line).took, line)).collect();
     times.sort();
     let ms = |at: usize| times[at].0.as_secs_f64() * 1000.0;
     println!("| command lines | fastest, ms | median, ms | slowest, ms |\n|---|---|---|---|");
     println!("| {} | {:.0} | {:.0} | {:.0} |", times.len(), ms(0), ms(times.len() / 2), ms(times.len() - 1));
     times.iter().rev().take(5).for_each(|(took, line)| println!("{took:?}: {line}"));
+    assert!(times.iter().all(|(took, _)| *took <= PROMPT), "a command waits for something");
+}
 
+#[test]
+fn every_command_succeeds_and_sends_what_is_documented() {
+    let scene = Scene::start();
+    let mut sent = BTreeMap::<String, BTreeSet<i32>>::new();
+    let mut wrong = Vec::new();
+    for line in command_lines(&scene) {
+        let name = line.split(' ').next().unwrap_or_default().to_owned();
+        let Run { is_done, requests, said, .. } = run(&scene, &line);
+        if is_done != (name != REFUSED) {
+            wrong.push(format!("{line}\n{said}"));
+        }
+        sent.entry(name).or_default().extend(requests);
+    }
     for (name, codes) in documented().into_iter().filter(|it| !ELSEWHERE.contains(&it.0)) {
         let mut sent = sent.remove(name).unwrap_or_default();
         sent.retain(|it| !LOOK_UPS.contains(it) || codes.contains(it));

@@ -2,29 +2,41 @@
 
 use baton_tests::java::Java;
 use baton_tests::process::{Process, binary};
-use baton_tests::{TIMEOUT, ask_within};
+use baton_tests::{TIMEOUT, ask_within, started_again};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Like a person, the shell repeats a command if the cluster is not ready yet.
+/// The shell types faster than a person. So `mqadmin` waits while its error says that a server is still starting or
+/// connecting, or that an election is under way. Any other error ends the test.
 const PRELUDE: &str = r#"set -e
 # A command that fails ends the shell. Its servers must not outlive the test.
 trap 'kill -9 0' EXIT
+not_ready='connection refused|no broker is registered|is not known to the nameserver|No topic route|knows no broker set'
+not_ready+='|knows a leader|no leader is known|not the leader|no master|compare their logs|try again'
+not_ready+='|not on any other replica'
+# Runs a program, and also keeps its errors in `errors`.
+noting_errors() {
+    local status=0
+    { errors=$("$@" < /dev/null 2>&1 >&3) || status=$?; } 3>&1
+    [ -z "$errors" ] || echo "$errors" >&2
+    return $status
+}
 mqadmin() {
-    for try in $(seq 150); do
-        if command mqadmin "$@" < /dev/null; then return 0; fi
+    local deadline=$((SECONDS + 60))
+    until noting_errors command mqadmin "$@"; do
+        [[ $errors =~ $not_ready ]] && ((SECONDS < deadline)) || return 1
         sleep 0.2
     done
-    return 1
 }
-# RocketMQ's producer gives up after 3 s, which a JVM on a busy machine may need to load its classes.
+# As `java::again_if`: a JVM on a busy machine may load its classes for longer than its first request may take.
 java() {
-    for try in 1 2 3; do
-        if timeout 55 java "$@" < /dev/null; then return 0; fi
-    done
-    return 1
+    noting_errors timeout 55 java "$@" && return
+    [[ $errors =~ 'call timeout'|DEADLINE_EXCEEDED|TimeoutException ]] || return 1
+    echo '-- java starts again --' >&2
+    timeout 55 java "$@" < /dev/null
 }
 "#;
+const JAVA_STARTS_AGAIN: &str = "-- java starts again --";
 
 pub struct Terminal {
     shell: Process,
@@ -57,7 +69,11 @@ impl Terminal {
         let (before, mark) = (self.shell.output().len(), format!("-- typed {} --", self.done));
         self.shell.send_line(&format!("{}\necho '{mark}'", text.trim_end()));
         self.shell.wait_for_output(&mark, 2 * TIMEOUT);
-        self.shell.output()[before..].replace(&mark, "")
+        let said = self.shell.output()[before..].replace(&mark, "");
+        if said.contains(JAVA_STARTS_AGAIN) {
+            started_again("a Java client's first request has timed out");
+        }
+        said
     }
 
     /// Repeats a line until its output is as wanted, and returns the output.

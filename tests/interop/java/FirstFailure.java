@@ -1,8 +1,8 @@
-// A consumer of a new group, every setting at its default, that fails to consume its first message once.
+// A consumer of a new group that fails to consume its first message once. It asks for its routes only at its start.
 //
 // Arguments: nameservers, topic.
 //
-// Sends that message, and says AGAIN with the milliseconds until it comes again.
+// Sends that message, and says AGAIN when it comes again.
 
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
@@ -11,18 +11,19 @@ import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.common.message.Message;
 
 public class FirstFailure {
-    static volatile long failedAt;
+    static volatile boolean hasFailed;
 
     public static void main(String[] args) throws Exception {
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer("first-failure");
         consumer.setNamesrvAddr(args[0]);
+        consumer.setPollNameServerInterval(Integer.MAX_VALUE);
         consumer.subscribe(args[1], "*");
         consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
-            if (failedAt == 0) {
-                failedAt = System.currentTimeMillis();
+            if (!hasFailed) {
+                hasFailed = true;
                 return ConsumeConcurrentlyStatus.RECONSUME_LATER;
             }
-            System.out.println("AGAIN " + (System.currentTimeMillis() - failedAt));
+            System.out.println("AGAIN");
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
         });
         consumer.start();
