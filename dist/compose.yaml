@@ -1,8 +1,9 @@
 # Three replicas of one broker set, and three nameservers with a controller in each. See docs/INSTALL.md.
 #
 #              from this host                                 from containers in this network
-#   remoting   127.0.0.1:9876;127.0.0.1:9866;127.0.0.1:9856   namesrv0:9876;namesrv1:9876;namesrv2:9876
+#   remoting   127.0.0.1:8080                                 proxy:8080
 #   gRPC       127.0.0.1:8081                                 proxy:8081
+#   tools      127.0.0.1:9876;127.0.0.1:9866;127.0.0.1:9856   namesrv0:9876;namesrv1:9876;namesrv2:9876
 #   console    http://127.0.0.1:9876/
 #
 # BATON_NETWORK has the first three numbers of the containers' addresses. Docker gives no other project the default.
@@ -43,7 +44,6 @@ x-broker: &broker
     - brokerName=broker-a
     - enableControllerMode=true
     - controllerAddr=namesrv0:9878;namesrv1:9878;namesrv2:9878
-    - enableFailoverAlias=true
   healthcheck:
     <<: *check
     test: [CMD, baton, health, "http://127.0.0.1:10911/health/in-sync"]
@@ -82,8 +82,8 @@ services:
     volumes: ["broker2:/home/rocketmq/store"]
   proxy:
     <<: *server
-    command: [mqproxy]
-    ports: ["127.0.0.1:8081:8081"]
+    command: [mqproxy, "remotingAccessAddr=${BATON_NETWORK:-172.16.76}.128/25=proxy;127.0.0.1"]
+    ports: ["127.0.0.1:8080:8080", "127.0.0.1:8081:8081"]
     healthcheck:
       <<: *check
       test: [CMD, baton, health, "http://127.0.0.1:8081/health/ready"]

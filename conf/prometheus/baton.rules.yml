@@ -4,7 +4,7 @@
 #   scrape_configs:
 #     - job_name: baton
 #       static_configs:
-#         - targets: ['10.0.0.1:9878', '10.0.0.1:9876', '10.0.0.1:10911']   # each controller, nameserver and broker
+#         - targets: ['10.0.0.1:9878', '10.0.0.1:9876', '10.0.0.1:10911']   # each controller, nameserver, broker and proxy
 #           labels: {baton_cluster: shop}                                    # needed if Prometheus watches several clusters
 #
 # Each rule keeps clusters apart by `baton_cluster`, which the Helm chart sets by itself. The servers' own label `cluster`
@@ -123,6 +123,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer: its process is down or hangs, or the network is cut."
           action: Start it again; its log says why it ended. docs/RECOVERY.md has the steps for a machine that is lost.
+
+      - alert: BatonProxyWithoutMaster
+        expr: baton_proxy_reaches_master == 0
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "The clients of the proxy {{ $labels.instance }} cannot write to {{ $labels.broker_set }}."
+          action: If the set has a master, check the network between it and the proxy. The proxy's log names the addresses.
 
       - alert: BatonSlaveCopiesNothing
         expr: baton_slave_copies_nothing == 1

@@ -3,7 +3,7 @@
 set -e
 
 if [ "$1" = purge ]; then
-    for server in broker controller namesrv; do
+    for server in broker controller namesrv proxy; do
         rm -f "/etc/baton/$server.conf.bak" /etc/systemd/system/*.wants/"mq$server".*
     done
 fi

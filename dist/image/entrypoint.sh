@@ -20,7 +20,7 @@ dev() {
     # /dev/shm can be written even if the root is read-only.
     touch -c "${TMPDIR:-/tmp}" 2>/dev/null || export TMPDIR=/dev/shm
     exec baton dev ${bind:+"--bind=$bind"} ${folder:+"--dir=$folder"} \
-        ${networks:+"brokerAddressByNetwork=$networks"} "$@"
+        ${networks:+"brokerAddressByNetwork=$networks" "remotingAccessAddr=$networks"} "$@"
 }
 
 case ${1-} in

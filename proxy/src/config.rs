@@ -1,7 +1,7 @@
 //! The keys of `mqproxy`.
 
 use crate::ports::Ports;
-use crate::routes::AccessAddress;
+use crate::routes::AccessAddresses;
 use node::properties::list;
 use proto::network::Network;
 use serde::{Deserialize, Serialize};
@@ -49,8 +49,8 @@ pub struct RemotingConfig {
     // # Remoting clients
     /// The port that remoting clients take for their nameserver. With 0 the proxy serves only gRPC.
     pub remoting_listen_port: u16,
-    /// The `HOST` or `HOST:PORT` that routes name, behind NAT or a load balancer. Default: the address that the client
-    /// has reached.
+    /// The `HOST` or `HOST:PORT` that routes name, behind NAT or a load balancer. Further entries such as
+    /// `10.0.0.0/8=HOST` count for the clients of a network. Default: the address that the client has reached.
     pub remoting_access_addr: String,
     /// A port for each broker set, such as `broker-a=8090;broker-b=8091`. Default: `remotingListenPort` for an only
     /// set, and otherwise a port 10,000 to 10,297 higher that follows from the set's name.
@@ -124,6 +124,6 @@ const LONGEST_HOLD: u64 = 60_000;
 
 impl RemotingConfig {
     pub fn problems(&self) -> Vec<String> {
-        Ports::new(self).err().into_iter().chain(AccessAddress::parse(&self.remoting_access_addr).err()).collect()
+        Ports::new(self).err().into_iter().chain(AccessAddresses::parse(&self.remoting_access_addr).err()).collect()
     }
 }

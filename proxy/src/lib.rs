@@ -32,6 +32,7 @@ use node::tls::{ClientTls, Tls};
 use observe::Metrics;
 use parking_lot::Mutex;
 use ports::Ports;
+use routes::AccessAddresses;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -46,13 +47,14 @@ struct Proxy {
     masters: Arc<Masters>,
     surroundings: Surroundings,
     ports: Mutex<Ports>,
+    access_addresses: AccessAddresses,
     listeners: Listeners,
     metrics: Metrics,
 }
 
 /// A started proxy.
 pub struct Running {
-    /// `None` if `grpcServerPort` is 0.
+    /// `None` in a broker's process.
     pub grpc_address: Option<SocketAddr>,
     /// `None` if `remotingListenPort` is 0, or another program has it.
     pub remoting_address: Option<SocketAddr>,
@@ -87,6 +89,7 @@ pub async fn start(
         listeners: Listeners::new(&config, tls.server, grpc_service, stop.clone())?,
         tls: tls.client,
         ports: Mutex::new(ports),
+        access_addresses: AccessAddresses::parse(&config.remoting.remoting_access_addr).map_err(anyhow::Error::msg)?,
         metrics: Metrics::new(),
         config,
         client,

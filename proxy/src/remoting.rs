@@ -5,6 +5,7 @@ mod registration;
 mod route;
 
 use crate::Proxy;
+use crate::routes::Arrival;
 use forwarding::driver::Driver;
 use forwarding::queue::ForwardRefusal;
 use forwarding::relay::{Order, Treatment};
@@ -69,7 +70,10 @@ impl Handler for Port {
         let proxy = self.proxy.clone();
         match destination(&command, settings.remoting_administration_enabled) {
             Some(Destination::BrokerSet(treatment)) => self.relay(connection, command, treatment),
-            Some(Destination::AnyNameserver) => Reply::Later(route::ask(proxy, connection.local, command).boxed()),
+            Some(Destination::AnyNameserver) => {
+                let client = Arrival { from: connection.peer.ip(), reached: connection.local };
+                Reply::Later(route::ask(proxy, client, command).boxed())
+            }
             Some(Destination::AllNameservers) => Reply::Later(route::change(proxy, command).boxed()),
             None => Reply::Now(not_for_applications(command.code)),
         }

@@ -1,44 +1,76 @@
 //! Puts the proxy in the place of the brokers, in what the nameservers answer. Pure.
 
+use node::properties::list;
 use proto::MASTER_ID;
 use proto::body::{BrokerData, ClusterInfo, TopicRouteData};
-use std::net::{Ipv6Addr, SocketAddr};
+use proto::network::AddressByNetwork;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
-/// `remotingAccessAddr`.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct AccessAddress {
+/// `remotingAccessAddr`: entries of the form `[NETWORK=]HOST[:PORT]`.
+#[derive(Debug, Default)]
+pub struct AccessAddresses {
+    by_network: AddressByNetwork,
+    for_others: Option<String>,
+}
+
+impl AccessAddresses {
+    pub fn parse(text: &str) -> Result<AccessAddresses, String> {
+        let (with_network, others): (Vec<_>, Vec<_>) = list(text).partition(|entry| entry.contains('='));
+        let by_network = AddressByNetwork::parse(with_network.into_iter()).filter(|by_network| {
+            others.len() <= 1 && by_network.addresses().chain(others.clone()).all(|text| Address::parse(text).is_some())
+        });
+        let by_network = by_network.ok_or_else(|| {
+            let want = "one HOST or HOST:PORT, and NETWORK=HOST or NETWORK=HOST:PORT for clients that need another";
+            format!("`remotingAccessAddr={}`: want {want}", proto::printable(text))
+        })?;
+        Ok(AccessAddresses { by_network, for_others: others.first().map(ToString::to_string) })
+    }
+
+    /// The address of a set with this port of its own, or with none.
+    pub fn for_client(&self, client: Arrival, set_port: Option<u16>) -> String {
+        let text = self.by_network.address_for(client.from.to_canonical()).or(self.for_others.as_deref());
+        let address = text.and_then(Address::parse).unwrap_or_default();
+        let port = set_port.or(address.port).unwrap_or(client.reached.port());
+        match address.host {
+            Some(host) => format!("{host}:{port}"),
+            None => SocketAddr::new(client.reached.ip(), port).to_string(),
+        }
+    }
+}
+
+/// The two ends of a client's connection.
+#[derive(Clone, Copy, Debug)]
+pub struct Arrival {
+    pub from: IpAddr,
+    pub reached: SocketAddr,
+}
+
+/// What is `None` stays as the client has reached it.
+#[derive(Debug, Default)]
+struct Address {
     /// An IPv6 address has its brackets.
     host: Option<String>,
     port: Option<u16>,
 }
 
-impl AccessAddress {
-    pub fn parse(text: &str) -> Result<AccessAddress, String> {
+impl Address {
+    fn parse(text: &str) -> Option<Address> {
         let text = text.trim();
         if let Ok(ip) = text.trim_matches(['[', ']']).parse::<Ipv6Addr>() {
-            return Ok(AccessAddress { host: Some(format!("[{ip}]")), port: None });
+            return Some(Address { host: Some(format!("[{ip}]")), port: None });
         }
         if let Ok(SocketAddr::V6(address)) = text.parse() {
-            return Ok(AccessAddress { host: Some(format!("[{}]", address.ip())), port: Some(address.port()) });
+            return Some(Address { host: Some(format!("[{}]", address.ip())), port: Some(address.port()) });
         }
-        let mistake = || format!("`remotingAccessAddr={}`: want one HOST or HOST:PORT", proto::printable(text));
         let (host, port) = match text.split_once(':') {
-            Some((host, port)) => (host, Some(port.parse().ok().filter(|port| *port > 0).ok_or_else(mistake)?)),
+            Some((host, port)) => (host, Some(port.parse().ok().filter(|port| *port > 0)?)),
             None => (text, None),
         };
         let is_name = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
-        if !is_name || host == "0.0.0.0" || (host.is_empty() && port.is_some()) {
-            return Err(mistake());
-        }
-        Ok(AccessAddress { host: (!host.is_empty()).then(|| host.to_owned()), port })
-    }
-
-    /// The address of a set with this port of its own, or with none, for a client that has `reached` the proxy.
-    pub fn for_client(&self, reached: SocketAddr, set_port: Option<u16>) -> String {
-        let port = set_port.or(self.port).unwrap_or(reached.port());
-        match &self.host {
-            Some(host) => format!("{host}:{port}"),
-            None => SocketAddr::new(reached.ip(), port).to_string(),
+        match host {
+            "*" => Some(Address { host: None, port }),
+            "" | "0.0.0.0" => None,
+            _ => is_name.then(|| Address { host: Some(host.to_owned()), port }),
         }
     }
 }
@@ -98,9 +130,9 @@ mod tests {
 
     #[test]
     fn routes_name_what_the_operator_has_given_and_else_what_the_client_has_reached() {
-        let named = |text: &str, set_port| {
-            AccessAddress::parse(text).map(|access| access.for_client(([10, 0, 0, 1], 8080).into(), set_port))
-        };
+        let client = Arrival { from: [10, 0, 7, 9].into(), reached: ([10, 0, 0, 1], 8080).into() };
+        let named =
+            |text: &str, set_port| AccessAddresses::parse(text).map(|access| access.for_client(client, set_port));
         assert_eq!(named("", None).unwrap(), "10.0.0.1:8080");
         assert_eq!(named("", Some(8090)).unwrap(), "10.0.0.1:8090");
         assert_eq!(named(" mq.example ", None).unwrap(), "mq.example:8080");
@@ -108,7 +140,10 @@ mod tests {
         assert_eq!(named("mq.example:30080", Some(30090)).unwrap(), "mq.example:30090");
         assert_eq!(named("fd00::1", None).unwrap(), "[fd00::1]:8080");
         assert_eq!(named("[fd00::1]:9", None).unwrap(), "[fd00::1]:9");
-        for wrong in ["http://mq.example", "a:1;b:1", ":8080", "0.0.0.0", "mq.example:"] {
+        assert_eq!(named("outside:30080;10.0.0.0/8=inside", None).unwrap(), "inside:8080");
+        assert_eq!(named("outside:30080;10.1.0.0/16=inside", None).unwrap(), "outside:30080");
+        assert_eq!(named("0.0.0.0/0=127.0.0.1;10.0.7.0/24=*;", None).unwrap(), "10.0.0.1:8080");
+        for wrong in ["http://mq.example", "office=a", "10.0.0.0/8=a:b", "a:1;b:1", ":8080", "0.0.0.0", "mq.example:"] {
             assert!(named(wrong, None).unwrap_err().contains(wrong));
         }
     }

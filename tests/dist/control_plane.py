@@ -4,6 +4,7 @@ import json
 import os
 from contextlib import closing, suppress
 from http.client import HTTPSConnection
+from pathlib import Path
 from typing import Any
 
 from harness import ANY_CERTIFICATE, TIMEOUT, IsolatedTest, run, wait
@@ -46,9 +47,17 @@ class ControlPlane:
 
     def call(self, method: str, path: str, body: object = None) -> Any:
         kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        return self._request(method, path, kind, json.dumps(body) if body else None)
+
+    def dry_run(self, path: str, manifest: Path) -> Any:
+        """Returns what the API server would store."""
+        url = f"{path}?dryRun=All&fieldValidation=Strict"
+        return self._request("POST", url, "application/yaml", manifest.read_text())
+
+    def _request(self, method: str, path: str, kind: str, body: str | None) -> Any:
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": kind}
         with closing(HTTPSConnection("127.0.0.1", 6443, context=ANY_CERTIFICATE, timeout=TIMEOUT)) as connection:
-            connection.request(method, path, json.dumps(body) if body else None, headers)
+            connection.request(method, path, body, headers)
             answer = connection.getresponse()
             if answer.status >= 300:
                 raise ApiError(f"{method} {path}: {answer.read().decode()}")

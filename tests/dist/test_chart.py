@@ -15,6 +15,7 @@ from network import Network
 
 CHART = str(CHECKOUT / "dist/helm/baton")
 SERVERS = ("controller", "nameserver", "broker", "proxy")
+SEND = ("mqadmin", "sendMessage", "-p", "proxied", "-t")
 
 
 class Values(Test):
@@ -25,6 +26,8 @@ class Values(Test):
         mistakes = {
             "broker.replicas=2": "replicas",
             "controller.replicaCount=2": "replicaCount",
+            "proxy.service.type=LoadBalancer": "proxy.service.address",
+            "proxy.service.type=NodePort,proxy.service.address=mq.example": "nodePort",
             "tls.enabled=true": "enabled",
             "broker.sets[0].name=Broker_A": "Broker_A",
             "broker.sets[0].name=a,broker.sets[1].name=a": "the name a is taken",
@@ -136,10 +139,15 @@ class Cluster(IsolatedTest):
 
         self.in_pod("mqadmin", "updateTopic", "-c", "DefaultCluster", "-t", "orders")
         self.run_python_example(self.endpoints({"kubernetes.io/service-name": "baton-proxy"}, "main")[0])
+        for broker_set in ("broker-a", "broker-b"):
+            self.assertIn("SEND_OK", self.in_pod(*SEND, broker_set, "-n", f"baton-proxy.{DOMAIN}:8080"))
+        ports = {str(it["port"]) for it in self.api.call("GET", f"{CORE}/services/baton-proxy")["spec"]["ports"]}
+        status = json.loads(str(get(f"http://{self.container('proxy-0').host}:8080/status.json")))
+        self.assertLess({str(it["port"]) for it in status["brokerSets"]}, ports)
         monitor = self.api.call("GET", "/apis/monitoring.coreos.com/v1/namespaces/mq/servicemonitors/baton")["spec"]
         [scrape] = monitor["endpoints"]
         targets = self.endpoints(monitor["selector"]["matchLabels"], scrape["port"])
-        self.assertEqual(["# TYPE" in str(get(f"http://{it}{scrape['path']}")) for it in targets], [True] * 12)
+        self.assertEqual(["# TYPE" in str(get(f"http://{it}{scrape['path']}")) for it in targets], [True] * 14)
 
         self.values["controller"]["replicaCount"] = 5
         self.assertIn("has to stay 3", self.apply(status=1))
@@ -169,6 +177,39 @@ class Cluster(IsolatedTest):
                 last.wait_for("waiting for another in-sync replica", self.values["drainSeconds"] + 3)
                 client.wait_for("offset", client.log().count("offset") + 20)
                 self.kubelet.unschedulable.clear()
+
+    def test_applications_outside_and_with_a_sidecar(self) -> None:
+        self.values["proxy"]["service"] = {"type": "NodePort", "address": "127.0.0.1", "nodePort": 30080}
+        self.install()
+        self.in_pod("mqadmin", "updateTopic", "-c", "DefaultCluster", "-t", "orders")
+        for port in self.api.call("GET", f"{CORE}/services/baton-proxy")["spec"]["ports"]:
+            self.engine.network.publish(self.container("proxy-0").host, port["port"], port["nodePort"])
+        self.assertIn("SEND_OK", self.engine.on_host(*SEND, "orders", "-n", "127.0.0.1:30080"))
+
+        pod = self.api.dry_run(f"{CORE}/pods", CHECKOUT / "conf/proxy/sidecar.yaml")["spec"]
+        [sidecar], [application] = pod["initContainers"], pod["containers"]
+        host = self.engine.network.add_host()
+
+        def start(spec: Any) -> Container:
+            self.assertEqual(spec["image"], self.engine.tag)
+            env = {it["name"]: it.get("value", "") for it in spec["env"]}
+            return Container(self.engine, spec["name"], *spec["args"], env=env, read_only=True, host=host)
+
+        proxy = start(sidecar)
+        proxy.wait_for("startup successfully")
+        proxy.exec(*sidecar["startupProbe"]["exec"]["command"])
+        start(application).wait_for("SEND_OK")
+
+    def test_a_release_keeps_the_aliases_that_it_has_and_a_new_one_has_none(self) -> None:
+        self.kubelet.unschedulable |= {f"baton-{it}-{i}" for it in (*SERVERS, "broker-a") for i in range(3)}
+        self.apply()
+        path = f"{CORE}/configmaps/baton-broker-a"
+        text = self.api.call("GET", path)["data"]["server.conf"]
+        self.assertNotIn("enableFailoverAlias", text)
+        older = re.sub("(controllerAddr=.*)", r"\1\nenableFailoverAlias=true", text)
+        self.api.call("PATCH", f"{path}?fieldManager=helm", {"data": {"server.conf": older}})
+        self.apply()
+        self.assertEqual(self.api.call("GET", path)["data"]["server.conf"], older)
 
     def evict(self, pod: str) -> None:
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}

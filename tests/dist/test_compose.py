@@ -23,7 +23,7 @@ class Subnet(Test):
 
     def test_one_variable_moves_the_network_and_what_brokers_know_of_it(self) -> None:
         project = json.dumps(read_project("BATON_NETWORK=10.9.8"))
-        self.assertEqual((project.count("10.9.8.128/25"), project.count("172.")), (4, 0))
+        self.assertEqual((project.count("10.9.8.128/25"), project.count("172.")), (5, 0))
 
 
 class Compose(IsolatedTest):
@@ -49,6 +49,9 @@ class Compose(IsolatedTest):
         wait("a master", master).stop("KILL")
         wait("another master", master)
         engine.on_host("baton", "send", "orders", "after")
+        send = ["mqadmin", "sendMessage", "-t", "orders", "-p", "proxied", "-n"]
+        self.assertIn("SEND_OK", engine.on_host(*send, "127.0.0.1:8080"))
+        self.assertIn("SEND_OK", running["namesrv0"].exec(*send, "proxy:8080"))
         self.run_python_example("127.0.0.1:8081")
         self.assertRegex(running["proxy"].exec("baton", "tail", "orders", "--no-follow"), "(?s)before.*after.*one tea")
 

@@ -48,10 +48,12 @@ class Deb(IsolatedTest):
         for it in sockets:
             self.addCleanup(it.close)
         servers = [self.start_unit("mqnamesrv.service"), self.start_unit("mqcontroller.service")]
+        servers.insert(0, self.start_unit("mqproxy.service"))
         broker = self.start_unit("mqbroker.service", *sockets)
-        for port in (9876, 9878, 10911):
+        for port in (9876, 9878, 10911, 8080):
             wait(f"port {port}", get, f"http://127.0.0.1:{port}/health/ready")
-        self.type("baton send orders hello; mqadmin updateBrokerConfig -b 127.0.0.1:10911 -k fileReservedTime -v 7")
+        self.type("baton send orders hello; mqadmin sendMessage -n 127.0.0.1:8080 -t orders -p proxied | grep SEND_OK")
+        self.type("mqadmin updateBrokerConfig -b 127.0.0.1:10911 -k fileReservedTime -v 7")
 
         self.assertEqual(self.setting("mqbroker.service", "Requires"), ["mqbroker.socket"])
         self.assertEqual(self.setting("mqbroker.service", "Restart"), ["always"])

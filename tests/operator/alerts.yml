@@ -55,6 +55,14 @@ tests:
       - {expr: 'count(ALERTS{alertname="BatonControllersWithoutLeader", alertstate="firing"})', eval_time: 1m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="BatonProcessDown", alertstate="firing"})', eval_time: 2m, exp_samples: [{value: 2}]}
 
+  - name: a proxy sees an election in one set, and stays cut off from another
+    interval: 10s
+    input_series:
+      - {series: 'baton_proxy_reaches_master{instance="proxy", broker_set="a"}', values: '1x5 0 1x6'}
+      - {series: 'baton_proxy_reaches_master{instance="proxy", broker_set="b"}', values: '1 0x12'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="BatonProxyWithoutMaster", alertstate="firing"})', eval_time: 1m, exp_samples: [{value: 1}]}
+
   - name: a cluster with fixed roles misses no controllers
     interval: 10s
     input_series:

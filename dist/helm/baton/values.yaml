@@ -50,7 +50,7 @@ nameserver:
     requests: {cpu: 50m, memory: 64Mi}
 
 broker:
-  # A set may replace each key below. Its `config` comes after the common one.
+  # A set may replace each key below. Its `config` comes after the common one. `proxyPort` is its port at the proxies.
   sets:
     - name: broker-a
   # Replicas of each set.
@@ -63,8 +63,18 @@ broker:
   terminationGracePeriodSeconds: 3600
 
 proxy:
-  # With 0 the Service for gRPC leads to the brokers, which serve it themselves. Publish it only with proxies.
-  replicaCount: 0
+  # With 0 the proxies' Service leads to the brokers, and serves only gRPC.
+  replicaCount: 2
   config: ""
+  service:
+    # LoadBalancer or NodePort publishes it.
+    type: ClusterIP
+    annotations: {}
+    # The name or IP address at which clients outside reach it. The routes of remoting clients have it.
+    address: ""
+    # With type NodePort: the node port for remoting clients.
+    nodePort: 0
+    # The clients of these networks, such as that of the pods, get the Service's own name in the place of `address`.
+    insideNetworks: []
   resources:
     requests: {cpu: 100m, memory: 64Mi}

@@ -1,25 +1,23 @@
 //! Answers a client's requests to its nameserver.
 
-use crate::routes::{AccessAddress, Entrance, redirect_cluster, redirect_route};
+use crate::routes::{Arrival, Entrance, redirect_cluster, redirect_route};
 use crate::{Proxy, discovery};
 use forwarding::masters::Availability;
 use proto::body::{BrokerData, ClusterInfo, TopicRouteData};
 use proto::code::{request, response};
 use proto::remoting::Command;
 use proto::route_json::{self, Form};
-use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// `reached` is the address at which the client has reached the proxy.
-pub async fn ask(proxy: Arc<Proxy>, reached: SocketAddr, question: Command) -> Command {
+pub async fn ask(proxy: Arc<Proxy>, client: Arrival, question: Command) -> Command {
     let answer = match proxy.nameservers.ask_any(&question).await {
         Ok(answer) if answer.code == response::SUCCESS => answer,
         Ok(refusal) => return refusal,
         Err(why) => return no_nameserver(why),
     };
     let body = match question.code {
-        request::GET_ROUTEINFO_BY_TOPIC => route(&proxy, reached, &answer.body, Form::wanted_by(&question)).await,
-        request::GET_BROKER_CLUSTER_INFO => cluster(&proxy, reached, &answer.body).await,
+        request::GET_ROUTEINFO_BY_TOPIC => route(&proxy, client, &answer.body, Form::wanted_by(&question)).await,
+        request::GET_BROKER_CLUSTER_INFO => cluster(&proxy, client, &answer.body).await,
         _ => return answer,
     };
     body.map_or_else(|refusal| refusal, |body| answer.with_body(body))
@@ -29,11 +27,11 @@ pub async fn change(proxy: Arc<Proxy>, change: Command) -> Command {
     proxy.nameservers.tell_all(&change).await.unwrap_or_else(no_nameserver)
 }
 
-async fn route(proxy: &Arc<Proxy>, reached: SocketAddr, body: &[u8], form: Form) -> Result<Vec<u8>, Command> {
+async fn route(proxy: &Arc<Proxy>, client: Arrival, body: &[u8], form: Form) -> Result<Vec<u8>, Command> {
     let mut route: TopicRouteData = proto::json::from_slice(body).map_err(failure)?;
     route.leave_out_aliases();
     discovery::learn_from(proxy, route.broker_datas.iter()).await;
-    redirect_route(&mut route, |set| entrance(proxy, reached, set)).map_err(failure)?;
+    redirect_route(&mut route, |set| entrance(proxy, client, set)).map_err(failure)?;
     if route.broker_datas.is_empty() {
         let why = format!("the topic is in no broker set of mqproxy's `rocketMQClusterName={}`", proxy.config.cluster);
         return Err(Command::error(response::TOPIC_NOT_EXIST, why));
@@ -41,20 +39,20 @@ async fn route(proxy: &Arc<Proxy>, reached: SocketAddr, body: &[u8], form: Form)
     Ok(route_json::encode(&route, form))
 }
 
-async fn cluster(proxy: &Arc<Proxy>, reached: SocketAddr, body: &[u8]) -> Result<Vec<u8>, Command> {
+async fn cluster(proxy: &Arc<Proxy>, client: Arrival, body: &[u8]) -> Result<Vec<u8>, Command> {
     let mut cluster: ClusterInfo = proto::json::from_slice(body).map_err(failure)?;
     cluster.leave_out_aliases();
     discovery::learn_from(proxy, cluster.broker_addr_table.values()).await;
-    redirect_cluster(&mut cluster, |set| entrance(proxy, reached, set)).map_err(failure)?;
+    redirect_cluster(&mut cluster, |set| entrance(proxy, client, set)).map_err(failure)?;
     Ok(proto::json::to_vec(&cluster))
 }
 
-fn entrance(proxy: &Proxy, reached: SocketAddr, set: &BrokerData) -> Result<Option<Entrance>, String> {
+fn entrance(proxy: &Proxy, client: Arrival, set: &BrokerData) -> Result<Option<Entrance>, String> {
     if !proxy.config.uses_cluster(&set.cluster) {
         return Ok(None);
     }
     let port = proxy.ports.lock().of(&set.broker_name)?;
-    let address = AccessAddress::parse(&proxy.config.remoting.remoting_access_addr)?.for_client(reached, port);
+    let address = proxy.access_addresses.for_client(client, port);
     let availabilities = proxy.surroundings.availabilities.borrow();
     let expects_master = availabilities.get(&set.broker_name).is_some_and(Availability::expects_master);
     Ok(Some(Entrance { address, expects_master }))

@@ -14,9 +14,15 @@ brokerClusterName={{ $values.clusterName }}
 brokerName={{ .server.name }}
 enableControllerMode=true
 controllerAddr={{ include "baton.addresses" (dict "root" .root "role" "controller") }}
+{{- /* A release that has aliases keeps them, because a change of the routes moves keys between queues. */}}
+{{- $present := dig "data" "server.conf" "" (lookup "v1" "ConfigMap" .root.Release.Namespace .name) }}
+{{- if regexMatch "(?m)^controllerAddr=.*\nenableFailoverAlias=true$" $present }}
 enableFailoverAlias=true
+{{- end }}
 {{- else -}}
 rocketMQClusterName={{ $values.clusterName }}
+remotingAccessAddr={{ include "baton.accessAddresses" .root }}
+brokerSetPorts={{ range $values.broker.sets }}{{ if .proxyPort }}{{ .name }}={{ int .proxyPort }};{{ end }}{{ end }}
 {{- end }}
 {{- if $values.tls.existingSecret }}
 tls.enable=true
@@ -25,5 +31,6 @@ tls.server.certPath=/etc/baton/tls/tls.crt
 tls.server.keyPath=/etc/baton/tls/tls.key
 tls.client.trustCertPath=/etc/baton/tls/ca.crt
 {{- end }}
+# The value `config`:
 {{ .server.config }}
 {{- end }}

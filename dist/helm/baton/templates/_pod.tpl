@@ -60,6 +60,10 @@ containers:
       {{- if eq .role "broker" }}
       - {name: replication, containerPort: 10912}
       - {name: vip, containerPort: 10909}
+      {{- else if eq .role "proxy" }}
+      {{- range $port, $name := include "baton.remotingPorts" .root | fromJson }}
+      - {name: {{ $name }}, containerPort: {{ $port }}}
+      {{- end }}
       {{- end }}
     livenessProbe:
       httpGet: {path: /health/live, port: main, scheme: {{ upper $scheme }}}

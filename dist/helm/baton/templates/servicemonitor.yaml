@@ -16,8 +16,6 @@ spec:
       path: /metrics
       interval: {{ quote .Values.serviceMonitor.interval }}
       relabelings:
-        # mqproxy has no metrics.
-        - {action: drop, sourceLabels: [__meta_kubernetes_pod_container_name], regex: proxy}
         # A pod keeps its name, but not its address.
         - {action: replace, sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance}
         # The alerts keep the releases apart by this label.
