@@ -123,9 +123,9 @@ test-long:
 	@$(MAKE) --no-print-directory -j1 --keep-going second-tier sim chaos interop-long upgrade model fuzz mutants regressions dist-test
 
 # Measures the tables of Java clients and gRPC SDKs in docs/BENCHMARKS.md, with RocketMQ's servers for comparison. With RUNS=20 it takes more than a quarter of an hour.
-# ROW=name or ROW=sdk measures a part.
+# ROW=name or ROW=sdk measures a part. ROW=host measures the loss of whole hosts instead, as root; tests/interop/host_loss.rs has its options.
 failover: build
-	RUNS=$(or $(RUNS),20) ROW=$(ROW) cargo test --release -p baton-tests --test interop -- --ignored failover_figures --nocapture --test-threads 1
+	RUNS=$(or $(RUNS),$(if $(filter host,$(ROW)),5,20)) ROW=$(ROW) cargo test --release -p baton-tests --test interop -- --ignored failover_figures --nocapture --test-threads 1
 
 grpc-cost: build
 	WARM=$(or $(WARM),90) cargo test --release -p baton-tests --test interop -- --ignored cost_figures --nocapture

@@ -120,13 +120,13 @@ const ROWS: [Row; 9] = [
 #[ignore = "a measurement: make failover"]
 fn failover_figures() {
     let wanted = std::env::var("ROW").unwrap_or_default();
-    // `grpc::figures` has those rows.
-    if wanted.starts_with("sdk") {
+    // `grpc::figures` and `host_loss` have those rows.
+    if wanted.starts_with("sdk") || wanted == "host" {
         return;
     }
     let Some(java) = Java::find() else { return };
     let rows: Vec<_> = ROWS.iter().filter(|it| wanted.is_empty() || it.name == wanted).collect();
-    assert!(!rows.is_empty(), "ROW={wanted}: want sdk, or one of {:?}", ROWS.map(|it| it.name));
+    assert!(!rows.is_empty(), "ROW={wanted}: want sdk, host, or one of {:?}", ROWS.map(|it| it.name));
     let mut table = Vec::new();
     for row in rows {
         let runs = if row.servers == Servers::Java { (runs() / 10).max(3) } else { runs() };

@@ -10,7 +10,7 @@ mod figures;
 mod further_sdks;
 mod producing;
 mod proxy;
-mod two_sets;
+pub mod two_sets;
 mod users;
 
 use baton_tests::process::Process;

@@ -42,6 +42,11 @@ pub fn haproxy() -> Option<Command> {
     command(&find_server("haproxy"), "no client came through HAProxy")
 }
 
+/// Runs keepalived. `None`, after a warning, if this machine cannot have it.
+pub fn keepalived() -> Option<Command> {
+    command(&find_server("keepalived"), "no address was moved by keepalived")
+}
+
 fn find_server(name: &str) -> Result<Program, String> {
     let download: &[&str] = &["install", "--download-only", "--no-install-recommends", name];
     find_by("-v", name, &format!("usr/sbin/{name}"), &[download])
@@ -82,9 +87,10 @@ fn find_by(version_option: &str, name: &str, file: &str, downloads: &[&[&str]]) 
             loudly(&format!("fetching {name} with apt-get"));
             unpack(downloads, root)
         })?;
-        let libraries = root.join(format!("usr/lib/{}-linux-gnu", std::env::consts::ARCH));
+        let folder = format!("lib/{}-linux-gnu", std::env::consts::ARCH);
+        let libraries = root.join("usr").join(&folder);
         // PulseAudio's library looks for another one at a fixed place.
-        let libraries = format!("{0}:{0}/pulseaudio", libraries.display());
+        let libraries = format!("{0}:{0}/pulseaudio:{1}", libraries.display(), root.join(folder).display());
         let fetched = Program { file: root.join(file), libraries: Some(libraries) };
         fetched.if_it_runs(version_option).map_err(|why| format!("{why}; delete {} to fetch it again", root.display()))
     })

@@ -16,11 +16,10 @@ pub struct Go {
 impl Go {
     /// Returns `None`, after a warning, if there is no Go, or if the client is neither cached nor can be fetched.
     pub fn find() -> Option<Go> {
-        static PROGRAM: OnceLock<Result<PathBuf, String>> = OnceLock::new();
-        match PROGRAM.get_or_init(build) {
+        match program() {
             Ok(program) => {
                 let logs = tempfile::Builder::new().prefix("baton-go-").tempdir().expect("temporary folder");
-                Some(Go { program: program.clone(), logs })
+                Some(Go { program, logs })
             }
             Err(why) => {
                 skipped(&format!("no Go client here, so what needs one did not run: {why}"));
@@ -35,6 +34,11 @@ impl Go {
         command.args([nameservers, topic, case]).env("HOME", self.logs.path());
         Process::start_told(case, command, &self.logs.path().join(format!("{case}.log")))
     }
+}
+
+pub(crate) fn program() -> Result<PathBuf, String> {
+    static PROGRAM: OnceLock<Result<PathBuf, String>> = OnceLock::new();
+    PROGRAM.get_or_init(build).clone()
 }
 
 /// Panics if the program does not compile. That is an error in the test, and no reason to skip it.

@@ -51,7 +51,7 @@ pub const JAVA_KEYS: [&str; 8] = [
 ];
 
 /// RocketMQ's logging prints a hundred lines about itself when a program starts, which would hide the program's own.
-const QUIET_LOGGING: &str =
+pub(crate) const QUIET_LOGGING: &str =
     "-Dlogback.statusListenerClass=org.apache.rocketmq.logging.ch.qos.logback.core.status.NopStatusListener";
 
 /// RocketMQ's client, tools and servers, ready to run.
@@ -248,6 +248,13 @@ pub fn text(run: &Output) -> String {
     let skipped = all.lines().take_while(about_logging).count();
     let lines = all.lines().skip(if skipped == 0 { 0 } else { skipped + 1 });
     lines.map(|it| format!("{it}\n")).collect()
+}
+
+/// Returns the class path of RocketMQ's libraries and of the programs in `tests/interop/java`.
+pub(crate) fn class_path() -> Result<String, String> {
+    let libraries = libraries("interop/java/pom.xml")?;
+    let classes = compile(&libraries).unwrap_or_else(|why| panic!("{why}"));
+    Ok(format!("{}/*:{}", libraries.display(), classes.display()))
 }
 
 /// Returns the folder with the cached libraries. Fetches them first if necessary.

@@ -22,6 +22,7 @@ pub mod logs;
 pub mod mqadmin;
 pub mod netns;
 pub mod process;
+pub mod proxy;
 pub mod queries;
 pub mod readers;
 pub mod record;

@@ -35,6 +35,8 @@ const PREFIX: &str = "baton-";
 pub struct Network {
     /// By name. [`CLIENT`] comes first.
     hosts: BTreeMap<String, Host>,
+    /// Further names of hosts, for processes that share one.
+    aliases: BTreeMap<String, String>,
     /// `baton-<pid>-<count>`: all names of this network begin with it.
     name: String,
     /// Hosts whose packets are delayed or lost.
@@ -70,7 +72,8 @@ impl Network {
             ((*name).to_owned(), host)
         };
         let hosts = [CLIENT].iter().chain(names).enumerate().map(host).collect();
-        let network = Network { hosts, name: format!("{PREFIX}{process}-{count}"), impaired: Mutex::default() };
+        let name = format!("{PREFIX}{process}-{count}");
+        let network = Network { hosts, aliases: BTreeMap::new(), name, impaired: Mutex::default() };
         match network.build() {
             Ok(()) => Some(network),
             Err(why) => {
@@ -99,6 +102,11 @@ impl Network {
             batch(Some(&hub), &format!("link set {port} master bridge\nlink set {port} up\n"))?;
         }
         self.hosts.values().try_for_each(|it| self.set_neighbors(it, self.hosts.values(), Host::hardware_address))
+    }
+
+    /// Makes `name` mean `host` too.
+    pub fn alias(&mut self, name: &str, host: &str) {
+        self.aliases.insert(name.to_owned(), host.to_owned());
     }
 
     pub fn ip(&self, host: &str) -> &str {
@@ -131,6 +139,23 @@ impl Network {
     pub fn isolate(&self, apart: &[&str]) {
         let rest: Vec<_> = self.names().filter(|it| !apart.contains(it)).collect();
         self.part(apart, &rest);
+    }
+
+    /// Takes a host off the bridge. Nobody hears of it any more, not even the test.
+    #[track_caller]
+    pub fn unplug(&self, host: &str) {
+        self.set_port(host, "nomaster");
+    }
+
+    #[track_caller]
+    pub fn plug_in(&self, host: &str) {
+        self.set_port(host, "master bridge");
+    }
+
+    #[track_caller]
+    fn set_port(&self, host: &str, setting: &str) {
+        let line = format!("link set port{} {setting}\n", self.host(host).number);
+        batch(Some(&self.hub()), &line).expect("the network is ours");
     }
 
     /// Delays and loses some of what this host sends. The kernel does it at random (netem), or else with a slow link
@@ -196,6 +221,7 @@ impl Network {
 
     #[track_caller]
     fn host(&self, name: &str) -> &Host {
+        let name = self.aliases.get(name).map_or(name, String::as_str);
         self.hosts.get(name).unwrap_or_else(|| panic!("no host {name} in {:?}", self.hosts.keys()))
     }
 

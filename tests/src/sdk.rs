@@ -3,6 +3,7 @@
 
 mod driver;
 mod library;
+mod remoting;
 mod senders;
 
 use crate::java::{QUICK_START, fetch_libraries, succeeds};
@@ -13,6 +14,7 @@ use std::sync::OnceLock;
 
 pub use driver::{Client, Delivery, Driver, Fields};
 pub use library::{Feature, Library};
+pub use remoting::Remoting;
 pub use senders::Senders;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -141,9 +143,13 @@ fn install_with_maven(pom: &Path, sources: &[PathBuf], folder: &Path) -> Result<
 
 /// The options that come before a main class in `folder`.
 fn java_options(folder: &Path, home: &Path) -> Vec<String> {
+    java_options_with(format!("{0}:{0}/*", folder.display()), home)
+}
+
+fn java_options_with(class_path: String, home: &Path) -> Vec<String> {
     let mut options = QUICK_START.map(str::to_owned).to_vec();
     options.extend(["user.home", "java.io.tmpdir"].map(|key| format!("-D{key}={}", home.display())));
-    options.extend(["-Xmx512m".to_owned(), "-cp".to_owned(), format!("{0}:{0}/*", folder.display())]);
+    options.extend(["-Xmx512m".to_owned(), "-cp".to_owned(), class_path]);
     options
 }
 

@@ -1,6 +1,6 @@
 // An application as users of rocketmq-client-go write it, every setting at its default. Each case is a feature.
 //
-// Arguments: nameservers separated by semicolons, topic, case.
+// Arguments: nameservers separated by semicolons, topic, case. Without arguments it is the driver of driver.go.
 //
 // A case does everything twice. In between it says HALF and waits for a line on the standard input, so that the test can
 // kill the master. It says DONE when everything came that had to come, and WRONG if not.
@@ -50,6 +50,10 @@ var cases = map[string]func(half func(int)){
 }
 
 func main() {
+	if len(os.Args) == 1 {
+		drive()
+		return
+	}
 	nameservers = strings.Split(os.Args[1], ";")
 	topic = os.Args[2]
 	rlog.SetLogLevel("error")

@@ -10,7 +10,7 @@ use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_until};
 use std::path::PathBuf;
 use std::process::Command;
 
-const SETS: [&str; 2] = ["broker-a", "broker-b"];
+pub const SETS: [&str; 2] = ["broker-a", "broker-b"];
 const QUEUES: i32 = 4;
 const KEYS: [&str; 5] = [
     "recallMessageEnable=true",
@@ -112,7 +112,7 @@ impl Site {
         all
     }
 
-    fn wait_routed(&self, topic: &str) {
+    pub fn wait_routed(&self, topic: &str) {
         wait_until("the route has both sets", TIMEOUT, || {
             SETS.iter().all(|it| queries::master_address(&self.nameserver, topic, it).is_some())
         });

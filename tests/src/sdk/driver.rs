@@ -15,7 +15,17 @@
 //! | `ack` | body | |
 //! | `close` | | |
 //!
-//! A driver knows only the commands of its library's [`Feature`]s.
+//! A driver knows only the commands of its library's [`Feature`]s. The producers of Node.js also take `timeout`.
+//!
+//! The [remoting clients](super::Remoting) take their nameservers as endpoints, and a group for producers too. Go's
+//! knows `producer`, `push` and a plain `send`. Java's know these:
+//!
+//! | `do` | further fields | optional ones |
+//! |---|---|---|
+//! | `producer`, `transactional` | endpoints, topic, group | timeout, heartbeat |
+//! | `push`, `orderly`; in 5.5 also `pop`, `lite-pull`, `replier` | endpoints, topic, group | |
+//! | `send` | topic, body | async, group, transaction |
+//! | in 5.5 `request`, whose answer is the reply | topic, body, timeout | |
 //!
 //! For each message that a client receives or is asked about, the program prints the client and a [`Delivery`]. A push
 //! consumer fails the body `bad`, and takes 10 s for `slow`. A check commits the bodies that begin with `good`.

@@ -1,6 +1,6 @@
 //! All libraries that have a driver, and what each can do.
 
-use super::{Driver, Language, Sdk, compile, drivers, examples, install_with_maven, java_options};
+use super::{Driver, Language, Remoting, Sdk, compile, drivers, examples, install_with_maven, java_options};
 use crate::java::{cached, succeeds};
 use crate::{loudly, skipped};
 use std::fmt;
@@ -17,6 +17,8 @@ pub enum Library {
     /// RocketMQ's Spring starter, in the version of `examples/spring`.
     Spring,
     Rust,
+    /// No gRPC SDK, but steered like one.
+    Remoting(Remoting),
 }
 
 /// What only some libraries have.
@@ -36,6 +38,7 @@ impl Library {
     pub fn driver(self) -> Option<Arc<Driver>> {
         let installed = match self {
             Library::Newest(language) => return Sdk::find(language).map(Driver::start),
+            Library::Remoting(client) => return client.driver(),
             Library::OldJava => self.cached_java(&drivers("old-java/pom.xml"), &[]),
             Library::Spring => self.cached_java(&examples("spring/pom.xml"), &[drivers("SpringDriver.java")]),
             Library::Rust => self.cached(&RUST_FILES.map(|file| drivers("rust").join(file)).each_ref(), install_rust),
@@ -58,7 +61,7 @@ impl Library {
         match feature {
             Feature::Recalls => matches!(self, Library::Newest(_)),
             Feature::LiteSimpleConsumer => matches!(self, Library::Newest(Language::Java | Language::Python)),
-            Feature::SeveralEndpoints => is_java,
+            Feature::SeveralEndpoints => is_java || matches!(self, Library::Remoting(_)),
             Feature::TlsByDefault => is_java || self == Library::Newest(Language::Go),
         }
     }
@@ -66,7 +69,7 @@ impl Library {
     pub fn language(self) -> String {
         match self {
             Library::OldJava | Library::Spring => Library::Newest(Language::Java).to_string(),
-            Library::Newest(_) | Library::Rust => self.to_string(),
+            Library::Newest(_) | Library::Rust | Library::Remoting(_) => self.to_string(),
         }
     }
 
@@ -78,7 +81,7 @@ impl Library {
     ) -> Result<PathBuf, String> {
         let bytes: Vec<_> = inputs.iter().flat_map(|input| std::fs::read(input).expect("a source file")).collect();
         cached(&format!("sdk-{self}-{:08x}", crc32fast::hash(&bytes)).to_lowercase(), |folder| {
-            loudly(&format!("fetching RocketMQ's gRPC SDK for {self}"));
+            loudly(&format!("fetching RocketMQ's client library {self}"));
             std::fs::create_dir(folder).map_err(|error| error.to_string())?;
             install(folder)
         })
@@ -95,6 +98,7 @@ impl fmt::Display for Library {
     fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
         match self {
             Library::Newest(language) => write!(formatter, "{language:?}"),
+            Library::Remoting(client) => write!(formatter, "{client:?}Remoting"),
             other => write!(formatter, "{other:?}"),
         }
     }
