@@ -23,8 +23,8 @@ const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
 impl Service for Proxy {
     fn accept(self: Arc<Self>, peer: Peer) -> Option<Arc<dyn Channel>> {
-        let surroundings = self.surroundings.clone();
-        Some(Arc::new(Client { driver: Driver::start(Grpc::new(self, peer), Order::Any, surroundings) }))
+        let environment = self.environment.clone();
+        Some(Arc::new(Client { driver: Driver::start(Grpc::new(self, peer), Order::Any, environment) }))
     }
 }
 

@@ -22,7 +22,7 @@ mod routes;
 
 pub use config::{Config, GRPC_PORT, REMOTING_PORT, RemotingConfig};
 
-use forwarding::driver::Surroundings;
+use forwarding::driver::Environment;
 use forwarding::masters::Masters;
 use listeners::Listeners;
 use nameservers::Nameservers;
@@ -45,7 +45,7 @@ struct Proxy {
     tls: Option<ClientTls>,
     nameservers: Nameservers,
     masters: Arc<Masters>,
-    surroundings: Surroundings,
+    environment: Environment,
     ports: Mutex<Ports>,
     access_addresses: AccessAddresses,
     listeners: Listeners,
@@ -79,7 +79,7 @@ pub async fn start(
     let ports = Ports::new(&config.remoting).map_err(anyhow::Error::msg)?;
     let client = Client::new(ClientOptions { tls: tls.client.clone(), ..ClientOptions::default() });
     let masters = Masters::new(&client, config.forward_hold_millis);
-    let surroundings = Surroundings {
+    let environment = Environment {
         availabilities: masters.subscribe(),
         pauses: Arc::default(),
         hold_ms: config.forward_hold_millis,
@@ -94,12 +94,12 @@ pub async fn start(
         config,
         client,
         masters,
-        surroundings,
+        environment,
     });
     let grpc_address = listeners::open_grpc_port(&proxy).await?;
     let remoting_address = listeners::open_remoting_port(&proxy).await;
     listeners::open_set_ports(&proxy).await;
-    tokio::spawn(proxy.surroundings.pauses.clone().watch(stop.clone()));
+    tokio::spawn(proxy.environment.pauses.clone().watch(stop.clone()));
     tokio::spawn(stop.run_until_cancelled_owned(discovery::run(proxy.clone())));
     Ok(Running { grpc_address, remoting_address, proxy })
 }

@@ -96,7 +96,7 @@ async fn status_page(State(proxy): State<Arc<Proxy>>) -> impl IntoResponse {
 
 /// An election must not take all proxies out of a load balancer at once.
 fn readiness(proxy: &Proxy) -> Result<String, String> {
-    let sets = proxy.surroundings.availabilities.borrow();
+    let sets = proxy.environment.availabilities.borrow();
     let has_been_ready = &proxy.metrics.has_been_ready;
     has_been_ready.fetch_or(sets.values().any(|set| set.target().is_some()), Ordering::Relaxed);
     if proxy.listeners.stop.is_cancelled() {
@@ -114,7 +114,7 @@ fn gauges(proxy: &Proxy) -> Gauges {
     let mut gauges = Gauges::new(&[]);
     let connections = proxy.metrics.connections() as f64;
     gauges.one("baton_proxy_connections", "Connections of clients that use a broker set", connections);
-    let sets = proxy.surroundings.availabilities.borrow().clone();
+    let sets = proxy.environment.availabilities.borrow().clone();
     let reached = sets
         .into_iter()
         .map(|(name, set)| (vec![("broker_set", name)], f64::from(u8::from(matches!(set, Availability::Master(_))))));
@@ -124,7 +124,7 @@ fn gauges(proxy: &Proxy) -> Gauges {
 }
 
 fn status(proxy: &Proxy) -> serde_json::Value {
-    let availabilities = proxy.surroundings.availabilities.borrow().clone();
+    let availabilities = proxy.environment.availabilities.borrow().clone();
     let describe = |(name, set): (&String, &Availability)| {
         let own_port = proxy.ports.lock().of(name).ok();
         json!({
@@ -141,7 +141,7 @@ fn status(proxy: &Proxy) -> serde_json::Value {
 
 pub fn report(proxy: &Proxy) -> ProxyReport {
     let mut problems = problems_of_setup(proxy);
-    for (name, set) in proxy.surroundings.availabilities.borrow().iter() {
+    for (name, set) in proxy.environment.availabilities.borrow().iter() {
         problems.extend(match set {
             Availability::Master(_) | Availability::Electing => None,
             Availability::WithoutMaster(_) => Some(format!("it reaches no master of {name}")),

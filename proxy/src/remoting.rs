@@ -122,7 +122,7 @@ impl Port {
         if driver.is_none() {
             let set = self.set.clone().or_else(|| self.set_on_main_port(command))?;
             let transport = Remoting::new(self.proxy.clone(), connection.clone(), set);
-            *driver = Some(Driver::start(transport, Order::OfArrival, self.proxy.surroundings.clone()));
+            *driver = Some(Driver::start(transport, Order::OfArrival, self.proxy.environment.clone()));
         }
         driver.clone()
     }
@@ -131,7 +131,7 @@ impl Port {
     fn set_on_main_port(&self, command: &Command) -> Option<String> {
         let ports = self.proxy.ports.lock();
         let named = command.ext.get("bname").filter(|set| ports.is_known(set));
-        let is_starting = self.proxy.surroundings.availabilities.borrow().is_empty();
+        let is_starting = self.proxy.environment.availabilities.borrow().is_empty();
         ports.only_set().or(named).or(is_starting.then_some(link::ONLY_SET)).map(str::to_owned)
     }
 }
@@ -152,7 +152,7 @@ async fn ask_for_members(driver: Arc<Driver<Remoting>>, question: Command, treat
 async fn unanswered(proxy: &Proxy, code: i32, why: ForwardRefusal) -> Command {
     proxy.metrics.refused(why);
     if why == ForwardRefusal::Outdated {
-        proxy.surroundings.pauses.backlog_read().await;
+        proxy.environment.pauses.backlog_read().await;
     }
     refuse(code, forwarding::remoting::refusal(why)).await
 }

@@ -25,6 +25,7 @@ use baton_tests::cluster::{Cluster, Node};
 use baton_tests::interposed::Disk;
 use baton_tests::java::Java;
 use baton_tests::netns::Network;
+use baton_tests::proxy::Mqproxy;
 use baton_tests::readers::Readers;
 use baton_tests::{Load, loudly};
 use rand_xoshiro::Xoshiro256PlusPlus;
@@ -64,6 +65,8 @@ struct Chaos {
     readers: Vec<Readers>,
     applications: Option<Applications>,
     sdk: Option<SdkProducer>,
+    /// No fault strikes it, as if it were on its clients' host.
+    proxy: Option<Mqproxy>,
     /// The current round. Errors are reported with its number and its faults.
     round: Option<Round>,
     /// What the faults have led to, by their names.
@@ -127,7 +130,7 @@ impl Chaos {
     fn start(servers: Servers, clients: Clients, seed: u64) -> Option<Chaos> {
         let (cluster, late) = servers.start()?;
         let network = cluster.network()?;
-        for topic in ["plain", "ours"] {
+        for topic in ["plain", "ours", "proxied"] {
             cluster.create_topic_everywhere(topic, 2);
         }
         if !network.impair("namesrv-0") {
@@ -136,12 +139,18 @@ impl Chaos {
         network.heal();
         let old_files = if servers == Servers::Ours { fill_old_files(&cluster) } else { 0 };
         let nameserver = cluster.nameserver();
-        let loads = vec![Load::start(nameserver, "plain", 2), Load::with_our_client(nameserver, "ours", 2)];
-        loads.iter().for_each(|it| it.history.rest(REST));
-        let readers = vec![
+        let mut loads = vec![Load::start(nameserver, "plain", 2), Load::with_our_client(nameserver, "ours", 2)];
+        let mut readers = vec![
             Readers::plain(nameserver, &loads[0].history),
             Readers::with_our_client(nameserver, &loads[1].history),
         ];
+        let proxy = (servers == Servers::Ours).then(|| Mqproxy::start(&cluster, &[]));
+        if let Some(proxy) = &proxy {
+            let load = Load::start(&proxy.remoting, "proxied", 2);
+            readers.push(Readers::plain(&proxy.remoting, &load.history));
+            loads.push(load);
+        }
+        loads.iter().for_each(|load| load.history.rest(REST));
         let java = (clients == Clients::OursAndJavas).then(Java::find).flatten();
         let applications = java.map(|java| Applications::start(java, &cluster));
         // RocketMQ's brokers serve no gRPC.
@@ -163,6 +172,7 @@ impl Chaos {
             readers,
             applications,
             sdk,
+            proxy,
             round,
             told,
             announced,

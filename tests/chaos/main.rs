@@ -30,6 +30,7 @@ mod others_die;
 mod partition;
 mod planned_change;
 mod preferred;
+mod proxy;
 mod recovery;
 mod restored_store;
 mod role_switch;

@@ -1,5 +1,6 @@
 //! Compares the `/metrics` of every process with docs/OBSERVABILITY.md, which lists all of them.
 
+use baton_tests::proxy::Mqproxy;
 use baton_tests::wire;
 use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, wait_until};
 use std::collections::BTreeSet;
@@ -94,14 +95,13 @@ fn what_is_printed_is_documented_and_what_is_documented_is_printed() {
     wait_until("a group's lag is told", TIMEOUT, || sample(new_master, lag).is_some_and(|it| it > 0.0));
     // Each of these metrics needs a sample before its first event, because `increase` does not see the first event of a
     // new counter.
-    let all = [leader.as_str(), new_master, cluster.nameserver()];
+    let proxy = Mqproxy::start(&cluster, &[]);
+    let all = [leader.as_str(), new_master, cluster.nameserver(), &proxy.remoting];
     let without = |it: &String| !all.iter().any(|at| sample(at, &format!("{it}{{")).is_some());
     let missing: Vec<_> = alerted_on().into_iter().filter(without).collect();
     assert!(alerted_on().len() > 12 && missing.is_empty(), "no sample of {missing:?}");
 
-    for (heading, address) in
-        [("Controller", leader.as_str()), ("Broker", new_master), ("Nameserver", cluster.nameserver())]
-    {
+    for (heading, address) in ["Controller", "Broker", "Nameserver", "Proxy"].into_iter().zip(all) {
         let (printed, mut documented) = (printed(address), documented(heading));
         documented.extend(self::documented("Every process"));
         let rare = |it: &&String| !RARE.contains(&it.as_str());

@@ -1,8 +1,9 @@
 //! `mqproxy` with the commands and files of RocketMQ's users.
 
-use baton_tests::TIMEOUT;
 use baton_tests::cluster::{broker_config, free_port};
 use baton_tests::process::{Process, binary};
+use baton_tests::proxy::Mqproxy;
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, wait_until};
 use proto::grpc::v2;
 use std::path::Path;
 use std::process::Command;
@@ -48,9 +49,30 @@ fn both_modes_serve_both_ports_and_a_file_that_asks_for_users_gets_only_brokers_
     let fields = format!(r#""grpcServerPort": {grpc}, "remotingListenPort": {second}, "authenticationEnabled": true"#);
     let brokers = format!("brokerAddr=127.0.0.1:{};127.0.0.1:{}", open_ports[0], closed_ports[0]);
     let mut proxy = start(folder.path(), "proxy", &fields, &[&brokers]);
-    // Connections begin with the two brokers in turn.
-    assert_eq!(proxy_ports.map(heartbeat), [Ok(v2::Code::Unauthorized), Ok(v2::Code::Unauthorized)]);
+    // The connections of a port begin with the two brokers in turn.
+    assert_eq!([grpc, grpc, second].map(heartbeat), [const { Ok(v2::Code::Unauthorized) }; 3]);
     proxy.wait_for_output("it checks no users", TIMEOUT);
     closed.kill();
     assert!(heartbeat(grpc).unwrap_err().contains("mqproxy reaches no broker"));
+}
+
+#[test]
+fn doctor_and_console_know_a_proxy_and_its_problem_until_it_stops() {
+    let cluster = Cluster::start(ClusterSpec { brokers: 1, ..ClusterSpec::one_controller() });
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let proxy = Mqproxy::start(&cluster, &[&format!("brokerSetPorts=broker-a={}", taken.local_addr().unwrap().port())]);
+    let status = |address: &str| {
+        serde_json::from_str::<serde_json::Value>(&http::get(address, "/status.json").unwrap().1).unwrap()
+    };
+    assert_eq!(status(&proxy.grpc)["brokerSets"][0]["hasMaster"], true);
+    wait_until("doctor names the problem", TIMEOUT, || {
+        let said = String::from_utf8(cluster.mqadmin_by_nameserver(&["doctor"]).stdout).unwrap();
+        said.contains(&format!("proxy {}", proxy.grpc)) && said.contains("has no port for broker set broker-a")
+    });
+    assert_eq!(status(cluster.nameserver())["proxyCount"], 1);
+
+    drop(taken);
+    wait_until("the port is opened", TIMEOUT, || status(&proxy.grpc)["problems"] == serde_json::json!([]));
+    drop(proxy);
+    wait_until("the proxy is forgotten", TIMEOUT, || status(cluster.nameserver())["proxyCount"] == 0);
 }

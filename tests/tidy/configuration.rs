@@ -34,7 +34,8 @@ fn the_files_to_copy_exist() {
 /// Loads the file with its program, which then stops (`-p`). Returns what the program complains about.
 fn complaint(path: &Path) -> Option<String> {
     let file = path.file_name().and_then(|it| it.to_str()).unwrap_or_default();
-    let programs = [("controller", "mqcontroller"), ("namesrv", "mqnamesrv"), ("broker", "mqbroker")];
+    let programs =
+        [("controller", "mqcontroller"), ("namesrv", "mqnamesrv"), ("broker", "mqbroker"), ("proxy", "mqproxy")];
     let Some((_, program)) = programs.iter().find(|it| file.starts_with(it.0)) else {
         return Some(format!("{}: named after no program", name(path)));
     };

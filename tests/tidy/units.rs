@@ -15,12 +15,12 @@ fn systemd_accepts_every_unit() {
     let folder = tempfile::tempdir().expect("temporary folder");
     let units =
         [files(&root().join("conf/systemd"), ".service"), files(&root().join("conf/systemd"), ".socket")].concat();
-    assert_eq!(units.len(), 4, "{units:?}");
+    assert_eq!(units.len(), 5, "{units:?}");
     let mut command = Command::new("systemd-analyze");
     command.arg("verify");
     for unit in &units {
         let mut text = read(unit);
-        for program in ["mqbroker", "mqcontroller", "mqnamesrv"] {
+        for program in ["mqbroker", "mqcontroller", "mqnamesrv", "mqproxy"] {
             text = text.replace(&format!("/usr/local/bin/{program} "), &format!("{} ", binary(program).display()));
         }
         assert!(!text.contains("/usr/local/bin"), "{}: starts a program that is not one of ours", name(unit));
@@ -37,10 +37,11 @@ fn systemd_accepts_every_unit() {
     assert!(verified.status.success(), "{said}");
 }
 
-/// `updateBrokerConfig` and its like replace the file, and keep the old one beside it.
+/// `updateBrokerConfig` and its like replace the file, and keep the old one beside it. A proxy saves nothing.
 #[test]
 fn each_service_may_write_the_folder_of_its_configuration() {
-    for unit in files(&root().join("conf/systemd"), ".service") {
+    let units = files(&root().join("conf/systemd"), ".service");
+    for unit in units.into_iter().filter(|unit| !unit.ends_with("mqproxy.service")) {
         let text = read(&unit);
         let values = |key: &'static str| text.lines().filter_map(move |it| it.strip_prefix(key));
         let file = values("ExecStart=").find_map(|it| it.split(" -c ").nth(1)).expect("a configuration file");

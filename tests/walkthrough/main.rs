@@ -25,6 +25,7 @@ const MIGRATION: &str = include_str!("../../docs/MIGRATION.md");
 const OPERATING: &str = include_str!("../../docs/OPERATING.md");
 const RECOVERY: &str = include_str!("../../docs/RECOVERY.md");
 const CONTROLLER: &str = include_str!("../../docs/CONTROLLER.md");
+const PROXY: &str = include_str!("../../docs/PROXY.md");
 const BACKLOG: &str = include_str!("../../docs/BACKLOG.md");
 
 /// Lines that begin like this are left out: the programs are built and downloaded already.
@@ -51,14 +52,14 @@ fn blocks(page: &str) -> Vec<(String, String)> {
 
 /// The commands of the pages, with the addresses and ports of this test.
 struct Pages {
-    ports: [(&'static str, String); 3],
+    ports: [(&'static str, String); 4],
     typed: Vec<String>,
 }
 
 impl Pages {
     fn new() -> Pages {
         let (nameserver, controller, broker) = (free_port(), free_port(), free_broker_port());
-        let ports = [("9876", nameserver), ("9878", controller), ("10911", broker)];
+        let ports = [("9876", nameserver), ("9878", controller), ("10911", broker), ("8080", free_broker_port())];
         Pages { ports: ports.map(|(name, port)| (name, port.to_string())), typed: Vec::new() }
     }
 
@@ -68,6 +69,7 @@ impl Pages {
         self.typed.push(text.clone());
         let lines = text.lines().filter(|it| !NOT_TYPED.iter().any(|skipped| it.starts_with(skipped)));
         let text: String = lines.map(|it| format!("{it}\n")).collect();
+        let text = text.replace("mqproxy -n", "mqproxy remotingListenPort=8080 grpcServerPort=0 -n");
         // The steps rely on a master that stays, however busy the machine is.
         self.here(&text.replace("\nenableControllerMode=", &format!("\n{FIXED_HEARTBEATS}\nenableControllerMode=")))
     }
@@ -139,13 +141,19 @@ fn the_pages_can_be_typed_as_they_stand() {
     let said = machines[0].types(&pages.block(OPERATING, "Why is there no master, or another one?", 0));
     assert!(said.contains("master none -> "), "{said}");
 
+    let proxy = pages.block(PROXY, "Start it", 0);
+    let (start, send) = proxy.split_once('\n').expect("two commands");
+    machines[0].types(start);
+    machines[0].until(send, |said| said.contains("SEND_OK"));
+    machines[0].types("kill $(cat proxy.pid)");
+
     the_master_is_killed(&mut pages, &mut machines);
     a_replica_comes_and_one_goes(&mut pages, &mut machines, folder.path());
     a_running_broker_is_changed(&mut pages, &mut machines);
     a_lost_machine_is_replaced(&mut pages, &mut machines);
     planned_changes_are_made(&mut pages, &mut machines[0]);
 
-    for page in [README, BACKLOG, OPERATING] {
+    for page in [README, BACKLOG, OPERATING, PROXY] {
         coverage::assert_typed(page, &pages.typed);
     }
     for page in [TUTORIAL, DEPLOYMENT, MIGRATION] {

@@ -40,6 +40,11 @@ fn three_hosts_refuse_strangers_and_survive_a_lost_disk() {
     assert!(!said.contains("SECURITY.md") && !said.contains("not examined"), "{said}");
     let stranger = once(&pages.block(PRODUCTION, "6. Check the result", 1));
     operator.until(&stranger, |said| said.contains("requests have to be signed"));
+    let proxy = pages.block(PRODUCTION, "7. Give the applications a proxy", 0);
+    let (start_proxy, health) = proxy.split_once('\n').expect("two commands");
+    operator.types(start_proxy);
+    operator.until(&once(health), |said| said.contains("broker sets: 1"));
+    operator.types("kill $(cat proxy.pid)");
 
     let look = pages.block(LOST_DISK, "1. Note the dead replica's id", 0);
     let lost = machine_of(&operator.types(&look), 3);

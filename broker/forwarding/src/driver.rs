@@ -59,7 +59,7 @@ pub enum Attempt<A> {
 
 /// What all drivers of a process share.
 #[derive(Clone)]
-pub struct Surroundings {
+pub struct Environment {
     pub availabilities: watch::Receiver<Availabilities>,
     pub pauses: Arc<Pauses>,
     /// How long a request waits for a master.
@@ -100,8 +100,8 @@ struct OpenAttempt<A> {
 }
 
 impl<T: Transport> Driver<T> {
-    pub fn start(transport: T, order: Order, surroundings: Surroundings) -> Arc<Driver<T>> {
-        let Surroundings { availabilities, pauses, hold_ms } = surroundings;
+    pub fn start(transport: T, order: Order, environment: Environment) -> Arc<Driver<T>> {
+        let Environment { availabilities, pauses, hold_ms } = environment;
         let state = State {
             relay: Relay::new(order, hold_ms),
             link: None,

@@ -18,16 +18,16 @@ use std::time::Duration;
 
 const HELLO_TIMEOUT: Duration = Duration::from_secs(3);
 /// No client lets a broker wait longer for messages.
-const LONGEST_PATIENCE: Millis = 60_000;
+const LONGEST_POLL: Millis = 60_000;
 /// By then each client has given up, so this only frees what a broker never answers.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(LONGEST_PATIENCE + 10_000);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(LONGEST_POLL + 10_000);
 
 /// `None` for a request that no producer or consumer makes.
 pub fn treatment(command: &Command) -> Option<Treatment> {
     use request::*;
     let waiting = |field: &str| {
         let asked = command.ext.get(field).and_then(|text| text.parse().ok()).unwrap_or(0);
-        Treatment { patience: LONGEST_PATIENCE.min(asked), ..Treatment::REPEATABLE }
+        Treatment { patience: LONGEST_POLL.min(asked), ..Treatment::REPEATABLE }
     };
     Some(match command.code {
         SEND_MESSAGE | SEND_MESSAGE_V2 | SEND_BATCH_MESSAGE => Treatment::SEND,

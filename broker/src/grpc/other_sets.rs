@@ -2,7 +2,7 @@
 //! set is stored once, and waits for no dead host.
 
 use crate::peers::topology::BrokerSet;
-use forwarding::driver::{Attempt, Driver, Surroundings, Transport};
+use forwarding::driver::{Attempt, Driver, Environment, Transport};
 use forwarding::masters::{Availabilities, Masters, Target};
 use forwarding::pause::Pauses;
 use forwarding::relay::{Order, Treatment};
@@ -18,7 +18,7 @@ use std::sync::Arc;
 pub struct OtherSets {
     client: Client,
     masters: Arc<Masters>,
-    surroundings: Surroundings,
+    environment: Environment,
     /// By name.
     followed: Mutex<BTreeMap<String, FollowedSet>>,
 }
@@ -32,8 +32,8 @@ struct FollowedSet {
 impl OtherSets {
     pub fn new(client: Client, pauses: Arc<Pauses>, hold_ms: Millis) -> OtherSets {
         let masters = Masters::new(&client, hold_ms);
-        let surroundings = Surroundings { availabilities: masters.subscribe(), pauses, hold_ms };
-        OtherSets { client, masters, surroundings, followed: Mutex::default() }
+        let environment = Environment { availabilities: masters.subscribe(), pauses, hold_ms };
+        OtherSets { client, masters, environment, followed: Mutex::default() }
     }
 
     /// The answer is a refusal if no master has answered.
@@ -50,7 +50,7 @@ impl OtherSets {
         self.masters.note(&set.name, set.replicas.iter().cloned().collect(), set.master.clone());
         let start = || {
             let transport = ToSet { client: self.client.clone(), set: set.name.clone() };
-            Driver::start(transport, Order::Any, self.surroundings.clone())
+            Driver::start(transport, Order::Any, self.environment.clone())
         };
         let driver = all.remove(&set.name).map_or_else(start, |followed| followed.driver);
         all.insert(set.name.clone(), FollowedSet { driver: driver.clone(), replicas: set.replicas.clone() });

@@ -53,7 +53,7 @@ fn entrance(proxy: &Proxy, client: Arrival, set: &BrokerData) -> Result<Option<E
     }
     let port = proxy.ports.lock().of(&set.broker_name)?;
     let address = proxy.access_addresses.for_client(client, port);
-    let availabilities = proxy.surroundings.availabilities.borrow();
+    let availabilities = proxy.environment.availabilities.borrow();
     let expects_master = availabilities.get(&set.broker_name).is_some_and(Availability::expects_master);
     Ok(Some(Entrance { address, expects_master }))
 }

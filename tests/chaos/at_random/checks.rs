@@ -96,6 +96,11 @@ impl Chaos {
         if self.servers == Servers::Java {
             return;
         }
+        if let Some(proxy) = self.proxy.take() {
+            let errors = unannounced(proxy.process.output().as_bytes(), &[]);
+            self.wrong.extend(errors.into_iter().map(|error| format!("mqproxy: {error}")));
+            self.attempt(|_| loudly(&proxy.counters()));
+        }
         let announced = std::mem::take(&mut self.announced);
         for node in self.cluster.nodes_mut() {
             let log = std::fs::read(node.log()).unwrap_or_default();

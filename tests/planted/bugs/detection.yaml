@@ -16,13 +16,21 @@
       sound: 'heartbeat.profile == Profile::Strict'
       faulty: 'true'
 
-- name: NewLeaderSuspectsAtOnce
-  what: a master is suspected during a lease from the previous leader (S5)
-  test: liveness::tests::scripts::no_master_is_suspected_while_a_longer_lease_may_last
+- name: NewLeaderAwaitsOldLeases
+  what: a master that has died with the controllers' leader is left to its timeout
+  test: liveness::tests::scripts::a_new_leader_suspects_a_master_that_has_died_with_the_old_one
   edits:
     - file: controller/src/liveness/suspicion.rs
-      sound: 'leading_since.max(self.master_changed)'
-      faulty: 'self.master_changed'
+      sound: '.max(leading_since).max(self.master_changed +'
+      faulty: '.max(leading_since.max(self.master_changed) +'
+
+- name: OldLeaseMovesAConsumer
+  what: a master with a lease from a deposed leader moves a consumer's offset back (S5)
+  test: suspicion::a_master_moves_no_consumer_back_on_a_lease_that_is_older_than_the_pull
+  edits:
+    - file: broker/messaging/src/consume/pull.rs
+      sound: '!broker.replication.was_master_at(self.arrived)'
+      faulty: 'false'
 
 - name: LateHeartbeatCountsForNothing
   what: a master is replaced although it has spoken since it was suspected

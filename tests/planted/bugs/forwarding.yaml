@@ -76,9 +76,10 @@
   what: a slave repeats a send that found no place, behind later sends of its client
   test: remoting::tests::held_writes::a_forwarded_send_without_a_place_is_refused_for_good
   edits:
-    - file: broker/src/forward.rs
-      sound: 'unavailable("too many requests wait for a new master")'
-      faulty: 'ForwardOutcome::NotAppended.write(unavailable("too many requests wait for a new master"))'
+    - file: broker/forwarding/src/remoting.rs
+      after: 'later requests of its client may have found room.'
+      sound: 'answer'
+      faulty: 'ForwardOutcome::NotAppended.write(answer)'
 
 - name: BusyConnectionStaysInTheQueue
   what: a healthy master refuses the sends of a connection that is never idle
@@ -160,3 +161,19 @@
       after: 'fn budget(&mut self, is_waiting_read: bool) -> &mut Budget {'
       sound: is_waiting_read
       faulty: 'false'
+
+- name: ProxyRepeatsWithoutMark
+  what: a send that a proxy repeats is stored twice
+  test: proxy::sends_that_a_hanging_master_has_stored_or_never_read_are_stored_once_and_in_order
+  edits:
+    - file: broker/forwarding/src/relay.rs
+      sound: 'attempt > 1 && knows_repeats'
+      faulty: 'attempt > 9 && knows_repeats'
+
+- name: ProxyMovesNoRegistration
+  what: the next master learns of a proxy's consumer only at its next heartbeat
+  test: proxy::a_consumers_registration_and_its_waiting_pull_move_to_the_next_master
+  edits:
+    - file: proxy/src/remoting/link.rs
+      sound: 'Registration::is_changed_by(command.code)'
+      faulty: 'Registration::is_changed_by(-command.code)'

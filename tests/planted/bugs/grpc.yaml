@@ -161,8 +161,8 @@
   test: grpc::tests::two_sets::a_message_without_a_group_goes_to_a_set_that_takes_it
   edits:
     - file: broker/src/grpc/produce.rs
-      sound: places_without_group(session, topic, sets, &first.id)
-      faulty: places_without_group(session, topic, sets, &first.id).into_iter().take(1).collect()
+      sound: places_without_group(session, topic, sets, &first.id, relayed)
+      faulty: places_without_group(session, topic, sets, &first.id, relayed).into_iter().take(1).collect()
 
 - name: StaleViewPlacesGroups
   what: a broker places a message group by the queues that its topic once had

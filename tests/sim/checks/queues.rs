@@ -39,7 +39,7 @@ impl GroundTruth {
             Topic::Remade => {
                 self.queues.to_remade.insert(message, ToRemade { sent: now, acknowledged: None, at: 0 });
             }
-            Topic::Read | Topic::Ended | Topic::Retried | Topic::Dead | Topic::Fifo => {}
+            Topic::Read | Topic::Ended | Topic::Retried | Topic::Dead | Topic::Fifo | Topic::Proxied => {}
         }
     }
 

@@ -118,6 +118,7 @@ impl Baton {
                     self.proposing = Some(cx.now);
                     cx.send(SERVICE, Message::Alter { asked: cx.now, epoch: self.promised(), set, set_epoch });
                 }
+                Probe(_) => unreachable!("this model suspects no slave early"),
                 Reread | SetChanged => self.step_role(cx, role::Input::PollNow),
                 CloseLink { link, .. } => {
                     cx.send(link as Id % NODES, Message::Close { link });

@@ -121,6 +121,22 @@ fn live_members_with_the_same_id_get_places_of_their_own() {
     assert_eq!(table.conflicts(), Conflicts::default());
 }
 
+/// After an address has moved to another broker's host, a client reaches that broker by two addresses.
+#[test]
+fn two_connections_of_one_process_have_one_place() {
+    const SUBSCRIBED_AT: i64 = 1_800_000_000_000;
+    let places = |versions: [i64; 2]| {
+        let mut table = ClientTable::default();
+        for connection in [0, 1, 0, 1] {
+            let client = Client { address: format!("host:{connection}").into(), ..client("x", 0) };
+            table.register_consumer(&group(&[("T", versions[connection as usize])]), connection, client, FULL);
+        }
+        table.consumers("G").expect("a group").ids("host:0").len()
+    };
+    assert_eq!(places([SUBSCRIBED_AT, SUBSCRIBED_AT]), 1);
+    assert_eq!(places([SUBSCRIBED_AT, SUBSCRIBED_AT + 1]), 2);
+}
+
 #[test]
 fn a_closed_connection_and_a_silent_client_leave_the_group() {
     let mut table = ClientTable::default();

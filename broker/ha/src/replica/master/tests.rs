@@ -255,7 +255,7 @@ impl World {
                         self.proposed = Some(BTreeSet::new());
                     }
                 }
-                Output::CloseLink { .. } | Output::Reread | Output::SetChanged => {}
+                Output::CloseLink { .. } | Output::Probe(_) | Output::Reread | Output::SetChanged => {}
             }
         }
         Ok(())
