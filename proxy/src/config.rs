@@ -29,7 +29,7 @@ pub struct Config {
     pub bind_address: String,
     /// The port for gRPC clients. It also serves health checks and metrics.
     pub grpc_server_port: u16,
-    /// gRPC clients get only brokers that check users.
+    /// Clients get only brokers that check users.
     pub authentication_enabled: bool,
     /// Load balancers whose PROXY headers name the real client, as addresses or networks separated by `;`. Default:
     /// none.
@@ -52,8 +52,8 @@ pub struct RemotingConfig {
     /// The `HOST` or `HOST:PORT` that routes name, behind NAT or a load balancer. Further entries such as
     /// `10.0.0.0/8=HOST` count for the clients of a network. Default: the address that the client has reached.
     pub remoting_access_addr: String,
-    /// A port for each broker set, such as `broker-a=8090;broker-b=8091`. Default: `remotingListenPort` for an only
-    /// set, and otherwise a port 10,000 to 10,297 higher that follows from the set's name.
+    /// A port for each broker set, such as `broker-a=8090;broker-b=8091`. One may be `remotingListenPort`. Default:
+    /// that port for an only set, and otherwise a port 10,000 to 10,297 higher that follows from the set's name.
     pub broker_set_ports: String,
     /// The proxy also passes on the requests of operators' tools, such as those that create and delete topics.
     pub remoting_administration_enabled: bool,

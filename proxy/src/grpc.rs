@@ -3,6 +3,7 @@
 
 mod body;
 mod link;
+mod set_choice;
 mod telemetry;
 
 use crate::Proxy;

@@ -27,6 +27,7 @@ use forwarding::masters::Masters;
 use listeners::Listeners;
 use nameservers::Nameservers;
 use node::grpc::Service;
+use node::log_limiter::LogLimiter;
 use node::remoting::{Client, ClientOptions};
 use node::tls::{ClientTls, Tls};
 use observe::Metrics;
@@ -50,6 +51,21 @@ struct Proxy {
     access_addresses: AccessAddresses,
     listeners: Listeners,
     metrics: Metrics,
+}
+
+impl Proxy {
+    /// The proxy checks no user itself. So a site that asks for users must not get a broker that lets everybody in.
+    fn check_broker(&self, address: &str, checks_users: bool) -> Result<(), String> {
+        static OPEN_BROKERS: LogLimiter = LogLimiter::new();
+        if checks_users || !self.config.authentication_enabled {
+            return Ok(());
+        }
+        let advice = "set `authenticationEnabled=true` in its file, and upgrade it if it has that";
+        OPEN_BROKERS.log(|suppressed| {
+            tracing::warn!(address, advice, suppressed, "a broker is not used, because it checks no users");
+        });
+        Err(format!("{address} checks no users, and the proxy's configuration asks for them"))
+    }
 }
 
 /// A started proxy.

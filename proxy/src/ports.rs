@@ -1,8 +1,8 @@
 //! Says which port stands for which broker set. Pure.
 //!
 //! Heartbeats, and all requests of older clients, do not name their set. So each set has a port, as each has an address
-//! without a proxy. A port follows from the set's name alone, so that proxies behind one address agree on it, and a new
-//! set moves no other.
+//! without a proxy. A port follows from the set's name alone, so that proxies behind one address agree on it. An only
+//! set is also served at the main port, and its routes name that one.
 
 use crate::config::RemotingConfig;
 use node::properties::list;
@@ -40,7 +40,8 @@ impl Ports {
             let port: u16 =
                 port.parse().ok().filter(|port| *port > 0).ok_or_else(|| mistake("a port from 1 to 65535"))?;
             let is_near = |other: u16| other == port || vip_port(other) == Some(port) || vip_port(port) == Some(other);
-            if configured.values().copied().chain([config.remoting_listen_port]).any(is_near) {
+            let main_port = Some(config.remoting_listen_port).filter(|main_port| *main_port != port);
+            if configured.values().copied().chain(main_port).any(is_near) {
                 return Err(mistake("a port that differs from all others, and not by 2: old clients call 2 lower"));
             }
             if configured.insert(set.to_owned(), port).is_some() {
@@ -65,9 +66,10 @@ impl Ports {
         self.known.contains(set)
     }
 
-    /// The set that needs no port of its own, because there is no other.
-    pub fn only_set(&self) -> Option<&str> {
-        self.known.first().filter(|_| self.known.len() == 1).map(String::as_str)
+    /// The set for which the main port stands: by `brokerSetPorts`, or because there is no other.
+    pub fn main_set(&self) -> Option<&str> {
+        let pinned = self.configured.iter().find(|(_, port)| **port == self.main_port).map(|(set, _)| set);
+        pinned.or(self.known.first().filter(|_| self.known.len() == 1)).map(String::as_str)
     }
 
     /// The ports that are still to be opened, by set.
@@ -86,7 +88,7 @@ impl Ports {
 
     /// The port that routes name for a set: `None` for the one that the client has reached. An error names the cure.
     pub fn of(&self, set: &str) -> Result<Option<u16>, String> {
-        if self.only_set() == Some(set) && !self.configured.contains_key(set) {
+        if self.main_set() == Some(set) && self.configured.get(set).is_none_or(|port| *port == self.main_port) {
             return Ok(None);
         }
         if let Some(port) = self.open.get(set) {
@@ -101,9 +103,11 @@ impl Ports {
         self.sets_with_ports().filter_map(|set| self.of(set).err())
     }
 
+    /// An only set has its port too, because clients may have a route from a time with more sets.
     fn sets_with_ports(&self) -> impl Iterator<Item = &String> {
-        let others = self.known.iter().filter(|set| self.known.len() > 1 && !self.configured.contains_key(*set));
-        self.configured.keys().chain(others).filter(|_| self.main_port != 0)
+        let configured = self.configured.iter().filter(|(_, port)| **port != self.main_port).map(|(set, _)| set);
+        let others = self.known.iter().filter(|set| !self.configured.contains_key(*set));
+        configured.chain(others).filter(|_| self.main_port != 0)
     }
 
     /// A contested port goes to no set. Clients may have a route in which it stands for the other one.
@@ -168,8 +172,22 @@ mod tests {
     }
 
     #[test]
+    fn a_set_can_keep_the_main_port_when_others_come() {
+        let ports = ports("a=8080", &["a", "broker-b"]).unwrap();
+        assert_eq!([ports.of("a"), ports.of("broker-b")], [Ok(None), Ok(Some(18278))]);
+        assert_eq!(ports.main_set(), Some("a"));
+    }
+
+    #[test]
+    fn a_proxy_that_restarts_while_one_set_is_left_serves_the_routes_from_before() {
+        assert_eq!(ports("", &["broker-b"]).unwrap().open["broker-b"], 18278);
+    }
+
+    #[test]
     fn a_wrong_entry_is_named() {
-        for wrong in ["a", "a=", "a=70000", "a=8090;b=8090", "a=8090;b=8092", "a=8078", "a=8090;a=8095"] {
+        for wrong in
+            ["a", "a=", "a=70000", "a=8090;b=8090", "a=8090;b=8092", "a=8078", "a=8080;b=8080", "a=8090;a=8095"]
+        {
             let why = ports(wrong, &[]).unwrap_err();
             assert!(why.contains(wrong.rsplit(';').next().unwrap()), "{why}");
         }

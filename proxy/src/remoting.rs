@@ -132,7 +132,7 @@ impl Port {
         let ports = self.proxy.ports.lock();
         let named = command.ext.get("bname").filter(|set| ports.is_known(set));
         let is_starting = self.proxy.environment.availabilities.borrow().is_empty();
-        ports.only_set().or(named).or(is_starting.then_some(link::ONLY_SET)).map(str::to_owned)
+        named.or(ports.main_set()).or(is_starting.then_some(link::ONLY_SET)).map(str::to_owned)
     }
 }
 

@@ -1,9 +1,9 @@
 //! `mqproxy` with the commands and files of RocketMQ's users.
 
-use baton_tests::cluster::{broker_config, free_port};
+use baton_tests::cluster::{broker_config, free_port, free_proxy_port};
 use baton_tests::process::{Process, binary};
 use baton_tests::proxy::Mqproxy;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, wait_until};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, queries, wait_until, wire};
 use proto::grpc::v2;
 use std::path::Path;
 use std::process::Command;
@@ -39,7 +39,7 @@ async fn heartbeat(port: u16) -> Result<v2::Code, String> {
 #[test]
 fn both_modes_serve_both_ports_and_a_file_that_asks_for_users_gets_only_brokers_that_check_them() {
     let folder = tempfile::tempdir().unwrap();
-    let [open_ports, closed_ports, proxy_ports] = [(); 3].map(|()| [free_port(), free_port()]);
+    let [open_ports, closed_ports, proxy_ports] = [(); 3].map(|()| [free_port(), free_proxy_port()]);
     let admin = r#"initAuthenticationUser={"username":"root","password":"long-enough"}"#;
     let _open = start_local(folder.path(), "open", open_ports, &[]);
     let mut closed = start_local(folder.path(), "closed", closed_ports, &["authenticationEnabled=true", admin]);
@@ -49,9 +49,15 @@ fn both_modes_serve_both_ports_and_a_file_that_asks_for_users_gets_only_brokers_
     let fields = format!(r#""grpcServerPort": {grpc}, "remotingListenPort": {second}, "authenticationEnabled": true"#);
     let brokers = format!("brokerAddr=127.0.0.1:{};127.0.0.1:{}", open_ports[0], closed_ports[0]);
     let mut proxy = start(folder.path(), "proxy", &fields, &[&brokers]);
-    // The connections of a port begin with the two brokers in turn.
-    assert_eq!([grpc, grpc, second].map(heartbeat), [const { Ok(v2::Code::Unauthorized) }; 3]);
+    wait_until("the proxy knows both masters", TIMEOUT, || proxy.output().matches("go to this master").count() == 2);
+    // Connections begin with the two brokers in turn.
+    assert_eq!(proxy_ports.map(heartbeat), [Ok(v2::Code::Unauthorized), Ok(v2::Code::Unauthorized)]);
     proxy.wait_for_output("it checks no users", TIMEOUT);
+    let code_of_send = |set: &str| {
+        let send = queries::send_request("TBW102", 0, "tea").with_ext("bname", set);
+        wire::call(&format!("127.0.0.1:{second}"), send, TIMEOUT).unwrap().code
+    };
+    assert_eq!(["open", "closed"].map(code_of_send), [14, 16], "not passed on, and refused by the broker");
     closed.kill();
     assert!(heartbeat(grpc).unwrap_err().contains("mqproxy reaches no broker"));
 }

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 pub use configuration::{FIXED_HEARTBEATS, broker_config, controller_config};
 pub use node::Node;
-pub use ports::{free_broker_port, free_port};
+pub use ports::{free_broker_port, free_port, free_proxy_port};
 
 pub const BROKER_SET: &str = "broker-a";
 pub const CLUSTER_NAME: &str = "test-cluster";

@@ -1,6 +1,6 @@
 //! Starts `mqproxy` for a cluster.
 
-use crate::cluster::{free_broker_port, free_port};
+use crate::cluster::{free_port, free_proxy_port};
 use crate::process::{Process, binary, tail};
 use crate::{Cluster, TIMEOUT, http, wait_until};
 use std::process::Command;
@@ -20,7 +20,7 @@ impl Mqproxy {
 
     /// Does the same at another address of the test's host.
     pub fn start_at(ip: &str, cluster: &Cluster, keys: &[&str]) -> Mqproxy {
-        Mqproxy::start_on_ports(ip, [free_broker_port(), free_port()], cluster, keys)
+        Mqproxy::start_on_ports(ip, [free_proxy_port(), free_port()], cluster, keys)
     }
 
     /// `ports` are those for remoting and for gRPC.

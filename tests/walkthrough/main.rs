@@ -13,7 +13,7 @@ mod production;
 mod security;
 mod terminal;
 
-use baton_tests::cluster::{FIXED_HEARTBEATS, free_broker_port, free_port};
+use baton_tests::cluster::{FIXED_HEARTBEATS, free_broker_port, free_port, free_proxy_port};
 use baton_tests::java::Java;
 use std::path::Path;
 use terminal::Terminal;
@@ -59,7 +59,7 @@ struct Pages {
 impl Pages {
     fn new() -> Pages {
         let (nameserver, controller, broker) = (free_port(), free_port(), free_broker_port());
-        let ports = [("9876", nameserver), ("9878", controller), ("10911", broker), ("8080", free_broker_port())];
+        let ports = [("9876", nameserver), ("9878", controller), ("10911", broker), ("8080", free_proxy_port())];
         Pages { ports: ports.map(|(name, port)| (name, port.to_string())), typed: Vec::new() }
     }
 

@@ -83,13 +83,14 @@ pub enum Output {
     Refuse(RequestId, ForwardRefusal),
 }
 
-/// A request that was sent at least once, and is not answered.
+/// A request without an answer, which a broker may have executed.
 #[derive(Debug)]
 struct SentRequest {
     first_sent: Millis,
     attempt: u32,
     generation: Epoch,
     is_in_flight: bool,
+    is_repeat: bool,
 }
 
 #[derive(Debug)]
@@ -205,7 +206,11 @@ impl Relay {
         out: &mut Vec<Output>,
     ) {
         if let Some(request) = self.sent.get_mut(&request_id).filter(|request| request.attempt == attempt) {
-            self.in_flight -= usize::from(std::mem::take(&mut request.is_in_flight));
+            if outcome == AttemptOutcome::Refused && request.is_in_flight && !request.is_repeat {
+                self.forget(request_id);
+            } else {
+                self.in_flight -= usize::from(std::mem::take(&mut request.is_in_flight));
+            }
         }
         self.tell(now, queue::Input::Ended { request_id, attempt, outcome }, out);
     }
@@ -238,14 +243,15 @@ impl Relay {
     }
 
     fn send(&mut self, now: Millis, request_id: RequestId, attempt: u32) -> Output {
-        let first = SentRequest { first_sent: now, attempt, generation: self.generation, is_in_flight: false };
-        let request = self.sent.entry(request_id).or_insert(first);
+        let generation = self.generation;
+        let first = SentRequest { first_sent: now, attempt, generation, is_in_flight: false, is_repeat: false };
+        let request = self.sent.entry(request_id).and_modify(|request| request.is_repeat = true).or_insert(first);
         request.attempt = attempt;
-        request.generation = self.generation;
+        request.generation = generation;
         self.in_flight += usize::from(!std::mem::replace(&mut request.is_in_flight, true));
         // Other brokers would take the mark for a field that the client has not signed.
         let knows_repeats = self.target.as_ref().is_some_and(|target| target.access != Access::Foreign);
-        let repeat_age = (attempt > 1 && knows_repeats).then(|| now - request.first_sent);
+        let repeat_age = (request.is_repeat && knows_repeats).then(|| now - request.first_sent);
         Output::Send { request_id, attempt, repeat_age }
     }
 

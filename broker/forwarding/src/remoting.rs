@@ -11,7 +11,7 @@ use node::remoting::{Client, ClientConnection};
 use proto::Millis;
 use proto::code::{request, response};
 use proto::forward::{self, ForwardOutcome, MAY_HAVE_EFFECT, REPEAT_AGE};
-use proto::header::RelayHelloRequest;
+use proto::header::{RelayHelloRequest, RelayHelloResponse};
 use proto::remoting::Command;
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,14 +54,23 @@ pub fn hello(target: &Target) -> Option<Command> {
     (target.access != Access::Foreign).then(|| Command::request(request::BATON_RELAY_HELLO).with_header(&header))
 }
 
+pub struct Link {
+    pub connection: Arc<ClientConnection>,
+    /// Whether the broker says that it checks users.
+    pub checks_users: bool,
+}
+
 /// Opens a connection that nobody else uses.
-pub async fn connect(client: &Client, target: &Target) -> Result<Arc<ClientConnection>, String> {
-    let link = client.with_own_connections().connection(&target.address).await.map_err(|error| error.to_string())?;
-    let Some(hello) = hello(target) else { return Ok(link) };
-    match link.start(hello, HELLO_TIMEOUT).await.map_err(|error| error.to_string())? {
-        answer if answer.code == response::SUCCESS => Ok(link),
-        answer => Err(format!("code {}: {}", answer.code, answer.remark.unwrap_or_default())),
+pub async fn connect(client: &Client, target: &Target) -> Result<Link, String> {
+    let client = client.with_own_connections();
+    let connection = client.connection(&target.address).await.map_err(|error| error.to_string())?;
+    let Some(hello) = hello(target) else { return Ok(Link { connection, checks_users: false }) };
+    let answer = connection.start(hello, HELLO_TIMEOUT).await.map_err(|error| error.to_string())?;
+    if answer.code != response::SUCCESS {
+        return Err(format!("code {}: {}", answer.code, answer.remark.unwrap_or_default()));
     }
+    let checks_users = answer.header().is_ok_and(|header: RelayHelloResponse| header.checks_users);
+    Ok(Link { connection, checks_users })
 }
 
 /// The request as it is written to a link.

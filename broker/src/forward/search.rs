@@ -16,8 +16,10 @@ use tokio::sync::mpsc;
 /// Most bytes of the log that are searched for one send. A replica that does not know where to begin would have to read
 /// a whole epoch.
 const LONGEST: Offset = 1 << 30;
-/// Allows for the time that a repeat has taken from its proxy to the search.
-const TRANSIT_MS: Millis = 250;
+/// Allows for a proxy's and a master's coarse clocks.
+const MARGIN_MS: Millis = 250;
+/// A repeat may take this long from its proxy to the search. Its client has given up by then.
+const TRANSIT_MS: Millis = 5_000;
 /// Time between two checks whether a send that was found is confirmed.
 const CONFIRMED_PERIOD: Duration = Duration::from_millis(2);
 
@@ -131,7 +133,9 @@ async fn recent_part(broker: &Broker, spans: Vec<EpochSpan>, age: Millis) -> His
     let find_start = move || {
         let mut start = end;
         for span in spans.iter().rev().filter(|span| span.start < end.min(span.end)) {
-            start = start.min(store.record_stored_before(end.min(span.end), age + TRANSIT_MS));
+            // An earlier epoch had ended when the repeat set out.
+            let allowance = if Some(span) == spans.last() { TRANSIT_MS } else { MARGIN_MS };
+            start = start.min(store.record_stored_before(end.min(span.end), age + allowance));
             if start > span.start {
                 break;
             }

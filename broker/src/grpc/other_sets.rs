@@ -73,7 +73,7 @@ impl Transport for ToSet {
     }
 
     async fn connect(&self, target: &Target) -> Result<Arc<ClientConnection>, String> {
-        remoting::connect(&self.client, target).await
+        Ok(remoting::connect(&self.client, target).await?.connection)
     }
 
     async fn closed(link: &Arc<ClientConnection>) {

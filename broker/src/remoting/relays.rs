@@ -9,7 +9,7 @@ use messaging::Broker;
 use node::remoting::{Connection, Reply};
 use proto::code::response;
 use proto::forward::LONGEST_ROLE_WATCH;
-use proto::header::{RelayHelloRequest, WatchRoleRequest, WatchRoleResponse};
+use proto::header::{RelayHelloRequest, RelayHelloResponse, WatchRoleRequest, WatchRoleResponse};
 use proto::remoting::Command;
 use std::sync::Arc;
 
@@ -48,5 +48,5 @@ pub(super) fn hello(server: &Arc<Server>, connection: &Arc<Connection>, command:
     server.broker.check_set(&hello.broker_name).map_err(|why| refuse(response::SERVICE_NOT_AVAILABLE, why))?;
     let once = |_| refuse(response::SYSTEM_ERROR, "this connection has had its hello");
     ConnectionState::of(connection).relay.set(hello).map_err(once)?;
-    Ok(Reply::Now(success()))
+    Ok(Reply::Now(success().with_header(&RelayHelloResponse { checks_users: server.access_control.is_on() })))
 }

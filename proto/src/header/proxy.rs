@@ -22,4 +22,7 @@ header! {
         /// The connection's requests count as forwarded to the master of this epoch ([`crate::forward`]).
         epoch: Option<i32> = "epoch",
     }
+    pub struct RelayHelloResponse {
+        checks_users: bool = "checksUsers",
+    }
 }

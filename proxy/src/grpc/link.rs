@@ -2,19 +2,18 @@
 //! client leaves.
 
 use super::body;
+use super::set_choice::SetChoice;
 use crate::Proxy;
 use crate::observe::CountedClient;
 use bytes::Bytes;
 use forwarding::driver::{Attempt, Transport};
-use forwarding::masters::{Availabilities, Availability, Target};
+use forwarding::masters::{Availabilities, Target};
 use futures_util::future::BoxFuture;
 use hyper::{HeaderMap, Method, Uri};
 use node::grpc::{CallFailure, Peer, Request, Response, Upstream};
-use node::log_limiter::LogLimiter;
 use parking_lot::Mutex;
 use proto::grpc::{MASTER_EPOCH, REPEAT_AGE, TIMEOUT};
 use proto::{Epoch, Millis};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -30,8 +29,7 @@ pub struct Grpc {
     pub peer: Peer,
     /// The connection of the newest link, for streams.
     pub upstream: watch::Sender<Option<Upstream>>,
-    /// The sets whose brokers check no users, although they have to.
-    open_sets: Mutex<BTreeSet<String>>,
+    choice: Mutex<SetChoice>,
     last_failure: Mutex<Option<String>>,
     _counted: CountedClient,
 }
@@ -67,10 +65,10 @@ impl Grpc {
     pub fn new(proxy: Arc<Proxy>, peer: Peer) -> Grpc {
         Grpc {
             _counted: proxy.metrics.count_client(),
+            choice: Mutex::new(SetChoice::new(peer.number)),
             proxy,
             peer,
             upstream: watch::Sender::default(),
-            open_sets: Mutex::default(),
             last_failure: Mutex::default(),
         }
     }
@@ -86,15 +84,7 @@ impl Grpc {
         let connected = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await;
         let upstream = connected.map_err(|_| format!("{address} does not answer"))?;
         let upstream = upstream.map_err(|error| format!("{address}: {error}"))?;
-        if self.proxy.config.authentication_enabled && !upstream.checks_users {
-            static OPEN_BROKERS: LogLimiter = LogLimiter::new();
-            let advice = "set `authenticationEnabled=true` in its file, and upgrade it if it has that";
-            OPEN_BROKERS.log(|suppressed| {
-                tracing::warn!(address, advice, suppressed, "a broker is not used, because it checks no users");
-            });
-            self.open_sets.lock().insert(target.set.clone());
-            return Err(format!("{address} checks no users, and the proxy's configuration asks for them"));
-        }
+        self.proxy.check_broker(address, upstream.checks_users)?;
         Ok(upstream)
     }
 }
@@ -104,25 +94,15 @@ impl Transport for Grpc {
     type Answer = Response;
     type Link = Link;
 
-    /// Connections go to the sets in turn. Each stays with its set through an election, because only that set's next
-    /// master can tell what has become of its sends.
-    fn set<'a>(&'a self, all: &'a Availabilities, linked: Option<&'a str>) -> Option<&'a str> {
-        let open_sets = self.open_sets.lock();
-        let rank = |(name, set): &(&String, &Availability)| {
-            let is_linked = linked == Some(name);
-            let has_master = matches!(set, Availability::Master(_)) || (is_linked && set.expects_master());
-            (!open_sets.contains(*name), has_master, set.target().is_some(), is_linked)
-        };
-        let in_turn = all.iter().cycle().skip(self.peer.number as usize % all.len().max(1)).take(all.len());
-        let is_kept = |set: &(&String, &Availability)| matches!(rank(set), (true, true, _, true));
-        all.iter().find(is_kept).or_else(|| in_turn.max_by_key(rank)).map(|(name, _)| name.as_str())
+    fn set<'a>(&'a self, all: &'a Availabilities, _: Option<&'a str>) -> Option<&'a str> {
+        self.choice.lock().among(all)
     }
 
     async fn connect(&self, target: &Target) -> Result<Link, String> {
         let opened = self.open(target).await;
         *self.last_failure.lock() = opened.as_ref().err().cloned();
+        self.choice.lock().note(&target.set, opened.is_ok());
         let upstream = opened?;
-        self.open_sets.lock().remove(&target.set);
         let has_moved = self.upstream.send_replace(Some(upstream.clone())).is_some();
         self.proxy.metrics.moves.inc_by(u64::from(has_moved));
         Ok(Link { upstream, epoch: target.epoch() })

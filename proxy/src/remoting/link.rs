@@ -5,7 +5,9 @@ use crate::Proxy;
 use crate::observe::CountedClient;
 use forwarding::driver::{Attempt, Transport};
 use forwarding::masters::{Access, Availabilities, Target};
+use forwarding::remoting::Link;
 use futures_util::future::BoxFuture;
+use node::clock::monotonic_ms;
 use node::remoting::client::PeerHandler;
 use node::remoting::{ClientConnection, Connection};
 use parking_lot::Mutex;
@@ -41,7 +43,7 @@ impl Remoting {
     /// Call this for each request, in their order.
     pub fn note(&self, command: &Command) {
         if Registration::is_changed_by(command.code) {
-            self.registration.lock().note(command, &self.client.output);
+            self.registration.lock().note(monotonic_ms(), command, &self.client.output);
         }
     }
 
@@ -90,9 +92,10 @@ impl Transport for Remoting {
         if target.access != Access::Foreign {
             client = client.on_behalf_of(self.client.source, self.client.local);
         }
-        let link = forwarding::remoting::connect(&client, target).await?;
+        let Link { connection: link, checks_users } = forwarding::remoting::connect(&client, target).await?;
+        self.proxy.check_broker(&target.address, checks_users)?;
         own_link.get_or_init(|| Arc::downgrade(&link));
-        for request in self.registration.lock().requests() {
+        for request in self.registration.lock().requests(monotonic_ms()) {
             // The client has had its answer from an earlier broker.
             drop(forwarding::remoting::send(&link, request, None));
         }

@@ -2,6 +2,7 @@
 //! next heartbeat may be 30 s away.
 
 use node::remoting::{ConnectionBudget, OutputBudget};
+use proto::Millis;
 use proto::body::HeartbeatData;
 use proto::code::request::{HEART_BEAT, UNREGISTER_CLIENT};
 use proto::remoting::Command;
@@ -10,6 +11,8 @@ use std::sync::Arc;
 /// Bytes of the largest heartbeat that is kept. That is enough for thousands of subscriptions.
 const LARGEST: usize = 1 << 20;
 const MOST_REQUESTS: usize = 64;
+/// A client that has missed two heartbeats hangs, or uses another connection. It must not get queues again.
+const EXPIRES_AFTER: Millis = 75_000;
 
 #[derive(Default)]
 pub struct Registration {
@@ -17,6 +20,7 @@ pub struct Registration {
     requests: Vec<Command>,
     /// The index of the one heartbeat among them that has no subscriptions.
     short_heartbeat: Option<usize>,
+    last_heartbeat: Millis,
     memory: Option<ConnectionBudget>,
 }
 
@@ -26,7 +30,7 @@ impl Registration {
     }
 
     /// If the request cannot be kept, nothing is: the rest might register the client for a group that it has left.
-    pub fn note(&mut self, request: &Command, budget: &Arc<OutputBudget>) {
+    pub fn note(&mut self, now: Millis, request: &Command, budget: &Arc<OutputBudget>) {
         let size = memory_of(request);
         if size > LARGEST || self.requests.len() >= MOST_REQUESTS || !budget.admits(size) {
             *self = Registration::default();
@@ -40,13 +44,14 @@ impl Registration {
             } else {
                 *self = Registration::default();
             }
+            self.last_heartbeat = now;
         }
         self.requests.push(request.clone());
         self.memory = Some(budget.reserve(self.requests.iter().map(memory_of).sum()));
     }
 
-    pub fn requests(&self) -> &[Command] {
-        &self.requests
+    pub fn requests(&self, now: Millis) -> &[Command] {
+        if now <= self.last_heartbeat + EXPIRES_AFTER { &self.requests } else { &[] }
     }
 }
 
@@ -68,9 +73,10 @@ mod tests {
                 "huge" => Command::request(HEART_BEAT).with_body(vec![b' '; LARGEST + 1]),
                 _ => Command::request(HEART_BEAT).with_body(proto::json::to_vec(&heartbeat)),
             };
-            registration.note(&Command { opaque, ..request }, &budget);
+            registration.note(0, &Command { opaque, ..request }, &budget);
         }
-        registration.requests().iter().map(|request| request.opaque).collect()
+        assert!(registration.requests(EXPIRES_AFTER + 1).is_empty());
+        registration.requests(EXPIRES_AFTER).iter().map(|request| request.opaque).collect()
     }
 
     #[test]

@@ -16,7 +16,11 @@ fn a_slave_with_enable_proxy_serves_both_sets_on_the_port_of_its_file() {
     let (mut sets, port) = (TwoSets::start(&[]), free_port());
     let slave = &mut sets.cluster.brokers[1];
     slave.kill();
-    std::fs::write(slave.folder.join("rmq-proxy.json"), format!(r#"{{"grpcServerPort": {port}}}"#)).expect("a file");
+    std::fs::write(
+        slave.folder.join("rmq-proxy.json"),
+        format!(r#"{{"grpcServerPort": {port}, "remotingListenPort": 0}}"#),
+    )
+    .expect("a file");
     ["--enable-proxy", "-pc", "rmq-proxy.json"].into_iter().for_each(|it| slave.extend_program(it));
     slave.start();
     sets.cluster.wait_whole();
@@ -31,7 +35,11 @@ fn clients_of_mqproxy_go_on_when_its_brokers_are_killed() {
     let drivers = drivers();
     let (mut sets, port) = (TwoSets::start(&[]), free_port());
     let file = sets.cluster.folder().join("rmq-proxy.json");
-    std::fs::write(&file, format!(r#"{{"grpcServerPort": {port}, "bindAddress": "127.0.0.1"}}"#)).expect("a file");
+    std::fs::write(
+        &file,
+        format!(r#"{{"grpcServerPort": {port}, "remotingListenPort": 0, "bindAddress": "127.0.0.1"}}"#),
+    )
+    .expect("a file");
     let mut command = Command::new(binary("mqproxy"));
     command.args(["-n", sets.cluster.nameserver(), "-pc"]).arg(&file);
     let mut proxy = Process::start("mqproxy", command, &file.with_extension("log"));

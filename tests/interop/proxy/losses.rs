@@ -3,9 +3,9 @@
 
 use crate::host_loss::account::{Harm, Run};
 use crate::host_loss::clients::{self, Entrance, GO_REMOTING, JAVA_GRPC, JAVA_REMOTING, Kind, NODE_GRPC};
-use crate::host_loss::flow::{ARRIVAL, Flow, finish, wait_steady};
+use crate::host_loss::flow::{ARRIVAL, Flow, REST, finish, wait_steady};
 use crate::host_loss::hosts::{HOSTS, Hosts, Loss};
-use baton_tests::cluster::{BROKER_SET, free_broker_port, free_port};
+use baton_tests::cluster::{BROKER_SET, free_port, free_proxy_port};
 use baton_tests::netns::CLIENT;
 use baton_tests::process::{Process, binary};
 use baton_tests::proxy::Mqproxy;
@@ -39,7 +39,7 @@ fn applications_go_on_when_a_proxy_behind_haproxy_is_killed() {
     let Some(mut haproxy) = debian::haproxy() else { return };
     let cluster = Cluster::start(ClusterSpec::one_controller());
     let [remoting, grpc] = [free_port(), free_port()].map(|port| format!("127.0.0.1:{port}"));
-    let ports = [(); 2].map(|()| [free_broker_port(), free_port()]);
+    let ports = [(); 2].map(|()| [free_proxy_port(), free_port()]);
     let keys = [&format!("remotingAccessAddr={remoting}"), "trustedProxies=127.0.0.1/32"];
     let start = |ports| Mqproxy::start_on_ports("127.0.0.1", ports, &cluster, &keys);
     let mut proxies = ports.map(start);
@@ -57,8 +57,12 @@ fn applications_go_on_when_a_proxy_behind_haproxy_is_killed() {
     cluster.create_topic("routed", 1);
     let routed = wait_for("a route", TIMEOUT, || queries::master_address(&remoting, "routed", BROKER_SET));
     assert_eq!(routed, remoting, "no client goes past HAProxy");
-    let flows =
-        clients::start(&cluster, &Entrance { name: "balanced".into(), nameservers: remoting, grpc }, &kinds(), &[]);
+    let flows = clients::start(
+        &cluster,
+        &Entrance { name: "balanced".into(), nameservers: remoting, grpc, rest: REST },
+        &kinds(),
+        &[],
+    );
     wait_steady(&flows);
 
     // After the first kill all clients are at the second proxy. So the second kill strikes every one of them.
@@ -94,7 +98,12 @@ fn applications_go_on_when_the_host_with_the_address_of_keepalived_goes_silent()
     });
     let [nameservers, grpc] = PORTS.map(|port| format!("{shared_ip}:{port}"));
     wait_ready(&mut daemons[0], &nameservers);
-    let flows = clients::start(&hosts.cluster, &Entrance { name: "moved".into(), nameservers, grpc }, &kinds(), &[]);
+    let flows = clients::start(
+        &hosts.cluster,
+        &Entrance { name: "moved".into(), nameservers, grpc, rest: REST },
+        &kinds(),
+        &[],
+    );
     wait_steady(&flows);
 
     // The worst case: the address and the master go together.

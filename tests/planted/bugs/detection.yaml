@@ -21,8 +21,8 @@
   test: liveness::tests::scripts::a_new_leader_suspects_a_master_that_has_died_with_the_old_one
   edits:
     - file: controller/src/liveness/suspicion.rs
-      sound: '.max(leading_since).max(self.master_changed +'
-      faulty: '.max(leading_since.max(self.master_changed) +'
+      sound: 'not_before.max(leading_since)'
+      faulty: 'not_before.max(leading_since + 2_000)'
 
 - name: OldLeaseMovesAConsumer
   what: a master with a lease from a deposed leader moves a consumer's offset back (S5)

@@ -167,7 +167,7 @@
   test: proxy::sends_that_a_hanging_master_has_stored_or_never_read_are_stored_once_and_in_order
   edits:
     - file: broker/forwarding/src/relay.rs
-      sound: 'attempt > 1 && knows_repeats'
+      sound: 'request.is_repeat && knows_repeats'
       faulty: 'attempt > 9 && knows_repeats'
 
 - name: ProxyMovesNoRegistration

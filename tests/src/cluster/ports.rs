@@ -2,27 +2,40 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::{TcpListener, UdpSocket};
+use std::ops::RangeInclusive;
 use std::sync::{Mutex, PoisonError};
 
 /// So many of its newest ports a test program keeps from other test programs. Its running tests have far fewer.
 const CLAIMS: usize = 400;
+const LOWEST: u16 = 11_000;
+const END: u16 = 32_000;
+/// What a proxy at the default port opens for its broker sets.
+const OF_DEFAULT_PROXY: RangeInclusive<u16> = 18_070..=18_380;
 
 /// Returns a free port below the kernel's range for outgoing connections. So it is still free when a killed process
 /// returns, and refuses connections until then.
 pub fn free_port() -> u16 {
-    reserve_any(|port| vec![port])
+    reserve_any(LOWEST, |port| vec![port])
 }
 
 /// Returns a free port for a broker. The broker also serves two below it, and by default replicates one above it.
 pub fn free_broker_port() -> u16 {
-    reserve_any(|port| vec![port, port - 2, port + 1])
+    reserve_any(LOWEST, |port| vec![port, port - 2, port + 1])
 }
 
-fn reserve_any(needed_with: fn(u16) -> Vec<u16>) -> u16 {
+/// Returns a free `remotingListenPort`. The ports that a proxy derives from it lie above those of all tests.
+pub fn free_proxy_port() -> u16 {
+    reserve_any(END - 9_990, |port| vec![port, port - 2])
+}
+
+fn reserve_any(lowest: u16, needed_with: fn(u16) -> Vec<u16>) -> u16 {
     loop {
         // Tests replace RocketMQ's default ports in texts, one after the other. So no port may contain one of them.
-        let port = rand::random_range(11_000..32_000);
-        if !matches!(port % 10_000, 9876 | 9878) && reserve(&needed_with(port)) {
+        let port = rand::random_range(lowest..END);
+        if !matches!(port % 10_000, 8080 | 9876 | 9878)
+            && !OF_DEFAULT_PROXY.contains(&port)
+            && reserve(&needed_with(port))
+        {
             return port;
         }
     }

@@ -22,6 +22,7 @@ enableFailoverAlias=true
 {{- else -}}
 rocketMQClusterName={{ $values.clusterName }}
 remotingAccessAddr={{ include "baton.accessAddresses" .root }}
+# The proxies restart when these change, and so agree on the ports:{{ range $values.broker.sets }} {{ .name }}{{ end }}
 brokerSetPorts={{ range $values.broker.sets }}{{ if .proxyPort }}{{ .name }}={{ int .proxyPort }};{{ end }}{{ end }}
 {{- end }}
 {{- if $values.tls.existingSecret }}
