@@ -21,3 +21,18 @@ fn each_message_of_a_batch_is_counted_and_stored() {
     assert_eq!(count(&format!("{send} --size 1000000")), [0, 14], "each message fits into a request, but not all");
     wait_until("all messages are read", TIMEOUT, || count("consume --size 1024") == [28, 0]);
 }
+
+#[test]
+fn the_demo_freezes_a_master_and_accounts_for_a_client_of_the_proxy() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut demo = Command::new(binary("mqbench"));
+    let run = demo.args("demo --freeze --before 1s --after 1s --json".split(' ')).env("TMPDIR", folder.path());
+    let run = run.output().expect("mqbench starts");
+    assert!(run.status.success() && String::from_utf8_lossy(&run.stderr).contains("SIGSTOP"), "{run:?}");
+    let report: serde_json::Value = String::from_utf8_lossy(&run.stdout).lines().last().unwrap().parse().unwrap();
+    let client = &report["proxy_client"];
+    assert!(
+        client["acknowledged"].as_u64() > Some(0) && client["lost"] == 0 && client["stored_twice"] == 0,
+        "{client}"
+    );
+}

@@ -3,6 +3,7 @@
 use super::Dev;
 use super::browser::Browser;
 use baton_tests::connected_client::{self, ConnectedClient};
+use baton_tests::proxy::Mqproxy;
 use baton_tests::{Cluster, ClusterSpec, ControllerForm, TIMEOUT, queries, wait_until, wire};
 use proto::code::request;
 use proto::remoting::Command;
@@ -172,4 +173,14 @@ fn a_master_and_a_slave_with_fixed_roles_are_used_over_tls() {
     browser.sees("[data-replica='1']", "in sync");
     send(&mut browser, "encrypted", "order-1");
     wait_until("the send is audited", TIMEOUT, || cluster.brokers[1].output().contains("via=console topic=orders"));
+}
+
+#[test]
+fn the_overview_lists_a_proxy() {
+    let Some(mut browser) = Browser::start() else { return };
+    let cluster = Cluster::start(ClusterSpec { brokers: 1, ..ClusterSpec::one_controller() });
+    let _proxy = Mqproxy::start(&cluster, &[]);
+    browser.open(cluster.nameserver(), "");
+    browser.sees("[data-proxy]", "serving");
+    browser.fits("proxies");
 }

@@ -144,12 +144,11 @@ function proxies() {
   const unlisted = cluster.proxyCount - cluster.proxies.length;
   const state = proxy => proxy.problems.length
     ? [badge("bad", "trouble"), proxy.problems.map(problem => h("small", problem))] : badge("good", "serving");
+  const ports = proxy => [proxy.remotingPort, proxy.grpcPort].filter(Boolean).join(", ");
   return card("Proxies",
     table([
-      ["Host", proxy => h("span.mono", proxy.host)],
+      ["Host", proxy => [h("span.mono", proxy.host), h("small", `ports ${ports(proxy)}`)]],
       ["State", state, "name"],
-      ["Remoting", proxy => proxy.remotingPort || "–", "number"],
-      ["gRPC", proxy => proxy.grpcPort || "–", "number"],
       ["Connections", proxy => proxy.connections, "number"],
     ], cluster.proxies, proxy => ({ "data-proxy": proxy.host })),
     unlisted > 0 && h("p.dim", `${unlisted} more are not listed. Those with problems come first.`));
