@@ -1,6 +1,6 @@
 //! The kinds of application: a producer and a consumer of one library, on a topic of their own.
 
-use super::flow::{Application, Flow, Order, QUEUES};
+use super::flow::{Application, Flow, LONG_REST, Order, QUEUES, REST};
 use super::own_client::OwnClient;
 use baton_tests::cluster::Node;
 use baton_tests::proxy::Mqproxy;
@@ -42,18 +42,20 @@ pub struct Entrance {
     pub name: String,
     pub nameservers: String,
     pub grpc: String,
+    /// The pause of their producers after each send.
+    pub rest: Duration,
 }
 
 impl Entrance {
     pub fn through(proxy: &Mqproxy) -> Entrance {
-        Entrance { name: "proxied".into(), nameservers: proxy.remoting.clone(), grpc: proxy.grpc.clone() }
+        Entrance { name: "proxied".into(), nameservers: proxy.remoting.clone(), grpc: proxy.grpc.clone(), rest: REST }
     }
 
     /// The SDKs that take only one endpoint get the broker `first`.
     pub fn direct(name: String, cluster: &Cluster, first: usize) -> Entrance {
         let brokers = cluster.brokers.iter().cycle().skip(first).take(cluster.brokers.len());
         let grpc = Vec::from_iter(brokers.map(|broker| broker.address.as_str())).join(";");
-        Entrance { name, nameservers: cluster.nameserver_list(), grpc }
+        Entrance { name, nameservers: cluster.nameserver_list(), grpc, rest: LONG_REST }
     }
 }
 
@@ -84,19 +86,27 @@ pub fn start(cluster: &Cluster, entrance: &Entrance, kinds: &[Kind], producer_fi
         };
         let consumer = client(kind.consumer, &[]);
         let producer = client("producer", producer_fields);
-        applications.push((kind, topic, Driven { producer, consumer, order: kind.order }));
+        applications.push((kind, topic, Driven { driver: driver.clone(), producer, consumer, order: kind.order }));
         drivers.push(driver);
     }
     // The load begins last, because it would slow down the start of the others.
     let flows = applications.into_iter();
-    flows.map(|(kind, topic, driven)| Flow::start(kind.name, topic, kind.order, Arc::new(driven))).collect()
+    flows
+        .map(|(kind, topic, driven)| Flow::start(kind.name, topic, kind.order, entrance.rest, Arc::new(driven)))
+        .collect()
 }
 
 /// Starts Baton's own client, without a proxy.
 pub fn start_own(cluster: &Cluster) -> Flow {
     let topic = "own";
     cluster.create_topic_everywhere(topic, QUEUES);
-    Flow::start(OWN_CLIENT, topic, Order::OfEachQueue, Arc::new(OwnClient::start(&cluster.nameserver_list(), topic)))
+    Flow::start(
+        OWN_CLIENT,
+        topic,
+        Order::OfEachQueue,
+        REST,
+        Arc::new(OwnClient::start(&cluster.nameserver_list(), topic)),
+    )
 }
 
 /// Makes the group with the topic's name pop. Baton's slaves refuse the request and copy the mode. RocketMQ's take it.
@@ -108,6 +118,7 @@ fn let_pop(cluster: &Cluster, topic: &str) {
 }
 
 struct Driven {
+    driver: Arc<Driver>,
     producer: Client,
     consumer: Client,
     order: Order,
@@ -125,5 +136,9 @@ impl Application for Driven {
 
     fn receive(&self, within: Duration) -> Option<String> {
         self.consumer.delivery(within).map(|delivery| delivery.body)
+    }
+
+    fn kill(&self) {
+        self.driver.kill();
     }
 }

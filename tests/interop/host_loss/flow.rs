@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 pub const QUEUES: i32 = 4;
 /// The pause after each send. So no gap is shorter.
 pub const REST: Duration = Duration::from_millis(40);
+/// The same for clients whose gaps last many seconds. They must leave the processor to the others.
+pub const LONG_REST: Duration = Duration::from_millis(120);
 /// Time enough for any message to arrive. A popped one whose answer was lost may stay invisible for a minute.
 pub const ARRIVAL: Duration = Duration::from_secs(90);
 const BODY_BYTES: usize = 1024;
@@ -22,6 +24,8 @@ pub trait Application: Send + Sync {
     fn send(&self, body: &str) -> Result<(), String>;
     /// The body of the next message that the consumer has got.
     fn receive(&self, within: Duration) -> Option<String>;
+    /// Makes a send that hangs return. Applications in the same process end too.
+    fn kill(&self) {}
 }
 
 /// What an application is promised, which follows from how it sends.
@@ -40,12 +44,14 @@ pub struct Flow {
     pub name: &'static str,
     topic: String,
     order: Order,
+    application: Arc<dyn Application>,
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<()>>,
 }
 
 #[derive(Default)]
 struct Shared {
+    rest: Duration,
     /// By number. A message is never sent again by the test.
     messages: Mutex<Vec<Sent>>,
     sends_end: AtomicBool,
@@ -53,15 +59,21 @@ struct Shared {
 }
 
 impl Flow {
-    pub fn start(name: &'static str, topic: &str, order: Order, application: Arc<dyn Application>) -> Flow {
-        let shared = Arc::new(Shared::default());
+    pub fn start(
+        name: &'static str,
+        topic: &str,
+        order: Order,
+        rest: Duration,
+        application: Arc<dyn Application>,
+    ) -> Flow {
+        let shared = Arc::new(Shared { rest, ..Shared::default() });
         let spawn = |work: fn(&Shared, &dyn Application, Order)| {
             let shared = shared.clone();
             let application = application.clone();
             std::thread::spawn(move || work(&shared, &*application, order))
         };
         let threads = vec![spawn(Shared::produce), spawn(Shared::consume)];
-        Flow { name, topic: topic.to_owned(), order, shared, threads }
+        Flow { name, topic: topic.to_owned(), order, application, shared, threads }
     }
 
     /// Whether [`STEADY`] messages in a row, all sent after `since`, have been acknowledged and have arrived.
@@ -81,6 +93,7 @@ impl Drop for Flow {
     fn drop(&mut self) {
         self.shared.sends_end.store(true, Relaxed);
         self.shared.deliveries_end.store(true, Relaxed);
+        self.application.kill();
         self.threads.drain(..).for_each(|thread| _ = thread.join());
     }
 }
@@ -108,11 +121,11 @@ pub fn finish(flows: Vec<Flow>, since: Instant, within: Duration, cluster: &Clus
     flows.iter().for_each(|flow| flow.shared.sends_end.store(true, Relaxed));
     holds_within(within, || flows.iter().all(|flow| flow.awaits_nothing(since)));
     let master = &cluster.brokers[cluster.wait_master()].address;
-    let account = |flow: Flow| {
+    let account = |flow: &Flow| {
         let messages = flow.shared.messages().clone();
         Account::new(flow.name, flow.order, messages, &stored(master, &flow.topic, QUEUES))
     };
-    flows.into_iter().map(account).collect()
+    flows.iter().map(account).collect()
 }
 
 impl Shared {
@@ -129,7 +142,7 @@ impl Shared {
                 } else {
                     self.send(application, number);
                 }
-                std::thread::sleep(REST);
+                std::thread::sleep(self.rest);
             }
         });
     }

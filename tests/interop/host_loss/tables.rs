@@ -2,7 +2,7 @@
 
 use super::account::{Account, Figures, Run};
 use super::clients::OWN_CLIENT;
-use super::flow::REST;
+use super::flow::{LONG_REST, REST};
 use super::hosts::Loss;
 use crate::figures::median_and_worst;
 use std::time::Duration;
@@ -41,7 +41,8 @@ pub fn add(rows: &mut Vec<Row>, way: Way, accounts: &[Account], loss: Loss, run:
 
 pub fn print_figures(rows: &[Row]) {
     println!(
-        "\nEach cell has the median and the worst run. Times are in ms, and producers rest {REST:?} after a send.\n\n\
+        "\nEach cell has the median and the worst run. Times are in ms. Producers rest {REST:?} after a send, and \
+         RocketMQ's clients without a proxy {LONG_REST:?}.\n\n\
          | lost host | client | way | runs | gap of sends | gap of deliveries | slowest message | failed sends | \
          lost | not received | stored twice | out of order |\n|{}",
         "---|".repeat(12)

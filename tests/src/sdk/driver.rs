@@ -104,6 +104,13 @@ impl Driver {
         Ok(client)
     }
 
+    /// Ends the program, so that all its open commands fail.
+    pub fn kill(&self) {
+        if let Ok(mut child) = self.child.lock() {
+            let _ = child.kill().and_then(|()| child.wait());
+        }
+    }
+
     fn listen(&self) -> (u64, Receiver<String>) {
         let (id, (sender, lines)) = (self.next_id.fetch_add(1, Ordering::Relaxed), channel());
         self.listeners.lock().expect("listeners").insert(id, sender);
@@ -124,9 +131,7 @@ impl Driver {
 /// With `BATON_KEEP`, a test that has failed keeps the SDK's logs.
 impl Drop for Driver {
     fn drop(&mut self) {
-        if let Ok(child) = self.child.get_mut() {
-            let _ = child.kill().and_then(|()| child.wait());
-        }
+        self.kill();
         if std::thread::panicking() && std::env::var_os("BATON_KEEP").is_some() {
             self.home.disable_cleanup(true);
             eprintln!("---- kept: {}", self.home.path().display());
