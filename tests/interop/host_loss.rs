@@ -25,7 +25,7 @@ use account::Run;
 use baton_tests::java::Java;
 use baton_tests::proxy::Mqproxy;
 use baton_tests::{SECOND, TIMEOUT};
-use clients::{Entrance, GO_GRPC, GO_REMOTING, JAVA_GRPC, JAVA_REMOTING, Kind, NODE_GRPC, PYTHON_GRPC};
+use clients::{Entrance, GO_GRPC, GO_REMOTING, JAVA_GRPC, JAVA_REMOTING, JAVA_TUNED, Kind, NODE_GRPC, PYTHON_GRPC};
 use flow::{ARRIVAL, Flow, finish, unsteady, wait_steady};
 use hosts::{Hosts, Loss};
 use std::time::{Duration, Instant};
@@ -47,7 +47,8 @@ fn failover_figures() {
     let cases = variable("CASE").unwrap_or_else(|| all_cases.join(","));
     let cases: Vec<_> = cases.split(',').collect();
     assert!(cases.iter().all(|case| all_cases.contains(case)), "CASE: want some of {all_cases:?}");
-    let mut kinds = [&JAVA_REMOTING[..], &[GO_REMOTING, JAVA_GRPC, GO_GRPC, PYTHON_GRPC, NODE_GRPC]].concat();
+    let mut kinds =
+        [&JAVA_REMOTING[..], &[JAVA_TUNED, GO_REMOTING, JAVA_GRPC, GO_GRPC, PYTHON_GRPC, NODE_GRPC]].concat();
     kinds.retain(|kind| kind.name.contains(&variable("CLIENT").unwrap_or_default()));
     assert!(!kinds.is_empty(), "CLIENT is in no client's name");
 
@@ -72,7 +73,8 @@ fn failover_figures() {
 fn measure(losses: &[Loss], kinds: &[Kind], rows: &mut Vec<Row>) {
     let Some(mut hosts) = Hosts::start() else { return };
     let proxy = Mqproxy::start(&hosts.cluster, &[]);
-    let proxied = clients::start(&hosts.cluster, &Entrance::through(&proxy), kinds, &[]);
+    let unchanged: Vec<_> = kinds.iter().copied().filter(|kind| kind.settings.is_empty()).collect();
+    let proxied = clients::start(&hosts.cluster, &Entrance::through(&proxy), &unchanged, &[]);
     let own = vec![clients::start_own(&hosts.cluster)];
     wait_steady(proxied.iter().chain(&own));
 

@@ -16,19 +16,26 @@ pub struct Kind {
     /// The driver's command that starts the consumer.
     consumer: &'static str,
     order: Order,
+    /// For the driver. Empty for a client with its default settings.
+    pub settings: Fields<'static>,
 }
 
 const JAVA: Library = Library::Remoting(Remoting::Java);
 
 const fn plain(name: &'static str, library: Library) -> Kind {
-    Kind { name, library, consumer: "push", order: Order::OfEachQueue }
+    Kind { name, library, consumer: "push", order: Order::OfEachQueue, settings: &[] }
 }
 
 pub const JAVA_REMOTING: [Kind; 3] = [
     plain("Java remoting: sync, push", JAVA),
-    Kind { name: "Java remoting: async, pop", library: JAVA, consumer: "pop", order: Order::None },
-    Kind { name: "Java remoting: ordered, orderly", library: JAVA, consumer: "orderly", order: Order::Total },
+    Kind { consumer: "pop", order: Order::None, ..plain("Java remoting: async, pop", JAVA) },
+    Kind { consumer: "orderly", order: Order::Total, ..plain("Java remoting: ordered, orderly", JAVA) },
 ];
+/// Has the settings that docs/FAILOVER.md gives for clients without a proxy.
+pub const JAVA_TUNED: Kind = Kind {
+    settings: &[("routes", "1"), ("lookup", "0.5"), ("timeout", "1")],
+    ..plain("Java remoting: sync, push, short timeouts", JAVA)
+};
 pub const GO_REMOTING: Kind = plain("Go remoting", Library::Remoting(Remoting::Go));
 pub const JAVA_GRPC: Kind = plain("Java gRPC", Library::Newest(Language::Java));
 pub const GO_GRPC: Kind = plain("Go gRPC", Library::Newest(Language::Go));
@@ -81,7 +88,8 @@ pub fn start(cluster: &Cluster, entrance: &Entrance, kinds: &[Kind], producer_fi
         }
         let endpoints = if kind.is_remoting() { &entrance.nameservers } else { &entrance.grpc };
         let client = |command, more: Fields| {
-            let started = driver.client(command, endpoints, topic, &[&[("group", topic.as_str())], more].concat());
+            let started =
+                driver.client(command, endpoints, topic, &[&[("group", topic.as_str())], kind.settings, more].concat());
             started.unwrap_or_else(|why| panic!("{}, {command}: {why}", kind.name))
         };
         let consumer = client(kind.consumer, &[]);

@@ -2,6 +2,7 @@
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.DefaultLitePullConsumer;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.utils.MessageUtil;
@@ -35,6 +36,12 @@ public class NewestRemotingDriver extends RemotingDriver {
             default -> super.run();
         }
         return "";
+    }
+
+    @Override void configure(ClientConfig client) {
+        super.configure(client);
+        if (has("routes")) client.setPollNameServerInterval(millis("routes"));
+        if (has("lookup")) client.setMqClientApiTimeout(millis("lookup"));
     }
 
     void pull() throws Exception {

@@ -149,7 +149,7 @@ public class RemotingDriver implements TransactionListener {
     }
 
     int millis(String key) {
-        return Integer.parseInt(get(key)) * 1000;
+        return (int) (Double.parseDouble(get(key)) * 1000);
     }
 
     boolean has(String key) {
