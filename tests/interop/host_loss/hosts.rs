@@ -8,11 +8,13 @@ use baton_tests::java::{JAVA_KEYS, JAVA_TIMEOUT, Java};
 use baton_tests::netns::Network;
 use baton_tests::{Cluster, ClusterSpec, ControllerForm, SECOND, TIMEOUT, holds_within, wait_for};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub const HOSTS: [&str; 3] = ["controller-n0", "controller-n1", "controller-n2"];
 /// For how long master and leader have had their roles before a host is lost.
 const SETTLED: Duration = SECOND.saturating_mul(3);
+/// The controllers suspect no master early whose set has had three elections within a minute.
+const BETWEEN_ELECTIONS: Duration = SECOND.saturating_mul(21);
 
 /// Which host is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +29,8 @@ pub enum Loss {
 pub struct Hosts {
     pub cluster: Cluster,
     pub network: Arc<Network>,
+    /// When a master's host was lost last.
+    last_election: Option<Instant>,
 }
 
 impl Hosts {
@@ -77,13 +81,16 @@ impl Hosts {
             let config = std::fs::read_to_string(controller.config()).expect("a configuration");
             std::fs::write(controller.config(), config.replace("maxAutomaticMasterChanges=0\n", "")).expect("a file");
         }
-        Some(Hosts { cluster, network })
+        Some(Hosts { cluster, network, last_election: None })
     }
 
     /// Waits until a host has had the roles of `loss` for [`SETTLED`], and returns that host. For that it moves the
     /// leader and never the master, because clients would notice a planned change.
     pub fn settle(&self, loss: Loss) -> usize {
         let cluster = &self.cluster;
+        if let Some(election) = self.last_election.filter(|_| loss != Loss::Slave) {
+            std::thread::sleep((BETWEEN_ELECTIONS - SETTLED).saturating_sub(election.elapsed()));
+        }
         wait_for("master and leader keep their roles", 2 * TIMEOUT, || {
             let replicas = cluster.wait_whole();
             let master = cluster.broker_at(&replicas.master_address)?;
@@ -110,6 +117,9 @@ impl Hosts {
 
     /// The host leaves the network first, so that nobody is told of its processes' end.
     pub fn lose(&mut self, host: usize) {
+        if self.cluster.master() == Some(host) {
+            self.last_election = Some(Instant::now());
+        }
         self.network.unplug(HOSTS[host]);
         self.cluster.brokers[host].kill();
         self.cluster.controllers[host].kill();
