@@ -19,7 +19,8 @@ pub struct Config {
     /// The proxy uses only the brokers of this cluster. Default: those of all clusters.
     #[serde(rename = "rocketMQClusterName")]
     pub cluster: String,
-    /// Brokers for gRPC clients, instead of those that the nameservers know. Default: none.
+    /// Brokers to use, instead of the nameservers' list. Remoting clients still need nameservers for their routes.
+    /// Default: none.
     pub broker_addr: String,
     /// While a broker set has no master, the proxy holds a request for this long, then refuses it. Clients give up
     /// after 3000 ms. Unit: ms.

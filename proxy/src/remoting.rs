@@ -111,7 +111,7 @@ impl Port {
         Reply::Later(Box::pin(async move {
             match call.await {
                 Ok(answer) => answer,
-                Err(why) => Box::pin(unanswered(&driver.transport().proxy, code, why)).await,
+                Err(why) => Box::pin(unanswered(driver.transport(), code, why)).await,
             }
         }))
     }
@@ -144,17 +144,22 @@ async fn ask_for_members(driver: Arc<Driver<Remoting>>, question: Command, treat
         match (answer, driver.transport().unsettled_until()) {
             (Ok(_), Some(settled)) => tokio::time::sleep_until(settled).await,
             (Ok(answer), None) => return answer,
-            (Err(why), _) => return unanswered(&driver.transport().proxy, question.code, why).await,
+            (Err(why), _) => return unanswered(driver.transport(), question.code, why).await,
         }
     }
 }
 
-async fn unanswered(proxy: &Proxy, code: i32, why: ForwardRefusal) -> Command {
+async fn unanswered(transport: &Remoting, code: i32, why: ForwardRefusal) -> Command {
+    let proxy = &transport.proxy;
     proxy.metrics.refused(why);
     if why == ForwardRefusal::Outdated {
         proxy.environment.pauses.backlog_read().await;
     }
-    refuse(code, forwarding::remoting::refusal(why)).await
+    let mut refusal = forwarding::remoting::refusal(why);
+    if let Some(objection) = &*transport.objection.lock() {
+        refusal.remark = Some(format!("service not available now: {why}: {objection}"));
+    }
+    refuse(code, refusal).await
 }
 
 async fn refuse(code: i32, refusal: Command) -> Command {

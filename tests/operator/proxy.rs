@@ -53,11 +53,12 @@ fn both_modes_serve_both_ports_and_a_file_that_asks_for_users_gets_only_brokers_
     // Connections begin with the two brokers in turn.
     assert_eq!(proxy_ports.map(heartbeat), [Ok(v2::Code::Unauthorized), Ok(v2::Code::Unauthorized)]);
     proxy.wait_for_output("it checks no users", TIMEOUT);
-    let code_of_send = |set: &str| {
+    let send_to = |set: &str| {
         let send = queries::send_request("TBW102", 0, "tea").with_ext("bname", set);
-        wire::call(&format!("127.0.0.1:{second}"), send, TIMEOUT).unwrap().code
+        wire::call(&format!("127.0.0.1:{second}"), send, TIMEOUT).unwrap()
     };
-    assert_eq!(["open", "closed"].map(code_of_send), [14, 16], "not passed on, and refused by the broker");
+    assert!(send_to("open").remark.is_some_and(|remark| remark.contains("checks no users")));
+    assert_eq!(send_to("closed").code, 16, "the broker refuses a send without a user");
     closed.kill();
     assert!(heartbeat(grpc).unwrap_err().contains("mqproxy reaches no broker"));
 }

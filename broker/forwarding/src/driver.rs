@@ -188,7 +188,7 @@ impl<T: Transport> Shared<T> {
             if has_moved || began.elapsed() > LONGEST_PAUSE {
                 pause = FIRST_PAUSE;
             } else {
-                _ = tokio::time::timeout(pause, self.await_other_target(&mut availabilities, &target)).await;
+                _ = tokio::time::timeout(pause, changed(&mut availabilities)).await;
                 pause = (pause * 2).min(LONGEST_PAUSE);
             }
             last = Some(target);

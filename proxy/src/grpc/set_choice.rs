@@ -3,25 +3,34 @@
 use forwarding::masters::{Availabilities, Availability};
 use std::cmp::Reverse;
 
+/// An election is over long before so many links in a row have failed, with pauses between them.
+const MOST_FAILURES: u32 = 50;
+
 pub struct SetChoice {
     /// Connections begin with the sets in turn.
     turn: u64,
     /// The set of the last link that was open.
     linked: Option<String>,
+    /// How many links have failed since.
+    failures: u32,
     /// The other sets to which a link has failed since, the latest last. RocketMQ's brokers serve no gRPC, for example.
     failed: Vec<String>,
 }
 
 impl SetChoice {
     pub fn new(turn: u64) -> SetChoice {
-        SetChoice { turn, linked: None, failed: Vec::new() }
+        SetChoice { turn, linked: None, failures: 0, failed: Vec::new() }
     }
 
     /// Tells how an attempt to open a link has ended.
     pub fn note(&mut self, set: &str, is_open: bool) {
         if is_open {
             *self = SetChoice { linked: Some(set.to_owned()), ..SetChoice::new(self.turn) };
-        } else if self.linked.as_deref() != Some(set) {
+            return;
+        }
+        self.failures = self.failures.saturating_add(1);
+        self.linked.take_if(|_| self.failures > MOST_FAILURES);
+        if self.linked.as_deref() != Some(set) {
             self.failed.retain(|other| other != set);
             self.failed.push(set.to_owned());
         }
@@ -61,6 +70,14 @@ mod tests {
             set
         });
         assert_eq!(tried, ["b", "a", "b"]);
+    }
+
+    #[test]
+    fn a_set_that_takes_no_link_any_more_is_left_in_the_end() {
+        let mut choice = SetChoice::new(0);
+        choice.note("a", true);
+        (0..=MOST_FAILURES).for_each(|_| choice.note("a", false));
+        assert_eq!(choice.among(&with_masters(["a", "b"])), Some("b"));
     }
 
     #[test]

@@ -31,13 +31,23 @@ pub struct Remoting {
     registration: Mutex<Registration>,
     /// `None` before the first link.
     settles_at: Mutex<Option<Instant>>,
+    /// Why the proxy does not use the broker that it has reached last.
+    pub objection: Mutex<Option<String>>,
     _counted: CountedClient,
 }
 
 impl Remoting {
     pub fn new(proxy: Arc<Proxy>, client: Arc<Connection>, set: String) -> Remoting {
         let _counted = proxy.metrics.count_client();
-        Remoting { proxy, client, set, registration: Mutex::default(), settles_at: Mutex::default(), _counted }
+        Remoting {
+            proxy,
+            client,
+            set,
+            registration: Mutex::default(),
+            settles_at: Mutex::default(),
+            objection: Mutex::default(),
+            _counted,
+        }
     }
 
     /// Call this for each request, in their order.
@@ -93,7 +103,9 @@ impl Transport for Remoting {
             client = client.on_behalf_of(self.client.source, self.client.local);
         }
         let Link { connection: link, checks_users } = forwarding::remoting::connect(&client, target).await?;
-        self.proxy.check_broker(&target.address, checks_users)?;
+        let checked = self.proxy.check_broker(&target.address, checks_users);
+        *self.objection.lock() = checked.clone().err();
+        checked?;
         own_link.get_or_init(|| Arc::downgrade(&link));
         for request in self.registration.lock().requests(monotonic_ms()) {
             // The client has had its answer from an earlier broker.
