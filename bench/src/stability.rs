@@ -1,4 +1,4 @@
-//! `baton-bench stability`: counts how often a master is replaced although nothing fails.
+//! `baton-bench stability`: counts how often a master is replaced, or a slave removed, although nothing fails.
 
 use crate::args::StabilityArgs;
 use crate::figures::LOST;
@@ -16,7 +16,7 @@ const LABEL: &str = "nothing fails";
 pub async fn run(args: StabilityArgs) -> anyhow::Result<ExitCode> {
     let interrupt = node::shutdown::on_signals();
     let hosts = Hosts::start(&demo::programs(&args.programs)?, &[])?;
-    let first_epoch = hosts.cluster.wait_replicas().master_epoch;
+    let before = hosts.cluster.wait_replicas();
     // Half an hour of this fits on a small disk.
     let trial = Trial::start(Setup { size: 128, rate: Some(500.0), inflight: 32, ..hosts.setup() }).await?;
     if let Some(mean) = args.delay {
@@ -26,11 +26,14 @@ pub async fn run(args: StabilityArgs) -> anyhow::Result<ExitCode> {
     trial.live_until(Instant::now() + Duration::from_secs(60 * args.minutes), &interrupt).await?;
     drop(spinning);
     hosts.network.heal();
-    let changes = hosts.cluster.wait_replicas().master_epoch - first_epoch;
+    let after = hosts.cluster.wait_replicas();
+    let changes = after.master_epoch - before.master_epoch;
+    let set_changes = after.sync_state_set_epoch - before.sync_state_set_epoch;
     let suspicions = hosts.cluster.controllers.iter().map(|it| suspicions(&it.address)).fold(0.0, |sum, it| sum + it);
     let report = trial.finish(None, &[]).await?;
     let mut figures = Figures::default();
     figures.add(LABEL, "needless changes of master", "changes", f64::from(changes));
+    figures.add(LABEL, "needless changes of the SyncStateSet", "changes", f64::from(set_changes));
     figures.add(LABEL, "witnesses were asked", "times", suspicions);
     figures.add(LABEL, "longest time without an acknowledgement", "ms", report.summary.longest_ack_gap_ms);
     figures.add(LABEL, "acknowledged", "messages", report.totals.acknowledged as f64);

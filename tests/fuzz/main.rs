@@ -110,7 +110,8 @@ fn configuration_files() {
 #[test]
 fn every_header_is_among_the_targets() {
     let folder = folder().join("../proto/src/header");
-    let files = ["broker", "client", "controller", "namesrv", "pop"].map(|it| folder.join(it).with_extension("rs"));
+    let files =
+        ["broker", "client", "controller", "namesrv", "pop", "proxy"].map(|it| folder.join(it).with_extension("rs"));
     let text: String = files.iter().map(|it| std::fs::read_to_string(it).expect("proto's headers")).collect();
     let declared = text.lines().filter_map(|it| it.trim().strip_prefix("pub struct ")?.split([' ', '{']).next());
     let fuzzed: BTreeSet<_> = targets::READ_ALL.iter().map(|it| it.0).collect();

@@ -25,7 +25,7 @@
 //! S12       readers::on_readable               no queue offset is given twice
 //! S13       readers::serves, offset_told       a new master has the acknowledged topics and offsets
 //! S14       world/end.rs: verify_healing       a set has a master in time, and is whole in time
-//! proxy     proxied::on_proxied                what a proxy repeats is stored once, and in its order
+//! proxy     acknowledged_through_proxy         what a proxy repeats is stored in its order
 //! the end   verify_the_end,                    every acknowledged message is there, and was consumed
 //!           readers::verify_delivery
 //! ```

@@ -159,7 +159,7 @@ pub const ALL: &[Planted] = &[
     planted(Mutant::RemembersEveryLeaver, "S7", "whoever leaves the set stays eligible"),
     sampled(Mutant::StopsWithoutControllers, "S8", "a master without controllers takes no messages"),
     planted(Mutant::CutsToItsConfirmOffset, "S9, KIP-101", "a slave cuts to what it knows to be confirmed"),
-    planted(Mutant::TrustsLeaseWhileDraining, "S10", "a draining master trusts its lease"),
+    planted(Mutant::TrustsLeaseWhileDraining, "S10", "a drained master soon goes on, and trusts its lease"),
     sampled(Mutant::GrantsLeasesWhileSwitching, "S10", "a controller grants leases while it moves mastership"),
     planted(Mutant::DrainsWithoutWaiting, "S10", "mastership is moved before the target has everything"),
     sampled(Mutant::AcknowledgesTopicsAlone, "S13, rmq#9804", "a topic is acknowledged before the members have it"),

@@ -105,10 +105,11 @@ fn no_timeout_delays_the_successor_of_a_dead_host_or_a_killed_leader() {
 
 /// The controllers may elect another master in spite of this one's lease, and the new one confirms more.
 #[test]
-fn a_master_that_hands_over_and_does_not_learn_that_it_has_moves_no_consumer_back() {
+fn a_master_that_hands_over_and_does_not_learn_that_it_has_acknowledges_nothing_alone() {
     let trace = "2000 ms: at the next drained master, after 0 ms: cut controllers > it for 1975 ms; 2000 ms: switch a";
-    let (_, without) = compare(trace, Mutant::TrustsLeaseWhileDraining);
-    assert!(broken(&without).contains(&"S3"), "{:?}", broken(&without));
+    let (_, without) = compare(&format!("relaxed; {trace}"), Mutant::TrustsLeaseWhileDraining);
+    assert!(!broken(&without).is_empty());
+    assert!(play_quiet(trace, 1, None).violation.is_none(), "a strict one moves no consumer back");
 }
 
 /// Otherwise the next controller leader replaces the master in spite of its lease (S5).

@@ -195,7 +195,12 @@ impl Applications {
             consume_message_orderly: true,
             ..Default::default()
         };
-        let proxied = CreateTopicRequest { topic: Topic::Proxied.name().to_owned(), attributes: None, ..topic.clone() };
+        let proxied = CreateTopicRequest {
+            topic: Topic::Proxied.name().to_owned(),
+            // Otherwise the brokers would hide what the proxy repeats wrongly.
+            attributes: Some("+deduplicateSends=false".to_owned()),
+            ..topic.clone()
+        };
         let requests: [Command; CREATIONS] = [
             Command::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&proxied),
             Command::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&topic),

@@ -226,8 +226,8 @@ impl Broker {
     pub(super) fn on_order(&mut self, ctx: &mut SimContext, from: NodeId, id: u64, request: Request) {
         match request {
             Request::Hold(request) if ctx.is(Mutant::TrustsLeaseWhileDraining) => {
-                let (end, until) =
-                    (self.disk.end(), self.now(ctx) + (request.drain_mills + request.hold_mills) as Millis);
+                let end = self.disk.end();
+                let until = self.now(ctx) + request.drain_mills as Millis;
                 if let Some(it) = self.process.as_mut().filter(|it| it.leads()) {
                     self.disk.close_writes("it is drained");
                     it.secret_hold = Some(SecretHold { request: *request, asker: Some((from, id)), end, until });

@@ -1,5 +1,5 @@
-//! What a producer behind a proxy relies on, reported as `proxy`: no send is stored twice, however often the proxy has
-//! repeated it, and the acknowledged ones are stored in the order of their sending.
+//! What a producer behind a proxy relies on, reported as `proxy`: its acknowledged sends are stored in the order of
+//! their sending. `queues` checks that none is stored twice.
 
 use super::GroundTruth;
 use std::collections::BTreeMap;
@@ -14,9 +14,7 @@ pub(super) struct Proxied {
 impl GroundTruth {
     pub(super) fn on_proxied(&mut self, message: u32) {
         let place = self.proxied.stored.len();
-        if self.proxied.stored.insert(message, place).is_some() {
-            self.fail("proxy", format!("message {message} is stored twice"));
-        }
+        self.proxied.stored.insert(message, place);
     }
 
     pub fn acknowledged_through_proxy(&mut self, message: u32, attempt: u32) {

@@ -83,8 +83,9 @@ fn each_check_of_message_groups_finds_a_planted_bug() {
 
 #[test]
 fn a_send_that_a_proxy_repeats_without_its_mark_is_found_twice() {
-    let schedule = "fifo; calm at 12000 ms; 8000 ms: pause a.master for 3000 ms; 8500 ms: kill b.master for 1000 ms";
+    let schedule = "fifo; calm at 12000 ms; 3000 ms: kill a.master for 500 ms; 4000 ms: kill b.master for 500 ms; \
+                    8000 ms: pause a.master for 3000 ms; 8500 ms: kill b.master for 1000 ms";
     let violation = |mutant| play(&schedule.parse().expect("a schedule"), mutant, TraceMode::Nothing).violation;
-    assert!(violation(Some(Mutant::ProxyMarksNoRepeat)).is_some_and(|violation| violation.what.contains("twice")));
+    assert!(violation(Some(Mutant::ProxyMarksNoRepeat)).is_some_and(|violation| violation.rule == "once"));
     assert!(violation(None).is_none());
 }
