@@ -21,6 +21,7 @@ for name in $names; do ln -s baton "$share/bash-completion/completions/$name"; d
 for name in baton $names; do sh dist/deb/man.sh "$root/usr/bin/$name" "$version" >"$share/man/man1/$name.1"; done
 
 copy "$doc" README.md README.zh-CN.md CHANGELOG.md CONTRIBUTING.md docs conf examples
+find "$doc" -name .gitignore -delete
 install -m 644 dist/deb/copyright "$doc"
 cat >"$doc/changelog" <<EOF
 baton ($version) unstable; urgency=medium
