@@ -11,17 +11,18 @@ pub mod planned_change;
 pub(crate) mod process;
 mod registration;
 mod switchover;
+mod version;
 
 pub use election::ElectError;
 pub use registration::Registration;
 pub use switchover::Switched;
+pub use version::Participant;
 
 use crate::liveness::Input;
 use crate::monitor::{AlterRequest, Monitor, ReportOutcome};
 use crate::raft::{Leadership, RaftError};
 use crate::replicas::{BrokerSet, Clean, CleanLiving, Outcome, RaftCommand, Replicas, SetSummary};
 use node::clock::wall_ms;
-use proto::release::FormatVersion;
 use proto::{BrokerId, Millis, Offset};
 use std::collections::BTreeSet;
 use tokio::sync::oneshot;
@@ -34,6 +35,9 @@ const DECISION_RETRY_MS: Millis = 500;
 pub trait LeaderEnvironment: Clone + Send + Sync + 'static {
     /// Which controller leads, as far as this one knows.
     fn leadership(&self) -> Leadership;
+
+    /// The members of the group, this controller included.
+    fn controllers(&self) -> Vec<Participant>;
 
     /// Asks a question about the replicated state. The answer is linearizable.
     fn read<T: Send + 'static>(
@@ -87,11 +91,6 @@ impl<E: LeaderEnvironment> Leader<E> {
     pub async fn propose(&self, change: RaftCommand) -> Result<Outcome, RaftError> {
         self.term()?;
         self.env.propose(change).await
-    }
-
-    /// The format that all processes have to know.
-    pub async fn version(&self) -> Result<FormatVersion, RaftError> {
-        self.env.read(Replicas::version).await
     }
 
     /// A set's master and SyncStateSet. `None` if the set is not registered.

@@ -148,6 +148,11 @@ pub struct Raft {
 }
 
 impl Raft {
+    /// Whether this leader does not hear the controller with this Raft id.
+    pub(crate) fn is_silent(&self, id: u64) -> bool {
+        self.metrics.followers.lock().iter().any(|follower| follower.id == id && !follower.is_heard())
+    }
+
     /// Commits and applies a command. `NotLeader` may also mean that the leadership was lost meanwhile, and after
     /// `Timeout` the command may still be applied. Every command checks what it changes, so repeating one is safe.
     pub async fn propose(&self, command: RaftCommand) -> Result<Outcome, RaftError> {

@@ -66,7 +66,7 @@ pub struct Replicas {
 }
 
 impl Default for Replicas {
-    /// A new group begins with the version that an empty log has always had. Its brokers may be of an older release.
+    /// An empty log has the same version in every release. A new cluster raises it with an entry (`leader/version`).
     fn default() -> Replicas {
         Replicas { version: LAST_UNMARKED_FORMAT, sets: BTreeMap::new(), erased: BTreeMap::new() }
     }
@@ -170,6 +170,11 @@ impl Replicas {
                 set.retired.clear();
             }
         }
+    }
+
+    /// Whether no broker has ever had an id here.
+    pub fn is_blank(&self) -> bool {
+        self.sets.is_empty() && self.erased.is_empty()
     }
 
     pub fn version(&self) -> FormatVersion {

@@ -10,13 +10,27 @@ pub type FormatVersion = u32;
 
 /// The oldest format that this build reads, and the newest that it can write.
 pub const OLDEST_FORMAT: FormatVersion = 1;
-pub const NEWEST_FORMAT: FormatVersion = 3;
+pub const NEWEST_FORMAT: FormatVersion = 4;
 /// The last format whose programs report none, and mark none of their files.
 pub const LAST_UNMARKED_FORMAT: FormatVersion = 2;
+/// From this format on, brokers keep a journal of their consumers' progress, and answers to consumers wait for the
+/// in-sync replicas.
+pub const JOURNAL_FORMAT: FormatVersion = 4;
 
 const OLDEST_FIELD: &str = "batonOldestFormat";
 const NEWEST_FIELD: &str = "batonNewestFormat";
 const BUILD_FIELD: &str = "batonBuild";
+const VERSION_FIELD: &str = "batonFormatVersion";
+
+/// Adds the cluster's format version, as far as the sender knows it.
+pub fn with_format_version(frame: Command, version: FormatVersion) -> Command {
+    frame.with_ext(VERSION_FIELD, version)
+}
+
+/// What [`with_format_version`] has added, or 0.
+pub fn format_version_in(frame: &Command) -> FormatVersion {
+    frame.ext.get(VERSION_FIELD).and_then(|number| number.parse().ok()).unwrap_or(0)
+}
 
 /// What one of Baton's processes says about its program.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
@@ -44,7 +58,7 @@ impl Release {
         }
     }
 
-    /// The release of the Baton process that has sent a registration or a heartbeat.
+    /// The release of the Baton process that has applied for an id, or sent a registration or a heartbeat.
     pub fn of_sender(request: &Command) -> Release {
         let number = |name| request.ext.get(name).and_then(|it| it.parse().ok()).unwrap_or(0);
         let build = request.ext.get(BUILD_FIELD).unwrap_or("");

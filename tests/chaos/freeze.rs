@@ -11,8 +11,6 @@ fn a_freeze_outlasts_the_controllers_leader_and_ends_by_itself() {
     let wait_master = |id: i64| until_told(all, "getSyncStateSet -b broker-a", &format!("#MasterBrokerId\t{id}"));
     wait_master(1);
     let step_down = "switchover -b broker-a -i 3 --freeze 1h";
-    until_told(all, step_down, "a freeze needs format version 3");
-    until_told(all, "raiseFormatVersion", "format version 3");
     // If only the answer was lost, a second command would freeze the next master.
     wait_until("it steps down", TIMEOUT, || {
         cluster.wait_whole().master_id != 1 || cluster.mqadmin(&Vec::from_iter(step_down.split(' '))).status.success()

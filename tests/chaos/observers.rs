@@ -35,8 +35,6 @@ fn an_observer_answers_questions_and_its_loss_changes_no_quorum() {
     let mut node = newcomer(&cluster);
     let (leader, observer) = (&cluster.controller_list(), &node.address.clone());
     let add = format!("addController --observer -i n1 -s {observer}");
-    until_told(leader, &add, "an observer needs format version 3");
-    until_told(leader, "raiseFormatVersion", "format version 3");
     until_told(leader, &add, "is a member already");
     until_told(leader, "listControllers", "\tobserver\t");
     until_told(leader, "promoteController -i n1", "is not heard");

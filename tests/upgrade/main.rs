@@ -8,6 +8,7 @@ mod own_requests;
 mod record;
 mod rolling;
 mod stored;
+mod version;
 
 use baton_tests::cluster::Node;
 use proto::release::{NEWEST_FORMAT, OLDEST_FORMAT};

@@ -1,10 +1,11 @@
 //! The steps of docs/UPGRADING.md on a cluster under load. `make upgrade` runs those that need a release's programs.
 
 use crate::Programs;
+use crate::version::check_that_a_commit_writes_no_journal;
 use baton_tests::cluster::Node;
-use baton_tests::queries::{self, OK};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, skipped, wait_for, wait_until, wire};
-use proto::remoting::Command;
+use baton_tests::queries;
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, skipped, wait_for, wait_until};
+use proto::release::JOURNAL_FORMAT;
 use std::sync::atomic::Ordering::Relaxed;
 
 const SECRET: [&str; 3] = ["controllerAclEnable=true", "controllerAccessKey=baton", "controllerSecretKey=12345678"];
@@ -49,12 +50,18 @@ fn upgrade_under_load(keys: &[&str]) {
         assert!(!is_raised && why.contains(&format!("formats 1 to {}", released.format())), "{why}");
     }
     roll_the_rest(&mut cluster, &today, &load);
+    if released.format() < JOURNAL_FORMAT {
+        check_that_a_commit_writes_no_journal(&cluster);
+    }
     // Format 1 has no way back.
     if released.format() > 1 {
         roll_the_rest(&mut cluster, &released, &load);
         roll_controllers(&mut cluster, &released, &load);
         roll_the_rest(&mut cluster, &today, &load);
         roll_controllers(&mut cluster, &today, &load);
+    }
+    if released.format() < JOURNAL_FORMAT {
+        check_that_a_commit_writes_no_journal(&cluster);
     }
     wait_until("the version is raised", TIMEOUT, || raise(&cluster).0);
     if is_format_new {
@@ -68,9 +75,14 @@ fn upgrade_under_load(keys: &[&str]) {
 
 fn check_that_the_release_stays_out(cluster: &mut Cluster, released: &Programs, today: &Programs) {
     let slave = (cluster.wait_master() + 1) % 3;
-    restart(&mut cluster.brokers[slave], released);
+    cluster.brokers[slave].stop();
+    released.install(&mut cluster.brokers[slave]);
+    // Either its store refuses it, or the controllers do.
+    cluster.brokers[slave].launch();
     cluster.brokers[slave].process().wait_for_output(&format!("format {} is in use", today.format()), TIMEOUT);
-    restart(&mut cluster.brokers[slave], today);
+    cluster.brokers[slave].kill();
+    today.install(&mut cluster.brokers[slave]);
+    cluster.brokers[slave].start();
     cluster.wait_whole();
     let follower = (cluster.wait_leader() + 1) % 3;
     let follower = &mut cluster.controllers[follower];
@@ -78,7 +90,11 @@ fn check_that_the_release_stays_out(cluster: &mut Cluster, released: &Programs, 
     released.install(follower);
     follower.launch();
     assert!(!follower.process().wait_for_end(TIMEOUT).success());
-    assert!(follower.output().contains("of this version"), "{}", follower.output());
+    let refusal = match released.format() {
+        ..=2 => "of this version".to_owned(),
+        _ => format!("format {} is in use", today.format()),
+    };
+    assert!(follower.output().contains(&refusal), "{}", follower.output());
 }
 
 fn restart(node: &mut Node, programs: &Programs) {
@@ -110,37 +126,7 @@ fn roll_the_rest(cluster: &mut Cluster, programs: &Programs, load: &Load) {
     }
 }
 
-fn raise(cluster: &Cluster) -> (bool, String) {
+pub fn raise(cluster: &Cluster) -> (bool, String) {
     Programs::today()
         .try_run(&format!("mqadmin raiseFormatVersion -a {}", cluster.controller_list()), Some(cluster.folder()))
-}
-
-#[test]
-fn the_version_rises_when_all_are_heard_and_then_keeps_earlier_releases_out() {
-    let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::default() });
-    assert!(cluster.mqadmin_says(&["getFormatVersion"]).starts_with("format version 2\ncontroller n0 "));
-    let slave = 1 - cluster.wait_master();
-    cluster.brokers[slave].stop();
-    cluster.wait_whole();
-    let (is_raised, why) = raise(&cluster);
-    assert!(!is_raised && why.contains(&format!("({}) is not heard", cluster.brokers[slave].address)), "{why}");
-    cluster.brokers[slave].start();
-    wait_until("the version is raised", TIMEOUT, || raise(&cluster).0);
-
-    cluster.controllers.iter_mut().for_each(Node::kill);
-    cluster.controllers.iter_mut().for_each(Node::start);
-    let refusal = wait_for("the leader answers", TIMEOUT, || {
-        let fields = [
-            ("clusterName", "c"),
-            ("brokerName", "broker-a"),
-            ("brokerId", "9"),
-            ("brokerAddress", "h:1"),
-            ("bootId", "b"),
-        ];
-        let unmarked = fields.into_iter().fold(Command::request(1003), |it, (key, value)| it.with_ext(key, value));
-        let answer = wire::call(&cluster.controllers[cluster.wait_leader()].address, unmarked, TIMEOUT).ok();
-        answer.filter(|it| it.code != proto::code::response::CONTROLLER_NOT_LEADER)
-    });
-    let why = refusal.remark.unwrap_or_default();
-    assert!(refusal.code != OK && why.contains("format 3 is in use") && why.contains("formats 1 to 2"), "{why}");
 }

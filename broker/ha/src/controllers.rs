@@ -36,7 +36,7 @@ use parking_lot::Mutex;
 use proto::body::{BrokerReplicasInfo, KvTable, ReplicaIdentity, ReplicasInfo, SyncStateSet};
 use proto::code::{request, response};
 use proto::header::*;
-use proto::release::Release;
+use proto::release::{FormatVersion, Release, format_version_in, with_format_version};
 use proto::remoting::Command;
 use proto::{BrokerId, Epoch, Offset};
 use std::collections::{BTreeMap, BTreeSet};
@@ -81,6 +81,8 @@ pub(crate) struct Controllers {
     /// The kinds of requests that fail at present.
     failing: Mutex<BTreeMap<&'static str, FailureWarning>>,
     pub enrolment: Mutex<Enrolment>,
+    /// See [`crate::Replication::format_version`].
+    format_version: watch::Sender<FormatVersion>,
 }
 
 /// What this replica says about itself in a heartbeat.
@@ -140,7 +142,12 @@ fn no_failure() -> FailureWarning {
 }
 
 impl Controllers {
-    pub(crate) fn new(config: HaConfig, client: Client, boot_id: String) -> Controllers {
+    pub(crate) fn new(
+        config: HaConfig,
+        client: Client,
+        boot_id: String,
+        format_version: watch::Sender<FormatVersion>,
+    ) -> Controllers {
         let has_id = config.identity_file.exists();
         let boot_ids = Arc::new(BootIds::open(config.boot_ids_files.clone(), boot_id, has_id));
         let has_new_id = boot_ids.earlier.is_empty() && !has_id;
@@ -157,6 +164,7 @@ impl Controllers {
             other_groups: Mutex::default(),
             search: Mutex::new(no_failure()),
             failing: Mutex::default(),
+            format_version,
         }
     }
 
@@ -169,6 +177,19 @@ impl Controllers {
     pub(crate) fn names_other_process(&self, view: &BrokerSetView) -> bool {
         let here = view.master.as_ref().filter(|it| it.address == self.config.broker_address);
         here.and_then(|it| it.boot_id.as_ref()).is_some_and(|it| *it != self.boot_ids.own)
+    }
+
+    /// Takes the format version from an answer of controllers that have registered this process.
+    fn learn_format_version(&self, answer: &Command) {
+        let told = format_version_in(answer);
+        let has_risen = self.format_version.send_if_modified(|known| {
+            let is_newer = told > *known;
+            *known = told.max(*known);
+            is_newer
+        });
+        if has_risen {
+            info!(format_version = told, "the cluster's format");
+        }
     }
 
     pub(crate) fn step(&self, input: Input<'_>) -> Output {
@@ -356,7 +377,8 @@ impl Controllers {
             register_check_code: check_code.to_owned(),
             promised_epoch,
         };
-        let answer = self.ask(Command::request(request::CONTROLLER_APPLY_BROKER_ID).with_header(&header)).await?;
+        let request = Release::own().added_to(Command::request(request::CONTROLLER_APPLY_BROKER_ID));
+        let answer = self.ask(request.with_header(&header)).await?;
         ok(&answer).map(drop)
     }
 
@@ -391,7 +413,10 @@ impl Controllers {
                 }
                 return ControllerAnswer::Refused;
             }
-            Ok(it) if it.code == response::SUCCESS => Outcome::Accepted,
+            Ok(accepted) if accepted.code == response::SUCCESS => {
+                self.learn_format_version(accepted);
+                Outcome::Accepted
+            }
             _ => Outcome::Failed,
         };
         if self.step(Input::Outcome(outcome)) == Output::Enrolled {
@@ -412,6 +437,7 @@ impl Controllers {
         let last_role = self.enrolment.lock().last_role.clone();
         let list = |ids: BTreeSet<BrokerId>| ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(";");
         let request = Release::own().added_to(Command::request(request::CONTROLLER_REGISTER_BROKER));
+        let request = with_format_version(request, *self.format_version.borrow());
         request.with_header(&RegisterBrokerToControllerRequest {
             cluster_name: self.config.cluster_name.clone(),
             broker_name: self.config.broker_name.clone(),
@@ -564,6 +590,7 @@ impl Controllers {
         let header: BrokerHeartbeatResponse = answer.header().ok()?;
         // A leader that does not know this process may lead another group. Only a search compares the groups.
         if header.lease_mills.is_some() && header.registered != Some(false) {
+            self.learn_format_version(&answer);
             let before = self.leader.lock().replace(address.to_owned());
             if before.as_deref() != Some(address) {
                 self.leader_changed.notify_waiters();

@@ -34,6 +34,7 @@ use node::remoting::Client;
 use parking_lot::Mutex;
 use proto::body::SyncStateSet;
 use proto::header::{HoldWritesRequest, NotifyBrokerRoleChangedRequest};
+use proto::release::FormatVersion;
 use proto::{BrokerId, Epoch, MASTER_ID, Millis, Offset};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -56,6 +57,8 @@ pub struct Replication {
     events: mpsc::Sender<ReplicaEvent>,
     /// `None` without controllers.
     controllers: Option<Arc<Controllers>>,
+    /// Kept here so that the channel stays open without controllers, too.
+    format_version: watch::Sender<FormatVersion>,
     /// Runs the requests of `controllers`.
     runtime: tokio::runtime::Handle,
     /// The replicas of this set. `None` in a simulation.
@@ -119,11 +122,13 @@ impl Replication {
         };
         config.ha_address = advertised(&config.ha_address, &socket)?;
         let own_client = client.with_own_connections();
+        let format_version = watch::Sender::new(0);
         let roles = match fixed_role {
             Some(role) => RoleSource::Fixed(Arc::new(FixedRoles::new(config.clone(), role, own_client))),
             None => {
                 let boot_id = format!("{:016x}", rand::random::<u64>());
-                RoleSource::Controllers(Arc::new(Controllers::new(config.clone(), own_client, boot_id)))
+                let controllers = Controllers::new(config.clone(), own_client, boot_id, format_version.clone());
+                RoleSource::Controllers(Arc::new(controllers))
             }
         };
         let replica_config = ReplicaConfig {
@@ -179,7 +184,7 @@ impl Replication {
             let mut state = shared.published.state.subscribe();
             let _published = state.wait_for(|it| it.role == Role::Master).await.map(drop);
         }
-        Ok(Arc::new(Replication { shared, events, controllers, runtime, known_replicas, end, threads }))
+        Ok(Arc::new(Replication { shared, events, controllers, format_version, runtime, known_replicas, end, threads }))
     }
 
     /// A handle to a replica that a simulation runs. The simulation takes its events, and tells it of the epoch history
@@ -191,7 +196,9 @@ impl Replication {
         replica: DetachedReplica,
     ) -> (Arc<Replication>, RoleRequests) {
         let DetachedReplica { published, events, boot_id, promised } = replica;
-        let controllers = Arc::new(Controllers::new(config.clone(), client.with_own_connections(), boot_id));
+        let format_version = watch::Sender::new(0);
+        let own_client = client.with_own_connections();
+        let controllers = Arc::new(Controllers::new(config.clone(), own_client, boot_id, format_version.clone()));
         let shared = Arc::new(Shared::new(config, store, EpochFile::detached(), published));
         let (end, threads) = (CancellationToken::new(), Mutex::default());
         complete_writes(&shared, end.clone());
@@ -199,7 +206,9 @@ impl Replication {
         let requests =
             RoleRequests::start(shared.clone(), roles, promised, runtime.clone(), events.clone(), end.clone());
         let (controllers, known_replicas) = (Some(controllers), None);
-        (Arc::new(Replication { shared, events, controllers, runtime, known_replicas, end, threads }), requests)
+        let replication =
+            Replication { shared, events, controllers, format_version, runtime, known_replicas, end, threads };
+        (Arc::new(replication), requests)
     }
 
     pub fn set_epochs(&self, history: EpochHistory) {
@@ -212,6 +221,12 @@ impl Replication {
 
     pub fn state(&self) -> watch::Receiver<RoleState> {
         self.shared.published.state.subscribe()
+    }
+
+    /// The cluster's format version, which never decreases. Baton's controllers tell it before they give a role. It is
+    /// 0 until then, with fixed roles, and with controllers of RocketMQ's or of formats up to 3.
+    pub fn format_version(&self) -> watch::Receiver<FormatVersion> {
+        self.format_version.subscribe()
     }
 
     /// The HA address that slaves connect to. If `haListenPort` is 0, it contains the port that the system chose.

@@ -3,12 +3,14 @@
 //! RocketMQ's stores have no such file, nor do those of formats 1 and 2.
 
 use anyhow::Context;
-use messaging::json_file;
-use proto::release::{FormatVersion, NEWEST_FORMAT, Release};
+use messaging::json_file::{self, FileError};
+use proto::release::{FormatVersion, Release};
 use std::io::ErrorKind;
 use std::path::Path;
 
 const FILE: &str = "format";
+/// What a broker writes whatever the format version is. The programs of format 2 open it after a clean stop.
+const FORMAT_AT_START: FormatVersion = 3;
 
 /// Fails if this program does not know the store's format. Call this before anything is written there.
 pub fn check(root: &Path) -> anyhow::Result<()> {
@@ -16,13 +18,18 @@ pub fn check(root: &Path) -> anyhow::Result<()> {
     Release::own().check(format).with_context(|| root.join(FILE).display().to_string())
 }
 
-/// Notes that this program writes the store. That needs no raise of the format version, because the programs of
-/// format 2 open all that a clean stop of this one leaves.
+/// Notes that this program writes the store.
 pub fn mark(root: &Path) {
-    if read(root).is_ok_and(|it| it != Some(NEWEST_FORMAT)) {
-        // A broker with a full disk has to start. Its next start tries again.
-        let _noted = json_file::write(&root.join(FILE), format!("{NEWEST_FORMAT}\n").as_bytes());
+    // A broker with a full disk has to start. Its next start tries again.
+    let _noted = raise(root, FORMAT_AT_START);
+}
+
+/// Keeps the releases before `format` away from the store. Call this before anything is written in that format.
+pub fn raise(root: &Path, format: FormatVersion) -> Result<(), FileError> {
+    if read(root).is_ok_and(|marked| marked >= Some(format)) {
+        return Ok(());
     }
+    json_file::write(&root.join(FILE), format!("{format}\n").as_bytes())
 }
 
 fn read(root: &Path) -> anyhow::Result<Option<FormatVersion>> {
@@ -41,13 +48,23 @@ fn read(root: &Path) -> anyhow::Result<Option<FormatVersion>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::release::JOURNAL_FORMAT;
+
+    #[test]
+    fn a_start_does_not_lower_the_mark() {
+        let root = tempfile::tempdir().expect("temp dir");
+        mark(root.path());
+        raise(root.path(), JOURNAL_FORMAT).expect("written");
+        mark(root.path());
+        assert_eq!(read(root.path()).expect("readable"), Some(JOURNAL_FORMAT));
+    }
 
     #[test]
     fn a_store_of_a_later_release_is_refused_with_both_numbers() {
         let root = tempfile::tempdir().expect("temp dir");
         check(root.path()).expect("an unmarked store");
         mark(root.path());
-        assert_eq!(read(root.path()).expect("readable"), Some(NEWEST_FORMAT));
+        assert_eq!(read(root.path()).expect("readable"), Some(3));
         check(root.path()).expect("its own store");
         for (text, words) in [("99\n", "format 99 is in use, which this program (build"), ("", "want the number")] {
             std::fs::write(root.path().join(FILE), text).expect("written");

@@ -1,12 +1,12 @@
 //! The leader's environment in a process: the Raft thread, the monitor's task, and connections to brokers.
 
-use super::LeaderEnvironment;
 use super::planned_change::{HOLD_ANSWER_MS, HOLD_MS, ROUND_TRIP_MS, hold_request};
+use super::{LeaderEnvironment, Participant};
 use crate::liveness::Input;
 use crate::metrics::Metrics;
 use crate::monitor::Monitor;
 use crate::monitor::task::MonitorHandle;
-use crate::raft::{Leadership, Raft, RaftError};
+use crate::raft::{Leadership, Member, Raft, RaftError};
 use crate::replicas::{BrokerSet, Outcome, RaftCommand, Replicas};
 use node::remoting::Client;
 use proto::code::{request, response};
@@ -29,6 +29,14 @@ pub(crate) struct Process {
 impl LeaderEnvironment for Process {
     fn leadership(&self) -> Leadership {
         self.raft.known_leadership()
+    }
+
+    fn controllers(&self) -> Vec<Participant> {
+        let participant = |(id, member): (u64, Member)| Participant {
+            name: format!("controller {} ({})", member.name, member.address),
+            release: self.raft.versions.release_of(id).filter(|_| !self.raft.is_silent(id)),
+        };
+        self.raft.members().members.into_iter().map(participant).collect()
     }
 
     async fn read<T: Send + 'static>(

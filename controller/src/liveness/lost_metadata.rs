@@ -99,6 +99,12 @@ impl Unregistered {
 }
 
 impl Liveness {
+    /// Whether a replica speaks that has had controllers, and that these do not know.
+    pub fn hears_forgotten_replicas(&self, now: Millis) -> bool {
+        let mut replicas = self.unregistered.replicas.values();
+        replicas.any(|replica| replica.newest_epoch > 0 && now <= replica.heard + UNREGISTERED_FOR)
+    }
+
     /// Takes a replica's report, with the set's epoch. A new process has none, and the old one's no longer counts.
     pub(super) fn on_registered(
         &mut self,

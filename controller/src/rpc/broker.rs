@@ -13,7 +13,7 @@ use proto::header::{
     GetNextBrokerIdResponse, GetReplicaInfoRequest, GetReplicaInfoResponse, HeaderError,
     RegisterBrokerToControllerRequest, RegisterBrokerToControllerResponse,
 };
-use proto::release::Release;
+use proto::release::{Release, format_version_in, with_format_version};
 use proto::remoting::Command;
 use std::sync::Arc;
 
@@ -94,6 +94,7 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
 
     async fn apply_broker_id(&self, request: &Command) -> Result<Command, Failure> {
         self.leader.term()?;
+        let release = Release::of_sender(request);
         let request: ApplyBrokerIdRequest = request.header()?;
         let header = ApplyBrokerIdResponse {
             cluster_name: Some(request.cluster_name.clone()),
@@ -102,6 +103,9 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
         if request.cluster_name.len().max(request.broker_name.len()) > LONGEST_NAME {
             let text = format!("names of clusters and broker sets have at most {LONGEST_NAME} bytes");
             return Err(Failure::Text(response::CONTROLLER_INVALID_REQUEST, text));
+        }
+        if request.promised_epoch == Some(0) {
+            self.leader.choose_first_version(&release).await?;
         }
         let change = ApplyBrokerId {
             cluster: request.cluster_name,
@@ -122,11 +126,13 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
     async fn register(&self, request: &Command) -> Result<Command, Failure> {
         self.leader.term()?;
         let release = Release::of_sender(request);
+        let remembered_version = format_version_in(request);
         let request: RegisterBrokerToControllerRequest = request.header()?;
         // RocketMQ's brokers name no process, and have none of Baton's formats.
-        if request.boot_id.is_some() {
+        let version = if request.boot_id.is_some() { Some(self.leader.version().await?) } else { None };
+        if let Some(version) = version {
             let refuse = |why| Failure::Text(response::CONTROLLER_BROKER_ID_INVALID, format!("{why}"));
-            release.check(self.leader.version().await?).map_err(refuse)?;
+            release.check(version).map_err(refuse)?;
         }
         let mut header = RegisterBrokerToControllerResponse {
             cluster_name: Some(request.cluster_name.clone()),
@@ -139,6 +145,10 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
             Outcome::Refused(why) => return Ok(refused(&why, &header)),
             other => return Err(unexpected(&other)),
         };
+        // These controllers have lost their disks, or come from a backup that is older than the raise.
+        if version.is_some_and(|version| version < remembered_version) {
+            self.leader.raise_when_all_are_heard(remembered_version).await?;
+        }
         let body = json(&sync_state_set(&summary));
         if names_master {
             header.master_broker_id = summary.master;
@@ -148,7 +158,11 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
             header.master_epoch = Some(summary.master_epoch);
             header.sync_state_set_epoch = Some(summary.sync_state_set_epoch);
         }
-        Ok(Command::response(response::SUCCESS).with_header(&header).with_body(body))
+        let answer = Command::response(response::SUCCESS).with_header(&header).with_body(body);
+        Ok(match version {
+            Some(version) => with_format_version(answer, version),
+            None => answer,
+        })
     }
 }
 
@@ -167,7 +181,8 @@ pub(super) fn heartbeat(service: Arc<Service>, connection: u64, request: &Comman
     let answer = service.monitor.heartbeat(heartbeat);
     Reply::Later(Box::pin(async move {
         let header = answer.await;
-        Command::error(response::SUCCESS, "Heart beat success").with_header(&header)
+        let answer = Command::error(response::SUCCESS, "Heart beat success").with_header(&header);
+        with_format_version(answer, service.raft.versions.current())
     }))
 }
 

@@ -48,17 +48,12 @@ impl Service {
         Ok(Command::response(response::SUCCESS).with_body(self.list_controllers()))
     }
 
-    /// Whether this leader does not hear the controller with this Raft id.
-    pub(super) fn is_silent(&self, id: u64) -> bool {
-        self.raft.metrics.followers.lock().iter().any(|it| it.id == id && !it.is_heard())
-    }
-
     /// The members as the leader sees them, one per line.
     fn list_controllers(&self) -> String {
         let leader = self.raft.leadership().borrow().leader;
         let line = |(id, it): (&u64, &crate::raft::Member)| {
             let role = if leader == Some(*id) { "leader".to_owned() } else { format!("{:?}", it.role).to_lowercase() };
-            let mark = if self.is_silent(*id) { "\tnot heard" } else { "" };
+            let mark = if self.raft.is_silent(*id) { "\tnot heard" } else { "" };
             let release = self.raft.versions.release_of(*id).filter(|_| mark.is_empty());
             let release = release.map(|it| format!("\t{it}")).unwrap_or_default();
             format!("{}\t{}\t{role}\traft id {id}{mark}{release}\n", it.name, it.address)

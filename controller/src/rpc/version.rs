@@ -1,11 +1,10 @@
 //! Shows the format version with the release of each process, and raises it (31020).
 
 use super::{Failure, Service};
-use crate::monitor::task::Table;
+use crate::leader::Participant;
 use crate::replicas::RaftCommand;
-use proto::Millis;
 use proto::code::response;
-use proto::release::{FormatVersion, NEWEST_FORMAT, Release};
+use proto::release::{FormatVersion, NEWEST_FORMAT};
 use proto::remoting::Command;
 
 /// So many processes are named that keep the version from rising.
@@ -13,13 +12,6 @@ const MOST_NAMED: usize = 10;
 
 /// The first format whose log may have observers and freezes.
 pub(super) const OBSERVERS_AND_FREEZES: FormatVersion = 3;
-
-/// A controller, or one of Baton's replicas.
-struct Process {
-    name: String,
-    /// `None` if the leader does not hear it.
-    release: Option<Release>,
-}
 
 impl Service {
     /// Refuses `what` while the group may have controllers that cannot read its entry.
@@ -38,7 +30,7 @@ impl Service {
     /// The version, and a line for each process.
     pub(super) async fn show_version(&self) -> Result<Command, Failure> {
         let mut text = format!("format version {}\n", self.raft.read(|it| it.version()).await?);
-        for Process { name, release } in self.processes().await? {
+        for Participant { name, release } in self.processes().await? {
             text += &format!("{name}\t{}\n", release.map_or("not heard".to_owned(), |it| it.to_string()));
         }
         Ok(Command::response(response::SUCCESS).with_body(text))
@@ -54,31 +46,15 @@ impl Service {
         self.show_version().await
     }
 
-    async fn processes(&self) -> Result<Vec<Process>, Failure> {
-        let controller = |(id, it): (u64, crate::raft::Member)| Process {
-            name: format!("controller {} ({})", it.name, it.address),
-            release: self.raft.versions.release_of(id).filter(|_| !self.is_silent(id)),
-        };
-        let replicas = self.monitor.query_all(replicas).await.ok_or(crate::raft::RaftError::Stopped)?;
-        Ok(self.raft.members().members.into_iter().map(controller).chain(replicas).collect())
+    async fn processes(&self) -> Result<Vec<Participant>, Failure> {
+        let replicas = self.monitor.query_all(|now, table| Participant::replicas(now, &table.monitor.liveness));
+        let replicas = replicas.await.ok_or(crate::raft::RaftError::Stopped)?;
+        Ok(self.leader.controllers().into_iter().chain(replicas).collect())
     }
 }
 
-fn replicas(now: Millis, table: &Table) -> Vec<Process> {
-    let (liveness, mut all) = (&table.monitor.liveness, Vec::new());
-    for (set, statuses) in liveness.sets() {
-        for (id, replica) in set.replicas.iter().filter(|it| it.1.is_baton()) {
-            let status =
-                statuses.get(id).filter(|it| it.connection.is_some() && liveness.is_alive(now, &set.name, *id));
-            let name = format!("replica {id} of {} ({})", set.name, replica.address);
-            all.push(Process { name, release: status.and_then(|it| it.release.clone()) });
-        }
-    }
-    all
-}
-
-fn check_raise(to: FormatVersion, processes: &[Process]) -> Result<(), String> {
-    let obstacle = |Process { name, release }: &Process| match release {
+fn check_raise(to: FormatVersion, processes: &[Participant]) -> Result<(), String> {
+    let obstacle = |Participant { name, release }: &Participant| match release {
         None => Some(format!("{name} is not heard")),
         Some(it) => it.check(to).is_err().then(|| format!("{name} has {it}")),
     };
@@ -96,10 +72,11 @@ fn check_raise(to: FormatVersion, processes: &[Process]) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::release::Release;
 
     #[test]
     fn the_version_rises_only_if_every_process_is_heard_and_knows_it() {
-        let process = |name: &str, release| Process { name: name.to_owned(), release };
+        let process = |name: &str, release| Participant { name: name.to_owned(), release };
         let all = [
             process("n0", Some(Release::own())),
             process("n1", None),

@@ -8,13 +8,14 @@ use crate::ctx::SimContext;
 use crate::mutants::Mutant;
 use crate::packet::{Packet, Request, SetId};
 use controller::leader::planned_change::{HOLD_ANSWER_MS, hold_request};
-use controller::leader::{Leader, LeaderEnvironment};
+use controller::leader::{Leader, LeaderEnvironment, Participant};
 use controller::liveness::Input;
 use controller::monitor::Monitor;
 use controller::raft::{Leadership, RaftError};
 use controller::replicas::{BrokerSet, Outcome, RaftCommand, Replicas};
 use futures_util::future::{BoxFuture, Either, select};
 use node::clock::monotonic_ms;
+use proto::release::Release;
 use proto::{BrokerId, Millis, Offset};
 use std::future::poll_fn;
 use std::pin::pin;
@@ -129,6 +130,11 @@ impl SimulatedProcess {
 impl LeaderEnvironment for SimulatedProcess {
     fn leadership(&self) -> Leadership {
         self.lock().leadership
+    }
+
+    /// All simulated controllers are of one release.
+    fn controllers(&self) -> Vec<Participant> {
+        vec![Participant { name: "each controller".to_owned(), release: Some(Release::own()) }]
     }
 
     async fn read<T: Send + 'static>(

@@ -22,6 +22,7 @@ use proto::code::{request, response};
 use proto::header::{
     AlterSyncStateSetRequest, BrokerHeartbeatResponse, GetMetadataInfoResponse, RegisterBrokerToControllerRequest,
 };
+use proto::release::with_format_version;
 use proto::remoting::Command;
 
 /// A request whose task has not begun.
@@ -54,9 +55,10 @@ impl Controller {
                 ..Default::default()
             }),
             request::BROKER_HEARTBEAT => {
+                let version = it.raft.applied().version();
                 let heartbeat = decode_heartbeat(&command, conn, &it.config, self.raft_lease(ctx));
                 let Some(answer) = self.on_heartbeat(ctx, heartbeat.expect("a broker's heartbeat")) else { return };
-                success.with_header(&answer)
+                with_format_version(success.with_header(&answer), version)
             }
             _ => return self.handle_soon(ctx, conn, Asked::Remoting(command)),
         };
