@@ -21,6 +21,9 @@ pub enum Command {
     Stability(StabilityArgs),
     /// Measure what features cost on one broker: groups, topics, timers, pops, transactions, the index, signatures
     Features(FeaturesArgs),
+    /// Measure what it costs that answers to consumers wait for three strict replicas: pops, sends and failover beside
+    /// a baseline; exit status 1 if an acknowledged message was lost
+    ConsumerState(ConsumerStateArgs),
     /// Measure what an operation costs at a usual size and at ten times that, and what the smallest deployments take
     Scale(ScaleArgs),
     /// Measure how fast a new replica copies a log, how soon a killed broker serves, and what the forms of deployment
@@ -30,6 +33,24 @@ pub enum Command {
     Attack(AttackArgs),
     /// Measure how much load three controllers handle, and how fast they fail over thousands of simulated broker sets
     Controller(ControllerArgs),
+}
+
+#[derive(Debug, Clone, ClapArgs)]
+pub struct ConsumerStateArgs {
+    #[command(flatten)]
+    pub programs: Programs,
+    /// The folder of the programs to compare with [default: the same programs with waitForConsumerState=false]
+    #[arg(long, value_name = "FOLDER")]
+    pub baseline: Option<PathBuf>,
+    /// How often the rates are measured, each time on new clusters
+    #[arg(long, default_value_t = 3, value_name = "N")]
+    pub rounds: u32,
+    /// How often each cluster's master is killed
+    #[arg(long, default_value_t = 5, value_name = "N")]
+    pub kills: u32,
+    /// Add this line to each broker's file, in both clusters; may be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    pub broker_key: Vec<String>,
 }
 
 #[derive(Debug, Clone, ClapArgs)]

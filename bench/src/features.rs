@@ -6,7 +6,7 @@ mod consuming;
 mod deduplication;
 mod idle_clients;
 pub mod requests;
-mod sending;
+pub mod sending;
 mod size;
 mod timers;
 

@@ -7,7 +7,7 @@ mod java_producer;
 mod round;
 
 pub use java_producer::JavaProducer;
-pub use round::{Round, setup};
+pub use round::{FIRST_WRITE, LONGEST_GAP, Round, setup};
 
 use crate::args::FiguresArgs;
 use crate::hosts::Hosts;

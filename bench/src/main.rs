@@ -3,6 +3,7 @@
 
 mod args;
 mod attack;
+mod consumer_state;
 mod controller;
 mod deployments;
 mod features;
@@ -25,6 +26,7 @@ async fn main() -> anyhow::Result<ExitCode> {
         Command::Figures(args) => figures::run(args).await,
         Command::Stability(args) => stability::run(args).await,
         Command::Features(args) => features::run(args).await,
+        Command::ConsumerState(args) => consumer_state::run(args).await,
         Command::Scale(args) => scale::run(args).await,
         Command::Deployments(args) => deployments::run(args).await,
         Command::Attack(args) => attack::run(args).await,

@@ -11,6 +11,14 @@ struct Figure {
     values: Vec<f64>,
 }
 
+impl Figure {
+    fn median(&self) -> f64 {
+        let mut sorted = self.values.clone();
+        sorted.sort_by(f64::total_cmp);
+        sorted[sorted.len() / 2]
+    }
+}
+
 /// All figures, in the order in which they were first measured.
 #[derive(Default, Serialize)]
 #[serde(transparent)]
@@ -33,6 +41,18 @@ impl Figures {
             sorted.sort_by(f64::total_cmp);
             let cells = [sorted[0], sorted[sorted.len() / 2], sorted[sorted.len() - 1]].map(number);
             out += &format!("| {scenario} | {name}, {unit} | {} | {} |\n", sorted.len(), cells.join(" | "));
+        }
+        out
+    }
+
+    /// Returns a Markdown table with the medians of these figures in two scenarios, as far as both have them.
+    pub fn ratios(&self, base: &str, other: &str, names: &[&str]) -> String {
+        let mut out = format!("| median | {base} | {other} | {other}, % of {base} |\n|---|---|---|---|\n");
+        for name in names {
+            let find = |scenario| self.0.iter().find(|figure| figure.scenario == scenario && figure.name == *name);
+            let Some((base, other)) = find(base).zip(find(other)) else { continue };
+            let cells = [base.median(), other.median(), other.median() / base.median() * 100.0].map(number);
+            out += &format!("| {name}, {} | {} |\n", base.unit, cells.join(" | "));
         }
         out
     }

@@ -3,17 +3,16 @@
 
 use super::Scenario;
 use super::broker::{Broker, Clients};
-use super::requests::{BATCH, create_groups, pull};
+use super::requests::{create_groups, pop, popped, pull};
 use super::sending::{PRODUCERS_AT_WORK, QUEUES, Sends};
 use crate::rate::{self, Work};
 use crate::rounds::Place;
 use crate::table::Figures;
-use anyhow::Context;
 use node::remoting::ClientOptions;
 use parking_lot::Mutex;
 use proto::body::{BatchAck, BatchAckRequest};
 use proto::code::{request, response};
-use proto::header::{PopMessageRequest, PopMessageResponse, PullMessageResponse};
+use proto::header::{PopMessageResponse, PullMessageResponse};
 use proto::remoting::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
@@ -23,7 +22,6 @@ const TOPIC: &str = "features-deliveries";
 const MESSAGES: u64 = 400_000;
 /// A group gets each message once. A consumer that has popped its whole queue goes on as a member of the next group.
 const GROUPS: usize = 200;
-const INVISIBLE_MS: i64 = 60_000;
 
 struct Pulls {
     clients: Clients,
@@ -63,15 +61,7 @@ impl Work for Pops {
     async fn once(&self, worker: usize, _: u64) -> anyhow::Result<u64> {
         let consumer = &self.consumers[worker];
         let consumer_group = group(consumer.group.load(Ordering::Relaxed));
-        let pop = PopMessageRequest {
-            consumer_group: consumer_group.clone(),
-            topic: TOPIC.into(),
-            queue_id: worker as i32,
-            max_msg_nums: BATCH,
-            invisible_time: INVISIBLE_MS,
-            ..PopMessageRequest::default()
-        };
-        let pop = self.clients.call(worker, Command::request(request::POP_MESSAGE).with_header(&pop));
+        let pop = self.clients.call(worker, pop(&consumer_group, TOPIC, worker as i32));
         let ack = consumer.ack.lock().take();
         let acknowledge = async {
             match ack {
@@ -89,13 +79,6 @@ impl Work for Pops {
         *consumer.ack.lock() = Some(acknowledgement(consumer_group, worker as i32, &header, &offsets));
         Ok(offsets.len() as u64)
     }
-}
-
-/// Reads `0 QUEUE OFFSET,OFFSET,…`.
-fn popped(header: &PopMessageResponse) -> anyhow::Result<Vec<i64>> {
-    let info = header.msg_offset_info.as_deref().context("a pop without offsets")?;
-    let offsets = info.split(' ').nth(2).context("a pop without offsets")?;
-    Ok(offsets.split(',').map(str::parse::<i64>).collect::<Result<Vec<_>, _>>()?)
 }
 
 fn acknowledgement(consumer_group: String, queue_id: i32, popped: &PopMessageResponse, offsets: &[i64]) -> Command {

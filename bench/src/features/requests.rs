@@ -1,10 +1,11 @@
 //! The requests of the clients.
 
+use anyhow::Context;
 use bytes::Bytes;
 use node::clock::wall_ms;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
 use proto::code::request;
-use proto::header::{PullMessageRequest, SendMessageRequest, pull_sys_flag};
+use proto::header::{PopMessageRequest, PopMessageResponse, PullMessageRequest, SendMessageRequest, pull_sys_flag};
 use proto::remoting::Command;
 use serde_json::json;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use std::time::Duration;
 pub(super) const PRODUCERS: &str = "features-producers";
 /// Most messages that one request returns.
 pub(super) const BATCH: i32 = 32;
+const INVISIBLE_MS: i64 = 60_000;
 
 /// SEND_MESSAGE_V2 (310). `properties` has RocketMQ's form.
 pub fn send(topic: &str, queue_id: i32, properties: &str, body: impl Into<Bytes>) -> Command {
@@ -49,6 +51,25 @@ pub fn pull(group: &str, topic: &str, queue_id: i32, queue_offset: i64, hold: Du
         ..PullMessageRequest::default()
     };
     Command::request(request::PULL_MESSAGE).with_header(&header)
+}
+
+/// POP_MESSAGE (200050), which does not wait for messages.
+pub fn pop(group: &str, topic: &str, queue_id: i32) -> Command {
+    Command::request(request::POP_MESSAGE).with_header(&PopMessageRequest {
+        consumer_group: group.into(),
+        topic: topic.into(),
+        queue_id,
+        max_msg_nums: BATCH,
+        invisible_time: INVISIBLE_MS,
+        ..PopMessageRequest::default()
+    })
+}
+
+/// Reads `0 QUEUE OFFSET,OFFSET,…`.
+pub fn popped(header: &PopMessageResponse) -> anyhow::Result<Vec<i64>> {
+    let info = header.msg_offset_info.as_deref().context("a pop without offsets")?;
+    let offsets = info.split(' ').nth(2).context("a pop without offsets")?;
+    Ok(offsets.split(',').map(str::parse::<i64>).collect::<Result<Vec<_>, _>>()?)
 }
 
 /// UPDATE_AND_CREATE_TOPIC_LIST (18).

@@ -17,10 +17,10 @@ use proto::remoting::Command;
 use std::sync::Arc;
 
 const TOPIC: &str = "features-sends";
-pub(super) const QUEUES: i32 = 8;
+pub const QUEUES: i32 = 8;
 const SIZE: usize = 1024;
 /// The number of sends under way.
-pub(super) const PRODUCERS_AT_WORK: usize = 256;
+pub const PRODUCERS_AT_WORK: usize = 256;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
@@ -30,7 +30,7 @@ enum Kind {
 }
 
 /// Sends messages with a key each.
-pub(super) struct Sends {
+pub struct Sends {
     clients: Clients,
     topic: &'static str,
     kind: Kind,
@@ -38,7 +38,7 @@ pub(super) struct Sends {
 }
 
 impl Sends {
-    pub(super) fn plain(clients: &Clients, topic: &'static str) -> Arc<Sends> {
+    pub fn plain(clients: &Clients, topic: &'static str) -> Arc<Sends> {
         Sends::new(clients, topic, Kind::Plain)
     }
 

@@ -20,6 +20,9 @@ use tokio_util::sync::CancellationToken;
 pub(super) const BEFORE: Duration = Duration::from_millis(2500);
 pub(super) const AFTER: Duration = Duration::from_millis(500);
 
+pub const FIRST_WRITE: &str = "kill → first acknowledged write";
+pub const LONGEST_GAP: &str = "longest time without an acknowledgement";
+
 /// One fault of a running cluster.
 pub struct Round<'a> {
     /// Any but [`Scenario::Start`], [`Scenario::CutMaster`] and [`Scenario::Aliases`].
@@ -155,8 +158,8 @@ pub(super) fn add(figures: &mut Figures, scenario: Scenario, label: &'static str
     let measured = [
         ("kill → controllers name another master", report.kill_to_named_ms),
         ("kill → route names it", report.kill_to_route_ms),
-        ("kill → first acknowledged write", report.kill_to_first_ack_ms),
-        ("longest time without an acknowledgement", Some(report.summary.longest_ack_gap_ms)),
+        (FIRST_WRITE, report.kill_to_first_ack_ms),
+        (LONGEST_GAP, Some(report.summary.longest_ack_gap_ms)),
     ];
     for (name, value) in measured {
         let counts = scenario != Scenario::KillLeader || name.starts_with("longest");

@@ -1,0 +1,129 @@
+//! `baton-bench consumer-state`: measures what it costs that answers to consumers wait for the in-sync replicas. Two
+//! clusters of three strict replicas take turns: the candidate, and a baseline with other programs or without the wait.
+
+mod pops;
+
+use crate::args::ConsumerStateArgs;
+use crate::features::broker::Clients;
+use crate::features::requests::{create_groups, create_topics};
+use crate::features::sending::{PRODUCERS_AT_WORK, QUEUES, Sends};
+use crate::figures::{self, FIRST_WRITE, LONGEST_GAP, LOST, Round, Scenario};
+use crate::rate::{self, Work};
+use crate::table::Figures;
+use admin::mqbench::demo;
+use admin::mqbench::quick_start::{Form, Lifetime, Ports, Process, QuickStart};
+use anyhow::{Context, bail};
+use node::remoting::ClientOptions;
+use pops::{Acknowledging, Pops};
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::Arc;
+use tempfile::TempDir;
+use tokio_util::sync::CancellationToken;
+
+const BASELINE: &str = "baseline";
+const CANDIDATE: &str = "candidate";
+const IN_FLIGHT: &str = "pops with acknowledgements in flight";
+const ONE_BY_ONE: &str = "one consumer that acknowledges one by one";
+const SENDS: &str = "sends";
+const SENT_TOPIC: &str = "consumer-state-sends";
+
+/// One side of the comparison.
+struct Variant {
+    label: &'static str,
+    programs: PathBuf,
+    broker_keys: Vec<String>,
+}
+
+/// The processes end when this is dropped.
+struct Cluster {
+    label: &'static str,
+    processes: Vec<Process>,
+    files: QuickStart,
+    /// It is dropped last, because the processes write into it.
+    _folder: TempDir,
+}
+
+impl Cluster {
+    async fn start(variant: &Variant) -> anyhow::Result<Cluster> {
+        let folder = tempfile::Builder::new().prefix("baton-bench-").tempdir().context("cannot make a folder")?;
+        let files = QuickStart::lay_out(folder.path(), &variant.programs, Ports::free()?, Form::Controllers)?;
+        figures::add_broker_keys(&files, &variant.broker_keys)?;
+        let processes = demo::start(&files, Lifetime::WithUs).await?;
+        Ok(Cluster { label: variant.label, processes, files, _folder: folder })
+    }
+
+    /// Creates topics and groups, and sends the messages to pop. Returns clients of the master.
+    async fn fill(&self) -> anyhow::Result<Clients> {
+        let master = figures::admin(&self.files).master_address(self.files.form.broker_set()).await?;
+        let clients = Clients::new(&master.context("the set has no master")?, &ClientOptions::default());
+        clients.succeed(0, create_topics([pops::TOPIC, SENT_TOPIC].map(str::to_owned).into_iter(), QUEUES)).await?;
+        clients.succeed(0, create_groups(pops::groups())).await?;
+        rate::repeat(Sends::plain(&clients, pops::TOPIC), PRODUCERS_AT_WORK, pops::MESSAGES).await?;
+        Ok(clients)
+    }
+}
+
+pub async fn run(args: ConsumerStateArgs) -> anyhow::Result<ExitCode> {
+    let programs = demo::programs(&args.programs)?;
+    let candidate = Variant { label: CANDIDATE, programs: programs.clone(), broker_keys: args.broker_key.clone() };
+    let mut baseline = Variant { label: BASELINE, programs, broker_keys: args.broker_key.clone() };
+    match &args.baseline {
+        Some(folder) => baseline.programs = folder.canonicalize().with_context(|| folder.display().to_string())?,
+        None => baseline.broker_keys.push("waitForConsumerState=false".to_owned()),
+    }
+    let interrupt = node::shutdown::on_signals();
+    let figures = tokio::select! {
+        figures = measure([baseline, candidate], &args, &interrupt) => figures?,
+        () = interrupt.cancelled() => bail!("interrupted"),
+    };
+    let compared = [IN_FLIGHT, ONE_BY_ONE, SENDS, FIRST_WRITE, LONGEST_GAP];
+    print!("{}\n{}", figures.text(), figures.ratios(BASELINE, CANDIDATE, &compared));
+    Ok(if figures.sum(LOST) > 0.0 { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+async fn measure(
+    mut variants: [Variant; 2],
+    args: &ConsumerStateArgs,
+    interrupt: &CancellationToken,
+) -> anyhow::Result<Figures> {
+    let mut figures = Figures::default();
+    for round in 1..=args.rounds {
+        eprintln!("rates: round {round} of {}", args.rounds);
+        measure_rates(&variants, &mut figures).await?;
+        variants.reverse();
+    }
+    let mut clusters = start_both(&variants).await?;
+    for kill in 1..=args.kills {
+        eprintln!("failover: round {kill} of {}", args.kills);
+        for Cluster { label, processes, files, .. } in &mut clusters {
+            let scenario = Scenario::KillMaster;
+            Round { scenario, label, cluster: files, processes, figures: &mut figures, interrupt }.run(kill).await?;
+        }
+    }
+    Ok(figures)
+}
+
+async fn start_both([first, second]: &[Variant; 2]) -> anyhow::Result<[Cluster; 2]> {
+    Ok([Cluster::start(first).await?, Cluster::start(second).await?])
+}
+
+async fn measure_rates(variants: &[Variant; 2], figures: &mut Figures) -> anyhow::Result<()> {
+    let clusters = start_both(variants).await?;
+    let clients = [clusters[0].fill().await?, clusters[1].fill().await?];
+    let mut add = |name, rates: [f64; 2]| {
+        clusters.iter().zip(rates).for_each(|(cluster, rate)| figures.add(cluster.label, name, "messages/s", rate));
+    };
+    add(IN_FLIGHT, compare(&clients, QUEUES as usize, |clients| Pops::new(clients, Acknowledging::InFlight)).await?);
+    add(ONE_BY_ONE, compare(&clients, 1, |clients| Pops::new(clients, Acknowledging::OneByOne)).await?);
+    add(SENDS, compare(&clients, PRODUCERS_AT_WORK, |clients| Sends::plain(clients, SENT_TOPIC)).await?);
+    Ok(())
+}
+
+async fn compare<W: Work>(
+    [first, second]: &[Clients; 2],
+    workers: usize,
+    work: impl Fn(&Clients) -> Arc<W>,
+) -> anyhow::Result<[f64; 2]> {
+    rate::compare(work(first), work(second), workers).await
+}
