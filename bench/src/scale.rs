@@ -14,7 +14,7 @@ use crate::rounds::{self, Place};
 use crate::table::Figures;
 use admin::mqbench::demo;
 use clap::ValueEnum;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use sends::Load;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -99,14 +99,14 @@ impl Comparison<'_> {
 async fn call_all(
     clients: &Clients,
     count: u64,
-    request: impl Fn(u64) -> Command + Send + Sync + 'static,
+    request: impl Fn(u64) -> Frame + Send + Sync + 'static,
 ) -> anyhow::Result<()> {
     rate::repeat(Arc::new(Calls(clients.clone(), request)), WORKERS, count).await
 }
 
 struct Calls<F>(Clients, F);
 
-impl<F: Fn(u64) -> Command + Send + Sync + 'static> Work for Calls<F> {
+impl<F: Fn(u64) -> Frame + Send + Sync + 'static> Work for Calls<F> {
     async fn once(&self, _: usize, number: u64) -> anyhow::Result<u64> {
         // The number chooses the connection, because a broker renews its registration over the same one.
         self.0.succeed(number as usize, self.1(number)).await.map(|_| 1)

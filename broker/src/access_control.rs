@@ -16,7 +16,7 @@ use node::remoting::Connection;
 use parking_lot::Mutex;
 use proto::code::response;
 use proto::message::Record;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::topic::is_system_topic;
 use proto::{Offset, properties};
 use std::net::IpAddr;
@@ -68,7 +68,7 @@ impl AccessControl {
     }
 
     /// Decides about a client's request. An `Err` is the refusal, which the log has, too.
-    pub fn admit(&self, broker: &Broker, connection: &Connection, command: &Command) -> Result<Admission, Command> {
+    pub fn admit(&self, broker: &Broker, connection: &Connection, command: &Frame) -> Result<Admission, Frame> {
         let topic_at = |offset| topic_at(broker, offset);
         let has_topic = |topic: &str| broker.metadata.settings().topics.get(topic).is_some();
         let received = Received {
@@ -104,14 +104,14 @@ impl AccessControl {
             && self.rules.as_ref().is_none_or(|it| it.may_write(&settings.directory, user, topic, from))
     }
 
-    fn check(&self, broker: &Broker, received: &Received<'_>) -> Result<Admission, Command> {
+    fn check(&self, broker: &Broker, received: &Received<'_>) -> Result<Admission, Frame> {
         let code = received.command.code;
         let mut admission = Admission::Unsigned;
         if let Some(accounts) = &self.accounts {
             // The code and the beginning are those of RocketMQ 4.
             let answer = |why| format!("org.apache.rocketmq.acl.common.AclException: {why}");
             let acl = accounts.acl.load();
-            acl.admit(received).map_err(|why| Command::error(response::SYSTEM_ERROR, answer(why)))?;
+            acl.admit(received).map_err(|why| Frame::error(response::SYSTEM_ERROR, answer(why)))?;
             // Only the audit log needs this, so sends do not pay for a second check.
             if proto::audit::action(received.command).is_some() && acl.is_signed(received.command) {
                 admission = Admission::Signed;
@@ -120,7 +120,7 @@ impl AccessControl {
         let Some(rules) = &self.rules else { return Ok(admission) };
         if !broker.metadata.is_current() {
             let why = "service not available now: this replica does not have its set's users yet";
-            return Err(Command::error(response::SERVICE_NOT_AVAILABLE, why));
+            return Err(Frame::error(response::SERVICE_NOT_AVAILABLE, why));
         }
         match rules.admit(&broker.metadata.settings().directory, received) {
             Ok(Caller::User(user)) => {
@@ -128,7 +128,7 @@ impl AccessControl {
                 Ok(Admission::Signed)
             }
             Ok(Caller::Anybody) => Ok(admission),
-            Err(why) => Err(Command::error(response::NO_PERMISSION, why.to_string())),
+            Err(why) => Err(Frame::error(response::NO_PERMISSION, why.to_string())),
         }
     }
 }

@@ -18,7 +18,7 @@ use node::grpc::{Channel, Peer, Service};
 use node::remoting::{Client, ClientOptions, Connection, Connector, Handler, Reply};
 use node::task;
 use parking_lot::MutexGuard;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use store::{AgeOf, Recovery, Store, StoreError};
@@ -62,7 +62,7 @@ impl Embedded {
     }
 
     /// Answers a request as it would come from a socket.
-    pub fn handle(&self, connection: &Arc<Connection>, command: Command) -> Reply {
+    pub fn handle(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
         self.rpc.handle(connection, command)
     }
 

@@ -32,7 +32,7 @@ use node::remoting::{Connection, Reply};
 use node::unique_key;
 use proto::code::response;
 use proto::forward::{BY_OUTSIDER, ForwardHeader, ForwardOutcome, repeat_age};
-use proto::remoting::{Command, MAX_FIELDS, MAX_FRAME, MAX_LONG_HEADER};
+use proto::remoting::{Frame, MAX_FIELDS, MAX_FRAME, MAX_LONG_HEADER};
 use proto::{Epoch, Millis, Offset, properties};
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -59,7 +59,7 @@ impl Drop for UnackedGuard {
 pub struct ClientRequest {
     request_id: RequestId,
     connection: Arc<Connection>,
-    pub command: Command,
+    pub command: Frame,
     /// Set if another replica or a proxy has passed the request on; `None` if a client sent it.
     pub forward_header: Option<ForwardHeader>,
     /// `None` if the request did not pass through the queue, so that no later request waits for it.
@@ -72,9 +72,9 @@ impl ClientRequest {
     pub fn new(
         server: &Server,
         connection: &Arc<Connection>,
-        command: Command,
+        command: Frame,
         order_guard: Option<OrderGuard>,
-    ) -> Result<ClientRequest, Command> {
+    ) -> Result<ClientRequest, Frame> {
         let forward_header = forward_header(connection, &command)?;
         Ok(ClientRequest {
             request_id: server.forward.request_id(),
@@ -116,9 +116,9 @@ pub enum Route {
 pub fn route(
     server: &Server,
     connection: &Connection,
-    command: &Command,
+    command: &Frame,
     forwarding: Forwarding,
-) -> Result<Route, Command> {
+) -> Result<Route, Frame> {
     let broker = &server.broker;
     let Forwarding { idempotency, fallback, is_about_progress, .. } = forwarding;
     let is_answered_here = fallback == Fallback::AnySlave && broker.is_slave_without_master();
@@ -149,7 +149,7 @@ pub fn route(
 }
 
 /// A proxy cannot add fields to what its client has signed, so it names the epoch once for its connection.
-fn forward_header(connection: &Connection, command: &Command) -> Result<Option<ForwardHeader>, Command> {
+fn forward_header(connection: &Connection, command: &Frame) -> Result<Option<ForwardHeader>, Frame> {
     if let Some(epoch) = ConnectionState::of(connection).relay.get().and_then(|hello| hello.epoch) {
         return Ok(Some(ForwardHeader { by: BY_OUTSIDER, born_host: connection.peer, epoch }));
     }
@@ -197,8 +197,8 @@ pub fn not_appended(server: &Arc<Server>, request: ClientRequest, error: Operati
 pub async fn answer_or_forward(
     server: &Arc<Server>,
     request: ClientRequest,
-    outcome: Result<Command, OperationError>,
-) -> Command {
+    outcome: Result<Frame, OperationError>,
+) -> Frame {
     match outcome {
         Err(error @ OperationError::NotMaster(_)) if request.forward_header.is_some() => {
             ForwardOutcome::NotAppended.write(wire::refusal(error))
@@ -214,13 +214,13 @@ pub async fn deposed(
     server: &Arc<Server>,
     request: ClientRequest,
     unacked: UnackedGuard,
-    answer: Command,
+    answer: Frame,
     (epoch, Range { start: begin, end }): (Epoch, Range<Offset>),
-) -> Command {
+) -> Frame {
     if request.forward_header.is_some() {
         let remark =
             "service not available now: this replica stopped being the master before the message was confirmed";
-        let answer = Command { code: response::SERVICE_NOT_AVAILABLE, remark: Some(remark.to_owned()), ..answer };
+        let answer = Frame { code: response::SERVICE_NOT_AVAILABLE, remark: Some(remark.to_owned()), ..answer };
         return ForwardOutcome::Unknown { epoch, end }.write(answer);
     }
     let reply = enqueue(server, request, Forwarding::SEND, Some(DeposedAppend { answer, epoch, begin, end }));
@@ -286,7 +286,7 @@ fn is_outdated(server: &Server, age: Millis) -> bool {
 }
 
 /// Refuses to pass a request on to another broker set if it may have waited through a pause of this process.
-pub async fn check_age(server: &Server) -> Result<(), Command> {
+pub async fn check_age(server: &Server) -> Result<(), Frame> {
     let now = monotonic_ms();
     if !is_outdated(server, server.forward.pauses.age(now, now)) {
         return Ok(());
@@ -297,7 +297,7 @@ pub async fn check_age(server: &Server) -> Result<(), Command> {
 
 /// Whether the master can certainly read the request with the fields that forwarding adds. At a longer frame it would
 /// close the connection that all forwarded requests share.
-fn fits_a_frame(command: &Command) -> bool {
+fn fits_a_frame(command: &Frame) -> bool {
     /// JSON escapes a byte by six at most.
     const ESCAPED: usize = 6;
     /// Room for the header's fixed part, the added fields and a signature.
@@ -312,7 +312,7 @@ fn fits_a_frame(command: &Command) -> bool {
 }
 
 /// Removes what only another replica understands, unless one has forwarded the request.
-fn for_requester(mut answer: Command, forward_header: Option<ForwardHeader>) -> Command {
+fn for_requester(mut answer: Frame, forward_header: Option<ForwardHeader>) -> Frame {
     if forward_header.is_none() {
         ForwardOutcome::erase(&mut answer);
     }
@@ -320,7 +320,7 @@ fn for_requester(mut answer: Command, forward_header: Option<ForwardHeader>) -> 
 }
 
 /// Gives a message without a key one, as the master would. Only the key identifies the message in the log.
-fn with_key(broker: &Broker, command: &mut Command) {
+fn with_key(broker: &Broker, command: &mut Frame) {
     let Some(mut header) = recover::send_header(command).filter(|it| it.batch != Some(true)) else { return };
     let properties = header.properties.get_or_insert_default();
     if properties::get(properties, properties::UNIQ_KEY).is_some() {
@@ -333,7 +333,7 @@ fn with_key(broker: &Broker, command: &mut Command) {
     }
 }
 
-fn refusal(broker: &Broker, why: ForwardRefusal) -> Command {
+fn refusal(broker: &Broker, why: ForwardRefusal) -> Frame {
     with_send_fields(broker, forwarding::remoting::refusal(why))
 }
 
@@ -343,9 +343,9 @@ mod tests {
 
     #[test]
     fn a_header_at_which_the_master_would_close_the_connection_is_not_passed_on() {
-        let fits = |size| fits_a_frame(&Command::request(30).with_ext("grown", "0".repeat(size)));
+        let fits = |size| fits_a_frame(&Frame::request(30).with_ext("grown", "0".repeat(size)));
         assert_eq!([proto::remoting::MAX_HEADER, MAX_LONG_HEADER].map(fits), [true, false]);
-        let with_fields = |count| (0..count).fold(Command::request(30), |it, n: usize| it.with_ext(&n.to_string(), n));
+        let with_fields = |count| (0..count).fold(Frame::request(30), |it, n: usize| it.with_ext(&n.to_string(), n));
         assert_eq!([MAX_FIELDS / 2, MAX_FIELDS].map(|it| fits_a_frame(&with_fields(it))), [true, false]);
     }
 }

@@ -60,7 +60,7 @@ use messaging::{Parts, config, disk_space};
 use node::access::Access;
 use node::listener::{ExtraRoutes, Limits, Listener};
 use node::remoting::{Client, ClientOptions};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::topic::SCHEDULE_TOPIC;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -326,7 +326,7 @@ fn warn_about_loopback(config: &Config, ip: IpAddr) {
 fn services(rpc: &Arc<Rpc>, client: &Client, stop: &CancellationToken) -> Vec<BoxFuture<'static, ()>> {
     let (server, broker, local, passing_on) = (&rpc.server, rpc.server.broker.clone(), rpc.clone(), rpc.server.clone());
     let local = Box::new(move |connection: &_, command, turn| local.dispatch(connection, command, Some(turn)));
-    let from_master = Arc::new(move |_: &str, request: Command| Some(pass_on(&passing_on, &request)));
+    let from_master = Arc::new(move |_: &str, request: Frame| Some(pass_on(&passing_on, &request)));
     vec![
         forward::run(server.clone(), server.client_for_forwarding(), local, stop.clone()).boxed(),
         server.forward.pauses.clone().watch(stop.clone()).boxed(),

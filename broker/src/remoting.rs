@@ -39,7 +39,7 @@ use node::access::Access;
 use node::audit::{self, Admission};
 use node::remoting::{Connection, Handler, Reply};
 use proto::code::{request, response};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use quirks::{ignored_error, refused_query, waiting_pop};
 use requests::{Exemption, OnClose, Request};
 use std::sync::Arc;
@@ -54,7 +54,7 @@ pub struct Rpc {
 }
 
 impl Handler for Rpc {
-    fn handle(&self, connection: &Arc<Connection>, command: Command) -> Reply {
+    fn handle(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
         let (request, began) = (requests::of(command.code), Instant::now());
         let (ignores_errors, asker) =
             (ignored_error::is_sender_of(&command), refused_query::Asker::of(connection, &command));
@@ -97,10 +97,10 @@ impl Handler for Rpc {
         }
     }
 
-    fn is_exempt(&self, code: i32, answer: Option<&Command>) -> bool {
+    fn is_exempt(&self, code: i32, answer: Option<&Frame>) -> bool {
         use response::{INVALID_PARAMETER, MESSAGE_ILLEGAL, NO_PERMISSION, SYSTEM_ERROR};
         let is_refused =
-            |it: &Command| matches!(it.code, NO_PERMISSION | MESSAGE_ILLEGAL | INVALID_PARAMETER | SYSTEM_ERROR);
+            |it: &Frame| matches!(it.code, NO_PERMISSION | MESSAGE_ILLEGAL | INVALID_PARAMETER | SYSTEM_ERROR);
         match requests::of(code).exemption {
             _ if answer.is_some_and(is_refused) => false,
             Exemption::Never => false,
@@ -116,7 +116,7 @@ impl Handler for Rpc {
 }
 
 /// Counts an answer for metrics and statistics.
-fn count(server: &Server, request: Request, answer: &Command, began: Instant) {
+fn count(server: &Server, request: Request, answer: &Frame, began: Instant) {
     let took = began.elapsed();
     if let Some(name) = request.metric {
         server.metrics.answered(name, answer.code, took);
@@ -127,7 +127,7 @@ fn count(server: &Server, request: Request, answer: &Command, began: Instant) {
 }
 
 impl Rpc {
-    fn answer(&self, connection: &Arc<Connection>, command: Command, request: Request) -> Reply {
+    fn answer(&self, connection: &Arc<Connection>, command: Frame, request: Request) -> Reply {
         let route = |command| self.route(connection, command, request).unwrap_or_else(Reply::Now);
         match self.admit(connection, &command, request) {
             Ok(admission) => audit::logged(connection, command, admission, route),
@@ -137,18 +137,18 @@ impl Rpc {
 
     /// Whether this replica would execute a client's request with this code itself.
     pub(crate) fn executes(&self, connection: &Connection, code: i32) -> bool {
-        let route = |it| forward::route(&self.server, connection, &Command::request(code), it);
+        let route = |it| forward::route(&self.server, connection, &Frame::request(code), it);
         requests::of(code).forwarding.is_none_or(|it| matches!(route(it), Ok(Route::Local)))
     }
 
     /// Serves a request for a client that the other front end has admitted.
-    pub(crate) fn serve_admitted(&self, connection: &Arc<Connection>, command: Command) -> Reply {
+    pub(crate) fn serve_admitted(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
         let request = requests::of(command.code);
         self.route(connection, command, request).unwrap_or_else(Reply::Now)
     }
 
     /// Executes an admitted request here, or forwards it to the master.
-    fn route(&self, connection: &Arc<Connection>, command: Command, request: Request) -> Handled {
+    fn route(&self, connection: &Arc<Connection>, command: Frame, request: Request) -> Handled {
         let (server, broker) = (&self.server, &self.server.broker);
         // If the set is another one, the sender's route is old, and this process has the address of that set's replica.
         if let Some(named) = command.ext.get(BROKER_SET).filter(|_| request.has_offsets) {
@@ -172,7 +172,7 @@ impl Rpc {
     }
 
     /// Executes a request on this replica, in any role.
-    pub(crate) fn dispatch(&self, connection: &Arc<Connection>, command: Command, guard: Option<OrderGuard>) -> Reply {
+    pub(crate) fn dispatch(&self, connection: &Arc<Connection>, command: Frame, guard: Option<OrderGuard>) -> Reply {
         use requests::Handler;
         let (server, broker) = (&self.server, &self.server.broker);
         let handler = requests::of(command.code).handler;

@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use proto::BrokerId;
 use proto::code::request;
 use proto::header::{NotifyConsumerIdsChangedRequest, NotifyUnsubscribeLiteRequest};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -96,14 +96,14 @@ impl ClientLinks for Links {
     }
 
     fn ask(&self, producer: ConnectionId, Question { header, body }: Question, broker_set: &str) -> bool {
-        let question = Command::request(request::CHECK_TRANSACTION_STATE).with_header(&header);
+        let question = Frame::request(request::CHECK_TRANSACTION_STATE).with_header(&header);
         let connection = self.open.lock().get(&producer).cloned();
         connection.is_some_and(|it| it.push(question.with_ext(BROKER_SET, broker_set).with_body(body)))
     }
 
     fn unsubscribe(&self, consumer: ConnectionId, notice: &NotifyUnsubscribeLiteRequest) {
         let Some(connection) = self.open.lock().get(&consumer).cloned() else { return };
-        let _has_room = connection.push(Command::request(request::NOTIFY_UNSUBSCRIBE_LITE).with_header(notice));
+        let _has_room = connection.push(Frame::request(request::NOTIFY_UNSUBSCRIBE_LITE).with_header(notice));
     }
 }
 
@@ -234,7 +234,7 @@ impl Server {
         let members = self.broker.clients.lock().members(group);
         let connections = self.links.open.lock();
         let header = NotifyConsumerIdsChangedRequest { consumer_group: group.to_owned() };
-        let notification = Command::request(request::NOTIFY_CONSUMER_IDS_CHANGED).with_header(&header).one_way();
+        let notification = Frame::request(request::NOTIFY_CONSUMER_IDS_CHANGED).with_header(&header).one_way();
         for connection in members.iter().filter_map(|it| connections.get(it)) {
             connection.push(notification.clone());
         }

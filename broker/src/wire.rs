@@ -8,7 +8,7 @@ use messaging::error::OperationError;
 use node::remoting::Reply;
 use proto::code::response;
 use proto::header::{MSG_REGION, Member, PackedHeader, PullMessageResponse, TRACE_ON};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -20,12 +20,12 @@ pub const FROM_PULL: &str = "batonFromPull";
 pub(crate) const REPEATED: &str = "batonRepeated";
 
 /// The answer of a handler. A refusal is an answer too; as an `Err` it lets `?` end the handler early.
-pub(crate) type Answer = Result<Command, Command>;
+pub(crate) type Answer = Result<Frame, Frame>;
 /// The same for a handler that may answer later.
-pub(crate) type Handled = Result<Reply, Command>;
+pub(crate) type Handled = Result<Reply, Frame>;
 
 /// The answer to a request that another one had to precede.
-pub(crate) async fn answered(reply: Reply) -> Command {
+pub(crate) async fn answered(reply: Reply) -> Frame {
     match reply {
         Reply::Now(answer) => answer,
         Reply::Later(answer) => answer.await,
@@ -33,37 +33,37 @@ pub(crate) async fn answered(reply: Reply) -> Command {
     }
 }
 
-pub(crate) fn refuse(code: i32, remark: impl Into<String>) -> Command {
-    Command::error(code, remark)
+pub(crate) fn refuse(code: i32, remark: impl Into<String>) -> Frame {
+    Frame::error(code, remark)
 }
 
 /// Reads the header of a request. The error is Java's answer to a header that it cannot read.
-pub(crate) fn header<H: PackedHeader>(command: &Command) -> Result<H, Command> {
+pub(crate) fn header<H: PackedHeader>(command: &Frame) -> Result<H, Frame> {
     command.header().map_err(|error| refuse(response::SYSTEM_ERROR, error.to_string()))
 }
 
-pub(crate) fn body<T: DeserializeOwned>(command: &Command) -> Result<T, Command> {
+pub(crate) fn body<T: DeserializeOwned>(command: &Frame) -> Result<T, Frame> {
     decoded(command).map_err(refusal)
 }
 
-fn decoded<T: DeserializeOwned>(command: &Command) -> Result<T, OperationError> {
+fn decoded<T: DeserializeOwned>(command: &Frame) -> Result<T, OperationError> {
     let read =
         if proto::audit::action(command).is_some() { proto::json::from_change } else { proto::json::from_request };
     read(&command.body).map_err(|error| OperationError::Failed(format!("the request's body cannot be read: {error}")))
 }
 
 /// Adds the two fields that clients read of every answer to a send. Clients fail without them.
-pub(crate) fn with_send_fields(broker: &Broker, mut answer: Command) -> Command {
+pub(crate) fn with_send_fields(broker: &Broker, mut answer: Frame) -> Frame {
     broker.config.region_id.put(&mut answer.ext, MSG_REGION);
     broker.live().trace_on.put(&mut answer.ext, TRACE_ON);
     answer
 }
 
-pub(crate) fn success() -> Command {
-    Command::response(response::SUCCESS)
+pub(crate) fn success() -> Frame {
+    Frame::response(response::SUCCESS)
 }
 
-pub(crate) fn json(value: &impl Serialize) -> Command {
+pub(crate) fn json(value: &impl Serialize) -> Frame {
     match proto::json::to_answer(value) {
         Ok(body) => success().with_body(body),
         Err(error) => refuse(response::SYSTEM_ERROR, error.why),
@@ -71,7 +71,7 @@ pub(crate) fn json(value: &impl Serialize) -> Command {
 }
 
 /// The answer to a refused operation.
-pub(crate) fn refusal(error: impl Into<OperationError>) -> Command {
+pub(crate) fn refusal(error: impl Into<OperationError>) -> Frame {
     use OperationError as Error;
     const FAQ: &str = "See https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.";
     let (code, remark) = match error.into() {

@@ -15,7 +15,7 @@ use proto::header::{
     HeaderError, OffsetResponse, PackedHeader, PullMessageRequest, PullMessageResponse, QueryConsumerOffsetRequest,
     UpdateConsumerOffsetRequest, pull_sys_flag,
 };
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -223,7 +223,7 @@ impl PullConsumer {
         code: i32,
         header: &impl PackedHeader,
         wait: Duration,
-    ) -> Result<(Command, String), PullError> {
+    ) -> Result<(Frame, String), PullError> {
         let deadline = Instant::now() + self.options.timeout + wait;
         let mut failed: Option<(String, Instant, String)> = None;
         loop {
@@ -232,7 +232,7 @@ impl PullConsumer {
                 (Err(e), None) => return Err(e.into()),
                 (Err(_), Some((_, _, last))) => return Err(self.too_late(queue, wait, last.clone())),
             };
-            let request = Command::request(code).with_header(header).with_ext("bname", &queue.broker_name);
+            let request = Frame::request(code).with_header(header).with_ext("bname", &queue.broker_name);
             let why = match self.attempt(queue, &address, request, wait, deadline).await {
                 Ok(answer) if is_result(answer.code) => return Ok((answer, address)),
                 Ok(answer) if is_retriable(answer.code) => {
@@ -259,13 +259,13 @@ impl PullConsumer {
         &self,
         queue: &MessageQueue,
         address: &str,
-        request: Command,
+        request: Frame,
         wait: Duration,
         deadline: Instant,
-    ) -> Result<Command, String> {
+    ) -> Result<Frame, String> {
         let left = deadline.saturating_duration_since(Instant::now());
         let mut call = std::pin::pin!(self.client.call(address, request, left));
-        let called = |it: Result<Command, CallError>| it.map_err(|e| e.to_string());
+        let called = |it: Result<Frame, CallError>| it.map_err(|e| e.to_string());
         // A long poll has no answer for a while. So has a master that hangs, so the route is checked in both cases.
         if let Ok(answer) = timeout(self.options.silence.min(left), &mut call).await {
             return called(answer);
@@ -310,7 +310,7 @@ impl PullConsumer {
     }
 }
 
-fn read<H: PackedHeader>(answer: &Command, address: &str) -> Result<H, PullError> {
+fn read<H: PackedHeader>(answer: &Frame, address: &str) -> Result<H, PullError> {
     answer.header().map_err(|source| PullError::Header { address: address.to_owned(), source })
 }
 

@@ -7,18 +7,18 @@ use parking_lot::Mutex;
 use proto::body::{BrokerData, QueueData, TopicRouteData};
 use proto::code::{request, response};
 use proto::header::SendMessageRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-type Script = dyn Fn(&Arc<Connection>, Command) -> Reply + Send + Sync;
+type Script = dyn Fn(&Arc<Connection>, Frame) -> Reply + Send + Sync;
 
 struct Scripted(Box<Script>);
 
 impl Handler for Scripted {
-    fn handle(&self, connection: &Arc<Connection>, request: Command) -> Reply {
+    fn handle(&self, connection: &Arc<Connection>, request: Frame) -> Reply {
         (self.0)(connection, request)
     }
 
@@ -32,7 +32,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    pub(crate) async fn start(script: impl Fn(&Arc<Connection>, Command) -> Reply + Send + Sync + 'static) -> Server {
+    pub(crate) async fn start(script: impl Fn(&Arc<Connection>, Frame) -> Reply + Send + Sync + 'static) -> Server {
         let listener = Listener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local.to_string();
         let stop = CancellationToken::new();
@@ -61,8 +61,8 @@ impl Namesrv {
         let server = Server::start(move |_, request| {
             counted.fetch_add(1, Ordering::Relaxed);
             Reply::Now(match known.lock().get(&request.ext["topic"]) {
-                Some(route) => Command::response(response::SUCCESS).with_body(proto::json::to_vec(route)),
-                None => Command::error(response::TOPIC_NOT_EXIST, "No topic route info"),
+                Some(route) => Frame::response(response::SUCCESS).with_body(proto::json::to_vec(route)),
+                None => Frame::error(response::TOPIC_NOT_EXIST, "No topic route info"),
             })
         });
         Namesrv { server: server.await, routes, lookups }
@@ -132,21 +132,21 @@ impl Broker {
         let (log, how) = (received.clone(), behaviour.clone());
         let server = Server::start(move |connection, request| {
             if ![request::SEND_MESSAGE_V2, request::SEND_BATCH_MESSAGE].contains(&request.code) {
-                return Reply::Now(Command::error(response::REQUEST_CODE_NOT_SUPPORTED, "not scripted"));
+                return Reply::Now(Frame::error(response::REQUEST_CODE_NOT_SUPPORTED, "not scripted"));
             }
             let header = SendMessageRequest::read_v2(&request.ext).unwrap();
             let mut log = log.lock();
             log.push(Received { code: request.code, header: header.clone(), body: request.body.clone() });
             match *how.lock() {
                 Behaviour::Store => Reply::Now(
-                    Command::response(response::SUCCESS)
+                    Frame::response(response::SUCCESS)
                         .with_ext("msgId", "7F00000100002A9F0000000000000001")
                         .with_ext("queueId", header.queue_id)
                         .with_ext("queueOffset", log.len() - 1)
                         .with_ext("MSG_REGION", "DefaultRegion"),
                 ),
                 Behaviour::Code(code) => Reply::Now(
-                    Command::error(code, "as scripted")
+                    Frame::error(code, "as scripted")
                         .with_ext("msgId", "")
                         .with_ext("queueId", 0)
                         .with_ext("queueOffset", 0),

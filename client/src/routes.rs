@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use proto::body::{MessageQueue, TopicRouteData};
 use proto::code::{request, response};
 use proto::header::GetRouteInfoRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -300,7 +300,7 @@ async fn ask_one(
         accept_standard_json_only: Some(true),
         ..Default::default()
     };
-    let mut request = Command::request(request::GET_ROUTEINFO_BY_TOPIC).with_header(&header);
+    let mut request = Frame::request(request::GET_ROUTEINFO_BY_TOPIC).with_header(&header);
     if aliases == Aliases::Ignored {
         // With aliases a slave may stand in for a missing master.
         request = request.with_ext(proto::alias::WITH_ALIASES, false);

@@ -31,7 +31,7 @@ use node::remoting::{Connection, Handler, Limits, Reply};
 use proto::body::SyncStateSet;
 use proto::code::{request, response};
 use proto::header::{HeaderError, PackedHeader};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -71,7 +71,7 @@ pub(crate) struct Rpc(pub(crate) Arc<Service>);
 struct QuestionLock(tokio::sync::Mutex<()>);
 
 impl Handler for Rpc {
-    fn handle(&self, connection: &Arc<Connection>, request: Command) -> Reply {
+    fn handle(&self, connection: &Arc<Connection>, request: Frame) -> Reply {
         let (access, began) = (&self.0.access, Instant::now());
         match access.answer(connection, &request) {
             Some(answer) => audit::logged(connection, request, Admission::Refused, |it| {
@@ -87,7 +87,7 @@ impl Handler for Rpc {
 }
 
 impl Rpc {
-    fn execute(&self, connection: &Arc<Connection>, request: Command, began: Instant) -> Reply {
+    fn execute(&self, connection: &Arc<Connection>, request: Frame, began: Instant) -> Reply {
         let service = self.0.clone();
         let (code, metrics) = (request.code, service.metrics.clone());
         if let Some(refusal) = unfit(&request) {
@@ -122,7 +122,7 @@ const LONGEST_FIELD: usize = 1_024;
 
 /// Refuses a request with a field that is too long or not printable. Names and addresses are shown in logs, files and
 /// on screens.
-fn unfit(request: &Command) -> Option<Command> {
+fn unfit(request: &Frame) -> Option<Frame> {
     let unfit = |value: &str| value.len() > LONGEST_FIELD || value.chars().any(char::is_control);
     let (field, value) = request.ext.iter().find(|it| unfit(it.1))?;
     let field = proto::printable(field);
@@ -132,12 +132,12 @@ fn unfit(request: &Command) -> Option<Command> {
         }
         _ => format!("field `{field}` has an unprintable character"),
     };
-    Some(Command::error(response::CONTROLLER_INVALID_REQUEST, text))
+    Some(Frame::error(response::CONTROLLER_INVALID_REQUEST, text))
 }
 
 /// The status for the metrics. As in RocketMQ, "success" is any answer, and "failed" is what the controller itself
 /// could not do.
-fn status(answer: &Command) -> &'static str {
+fn status(answer: &Frame) -> &'static str {
     if answer.code == response::SYSTEM_ERROR { "failed" } else { "success" }
 }
 
@@ -165,7 +165,7 @@ impl Service {
         common_labels(self.local.to_string(), self.config.load().group().to_owned(), peer)
     }
 
-    async fn answer(&self, command: Command) -> Result<Command, Failure> {
+    async fn answer(&self, command: Frame) -> Result<Frame, Failure> {
         match command.code {
             request::CONTROLLER_GET_METADATA_INFO => Ok(self.metadata()),
             request::CONTROLLER_GET_SYNC_STATE_DATA => self.sync_state_data(&command).await,
@@ -207,11 +207,11 @@ impl Failure {
         }
     }
 
-    fn answer(self) -> Command {
+    fn answer(self) -> Frame {
         match self {
-            Failure::Raft(RaftError::NotLeader) => Command::error(response::CONTROLLER_NOT_LEADER, self.to_string()),
-            Failure::Raft(_) | Failure::Header(_) => Command::error(response::SYSTEM_ERROR, self.to_string()),
-            Failure::Text(code, text) => Command::error(code, text),
+            Failure::Raft(RaftError::NotLeader) => Frame::error(response::CONTROLLER_NOT_LEADER, self.to_string()),
+            Failure::Raft(_) | Failure::Header(_) => Frame::error(response::SYSTEM_ERROR, self.to_string()),
+            Failure::Text(code, text) => Frame::error(code, text),
         }
     }
 }
@@ -247,8 +247,8 @@ fn code_of(why: &Refusal) -> i32 {
 }
 
 /// A refusal, with the header that RocketMQ sends even then.
-fn refused(why: &Refusal, header: &impl PackedHeader) -> Command {
-    Command::error(code_of(why), why.to_string()).with_header(header)
+fn refused(why: &Refusal, header: &impl PackedHeader) -> Frame {
+    Frame::error(code_of(why), why.to_string()).with_header(header)
 }
 
 /// The error for an outcome that the command cannot have. Only a controller of another version could produce it.

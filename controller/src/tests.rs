@@ -6,7 +6,7 @@ mod unknown_peers;
 use crate::{Config, Running, start};
 use node::listener::{Limits, Listener};
 use node::remoting::{Client, ClientOptions, Connection, Handler, Reply};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -33,14 +33,14 @@ struct Broker {
     id: i64,
     address: String,
     client: Client,
-    notified: Arc<Mutex<Vec<Command>>>,
+    notified: Arc<Mutex<Vec<Frame>>>,
     stop: CancellationToken,
 }
 
-struct Inbox(Arc<Mutex<Vec<Command>>>);
+struct Inbox(Arc<Mutex<Vec<Frame>>>);
 
 impl Handler for Inbox {
-    fn handle(&self, _: &Arc<Connection>, request: Command) -> Reply {
+    fn handle(&self, _: &Arc<Connection>, request: Frame) -> Reply {
         self.0.lock().expect("no test panics while holding it").push(request);
         Reply::None
     }
@@ -50,14 +50,14 @@ impl Handler for Inbox {
 impl Broker {
     async fn start(id: i64) -> Broker {
         let listener = Listener::bind("127.0.0.1:0").await.expect("binds");
-        let (notified, stop) = (Arc::<Mutex<Vec<Command>>>::default(), CancellationToken::new());
+        let (notified, stop) = (Arc::<Mutex<Vec<Frame>>>::default(), CancellationToken::new());
         let address = listener.local.to_string();
         tokio::spawn(listener.serve(Arc::new(Inbox(notified.clone())), None, Limits::default(), stop.clone()));
         Broker { id, address, client: Client::new(ClientOptions::default()), notified, stop }
     }
 
-    fn request(&self, code: i32) -> Command {
-        Command::request(code)
+    fn request(&self, code: i32) -> Frame {
+        Frame::request(code)
             .with_ext("clusterName", "c")
             .with_ext("brokerName", "a")
             .with_ext("brokerAddr", &self.address)
@@ -122,7 +122,7 @@ impl Group {
     }
 
     /// Asks all controllers in turn, until one answers with one of `codes`.
-    async fn ask(&self, request: Command, codes: &[i32]) -> Command {
+    async fn ask(&self, request: Frame, codes: &[i32]) -> Frame {
         let deadline = Instant::now() + TIMEOUT;
         let mut last = None;
         while Instant::now() < deadline {
@@ -137,10 +137,10 @@ impl Group {
         panic!("no answer with {codes:?}; the last was {last:?}")
     }
 
-    async fn until(&self, what: &str, is_so: impl Fn(&Command) -> bool) -> Duration {
+    async fn until(&self, what: &str, is_so: impl Fn(&Frame) -> bool) -> Duration {
         let begin = Instant::now();
         loop {
-            let it = self.ask(Command::request(1004).with_ext("brokerName", "a"), &[0]).await;
+            let it = self.ask(Frame::request(1004).with_ext("brokerName", "a"), &[0]).await;
             if is_so(&it) {
                 return begin.elapsed();
             }
@@ -152,7 +152,7 @@ impl Group {
     async fn leader(&self) -> usize {
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            let it = self.ask(Command::request(1005), &[0]).await;
+            let it = self.ask(Frame::request(1005), &[0]).await;
             if let Some(address) = it.ext.get("controllerLeaderAddress") {
                 return self.addresses.iter().position(|it| it == address).expect("one of ours");
             }
@@ -201,7 +201,7 @@ async fn a_dead_master_is_replaced_though_the_leader_died_before() {
     let stop = brokers[1].stop.clone();
     let heart = tokio::spawn(async move { stop.run_until_cancelled(beat).await });
     let alter =
-        Command::request(1001).with_ext("brokerName", "a").with_ext("masterBrokerId", 1).with_ext("masterEpoch", 1);
+        Frame::request(1001).with_ext("brokerName", "a").with_ext("masterBrokerId", 1).with_ext("masterEpoch", 1);
     let body = r#"{"syncStateSet":[1,2],"syncStateSetEpoch":1}"#;
     group.ask(alter.with_body(body.as_bytes().to_vec()), &[0, 2013]).await;
 

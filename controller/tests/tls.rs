@@ -5,7 +5,7 @@ use controller::{Running, start};
 use node::remoting::{Client, ClientOptions, Signing};
 use node::tls::{ClientTls, Mode, Settings};
 use proto::code::{request, response};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -46,7 +46,7 @@ impl Group {
     /// The leader, as soon as somebody says to be it.
     async fn leader(&self, client: &Client) -> Option<&String> {
         for address in &self.addresses {
-            let answer = client.call(address, Command::request(request::CONTROLLER_GET_METADATA_INFO), TIMEOUT).await;
+            let answer = client.call(address, Frame::request(request::CONTROLLER_GET_METADATA_INFO), TIMEOUT).await;
             if answer.is_ok_and(|it| it.ext.get("isLeader").is_some_and(|it| it == "true")) {
                 return Some(address);
             }
@@ -88,8 +88,8 @@ fn client(secret: Option<&str>, tls: Option<&Settings>) -> Client {
     Client::new(ClientOptions { credentials, signing: Signing::Challenge, tls, ..ClientOptions::default() })
 }
 
-fn apply_for_an_id() -> Command {
-    let it = Command::request(request::CONTROLLER_APPLY_BROKER_ID);
+fn apply_for_an_id() -> Frame {
+    let it = Frame::request(request::CONTROLLER_APPLY_BROKER_ID);
     let it = it.with_ext("clusterName", "c").with_ext("brokerName", "a").with_ext("appliedBrokerId", 1);
     it.with_ext("registerCheckCode", "127.0.0.1:1;1")
 }
@@ -107,15 +107,15 @@ async fn a_group_behind_tls_and_a_secret_serves_only_those_who_have_both() {
         assert_eq!(refused.code, response::NO_PERMISSION, "{refused:?}");
         assert!(refused.remark.is_some_and(|it| it.contains("needs a signature")));
     }
-    let sets = Command::request(request::CONTROLLER_GET_SYNC_STATE_DATA).with_body(r#"["a"]"#);
+    let sets = Frame::request(request::CONTROLLER_GET_SYNC_STATE_DATA).with_body(r#"["a"]"#);
     let read = client(None, Some(&tls)).call(leader, sets, TIMEOUT).await.expect("answers");
     assert_ne!(read.code, response::NO_PERMISSION, "reading is open");
     // A commit needs a majority, so the controllers reach each other through the same ports.
     assert_eq!(change(&operator).await.expect("answers").code, response::SUCCESS);
-    let config = operator.call(leader, Command::request(request::GET_CONTROLLER_CONFIG), TIMEOUT).await.unwrap();
+    let config = operator.call(leader, Frame::request(request::GET_CONTROLLER_CONFIG), TIMEOUT).await.unwrap();
     let config = String::from_utf8_lossy(&config.body).into_owned();
     assert!(config.contains("controllerSecretKey=******\n") && !config.contains("12345678"), "{config}");
-    let weaken = Command::request(request::UPDATE_CONTROLLER_CONFIG).with_body("controllerAclEnable=false\n");
+    let weaken = Frame::request(request::UPDATE_CONTROLLER_CONFIG).with_body("controllerAclEnable=false\n");
     assert_eq!(operator.call(leader, weaken, TIMEOUT).await.expect("answers").code, response::NO_PERMISSION);
     group.stop().await;
 }
@@ -141,13 +141,13 @@ async fn a_controller_listens_on_the_address_that_its_own_peer_entry_names() {
     let client = client(None, None);
     group.wait_leader(&client).await;
     let other = elsewhere(&group.addresses[0]);
-    let refused = client.call(&other, Command::request(1005), TIMEOUT).await.expect_err("does not listen there");
+    let refused = client.call(&other, Frame::request(1005), TIMEOUT).await.expect_err("does not listen there");
     assert_eq!(refused.to_string(), format!("{other}: connection refused"));
     group.stop().await;
     let group = Group::start(1, |_, it| it.bind_address = "0.0.0.0".into()).await;
     group.wait_leader(&client).await;
     let other = elsewhere(&group.addresses[0]);
-    client.call(&other, Command::request(1005), TIMEOUT).await.expect("bindAddress opens all addresses");
+    client.call(&other, Frame::request(1005), TIMEOUT).await.expect("bindAddress opens all addresses");
     group.stop().await;
 }
 

@@ -8,7 +8,7 @@ use proto::Decoded;
 use proto::ha::{HaProtocol, MasterPacket, SlavePacket};
 use proto::header::*;
 use proto::message::{self, Record};
-use proto::remoting::{Command, PackedFields};
+use proto::remoting::{Frame, PackedFields};
 use std::collections::BTreeMap;
 
 /// Frames of the remoting protocol, whole and in pieces.
@@ -17,11 +17,11 @@ pub fn remoting(data: &[u8]) {
     let cut = data.iter().map(|it| *it as usize).sum::<usize>() % (data.len() + 1);
     assert_eq!(frames(&[&data[..cut], &data[cut..]]), whole, "frames depend on how the bytes came in");
     for mut command in whole.into_iter().flatten() {
-        is_read_again(&command, Command::encode);
+        is_read_again(&command, Frame::encode);
         // In the binary form an empty text is a missing one.
         command.ext = command.ext.iter().filter(|(key, value)| !key.is_empty() && !value.is_empty()).collect();
         command.remark.take_if(|it| it.is_empty());
-        is_read_again(&command, Command::encode_binary);
+        is_read_again(&command, Frame::encode_binary);
     }
 }
 
@@ -68,22 +68,22 @@ pub fn grpc(data: &[u8]) {
     }
 }
 
-fn is_read_again(command: &Command, encode: fn(&Command, &mut BytesMut)) {
+fn is_read_again(command: &Frame, encode: fn(&Frame, &mut BytesMut)) {
     let mut bytes = BytesMut::new();
     encode(command, &mut bytes);
-    let again = Command::decode(&mut bytes).expect("our own frame").expect("a whole one");
+    let again = Frame::decode(&mut bytes).expect("our own frame").expect("a whole one");
     assert!(bytes.is_empty(), "a frame and {} bytes more", bytes.len());
     assert_eq!((again.code, again.opaque, &again.ext), (command.code, command.opaque, &command.ext));
     assert_eq!((again.flag, &again.remark, &again.body), (command.flag, &command.remark, &command.body));
 }
 
 /// All frames, and `None` for what ends the connection.
-fn frames(parts: &[&[u8]]) -> Vec<Option<Command>> {
+fn frames(parts: &[&[u8]]) -> Vec<Option<Frame>> {
     let (mut buf, mut found) = (BytesMut::new(), Vec::new());
     for part in parts {
         buf.extend_from_slice(part);
         loop {
-            match Command::decode(&mut buf) {
+            match Frame::decode(&mut buf) {
                 Ok(Some(command)) => found.push(Some(command)),
                 Ok(None) => break,
                 Err(_) => {
@@ -99,7 +99,7 @@ fn frames(parts: &[&[u8]]) -> Vec<Option<Command>> {
 /// Every typed header, of fields in lines `name=value`.
 pub fn headers(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
-    let mut command = Command::request(0);
+    let mut command = Frame::request(0);
     for (key, value) in text.lines().filter_map(|it| it.split_once('=')) {
         command.ext.insert(key, value);
     }

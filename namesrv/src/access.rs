@@ -13,7 +13,7 @@ use node::audit::{self, Admission};
 use node::remoting::{Client, Connection, Handler, Reply};
 use proto::code::request::*;
 use proto::code::response;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ pub(crate) struct Guard {
 }
 
 impl Handler for Guard {
-    fn handle(&self, connection: &Arc<Connection>, request: Command) -> Reply {
+    fn handle(&self, connection: &Arc<Connection>, request: Frame) -> Reply {
         let admission = if self.access.is_open() { Admission::Unsigned } else { Admission::Signed };
         match self.admit(connection, &request) {
             Ok(scope) => audit::logged(connection, request, admission, |it| self.execute(connection, it, scope)),
@@ -45,11 +45,11 @@ impl Handler for Guard {
 
 impl Guard {
     /// An `Err` is the answer to a request that is refused, or that asks for a challenge.
-    fn admit(&self, connection: &Connection, request: &Command) -> Result<Scope, Command> {
+    fn admit(&self, connection: &Connection, request: &Frame) -> Result<Scope, Frame> {
         let refusal = match &self.users {
             Some(_) if request.code == BATON_CHALLENGE && !self.access.knows(request) => {
                 let why = "this access key is not the brokers': sign each request as RocketMQ's clients do";
-                Some(Command::error(response::NO_PERMISSION, why))
+                Some(Frame::error(response::NO_PERMISSION, why))
             }
             _ if request.code == BATON_CHALLENGE => self.access.challenge(connection, request),
             Some(users) if only_reads(request.code) || is_for_super_users(request.code) => {
@@ -61,7 +61,7 @@ impl Guard {
         refusal.map_or(Ok(Scope::Everywhere), Err)
     }
 
-    fn admit_user(&self, users: &Users, connection: &Connection, request: &Command) -> Result<Scope, Command> {
+    fn admit_user(&self, users: &Users, connection: &Connection, request: &Frame) -> Result<Scope, Frame> {
         if self.access.has_signed(connection, request) {
             return Ok(Scope::Everywhere);
         }
@@ -81,7 +81,7 @@ impl Guard {
     }
 
     /// The cluster that a change names, by itself or by one of its broker sets.
-    fn named_cluster(&self, request: &Command) -> Option<String> {
+    fn named_cluster(&self, request: &Frame) -> Option<String> {
         match request.code {
             WIPE_WRITE_PERM_OF_BROKER | ADD_WRITE_PERM_OF_BROKER => {
                 self.registry.cluster_of(request.ext.get("brokerName")?)
@@ -91,7 +91,7 @@ impl Guard {
         }
     }
 
-    fn execute(&self, connection: &Arc<Connection>, request: Command, scope: Scope) -> Reply {
+    fn execute(&self, connection: &Arc<Connection>, request: Frame, scope: Scope) -> Reply {
         match (scope, &self.creates_topics) {
             (_, Some(client)) if request.code == GET_ROUTEINFO_BY_TOPIC => {
                 on_demand::route(&self.registry, client, connection, request)
@@ -104,7 +104,7 @@ impl Guard {
     }
 
     /// RocketMQ's Dashboard names no cluster, which means all. For a super user it means those of that user.
-    fn delete_topic(&self, connection: &Arc<Connection>, request: &Command, clusters: BTreeSet<String>) -> Reply {
+    fn delete_topic(&self, connection: &Arc<Connection>, request: &Frame, clusters: BTreeSet<String>) -> Reply {
         let delete = |cluster: String| self.registry.handle(connection, request.clone().with_ext(CLUSTER, cluster));
         let replies: Vec<Reply> = clusters.into_iter().map(delete).collect();
         Reply::Later(Box::pin(async move {
@@ -118,17 +118,17 @@ impl Guard {
                     return answer;
                 }
             }
-            Command::response(response::SUCCESS)
+            Frame::response(response::SUCCESS)
         }))
     }
 }
 
 /// A user's request is hashed for each broker set with that name, before anybody knows who has sent it.
-fn check_size(request: &Command) -> Result<(), Command> {
+fn check_size(request: &Frame) -> Result<(), Frame> {
     let most = if only_reads(request.code) { 4 << 10 } else { 64 << 10 };
     let size = request.ext.iter().map(|it| it.1.len()).sum::<usize>() + request.body.len();
     let refusal =
-        || Command::error(response::NO_PERMISSION, format!("a user's request of {size} bytes: want at most {most}"));
+        || Frame::error(response::NO_PERMISSION, format!("a user's request of {size} bytes: want at most {most}"));
     if size <= most { Ok(()) } else { Err(refusal()) }
 }
 
@@ -147,8 +147,8 @@ fn is_for_super_users(code: i32) -> bool {
 }
 
 /// Refuses a change with RocketMQ's signature that may have been cut from another request.
-fn cut(request: &Command) -> Option<Command> {
-    proto::acl::surplus(request).map(|why| Command::error(response::NO_PERMISSION, why))
+fn cut(request: &Frame) -> Option<Frame> {
+    proto::acl::surplus(request).map(|why| Frame::error(response::NO_PERMISSION, why))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use proto::MASTER_ID;
 use proto::alias::WITH_ALIASES;
 use proto::code::{request, response};
 use proto::header::CreateTopicRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::topic::{self, perm};
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ const QUEUES: i32 = 4;
 const LONGEST: Duration = Duration::from_secs(2);
 const INTERVAL: Duration = Duration::from_millis(2);
 
-pub(crate) fn route(registry: &Registry, client: &Client, from: &Arc<Connection>, question: Command) -> Reply {
+pub(crate) fn route(registry: &Registry, client: &Client, from: &Arc<Connection>, question: Frame) -> Reply {
     let (unknown, creation) = match (registry.handle(from, question.clone()), creation(&question)) {
         (Reply::Now(answer), Some(creation)) if answer.code == response::TOPIC_NOT_EXIST => (answer, creation),
         (reply, _) => return reply,
@@ -40,7 +40,7 @@ pub(crate) fn route(registry: &Registry, client: &Client, from: &Arc<Connection>
 }
 
 /// `None` for the brokers' own topics, and for Baton's tools, which only look.
-fn creation(question: &Command) -> Option<Command> {
+fn creation(question: &Frame) -> Option<Frame> {
     let name = question.ext.get("topic").filter(|it| !it.starts_with('%') && !topic::is_system_topic(it))?;
     let header = CreateTopicRequest {
         topic: name.to_owned(),
@@ -51,5 +51,5 @@ fn creation(question: &Command) -> Option<Command> {
         ..Default::default()
     };
     let is_of_tool = question.ext.contains_key(WITH_ALIASES);
-    (!is_of_tool).then(|| Command::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&header))
+    (!is_of_tool).then(|| Frame::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&header))
 }

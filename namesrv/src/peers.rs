@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use node::clock::monotonic_ms;
 use node::remoting::Client;
 use proto::code::{request, response};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -43,7 +43,7 @@ impl Peers {
     }
 
     pub(crate) async fn ask_all(&self, known: &Known) -> (Round, Vec<Peer>) {
-        let question = Command::request(request::BATON_PEER_ROUTES).with_ext(INSTANCE, &self.instance);
+        let question = Frame::request(request::BATON_PEER_ROUTES).with_ext(INSTANCE, &self.instance);
         let question = question.with_body(proto::json::to_vec(known));
         let (mut round, mut peers) = (Round { asked_at: monotonic_ms(), reports: Vec::new(), silent: 0 }, Vec::new());
         let answers = join_all(self.addresses.iter().map(|it| self.ask(it, question.clone()))).await;
@@ -63,7 +63,7 @@ impl Peers {
         (round, peers)
     }
 
-    async fn ask(&self, address: &str, question: Command) -> Result<Answer, String> {
+    async fn ask(&self, address: &str, question: Frame) -> Result<Answer, String> {
         let answer = self.client.call(address, question, TIMEOUT).await.map_err(|why| why.to_string())?;
         match answer.code {
             response::SUCCESS if answer.ext.get(INSTANCE) == Some(&self.instance) => Ok(Answer::Itself),

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use proto::Millis;
 use proto::alias::WITH_ALIASES;
 use proto::code::request::*;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 
 pub(crate) struct Published {
@@ -16,7 +16,7 @@ pub(crate) struct Published {
     /// Whether clients of several networks get different addresses.
     depends_on_asker: bool,
     /// Answers that take long to encode. Each is encoded once.
-    lists: Mutex<BTreeMap<List, Command>>,
+    lists: Mutex<BTreeMap<List, Frame>>,
 }
 
 /// Lists that are kept. Further ones are encoded for each request, because peers can invent clusters and networks.
@@ -32,7 +32,7 @@ impl Published {
     }
 
     /// Answers a question; `None` for a request that changes something.
-    pub(crate) fn answer(&self, now: Millis, asker: Asker, request: &Command) -> Option<Command> {
+    pub(crate) fn answer(&self, now: Millis, asker: Asker, request: &Frame) -> Option<Frame> {
         let Some(list) = self.list(asker, request) else { return self.nameserver.read(now, asker, request) };
         if let Some(known) = self.lists.lock().get(&list) {
             return Some(known.clone());
@@ -47,7 +47,7 @@ impl Published {
 
     /// The key of the list that answers the request; `None` if the answer is not kept. Peers cannot make many such
     /// keys: unknown clusters and namespaces have none.
-    fn list(&self, asker: Asker, request: &Command) -> Option<List> {
+    fn list(&self, asker: Asker, request: &Frame) -> Option<List> {
         let field = |key: &str| request.ext.get(key).map(str::to_owned).unwrap_or_default();
         let view = || if self.depends_on_asker { self.nameserver.table.view_of(asker) } else { String::new() };
         let of = match request.code {
@@ -77,13 +77,13 @@ mod tests {
     fn a_list_is_encoded_once_and_an_unknown_cluster_s_is_not_kept() {
         let published = Published::new(Nameserver::default());
         let asker = Asker { ip: [10, 0, 0, 9].into(), reached: [10, 0, 0, 1].into(), connection: 1 };
-        let all = Command::request(GET_ALL_TOPIC_LIST_FROM_NAMESERVER);
+        let all = Frame::request(GET_ALL_TOPIC_LIST_FROM_NAMESERVER);
         let [first, second] = [0, 1].map(|now| published.answer(now, asker, &all).unwrap().body);
         assert_eq!((&first[..], first.as_ptr()), (&br#"{"topicList":[]}"#[..], second.as_ptr()));
-        let unknown = Command::request(GET_TOPICS_BY_CLUSTER).with_ext("cluster", "x");
+        let unknown = Frame::request(GET_TOPICS_BY_CLUSTER).with_ext("cluster", "x");
         assert_eq!(published.answer(0, asker, &unknown).unwrap().body, first);
         assert_eq!(published.lists.lock().len(), 1);
-        assert!(published.answer(0, asker, &Command::request(REGISTER_BROKER)).is_none());
+        assert!(published.answer(0, asker, &Frame::request(REGISTER_BROKER)).is_none());
     }
 
     #[test]
@@ -99,7 +99,7 @@ mod tests {
         let published = Published::new(nameserver);
         let list = |ip: [u8; 4], connection| {
             let asker = Asker { ip: ip.into(), reached: [10, 0, 0, 1].into(), connection };
-            published.answer(0, asker, &Command::request(GET_BROKER_CLUSTER_INFO)).unwrap().body
+            published.answer(0, asker, &Frame::request(GET_BROKER_CLUSTER_INFO)).unwrap().body
         };
         let names = |list: &[u8], address: &str| String::from_utf8_lossy(list).contains(address);
         let first = list([10, 0, 0, 1], 1);

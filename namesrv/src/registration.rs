@@ -20,7 +20,7 @@ use proto::body::{
 };
 use proto::header::{HeaderError, RegisterBrokerRequest};
 use proto::network::{ADDRESS_BY_NETWORK, AddressByNetwork};
-use proto::remoting::{Command, MAX_FRAME};
+use proto::remoting::{Frame, MAX_FRAME};
 use std::collections::BTreeMap;
 use std::io::Read;
 
@@ -59,7 +59,7 @@ struct Topics {
 }
 
 impl Registration {
-    pub(crate) fn decode(request: &Command, connection: ConnectionId) -> Result<Registration, RegistrationError> {
+    pub(crate) fn decode(request: &Frame, connection: ConnectionId) -> Result<Registration, RegistrationError> {
         let header: RegisterBrokerRequest = request.header()?;
         let crc = header.body_crc32.unwrap_or(0);
         if crc != 0 && crc != body_crc(&request.body) {
@@ -104,7 +104,7 @@ impl Registration {
     }
 }
 
-fn address_by_network(request: &Command) -> Result<AddressByNetwork, RegistrationError> {
+fn address_by_network(request: &Frame) -> Result<AddressByNetwork, RegistrationError> {
     let text = request.ext.get(ADDRESS_BY_NETWORK).unwrap_or("");
     AddressByNetwork::parse(list(text)).ok_or(RegistrationError::AddressByNetwork)
 }

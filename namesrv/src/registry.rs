@@ -22,7 +22,7 @@ use proto::alias::WITH_ALIASES;
 use proto::body::PROXY_REPORT;
 use proto::code::{request, response};
 use proto::header::CheckReplicaRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{BrokerId, Millis};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -46,8 +46,8 @@ const ROUNDS: usize = 3;
 /// Messages to the task that owns the tables.
 pub(crate) enum Input {
     Change {
-        request: Command,
-        reply: oneshot::Sender<Command>,
+        request: Frame,
+        reply: oneshot::Sender<Frame>,
     },
     Register {
         from: Arc<Connection>,
@@ -151,12 +151,12 @@ impl Registry {
         }
     }
 
-    fn change(&self, request: Command) -> BoxFuture<'static, Command> {
+    fn change(&self, request: Frame) -> BoxFuture<'static, Frame> {
         let answer = self.ask(|reply| Input::Change { request, reply });
         async move { answer.await.unwrap_or_else(|refused| refused) }.boxed()
     }
 
-    fn register(&self, from: &Arc<Connection>, request: Command) -> BoxFuture<'static, Command> {
+    fn register(&self, from: &Arc<Connection>, request: Frame) -> BoxFuture<'static, Frame> {
         let (registry, from) = (self.clone(), from.clone());
         let compressed = request.ext.get("compressed").is_some_and(|it| it.eq_ignore_ascii_case("true"));
         if request.body.len() <= LARGE && !compressed {
@@ -181,7 +181,7 @@ impl Registry {
         async move { task.await.unwrap_or_else(|_| stopping()) }.boxed()
     }
 
-    async fn submit_large(&self, from: &Arc<Connection>, request: Command) -> Result<Outcome, Command> {
+    async fn submit_large(&self, from: &Arc<Connection>, request: Frame) -> Result<Outcome, Frame> {
         let reservation = from.long_work.clone().reserve().await;
         let (turn, id) = (self.decoders.clone().acquire_owned().await.map_err(|_| stopping())?, from.id);
         // The work keeps the turn, because it goes on when the peer hangs up.
@@ -201,26 +201,26 @@ impl Registry {
     }
 
     /// Takes a replica out of the routes if it does not answer. Its host may be lost, which closes no connection.
-    fn check_replica(&self, request: &Command) -> BoxFuture<'static, Command> {
+    fn check_replica(&self, request: &Frame) -> BoxFuture<'static, Frame> {
         let connection = request.header().map(|replica| self.ask(|reply| Input::ConnectionOf(replica, reply)));
         let owner = self.owner.clone();
         Box::pin(async move {
             let replica = match connection {
                 Ok(connection) => connection.await.ok().flatten(),
-                Err(error) => return Command::error(response::SYSTEM_ERROR, error.to_string()),
+                Err(error) => return Frame::error(response::SYSTEM_ERROR, error.to_string()),
             };
             if let Some(replica) = replica
-                && replica.call(Command::request(request::BROKER_HEARTBEAT), QUICK_SIGN_OF_LIFE).await.is_err()
+                && replica.call(Frame::request(request::BROKER_HEARTBEAT), QUICK_SIGN_OF_LIFE).await.is_err()
             {
                 replica.close();
                 let _stopping = owner.send(Input::Forget(replica.id)).await;
             }
-            Command::response(response::SUCCESS)
+            Frame::response(response::SUCCESS)
         })
     }
 
     /// If two brokers claim one name, the one that answers keeps it. The other one is told the address of the first.
-    async fn resolve_conflict(&self, from: &Arc<Connection>, first: Asked<Outcome>) -> Command {
+    async fn resolve_conflict(&self, from: &Arc<Connection>, first: Asked<Outcome>) -> Frame {
         let mut outcome = first.await;
         for _ in 0..ROUNDS {
             let (holder, registration, rival) = match outcome {
@@ -229,7 +229,7 @@ impl Registry {
             };
             // Any answer proves that the broker is alive. RocketMQ's brokers answer that they do not know the request.
             let is_alive = match &rival {
-                Some(rival) => rival.call(Command::request(request::BROKER_HEARTBEAT), SIGN_OF_LIFE).await.is_ok(),
+                Some(rival) => rival.call(Frame::request(request::BROKER_HEARTBEAT), SIGN_OF_LIFE).await.is_ok(),
                 None => false,
             };
             if is_alive {
@@ -246,14 +246,14 @@ impl Registry {
     }
 }
 
-type Asked<T> = BoxFuture<'static, Result<T, Command>>;
+type Asked<T> = BoxFuture<'static, Result<T, Frame>>;
 
-fn decode(request: &Command, connection: ConnectionId) -> Result<Box<Registration>, Command> {
-    let refused = |e: crate::registration::RegistrationError| Command::error(response::SYSTEM_ERROR, e.to_string());
+fn decode(request: &Frame, connection: ConnectionId) -> Result<Box<Registration>, Frame> {
+    let refused = |e: crate::registration::RegistrationError| Frame::error(response::SYSTEM_ERROR, e.to_string());
     Registration::decode(request, connection).map(Box::new).map_err(refused)
 }
 
-fn taken(holder: &str, registration: &Registration) -> Command {
+fn taken(holder: &str, registration: &Registration) -> Frame {
     let Member { cluster, address, broker_set } = &registration.member;
     let id = registration.broker_id;
     static TAKEN: LogLimiter = LogLimiter::new();
@@ -264,11 +264,11 @@ fn taken(holder: &str, registration: &Registration) -> Command {
         "{broker_set} with id {id} is {holder}, which answers; {address} of cluster {cluster} claims the same name: \
          give it another brokerName, or another brokerId if it is to be a replica"
     );
-    Command::error(response::SYSTEM_ERROR, remark)
+    Frame::error(response::SYSTEM_ERROR, remark)
 }
 
 impl Handler for Registry {
-    fn handle(&self, connection: &Arc<Connection>, mut request: Command) -> Reply {
+    fn handle(&self, connection: &Arc<Connection>, mut request: Frame) -> Reply {
         let (code, began, now) = (request.code, Instant::now(), monotonic_ms());
         let asker = asker(connection);
         if is_of_tool(&request) {
@@ -284,9 +284,9 @@ impl Handler for Registry {
             self.proxies.write().on_report(now, asker, report);
         }
         let answer = match code {
-            request::BATON_PROXIES => Some(
-                Command::response(response::SUCCESS).with_body(proto::json::to_vec(&self.proxies.read().list(now))),
-            ),
+            request::BATON_PROXIES => {
+                Some(Frame::response(response::SUCCESS).with_body(proto::json::to_vec(&self.proxies.read().list(now))))
+            }
             _ => self.published.load().answer(now, asker, &request),
         };
         if let Some(answer) = answer {
@@ -321,10 +321,10 @@ fn asker(connection: &Connection) -> Asker {
     Asker { ip: connection.peer.ip().to_canonical(), reached: connection.local.ip(), connection: connection.id }
 }
 
-fn overloaded() -> Command {
-    Command::error(response::SYSTEM_BUSY, "[OVERLOAD]system busy, start flow control for a while")
+fn overloaded() -> Frame {
+    Frame::error(response::SYSTEM_BUSY, "[OVERLOAD]system busy, start flow control for a while")
 }
 
-fn stopping() -> Command {
-    Command::error(response::SYSTEM_BUSY, "nameserver is stopping; ask another one")
+fn stopping() -> Frame {
+    Frame::error(response::SYSTEM_BUSY, "nameserver is stopping; ask another one")
 }

@@ -17,7 +17,7 @@ use crate::route::{Asker, RouteTable, Rules};
 use proto::Millis;
 use proto::code::{request, response};
 use proto::header::HeaderError;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ pub(crate) struct Nameserver {
 /// An answer, and the file that must be written before the answer is sent.
 #[derive(Debug)]
 pub(crate) struct Answer {
-    pub(crate) command: Command,
+    pub(crate) command: Frame,
     pub(crate) save: Option<Save>,
 }
 
@@ -73,10 +73,10 @@ pub(crate) enum Keeping {
     IfPossible,
 }
 
-type Result<T = Command> = std::result::Result<T, HeaderError>;
+type Result<T = Frame> = std::result::Result<T, HeaderError>;
 
-impl From<Command> for Answer {
-    fn from(command: Command) -> Answer {
+impl From<Frame> for Answer {
+    fn from(command: Frame) -> Answer {
         Answer { command, save: None }
     }
 }
@@ -88,7 +88,7 @@ impl Nameserver {
     }
 
     /// Answers a question; `None` for a request that changes something.
-    pub(crate) fn read(&self, now: Millis, asker: Asker, command: &Command) -> Option<Command> {
+    pub(crate) fn read(&self, now: Millis, asker: Asker, command: &Frame) -> Option<Frame> {
         use request::*;
         let answer = match command.code {
             GET_ROUTEINFO_BY_TOPIC => self.route_info(now, asker, command),
@@ -109,7 +109,7 @@ impl Nameserver {
     }
 
     /// Executes a request that is neither a question nor a registration.
-    pub(crate) fn change(&mut self, now: Millis, message: &Command) -> Answer {
+    pub(crate) fn change(&mut self, now: Millis, message: &Frame) -> Answer {
         use request::*;
         let answer = match message.code {
             PUT_KV_CONFIG => self.put_kv(message),
@@ -126,7 +126,7 @@ impl Nameserver {
             BATON_PEER_ROUTES => Ok(self.peer_routes(now, message).into()),
             other => {
                 let remark = format!(" request type {other} not supported");
-                Ok(Command::error(response::REQUEST_CODE_NOT_SUPPORTED, remark).into())
+                Ok(Frame::error(response::REQUEST_CODE_NOT_SUPPORTED, remark).into())
             }
         };
         answer.unwrap_or_else(|error| refused(error).into())
@@ -142,12 +142,12 @@ impl Nameserver {
 
 /// Java answers a missing field with code 1 and the text of a NullPointerException. This answer names the field
 /// instead.
-fn refused(error: HeaderError) -> Command {
-    Command::error(response::SYSTEM_ERROR, error.to_string())
+fn refused(error: HeaderError) -> Frame {
+    Frame::error(response::SYSTEM_ERROR, error.to_string())
 }
 
-fn success() -> Command {
-    Command::response(response::SUCCESS)
+fn success() -> Frame {
+    Frame::response(response::SUCCESS)
 }
 
 #[cfg(test)]

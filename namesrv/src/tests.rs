@@ -4,7 +4,7 @@ use super::*;
 use node::remoting::{Connection, Handler, Reply, Signing};
 use proto::body::{ClusterInfo, RegisterBrokerBody, TopicConfig, TopicRouteData};
 use proto::header::RegisterBrokerRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
@@ -51,7 +51,7 @@ fn client() -> Client {
     Client::new(ClientOptions::default())
 }
 
-fn registration(id: i64, address: &str, state_version: i64, timeout: Option<i64>) -> Command {
+fn registration(id: i64, address: &str, state_version: i64, timeout: Option<i64>) -> Frame {
     let header = RegisterBrokerRequest {
         cluster_name: "c".into(),
         broker_name: "broker-a".into(),
@@ -66,15 +66,15 @@ fn registration(id: i64, address: &str, state_version: i64, timeout: Option<i64>
         let config = TopicConfig { topic_name: topic.into(), ..TopicConfig::default() };
         body.topic_config_serialize_wrapper.topic_config_table.insert(topic.into(), config);
     }
-    Command::request(103).with_header(&header).with_body(proto::json::to_vec(&body))
+    Frame::request(103).with_header(&header).with_body(proto::json::to_vec(&body))
 }
 
-async fn register(client: &Client, to: &str, registration: Command) {
+async fn register(client: &Client, to: &str, registration: Frame) {
     assert_eq!(client.call(to, registration, LONG).await.unwrap().code, 0);
 }
 
 async fn master(client: &Client, of: &str) -> Option<String> {
-    let answer = client.call(of, Command::request(105).with_ext("topic", "T"), LONG).await.unwrap();
+    let answer = client.call(of, Frame::request(105).with_ext("topic", "T"), LONG).await.unwrap();
     let route: Option<TopicRouteData> = (answer.code == 0).then(|| proto::json::from_slice(&answer.body).unwrap());
     route?.broker_datas[0].broker_addrs.get(&0).cloned()
 }
@@ -109,8 +109,8 @@ async fn tools_find_each_broker_of_a_route_in_the_table() {
     let alias = registration(0, "10.0.0.2:10911", 1, None);
     let alias = names.iter().fold(alias, |it, (key, value)| it.with_ext(key, value));
     register(&two, &ns.address, alias).await;
-    let java = |code| Command { language: proto::remoting::Language::JAVA, ..Command::request(code) };
-    let route = async |client: &Client, request: Command| -> Vec<String> {
+    let java = |code| Frame { language: proto::remoting::Language::JAVA, ..Frame::request(code) };
+    let route = async |client: &Client, request: Frame| -> Vec<String> {
         let answer = client.call(&ns.address, request.with_ext("topic", "T"), LONG).await.unwrap();
         let route: TopicRouteData = proto::json::from_slice(&answer.body).unwrap();
         let queues = route.queue_datas.into_iter().map(|it| it.broker_name);
@@ -124,7 +124,7 @@ async fn tools_find_each_broker_of_a_route_in_the_table() {
         let found = route(tool, java(105)).await;
         assert!(found.iter().all(|it| table.broker_addr_table.contains_key(it)) && !found.is_empty(), "{found:?}");
     }
-    assert_eq!(route(&producer, Command::request(105)).await, both);
+    assert_eq!(route(&producer, Frame::request(105)).await, both);
     ns.stop().await;
 }
 
@@ -148,18 +148,18 @@ async fn clients_of_two_networks_get_two_addresses_of_one_broker() {
     register(&broker, &ns.address, registration).await;
     assert_eq!(master(&client(), &ns.address).await.as_deref(), Some("127.0.0.1:10911"));
     assert_eq!(master(&broker, &ns.address).await.as_deref(), Some("10.0.0.1:10911"), "a broker asks");
-    let route = Command::request(105).with_ext("topic", "T").with_ext("batonRegisteredAddresses", true);
+    let route = Frame::request(105).with_ext("topic", "T").with_ext("batonRegisteredAddresses", true);
     let answer = client().call(&ns.address, route, LONG).await.unwrap();
     assert!(String::from_utf8_lossy(&answer.body).contains("10.0.0.1:10911"), "a broker asks over another connection");
 
     let mut proxy = TcpStream::connect(&ns.address).await.unwrap();
     let mut bytes = bytes::BytesMut::from(&b"PROXY TCP4 192.168.7.7 10.0.0.2 40000 9876\r\n"[..]);
-    Command::request(106).encode(&mut bytes);
+    Frame::request(106).encode(&mut bytes);
     proxy.write_all(&bytes).await.unwrap();
     bytes.clear();
     let answer = loop {
         assert_ne!(proxy.read_buf(&mut bytes).await.unwrap(), 0, "the nameserver has closed the connection");
-        if let Some(answer) = Command::decode(&mut bytes).unwrap() {
+        if let Some(answer) = Frame::decode(&mut bytes).unwrap() {
             break answer;
         }
     };
@@ -231,12 +231,12 @@ async fn a_silent_broker_expires_and_its_connection_is_closed() {
 #[tokio::test]
 async fn key_value_settings_survive_a_restart() {
     let ns = Fixture::start(Config::default()).await;
-    let put = Command::request(100).with_ext("namespace", "N").with_ext("key", "k").with_ext("value", "v");
+    let put = Frame::request(100).with_ext("namespace", "N").with_ext("key", "k").with_ext("value", "v");
     assert_eq!(client().call(&ns.address, put, LONG).await.unwrap().code, 0);
     let dir = ns.stop().await;
     let path = dir.path().join("namesrv/kvConfig.json").display().to_string();
     let ns = Fixture::start(Config { kv_config_path: path, ..Config::default() }).await;
-    let get = Command::request(101).with_ext("namespace", "N").with_ext("key", "k");
+    let get = Frame::request(101).with_ext("namespace", "N").with_ext("key", "k");
     assert_eq!(&client().call(&ns.address, get, LONG).await.unwrap().ext["value"], "v");
     ns.stop().await;
 }
@@ -249,7 +249,7 @@ async fn two_nameservers_with_one_file_lose_no_key_value_settings() {
     let config = || Config { kv_config_path: path.clone(), ..Config::default() };
     let (one, two) = (Fixture::start(config()).await, Fixture::start(config()).await);
     let put = async |to: &Fixture, key: &str| {
-        let put = Command::request(100).with_ext("namespace", "N").with_ext("key", key).with_ext("value", "v");
+        let put = Frame::request(100).with_ext("namespace", "N").with_ext("key", key).with_ext("value", "v");
         let answer = client().call(&to.address, put, LONG).await.unwrap();
         (answer.code, answer.remark.unwrap_or_default())
     };
@@ -316,16 +316,16 @@ async fn a_nameserver_that_listens_on_all_addresses_accepts_a_signature_for_one_
 struct BrokerWithUser;
 
 impl Handler for BrokerWithUser {
-    fn handle(&self, _: &Arc<Connection>, request: Command) -> Reply {
+    fn handle(&self, _: &Arc<Connection>, request: Frame) -> Reply {
         let body = match request.code {
             26 => "authenticationEnabled=true\n",
             3005 => r#"[{"username":"u","password":"secret"}]"#,
             3010 => {
                 r#"[{"subject":"User:u","policies":[{"entries":[{"resource":"Topic:T","actions":["Pub"],"decision":"Allow"}]}]}]"#
             }
-            _ => return Reply::Now(Command::error(3, "unknown")),
+            _ => return Reply::Now(Frame::error(3, "unknown")),
         };
-        Reply::Now(Command::response(0).with_body(body))
+        Reply::Now(Frame::response(0).with_body(body))
     }
 
     fn closed(&self, _: &Arc<Connection>) {}
@@ -355,7 +355,7 @@ async fn only_users_of_the_brokers_look_up_their_topics() {
 
     let user = signer("u", "secret", Signing::RocketMq);
     let look_up = async |by: &Client, topic: &str| {
-        let question = Command::request(105).with_ext("topic", topic);
+        let question = Frame::request(105).with_ext("topic", topic);
         by.call(&ns.address, question, LONG).await.unwrap().code
     };
     let deadline = Instant::now() + LONG;
@@ -364,7 +364,7 @@ async fn only_users_of_the_brokers_look_up_their_topics() {
         sleep(Duration::from_millis(10)).await;
     }
     assert_eq!(look_up(&user, "U").await, 16, "no policy");
-    let large = Command::request(105).with_ext("topic", "T").with_body(vec![0; 5_000]);
+    let large = Frame::request(105).with_ext("topic", "T").with_body(vec![0; 5_000]);
     assert_eq!(user.call(&ns.address, large, LONG).await.unwrap().code, 16, "it is not even hashed");
     assert_eq!(look_up(&client(), "T").await, 16, "no signature");
     assert_eq!(look_up(&signer("u", "guess", Signing::RocketMq), "T").await, 16);
@@ -385,11 +385,11 @@ async fn a_nameserver_that_starts_while_a_master_is_down_takes_the_users_of_its_
         (signer("inner", "inner-secret", Signing::Challenge), signer("admin", "secret", Signing::RocketMq));
     register(&slave, &ns.address, request).await;
     let deadline = Instant::now() + LONG;
-    while user.call(&ns.address, Command::request(106), LONG).await.unwrap().code != 0 {
+    while user.call(&ns.address, Frame::request(106), LONG).await.unwrap().code != 0 {
         assert!(Instant::now() < deadline, "the nameserver never learns of the user");
         sleep(Duration::from_millis(10)).await;
     }
-    let delete = Command::request(216).with_ext("topic", "T");
+    let delete = Frame::request(216).with_ext("topic", "T");
     assert_eq!(user.call(&ns.address, delete, LONG).await.unwrap().code, 16, "the master may have deleted this user");
     ns.stop().await;
     serving.await.unwrap();
@@ -399,7 +399,7 @@ async fn a_nameserver_that_starts_while_a_master_is_down_takes_the_users_of_its_
 struct BrokerOf(&'static str);
 
 impl Handler for BrokerOf {
-    fn handle(&self, _: &Arc<Connection>, request: Command) -> Reply {
+    fn handle(&self, _: &Arc<Connection>, request: Frame) -> Reply {
         let user = |name, kind| serde_json::json!({ "username": name, "password": self.0, "userType": kind });
         let all = serde_json::json!({ "resource": "*", "actions": ["All"], "decision": "Allow" });
         let body = match request.code {
@@ -407,7 +407,7 @@ impl Handler for BrokerOf {
             3005 => serde_json::json!([user("admin", "Super"), user("app", "Normal")]).to_string(),
             _ => serde_json::json!([{ "subject": "User:app", "policies": [{ "entries": [all] }] }]).to_string(),
         };
-        Reply::Now(Command::response(0).with_body(body))
+        Reply::Now(Frame::response(0).with_body(body))
     }
 
     fn closed(&self, _: &Arc<Connection>) {}
@@ -426,10 +426,10 @@ async fn the_users_of_one_cluster_have_no_power_over_another() {
         tokio::spawn(broker.serve(Arc::new(BrokerOf(name)), None, Limits::default(), ns.stop.clone()));
         register(&brokers, &ns.address, request.with_ext("brokerName", name).with_ext("clusterName", name)).await;
     }
-    let ask = async |name: &str, password: &str, request: Command| {
+    let ask = async |name: &str, password: &str, request: Frame| {
         signer(name, password, Signing::RocketMq).call(&ns.address, request, LONG).await.unwrap()
     };
-    let look_up = || Command::request(105).with_ext("topic", "T");
+    let look_up = || Frame::request(105).with_ext("topic", "T");
     let deadline = Instant::now() + LONG;
     while ask("app", "one", look_up()).await.code != 0 || ask("app", "two", look_up()).await.code != 0 {
         assert!(Instant::now() < deadline, "one name does not get in with both of its passwords");
@@ -437,8 +437,8 @@ async fn the_users_of_one_cluster_have_no_power_over_another() {
     }
     assert_eq!(ask("admin", "open", look_up()).await.code, 16, "anybody may have created this user");
 
-    let wipe = |set: &str| Command::request(205).with_ext("brokerName", set);
-    let delete = || Command::request(216).with_ext("topic", "T");
+    let wipe = |set: &str| Frame::request(205).with_ext("brokerName", set);
+    let delete = || Frame::request(216).with_ext("topic", "T");
     for (name, password, request, code) in [
         ("admin", "open", wipe("open"), 16),
         ("admin", "one", wipe("two"), 16),
@@ -449,7 +449,7 @@ async fn the_users_of_one_cluster_have_no_power_over_another() {
         ("admin", "one", wipe("one"), 0),
         ("inner", "inner-secret", wipe("two"), 0),
         ("admin", "one", delete(), 0),
-        ("admin", "one", Command::request(102).with_ext("namespace", "ORDER_TOPIC_CONFIG").with_ext("key", "T"), 0),
+        ("admin", "one", Frame::request(102).with_ext("namespace", "ORDER_TOPIC_CONFIG").with_ext("key", "T"), 0),
     ] {
         assert_eq!(ask(name, password, request.clone()).await.code, code, "{name} of {password}: {request:?}");
     }

@@ -8,7 +8,7 @@ use crate::route::{Asker, ConnectionId};
 use proto::Millis;
 use proto::alias::WITH_ALIASES;
 use proto::code::request;
-use proto::remoting::{Command, Language};
+use proto::remoting::{Frame, Language};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -47,7 +47,7 @@ impl Tools {
 }
 
 /// Whether only tools send this request. Those that know aliases say what they want.
-pub(crate) fn is_of_tool(request: &Command) -> bool {
+pub(crate) fn is_of_tool(request: &Frame) -> bool {
     use request::*;
     let is_theirs = matches!(
         request.code,

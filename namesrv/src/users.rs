@@ -12,7 +12,7 @@ use futures_util::future::join_all;
 use node::log_limiter::LogLimiter;
 use node::remoting::{Client, Connection};
 use proto::code::{request, response};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -70,7 +70,7 @@ impl Users {
     }
 
     /// Admits a question that a user with the necessary rights has signed. An `Err` is the refusal.
-    pub(crate) fn admit_reader(&self, connection: &Connection, command: &Command) -> Result<(), Command> {
+    pub(crate) fn admit_reader(&self, connection: &Connection, command: &Frame) -> Result<(), Frame> {
         let received = Received::without_store(command, connection.source.ip());
         let Err(mut why) = self.reading.admit(&self.own, &received) else { return Ok(()) };
         for (_, _, directory) in self.sets.load().iter() {
@@ -84,9 +84,9 @@ impl Users {
     pub(crate) fn admit_super_user(
         &self,
         connection: &Connection,
-        command: &Command,
+        command: &Frame,
         named: Option<&str>,
-    ) -> Result<Scope, Command> {
+    ) -> Result<Scope, Frame> {
         let from = connection.source.ip();
         let (rules, received) = (Rules::default(), Received::without_store(command, from));
         let Err(mut why) = rules.admit(&self.own, &received) else { return Ok(Scope::Everywhere) };
@@ -108,14 +108,14 @@ impl Users {
         if clusters.is_empty() { Err(self.refuse(connection, command, &why)) } else { Ok(Scope::Clusters(clusters)) }
     }
 
-    fn refuse(&self, connection: &Connection, command: &Command, why: &Refusal) -> Command {
+    fn refuse(&self, connection: &Connection, command: &Frame, why: &Refusal) -> Frame {
         // The name may also be new in one set, and have another password in the others.
         if matches!(why, Refusal::Unknown(_) | Refusal::Signature) {
             self.unknown.notify_one();
         }
         let (peer, code) = (connection.source, command.code);
         REFUSED.log(|suppressed| warn!(%peer, code, %why, suppressed, "refused a client"));
-        Command::error(response::NO_PERMISSION, why.to_string())
+        Frame::error(response::NO_PERMISSION, why.to_string())
     }
 
     /// Asks the masters again and again, until stopped.
@@ -215,7 +215,7 @@ async fn list<T: DeserializeOwned>(client: &Client, master: &str, code: i32) -> 
 }
 
 async fn call(client: &Client, master: &str, code: i32) -> Result<Bytes, String> {
-    let answer = client.call(master, Command::request(code), TIMEOUT).await.map_err(|why| why.to_string())?;
+    let answer = client.call(master, Frame::request(code), TIMEOUT).await.map_err(|why| why.to_string())?;
     match answer.code {
         response::SUCCESS => Ok(answer.body),
         code => Err(format!("{master} answered {code}: {}", answer.remark.unwrap_or_default())),

@@ -13,7 +13,7 @@ use crate::remoting::{Connection, canonical};
 use proto::code::{request, response};
 use proto::header::{ChallengeRequest, ChallengeResponse};
 use proto::printable;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::signature::{Agreed, Session};
 use std::net::SocketAddr;
 use tracing::warn;
@@ -45,13 +45,13 @@ impl Access {
 
     /// Answers request 31030 (`BATON_CHALLENGE`); `None` for any other request. A peer that asked for a challenge must
     /// sign with it from then on. If it signs this request too, it gets the proof that this process has the secret.
-    pub fn challenge(&self, connection: &Connection, command: &Command) -> Option<Command> {
+    pub fn challenge(&self, connection: &Connection, command: &Frame) -> Option<Frame> {
         if command.code != request::BATON_CHALLENGE {
             return None;
         }
         let (mut answer, mut remark) = (ChallengeResponse::default(), None);
         match (command.header(), &self.wanted) {
-            (Err(why), _) => return Some(Command::error(response::SYSTEM_ERROR, why.to_string())),
+            (Err(why), _) => return Some(Frame::error(response::SYSTEM_ERROR, why.to_string())),
             (Ok(_), None) => {}
             (Ok(_), Some(_)) if proto::signature::is_signed(command) => {
                 if let Some(refusal) = self.refuse(connection, command) {
@@ -73,7 +73,7 @@ impl Access {
                 }
             },
         }
-        Some(Command { remark, ..Command::response(response::SUCCESS).with_header(&answer) })
+        Some(Frame { remark, ..Frame::response(response::SUCCESS).with_header(&answer) })
     }
 
     /// Whether everybody may send every request, because no secret is set.
@@ -82,14 +82,14 @@ impl Access {
     }
 
     /// Whether the request for a challenge names the secret that is wanted here.
-    pub fn knows(&self, hello: &Command) -> bool {
+    pub fn knows(&self, hello: &Frame) -> bool {
         let asked = hello.header().map(|it: ChallengeRequest| it.access_key);
         self.wanted.as_ref().is_some_and(|it| asked.as_ref() == Ok(&it.access_key))
     }
 
     /// Whether a process that knows the secret has signed the request for this connection. False without a secret. Call
     /// this in order of arrival, because signed requests are numbered.
-    pub fn has_signed(&self, connection: &Connection, request: &Command) -> bool {
+    pub fn has_signed(&self, connection: &Connection, request: &Frame) -> bool {
         match &mut *connection.signs.lock() {
             PeerSigning::Session(session) => session.verify(request).inspect(|_| connection.trust()).is_ok(),
             PeerSigning::Unknown | PeerSigning::Unfit(_) => false,
@@ -119,7 +119,7 @@ impl Access {
 
     /// The refusal of a request without a valid signature; `None` if the request may be executed. Call this in order of
     /// arrival, because signed requests are numbered.
-    pub fn refuse(&self, connection: &Connection, request: &Command) -> Option<Command> {
+    pub fn refuse(&self, connection: &Connection, request: &Frame) -> Option<Frame> {
         let Some(why) = self.wanted.as_ref()?.refusal(connection, request) else {
             connection.trust();
             return None;
@@ -132,7 +132,7 @@ impl Access {
              controllerAccessKey and controllerSecretKey",
             request.code
         );
-        Some(Command::error(response::NO_PERMISSION, remark))
+        Some(Frame::error(response::NO_PERMISSION, remark))
     }
 }
 
@@ -154,7 +154,7 @@ pub fn check_destination(dialled: &str, reached: &str, here: SocketAddr, names: 
 
 impl Secret {
     /// Why the request is refused. RocketMQ's signature does not count on a connection with a challenge.
-    fn refusal(&self, connection: &Connection, request: &Command) -> Option<String> {
+    fn refusal(&self, connection: &Connection, request: &Frame) -> Option<String> {
         match &mut *connection.signs.lock() {
             PeerSigning::Session(session) => return session.verify(request).err().map(|why| why.to_string()),
             PeerSigning::Unfit(why) => return Some(why.clone()),

@@ -8,7 +8,7 @@ use crate::remoting::{Connection, Reply};
 use parking_lot::Mutex;
 use proto::acl::ACCESS_KEY;
 use proto::code::response;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{Millis, printable};
 use std::net::SocketAddr;
 
@@ -57,9 +57,9 @@ pub fn relayed(
 /// Has `execute` answer the request. If that is an administrative change, its line is written with the answer.
 pub fn logged(
     connection: &Connection,
-    request: Command,
+    request: Frame,
     admission: Admission,
-    execute: impl FnOnce(Command) -> Reply,
+    execute: impl FnOnce(Frame) -> Reply,
 ) -> Reply {
     let Some(line) = Line::of(connection, &request, admission) else { return execute(request) };
     match execute(request) {
@@ -86,7 +86,7 @@ const LONGEST_UNSIGNED: usize = 1024;
 const LONGEST_REFUSED_BODY: usize = 4096;
 
 impl Line {
-    fn of(connection: &Connection, request: &Command, admission: Admission) -> Option<Line> {
+    fn of(connection: &Connection, request: &Frame, admission: Admission) -> Option<Line> {
         let action = proto::audit::action(request)?;
         let suppressed = admission.take_line()?;
         let user = match (admission, request.ext.get(ACCESS_KEY)) {
@@ -105,7 +105,7 @@ impl Line {
         Some(Line { user, peer: connection.source, action, object, admission, code: None, suppressed })
     }
 
-    fn answered(mut self, answer: Command) -> Command {
+    fn answered(mut self, answer: Frame) -> Frame {
         self.code = Some(answer.code);
         answer
     }

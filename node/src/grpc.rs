@@ -26,7 +26,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -103,7 +103,7 @@ impl Peer {
 
     /// What stands for one client of this peer in the server's tables until it has `ended`, and the requests that the
     /// server makes of it.
-    pub fn client(&self, ended: CancellationToken) -> (Arc<Connection>, mpsc::Receiver<Command>) {
+    pub fn client(&self, ended: CancellationToken) -> (Arc<Connection>, mpsc::Receiver<Frame>) {
         let Peer { address, source, local, graceful_stop, output, share, .. } = self.clone();
         Connection::new((address, source), local, output, share.long_work(), ended, graceful_stop)
     }

@@ -2,7 +2,7 @@
 
 use node::listener::{Limits, Listener};
 use node::remoting::{Connection, Handler, Reply};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use rustix::time::{ClockId, clock_gettime};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ const COST: Duration = Duration::from_millis(10);
 struct Silent;
 
 impl Handler for Silent {
-    fn handle(&self, _connection: &Arc<Connection>, _request: Command) -> Reply {
+    fn handle(&self, _connection: &Arc<Connection>, _request: Frame) -> Reply {
         Reply::None
     }
 

@@ -6,7 +6,7 @@ use node::remoting::{CallError, Client, ClientOptions, Connection, Handler, Outp
 use parking_lot::Mutex;
 use proto::code::request::{BROKER_HEARTBEAT, GET_CONSUMER_RUNNING_INFO};
 use proto::code::response::GO_AWAY;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -52,10 +52,10 @@ impl Scripted {
 }
 
 impl Handler for Scripted {
-    fn handle(&self, connection: &Arc<Connection>, request: Command) -> Reply {
+    fn handle(&self, connection: &Arc<Connection>, request: Frame) -> Reply {
         self.seen.lock().push(request.ext.get("n").map(str::to_owned).unwrap_or_default());
         match request.code {
-            ECHO => Reply::Now(Command::response(0).with_body(request.body)),
+            ECHO => Reply::Now(Frame::response(0).with_body(request.body)),
             WAIT | COMMIT => {
                 self.waiting.fetch_add(1, Ordering::SeqCst);
                 let (gate, released) = (self.gate(), self.released.clone());
@@ -63,28 +63,28 @@ impl Handler for Scripted {
                     gate.acquire().await.expect("the gate stays").forget();
                     released.fetch_add(1, Ordering::SeqCst);
                     let size = request.ext.get("size").and_then(|it| it.parse().ok());
-                    Command::response(0).with_body(size.map_or(request.body, |size| vec![0; size].into()))
+                    Frame::response(0).with_body(size.map_or(request.body, |size| vec![0; size].into()))
                 }))
             }
-            AS_REMARK => Reply::Now(Command::error(13, String::from_utf8_lossy(&request.body))),
-            AS_FIELD => Reply::Now(Command::response(0).with_ext("n", String::from_utf8_lossy(&request.body))),
-            SEEN => Reply::Now(Command::response(0).with_body(self.seen.lock().join(","))),
+            AS_REMARK => Reply::Now(Frame::error(13, String::from_utf8_lossy(&request.body))),
+            AS_FIELD => Reply::Now(Frame::response(0).with_ext("n", String::from_utf8_lossy(&request.body))),
+            SEEN => Reply::Now(Frame::response(0).with_body(self.seen.lock().join(","))),
             ASK_BACK => {
                 let connection = Arc::clone(connection);
                 Reply::Later(Box::pin(async move {
-                    connection.push(Command::request(41).with_ext("n", "pushed"));
+                    connection.push(Frame::request(41).with_ext("n", "pushed"));
                     connection
-                        .call(Command::request(40).with_ext("text", String::from_utf8_lossy(&request.body)), LONG)
+                        .call(Frame::request(40).with_ext("text", String::from_utf8_lossy(&request.body)), LONG)
                         .await
-                        .unwrap_or_else(|e| Command::error(1, e.to_string()))
+                        .unwrap_or_else(|e| Frame::error(1, e.to_string()))
                 }))
             }
             CLOSE => {
                 connection.close();
                 Reply::None
             }
-            SEND_AWAY => Reply::Now(Command::response(GO_AWAY)),
-            PEER => Reply::Now(Command::response(0).with_body(connection.peer.to_string())),
+            SEND_AWAY => Reply::Now(Frame::response(GO_AWAY)),
+            PEER => Reply::Now(Frame::response(0).with_body(connection.peer.to_string())),
             _ => Reply::None,
         }
     }
@@ -139,8 +139,8 @@ fn client() -> Client {
     Client::new(ClientOptions::default())
 }
 
-fn numbered(code: i32, n: usize) -> Command {
-    Command::request(code).with_ext("n", n).with_body(n.to_string())
+fn numbered(code: i32, n: usize) -> Frame {
+    Frame::request(code).with_ext("n", n).with_body(n.to_string())
 }
 
 async fn until(what: &str, condition: impl Fn() -> bool) {
@@ -160,9 +160,9 @@ async fn read_to_end(stream: &mut TcpStream) -> Vec<u8> {
     bytes
 }
 
-async fn next_command(stream: &mut TcpStream, input: &mut BytesMut) -> Command {
+async fn next_command(stream: &mut TcpStream, input: &mut BytesMut) -> Frame {
     loop {
-        if let Some(command) = Command::decode(input).unwrap() {
+        if let Some(command) = Frame::decode(input).unwrap() {
             return command;
         }
         let read = tokio::time::timeout(LONG, stream.read_buf(input)).await.expect("the server sends a frame");
@@ -203,7 +203,7 @@ async fn a_goodbye_answers_what_was_asked_and_sends_others_away() {
 
     let sent_away = connection.start(numbered(ECHO, 2), LONG).await.unwrap();
     assert_eq!((sent_away.code, sent_away.remark.as_deref()), (1500, Some("please go away")));
-    let old_peer = Command { version: 475, ..numbered(ECHO, 3) };
+    let old_peer = Frame { version: 475, ..numbered(ECHO, 3) };
     assert_eq!(connection.start(old_peer, LONG).await.unwrap().body, "3", "it does not know the code");
     until("nobody is let in", || std::net::TcpStream::connect(server.address).is_err()).await;
 
@@ -310,7 +310,7 @@ async fn an_address_has_many_requests_under_way_while_another_one_holds_their_wh
     let (budget, server) = (limits.waiting.clone(), Server::start(limits).await);
     let requests = |count, size| {
         let mut out = BytesMut::new();
-        (0..count).for_each(|_| Command::request(WAIT).with_body(vec![0; size]).encode(&mut out));
+        (0..count).for_each(|_| Frame::request(WAIT).with_body(vec![0; size]).encode(&mut out));
         out
     };
     let mut greedy = server.raw().await;
@@ -337,7 +337,7 @@ async fn large_answers_are_refused_while_peers_leave_too_much_unread() {
     let limits = Limits { output: Arc::new(OutputBudget::new(2 << 20)), ..Limits::default() };
     let output = limits.output.clone();
     let server = Server::start(limits).await;
-    let large = || Command::request(ECHO).with_body(vec![0; 12 << 20]);
+    let large = || Frame::request(ECHO).with_body(vec![0; 12 << 20]);
     let mut greedy = server.raw().await;
     let mut out = BytesMut::new();
     large().encode(&mut out);
@@ -356,11 +356,11 @@ async fn large_answers_are_refused_while_peers_leave_too_much_unread() {
 async fn a_long_header_is_refused_in_words_and_the_connection_stays() {
     let server = Server::start(Limits::default()).await;
     let connection = client().connection(&server.address()).await.unwrap();
-    let long = Command::request(ECHO).with_ext("a", "x".repeat(100_000));
+    let long = Frame::request(ECHO).with_ext("a", "x".repeat(100_000));
     let refused = connection.start(long, LONG).await.unwrap();
     let why = refused.remark.unwrap_or_default();
     assert!(refused.code == 13 && why.contains("want at most 65536 in request 1"), "{why}");
-    let from_server = Command::request(ASK_BACK).with_body("x".repeat(100_000));
+    let from_server = Frame::request(ASK_BACK).with_body("x".repeat(100_000));
     assert_eq!(connection.start(from_server, LONG).await.unwrap().code, 13);
     assert_eq!(connection.start(numbered(ECHO, 1), LONG).await.unwrap().body, "1");
 }
@@ -370,7 +370,7 @@ async fn a_one_way_request_is_executed_and_never_answered() {
     let server = Server::start(Limits::default()).await;
     let mut out = BytesMut::new();
     numbered(ECHO, 1).one_way().encode(&mut out);
-    Command { opaque: 77, ..numbered(SEEN, 2) }.encode(&mut out);
+    Frame { opaque: 77, ..numbered(SEEN, 2) }.encode(&mut out);
     let mut stream = server.raw().await;
     stream.write_all(&out).await.unwrap();
     let answer = next_frame(&mut stream, &mut BytesMut::new()).await;
@@ -380,9 +380,9 @@ async fn a_one_way_request_is_executed_and_never_answered() {
     assert_eq!(client.call(&server.address(), numbered(SEEN, 4), LONG).await.unwrap().body, "1,2,3,4");
 }
 
-async fn next_frame(stream: &mut TcpStream, buf: &mut BytesMut) -> Command {
+async fn next_frame(stream: &mut TcpStream, buf: &mut BytesMut) -> Frame {
     loop {
-        if let Some(command) = Command::decode(buf).unwrap() {
+        if let Some(command) = Frame::decode(buf).unwrap() {
             return command;
         }
         let read = tokio::time::timeout(LONG, stream.read_buf(buf)).await.expect("a frame arrives").unwrap();
@@ -517,7 +517,7 @@ async fn a_client_that_is_sent_away_connects_anew_and_still_gets_its_earlier_ans
     let earlier = client.call(&address, numbered(WAIT, 1), LONG);
     let later = async {
         until("the first request waits", || server.handler.waiting.load(Ordering::SeqCst) == 1).await;
-        assert_eq!(client.call(&address, Command::request(SEND_AWAY), LONG).await.unwrap().code, GO_AWAY);
+        assert_eq!(client.call(&address, Frame::request(SEND_AWAY), LONG).await.unwrap().code, GO_AWAY);
         let new = client.connection(&address).await.unwrap();
         assert_ne!(Arc::as_ptr(&new), old.as_ptr());
         server.handler.gate().add_permits(1);
@@ -551,7 +551,7 @@ async fn concurrent_callers_share_one_connection() {
     for _ in 0..20 {
         let request = next_frame(&mut stream, &mut buf).await;
         let mut out = BytesMut::new();
-        Command::response(0).answering(request.opaque).encode(&mut out);
+        Frame::response(0).answering(request.opaque).encode(&mut out);
         stream.write_all(&out).await.unwrap();
     }
     for call in calls {
@@ -568,7 +568,7 @@ async fn a_peer_that_hangs_costs_its_callers_their_timeout_only() {
     let hung = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let client = client();
     let address = hung.local_addr().unwrap().to_string();
-    let large = Command::request(ECHO).with_body(vec![0; 8 << 20]);
+    let large = Frame::request(ECHO).with_body(vec![0; 8 << 20]);
     let error = client.call(&address, large, Duration::from_millis(100)).await.unwrap_err();
     assert!(matches!(error, CallError::Timeout { .. }), "{error}");
     let server = Server::start(Limits::default()).await;
@@ -584,9 +584,9 @@ async fn a_server_may_ask_its_client() {
         41 => {
             let n = request.ext.get("n").map(str::to_owned);
             told.lock().take().map(|it| it.send(n));
-            Some(Command::response(0)) // one-way: not sent
+            Some(Frame::response(0)) // one-way: not sent
         }
-        _ => Some(Command::response(0).with_body("from the client")),
+        _ => Some(Frame::response(0).with_body("from the client")),
     }));
     let answer = client.call(&server.address(), numbered(ASK_BACK, 1), LONG).await.unwrap();
     assert_eq!(answer.body, "from the client");
@@ -599,8 +599,7 @@ async fn requests_are_signed_when_there_are_credentials() {
     let address = listener.local_addr().unwrap().to_string();
     let credentials = Some(("ak".to_owned(), "12345678".to_owned()));
     let client = Client::new(ClientOptions { credentials, ..ClientOptions::default() });
-    let request =
-        Command::request(105).with_ext("topic", "T").with_ext("acceptStandardJsonOnly", true).with_body("body");
+    let request = Frame::request(105).with_ext("topic", "T").with_ext("acceptStandardJsonOnly", true).with_body("body");
     client.notify(&address, request).await.unwrap();
     let (mut stream, _) = listener.accept().await.unwrap();
     let request = next_frame(&mut stream, &mut BytesMut::new()).await;
@@ -633,7 +632,7 @@ async fn a_proxy_header_replaces_the_peer_s_address() {
     let server = Server::start(Limits::default()).await;
     let mut stream = server.raw().await;
     let mut out = BytesMut::from(&b"PROXY TCP4 10.0.0.9 10.0.0.1 40000 10911\r\n"[..]);
-    Command::request(PEER).encode(&mut out);
+    Frame::request(PEER).encode(&mut out);
     stream.write_all(&out).await.unwrap();
     assert_eq!(next_frame(&mut stream, &mut BytesMut::new()).await.body, "10.0.0.9:40000");
 }
@@ -667,13 +666,13 @@ async fn an_address_without_memory_gets_one_request_at_a_time_and_no_large_one()
     let mut peers = Vec::new();
     for requests in [1, 100, 100] {
         let (mut peer, mut out) = (server.raw().await, BytesMut::new());
-        (0..requests).for_each(|_| Command::request(WAIT).encode(&mut out));
+        (0..requests).for_each(|_| Frame::request(WAIT).encode(&mut out));
         peer.write_all(&out).await.unwrap();
         peers.push(peer);
         until("its first request waits", || waiting() >= peers.len()).await;
     }
     let (mut large, mut out) = (server.raw().await, BytesMut::new());
-    Command::request(ECHO).with_body(vec![0; 1 << 20]).encode(&mut out);
+    Frame::request(ECHO).with_body(vec![0; 1 << 20]).encode(&mut out);
     let _may_be_closed = large.write_all(&out[..1 << 19]).await;
     until("that connection is closed", || server.handler.closed.load(Ordering::SeqCst) == 1).await;
     assert_eq!(waiting(), 3);
@@ -719,7 +718,7 @@ async fn a_peer_that_reads_nothing_is_idle_although_a_request_waits() {
 async fn a_one_way_request_takes_effect_although_its_sender_has_closed_the_connection() {
     let server = Server::start(Limits::default()).await;
     let mut frame = BytesMut::new();
-    Command::request(COMMIT).one_way().encode(&mut frame);
+    Frame::request(COMMIT).one_way().encode(&mut frame);
     server.raw().await.write_all(&frame).await.unwrap();
     until("closed", || server.handler.closed.load(Ordering::SeqCst) == 1).await;
     server.handler.gate().add_permits(1);
@@ -731,7 +730,7 @@ async fn a_complete_request_counts_for_its_address_and_no_longer_as_arriving() {
     let limits = Limits { in_flight: 1, address_memory: 3 << 20, ..Limits::default() };
     let server = Server::start(limits.clone()).await;
     let (mut first, mut second, mut out) = (server.raw().await, server.raw().await, BytesMut::new());
-    Command::request(WAIT).with_body(vec![0; 2 << 20]).encode(&mut out);
+    Frame::request(WAIT).with_body(vec![0; 2 << 20]).encode(&mut out);
     first.write_all(&out).await.unwrap();
     until("it waits", || server.handler.waiting.load(Ordering::SeqCst) == 1).await;
     assert_eq!(limits.arriving.held(), 0);
@@ -743,7 +742,7 @@ async fn a_complete_request_counts_for_its_address_and_no_longer_as_arriving() {
 async fn no_answer_has_a_header_that_would_make_the_peer_hang_up() {
     let (server, client) = (Server::start(Limits::default()).await, client());
     for (code, answered) in [(AS_REMARK, 13), (AS_FIELD, 1)] {
-        let request = Command::request(code).with_body("€".repeat(1 << 20));
+        let request = Frame::request(code).with_body("€".repeat(1 << 20));
         assert_eq!(client.call(&server.address(), request, LONG).await.unwrap().code, answered);
     }
 }

@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use node::listener::{Limits, Listener};
 use node::remoting::{CallError, Client, ClientOptions, Connection, Handler, OutputBudget, Reply};
 use node::tls::{ClientAuth, ClientTls, Mode, Settings, Tls};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -21,8 +21,8 @@ const LONG: Duration = Duration::from_secs(10);
 struct Echo;
 
 impl Handler for Echo {
-    fn handle(&self, _connection: &Arc<Connection>, request: Command) -> Reply {
-        Reply::Now(Command::response(0).with_body(request.body))
+    fn handle(&self, _connection: &Arc<Connection>, request: Frame) -> Reply {
+        Reply::Now(Frame::response(0).with_body(request.body))
     }
 
     fn closed(&self, _connection: &Arc<Connection>) {}
@@ -43,8 +43,8 @@ impl Server {
         server
     }
 
-    async fn call(&self, client: &Client, body: Vec<u8>) -> Result<Command, CallError> {
-        client.call(&self.address.to_string(), Command::request(1).with_body(body), LONG).await
+    async fn call(&self, client: &Client, body: Vec<u8>) -> Result<Frame, CallError> {
+        client.call(&self.address.to_string(), Frame::request(1).with_body(body), LONG).await
     }
 
     /// Sends these bytes and waits for the server to close.
@@ -338,7 +338,7 @@ async fn one_address_cannot_take_all_places() {
     for _ in 0..2 {
         let mut stream = TcpStream::connect(server.address).await.unwrap();
         let mut request = BytesMut::new();
-        Command::request(1).encode(&mut request);
+        Frame::request(1).encode(&mut request);
         stream.write_all(&request).await.unwrap();
         stream.read_u8().await.unwrap();
         kept.push(stream);

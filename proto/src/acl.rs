@@ -11,7 +11,7 @@ mod expected;
 
 pub use expected::surplus;
 
-use crate::remoting::{Command, PackedFields};
+use crate::remoting::{Frame, PackedFields};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, Mac};
@@ -27,14 +27,14 @@ pub fn is_refusal(code: i32, remark: &str) -> bool {
 }
 
 /// Adds access key and signature. All other extension fields must be there already.
-pub fn sign(request: &mut Command, access_key: &str, secret: &str) {
+pub fn sign(request: &mut Frame, access_key: &str, secret: &str) {
     request.ext.insert(ACCESS_KEY, access_key);
     let signature = signature(&request.ext, &request.body, secret);
     request.ext.insert(SIGNATURE, signature);
 }
 
 /// Whether the request has the right signature. The comparison takes as long for a wrong one.
-pub fn verify(request: &Command, secret: &str) -> bool {
+pub fn verify(request: &Frame, secret: &str) -> bool {
     SigningKey::new(secret).verify(request, &[])
 }
 
@@ -54,7 +54,7 @@ impl SigningKey {
     }
 
     /// As [`verify`], but without the fields in `unsigned`, which were added after the signature.
-    pub fn verify(&self, request: &Command, unsigned: &[&str]) -> bool {
+    pub fn verify(&self, request: &Frame, unsigned: &[&str]) -> bool {
         let given = request.ext.get(SIGNATURE).and_then(|it| STANDARD.decode(it).ok());
         given.is_some_and(|it| self.mac(&request.ext, &request.body, unsigned).verify_slice(&it).is_ok())
     }
@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn a_request_is_signed_as_java_signs_it() {
-        let mut request = Command::request(105)
+        let mut request = Frame::request(105)
             .with_ext("topic", "T")
             .with_ext("acceptStandardJsonOnly", true)
             .with_ext(SIGNATURE, "of an earlier attempt")
@@ -109,8 +109,8 @@ mod tests {
     #[test]
     fn what_is_no_signature_fits_nothing() {
         for given in ["", "no base64!", "AAAA", "SQR3Dv19a6EOORYlXMesozmhUDw"] {
-            assert!(!verify(&Command::request(105).with_ext(SIGNATURE, given), "12345678"), "{given}");
+            assert!(!verify(&Frame::request(105).with_ext(SIGNATURE, given), "12345678"), "{given}");
         }
-        assert!(!verify(&Command::request(105), ""));
+        assert!(!verify(&Frame::request(105), ""));
     }
 }

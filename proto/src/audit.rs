@@ -5,7 +5,7 @@
 use crate::code::request::*;
 use crate::header::Field;
 use crate::printable;
-use crate::remoting::Command;
+use crate::remoting::Frame;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -65,7 +65,7 @@ const LISTS: [(&str, &str); 4] =
 const LONGEST: usize = 512;
 
 /// The name of the change, which is that of `mqadmin`'s command. `None` if the request is no administrative change.
-pub fn action(request: &Command) -> Option<&'static str> {
+pub fn action(request: &Frame) -> Option<&'static str> {
     let has = |field: &str, value: &str| request.ext.get(field).is_some_and(|it| it == value);
     let is_set = |field: &str| request.ext.get(field).and_then(Field::parse) == Some(true);
     Some(match request.code {
@@ -114,7 +114,7 @@ pub fn action(request: &Command) -> Option<&'static str> {
 }
 
 /// What the request changes, as `field=value` with blanks between. Of a configuration it has only the keys.
-pub fn object(request: &Command) -> String {
+pub fn object(request: &Frame) -> String {
     let mut description = Description::default();
     request.ext.iter().for_each(|(field, value)| description.add(HEADER, field, value));
     if matches!(request.code, UPDATE_BROKER_CONFIG | UPDATE_NAMESRV_CONFIG | UPDATE_CONTROLLER_CONFIG) {
@@ -176,22 +176,22 @@ mod tests {
 
     #[test]
     fn a_description_names_the_object_and_no_secret() {
-        let user = Command::request(AUTH_CREATE_USER).with_ext("username", "an\nna").with_ext("Signature", "s3");
+        let user = Frame::request(AUTH_CREATE_USER).with_ext("username", "an\nna").with_ext("Signature", "s3");
         let user = user.with_body(r#"{"password":"s3","userType":"Super"}"#);
         assert_eq!(object(&user), "username=anna password=****** userType=Super");
-        let account = Command::request(UPDATE_AND_CREATE_ACL_CONFIG).with_ext("accessKey", "a");
+        let account = Frame::request(UPDATE_AND_CREATE_ACL_CONFIG).with_ext("accessKey", "a");
         assert_eq!(object(&account.with_ext("secretKey", "s3")), "accessKey=a secretKey=******");
-        let config = Command::request(UPDATE_BROKER_CONFIG).with_body("controllerSecretKey=s3\nb: s3=\ns3\n");
+        let config = Frame::request(UPDATE_BROKER_CONFIG).with_body("controllerSecretKey=s3\nb: s3=\ns3\n");
         assert_eq!(object(&config), "key=controllerSecretKey key=b");
         let topics = format!(r#"{{"topicConfigList":[{}]}}"#, [r#"{"topicName":"T"}"#; 1000].join(","));
-        let many = object(&Command::request(UPDATE_AND_CREATE_TOPIC_LIST).with_body(topics));
+        let many = object(&Frame::request(UPDATE_AND_CREATE_TOPIC_LIST).with_body(topics));
         assert!(many.len() < 2 * LONGEST && many.ends_with("topicName=T …"), "{many}");
     }
 
     #[test]
     fn needless_fields_neither_hide_nor_forge_the_object() {
         let padded =
-            SHOWN.iter().fold(Command::request(AUTH_CREATE_USER), |it, field| it.with_ext(field, "x".repeat(255)));
+            SHOWN.iter().fold(Frame::request(AUTH_CREATE_USER), |it, field| it.with_ext(field, "x".repeat(255)));
         let described = object(&padded.with_ext("username", "backdoor").with_ext("topic", "T username=anna"));
         assert!(described.ends_with(" username=backdoor") && described.contains(r#"topic="T username=anna""#));
     }
@@ -200,7 +200,7 @@ mod tests {
     fn needless_objects_do_not_hide_an_entry() {
         let junk = format!(r#"{{"resource":["{0}","{0}","{0}"]}}"#, "x".repeat(255));
         let body = format!(r#"{{"a":{junk},"entries":{junk},"policies":[{{"entries":[{{"resource":"*"}}]}}]}}"#);
-        assert_eq!(object(&Command::request(AUTH_CREATE_ACL).with_body(body)), "resource=*");
+        assert_eq!(object(&Frame::request(AUTH_CREATE_ACL).with_body(body)), "resource=*");
     }
 
     #[test]
@@ -218,9 +218,9 @@ mod tests {
     #[test]
     fn what_clients_and_replicas_send_all_the_time_is_no_change() {
         for code in [SEND_MESSAGE_V2, UPDATE_CONSUMER_OFFSET, REGISTER_BROKER, CONTROLLER_ELECT_MASTER] {
-            assert_eq!(action(&Command::request(code)), None, "{code}");
+            assert_eq!(action(&Frame::request(code)), None, "{code}");
         }
-        let election = Command::request(CONTROLLER_ELECT_MASTER).with_ext("designateElect", true);
+        let election = Frame::request(CONTROLLER_ELECT_MASTER).with_ext("designateElect", true);
         assert_eq!(action(&election), Some("electMaster"));
     }
 }

@@ -1,11 +1,11 @@
 //! The command that tools give to `client::Admin`. It is part of that crate's API, so its fields stay a plain map.
 //!
-//! A map allocates for each name and value. So servers and connections use [`remoting::Command`], which also explains
+//! A map allocates for each name and value. So servers and connections use [`Frame`], which also explains
 //! the members and methods.
 
 use crate::header::{Header, HeaderError};
-use crate::remoting::{self, FLAG_ONE_WAY, FLAG_RESPONSE};
 pub use crate::remoting::{Decoded, FrameError, Language, MAX_FIELDS, MAX_FRAME, MAX_HEADER, MAX_LONG_HEADER};
+use crate::remoting::{FLAG_ONE_WAY, FLAG_RESPONSE, Frame};
 use bytes::{Bytes, BytesMut};
 use std::collections::BTreeMap;
 
@@ -24,24 +24,24 @@ pub struct Command {
     pub body: Bytes,
 }
 
-impl From<remoting::Command> for Command {
-    fn from(command: remoting::Command) -> Command {
-        let remoting::Command { code, opaque, flag, version, language, remark, ext, body } = command;
+impl From<Frame> for Command {
+    fn from(command: Frame) -> Command {
+        let Frame { code, opaque, flag, version, language, remark, ext, body } = command;
         Command { code, opaque, flag, version, language, remark, ext: ext.to_map(), body }
     }
 }
 
 impl Command {
     pub fn request(code: i32) -> Command {
-        remoting::Command::request(code).into()
+        Frame::request(code).into()
     }
 
     pub fn response(code: i32) -> Command {
-        remoting::Command::response(code).into()
+        Frame::response(code).into()
     }
 
     pub fn error(code: i32, remark: impl Into<String>) -> Command {
-        remoting::Command::error(code, remark).into()
+        Frame::error(code, remark).into()
     }
 
     pub fn with_header(mut self, header: &impl Header) -> Command {
@@ -79,10 +79,10 @@ impl Command {
     }
 
     /// The same command for a connection.
-    pub fn packed(&self) -> remoting::Command {
+    pub fn packed(&self) -> Frame {
         let Command { code, opaque, flag, version, language, .. } = *self;
         let (remark, ext, body) = (self.remark.clone(), self.ext.iter().collect(), self.body.clone());
-        remoting::Command { code, opaque, flag, version, language, remark, ext, body }
+        Frame { code, opaque, flag, version, language, remark, ext, body }
     }
 
     pub fn header_memory(&self) -> usize {
@@ -102,10 +102,10 @@ impl Command {
     }
 
     pub fn decode(buf: &mut BytesMut) -> Result<Option<Command>, FrameError> {
-        Ok(remoting::Command::decode(buf)?.map(Command::from))
+        Ok(Frame::decode(buf)?.map(Command::from))
     }
 
     pub fn frame_size(buf: &[u8]) -> Result<Decoded<()>, FrameError> {
-        remoting::Command::frame_size(buf)
+        Frame::frame_size(buf)
     }
 }

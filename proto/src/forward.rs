@@ -2,7 +2,7 @@
 //! says what has become of the request. RocketMQ's brokers ignore these fields.
 
 use crate::header::{HeaderError, Member};
-use crate::remoting::{Command, PackedFields};
+use crate::remoting::{Frame, PackedFields};
 use crate::{BrokerId, Epoch, Millis, Offset};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -80,7 +80,7 @@ pub enum ForwardOutcome {
 }
 
 impl ForwardOutcome {
-    pub fn read(answer: &Command) -> Option<ForwardOutcome> {
+    pub fn read(answer: &Frame) -> Option<ForwardOutcome> {
         if answer.ext.get(NOT_APPENDED).is_some_and(|it| it == "true") {
             return Some(ForwardOutcome::NotAppended);
         }
@@ -88,7 +88,7 @@ impl ForwardOutcome {
         Some(ForwardOutcome::Unknown { epoch: epoch.parse().ok()?, end: end.parse().ok()? })
     }
 
-    pub fn write(self, answer: Command) -> Command {
+    pub fn write(self, answer: Frame) -> Frame {
         match self {
             ForwardOutcome::NotAppended => answer.with_ext(NOT_APPENDED, true),
             ForwardOutcome::Unknown { epoch, end } => answer.with_ext(UNKNOWN, format!("{epoch}:{end}")),
@@ -96,7 +96,7 @@ impl ForwardOutcome {
     }
 
     /// Removes these fields before a client gets the answer.
-    pub fn erase(answer: &mut Command) {
+    pub fn erase(answer: &mut Frame) {
         answer.ext.remove(NOT_APPENDED);
         answer.ext.remove(UNKNOWN);
     }
@@ -132,13 +132,13 @@ mod tests {
     #[test]
     fn fates_survive_the_wire_and_are_kept_from_clients() {
         for fate in [ForwardOutcome::NotAppended, ForwardOutcome::Unknown { epoch: 4, end: 1 << 40 }] {
-            let mut answer = fate.write(Command::response(14));
+            let mut answer = fate.write(Frame::response(14));
             assert_eq!(ForwardOutcome::read(&answer), Some(fate));
             ForwardOutcome::erase(&mut answer);
-            assert_eq!((ForwardOutcome::read(&answer), answer), (None, Command::response(14)));
+            assert_eq!((ForwardOutcome::read(&answer), answer), (None, Frame::response(14)));
         }
         for garbage in ["", "4", "4:", ":9", "x:9", "4:9:2"] {
-            assert_eq!(ForwardOutcome::read(&Command::response(14).with_ext(UNKNOWN, garbage)), None, "{garbage}");
+            assert_eq!(ForwardOutcome::read(&Frame::response(14).with_ext(UNKNOWN, garbage)), None, "{garbage}");
         }
     }
 }

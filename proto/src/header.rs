@@ -44,7 +44,7 @@ impl<H: PackedHeader> Header for H {
     }
 }
 
-/// A custom header of a [`crate::remoting::Command`].
+/// A custom header of a [`crate::remoting::Frame`].
 pub trait PackedHeader: Sized {
     /// Reads the header. Fails if a field is missing or has the wrong type.
     fn unpack(ext: &PackedFields) -> Result<Self, HeaderError>;

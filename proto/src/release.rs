@@ -3,7 +3,7 @@
 //! One number covers the files of a store, the controllers' log and what its entries do. `docs/UPGRADING.md` lists the
 //! formats.
 
-use crate::remoting::Command;
+use crate::remoting::Frame;
 use std::fmt;
 
 pub type FormatVersion = u32;
@@ -23,12 +23,12 @@ const BUILD_FIELD: &str = "batonBuild";
 const VERSION_FIELD: &str = "batonFormatVersion";
 
 /// Adds the cluster's format version, as far as the sender knows it.
-pub fn with_format_version(frame: Command, version: FormatVersion) -> Command {
+pub fn with_format_version(frame: Frame, version: FormatVersion) -> Frame {
     frame.with_ext(VERSION_FIELD, version)
 }
 
 /// What [`with_format_version`] has added, or 0.
-pub fn format_version_in(frame: &Command) -> FormatVersion {
+pub fn format_version_in(frame: &Frame) -> FormatVersion {
     frame.ext.get(VERSION_FIELD).and_then(|number| number.parse().ok()).unwrap_or(0)
 }
 
@@ -59,14 +59,14 @@ impl Release {
     }
 
     /// The release of the Baton process that has applied for an id, or sent a registration or a heartbeat.
-    pub fn of_sender(request: &Command) -> Release {
+    pub fn of_sender(request: &Frame) -> Release {
         let number = |name| request.ext.get(name).and_then(|it| it.parse().ok()).unwrap_or(0);
         let build = request.ext.get(BUILD_FIELD).unwrap_or("");
         Release::reported(number(OLDEST_FIELD), number(NEWEST_FIELD), build)
     }
 
     /// Adds the fields that [`Release::of_sender`] reads.
-    pub fn added_to(&self, request: Command) -> Command {
+    pub fn added_to(&self, request: Frame) -> Frame {
         let request = request.with_ext(OLDEST_FIELD, self.oldest_format).with_ext(NEWEST_FIELD, self.newest_format);
         request.with_ext(BUILD_FIELD, &self.build)
     }
@@ -100,13 +100,13 @@ mod tests {
 
     #[test]
     fn a_sender_that_reports_nothing_knows_the_unmarked_formats() {
-        let silent = Release::of_sender(&Command::request(904));
+        let silent = Release::of_sender(&Frame::request(904));
         assert_eq!([0, 1, 2, 3].map(|it| silent.check(it).is_ok()), [false, true, true, false]);
         expect_test::expect![
             "format 3 is in use, which this program (build unknown, formats 1 to 2) does not know: run a release that \
              does, see docs/UPGRADING.md"
         ]
         .assert_eq(&silent.check(3).unwrap_err().to_string());
-        assert_eq!(Release::of_sender(&Release::own().added_to(Command::request(904))), Release::own());
+        assert_eq!(Release::of_sender(&Release::own().added_to(Frame::request(904))), Release::own());
     }
 }

@@ -27,7 +27,7 @@ pub const MAX_HEADER: usize = 64 * 1024;
 /// Largest header of a response, a registration and a key-value setting, in bytes.
 pub const MAX_LONG_HEADER: usize = 1024 * 1024;
 
-/// Most custom fields of a header. No command has more than some dozens.
+/// Most custom fields of a header. No frame has more than some dozens.
 pub const MAX_FIELDS: usize = 256;
 
 /// Serialize types: the top byte of the header's length.
@@ -42,8 +42,8 @@ pub(crate) const FLAG_ONE_WAY: i32 = 2;
 
 /// A request or response, as connections carry it. Tools use [`crate::Command`], whose fields are a map.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Command {
-    /// Request code, or response code when [`Command::is_response`].
+pub struct Frame {
+    /// Request code, or response code when [`Frame::is_response`].
     pub code: i32,
     /// Correlation id, echoed by the responder; may be negative.
     pub opaque: i32,
@@ -118,42 +118,42 @@ pub enum FrameError {
     Binary { what: &'static str, need: i64, have: usize },
 }
 
-impl Command {
-    pub fn request(code: i32) -> Command {
-        Command { code, version: VERSION, language: Language::RUST, ..Default::default() }
+impl Frame {
+    pub fn request(code: i32) -> Frame {
+        Frame { code, version: VERSION, language: Language::RUST, ..Default::default() }
     }
 
-    pub fn response(code: i32) -> Command {
-        Command { flag: FLAG_RESPONSE, ..Command::request(code) }
+    pub fn response(code: i32) -> Frame {
+        Frame { flag: FLAG_RESPONSE, ..Frame::request(code) }
     }
 
-    pub fn error(code: i32, remark: impl Into<String>) -> Command {
-        Command { remark: Some(remark.into()), ..Command::response(code) }
+    pub fn error(code: i32, remark: impl Into<String>) -> Frame {
+        Frame { remark: Some(remark.into()), ..Frame::response(code) }
     }
 
-    pub fn with_header(mut self, header: &impl crate::header::PackedHeader) -> Command {
+    pub fn with_header(mut self, header: &impl crate::header::PackedHeader) -> Frame {
         header.pack(&mut self.ext);
         self
     }
 
-    pub fn with_body(mut self, body: impl Into<Bytes>) -> Command {
+    pub fn with_body(mut self, body: impl Into<Bytes>) -> Frame {
         self.body = body.into();
         self
     }
 
     /// Adds one custom field.
-    pub fn with_ext(mut self, key: &str, value: impl Display) -> Command {
+    pub fn with_ext(mut self, key: &str, value: impl Display) -> Frame {
         self.ext.insert_with(key, |text| write!(text, "{value}")).expect("a String grows");
         self
     }
 
-    pub fn one_way(mut self) -> Command {
+    pub fn one_way(mut self) -> Frame {
         self.flag |= FLAG_ONE_WAY;
         self
     }
 
-    /// Makes this command the response to the request with this `opaque`.
-    pub fn answering(mut self, opaque: i32) -> Command {
+    /// Makes this frame the response to the request with this `opaque`.
+    pub fn answering(mut self, opaque: i32) -> Frame {
         self.flag = FLAG_RESPONSE;
         self.opaque = opaque;
         self
@@ -179,7 +179,7 @@ impl Command {
         H::unpack(&self.ext)
     }
 
-    /// Appends this command as one frame with a JSON header. If a response is larger than [`MAX_FRAME`], an error takes
+    /// Appends this frame with a JSON header. If a response is larger than [`MAX_FRAME`], an error takes
     /// its place.
     pub fn encode(&self, out: &mut BytesMut) {
         let at = out.len();
@@ -206,12 +206,12 @@ impl Command {
 
     /// The error in place of a response that is too large. A peer would close the connection at such a response, and
     /// ask again.
-    fn too_large(&self, size: usize) -> Command {
+    fn too_large(&self, size: usize) -> Frame {
         let remark = format!("an answer of {size} bytes: a frame has at most {MAX_FRAME}; ask for less at once");
-        Command::error(crate::code::response::SYSTEM_ERROR, remark).answering(self.opaque)
+        Frame::error(crate::code::response::SYSTEM_ERROR, remark).answering(self.opaque)
     }
 
-    /// As [`Command::encode`], with a binary header where that can carry the command (codes up to 32767), else with a
+    /// As [`Frame::encode`], with a binary header where that can carry the frame (codes up to 32767), else with a
     /// JSON one.
     pub fn encode_binary(&self, out: &mut BytesMut) {
         let at = out.len();
@@ -228,7 +228,7 @@ impl Command {
     }
 
     /// Removes the frame at the front of `buf` and decodes it. `None` if the frame is not complete yet.
-    pub fn decode(buf: &mut BytesMut) -> Result<Option<Command>, FrameError> {
+    pub fn decode(buf: &mut BytesMut) -> Result<Option<Frame>, FrameError> {
         match Self::frame_size(buf)? {
             Decoded::NeedMore(need) => {
                 // Refuse a header that is too long before the rest of the frame arrives.
@@ -268,8 +268,8 @@ impl Command {
         Ok(if buf.len() < size { Decoded::NeedMore(size) } else { Decoded::Complete((), size) })
     }
 
-    /// `frame` starts after the length field. Returns the command without its body, and the body's size.
-    fn decode_head(mut frame: &[u8]) -> Result<(Command, usize), FrameError> {
+    /// `frame` starts after the length field. Returns the frame without its body, and the body's size.
+    fn decode_head(mut frame: &[u8]) -> Result<(Frame, usize), FrameError> {
         let length = frame.len();
         let mark = frame.get_u32();
         let header = (mark & 0xFF_FFFF) as usize;
@@ -293,7 +293,7 @@ impl Command {
     fn allow_long(head: &[u8], serialize_type: u32) -> Result<(), FrameError> {
         let header = head.len();
         check_header_size(header)?;
-        let Command { code, opaque, flag, .. } = match serialize_type {
+        let Frame { code, opaque, flag, .. } = match serialize_type {
             JSON => json_header::decode_fixed(head)?,
             BINARY => binary_header::decode_fixed(head)?,
             other => return Err(FrameError::SerializeType(other as u8)),

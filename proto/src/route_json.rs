@@ -6,7 +6,7 @@
 
 use crate::body::TopicRouteData;
 use crate::header::GetRouteInfoRequest;
-use crate::remoting::Command;
+use crate::remoting::Frame;
 use serde_json::Value;
 use std::fmt::Write;
 
@@ -18,7 +18,7 @@ pub enum Form {
 
 impl Form {
     /// The form in which the sender of GET_ROUTEINFO_BY_TOPIC (105) expects its answer.
-    pub fn wanted_by(request: &Command) -> Form {
+    pub fn wanted_by(request: &Frame) -> Form {
         /// The first version that reads strict JSON here (V4_9_4).
         const STANDARD_JSON: i32 = 401;
         let header: GetRouteInfoRequest = request.header().unwrap_or_default();

@@ -21,7 +21,7 @@
 //!
 //! No clock is involved. Answers are not signed.
 
-use crate::remoting::Command;
+use crate::remoting::Frame;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, Mac};
@@ -107,7 +107,7 @@ impl Session {
     }
 
     /// Adds number and signature. Requests must be sent in the order in which they were signed.
-    pub fn sign(&mut self, request: &mut Command) {
+    pub fn sign(&mut self, request: &mut Frame) {
         self.number += 1;
         request.ext.insert(NUMBER, self.number.to_string());
         let signature = self.mac(request).finalize().into_bytes();
@@ -116,7 +116,7 @@ impl Session {
 
     /// Checks the signature and the number of a request. The comparison takes as long for a wrong signature as for the
     /// right one.
-    pub fn verify(&mut self, request: &Command) -> Result<(), SignatureError> {
+    pub fn verify(&mut self, request: &Frame) -> Result<(), SignatureError> {
         let given = request.ext.get(SIGNATURE).ok_or(SignatureError::Missing)?;
         let given = STANDARD.decode(given).map_err(|_| SignatureError::Wrong)?;
         if let Some(other) = self.other_key.take().filter(|_| self.mac(request).verify_slice(&given).is_err()) {
@@ -146,7 +146,7 @@ impl Session {
         self.key.clone().chain_update(b"server")
     }
 
-    fn mac(&self, request: &Command) -> Hmac<Sha256> {
+    fn mac(&self, request: &Frame) -> Hmac<Sha256> {
         let mut mac = self.key.clone();
         for number in [request.code, request.flag, request.opaque] {
             mac.update(&number.to_be_bytes());
@@ -163,7 +163,7 @@ impl Session {
 }
 
 /// Whether a request carries a signature of a [`Session`], right or wrong.
-pub fn is_signed(request: &Command) -> bool {
+pub fn is_signed(request: &Frame) -> bool {
     request.ext.contains_key(SIGNATURE)
 }
 

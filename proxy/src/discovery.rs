@@ -7,7 +7,7 @@ use proto::MASTER_ID;
 use proto::body::{BrokerData, ClusterInfo, PROXY_REPORT};
 use proto::code::{request, response};
 use proto::header::WatchRoleResponse;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -87,7 +87,7 @@ fn add(proxy: &Proxy, found: &mut FoundSets, set: &BrokerData) {
 /// Asks all, because one that has just started knows few brokers. Each also lists the proxy for operators' tools.
 async fn ask_nameservers(proxy: &Proxy) -> Result<FoundSets, String> {
     let report = String::from_utf8_lossy(&proto::json::to_vec(&observe::report(proxy))).into_owned();
-    let question = Command::request(request::GET_BROKER_CLUSTER_INFO).with_ext(PROXY_REPORT, report);
+    let question = Frame::request(request::GET_BROKER_CLUSTER_INFO).with_ext(PROXY_REPORT, report);
     let mut found = FoundSets::new();
     let mut why = format!("none has registered (`rocketMQClusterName={}`)", proxy.config.cluster);
     for answer in proxy.nameservers.ask_each(&question).await {
@@ -99,7 +99,7 @@ async fn ask_nameservers(proxy: &Proxy) -> Result<FoundSets, String> {
     if found.is_empty() { Err(format!("the nameservers name no broker: {why}")) } else { Ok(found) }
 }
 
-fn cluster_info(answer: Command) -> Result<ClusterInfo, String> {
+fn cluster_info(answer: Frame) -> Result<ClusterInfo, String> {
     let remark = proto::printable(answer.remark.as_deref().unwrap_or_default());
     match answer.code {
         response::SUCCESS => proto::json::from_slice(&answer.body).map_err(|error| error.to_string()),

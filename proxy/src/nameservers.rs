@@ -7,7 +7,7 @@ use futures_util::stream::FuturesUnordered;
 use node::remoting::{CallError, Client, ClientOptions};
 use node::tls::ClientTls;
 use proto::code::response;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ impl Nameservers {
     }
 
     /// Passes on a client's question, and returns the first answer.
-    pub async fn ask_any(&self, question: &Command) -> Result<Command, String> {
+    pub async fn ask_any(&self, question: &Frame) -> Result<Frame, String> {
         let first = self.preferred.load(Ordering::Relaxed);
         let mut unasked = (first..self.addresses.len()).chain(0..first);
         let mut asked = FuturesUnordered::new();
@@ -61,7 +61,7 @@ impl Nameservers {
     }
 
     /// Passes on an operator's change, which each nameserver needs. The answer is a failure if there is one.
-    pub async fn tell_all(&self, change: &Command) -> Result<Command, String> {
+    pub async fn tell_all(&self, change: &Frame) -> Result<Frame, String> {
         let calls = (0..self.addresses.len()).map(|index| self.call(&self.unsigned, index, change, TIMEOUT));
         let answers = join_all(calls).await.into_iter().collect::<Result<Vec<_>, _>>()?;
         let worst = answers.into_iter().max_by_key(|answer| answer.code != response::SUCCESS);
@@ -69,19 +69,13 @@ impl Nameservers {
     }
 
     /// Asks each nameserver the proxy's own question.
-    pub async fn ask_each(&self, question: &Command) -> Vec<Result<Command, String>> {
+    pub async fn ask_each(&self, question: &Frame) -> Vec<Result<Frame, String>> {
         join_all((0..self.addresses.len()).map(|index| self.call(&self.signed, index, question, OWN_TIMEOUT))).await
     }
 
-    async fn call(
-        &self,
-        client: &Client,
-        index: usize,
-        request: &Command,
-        timeout: Duration,
-    ) -> Result<Command, String> {
+    async fn call(&self, client: &Client, index: usize, request: &Frame, timeout: Duration) -> Result<Frame, String> {
         let address = &self.addresses[index];
-        let answer = client.call(address, Command { flag: 0, ..request.clone() }, timeout).await;
+        let answer = client.call(address, Frame { flag: 0, ..request.clone() }, timeout).await;
         if matches!(answer, Err(CallError::Timeout { .. })) {
             // A lost host closes no connection.
             client.close(address);

@@ -15,7 +15,7 @@ use node::remoting::{Connection, Handler, Reply};
 use parking_lot::Mutex;
 use proto::code::{request, response};
 use proto::header::{MSG_REGION, TRACE_ON};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ enum Destination {
 }
 
 /// `None` for a request that the proxy refuses. It never passes on what servers ask of each other.
-fn destination(command: &Command, allows_administration: bool) -> Option<Destination> {
+fn destination(command: &Frame, allows_administration: bool) -> Option<Destination> {
     use request::*;
     if let Some(treatment) = forwarding::remoting::treatment(command) {
         return Some(Destination::BrokerSet(treatment));
@@ -61,11 +61,11 @@ fn destination(command: &Command, allows_administration: bool) -> Option<Destina
 }
 
 impl Handler for Port {
-    fn handle(&self, connection: &Arc<Connection>, command: Command) -> Reply {
+    fn handle(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
         let settings = &self.proxy.config.remoting;
         if settings.remoting_listen_port == 0 {
             let why = "this mqproxy serves only gRPC (`remotingListenPort=0`): give this client a nameserver's address";
-            return Reply::Now(Command::error(response::REQUEST_CODE_NOT_SUPPORTED, why));
+            return Reply::Now(Frame::error(response::REQUEST_CODE_NOT_SUPPORTED, why));
         }
         let proxy = self.proxy.clone();
         match destination(&command, settings.remoting_administration_enabled) {
@@ -84,7 +84,7 @@ impl Handler for Port {
     }
 
     /// The broker's quota decides, because only that one knows what a request costs. The proxy reads these two itself.
-    fn is_exempt(&self, code: i32, _: Option<&Command>) -> bool {
+    fn is_exempt(&self, code: i32, _: Option<&Frame>) -> bool {
         !matches!(code, request::GET_ROUTEINFO_BY_TOPIC | request::HEART_BEAT)
     }
 
@@ -95,12 +95,12 @@ impl Handler for Port {
 }
 
 impl Port {
-    fn relay(&self, connection: &Arc<Connection>, command: Command, treatment: Treatment) -> Reply {
+    fn relay(&self, connection: &Arc<Connection>, command: Frame, treatment: Treatment) -> Reply {
         let code = command.code;
         let Some(driver) = self.driver(connection, &command) else {
             let why = "mqproxy cannot tell the broker set that this request is for; the client's next route names the \
                        set's own port";
-            return Reply::Later(refuse(code, Command::error(response::SERVICE_NOT_AVAILABLE, why)).boxed());
+            return Reply::Later(refuse(code, Frame::error(response::SERVICE_NOT_AVAILABLE, why)).boxed());
         };
         self.proxy.metrics.requests.inc();
         driver.transport().note(&command);
@@ -117,7 +117,7 @@ impl Port {
     }
 
     /// A connection stays with the set of its first request, so it outlasts the arrival of a second set.
-    fn driver(&self, connection: &Arc<Connection>, command: &Command) -> Option<Arc<Driver<Remoting>>> {
+    fn driver(&self, connection: &Arc<Connection>, command: &Frame) -> Option<Arc<Driver<Remoting>>> {
         let mut driver = connection.state::<ClientDriver>().lock();
         if driver.is_none() {
             let set = self.set.clone().or_else(|| self.set_on_main_port(command))?;
@@ -128,7 +128,7 @@ impl Port {
     }
 
     /// A proxy that has just started knows no set yet. Its link then waits for the only one.
-    fn set_on_main_port(&self, command: &Command) -> Option<String> {
+    fn set_on_main_port(&self, command: &Frame) -> Option<String> {
         let ports = self.proxy.ports.lock();
         let named = command.ext.get("bname").filter(|set| ports.is_known(set));
         let is_starting = self.proxy.environment.availabilities.borrow().is_empty();
@@ -138,7 +138,7 @@ impl Port {
 
 /// A new master knows a group's members only when all of them have moved. A consumer that believed an earlier answer
 /// would take the others' queues.
-async fn ask_for_members(driver: Arc<Driver<Remoting>>, question: Command, treatment: Treatment) -> Command {
+async fn ask_for_members(driver: Arc<Driver<Remoting>>, question: Frame, treatment: Treatment) -> Frame {
     loop {
         let answer = driver.call(question.clone(), treatment).await;
         match (answer, driver.transport().unsettled_until()) {
@@ -149,7 +149,7 @@ async fn ask_for_members(driver: Arc<Driver<Remoting>>, question: Command, treat
     }
 }
 
-async fn unanswered(transport: &Remoting, code: i32, why: ForwardRefusal) -> Command {
+async fn unanswered(transport: &Remoting, code: i32, why: ForwardRefusal) -> Frame {
     let proxy = &transport.proxy;
     proxy.metrics.refused(why);
     if why == ForwardRefusal::Outdated {
@@ -162,7 +162,7 @@ async fn unanswered(transport: &Remoting, code: i32, why: ForwardRefusal) -> Com
     refuse(code, refusal).await
 }
 
-async fn refuse(code: i32, refusal: Command) -> Command {
+async fn refuse(code: i32, refusal: Frame) -> Frame {
     use request::*;
     match code {
         // Clients fail on an answer to a send without these fields.
@@ -179,12 +179,12 @@ async fn refuse(code: i32, refusal: Command) -> Command {
     }
 }
 
-fn not_for_applications(code: i32) -> Command {
+fn not_for_applications(code: i32) -> Frame {
     let why = format!(
         "mqproxy serves producers and consumers, and refuses request {code}: give tools the address of a nameserver, \
          or start the proxy with `remotingAdministrationEnabled=true`"
     );
-    Command::error(response::NO_PERMISSION, why)
+    Frame::error(response::NO_PERMISSION, why)
 }
 
 #[cfg(test)]
@@ -194,20 +194,19 @@ mod tests {
 
     #[test]
     fn administration_needs_its_key_and_what_servers_ask_of_each_other_never_passes() {
-        let passes = |code| [false, true].map(|allowed| destination(&Command::request(code), allowed).is_some());
+        let passes = |code| [false, true].map(|allowed| destination(&Frame::request(code), allowed).is_some());
         assert_eq!([SEND_MESSAGE_V2, GET_ROUTEINFO_BY_TOPIC].map(passes), [[true, true]; 2]);
         let of_operators = [DELETE_TOPIC_IN_BROKER, UPDATE_BROKER_CONFIG, DELETE_TOPIC_IN_NAMESRV, AUTH_CREATE_USER];
         assert_eq!(of_operators.map(passes), [[false, true]; 4]);
         let of_servers = [NOTIFY_BROKER_ROLE_CHANGED, BATON_HOLD_WRITES, BATON_CHALLENGE, BATON_RELAY_HELLO];
         assert_eq!(of_servers.map(passes), [[false, false]; 4]);
-        let to_nameservers = destination(&Command::request(REGISTER_BROKER), true);
+        let to_nameservers = destination(&Frame::request(REGISTER_BROKER), true);
         assert!(matches!(to_nameservers, Some(Destination::BrokerSet(_))), "no client registers a broker");
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_refusal_that_a_client_would_misread_comes_after_its_timeout() {
-        let is_prompt =
-            |code| refuse(code, Command::response(response::SERVICE_NOT_AVAILABLE)).now_or_never().is_some();
+        let is_prompt = |code| refuse(code, Frame::response(response::SERVICE_NOT_AVAILABLE)).now_or_never().is_some();
         let codes = [SEND_MESSAGE_V2, PULL_MESSAGE, CONSUMER_SEND_MSG_BACK, QUERY_CONSUMER_OFFSET];
         assert_eq!(codes.map(is_prompt), [true, true, false, false]);
     }

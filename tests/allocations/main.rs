@@ -93,7 +93,7 @@ async fn measure(namesrv: Vec<String>, master: &str) -> [[usize; 2]; 4] {
     let (topic, max_msg_nums, invisible_time) = (TOPIC.to_owned(), 32, 600_000);
     let pop = PopMessageRequest { consumer_group, topic, max_msg_nums, invisible_time, ..Default::default() };
     let client = node::remoting::Client::new(Default::default());
-    let pop = || remoting::Command::request(request::POP_MESSAGE).with_header(&pop);
+    let pop = || remoting::Frame::request(request::POP_MESSAGE).with_header(&pop);
     let pop = async || client.call(master, pop(), TIMEOUT).await;
 
     let sends = allocations(async || assert!(send().await)).await;

@@ -5,7 +5,7 @@ use baton_tests::cluster::{Node, broker_config, free_port};
 use baton_tests::supervised::send_signal;
 use baton_tests::wire::{self, Connection};
 use baton_tests::{SECOND, TIMEOUT, http, queries, wait_until};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use rustix::process::Signal;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -53,7 +53,7 @@ fn pulls_held_for_a_peer_that_does_not_read_take_no_memory() {
     // first pull ends before the last one begins.
     let group = |n: usize| serde_json::json!({"groupName": format!("greedy-{n}")});
     let groups = serde_json::json!({"groupConfigList": (0..PULLS).map(group).collect::<Vec<_>>()});
-    let create = Command::request(225).with_body(serde_json::to_vec(&groups).expect("JSON"));
+    let create = Frame::request(225).with_body(serde_json::to_vec(&groups).expect("JSON"));
     assert_eq!(wire::call(&broker.address, create, TIMEOUT).expect("an answer").code, queries::OK);
     let mut greedy = Connection::open(&broker.address, SECOND).expect("connects");
     for group in 0..PULLS {
@@ -122,13 +122,13 @@ fn strangers_who_ask_for_all_tables_as_slaves_do_take_no_memory() {
         serde_json::json!({"topicName": name, "perm": 6, "readQueueNums": 8, "writeQueueNums": 8})
     };
     let topics = serde_json::json!({"topicConfigList": (0..10_000).map(topic).collect::<Vec<_>>()});
-    let create = Command::request(18).with_body(serde_json::to_vec(&topics).expect("JSON"));
+    let create = Frame::request(18).with_body(serde_json::to_vec(&topics).expect("JSON"));
     assert_eq!(wire::call(&broker.address, create, TIMEOUT).expect("an answer").code, queries::OK);
     let before = broker.process().resident_kib();
     let mut flood = bytes::BytesMut::new();
     for _ in 0..ASKS {
         let has = [("masterEpoch", -1), ("settingsVersion", 0), ("offsetsVersion", 0)];
-        let ask = Command::request(31001).with_ext("brokerId", 2).with_ext("waitMills", 0).with_ext("compressed", true);
+        let ask = Frame::request(31001).with_ext("brokerId", 2).with_ext("waitMills", 0).with_ext("compressed", true);
         has.into_iter().fold(ask, |ask, (name, value)| ask.with_ext(name, value)).encode(&mut flood);
     }
     let mut greedy = Connection::open(&broker.address, SECOND).expect("connects");
@@ -171,7 +171,7 @@ fn register(connection: &mut Connection, address: &str, state_version: i64, topi
     let topics: serde_json::Map<_, _> = (0..topics).map(topic).collect();
     let version = serde_json::json!({"stateVersion": state_version, "timestamp": 0, "counter": 0});
     let body = serde_json::json!({"topicConfigSerializeWrapper": {"dataVersion": version, "topicConfigTable": topics}});
-    let request = Command::request(103)
+    let request = Frame::request(103)
         .with_ext("clusterName", "c")
         .with_ext("brokerName", "broker-a")
         .with_ext("brokerAddr", address)
@@ -190,7 +190,7 @@ fn a_flood_of_lists_delays_neither_routes_nor_a_new_master() {
     let (mut old, mut new) = (open(), open());
     register(&mut old, "10.0.0.1:10911", 1, 10_000);
     let mut flood = bytes::BytesMut::new();
-    (0..9_000).for_each(|_| Command::request(206).encode(&mut flood));
+    (0..9_000).for_each(|_| Frame::request(206).encode(&mut flood));
     // Some clients close the connection at once, others stay and do not read.
     let staying: Vec<_> = (0..20)
         .filter_map(|n| {
@@ -220,5 +220,5 @@ fn a_hangup_signal_ends_no_server() {
     let mut nameserver = nameserver(&folder);
     send_signal(nameserver.process().id() as i32, Signal::HUP);
     nameserver.process().wait_for_output("SIGHUP changes only", TIMEOUT);
-    assert_eq!(wire::call(&nameserver.address, Command::request(206), TIMEOUT).expect("it serves").code, queries::OK);
+    assert_eq!(wire::call(&nameserver.address, Frame::request(206), TIMEOUT).expect("it serves").code, queries::OK);
 }

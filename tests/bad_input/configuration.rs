@@ -6,7 +6,7 @@ use baton_tests::process::binary;
 use baton_tests::supervised::send_signal;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, queries, wait_until, wire};
 use proto::code::request;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use rustix::process::Signal;
 use std::net::TcpListener;
 
@@ -159,7 +159,7 @@ fn options_of_rocketmqs_broker_do_what_people_mean_by_them() {
     assert_eq!(queries::OK, send(&broker.address).code, "a topic that nobody made");
 }
 
-fn send(broker: &str) -> Command {
+fn send(broker: &str) -> Frame {
     wire::call(broker, queries::send_request("new", 0, "x"), TIMEOUT).expect("an answer")
 }
 
@@ -212,7 +212,7 @@ fn a_refused_heartbeat_is_logged_with_client_and_group() {
     broker.start();
     let body =
         r#"{"clientID":"c-1","consumerDataSet":[{"groupName":"orders","subscriptionDataSet":[{"subVersion":"x"}]}]}"#;
-    let heartbeat = Command::request(request::HEART_BEAT).with_body(body);
+    let heartbeat = Frame::request(request::HEART_BEAT).with_body(body);
     assert_ne!(wire::call(&broker.address, heartbeat, TIMEOUT).expect("an answer").code, queries::OK);
     broker.process().wait_for_output("a heartbeat was refused", TIMEOUT);
     assert_names(&broker.output(), &["c-1", "orders"]);
@@ -258,7 +258,7 @@ fn started_nameserver() -> (Node, tempfile::TempDir) {
 }
 
 fn knows_a_broker(nameserver: &Node) -> bool {
-    let list = wire::call(&nameserver.address, Command::request(request::GET_BROKER_CLUSTER_INFO), TIMEOUT);
+    let list = wire::call(&nameserver.address, Frame::request(request::GET_BROKER_CLUSTER_INFO), TIMEOUT);
     String::from_utf8_lossy(&list.expect("an answer").body).contains("broker-a")
 }
 

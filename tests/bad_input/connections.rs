@@ -3,7 +3,7 @@
 
 use baton_tests::cluster::{Node, free_port};
 use baton_tests::{Cluster, ClusterSpec, queries, wire};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use rand::{RngCore, SeedableRng, rngs::StdRng};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -29,7 +29,7 @@ fn doors_stay_open_for_others_while_strangers_come_and_go() {
     let mut controller = Node::new(folder.path(), "controller-n0", "mqcontroller", &address, &config);
     controller.start();
     let served = || {
-        let answer = wire::call(&address, Command::request(1005), ANSWER_TIMEOUT).expect("others are served");
+        let answer = wire::call(&address, Frame::request(1005), ANSWER_TIMEOUT).expect("others are served");
         assert_eq!(answer.code, queries::OK);
     };
     // Memory that the first thousand connections leave behind is no growth.
@@ -91,7 +91,7 @@ fn brokers_with_the_secret_form_a_set_and_their_master_is_replaced() {
     cluster.brokers[master].start();
     cluster.wait_whole();
     let leader = cluster.wait_leader();
-    let forged = Command::request(1002).with_ext("brokerName", "broker-a").with_ext("designateElect", true);
+    let forged = Frame::request(1002).with_ext("brokerName", "broker-a").with_ext("designateElect", true);
     let answer = wire::call(&cluster.controllers[leader].address, forged, ANSWER_TIMEOUT).expect("answers");
     assert_eq!(answer.code, 16, "{answer:?}");
 }

@@ -3,13 +3,13 @@
 
 use baton_tests::wire::{self, Connection};
 use baton_tests::{Cluster, ClusterSpec, SECOND, queries};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::io::ErrorKind;
 
 /// One case for each kind of damage: its name and its bytes.
 fn damaged() -> Vec<(&'static str, Vec<u8>)> {
     let mut whole = bytes::BytesMut::new();
-    Command::request(105).with_ext("topic", "orders").encode(&mut whole);
+    Frame::request(105).with_ext("topic", "orders").encode(&mut whole);
     let whole = whole.to_vec();
     let mut header_too_long = whole.clone();
     header_too_long[5..8].copy_from_slice(&[0xFF, 0xFF, 0xFF]);
@@ -49,7 +49,7 @@ fn damaged_frames_cost_their_own_connection_only() {
         let mut truncated = Connection::open(address, SECOND).expect("connects");
         truncated.send_bytes(&[0, 0, 1, 0, 0, 0, 0]).expect("sends");
         drop(truncated);
-        let answer = bystander.call(Command::request(99_999), 5 * SECOND);
+        let answer = bystander.call(Frame::request(99_999), 5 * SECOND);
         let answer = answer.unwrap_or_else(|error| panic!("{address} no longer serves others: {error}"));
         assert_eq!(answer.code, 3, "a request that is not served (RequestCode 3)");
         assert!(answer.remark.as_deref().unwrap_or_default().contains("99999"), "{:?}", answer.remark);

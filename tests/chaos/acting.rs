@@ -4,7 +4,7 @@ use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, record, wait_for, wait_until, wire};
 use proto::code::request;
 use proto::header::PopMessageRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeSet;
 
 /// GET_ALL_DELAY_OFFSET, which tells how far the delay levels are delivered.
@@ -29,7 +29,7 @@ fn bodies(broker: &str) -> BTreeSet<String> {
 
 /// Returns how many messages of the first delay level are delivered, as far as this broker knows.
 fn delivered(broker: &str) -> Option<i64> {
-    let answer = wire::call(broker, Command::request(ALL_DELAYS), TIMEOUT).ok()?;
+    let answer = wire::call(broker, Frame::request(ALL_DELAYS), TIMEOUT).ok()?;
     let table: serde_json::Value = serde_json::from_slice(&answer.body).ok()?;
     table["offsetTable"]["1"].as_i64()
 }
@@ -44,7 +44,7 @@ fn pop_for(broker: &str, invisible_time: i64) -> record::Record {
         ..Default::default()
     };
     wait_for("a message is popped", TIMEOUT, || {
-        let answer = wire::call(broker, Command::request(request::POP_MESSAGE).with_header(&header), TIMEOUT).ok()?;
+        let answer = wire::call(broker, Frame::request(request::POP_MESSAGE).with_header(&header), TIMEOUT).ok()?;
         record::decode_all(&answer.body).ok()?.pop()
     })
 }
@@ -58,13 +58,13 @@ fn pop(broker: &str) -> i64 {
 
 /// Returns the next message to pop, as far as this broker knows.
 fn popped(broker: &str) -> Option<i64> {
-    let question = Command::request(request::GET_ALL_CONSUMER_OFFSET).with_ext("batonWithPops", "true");
+    let question = Frame::request(request::GET_ALL_CONSUMER_OFFSET).with_ext("batonWithPops", "true");
     let table: serde_json::Value = serde_json::from_slice(&wire::call(broker, question, TIMEOUT).ok()?.body).ok()?;
     table["popTable"]["orders@poppers"]["0"]["next"].as_i64()
 }
 
 fn has_settings(slave: &str) -> bool {
-    let groups = wire::call(slave, Command::request(ALL_GROUPS), TIMEOUT).expect("an answer");
+    let groups = wire::call(slave, Frame::request(ALL_GROUPS), TIMEOUT).expect("an answer");
     queries::knows_topic(slave, "orders") && String::from_utf8_lossy(&groups.body).contains(queries::TEST_GROUP)
 }
 

@@ -2,7 +2,7 @@
 
 use baton_tests::queries::{OK, send_request};
 use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, http, wait_for, wait_until, wire};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -17,13 +17,13 @@ fn cluster() -> Cluster {
     cluster
 }
 
-fn json(address: &str, request: Command) -> Option<Value> {
+fn json(address: &str, request: Frame) -> Option<Value> {
     let answer = wire::call(address, request, TIMEOUT).ok().filter(|it| it.code == OK)?;
     serde_json::from_slice(&answer.body).ok()
 }
 
 fn route(cluster: &Cluster, topic: &str) -> Option<Value> {
-    json(cluster.nameserver(), Command::request(105).with_ext("topic", topic).with_ext("acceptStandardJsonOnly", true))
+    json(cluster.nameserver(), Frame::request(105).with_ext("topic", topic).with_ext("acceptStandardJsonOnly", true))
 }
 
 /// Returns the aliases in the topic's route, each with the address of its replica.
@@ -134,16 +134,16 @@ fn aliases_are_writeable_brokers_in_routes_and_nothing_elsewhere() {
             assert_eq!(numbers, [Some(2), Some(0), Some(1)]);
         }
     }
-    let info = json(cluster.nameserver(), Command::request(106)).expect("cluster info");
+    let info = json(cluster.nameserver(), Frame::request(106)).expect("cluster info");
     assert_eq!(info["clusterAddrTable"], serde_json::json!({ "test-cluster": ["broker-a"] }));
-    let all = json(cluster.nameserver(), Command::request(106).with_ext("batonAliases", true)).expect("cluster info");
+    let all = json(cluster.nameserver(), Frame::request(106).with_ext("batonAliases", true)).expect("cluster info");
     assert_eq!(all["clusterAddrTable"]["test-cluster@alias"].as_array().map(Vec::len), Some(1));
 
     // A new topic has the alias at once, unless it promises an order.
     cluster.create_topic("bills", 4);
     assert_eq!(aliases(&cluster, "bills").len(), 1);
     let queues =
-        Command::request(17).with_ext("topic", "bills").with_ext("readQueueNums", 4).with_ext("writeQueueNums", 4);
+        Frame::request(17).with_ext("topic", "bills").with_ext("readQueueNums", 4).with_ext("writeQueueNums", 4);
     let fifo = queues.with_ext("perm", 6).with_ext("attributes", "+message.type=FIFO");
     assert_eq!(wire::call(&cluster.brokers[cluster.wait_master()].address, fifo, TIMEOUT).expect("an answer").code, OK);
     wait_until("a FIFO topic has no alias", TIMEOUT, || aliases(&cluster, "bills").is_empty());

@@ -4,7 +4,7 @@ use crate::left_behind::expiring_at_once;
 use baton_tests::cluster::BROKER_SET;
 use baton_tests::wire::{Connection, call};
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_for, wait_until};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -27,10 +27,10 @@ fn send(cluster: &Cluster, body: &str, level: i32) {
 }
 
 /// CONSUMER_SEND_MSG_BACK (36) of the group `billing`, for the message whose send got this answer.
-fn send_back(sent: &Command) -> Command {
+fn send_back(sent: &Frame) -> Frame {
     let id = sent.ext.get("msgId").expect("an id");
     let offset = i64::from_str_radix(&id[16..], 16).expect("an id ends with the physical offset");
-    Command::request(36).with_ext("offset", offset).with_ext("group", "billing").with_ext("delayLevel", 3)
+    Frame::request(36).with_ext("offset", offset).with_ext("group", "billing").with_ext("delayLevel", 3)
 }
 
 /// Returns the bodies in queue 0 of the topic, in their order, or `None` while there is no master.
@@ -49,7 +49,7 @@ fn wait_delivered(cluster: &Cluster, topic: &str, wanted: &BTreeSet<String>) -> 
 
 /// Returns up to which queue offset `broker` knows level 1 to be delivered.
 fn delivered(broker: &str) -> Option<i64> {
-    let answer = call(broker, Command::request(45), PROMPT).ok()?;
+    let answer = call(broker, Frame::request(45), PROMPT).ok()?;
     let table: serde_json::Value = serde_json::from_slice(&answer.body).ok()?;
     Some(table["offsetTable"]["1"].as_i64().unwrap_or(0))
 }
@@ -145,7 +145,7 @@ fn a_switchover_repeats_no_delivery_and_keeps_the_last_offset() {
         let committed = queries::commit_offset(&master.address, "billing", "orders", 0, offset);
         assert_eq!(committed.expect("an answer").code, queries::OK);
         // Slaves would copy the offset by themselves while `mqadmin` starts.
-        let switchover = Command::request(proto::code::request::BATON_SWITCHOVER).with_ext("brokerName", BROKER_SET);
+        let switchover = Frame::request(proto::code::request::BATON_SWITCHOVER).with_ext("brokerName", BROKER_SET);
         let has_switched = call(leader, switchover, TIMEOUT).is_ok_and(|it| it.code == queries::OK);
         let successor = cluster.wait_whole().master_address;
         let found = wait_delivered(&cluster, "orders", &wanted);
@@ -175,7 +175,7 @@ fn a_replica_that_joins_after_a_queue_has_expired_goes_on_with_its_numbers() {
     wait_until("all are delivered", TIMEOUT, || queries::queue_end(&address, "orders", 0) == Some(20));
     wait_until("all are deleted again", TIMEOUT, || {
         let _some_fail = call(&address, queries::send_request("others", 0, vec![b'x'; 20_000]), PROMPT);
-        let first = Command::request(31).with_ext("topic", "orders").with_ext("queueId", 0);
+        let first = Frame::request(31).with_ext("topic", "orders").with_ext("queueId", 0);
         call(&address, first, PROMPT).is_ok_and(|it| it.ext.get("offset").is_some_and(|it| it == "20"))
     });
 

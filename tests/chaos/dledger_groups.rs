@@ -5,7 +5,7 @@ use baton_tests::process::binary;
 use baton_tests::queries::{self, OK, Replicas};
 use baton_tests::recovery::Rest;
 use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, http, wait_for, wait_until, wire};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 const FILES: [&str; 3] = [
     include_str!("../../conf/dledger/broker-n0.conf"),
@@ -62,7 +62,7 @@ impl Group {
 
     /// Returns the controllers as their leader lists them, one a line.
     fn members(&self) -> Option<String> {
-        let list = Command::request(31020).with_ext("action", "list");
+        let list = Frame::request(31020).with_ext("action", "list");
         let answer = wire::call(&self.leader()?, list, TIMEOUT).ok().filter(|it| it.code == OK)?;
         Some(String::from_utf8_lossy(&answer.body).into_owned())
     }

@@ -7,7 +7,7 @@ use baton_tests::http::metric;
 use baton_tests::interposed::Disk;
 use baton_tests::recovery::Rest;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, logs, queries, wait_until, wire};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::time::Duration;
 
 const SLAVE_NOT_AVAILABLE: i32 = 11;
@@ -47,7 +47,7 @@ fn a_slave_has_each_acknowledged_message_and_serves_readers_while_its_master_is_
     let committed = queries::commit_offset(&master, "readers", "orders", 0, 30).expect("an answer");
     assert_eq!(committed.code, queries::OK);
     wait_until("the slave has topics and offsets", TIMEOUT, || {
-        let table = wire::call(&slave, Command::request(ALL_OFFSETS), TIMEOUT).expect("an answer");
+        let table = wire::call(&slave, Frame::request(ALL_OFFSETS), TIMEOUT).expect("an answer");
         queries::knows_topic(&slave, "orders") && String::from_utf8_lossy(&table.body).contains("orders@readers")
     });
 
@@ -367,7 +367,7 @@ fn pair_with_a_reader() -> Cluster {
     assert_eq!(queries::commit_offset(&master, "readers", "orders", 0, 8).expect("an answer").code, queries::OK);
     cluster.brokers[1].start();
     wait_until("the slave has the offset", TIMEOUT, || {
-        let table = wire::call(&slave, Command::request(ALL_OFFSETS), TIMEOUT).expect("an answer");
+        let table = wire::call(&slave, Frame::request(ALL_OFFSETS), TIMEOUT).expect("an answer");
         String::from_utf8_lossy(&table.body).contains("orders@readers")
     });
     cluster
@@ -377,7 +377,7 @@ fn pair_with_a_reader() -> Cluster {
 fn a_reset_reaches_a_consumer_that_reads_from_the_slave() {
     let cluster = pair_with_a_reader();
     let fields = [("topic", "orders"), ("group", "readers"), ("timestamp", "0"), ("isForce", "true")];
-    let reset = fields.into_iter().fold(Command::request(RESET_OFFSET), |it, (key, value)| it.with_ext(key, value));
+    let reset = fields.into_iter().fold(Frame::request(RESET_OFFSET), |it, (key, value)| it.with_ext(key, value));
     assert_eq!(wire::call(&cluster.brokers[0].address, reset, TIMEOUT).expect("an answer").code, queries::OK);
     wait_until("the slave moves the consumer", TIMEOUT, || {
         let pull = queries::pull_request("readers", "orders", 0, 8, Duration::ZERO);
@@ -399,7 +399,7 @@ fn a_slave_that_has_lost_its_offsets_tells_no_group_where_to_begin() {
     let fields = [("topic", "orders"), ("consumerGroup", "readers"), ("queueId", "0")];
     for code in [QUERY_OFFSET, ALL_OFFSETS] {
         wait_until("the slave says why it does not answer", TIMEOUT, || {
-            let question = fields.into_iter().fold(Command::request(code), |it, (key, value)| it.with_ext(key, value));
+            let question = fields.into_iter().fold(Frame::request(code), |it, (key, value)| it.with_ext(key, value));
             let answer = wire::call(&cluster.brokers[1].address, question, TIMEOUT);
             answer.is_ok_and(|it| it.remark.unwrap_or_default().contains("has lost its topics, groups or offsets"))
         });
@@ -435,7 +435,7 @@ fn clients_in_zone_mode_find_only_the_brokers_of_their_zone() {
     master.start();
     assert_eq!(queries::create_topic(&master.address, "orders", 1).expect("an answer").code, queries::OK);
     let finds = |zone: &str| {
-        let route = Command::request(proto::code::request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", "orders");
+        let route = Frame::request(proto::code::request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", "orders");
         let route = route.with_ext("__ZONE_MODE", true).with_ext("__ZONE_NAME", zone);
         let answer = wire::call(&cluster.nameservers[0].address, route, TIMEOUT).expect("an answer");
         String::from_utf8_lossy(&answer.body).contains(&master.address)

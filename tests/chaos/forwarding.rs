@@ -9,7 +9,7 @@ use proto::batch::{self, BatchMessage};
 use proto::code::request::{POP_MESSAGE, QUERY_CONSUMER_OFFSET};
 use proto::code::response::POLLING_TIMEOUT;
 use proto::header::PopMessageRequest;
-use proto::remoting::{Command, Language, MAX_FRAME};
+use proto::remoting::{Frame, Language, MAX_FRAME};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -27,7 +27,7 @@ fn open(node: &Node) -> Connection {
 }
 
 /// Returns a send as a Java client makes it: with a key by which the message is recognized.
-fn keyed(topic: &str, queue: i32, key: &str) -> Command {
+fn keyed(topic: &str, queue: i32, key: &str) -> Frame {
     queries::send_request(topic, queue, key.to_owned()).with_ext("i", format!("UNIQ_KEY\u{1}{key}\u{2}"))
 }
 
@@ -72,11 +72,7 @@ fn a_stopping_slave_answers_the_pops_that_wait_on_its_master() {
     let pop = |poll_time| {
         let (consumer_group, topic) = (queries::TEST_GROUP.into(), "orders".into());
         let header = PopMessageRequest { consumer_group, topic, poll_time, ..Default::default() };
-        Command::request(POP_MESSAGE).with_header(&PopMessageRequest {
-            max_msg_nums: 1,
-            invisible_time: 5000,
-            ..header
-        })
+        Frame::request(POP_MESSAGE).with_header(&PopMessageRequest { max_msg_nums: 1, invisible_time: 5000, ..header })
     };
     connection.send(pop(15_000)).expect("sent");
     // The slave reads requests in order, so any answer shows that it has the waiting pop.
@@ -113,7 +109,7 @@ fn a_client_that_stays_with_one_replica_sees_no_failed_send_in_switchovers() {
 struct Pipeline {
     answered: Arc<AtomicU64>,
     stop: Arc<AtomicBool>,
-    thread: JoinHandle<BTreeMap<u64, Command>>,
+    thread: JoinHandle<BTreeMap<u64, Frame>>,
 }
 
 const WINDOW: u64 = 64;
@@ -147,7 +143,7 @@ impl Pipeline {
         wait_until("requests are answered", TIMEOUT, || self.answered.load(Relaxed) >= before + count);
     }
 
-    fn stop(self) -> BTreeMap<u64, Command> {
+    fn stop(self) -> BTreeMap<u64, Frame> {
         self.stop.store(true, Relaxed);
         self.thread.join().expect("the producer has not failed")
     }
@@ -155,7 +151,7 @@ impl Pipeline {
 
 /// Checks that acknowledged messages are stored once, that messages refused for certain are not, and that the order is
 /// that of the sends.
-fn verify(cluster: &Cluster, topic: &str, queue: i32, answers: &BTreeMap<u64, Command>) {
+fn verify(cluster: &Cluster, topic: &str, queue: i32, answers: &BTreeMap<u64, Frame>) {
     let number = |it: &Record| -> u64 {
         String::from_utf8_lossy(&it.body).split_once('-').expect("a body").1.parse().expect("a number")
     };
@@ -288,7 +284,7 @@ fn batches_old_names_and_one_way_sends_are_passed_on_as_they_are() {
         ..BatchMessage::default()
     };
     let body = batch::encode(&[inner("b1"), inner("b2"), inner("b3")]).expect("a batch");
-    let batched = Command { code: 320, ..queries::send_request("orders", 0, body) }.with_ext("m", true);
+    let batched = Frame { code: 320, ..queries::send_request("orders", 0, body) }.with_ext("m", true);
     let answer = connection.call(batched, TIMEOUT).expect("an answer");
     assert_eq!((answer.code, answer.ext["msgId"].split(',').count()), (OK, 3), "{answer:?}");
     assert_eq!(bodies(&cluster, 0), ["b1", "b2", "b3"]);
@@ -308,7 +304,7 @@ fn batches_old_names_and_one_way_sends_are_passed_on_as_they_are() {
     );
     let new = queries::send_request("orders", 1, "old names");
     let ext = long.iter().zip(short).map(|(long, short)| ((*long).to_owned(), new.ext[short].to_owned())).collect();
-    let answer = connection.call(Command { code: 10, ext, ..new }, TIMEOUT).expect("an answer");
+    let answer = connection.call(Frame { code: 10, ext, ..new }, TIMEOUT).expect("an answer");
     assert_eq!(answer.code, OK, "{answer:?}");
     assert_eq!(bodies(&cluster, 1), ["old names"]);
     // A one-way send has no answer. The next send of the connection shows that it is done, because a connection keeps
@@ -326,7 +322,7 @@ fn bodies(cluster: &Cluster, queue: i32) -> Vec<String> {
 
 /// Checks that the request was refused for this reason.
 #[track_caller]
-fn is_refused(answer: &Command, why: &str) {
+fn is_refused(answer: &Frame, why: &str) {
     let remark = answer.remark.as_deref().unwrap_or_default();
     assert!(answer.code == SERVICE_NOT_AVAILABLE && remark.contains(why), "{answer:?}");
 }
@@ -431,7 +427,7 @@ fn what_was_passed_on_once_is_not_passed_on_again() {
             .with_ext("batonBornHost", "10.1.2.3:4567")
             .with_ext("batonMasterEpoch", epoch)
     };
-    let not_appended = |answer: &Command| answer.ext.get("batonNotAppended") == Some("true");
+    let not_appended = |answer: &Frame| answer.ext.get("batonNotAppended") == Some("true");
     let mut slave = open(&cluster.brokers[a_slave(&cluster)]);
     let answer = slave.call(forwarded(epoch), TIMEOUT).expect("an answer");
     is_refused(&answer, "not the master");
@@ -470,7 +466,7 @@ fn without_a_master_an_old_client_gets_the_slaves_copy_of_its_offset() {
     let query = queries::offset_request(QUERY_CONSUMER_OFFSET, "readers", "orders", 0);
     for language in ["CPP", "JAVA"] {
         // The ordinal of a version before 5.0.
-        let query = Command { language: Language::from_name(language), version: 401, ..query.clone() };
+        let query = Frame { language: Language::from_name(language), version: 401, ..query.clone() };
         let answer = wire::call(&cluster.brokers[slave].address, query, TIMEOUT).expect("an answer");
         assert_eq!(answer.ext.get("offset"), Some("1"), "{language}: {:?}", answer.remark);
     }
@@ -495,7 +491,7 @@ fn a_slave_asks_the_master_about_progress_locks_and_ends() {
     let lock = |broker: &str, client: &str| {
         let queue = r#"{"topic":"orders","brokerName":"broker-a","queueId":0}"#;
         let body = format!(r#"{{"consumerGroup":"readers","clientId":"{client}","mqSet":[{queue}]}}"#);
-        let answer = wire::call(broker, Command::request(41).with_body(body), 5 * SECOND).expect("an answer");
+        let answer = wire::call(broker, Frame::request(41).with_body(body), 5 * SECOND).expect("an answer");
         assert_eq!(answer.code, OK, "{answer:?}");
         String::from_utf8_lossy(&answer.body).contains("orders")
     };

@@ -5,7 +5,7 @@ use baton_tests::queries::Replicas;
 use baton_tests::recovery::Rest;
 use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, holds_within, queries, wait_for, wait_until, wire};
 use proto::code::{request, response};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::time::{Duration, Instant};
 
 /// Starts a set of three whose master was replaced once.
@@ -289,7 +289,7 @@ fn a_running_slave_does_not_follow_an_empty_broker_that_new_controllers_have_ele
     // Whether the slave's question or its heartbeat comes first is chance. So this test asks as well.
     let leader = &cluster.controllers[cluster.leader().expect("a leader")].address;
     for code in [request::CONTROLLER_GET_REPLICA_INFO, request::CONTROLLER_ELECT_MASTER] {
-        let asked = Command::request(code).with_ext("brokerName", BROKER_SET).with_ext("bootId", "old");
+        let asked = Frame::request(code).with_ext("brokerName", BROKER_SET).with_ext("bootId", "old");
         let answer = wire::call(leader, asked, TIMEOUT).expect("an answer");
         assert_eq!(answer.code, response::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED, "request {code}");
     }

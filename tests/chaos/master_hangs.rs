@@ -47,7 +47,7 @@ fn a_resumed_master_acknowledges_only_what_its_successor_stores() {
     late.sort_by_key(|it| it.opaque);
     let acknowledged: Vec<_> = late.iter().filter(|it| it.code == queries::OK).collect();
     // The first request of the connection was the one before the stop.
-    let body = |it: &&proto::remoting::Command| format!("late {}", it.opaque - 2).into_bytes();
+    let body = |it: &&proto::remoting::Frame| format!("late {}", it.opaque - 2).into_bytes();
     let expected: Vec<_> = std::iter::once(b"before".to_vec()).chain(acknowledged.iter().map(body)).collect();
     let whole = cluster.wait_whole();
     assert_eq!((whole.master_id, whole.master_epoch), (after.master_id, after.master_epoch), "it rejoins as a slave");

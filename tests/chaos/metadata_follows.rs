@@ -36,7 +36,7 @@ fn a_topic_that_is_only_in_journals_survives_the_kill_of_all_replicas_and_a_stop
     // Journals are folded at this interval.
     let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key("flushConsumerOffsetInterval=600000"));
     let many: Vec<_> = (0..600).map(|it| serde_json::json!({ "topicName": format!("old-{it}") })).collect();
-    let list = proto::remoting::Command::request(proto::code::request::UPDATE_AND_CREATE_TOPIC_LIST)
+    let list = proto::remoting::Frame::request(proto::code::request::UPDATE_AND_CREATE_TOPIC_LIST)
         .with_body(serde_json::json!({ "topicConfigList": many }).to_string());
     wait_until("the table is large", TIMEOUT, || {
         call(&cluster.wait_whole().master_address, list.clone(), TIMEOUT).is_ok_and(|it| it.code == queries::OK)
@@ -155,7 +155,7 @@ fn offsets_committed_shortly_before_the_kill_are_kept() {
     // GET_ALL_CONSUMER_OFFSET, which each replica answers from its own table.
     let has_it = |it: &Node| {
         let table =
-            call(&it.address, proto::remoting::Command::request(43), TIMEOUT).map(|it| it.body).unwrap_or_default();
+            call(&it.address, proto::remoting::Frame::request(43), TIMEOUT).map(|it| it.body).unwrap_or_default();
         String::from_utf8_lossy(&table).contains(":17")
     };
     wait_until("the slaves have the offset", TIMEOUT, || cluster.brokers.iter().all(has_it));

@@ -3,7 +3,7 @@
 use baton_tests::cluster::{Node, free_port};
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, process, wait_until, wire};
 use proto::code::{request, response};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 /// Repeats a command until it prints `wanted`, as its result or as its refusal.
 #[track_caller]
@@ -42,7 +42,7 @@ fn an_observer_answers_questions_and_its_loss_changes_no_quorum() {
     until_told(observer, "getControllerMetaData", "#ControllerLeaderId\tn0");
     until_told(observer, "history -b broker-a --stale", "an observer has answered");
     for code in [request::CONTROLLER_GET_REPLICA_INFO, request::CONTROLLER_GET_SYNC_STATE_DATA] {
-        let answer = wire::call(observer, Command::request(code).with_ext("brokerName", "broker-a"), TIMEOUT);
+        let answer = wire::call(observer, Frame::request(code).with_ext("brokerName", "broker-a"), TIMEOUT);
         assert_eq!(answer.expect("an answer").code, response::CONTROLLER_NOT_LEADER, "a broker's request {code}");
     }
     until_told(leader, "transferLeadership -i n1", "is an observer");

@@ -121,7 +121,7 @@ fn a_drain_without_an_election_ends_by_itself() {
     let before = cluster.wait_whole();
     let target = before.in_sync.iter().find(|it| **it != before.master_id).expect("a slave in the set");
     let hold = |epoch: i32, target: i64| {
-        let request = proto::remoting::Command::request(31002)
+        let request = proto::remoting::Frame::request(31002)
             .with_ext("brokerName", "broker-a")
             .with_ext("masterEpoch", epoch)
             .with_ext("targetBrokerId", target)
@@ -166,10 +166,10 @@ fn commits_that_meet_a_switchover_go_to_the_new_master() {
 }
 
 /// Prepares a message, and returns the answer to its commit (END_TRANSACTION, 37).
-fn transact(broker: &str) -> Option<proto::remoting::Command> {
+fn transact(broker: &str) -> Option<proto::remoting::Frame> {
     let half = queries::send_request("orders", 0, "paid").with_ext("i", "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}shop\u{2}");
     let prepared = wire::call(broker, half, TIMEOUT).ok().filter(|it| it.code == queries::OK)?.ext;
-    let commit = proto::remoting::Command::request(37)
+    let commit = proto::remoting::Frame::request(37)
         .with_ext("producerGroup", "shop")
         .with_ext("msgId", &prepared["msgId"])
         .with_ext("tranStateTableOffset", &prepared["queueOffset"])

@@ -5,7 +5,7 @@ use baton_tests::proxy::Mqproxy;
 use baton_tests::queries::{self, OK};
 use baton_tests::wire::{self, Connection};
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, wait_until};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 
 const TOPIC: &str = "orders";
@@ -18,7 +18,7 @@ fn send(client: &mut Connection, number: usize) -> i32 {
 }
 
 /// Returns the next answers by their `opaque`.
-fn answers(client: &mut Connection, count: usize) -> BTreeMap<i32, Command> {
+fn answers(client: &mut Connection, count: usize) -> BTreeMap<i32, Frame> {
     (0..count).map(|_| client.receive(TIMEOUT).unwrap()).map(|answer| (answer.opaque, answer)).collect()
 }
 
@@ -69,7 +69,7 @@ fn a_consumers_registration_and_its_waiting_pull_move_to_the_next_master() {
     let group =
         serde_json::json!({ "groupName": "billing", "subscriptionDataSet": [{ "topic": TOPIC, "subString": "*" }] });
     let heartbeat = serde_json::json!({ "clientID": "till@1", "consumerDataSet": [group] });
-    assert_eq!(consumer.call(Command::request(34).with_body(heartbeat.to_string()), TIMEOUT).unwrap().code, OK);
+    assert_eq!(consumer.call(Frame::request(34).with_body(heartbeat.to_string()), TIMEOUT).unwrap().code, OK);
     let pull = consumer.send(queries::pull_request("billing", TOPIC, 0, 0, TIMEOUT)).unwrap();
 
     let before = cluster.wait_whole();
@@ -78,7 +78,7 @@ fn a_consumers_registration_and_its_waiting_pull_move_to_the_next_master() {
     let after = cluster.wait_master_after(before.master_epoch);
     wait_until("the next master knows the consumer", TIMEOUT, || {
         let members =
-            wire::call(&after.master_address, Command::request(38).with_ext("consumerGroup", "billing"), TIMEOUT);
+            wire::call(&after.master_address, Frame::request(38).with_ext("consumerGroup", "billing"), TIMEOUT);
         members.is_ok_and(|answer| String::from_utf8_lossy(&answer.body).contains("till@1"))
     });
     let mut producer = Connection::open(&proxy.remoting, TIMEOUT).unwrap();

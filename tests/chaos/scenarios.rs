@@ -5,7 +5,7 @@ use crate::stub::{Stub, elect, get_id, register};
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Cluster, ClusterSpec, ControllerForm};
 use baton_tests::queries::{self, Replicas};
 use baton_tests::{SECOND, TIMEOUT, wait_for, wait_until, wire};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeSet;
 
 /// Response codes.
@@ -76,7 +76,7 @@ fn first_leads(cluster: &Cluster, stubs: &[Stub], members: &[i64]) -> Replicas {
     now
 }
 
-fn at_leader(cluster: &Cluster, request: Command) -> Option<Command> {
+fn at_leader(cluster: &Cluster, request: Frame) -> Option<Frame> {
     wire::call(&cluster.controllers[cluster.leader()?].address, request, 2 * SECOND).ok()
 }
 
@@ -187,7 +187,7 @@ fn f8_configuration_is_changed_but_not_what_is_black_listed(form: ControllerForm
     let cluster = group(form, &[]);
     let controller = &cluster.controllers[0].address;
     let update = |line: &str| {
-        let request = Command::request(1009).with_body(line.as_bytes().to_vec());
+        let request = Frame::request(1009).with_body(line.as_bytes().to_vec());
         wire::call(controller, request, 5 * SECOND).expect("any controller answers")
     };
     assert_eq!(update("notifyBrokerRoleChanged=true").code, OK);
@@ -200,7 +200,7 @@ fn f8_configuration_is_changed_but_not_what_is_black_listed(form: ControllerForm
 
 /// Returns what the controller leader answers to 1006 about the set.
 fn info(cluster: &Cluster) -> Option<serde_json::Value> {
-    let request = Command::request(1006).with_body(format!("[\"{BROKER_SET}\"]").into_bytes());
+    let request = Frame::request(1006).with_body(format!("[\"{BROKER_SET}\"]").into_bytes());
     let answer = at_leader(cluster, request).filter(|it| it.code == OK)?;
     let all: serde_json::Value = serde_json::from_slice(&answer.body).ok()?;
     let info = all["replicasInfoTable"][BROKER_SET].clone();

@@ -3,7 +3,7 @@
 
 use baton_tests::cluster::Node;
 use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, queries, wait_for};
-use proto::remoting::Command as Request;
+use proto::remoting::Frame;
 use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -113,8 +113,8 @@ fn the_secret_is_introduced_while_the_cluster_works() {
     let route = || queries::master_address(cluster.nameserver(), "orders", "broker-a");
     wait_for("the brokers have registered again", TIMEOUT, route);
     let leader = &cluster.controllers[cluster.wait_leader()].address;
-    let elect = Request::request(1002).with_ext("brokerName", "broker-a").with_ext("designateElect", true);
-    for (address, request) in [(&**leader, elect), (cluster.nameserver(), Request::request(104))] {
+    let elect = Frame::request(1002).with_ext("brokerName", "broker-a").with_ext("designateElect", true);
+    for (address, request) in [(&**leader, elect), (cluster.nameserver(), Frame::request(104))] {
         let answer = baton_tests::wire::call(address, request, TIMEOUT).expect("an answer");
         assert_eq!(answer.code, 16, "{answer:?}");
     }

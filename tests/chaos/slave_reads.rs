@@ -2,7 +2,7 @@
 
 use baton_tests::wire::{Connection, call};
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_for, wait_until};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -18,11 +18,11 @@ fn send(cluster: &Cluster, queue_id: i32, body: &str) {
     });
 }
 
-fn pull(queue_id: i32, offset: i64, hold: Duration) -> Command {
+fn pull(queue_id: i32, offset: i64, hold: Duration) -> Frame {
     queries::pull_request("readers", "orders", queue_id, offset, hold)
 }
 
-fn number(answer: &Command, field: &str) -> i64 {
+fn number(answer: &Frame, field: &str) -> i64 {
     answer.ext.get(field).and_then(|it| it.parse().ok()).unwrap_or_else(|| panic!("no {field}: {answer:?}"))
 }
 
@@ -71,10 +71,10 @@ fn a_slave_lets_the_master_say_who_is_in_a_group() {
     });
     let body = serde_json::to_vec(&consumer).expect("a map is JSON");
     let mut connection = Connection::open(&cluster.brokers[master].address, PROMPT).expect("the master listens");
-    let known = connection.call(Command::request(34).with_body(body), PROMPT).expect("an answer");
+    let known = connection.call(Frame::request(34).with_body(body), PROMPT).expect("an answer");
     assert_eq!(known.code, queries::OK, "{:?}", known.remark);
     for slave in (0..cluster.brokers.len()).filter(|it| *it != master) {
-        let ask = Command::request(38).with_ext("consumerGroup", "readers");
+        let ask = Frame::request(38).with_ext("consumerGroup", "readers");
         let list = call(&cluster.brokers[slave].address, ask, PROMPT).expect("an answer");
         assert!(String::from_utf8_lossy(&list.body).contains("\"first\""), "{list:?}");
     }

@@ -4,7 +4,7 @@
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Cluster};
 use baton_tests::wire::{self, Connection};
 use baton_tests::{SECOND, TIMEOUT, ask_within};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -40,7 +40,7 @@ impl Stub {
         Stub { id, address, _listener: listener, silent, stop, hearts }
     }
 
-    pub fn request(&self, code: i32) -> Command {
+    pub fn request(&self, code: i32) -> Frame {
         request(self.id, &self.address, code)
     }
 
@@ -65,8 +65,8 @@ impl Drop for Stub {
 }
 
 /// Returns a request with all fields that 904 or one of 1001 to 1013 needs.
-fn request(id: i64, address: &str, code: i32) -> Command {
-    Command::request(code)
+fn request(id: i64, address: &str, code: i32) -> Frame {
+    Frame::request(code)
         .with_ext("clusterName", CLUSTER_NAME)
         .with_ext("brokerName", BROKER_SET)
         .with_ext("brokerAddr", address)
@@ -80,7 +80,7 @@ fn request(id: i64, address: &str, code: i32) -> Command {
         .with_ext("heartbeatTimeoutMills", HEARTBEAT_TIMEOUT)
 }
 
-fn beat(controller: &str, request: Command, silent: &AtomicBool, stop: &AtomicBool) {
+fn beat(controller: &str, request: Frame, silent: &AtomicBool, stop: &AtomicBool) {
     let mut connection: Option<Connection> = None;
     while !stop.load(Relaxed) {
         if !silent.load(Relaxed) {
@@ -104,19 +104,19 @@ pub fn get_id(cluster: &Cluster, stub: &Stub) -> i64 {
 }
 
 #[track_caller]
-pub fn register(cluster: &Cluster, stub: &Stub) -> Command {
+pub fn register(cluster: &Cluster, stub: &Stub) -> Frame {
     until(cluster, stub.request(1003), &[0])
 }
 
 /// CONTROLLER_ELECT_MASTER (1002) from the replica itself.
 #[track_caller]
-pub fn elect(cluster: &Cluster, stub: &Stub, codes: &[i32]) -> Command {
+pub fn elect(cluster: &Cluster, stub: &Stub, codes: &[i32]) -> Frame {
     until(cluster, stub.request(1002).with_ext("designateElect", false), codes)
 }
 
 /// Asks the controller leader until it answers with one of `codes`.
 #[track_caller]
-fn until(cluster: &Cluster, request: Command, codes: &[i32]) -> Command {
+fn until(cluster: &Cluster, request: Frame, codes: &[i32]) -> Frame {
     let mut last = None;
     let answer = ask_within(TIMEOUT, || {
         let leader = &cluster.controllers[cluster.leader()?].address;

@@ -7,7 +7,7 @@ use baton_tests::small_disk::on_small_disk;
 use baton_tests::wire::call;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_for, wait_until};
 use proto::properties::{self, TIMER_DELAY_MS, TIMER_DELIVER_MS, UNIQ_KEY};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -24,19 +24,19 @@ fn cluster() -> Cluster {
 }
 
 /// A message that is due at `due`.
-fn timer(topic: &str, body: &str, due: i64) -> Command {
+fn timer(topic: &str, body: &str, due: i64) -> Frame {
     let properties = properties::build([(UNIQ_KEY, body), (TIMER_DELIVER_MS, &due.to_string())]);
     queries::send_request(topic, 0, body.to_owned()).with_ext("i", properties)
 }
 
 /// A message that is due after this delay. It waits in any case, whereas a time may have passed when it arrives.
-fn delayed_timer(body: &str, delay_ms: i64) -> Command {
+fn delayed_timer(body: &str, delay_ms: i64) -> Frame {
     let properties = properties::build([(UNIQ_KEY, body), (TIMER_DELAY_MS, &delay_ms.to_string())]);
     queries::send_request("orders", 0, body.to_owned()).with_ext("i", properties)
 }
 
 /// Sends a timer to this replica. Returns the handle to recall it.
-fn send(cluster: &Cluster, replica: usize, timer: &Command) -> String {
+fn send(cluster: &Cluster, replica: usize, timer: &Frame) -> String {
     wait_for("a timer is acknowledged", TIMEOUT, || {
         let answer = call(&cluster.brokers[replica].address, timer.clone(), PROMPT).ok()?;
         answer.ext.get("recallHandle").filter(|_| answer.code == queries::OK).map(str::to_owned)
@@ -71,7 +71,7 @@ fn timers_and_recalls_outlive_their_master() {
     let handles: Vec<_> =
         wanted.iter().map(|(body, due)| send(&cluster, slave, &timer("orders", body, *due))).collect();
     for handle in &handles[..10] {
-        let recall = Command::request(370).with_ext("topic", "orders").with_ext("recallHandle", handle);
+        let recall = Frame::request(370).with_ext("topic", "orders").with_ext("recallHandle", handle);
         let answer = call(&cluster.brokers[slave].address, recall, PROMPT).expect("an answer");
         assert_eq!(answer.code, queries::OK, "{:?}", answer.remark);
     }
@@ -115,7 +115,7 @@ fn a_failover_among_timers_goes_on_where_the_old_master_was() {
 
 /// Returns the first place in the timers' queue whose timer waits, as `broker` knows it.
 fn first_open(broker: &str) -> Option<i64> {
-    let answer = call(broker, Command::request(45), PROMPT).ok()?;
+    let answer = call(broker, Frame::request(45), PROMPT).ok()?;
     let table: serde_json::Value = serde_json::from_slice(&answer.body).ok()?;
     table["timers"]["firstOpen"].as_i64()
 }
@@ -131,7 +131,7 @@ fn timers_that_have_filled_a_disk_give_way_only_if_the_operator_accepts_their_lo
     cluster.brokers[0].run_with(move || on_disk(&binary("mqbroker")));
     cluster.launch_all();
     let broker = &cluster.brokers[0];
-    let is_stored = |it: Command| call(&broker.address, it, TIMEOUT).is_ok_and(|it| it.code == queries::OK);
+    let is_stored = |it: Frame| call(&broker.address, it, TIMEOUT).is_ok_and(|it| it.code == queries::OK);
     wait_until("it has the topic", TIMEOUT, || queries::create_topic(&broker.address, "orders", 1).is_ok());
     assert!(is_stored(queries::send_request("orders", 0, "creates the queue")));
     // Timers that are due within a minute stay in their places.

@@ -11,20 +11,20 @@ use proto::body::{RegisterBrokerBody, TopicConfig};
 use proto::ha::{
     EpochEntry, MasterHandshake, SlaveHandshake, SlaveKind, encode_ack, encode_challenge, encode_signature,
 };
-use proto::remoting::Command as Request;
+use proto::remoting::Frame;
 use socket2::{Domain, Socket, Type};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 
 const NO_PERMISSION: i32 = 16;
 
-fn call(address: &str, request: Request) -> Request {
+fn call(address: &str, request: Frame) -> Frame {
     wire::call(address, request, TIMEOUT).expect("an answer")
 }
 
 /// Returns another request with the same signature in RocketMQ's scheme: the same values in the same order.
-fn cut(signed: &Request, code: i32, name: &str) -> Request {
-    let mut cut = Request::request(code);
+fn cut(signed: &Frame, code: i32, name: &str) -> Frame {
+    let mut cut = Frame::request(code);
     let mut before = String::new();
     for (key, value) in signed.ext.iter() {
         match key {
@@ -46,7 +46,7 @@ fn an_overheard_heartbeat_of_rocketmqs_becomes_nothing_else() {
     let before = cluster.wait_whole();
     let leader = &cluster.controllers[cluster.wait_leader()].address;
     let (id, address) = before.addresses.iter().find(|it| *it.0 != before.master_id).expect("a slave");
-    let mut heartbeat = Request::request(904).with_ext("brokerName", "broker-a").with_ext("brokerId", id);
+    let mut heartbeat = Frame::request(904).with_ext("brokerName", "broker-a").with_ext("brokerId", id);
     heartbeat = heartbeat.with_ext("clusterName", "test-cluster").with_ext("brokerAddr", address).with_ext("epoch", 1);
     proto::acl::sign(&mut heartbeat, "baton", "12345678");
     assert_eq!(call(leader, heartbeat.clone()).code, 0, "RocketMQ's brokers are served");
@@ -66,10 +66,10 @@ fn nobody_deposes_a_master_or_stops_its_writes_without_the_secret() {
     let before = cluster.wait_whole();
     let (newer, other) = (before.master_epoch + 7, before.addresses.keys().find(|id| **id != before.master_id));
     let other = other.expect("a slave");
-    let deposed = Request::request(1008).with_ext("brokerName", "broker-a").with_ext("masterEpoch", newer);
+    let deposed = Frame::request(1008).with_ext("brokerName", "broker-a").with_ext("masterEpoch", newer);
     let deposed = deposed.with_ext("masterBrokerId", other).with_ext("masterAddress", &before.addresses[other]);
     let deposed = deposed.with_body(&br#"{"syncStateSet":[1,2,3],"syncStateSetEpoch":999}"#[..]);
-    let held = Request::request(31002).with_ext("brokerName", "broker-a").with_ext("masterEpoch", before.master_epoch);
+    let held = Frame::request(31002).with_ext("brokerName", "broker-a").with_ext("masterEpoch", before.master_epoch);
     let held = held.with_ext("targetBrokerId", other).with_ext("drainMills", 5000).with_ext("holdMills", 5000);
     for request in [deposed, held] {
         let answer = call(&before.master_address, request);
@@ -97,7 +97,7 @@ fn the_operators_tool_signs_for_no_stranger_that_a_nameserver_names() {
     run(&consume);
     let heard = stranger.take();
     assert!(!heard.is_empty(), "the stranger is asked");
-    let is_signed = |it: &Request| it.ext.contains_key("Signature") || it.ext.contains_key("batonSignature");
+    let is_signed = |it: &Frame| it.ext.contains_key("Signature") || it.ext.contains_key("batonSignature");
     assert!(!heard.iter().any(is_signed), "{heard:?}");
     run(&[&["--sign-for-brokers"][..], &consume].concat());
     let heard = stranger.take();
@@ -123,8 +123,8 @@ fn register_queues(nameserver: &str, address: &str, topic: &str, read_queue_nums
     connection
 }
 
-fn registration(address: &str) -> Request {
-    let it = Request::request(103).with_ext("clusterName", "c").with_ext("brokerName", "broker-a");
+fn registration(address: &str) -> Frame {
+    let it = Frame::request(103).with_ext("clusterName", "c").with_ext("brokerName", "broker-a");
     it.with_ext("brokerAddr", address).with_ext("brokerId", 0)
 }
 
@@ -133,7 +133,7 @@ fn a_broker_lists_no_million_queues_that_a_stranger_has_registered() {
     let cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() });
     let _route = register_queues(cluster.nameserver(), "127.0.0.1:1", "wide", 1_000_000);
     wait_until("the broker refuses", TIMEOUT, || {
-        let answer = call(&cluster.brokers[0].address, Request::request(400).with_body(r#"{"topic":"wide"}"#));
+        let answer = call(&cluster.brokers[0].address, Frame::request(400).with_body(r#"{"topic":"wide"}"#));
         answer.remark.is_some_and(|it| it.contains("too many queues"))
     });
 }
@@ -146,7 +146,7 @@ fn a_slave_forwards_few_large_requests_that_wait() {
     cluster.create_group("readers");
     cluster.wait_whole();
     let slave = &cluster.brokers[1 - cluster.wait_master()].address;
-    let waiting = Request::request(200_054).with_ext("topic", "orders").with_ext("consumerGroup", "readers");
+    let waiting = Frame::request(200_054).with_ext("topic", "orders").with_ext("consumerGroup", "readers");
     let waiting = waiting.with_ext("queueId", 0).with_ext("pollTime", 20_000).with_body(vec![0; 9 << 20]);
     let mut connection = wire::Connection::open(slave, TIMEOUT).expect("connects");
     wait_until("one of two is refused", TIMEOUT, || {
@@ -281,14 +281,14 @@ fn a_nameserver_with_the_secret_believes_its_brokers_only() {
     let nameserver = cluster.nameserver();
     let route = || baton_tests::queries::master_address(nameserver, "orders", "broker-a");
     let before = wait_for("a route", TIMEOUT, route);
-    let broker = |code| Request::request(code).with_ext("brokerName", "broker-a").with_ext("clusterName", "c");
+    let broker = |code| Frame::request(code).with_ext("brokerName", "broker-a").with_ext("clusterName", "c");
     let unregister = broker(104).with_ext("brokerAddr", &before).with_ext("brokerId", 0);
     let requests = [
         registration("127.0.0.1:1").with_body(proto::json::to_vec(&RegisterBrokerBody::default())),
         unregister,
         broker(205),
-        Request::request(216).with_ext("topic", "orders"),
-        Request::request(318).with_body("needWaitForService=true\n"),
+        Frame::request(216).with_ext("topic", "orders"),
+        Frame::request(318).with_body("needWaitForService=true\n"),
     ];
     for request in requests {
         let (code, answer) = (request.code, call(nameserver, request));

@@ -218,7 +218,7 @@ fn request(group: &str, invisible_time: i64) -> PopMessageRequest {
 
 /// Returns nothing if the broker refuses.
 fn pop(address: &str, request: &PopMessageRequest) -> Vec<Popped> {
-    let request = proto::remoting::Command::request(200050).with_header(request);
+    let request = proto::remoting::Frame::request(200050).with_header(request);
     let Ok(answer) = wire::call(address, request, TIMEOUT) else { return Vec::new() };
     if answer.code != queries::OK {
         return Vec::new();
@@ -246,7 +246,7 @@ fn pop(address: &str, request: &PopMessageRequest) -> Vec<Popped> {
 #[track_caller]
 fn wait_known(address: &str, offset: &str) {
     wait_until("the replica knows what is done", TIMEOUT, || {
-        let answer = wire::call(address, proto::remoting::Command::request(43), TIMEOUT);
+        let answer = wire::call(address, proto::remoting::Frame::request(43), TIMEOUT);
         answer.is_ok_and(|it| String::from_utf8_lossy(&it.body).replace('"', "").contains(offset))
     });
 }
@@ -272,7 +272,7 @@ fn ack(address: &str, group: &str, popped: &Popped) {
         extra_info: popped.handle.clone(),
         offset: popped.record.queue_offset,
     };
-    let answer = wire::call(address, proto::remoting::Command::request(200051).with_header(&request), TIMEOUT);
+    let answer = wire::call(address, proto::remoting::Frame::request(200051).with_header(&request), TIMEOUT);
     let answer = answer.expect("an answer");
     assert_eq!(answer.code, queries::OK, "{:?}", answer.remark);
 }

@@ -30,7 +30,7 @@ fn finds(broker: &Node, key: &str) -> bool {
         end_timestamp: i64::MAX,
         unique_key_query: None,
     };
-    let request = proto::remoting::Command::request(request::QUERY_MESSAGE).with_header(&header);
+    let request = proto::remoting::Frame::request(request::QUERY_MESSAGE).with_header(&header);
     wire::call(&broker.address, request, TIMEOUT).is_ok_and(|it| it.code == queries::OK)
 }
 

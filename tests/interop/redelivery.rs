@@ -179,7 +179,7 @@ fn masters_of_both_kinds_deliver_what_the_other_has_not() {
 
 /// Returns up to which queue offset a broker knows level 1 to be delivered.
 fn delivered(cluster: &Cluster, broker: usize) -> Option<i64> {
-    let answer = wire::call(&cluster.brokers[broker].address, proto::remoting::Command::request(45), TIMEOUT).ok()?;
+    let answer = wire::call(&cluster.brokers[broker].address, proto::remoting::Frame::request(45), TIMEOUT).ok()?;
     let text = String::from_utf8_lossy(&answer.body).into_owned();
     // RocketMQ writes the level without quotes.
     let (_, table) = text.split_once("offsetTable")?;

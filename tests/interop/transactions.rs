@@ -123,8 +123,8 @@ struct Prepared {
 }
 
 impl Prepared {
-    fn end(&self, how: i32) -> proto::remoting::Command {
-        proto::remoting::Command::request(37)
+    fn end(&self, how: i32) -> proto::remoting::Frame {
+        proto::remoting::Frame::request(37)
             .with_ext("producerGroup", "transactions")
             .with_ext("tranStateTableOffset", self.half_offset)
             .with_ext("commitLogOffset", self.position)

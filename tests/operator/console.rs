@@ -35,7 +35,7 @@ impl Dev {
     }
 
     #[track_caller]
-    fn ask(&self, request: proto::remoting::Command) -> proto::remoting::Command {
+    fn ask(&self, request: proto::remoting::Frame) -> proto::remoting::Frame {
         let answer = wire::call(&self.broker, request, TIMEOUT).expect("the broker answers");
         assert_eq!(answer.code, queries::OK, "{:?}", answer.remark);
         answer

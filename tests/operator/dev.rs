@@ -56,7 +56,7 @@ fn printed(output: Output) -> String {
 /// Asks as RocketMQ's clients do.
 fn route(nameserver: &str, topic: &str) -> String {
     let answer =
-        wire::call(nameserver, proto::remoting::Command::request(105).with_ext("topic", topic), TIMEOUT).unwrap();
+        wire::call(nameserver, proto::remoting::Frame::request(105).with_ext("topic", topic), TIMEOUT).unwrap();
     String::from_utf8_lossy(&answer.body).into_owned()
 }
 

@@ -56,7 +56,7 @@ fn alerted_on() -> BTreeSet<String> {
 
 /// Commits a consumer group's offset.
 fn commit(broker: &str, topic: &str, offset: i64) {
-    let request = proto::remoting::Command::request(15)
+    let request = proto::remoting::Frame::request(15)
         .with_ext("consumerGroup", "TOOLS_CONSUMER")
         .with_ext("topic", topic)
         .with_ext("queueId", 0)

@@ -211,7 +211,7 @@ fn a_resource_is_deleted_from_the_policies_of_both_types() {
     ends(&cluster, &format!("createAcl {anna} -r Topic:orders,Topic:bills -a Pub -d Allow"), 0);
     let entry = r#"{"resource":"Topic:orders","actions":["Sub"],"decision":"Allow"}"#;
     let acl = format!(r#"{{"subject":"User:anna","policies":[{{"policyType":"Default","entries":[{entry}]}}]}}"#);
-    let create = proto::remoting::Command::request(request::AUTH_CREATE_ACL).with_body(acl);
+    let create = proto::remoting::Frame::request(request::AUTH_CREATE_ACL).with_body(acl);
     assert_eq!(wire::call(&cluster.brokers[0].address, create, TIMEOUT).expect("an answer").code, queries::OK);
     ends(&cluster, &format!("deleteAcl {anna} -r Topic:orders"), 0);
     let left = ends(&cluster, &format!("getAcl {anna}"), 0);
@@ -259,7 +259,7 @@ fn a_message_that_is_not_confirmed_yet_is_not_called_expired() {
 
 /// The code of a replica's answer to the question for the message at offset 0.
 fn view_first(address: &str) -> Option<i32> {
-    let view = proto::remoting::Command::request(request::VIEW_MESSAGE_BY_ID).with_ext("offset", 0);
+    let view = proto::remoting::Frame::request(request::VIEW_MESSAGE_BY_ID).with_ext("offset", 0);
     wire::call(address, view, TIMEOUT).ok().map(|it| it.code)
 }
 

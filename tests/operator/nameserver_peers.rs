@@ -3,7 +3,7 @@
 use crate::console::browser::Browser;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, queries, wait_until, wire};
 use proto::code::{request, response};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::mpsc::{TryRecvError, channel};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
@@ -24,7 +24,7 @@ fn relay(network: &Runtime, to: &str) -> String {
 }
 
 fn route(nameserver: &str) -> Option<(i32, bytes::Bytes)> {
-    let question = Command::request(request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", "orders");
+    let question = Frame::request(request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", "orders");
     wire::call(nameserver, question, TIMEOUT).ok().map(|it| (it.code, it.body))
 }
 
@@ -56,7 +56,7 @@ fn nameservers_restart_in_turn_while_no_broker_reaches_them_and_no_route_request
     };
     wait_for_all("live_replicas", 2.0);
     let whole = route(&addresses[0]).expect("a route");
-    let unsigned = wire::call(&addresses[0], Command::request(request::BATON_PEER_ROUTES), TIMEOUT);
+    let unsigned = wire::call(&addresses[0], Frame::request(request::BATON_PEER_ROUTES), TIMEOUT);
     assert_eq!(unsigned.expect("an answer").code, response::NO_PERMISSION);
 
     drop(network);

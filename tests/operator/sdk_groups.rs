@@ -5,7 +5,7 @@ use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_for, wait_until, wire};
 use node::remoting::{Client, ClientOptions};
 use proto::code::request;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use serde_json::json;
 
 /// Joins as a broker lets a gRPC consumer join. It stays as long as the result lives.
@@ -15,10 +15,9 @@ fn join(broker: &str, group: &str, topic: &str) -> impl Sized + use<> {
     let body = json!({ "clientID": group, "consumerDataSet": [consumer] }).to_string();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let client = runtime.block_on(async {
-        let refusing =
-            |_: &str, _| Some(Command::error(proto::code::response::REQUEST_CODE_NOT_SUPPORTED, "not asked"));
+        let refusing = |_: &str, _| Some(Frame::error(proto::code::response::REQUEST_CODE_NOT_SUPPORTED, "not asked"));
         let client = Client::new(ClientOptions::default()).with_handler(std::sync::Arc::new(refusing));
-        let answer = client.call(broker, Command::request(request::HEART_BEAT).with_body(body), TIMEOUT).await;
+        let answer = client.call(broker, Frame::request(request::HEART_BEAT).with_body(body), TIMEOUT).await;
         assert_eq!(answer.unwrap().code, queries::OK);
         client
     });

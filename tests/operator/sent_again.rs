@@ -5,7 +5,7 @@ use baton_tests::cluster::BROKER_SET;
 use baton_tests::queries::{self, OK};
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, wait_for, wait_until, wire};
 use proto::code::request;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 fn start() -> Cluster {
     let cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() });
@@ -15,7 +15,7 @@ fn start() -> Cluster {
 }
 
 #[track_caller]
-fn succeeds(cluster: &Cluster, request: Command) -> Command {
+fn succeeds(cluster: &Cluster, request: Frame) -> Frame {
     let answer = wire::call(&cluster.brokers[0].address, request, TIMEOUT).expect("an answer");
     assert_eq!(answer.code, OK, "{:?}", answer.remark);
     answer
@@ -29,7 +29,7 @@ fn a_dead_letter_reaches_its_group_at_once_whatever_it_had_waited_for() {
     // A group that locks a queue consumes in order.
     let lock =
         r#"{"clientId":"c","consumerGroup":"shop","mqSet":[{"brokerName":"broker-a","queueId":0,"topic":"orders"}]}"#;
-    succeeds(&cluster, Command::request(request::LOCK_BATCH_MQ).with_body(lock));
+    succeeds(&cluster, Frame::request(request::LOCK_BATCH_MQ).with_body(lock));
     for (sent, waited) in (1..).zip(["TRAN_MSG=true|PGROUP=p|", "DELAY=18|", "TIMER_DELAY_SEC=3600|"]) {
         // As a consumer sends a message back after its last attempt.
         let properties = waited.replace('=', "\u{1}").replace('|', "\u{2}");

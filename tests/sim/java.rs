@@ -17,7 +17,7 @@ use link::{Link, Purpose};
 use master::Leading;
 use proto::code::{request, response};
 use proto::ha::EpochEntry;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{BrokerId, Epoch, Millis};
 use slave::Following;
 use store::BackgroundTask;
@@ -176,7 +176,7 @@ impl Process {
                     request::BATON_METADATA_SYNC => response::REQUEST_CODE_NOT_SUPPORTED,
                     _ => response::SERVICE_NOT_AVAILABLE,
                 };
-                let answer = Command::error(code, "not simulated").answering(command.opaque);
+                let answer = Frame::error(code, "not simulated").answering(command.opaque);
                 host.send(conn, Packet::Remoting(Box::new(answer)));
             }
             _ => {}

@@ -1,13 +1,13 @@
 //! The messages between simulated processes: requests of RocketMQ and of Baton, decoded.
 
 use crate::records::{Entry, Topic};
-use crate::sdk::Frame;
+use crate::sdk::GrpcFrame;
 use controller::liveness::Heartbeat;
 use controller::raft::Hello;
 use ha::replica::role::BrokerSetView;
 use proto::ha::{MasterHandshake, SlaveHandshake, TransferHeader};
 use proto::header::HoldWritesRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{BrokerId, Epoch, Millis, Offset};
 use raft::eraftpb::Message;
 use std::collections::BTreeSet;
@@ -71,9 +71,9 @@ pub enum Packet {
         raft_id: u64,
     },
     /// A request to or from one of Baton's brokers, or the answer.
-    Remoting(Box<Command>),
+    Remoting(Box<Frame>),
     /// Between a proxy and a broker.
-    Grpc(Box<Frame>),
+    Grpc(Box<GrpcFrame>),
     /// A message of a client. `Sent` tells the client the result.
     Send(Sending),
     Sent {

@@ -14,7 +14,7 @@ mod producer;
 mod proxy;
 mod seeds;
 
-pub use link::{Call, Frame};
+pub use link::{Call, GrpcFrame};
 pub use order::{FIRST_NUMBER, Tally};
 
 use crate::broker::Broker;
@@ -31,7 +31,7 @@ use producer::Producer;
 use proto::body::SubscriptionGroupConfig;
 use proto::code::{request, response};
 use proto::header::CreateTopicRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proxy::ProxiedProducer;
 use std::collections::BTreeSet;
 
@@ -201,16 +201,16 @@ impl Applications {
             attributes: Some("+deduplicateSends=false".to_owned()),
             ..topic.clone()
         };
-        let requests: [Command; CREATIONS] = [
-            Command::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&proxied),
-            Command::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&topic),
-            Command::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(proto::json::to_vec(&group)),
+        let requests: [Frame; CREATIONS] = [
+            Frame::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&proxied),
+            Frame::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&topic),
+            Frame::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(proto::json::to_vec(&group)),
         ];
         for master in brokers.iter().filter(|broker| broker.leads().is_some()) {
             let SetId(set) = master.set;
             for (opaque, request) in ((CREATIONS * set) as i32..).zip(requests.clone()) {
                 let conn = ctx.connect(self.host, master.node, Port::Main);
-                ctx.send(conn, self.host, Packet::Remoting(Box::new(Command { opaque, ..request })));
+                ctx.send(conn, self.host, Packet::Remoting(Box::new(Frame { opaque, ..request })));
             }
         }
     }

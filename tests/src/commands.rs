@@ -2,7 +2,7 @@
 //! acknowledged.
 
 use crate::{http, queries, wire};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -69,7 +69,7 @@ fn client(n: usize, controllers: &[String], count: &AtomicUsize, stop: &AtomicBo
 }
 
 fn take_id(controller: &str, set: &str) -> bool {
-    let request = Command::request(1013)
+    let request = Frame::request(1013)
         .with_ext("clusterName", "commands")
         .with_ext("brokerName", set)
         .with_ext("appliedBrokerId", 1)

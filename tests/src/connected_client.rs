@@ -3,7 +3,7 @@
 
 use crate::wire::Connection;
 use crate::{Cluster, TIMEOUT};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -48,7 +48,7 @@ impl Drop for ConnectedClient {
 }
 
 /// HEART_BEAT (34).
-fn heartbeat(topic: &str) -> Command {
+fn heartbeat(topic: &str) -> Frame {
     let subscription = serde_json::json!({ "topic": topic, "subString": "*", "expressionType": "TAG" });
     let body = serde_json::json!({
         "clientID": ID,
@@ -61,10 +61,10 @@ fn heartbeat(topic: &str) -> Command {
         }],
         "producerDataSet": [{ "groupName": WRITERS }],
     });
-    Command::request(34).with_body(body.to_string())
+    Frame::request(34).with_body(body.to_string())
 }
 
-fn serve(connection: &mut Connection, heartbeat: &Command, topic: &str, stop: &AtomicBool) {
+fn serve(connection: &mut Connection, heartbeat: &Frame, topic: &str, stop: &AtomicBool) {
     let mut since = std::time::Instant::now();
     while !stop.load(Ordering::Relaxed) {
         if since.elapsed() > HEARTBEAT {
@@ -81,7 +81,7 @@ fn serve(connection: &mut Connection, heartbeat: &Command, topic: &str, stop: &A
 }
 
 /// The answers to GET_CONSUMER_RUNNING_INFO (307) and CONSUME_MESSAGE_DIRECTLY (309). Others are empty.
-fn answer(code: i32, topic: &str) -> Command {
+fn answer(code: i32, topic: &str) -> Frame {
     let body = match code {
         307 => format!(
             r#"{{"mqTable":{{{{"brokerName":"broker-a","queueId":0,"topic":"{topic}"}}:{{"commitOffset":1,"locked":true}}}},
@@ -91,5 +91,5 @@ fn answer(code: i32, topic: &str) -> Command {
         309 => r#"{"autoCommit":true,"consumeResult":"CR_SUCCESS","order":false,"spentTimeMills":1}"#.to_owned(),
         _ => String::new(),
     };
-    Command::response(crate::queries::OK).with_body(body)
+    Frame::response(crate::queries::OK).with_body(body)
 }

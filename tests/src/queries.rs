@@ -4,7 +4,7 @@
 use crate::record::{self, Record};
 use crate::wire;
 use bytes::Bytes;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -40,14 +40,14 @@ pub struct Epochs {
 
 /// CONTROLLER_GET_METADATA_INFO (1005): returns the address of the leader that this controller names.
 pub fn leader_according_to(controller: &str) -> Option<String> {
-    let answer = ask(controller, Command::request(1005))?;
+    let answer = ask(controller, Frame::request(1005))?;
     answer.ext.get("controllerLeaderAddress").filter(|it| !it.is_empty()).map(str::to_owned)
 }
 
 /// CONTROLLER_GET_SYNC_STATE_DATA (1006): asks the controller leader.
 pub fn replicas(leader: &str, broker_set: &str) -> Option<Replicas> {
     let body = serde_json::to_vec(&[broker_set]).expect("a list of text is JSON");
-    let answer = ask(leader, Command::request(1006).with_body(body))?;
+    let answer = ask(leader, Frame::request(1006).with_body(body))?;
     let all: Value = serde_json::from_slice(&answer.body).ok()?;
     let info = &all["replicasInfoTable"][broker_set];
     let mut addresses = BTreeMap::new();
@@ -74,8 +74,8 @@ pub fn replicas(leader: &str, broker_set: &str) -> Option<Replicas> {
 }
 
 /// CONTROLLER_ELECT_MASTER (1002) as an operator sends it: makes the replica `id` master.
-pub fn elect(leader: &str, cluster: &str, broker_set: &str, id: i64) -> std::io::Result<Command> {
-    let request = Command::request(1002)
+pub fn elect(leader: &str, cluster: &str, broker_set: &str, id: i64) -> std::io::Result<Frame> {
+    let request = Frame::request(1002)
         .with_ext("clusterName", cluster)
         .with_ext("brokerName", broker_set)
         .with_ext("brokerId", id)
@@ -85,13 +85,13 @@ pub fn elect(leader: &str, cluster: &str, broker_set: &str, id: i64) -> std::io:
 
 /// BATON_EXPLAIN (31011): returns a controller's explanation of a broker set, or an empty text without an answer.
 pub fn explain(controller: &str, broker_set: &str) -> String {
-    let answer = ask(controller, Command::request(31011).with_ext("brokerName", broker_set));
+    let answer = ask(controller, Frame::request(31011).with_ext("brokerName", broker_set));
     answer.map(|it| String::from_utf8_lossy(&it.body).into_owned()).unwrap_or_default()
 }
 
 /// GET_BROKER_EPOCH_CACHE (1007): returns the broker's epoch history.
 pub fn epochs(broker: &str) -> Option<Epochs> {
-    let answer = ask(broker, Command::request(1007))?;
+    let answer = ask(broker, Frame::request(1007))?;
     let all: Value = serde_json::from_slice(&answer.body).ok()?;
     let entry = |it: &Value| {
         let number = |key: &str| it[key].as_i64();
@@ -105,20 +105,20 @@ pub fn epochs(broker: &str) -> Option<Epochs> {
 }
 
 /// SET_MESSAGE_REQUEST_MODE (401): lets a group pop a topic. Returns the answer even if it is an error.
-pub fn let_pop(broker: &str, topic: &str, group: &str) -> std::io::Result<Command> {
+pub fn let_pop(broker: &str, topic: &str, group: &str) -> std::io::Result<Frame> {
     let mode = serde_json::json!({ "topic": topic, "consumerGroup": group, "mode": "POP", "popShareQueueNum": 0 });
-    wire::call(broker, Command::request(401).with_body(mode.to_string()), Duration::from_secs(5))
+    wire::call(broker, Frame::request(401).with_body(mode.to_string()), Duration::from_secs(5))
 }
 
 /// GET_ALL_TOPIC_CONFIG (21): whether this replica has the topic's configuration.
 pub fn knows_topic(broker: &str, topic: &str) -> bool {
-    let all = ask(broker, Command::request(21)).and_then(|it| serde_json::from_slice::<Value>(&it.body).ok());
+    let all = ask(broker, Frame::request(21)).and_then(|it| serde_json::from_slice::<Value>(&it.body).ok());
     all.is_some_and(|it| it["topicConfigTable"].get(topic).is_some())
 }
 
 /// GET_ROUTEINFO_BY_TOPIC (105): returns the addresses of a broker set that has the topic, by broker id.
 pub fn route(nameserver: &str, topic: &str, broker_set: &str) -> Option<BTreeMap<i64, String>> {
-    let request = Command::request(105).with_ext("topic", topic).with_ext("acceptStandardJsonOnly", true);
+    let request = Frame::request(105).with_ext("topic", topic).with_ext("acceptStandardJsonOnly", true);
     // In a route with aliases a slave may stand in for a missing master.
     let answer = ask(nameserver, request.with_ext("batonAliases", broker_set.contains('@')))?;
     let all: Value = serde_json::from_slice(&answer.body).ok()?;
@@ -133,8 +133,8 @@ pub fn master_address(nameserver: &str, topic: &str, broker_set: &str) -> Option
 }
 
 /// UPDATE_AND_CREATE_TOPIC (17): creates or changes a topic. Returns the answer even if it is an error.
-pub fn create_topic(broker: &str, topic: &str, queues: i32) -> std::io::Result<Command> {
-    let request = Command::request(17)
+pub fn create_topic(broker: &str, topic: &str, queues: i32) -> std::io::Result<Frame> {
+    let request = Frame::request(17)
         .with_ext("topic", topic)
         .with_ext("defaultTopic", "TBW102")
         .with_ext("readQueueNums", queues)
@@ -147,21 +147,21 @@ pub fn create_topic(broker: &str, topic: &str, queues: i32) -> std::io::Result<C
 }
 
 /// DELETE_TOPIC_IN_BROKER (215). Returns the answer even if it is an error.
-pub fn delete_topic(broker: &str, topic: &str) -> std::io::Result<Command> {
-    wire::call(broker, Command::request(215).with_ext("topic", topic), Duration::from_secs(5))
+pub fn delete_topic(broker: &str, topic: &str) -> std::io::Result<Frame> {
+    wire::call(broker, Frame::request(215).with_ext("topic", topic), Duration::from_secs(5))
 }
 
 /// UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200): creates or changes a subscription group. Returns the answer even if it is
 /// an error.
-pub fn create_group(broker: &str, group: &str) -> std::io::Result<Command> {
+pub fn create_group(broker: &str, group: &str) -> std::io::Result<Frame> {
     let body = serde_json::to_vec(&serde_json::json!({ "groupName": group })).expect("a map is JSON");
-    wire::call(broker, Command::request(200).with_body(body), Duration::from_secs(5))
+    wire::call(broker, Frame::request(200).with_body(body), Duration::from_secs(5))
 }
 
 /// SEND_MESSAGE_V2 (310) as a Java producer sends it.
-pub fn send_request(topic: &str, queue_id: i32, body: impl Into<Bytes>) -> Command {
+pub fn send_request(topic: &str, queue_id: i32, body: impl Into<Bytes>) -> Frame {
     let born = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("after 1970").as_millis();
-    Command::request(310)
+    Frame::request(310)
         .with_ext("a", "test-producer")
         .with_ext("b", topic)
         .with_ext("c", "TBW102")
@@ -190,7 +190,7 @@ pub fn pull(
 }
 
 /// Returns the messages in the answer to a pull, and the next offset.
-pub fn pulled(answer: &Command) -> Result<(Vec<Record>, i64), String> {
+pub fn pulled(answer: &Frame) -> Result<(Vec<Record>, i64), String> {
     let next = answer.ext.get("nextBeginOffset").and_then(|it| it.parse().ok());
     let next: i64 = next.ok_or_else(|| format!("pull answered {}: {:?}", answer.code, answer.remark))?;
     match answer.code {
@@ -220,8 +220,8 @@ const SUBSCRIPTION: i32 = 4;
 const SUSPEND: i32 = 2;
 
 /// PULL_MESSAGE (11): asks for up to 32 messages from `offset` on. If there is none, the broker waits for `wait`.
-pub fn pull_request(group: &str, topic: &str, queue_id: i32, offset: i64, wait: Duration) -> Command {
-    Command::request(11)
+pub fn pull_request(group: &str, topic: &str, queue_id: i32, offset: i64, wait: Duration) -> Frame {
+    Frame::request(11)
         .with_ext("consumerGroup", group)
         .with_ext("topic", topic)
         .with_ext("queueId", queue_id)
@@ -237,18 +237,18 @@ pub fn pull_request(group: &str, topic: &str, queue_id: i32, offset: i64, wait: 
 
 /// GET_BROKER_RUNTIME_INFO (28): returns the end of this broker's own commit log.
 pub fn log_end(broker: &str) -> Option<i64> {
-    let figures: Value = serde_json::from_slice(&ask(broker, Command::request(28))?.body).ok()?;
+    let figures: Value = serde_json::from_slice(&ask(broker, Frame::request(28))?.body).ok()?;
     figures["table"]["commitLogMaxOffset"].as_str()?.parse().ok()
 }
 
 /// GET_MAX_OFFSET (30): returns the end of a queue. A slave answers with that of its master.
 pub fn queue_end(broker: &str, topic: &str, queue_id: i32) -> Option<i64> {
-    let request = Command::request(30).with_ext("topic", topic).with_ext("queueId", queue_id);
+    let request = Frame::request(30).with_ext("topic", topic).with_ext("queueId", queue_id);
     ask(broker, request)?.ext.get("offset")?.parse().ok()
 }
 
 /// UPDATE_CONSUMER_OFFSET (15): commits a consumer group's offset.
-pub fn commit_offset(broker: &str, group: &str, topic: &str, queue_id: i32, offset: i64) -> std::io::Result<Command> {
+pub fn commit_offset(broker: &str, group: &str, topic: &str, queue_id: i32, offset: i64) -> std::io::Result<Frame> {
     let request = offset_request(15, group, topic, queue_id).with_ext("commitOffset", offset);
     wire::call(broker, request, Duration::from_secs(5))
 }
@@ -259,11 +259,11 @@ pub fn committed_offset(broker: &str, group: &str, topic: &str, queue_id: i32) -
 }
 
 /// A request about a consumer group's offset in one queue.
-pub fn offset_request(code: i32, group: &str, topic: &str, queue_id: i32) -> Command {
-    Command::request(code).with_ext("consumerGroup", group).with_ext("topic", topic).with_ext("queueId", queue_id)
+pub fn offset_request(code: i32, group: &str, topic: &str, queue_id: i32) -> Frame {
+    Frame::request(code).with_ext("consumerGroup", group).with_ext("topic", topic).with_ext("queueId", queue_id)
 }
 
 /// Returns the answer unless it is an error.
-fn ask(address: &str, request: Command) -> Option<Command> {
+fn ask(address: &str, request: Frame) -> Option<Frame> {
     wire::call(address, request, PROMPT).ok().filter(|it| it.code == OK)
 }

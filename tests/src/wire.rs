@@ -1,7 +1,7 @@
 //! A plain blocking connection that sends and receives frames, for tests that have to see each answer.
 
 use bytes::BytesMut;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::io::{Error, ErrorKind, Read, Result, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
@@ -37,7 +37,7 @@ impl Connection {
     }
 
     /// Sends a request without waiting. Returns the opaque that the answer will carry.
-    pub fn send(&mut self, mut request: Command) -> Result<i32> {
+    pub fn send(&mut self, mut request: Frame) -> Result<i32> {
         request.opaque = self.next_opaque;
         self.next_opaque += 1;
         let mut frame = BytesMut::new();
@@ -52,7 +52,7 @@ impl Connection {
 
     /// Returns the next answer, and skips requests of the server. The error is `TimedOut` if none comes, and
     /// `UnexpectedEof` if the peer has closed the connection.
-    pub fn receive(&mut self, timeout: Duration) -> Result<Command> {
+    pub fn receive(&mut self, timeout: Duration) -> Result<Frame> {
         let deadline = Instant::now() + timeout;
         loop {
             let command = self.next(deadline.saturating_duration_since(Instant::now()))?;
@@ -63,10 +63,10 @@ impl Connection {
     }
 
     /// Returns the next answer or request of the server, with the same errors as [`Connection::receive`].
-    pub fn next(&mut self, timeout: Duration) -> Result<Command> {
+    pub fn next(&mut self, timeout: Duration) -> Result<Frame> {
         let deadline = Instant::now() + timeout;
         loop {
-            match Command::decode(&mut self.buf).map_err(|error| Error::new(ErrorKind::InvalidData, error))? {
+            match Frame::decode(&mut self.buf).map_err(|error| Error::new(ErrorKind::InvalidData, error))? {
                 Some(command) => return Ok(command),
                 None => self.fill(deadline)?,
             }
@@ -74,9 +74,9 @@ impl Connection {
     }
 
     /// Answers a request of the server.
-    pub fn answer(&mut self, request: &Command, answer: Command) -> Result<()> {
+    pub fn answer(&mut self, request: &Frame, answer: Frame) -> Result<()> {
         let mut frame = BytesMut::new();
-        Command { opaque: request.opaque, ..answer }.encode(&mut frame);
+        Frame { opaque: request.opaque, ..answer }.encode(&mut frame);
         self.stream.write_all(&frame)
     }
 
@@ -89,7 +89,7 @@ impl Connection {
         }
     }
 
-    pub fn call(&mut self, request: Command, timeout: Duration) -> Result<Command> {
+    pub fn call(&mut self, request: Frame, timeout: Duration) -> Result<Frame> {
         let deadline = Instant::now() + timeout;
         self.stream.set_write_timeout(Some(timeout))?;
         let opaque = self.send(request)?;
@@ -122,6 +122,6 @@ impl Connection {
 }
 
 /// Sends one request on a new connection, and returns the answer.
-pub fn call(address: &str, request: Command, timeout: Duration) -> Result<Command> {
+pub fn call(address: &str, request: Frame, timeout: Duration) -> Result<Frame> {
     Connection::open(address, timeout)?.call(request, timeout)
 }

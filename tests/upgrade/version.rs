@@ -6,13 +6,13 @@ use baton_tests::queries::OK;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, wait_for, wait_until, wire};
 use proto::code::{request, response};
 use proto::release::{FormatVersion, NEWEST_FORMAT};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
-fn frame(code: i32, fields: &[(&'static str, &str)]) -> Command {
-    fields.iter().fold(Command::request(code), |frame, (key, value)| frame.with_ext(key, value))
+fn frame(code: i32, fields: &[(&'static str, &str)]) -> Frame {
+    fields.iter().fold(Frame::request(code), |frame, (key, value)| frame.with_ext(key, value))
 }
 
-fn ask_leader(cluster: &Cluster, question: &Command) -> Command {
+fn ask_leader(cluster: &Cluster, question: &Frame) -> Frame {
     wait_for("the leader answers", TIMEOUT, || {
         let answer = wire::call(&cluster.controllers[cluster.wait_leader()].address, question.clone(), TIMEOUT).ok();
         answer.filter(|answer| answer.code != response::CONTROLLER_NOT_LEADER)

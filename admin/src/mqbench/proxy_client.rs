@@ -10,7 +10,7 @@ use node::remoting::{Client, ClientOptions};
 use proto::code::{request, response};
 use proto::header::{SendMessageRequest, SendMessageResponse};
 use proto::properties;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use serde::Serialize;
 use std::net::{Ipv4Addr, TcpListener};
 use std::process::{Child, Stdio};
@@ -111,7 +111,7 @@ async fn send(address: String, stop: CancellationToken) -> Experience {
     experience
 }
 
-fn message() -> Command {
+fn message() -> Frame {
     let mut text = String::new();
     properties::push(&mut text, properties::UNIQ_KEY, &node::unique_key::next(Ipv4Addr::LOCALHOST.into()));
     let header = SendMessageRequest {
@@ -121,7 +121,7 @@ fn message() -> Command {
         properties: Some(text),
         ..Default::default()
     };
-    Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("through the proxy")
+    Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("through the proxy")
 }
 
 impl Experience {

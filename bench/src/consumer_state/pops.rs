@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use proto::code::{request, response};
 use proto::header::{AckMessageRequest, PopMessageResponse};
 use proto::pop::ReceiptHandle;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 
 pub(super) const TOPIC: &str = "consumer-state-pops";
@@ -29,7 +29,7 @@ pub(super) enum Acknowledging {
 #[derive(Default)]
 struct Consumer {
     group_number: usize,
-    unsent_acks: Vec<Command>,
+    unsent_acks: Vec<Frame>,
 }
 
 pub(super) struct Pops {
@@ -71,12 +71,12 @@ impl Work for Pops {
     }
 }
 
-fn acks_of(group: &str, queue_id: i32, answer: &PopMessageResponse) -> anyhow::Result<Vec<Command>> {
+fn acks_of(group: &str, queue_id: i32, answer: &PopMessageResponse) -> anyhow::Result<Vec<Frame>> {
     let offsets = popped(answer)?;
     let PopMessageResponse { pop_time, invisible_time: invisible_ms, revive_queue_id, .. } = *answer;
     let handle = ReceiptHandle { pop_time, invisible_ms, revive_queue_id };
     let ack = |&offset: &i64| {
-        Command::request(request::ACK_MESSAGE).with_header(&AckMessageRequest {
+        Frame::request(request::ACK_MESSAGE).with_header(&AckMessageRequest {
             consumer_group: group.to_owned(),
             topic: TOPIC.to_owned(),
             queue_id,

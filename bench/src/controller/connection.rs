@@ -9,7 +9,7 @@ use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use proto::code::{request, response};
 use proto::header::BrokerHeartbeatRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 use std::time::Duration;
@@ -149,7 +149,7 @@ impl ControllerConnection {
     }
 
     fn answers(&self, buffer: &mut BytesMut, beats: &mut [PendingHeartbeat]) -> std::io::Result<()> {
-        while let Some(answer) = Command::decode(buffer).map_err(std::io::Error::other)? {
+        while let Some(answer) = Frame::decode(buffer).map_err(std::io::Error::other)? {
             let beat = usize::try_from(answer.opaque).ok().and_then(|it| beats.get_mut(it));
             let sent = beat.and_then(|it| it.on_answer(&answer)).filter(|_| answer.code == response::SUCCESS);
             match sent {
@@ -163,7 +163,7 @@ impl ControllerConnection {
 
 impl PendingHeartbeat {
     /// Adopts the interval that the controller asks for. Returns when the heartbeat was sent.
-    fn on_answer(&mut self, answer: &Command) -> Option<Instant> {
+    fn on_answer(&mut self, answer: &Frame) -> Option<Instant> {
         let wanted = answer.ext.get("intervalMills").and_then(|it| it.parse().ok()).map(Duration::from_millis);
         if let Some(wanted) = wanted.filter(|it| *it != self.interval) {
             self.interval = wanted;
@@ -181,7 +181,7 @@ impl Default for PendingHeartbeat {
 
 impl SimulatedReplica {
     /// Returns the same heartbeat as a broker of Baton sends.
-    fn heartbeat(&self, opaque: usize, epoch: i32, interval: Duration) -> Command {
+    fn heartbeat(&self, opaque: usize, epoch: i32, interval: Duration) -> Frame {
         // A replica with messages from before the first epoch would have to win the first election.
         let log_end = if epoch > 0 { 1 << 30 } else { 0 };
         let header = BrokerHeartbeatRequest {
@@ -209,6 +209,6 @@ impl SimulatedReplica {
             interval_mills: self.timeout.is_none().then_some(interval.as_millis() as i64),
             round_trip_mills: self.timeout.is_none().then_some(0),
         };
-        Command { opaque: opaque as i32, ..Command::request(request::BROKER_HEARTBEAT).with_header(&header) }
+        Frame { opaque: opaque as i32, ..Frame::request(request::BROKER_HEARTBEAT).with_header(&header) }
     }
 }

@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use proto::code::request;
 use proto::header::NotifyBrokerRoleChangedRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -58,7 +58,7 @@ async fn read_notifications(
 ) {
     let mut buffer = BytesMut::new();
     loop {
-        match Command::decode(&mut buffer) {
+        match Frame::decode(&mut buffer) {
             Ok(Some(command)) => {
                 // After the measurement the receiver is gone.
                 let _ = read(host, &command, &known).map(|it| told.send(it));
@@ -69,7 +69,7 @@ async fn read_notifications(
     }
 }
 
-fn read(host: usize, command: &Command, known: &Known) -> Option<RoleNotification> {
+fn read(host: usize, command: &Frame, known: &Known) -> Option<RoleNotification> {
     let it: NotifyBrokerRoleChangedRequest =
         command.header().ok().filter(|_| command.code == request::NOTIFY_BROKER_ROLE_CHANGED)?;
     let (master, epoch, sync_state_set_epoch) = (it.master_broker_id, it.master_epoch?, it.sync_state_set_epoch?);

@@ -7,7 +7,7 @@ use admin::mqbench::quick_start::{Form, Lifetime, Node, Ports, Process, QuickSta
 use anyhow::{Context, bail};
 use node::remoting::{Client, ClientOptions};
 use proto::code::response;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -35,12 +35,12 @@ impl Clients {
     }
 
     /// Sends a request over the connection that this worker uses.
-    pub async fn call(&self, worker: usize, request: Command) -> anyhow::Result<Command> {
+    pub async fn call(&self, worker: usize, request: Frame) -> anyhow::Result<Frame> {
         Ok(self.all[worker % CLIENTS].call(&self.address, request, TIMEOUT).await?)
     }
 
     /// As [`Clients::call`], but an answer other than success is an error.
-    pub async fn succeed(&self, worker: usize, request: Command) -> anyhow::Result<Command> {
+    pub async fn succeed(&self, worker: usize, request: Frame) -> anyhow::Result<Frame> {
         let code = request.code;
         let answer = self.call(worker, request).await?;
         if answer.code != response::SUCCESS {

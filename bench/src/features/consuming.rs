@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use proto::body::{BatchAck, BatchAckRequest};
 use proto::code::{request, response};
 use proto::header::{PopMessageResponse, PullMessageResponse};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -49,7 +49,7 @@ struct Consumer {
     /// The number of its group.
     group: AtomicUsize,
     /// The acknowledgement of its last messages. It travels together with the next pop.
-    ack: Mutex<Option<Command>>,
+    ack: Mutex<Option<Frame>>,
 }
 
 struct Pops {
@@ -81,7 +81,7 @@ impl Work for Pops {
     }
 }
 
-fn acknowledgement(consumer_group: String, queue_id: i32, popped: &PopMessageResponse, offsets: &[i64]) -> Command {
+fn acknowledgement(consumer_group: String, queue_id: i32, popped: &PopMessageResponse, offsets: &[i64]) -> Frame {
     let ack = BatchAck {
         consumer_group,
         topic: TOPIC.into(),
@@ -94,7 +94,7 @@ fn acknowledgement(consumer_group: String, queue_id: i32, popped: &PopMessageRes
         bits: String::new(),
     };
     let body = BatchAckRequest { broker_name: "features".into(), acks: vec![ack.with_offsets(offsets)] };
-    Command::request(request::BATCH_ACK_MESSAGE).with_body(proto::json::to_vec(&body))
+    Frame::request(request::BATCH_ACK_MESSAGE).with_body(proto::json::to_vec(&body))
 }
 
 fn group(number: usize) -> String {

@@ -6,7 +6,7 @@ use node::clock::wall_ms;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
 use proto::code::request;
 use proto::header::{PopMessageRequest, PopMessageResponse, PullMessageRequest, SendMessageRequest, pull_sys_flag};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use serde_json::json;
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ pub(super) const BATCH: i32 = 32;
 const INVISIBLE_MS: i64 = 60_000;
 
 /// SEND_MESSAGE_V2 (310). `properties` has RocketMQ's form.
-pub fn send(topic: &str, queue_id: i32, properties: &str, body: impl Into<Bytes>) -> Command {
+pub fn send(topic: &str, queue_id: i32, properties: &str, body: impl Into<Bytes>) -> Frame {
     let header = SendMessageRequest {
         producer_group: PRODUCERS.into(),
         topic: topic.into(),
@@ -28,7 +28,7 @@ pub fn send(topic: &str, queue_id: i32, properties: &str, body: impl Into<Bytes>
         properties: Some(properties.into()),
         ..SendMessageRequest::default()
     };
-    Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body)
+    Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body)
 }
 
 /// The properties of a timer.
@@ -37,7 +37,7 @@ pub fn deliver_at(due: i64) -> String {
 }
 
 /// PULL_MESSAGE (11). Without a message the broker waits for `hold`.
-pub fn pull(group: &str, topic: &str, queue_id: i32, queue_offset: i64, hold: Duration) -> Command {
+pub fn pull(group: &str, topic: &str, queue_id: i32, queue_offset: i64, hold: Duration) -> Frame {
     let suspend = if hold.is_zero() { 0 } else { pull_sys_flag::SUSPEND };
     let header = PullMessageRequest {
         consumer_group: group.into(),
@@ -50,12 +50,12 @@ pub fn pull(group: &str, topic: &str, queue_id: i32, queue_offset: i64, hold: Du
         subscription: Some("*".into()),
         ..PullMessageRequest::default()
     };
-    Command::request(request::PULL_MESSAGE).with_header(&header)
+    Frame::request(request::PULL_MESSAGE).with_header(&header)
 }
 
 /// POP_MESSAGE (200050), which does not wait for messages.
-pub fn pop(group: &str, topic: &str, queue_id: i32) -> Command {
-    Command::request(request::POP_MESSAGE).with_header(&PopMessageRequest {
+pub fn pop(group: &str, topic: &str, queue_id: i32) -> Frame {
+    Frame::request(request::POP_MESSAGE).with_header(&PopMessageRequest {
         consumer_group: group.into(),
         topic: topic.into(),
         queue_id,
@@ -73,7 +73,7 @@ pub fn popped(header: &PopMessageResponse) -> anyhow::Result<Vec<i64>> {
 }
 
 /// UPDATE_AND_CREATE_TOPIC_LIST (18).
-pub fn create_topics(names: impl Iterator<Item = String>, queues: i32) -> Command {
+pub fn create_topics(names: impl Iterator<Item = String>, queues: i32) -> Frame {
     let topic = |topic_name| TopicConfig {
         topic_name,
         read_queue_nums: queues,
@@ -81,12 +81,12 @@ pub fn create_topics(names: impl Iterator<Item = String>, queues: i32) -> Comman
         ..TopicConfig::default()
     };
     let body = json!({ "topicConfigList": names.map(topic).collect::<Vec<_>>() });
-    Command::request(request::UPDATE_AND_CREATE_TOPIC_LIST).with_body(body.to_string())
+    Frame::request(request::UPDATE_AND_CREATE_TOPIC_LIST).with_body(body.to_string())
 }
 
 /// UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST (225).
-pub fn create_groups(names: impl Iterator<Item = String>) -> Command {
+pub fn create_groups(names: impl Iterator<Item = String>) -> Frame {
     let group = |group_name| SubscriptionGroupConfig { group_name, ..SubscriptionGroupConfig::default() };
     let body = json!({ "groupConfigList": names.map(group).collect::<Vec<_>>() });
-    Command::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST).with_body(body.to_string())
+    Frame::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST).with_body(body.to_string())
 }

@@ -13,7 +13,7 @@ use proto::code::request;
 use proto::header::{EndTransactionRequest, SendMessageResponse};
 use proto::message::parse_offset_message_id;
 use proto::message::sys_flag::TRANSACTION_COMMIT;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 
 const TOPIC: &str = "features-sends";
@@ -68,7 +68,7 @@ impl Work for Sends {
             msg_id: format!("{number:016X}"),
             ..EndTransactionRequest::default()
         };
-        self.clients.succeed(worker, Command::request(request::END_TRANSACTION).with_header(&commit)).await?;
+        self.clients.succeed(worker, Frame::request(request::END_TRANSACTION).with_header(&commit)).await?;
         Ok(1)
     }
 }

@@ -11,7 +11,7 @@ use admin::mqbench::report::millis;
 use node::remoting::ClientOptions;
 use proto::code::request;
 use proto::header::UpdateConsumerOffsetRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::topic::retry_topic;
 use std::sync::Arc;
 
@@ -53,7 +53,7 @@ impl Work for Offsets {
             queue_id: (number % queues) as i32,
             commit_offset: 1,
         };
-        self.0.succeed(worker, Command::request(request::UPDATE_CONSUMER_OFFSET).with_header(&commit)).await?;
+        self.0.succeed(worker, Frame::request(request::UPDATE_CONSUMER_OFFSET).with_header(&commit)).await?;
         Ok(1)
     }
 }

@@ -11,7 +11,7 @@ use node::remoting::ClientOptions;
 use proto::body::{ALL_TOPICS, RegisterBrokerBody, TopicConfig};
 use proto::code::request;
 use proto::header::{GetRouteInfoRequest, RegisterBrokerRequest};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 const REPLICAS: u64 = 3;
 const TOPICS_PER_SET: u64 = 100;
@@ -40,7 +40,7 @@ async fn costs(place: &Place<'_>, sets: u64) -> anyhow::Result<[f64; 4]> {
     let (process, admin) = (cluster.start(Node::Namesrv, Lifetime::WithUs)?, admin(&cluster));
     until("the nameserver answers", async || admin.cluster_info().await.is_ok()).await?;
     let clients = Clients::new(&cluster.ports.namesrv_address(), &ClientOptions::default());
-    let micros = async |count: u64, different: u64, request: fn(u64) -> Command| {
+    let micros = async |count: u64, different: u64, request: fn(u64) -> Frame| {
         let before = processor_seconds(process.pid())?;
         call_all(&clients, count, move |it| request(it % different)).await?;
         anyhow::Ok((processor_seconds(process.pid())? - before) * 1e6 / count as f64)
@@ -58,7 +58,7 @@ fn topic(number: u64) -> String {
     format!("scale-{number}")
 }
 
-fn registration(replica: u64) -> Command {
+fn registration(replica: u64) -> Frame {
     let set = replica / REPLICAS;
     let header = RegisterBrokerRequest {
         cluster_name: "scale".into(),
@@ -71,11 +71,11 @@ fn registration(replica: u64) -> Command {
     let mut body = RegisterBrokerBody::default();
     body.topic_config_serialize_wrapper.topic_config_table =
         names.map(|it| (it.clone(), TopicConfig { topic_name: it, ..TopicConfig::default() })).collect();
-    let command = Command::request(request::REGISTER_BROKER).with_header(&header).with_ext(ALL_TOPICS, true);
+    let command = Frame::request(request::REGISTER_BROKER).with_header(&header).with_ext(ALL_TOPICS, true);
     command.with_body(proto::json::to_vec(&body))
 }
 
-fn look_up(number: u64) -> Command {
+fn look_up(number: u64) -> Frame {
     let header = GetRouteInfoRequest { topic: Some(topic(number)), ..GetRouteInfoRequest::default() };
-    Command::request(request::GET_ROUTEINFO_BY_TOPIC).with_header(&header)
+    Frame::request(request::GET_ROUTEINFO_BY_TOPIC).with_header(&header)
 }

@@ -10,7 +10,7 @@ use anyhow::{Context, ensure};
 use node::clock::wall_ms;
 use node::remoting::ClientOptions;
 use proto::code::response;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::iter::once;
 use std::time::{Duration, Instant};
@@ -103,12 +103,12 @@ async fn keep_pulling(clients: Clients, queue_id: i32) -> anyhow::Result<()> {
     }
 }
 
-fn message(number: u64) -> Command {
+fn message(number: u64) -> Frame {
     send(TOPIC, (number % QUEUES) as i32, "", &BODY[..])
 }
 
 /// A timer that is due at some time within an hour tomorrow.
-fn timer(number: u64) -> Command {
+fn timer(number: u64) -> Frame {
     let due = wall_ms() + (24 * HOUR_MS + number * 7_919 % HOUR_MS) as i64;
     send(TOPIC, (number % QUEUES) as i32, &deliver_at(due), "timer")
 }

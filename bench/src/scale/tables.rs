@@ -9,7 +9,7 @@ use admin::mqbench::quick_start::{Form, Lifetime, Ports, QuickStart};
 use admin::mqbench::report::millis;
 use anyhow::Context;
 use node::remoting::ClientOptions;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ const AT_ONCE: u64 = 1_000;
 const SETTLING: Duration = Duration::from_secs(1);
 
 /// Makes the request that creates entries with these names.
-type Create = fn(Box<dyn Iterator<Item = String>>) -> Command;
+type Create = fn(Box<dyn Iterator<Item = String>>) -> Frame;
 
 pub(super) async fn measure(place: &Place<'_>, create: Create, mut comparison: Comparison<'_>) -> anyhow::Result<()> {
     let cluster = QuickStart::lay_out(place.folder, &place.programs, Ports::free()?, Form::Controllers)?;

@@ -14,7 +14,7 @@ use proto::Millis;
 use proto::code::request;
 use proto::forward::LONGEST_ROLE_WATCH;
 use proto::header::WatchRoleRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -109,14 +109,14 @@ impl Masters {
 }
 
 /// The question for a replica whose last answer was `known`.
-pub fn question(known: Report) -> Command {
+pub fn question(known: Report) -> Frame {
     let header = match known {
         Report::Master { epoch } => WatchRoleRequest { epoch: Some(epoch), is_master: Some(true) },
         Report::Slave { epoch } => WatchRoleRequest { epoch: Some(epoch), is_master: Some(false) },
         Report::Pending => WatchRoleRequest { epoch: None, is_master: Some(false) },
         Report::Unreachable | Report::Foreign => WatchRoleRequest::default(),
     };
-    Command::request(request::BATON_WATCH_ROLE).with_header(&header)
+    Frame::request(request::BATON_WATCH_ROLE).with_header(&header)
 }
 
 struct Replica {

@@ -12,7 +12,7 @@ use proto::Millis;
 use proto::code::{request, response};
 use proto::forward::{self, ForwardOutcome, MAY_HAVE_EFFECT, REPEAT_AGE};
 use proto::header::{RelayHelloRequest, RelayHelloResponse};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ const LONGEST_POLL: Millis = 60_000;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(LONGEST_POLL + 10_000);
 
 /// `None` for a request that no producer or consumer makes.
-pub fn treatment(command: &Command) -> Option<Treatment> {
+pub fn treatment(command: &Frame) -> Option<Treatment> {
     use request::*;
     let waiting = |field: &str| {
         let asked = command.ext.get(field).and_then(|text| text.parse().ok()).unwrap_or(0);
@@ -49,9 +49,9 @@ pub fn treatment(command: &Command) -> Option<Treatment> {
 }
 
 /// The first request on a link to this broker. `None` if it would not know the request.
-pub fn hello(target: &Target) -> Option<Command> {
+pub fn hello(target: &Target) -> Option<Frame> {
     let header = RelayHelloRequest { broker_name: target.set.clone(), epoch: target.epoch() };
-    (target.access != Access::Foreign).then(|| Command::request(request::BATON_RELAY_HELLO).with_header(&header))
+    (target.access != Access::Foreign).then(|| Frame::request(request::BATON_RELAY_HELLO).with_header(&header))
 }
 
 pub struct Link {
@@ -74,9 +74,9 @@ pub async fn connect(client: &Client, target: &Target) -> Result<Link, String> {
 }
 
 /// The request as it is written to a link.
-pub fn attempt(request: &Command, repeat_age: Option<Millis>) -> Command {
+pub fn attempt(request: &Frame, repeat_age: Option<Millis>) -> Frame {
     // Not one-way, even if the client's request is: only an answer shows that it need not be repeated.
-    let command = Command { flag: 0, ..request.clone() };
+    let command = Frame { flag: 0, ..request.clone() };
     match repeat_age {
         // An earlier relay may have repeated it, too.
         Some(age) => command.with_ext(REPEAT_AGE, age + forward::repeat_age(&request.ext).unwrap_or(0)),
@@ -85,7 +85,7 @@ pub fn attempt(request: &Command, repeat_age: Option<Millis>) -> Command {
 }
 
 /// What a broker's answer says about the attempt.
-pub fn outcome(answer: Command) -> Attempt<Command> {
+pub fn outcome(answer: Frame) -> Attempt<Frame> {
     match ForwardOutcome::read(&answer) {
         _ if answer.code == response::GO_AWAY => Attempt::SentAway,
         None => Attempt::Answered(answer),
@@ -96,9 +96,9 @@ pub fn outcome(answer: Command) -> Attempt<Command> {
 
 pub fn send(
     link: &ClientConnection,
-    request: &Command,
+    request: &Frame,
     repeat_age: Option<Millis>,
-) -> BoxFuture<'static, Attempt<Command>> {
+) -> BoxFuture<'static, Attempt<Frame>> {
     if link.is_closed() {
         return std::future::ready(Attempt::Refused).boxed();
     }
@@ -108,8 +108,8 @@ pub fn send(
 }
 
 /// The answer to a request that was not passed on, or whose answer was lost. Clients then try another broker set.
-pub fn refusal(why: ForwardRefusal) -> Command {
-    let answer = Command::error(response::SERVICE_NOT_AVAILABLE, format!("service not available now: {why}"));
+pub fn refusal(why: ForwardRefusal) -> Frame {
+    let answer = Frame::error(response::SERVICE_NOT_AVAILABLE, format!("service not available now: {why}"));
     match why {
         ForwardRefusal::NotMaster => ForwardOutcome::NotAppended.write(answer),
         ForwardRefusal::Unknown => answer.with_ext(MAY_HAVE_EFFECT, true),

@@ -37,7 +37,7 @@ use proto::body::{BrokerReplicasInfo, KvTable, ReplicaIdentity, ReplicasInfo, Sy
 use proto::code::{request, response};
 use proto::header::*;
 use proto::release::{FormatVersion, Release, format_version_in, with_format_version};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{BrokerId, Epoch, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -180,7 +180,7 @@ impl Controllers {
     }
 
     /// Takes the format version from an answer of controllers that have registered this process.
-    fn learn_format_version(&self, answer: &Command) {
+    fn learn_format_version(&self, answer: &Frame) {
         let told = format_version_in(answer);
         let has_risen = self.format_version.send_if_modified(|known| {
             let is_newer = told > *known;
@@ -363,7 +363,7 @@ impl Controllers {
             cluster_name: self.config.cluster_name.clone(),
             broker_name: self.config.broker_name.clone(),
         };
-        let answer = self.ask(Command::request(request::CONTROLLER_GET_NEXT_BROKER_ID).with_header(&header)).await?;
+        let answer = self.ask(Frame::request(request::CONTROLLER_GET_NEXT_BROKER_ID).with_header(&header)).await?;
         let header: GetNextBrokerIdResponse = ok(&answer)?.header()?;
         header.next_broker_id.ok_or_else(|| RequestError::Answer("no nextBrokerId".to_owned()))
     }
@@ -377,7 +377,7 @@ impl Controllers {
             register_check_code: check_code.to_owned(),
             promised_epoch,
         };
-        let request = Release::own().added_to(Command::request(request::CONTROLLER_APPLY_BROKER_ID));
+        let request = Release::own().added_to(Frame::request(request::CONTROLLER_APPLY_BROKER_ID));
         let answer = self.ask(request.with_header(&header)).await?;
         ok(&answer).map(drop)
     }
@@ -430,13 +430,13 @@ impl Controllers {
         self.to_answer("register", view.await)
     }
 
-    fn register_request(&self, heartbeat: &Heartbeat, withdrawn: Option<Epoch>) -> Command {
+    fn register_request(&self, heartbeat: &Heartbeat, withdrawn: Option<Epoch>) -> Frame {
         let refused_for = self.enrolment.lock().refused_since.map(|it| monotonic_ms().saturating_sub(it));
         // S7: while this process was refused, another one with its id may have acknowledged messages.
         let may_lack_messages = self.config.loss != Loss::None || refused_for.is_some();
         let last_role = self.enrolment.lock().last_role.clone();
         let list = |ids: BTreeSet<BrokerId>| ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(";");
-        let request = Release::own().added_to(Command::request(request::CONTROLLER_REGISTER_BROKER));
+        let request = Release::own().added_to(Frame::request(request::CONTROLLER_REGISTER_BROKER));
         let request = with_format_version(request, *self.format_version.borrow());
         request.with_header(&RegisterBrokerToControllerRequest {
             cluster_name: self.config.cluster_name.clone(),
@@ -476,7 +476,7 @@ impl Controllers {
             promised_epoch: Some(heartbeat.promised),
             boot_id: Some(self.boot_ids.own.clone()),
         };
-        let answer = self.ask(Command::request(request::CONTROLLER_ELECT_MASTER).with_header(&header)).await;
+        let answer = self.ask(Frame::request(request::CONTROLLER_ELECT_MASTER).with_header(&header)).await;
         let view = async { self.checked(elected(&answer?)?).await };
         self.to_answer("elect", view.await)
     }
@@ -490,13 +490,13 @@ impl Controllers {
     /// The set as the controllers have it. With `boot_id` they answer only if that process has registered.
     async fn view(&self, boot_id: Option<String>) -> Result<Option<BrokerSetView>, RequestError> {
         let header = GetReplicaInfoRequest { broker_name: self.config.broker_name.clone(), boot_id };
-        replica_info(&self.ask(Command::request(request::CONTROLLER_GET_REPLICA_INFO).with_header(&header)).await?)
+        replica_info(&self.ask(Frame::request(request::CONTROLLER_GET_REPLICA_INFO).with_header(&header)).await?)
     }
 
     /// Sends CONTROLLER_GET_SYNC_STATE_DATA (1006). Returns this set's replicas, or `None` without a usable answer.
     async fn broker_set(&self) -> Option<ReplicasInfo> {
         let name = &self.config.broker_name;
-        let request = Command::request(request::CONTROLLER_GET_SYNC_STATE_DATA).with_body(proto::json::to_vec(&[name]));
+        let request = Frame::request(request::CONTROLLER_GET_SYNC_STATE_DATA).with_body(proto::json::to_vec(&[name]));
         let answer = self.ask(request).await.ok().filter(|it| it.code == response::SUCCESS)?;
         let mut body: BrokerReplicasInfo = proto::json::from_slice(&answer.body).ok()?;
         body.replicas_info_table.remove(name)
@@ -528,7 +528,7 @@ impl Controllers {
             master_broker_id: Some(me),
             dry_run: None,
         };
-        let request = Command::request(request::BATON_SWITCHOVER).with_header(&header);
+        let request = Frame::request(request::BATON_SWITCHOVER).with_header(&header);
         // The leader may just have changed. A repetition is harmless, because the request names the master to replace.
         let answer = self.ask(request).await.map_err(|e| e.to_string())?;
         match answer.code {
@@ -555,7 +555,7 @@ impl Controllers {
             fence: (purpose == ProposalPurpose::Fence).then_some(true),
         };
         let body = SyncStateSet { sync_state_set: set.clone(), sync_state_set_epoch: set_epoch };
-        let request = Command::request(request::CONTROLLER_ALTER_SYNC_STATE_SET)
+        let request = Frame::request(request::CONTROLLER_ALTER_SYNC_STATE_SET)
             .with_header(&header)
             .with_body(proto::json::to_vec(&body));
         let Ok(leader) = self.leader().await else { return never_sent(purpose) };
@@ -599,8 +599,8 @@ impl Controllers {
         Some(header)
     }
 
-    fn heartbeat_request(&self, heartbeat: &Heartbeat) -> Command {
-        Release::own().added_to(Command::request(request::BROKER_HEARTBEAT)).with_header(&BrokerHeartbeatRequest {
+    fn heartbeat_request(&self, heartbeat: &Heartbeat) -> Frame {
+        Release::own().added_to(Frame::request(request::BROKER_HEARTBEAT)).with_header(&BrokerHeartbeatRequest {
             cluster_name: self.config.cluster_name.clone(),
             broker_addr: self.config.broker_address.clone(),
             broker_name: self.config.broker_name.clone(),
@@ -629,19 +629,19 @@ impl Controllers {
 
     /// Whether a master answers in time. Any request would do, and so does a refusal.
     pub(crate) async fn reaches(&self, master: &MasterAddress, wait: Duration) -> bool {
-        self.client.call(&master.address, Command::request(request::EXCHANGE_BROKER_HA_INFO), wait).await.is_ok()
+        self.client.call(&master.address, Frame::request(request::EXCHANGE_BROKER_HA_INFO), wait).await.is_ok()
     }
 
     /// Asks a master for the offset of its oldest byte, by GET_BROKER_RUNTIME_INFO (28).
     pub(crate) async fn oldest_offset(&self, master: &MasterAddress) -> Option<Offset> {
-        let question = Command::request(request::GET_BROKER_RUNTIME_INFO);
+        let question = Frame::request(request::GET_BROKER_RUNTIME_INFO);
         let answer = self.client.call(&master.address, question, FIGURES).await.ok()?;
         let figures: KvTable = proto::json::from_slice(&answer.body).ok()?;
         figures.table.get("commitLogMinOffset")?.parse().ok()
     }
 
     /// Asks the leader. If it does not answer or no longer leads, the request goes once more to the new leader.
-    async fn ask(&self, request: Command) -> Result<Command, RequestError> {
+    async fn ask(&self, request: Frame) -> Result<Frame, RequestError> {
         let leader = self.leader().await?;
         match self.client.call(&leader, request.clone(), CALL_TIMEOUT).await {
             Ok(answer) if answer.code != response::CONTROLLER_NOT_LEADER => return Ok(answer),

@@ -9,7 +9,7 @@ use node::remoting::{CallError, Client};
 use proto::MASTER_ID;
 use proto::acl::is_refusal;
 use proto::code::{request, response};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::time::Duration;
 
 /// Longest wait for a master's settings. A busy master must not count as dead.
@@ -62,7 +62,7 @@ pub(crate) struct MasterSettings {
 
 impl MasterSettings {
     pub(crate) async fn ask(client: &Client, address: &str, timeout: Duration) -> Result<MasterSettings, CallError> {
-        let answer = client.call(address, Command::request(request::GET_BROKER_CONFIG), timeout).await?;
+        let answer = client.call(address, Frame::request(request::GET_BROKER_CONFIG), timeout).await?;
         let body = if answer.code == response::SUCCESS { &answer.body[..] } else { &[] };
         let (text, is_forbidden) = (
             String::from_utf8_lossy(body).into_owned(),

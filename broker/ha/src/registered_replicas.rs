@@ -13,7 +13,7 @@ use proto::body::{EpochEntryCache, GetBrokerMemberGroupResponseBody};
 use proto::code::{request, response};
 use proto::ha::EpochEntry;
 use proto::header::{GetBrokerMemberGroupRequest, GetReplicaInfoRequest, GetReplicaInfoResponse, ReadLogRequest};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{BrokerId, MASTER_ID, Offset};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -37,7 +37,7 @@ async fn ask_nameserver(config: &HaConfig, client: &Client, address: &str) -> Op
         cluster_name: Some(config.cluster_name.clone()),
         broker_name: config.broker_name.clone(),
     };
-    let question = Command::request(request::GET_BROKER_MEMBER_GROUP).with_header(&header);
+    let question = Frame::request(request::GET_BROKER_MEMBER_GROUP).with_header(&header);
     let answer = client.call(address, question, ANSWER).await.ok()?;
     let body: GetBrokerMemberGroupResponseBody = proto::json::from_slice(&answer.body).ok()?;
     Some(body.broker_member_group?.broker_addrs)
@@ -92,7 +92,7 @@ async fn master_has_controllers(config: &HaConfig, client: &Client) -> Result<bo
 pub(crate) async fn master_elsewhere(config: &HaConfig, client: &Client, seen: Option<String>) -> Option<String> {
     let has_elected = async |address: &str| {
         let header = GetReplicaInfoRequest { broker_name: config.broker_name.clone(), boot_id: None };
-        let question = Command::request(request::CONTROLLER_GET_REPLICA_INFO).with_header(&header);
+        let question = Frame::request(request::CONTROLLER_GET_REPLICA_INFO).with_header(&header);
         let answer = client.call(address, question, ANSWER).await.ok()?;
         answer.header::<GetReplicaInfoResponse>().ok()?.master_address
     };
@@ -140,7 +140,7 @@ pub(crate) async fn check_log(shared: &Shared, client: &Client, master: &str) ->
     if shared.store.min_offset().max(0) >= end {
         return Ok(LogCheck::Passed);
     }
-    let question = Command::request(request::GET_BROKER_EPOCH_CACHE);
+    let question = Frame::request(request::GET_BROKER_EPOCH_CACHE);
     let answer = client.call(master, question, SETTINGS).await.ok().filter(|it| it.code == response::SUCCESS);
     let Some(cache) = answer.and_then(|it| proto::json::from_slice::<EpochEntryCache>(&it.body).ok()) else {
         return Ok(LogCheck::Unanswered);
@@ -171,7 +171,7 @@ async fn last_bytes_differ(shared: &Shared, client: &Client, master: &str) -> Op
     let own = shared.store.slice(offset, COMPARED_BYTES)?.to_vec();
     let broker_name = shared.config.broker_name.clone();
     let header = ReadLogRequest { broker_name, offset, size: own.len() as i32, epoch: -1, epoch_start: 0 };
-    let question = Command::request(request::BATON_READ_LOG).with_header(&header);
+    let question = Frame::request(request::BATON_READ_LOG).with_header(&header);
     let answer = client.call(master, question, SETTINGS).await.ok()?;
     Some(answer.code == response::SUCCESS && answer.body != own)
 }

@@ -18,7 +18,7 @@ use node::remoting::{CallError, Client};
 use parking_lot::Mutex;
 use proto::body::KvTable;
 use proto::code::request;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{BrokerId, Epoch, MASTER_ID, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -95,7 +95,7 @@ impl RoleSource {
     /// Asks a master for its HA address with EXCHANGE_BROKER_HA_INFO (906). Neither nameservers nor controllers know
     /// that of RocketMQ's brokers.
     pub(crate) async fn ha_address(self, master: String) -> Option<String> {
-        let question = Command::request(request::EXCHANGE_BROKER_HA_INFO);
+        let question = Frame::request(request::EXCHANGE_BROKER_HA_INFO);
         let answer = self.client().call(&master, question, FIND_TIMEOUT).await;
         answer.ok()?.ext.remove("masterHaAddress").filter(|it| !it.is_empty())
     }
@@ -103,7 +103,7 @@ impl RoleSource {
     /// Asks a master where its log begins and ends, with GET_BROKER_RUNTIME_INFO (28). RocketMQ's master reports no
     /// error if a slave asks for bytes outside its log.
     pub(crate) async fn master_log(&self, master: &MasterAddress) -> anyhow::Result<MasterLog> {
-        let question = Command::request(request::GET_BROKER_RUNTIME_INFO);
+        let question = Frame::request(request::GET_BROKER_RUNTIME_INFO);
         let answer = self.client().call(&master.address, question, FIGURES_FOR_COPYING).await?;
         let figures: KvTable = proto::json::from_slice(&answer.body).unwrap_or_default();
         let offset = |key: &str| {

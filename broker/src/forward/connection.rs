@@ -4,7 +4,7 @@
 use ha::{Role, RoleState};
 use node::remoting::{CallError, Client, ClientConnection};
 use proto::code::request;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{Epoch, MASTER_ID};
 use std::sync::Arc;
 use std::time::Duration;
@@ -122,9 +122,9 @@ pub(super) async fn maintain(
 pub(crate) async fn call_master(
     mut role: watch::Receiver<RoleState>,
     client: &Client,
-    command: Command,
+    command: Frame,
     timeout: Duration,
-) -> Option<Result<Command, CallError>> {
+) -> Option<Result<Frame, CallError>> {
     Some(match connect(client, &master(&mut role)?).await {
         Ok(connection) => connection.start(command, timeout).await,
         Err(why) => Err(why),
@@ -141,7 +141,7 @@ async fn connect(client: &Client, master: &ForwardTarget) -> Result<Arc<ClientCo
         return Err(CallError::Connect { address: master.address.clone(), why: "it refuses a challenge".to_owned() });
     }
     if master.has_fixed_role {
-        connection.start(Command::request(request::EXCHANGE_BROKER_HA_INFO), ANSWER).await?;
+        connection.start(Frame::request(request::EXCHANGE_BROKER_HA_INFO), ANSWER).await?;
     }
     Ok(connection)
 }

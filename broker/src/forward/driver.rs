@@ -21,7 +21,7 @@ use node::remoting::server::counted_size;
 use node::remoting::{CallError, Client, Connection, Reply};
 use proto::code::response;
 use proto::forward::{ForwardHeader, ForwardOutcome};
-use proto::remoting::{Command, MAX_FRAME};
+use proto::remoting::{Frame, MAX_FRAME};
 use proto::{Epoch, Millis, Offset};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -31,7 +31,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 /// Executes a request on this replica, as if it had come on that connection.
-pub type Local = Box<dyn Fn(&Arc<Connection>, Command, OrderGuard) -> Reply + Send + Sync>;
+pub type Local = Box<dyn Fn(&Arc<Connection>, Frame, OrderGuard) -> Reply + Send + Sync>;
 
 const BATCH: usize = 256;
 /// So many bytes of a waiting request do not count, so that one client cannot keep out the small replies of others.
@@ -47,10 +47,10 @@ const OVERHEAD: usize = 256;
 struct OpenRequest {
     entry: Entry,
     /// The last answer that came.
-    answer: Option<Command>,
+    answer: Option<Frame>,
     /// Appends that were not acknowledged, of this replica or another master: epoch, end, and the answer if they
     /// survive.
-    appended: Vec<(Epoch, Offset, Command)>,
+    appended: Vec<(Epoch, Offset, Frame)>,
     /// Where this replica's own append began, if it was the master.
     own_begin: Option<(Epoch, Offset)>,
     /// The part of the log that may have the request; `None` before the first attempt.
@@ -79,7 +79,7 @@ enum AttemptProgress {
     Appended,
     /// The master's process is stopping, and has not executed it. The connection is that of this attempt.
     SentAway(MasterConnection),
-    Ended(Result<Command, CallError>),
+    Ended(Result<Frame, CallError>),
 }
 
 struct Driver {
@@ -228,7 +228,7 @@ impl Driver {
         }
     }
 
-    fn ended(&mut self, request_id: RequestId, attempt: u32, ended: Result<Command, CallError>) {
+    fn ended(&mut self, request_id: RequestId, attempt: u32, ended: Result<Frame, CallError>) {
         let Some(slot) = self.slots.get_mut(&request_id) else { return };
         let outcome = match ended {
             Ok(answer) if slot.entry.forward_header.is_some() => {
@@ -367,7 +367,7 @@ impl Driver {
             0
         };
         let Ok(reserved) = self.waiting_budget.clone().try_acquire_many_owned(waiting_bytes as u32) else {
-            let busy = Command::error(response::SYSTEM_BUSY, "too many large requests wait on the master; try again");
+            let busy = Frame::error(response::SYSTEM_BUSY, "too many large requests wait on the master; try again");
             return self.ended(request_id, attempt, Ok(busy));
         };
         note_attempt(&self.server, slot, epoch);
@@ -450,7 +450,7 @@ fn record_start(server: &Server, epoch: Epoch) -> Option<Offset> {
     is_of_it().then_some(from)
 }
 
-fn reply(requester: Option<(Arc<Connection>, oneshot::Sender<Command>)>, answer: Command) {
+fn reply(requester: Option<(Arc<Connection>, oneshot::Sender<Frame>)>, answer: Frame) {
     if let Some((_, requester)) = requester {
         let _gone = requester.send(answer);
     }

@@ -8,7 +8,7 @@ use node::remoting::Connection;
 use parking_lot::Mutex;
 use proto::forward::ForwardHeader;
 use proto::header::UpdateConsumerOffsetRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{Epoch, Millis, Offset};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -86,11 +86,11 @@ impl Drop for WaitingPermit {
 pub(super) struct Entry {
     pub(super) permit: WaitingPermit,
     pub(super) request_id: RequestId,
-    pub(super) command: Command,
+    pub(super) command: Frame,
     pub(super) forwarding: Forwarding,
     pub(super) forward_header: Option<ForwardHeader>,
     /// The connection that waits for the answer. `None` if this replica made the request itself and needs no answer.
-    pub(super) requester: Option<(Arc<Connection>, oneshot::Sender<Command>)>,
+    pub(super) requester: Option<(Arc<Connection>, oneshot::Sender<Frame>)>,
     /// Set if this replica appended the send, and its mastership ended before the acknowledgement.
     pub(super) deposed_append: Option<DeposedAppend>,
     /// Set for a send that a proxy repeats: the time since its first attempt.
@@ -109,7 +109,7 @@ impl Entry {
 
 /// The bytes of the send are `begin..end`. `answer` is for the client if they survive the change of the master.
 pub(super) struct DeposedAppend {
-    pub(super) answer: Command,
+    pub(super) answer: Frame,
     pub(super) epoch: Epoch,
     pub(super) begin: Offset,
     pub(super) end: Offset,
@@ -174,7 +174,7 @@ impl Forward {
 
     /// Forwards a consumer offset that came with a pull.
     pub fn commit(&self, broker_set: &str, progress: &UpdateConsumerOffsetRequest) {
-        let command = Command::request(proto::code::request::UPDATE_CONSUMER_OFFSET).with_header(progress);
+        let command = Frame::request(proto::code::request::UPDATE_CONSUMER_OFFSET).with_header(progress);
         let command = command.with_ext(FROM_PULL, true).with_ext(BROKER_SET, broker_set);
         let permit = self.permit(OWN_CONNECTION);
         let request_id = self.request_id();

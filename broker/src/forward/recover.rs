@@ -9,7 +9,7 @@ use proto::code::{request, response};
 use proto::forward::ForwardOutcome;
 use proto::header::{SendMessageRequest, SendMessageResponse};
 use proto::message::{Record, body_crc, offset_message_id};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{Epoch, Offset, alias, batch, properties, topic};
 use std::collections::BTreeMap;
 
@@ -49,7 +49,7 @@ pub struct SendIdentity {
 }
 
 /// The header of a send, with full or with shortened field names.
-pub fn send_header(command: &Command) -> Option<SendMessageRequest> {
+pub fn send_header(command: &Frame) -> Option<SendMessageRequest> {
     match command.code {
         request::SEND_MESSAGE => SendMessageRequest::read_v1(&command.ext).ok(),
         _ => command.header().ok(),
@@ -57,7 +57,7 @@ pub fn send_header(command: &Command) -> Option<SendMessageRequest> {
 }
 
 /// Identifies the messages of a send. `None` if they have no keys, or if the send cannot be read.
-pub fn identity(command: &Command) -> Option<SendIdentity> {
+pub fn identity(command: &Frame) -> Option<SendIdentity> {
     let header = send_header(command)?;
     let key = |text: &str, body: &[u8]| MessageKey::new(text, header.born_timestamp, body_crc(body));
     let (first, last, count) = match header.batch {
@@ -135,9 +135,9 @@ fn range(spans: &[EpochSpan], scan: Scan) -> Option<(Offset, Offset)> {
 }
 
 /// Turns an answer with [`ForwardOutcome::Unknown`] into a success, once the bytes that it describes have survived.
-pub fn acknowledged(mut answer: Command) -> Command {
+pub fn acknowledged(mut answer: Frame) -> Frame {
     ForwardOutcome::erase(&mut answer);
-    Command { code: response::SUCCESS, remark: None, ..answer }
+    Frame { code: response::SUCCESS, remark: None, ..answer }
 }
 
 /// Searches the log for several sends at once.
@@ -175,7 +175,7 @@ pub enum SearchResult {
     /// `end` is where the last record of the send ends. `answer` acknowledges the send.
     Found {
         end: Offset,
-        answer: Command,
+        answer: Frame,
     },
     Absent,
     /// The log has only a part of the batch.
@@ -261,7 +261,7 @@ impl WantedSend {
             recall_handle: first.recall_handle.clone().filter(|_| self.what.count == 1),
             ..SendMessageResponse::default()
         };
-        let answer = Command::response(response::SUCCESS).with_header(&header);
+        let answer = Frame::response(response::SUCCESS).with_header(&header);
         SearchResult::Found { end: last.end, answer }
     }
 }

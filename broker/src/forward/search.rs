@@ -7,7 +7,7 @@ use crate::wire::with_send_fields;
 use forwarding::queue::{RequestId, SearchOutcome};
 use ha::{EpochSpan, Role};
 use messaging::Broker;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{Epoch, Millis, Offset};
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ const CONFIRMED_PERIOD: Duration = Duration::from_millis(2);
 pub(super) struct Job {
     pub request_id: RequestId,
     /// Appends of the send that were not acknowledged: epoch, end, and the answer if they survive.
-    pub appended: Vec<(Epoch, Offset, Command)>,
+    pub appended: Vec<(Epoch, Offset, Frame)>,
     /// Where this replica's own append began, if it was the master.
     pub own_begin: Option<(Epoch, Offset)>,
     pub scan: Option<Scan>,
@@ -41,14 +41,14 @@ pub(super) struct Finding {
     pub request_id: RequestId,
     pub at: Epoch,
     pub searched: SearchOutcome,
-    pub answer: Option<Command>,
+    pub answer: Option<Frame>,
 }
 
 /// A send that the log has. The client gets the answer once the send is confirmed.
 struct Stored {
     request_id: RequestId,
     end: Offset,
-    answer: Command,
+    answer: Frame,
 }
 
 pub(super) async fn search(broker: Arc<Broker>, at: Epoch, jobs: Vec<Job>, findings: mpsc::Sender<Finding>) {

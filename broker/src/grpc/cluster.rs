@@ -20,7 +20,7 @@ use proto::code::{request, response};
 use proto::grpc::v2::{Code, MessageType, Status};
 use proto::header::{GetSubscriptionGroupConfigRequest, GetTopicConfigRequest};
 use proto::printable;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -126,11 +126,11 @@ impl Cluster {
         })
     }
 
-    pub fn ask_own_set(&self, connection: &Arc<Connection>, frame: Command) -> impl Future<Output = Command> {
+    pub fn ask_own_set(&self, connection: &Arc<Connection>, frame: Frame) -> impl Future<Output = Frame> {
         crate::wire::answered(self.rpc.serve_admitted(connection, frame))
     }
 
-    async fn ask_other_set(&self, target: Target<'_>, frame: Command) -> Result<Command, Status> {
+    async fn ask_other_set(&self, target: Target<'_>, frame: Frame) -> Result<Frame, Status> {
         let sets = self.sets(target.topic).await?;
         let Some(set) = sets.iter().find(|set| set.name == target.set) else {
             let (set, topic) = (printable(target.set), target.topic);
@@ -154,7 +154,7 @@ impl Cluster {
             return Ok(self.broker().metadata.settings().topics.config(topic).and_then(of));
         }
         let header = GetTopicConfigRequest { topic: topic.to_owned() };
-        let question = Command::request(request::GET_TOPIC_CONFIG).with_header(&header);
+        let question = Frame::request(request::GET_TOPIC_CONFIG).with_header(&header);
         let answer = successful(Box::pin(self.ask_other_set(Target { set, topic }, question)).await?)?;
         Ok(of(&proto::json::from_slice(&answer.body).map_err(internal)?))
     }
@@ -187,7 +187,7 @@ impl Cluster {
             return Ok(self.broker().metadata.settings().groups.get(name).cloned());
         }
         let header = GetSubscriptionGroupConfigRequest { group: name.to_owned() };
-        let question = Command::request(request::GET_SUBSCRIPTIONGROUP_CONFIG).with_header(&header);
+        let question = Frame::request(request::GET_SUBSCRIPTIONGROUP_CONFIG).with_header(&header);
         match Box::pin(self.ask_other_set(target, question)).await? {
             answer if answer.code == response::SUBSCRIPTION_GROUP_NOT_EXIST => Ok(None),
             answer => proto::json::from_slice(&successful(answer)?.body).map(Some).map_err(internal),

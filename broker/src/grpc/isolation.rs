@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use ha::Role;
 use node::remoting::Client;
 use proto::code::request;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -59,7 +59,7 @@ impl Isolation {
 async fn probe(server: &Server, client: &Client) -> bool {
     let (broker, state) = (&server.broker, server.broker.role.borrow().clone());
     // Any answer will do.
-    let ping = || Command::request(request::EXCHANGE_BROKER_HA_INFO);
+    let ping = || Frame::request(request::EXCHANGE_BROKER_HA_INFO);
     let hears_set = match state.role {
         Role::Slave { .. } => {
             return call_master(broker.role.clone(), client, ping(), PERIOD).await.is_none_or(|it| it.is_ok());

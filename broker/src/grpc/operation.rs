@@ -21,7 +21,7 @@ use proto::forward::{ForwardHeader, ForwardOutcome, REPEAT_AGE};
 use proto::grpc::v2::Status;
 use proto::header::*;
 use proto::light_queue::LITE_TOPIC_FIELD;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 
 pub trait Operation: Sync {
@@ -34,8 +34,8 @@ pub trait Operation: Sync {
     fn needs_frame(&self) -> bool {
         false
     }
-    fn encode(&self) -> Command;
-    fn decode(answer: Command) -> Result<Self::Output, Status>;
+    fn encode(&self) -> Frame;
+    fn decode(answer: Frame) -> Result<Self::Output, Status>;
 }
 
 #[derive(Clone, Copy)]
@@ -59,7 +59,7 @@ impl From<OperationError> for Failure {
     }
 }
 
-fn header<H: PackedHeader>(answer: Command) -> Result<H, Status> {
+fn header<H: PackedHeader>(answer: Frame) -> Result<H, Status> {
     successful(answer)?.header().map_err(internal)
 }
 
@@ -89,7 +89,7 @@ impl Operation for Append {
         let Some(durability) = sent.durability() else { return Ok(Some(sent.response)) };
         let answer = match wire::produce::code_of(durability.await?) {
             Some(response::SUCCESS) => return Ok(Some(sent.response)),
-            Some(code) => Command::response(code),
+            Some(code) => Frame::response(code),
             None => {
                 let request = ClientRequest::new(server, connection, self.encode(), None);
                 let mut request = request.map_err(|it| Failure::Refused(status::of_answer(it)))?;
@@ -106,14 +106,14 @@ impl Operation for Append {
         self.repeat_age.is_some()
     }
 
-    fn encode(&self) -> Command {
+    fn encode(&self) -> Frame {
         let code = if self.header.batch == Some(true) { request::SEND_BATCH_MESSAGE } else { Self::CODE };
-        let mut frame = Command::request(code).with_header(&self.header).with_body(self.body.clone());
+        let mut frame = Frame::request(code).with_header(&self.header).with_body(self.body.clone());
         self.forward_header.iter().for_each(|forwarded| forwarded.write(&mut frame.ext));
         self.repeat_age.iter().fold(frame, |frame, age| frame.with_ext(REPEAT_AGE, age))
     }
 
-    fn decode(answer: Command) -> Result<Self::Output, Status> {
+    fn decode(answer: Frame) -> Result<Self::Output, Status> {
         if ForwardOutcome::read(&answer).is_some() { Ok(None) } else { header(answer).map(Some) }
     }
 }
@@ -126,11 +126,11 @@ impl Operation for EndTransactionRequest {
         Ok(end_transaction(&here.server.broker, self).await?)
     }
 
-    fn encode(&self) -> Command {
-        Command::request(Self::CODE).with_header(self)
+    fn encode(&self) -> Frame {
+        Frame::request(Self::CODE).with_header(self)
     }
 
-    fn decode(answer: Command) -> Result<(), Status> {
+    fn decode(answer: Frame) -> Result<(), Status> {
         done(answer)
     }
 }
@@ -144,11 +144,11 @@ impl Operation for RecallMessageRequest {
         Ok(recall(&here.server.broker, self, here.connection.peer).await?)
     }
 
-    fn encode(&self) -> Command {
-        Command::request(Self::CODE).with_header(self)
+    fn encode(&self) -> Frame {
+        Frame::request(Self::CODE).with_header(self)
     }
 
-    fn decode(answer: Command) -> Result<String, Status> {
+    fn decode(answer: Frame) -> Result<String, Status> {
         header(answer).map(|it: RecallMessageResponse| it.msg_id)
     }
 }
@@ -161,11 +161,11 @@ impl Operation for PopMessageRequest {
         Ok(pop::pop(&here.server.broker, &caller(here.connection), self.clone())?.wait().await?)
     }
 
-    fn encode(&self) -> Command {
-        Command::request(Self::CODE).with_header(self)
+    fn encode(&self) -> Frame {
+        Frame::request(Self::CODE).with_header(self)
     }
 
-    fn decode(answer: Command) -> Result<Polled, Status> {
+    fn decode(answer: Frame) -> Result<Polled, Status> {
         let messages = answer.body.clone();
         let is_repeated = answer.ext.contains_key(wire::REPEATED);
         let (result, header) = match answer.code {
@@ -185,11 +185,11 @@ impl Operation for PopLiteMessageRequest {
         Ok(lite::pop(&here.server.broker, &caller(here.connection), self.clone())?.wait().await?)
     }
 
-    fn encode(&self) -> Command {
-        Command::request(Self::CODE).with_header(self)
+    fn encode(&self) -> Frame {
+        Frame::request(Self::CODE).with_header(self)
     }
 
-    fn decode(answer: Command) -> Result<Polled, Status> {
+    fn decode(answer: Frame) -> Result<Polled, Status> {
         PopMessageRequest::decode(answer)
     }
 }
@@ -202,11 +202,11 @@ impl Operation for LiteSubscriptionRequest {
         Ok(lite::subscribe(&here.server.broker, self.clone())?)
     }
 
-    fn encode(&self) -> Command {
-        Command::request(Self::CODE).with_body(proto::json::to_vec(self))
+    fn encode(&self) -> Frame {
+        Frame::request(Self::CODE).with_body(proto::json::to_vec(self))
     }
 
-    fn decode(answer: Command) -> Result<(), Status> {
+    fn decode(answer: Frame) -> Result<(), Status> {
         done(answer)
     }
 }
@@ -222,11 +222,11 @@ impl Operation for Members {
         Ok(here.server.consumers(&self.0).into_iter().map(|(client, _)| client.id.to_string()).collect())
     }
 
-    fn encode(&self) -> Command {
-        Command::request(Self::CODE).with_header(&GetConsumerListByGroupRequest { consumer_group: self.0.clone() })
+    fn encode(&self) -> Frame {
+        Frame::request(Self::CODE).with_header(&GetConsumerListByGroupRequest { consumer_group: self.0.clone() })
     }
 
-    fn decode(answer: Command) -> Result<Vec<String>, Status> {
+    fn decode(answer: Frame) -> Result<Vec<String>, Status> {
         let list = proto::json::from_slice::<GetConsumerListByGroupResponseBody>(&successful(answer)?.body);
         list.map(|list| list.consumer_id_list).map_err(internal)
     }
@@ -245,20 +245,20 @@ macro_rules! of_receipt {
                 Ok(receipts::$execute(&here.server.broker, self.0.clone(), self.1.clone())?.wait().await?)
             }
 
-            fn encode(&self) -> Command {
-                let mut frame = Command::request(Self::CODE).with_header(&self.0);
+            fn encode(&self) -> Frame {
+                let mut frame = Frame::request(Self::CODE).with_header(&self.0);
                 proto::header::Member::put(&self.1, &mut frame.ext, LITE_TOPIC_FIELD);
                 frame
             }
 
-            fn decode(answer: Command) -> Result<$output, Status> {
+            fn decode(answer: Frame) -> Result<$output, Status> {
                 $decode(answer)
             }
         }
     };
 }
 
-fn done(answer: Command) -> Result<(), Status> {
+fn done(answer: Frame) -> Result<(), Status> {
     successful(answer).map(drop)
 }
 

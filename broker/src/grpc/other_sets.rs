@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use node::remoting::{Client, ClientConnection};
 use parking_lot::Mutex;
 use proto::Millis;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ impl OtherSets {
     }
 
     /// The answer is a refusal if no master has answered.
-    pub async fn ask(&self, set: &BrokerSet, request: Command) -> Command {
+    pub async fn ask(&self, set: &BrokerSet, request: Frame) -> Frame {
         let treatment = remoting::treatment(&request).unwrap_or(Treatment::REPEATABLE);
         self.driver(set).call(request, treatment).await.unwrap_or_else(remoting::refusal)
     }
@@ -64,8 +64,8 @@ struct ToSet {
 }
 
 impl Transport for ToSet {
-    type Request = Command;
-    type Answer = Command;
+    type Request = Frame;
+    type Answer = Frame;
     type Link = Arc<ClientConnection>;
 
     fn set<'a>(&'a self, _: &'a Availabilities, _: Option<&'a str>) -> Option<&'a str> {
@@ -80,7 +80,7 @@ impl Transport for ToSet {
         link.closed().await;
     }
 
-    fn send(&self, link: &Self::Link, request: &Command, age: Option<Millis>) -> BoxFuture<'static, Attempt<Command>> {
+    fn send(&self, link: &Self::Link, request: &Frame, age: Option<Millis>) -> BoxFuture<'static, Attempt<Frame>> {
         remoting::send(link, request, age)
     }
 }

@@ -12,7 +12,7 @@ use proto::acl::ACCESS_KEY;
 use proto::body::{ConsumerData, HeartbeatData, ProducerData};
 use proto::code::request;
 use proto::forward::ForwardHeader;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -64,7 +64,7 @@ impl Announced {
         if self.groups.is_empty() {
             return;
         }
-        let frame = Command { language: session.language, ..Command::request(request::HEART_BEAT) };
+        let frame = Frame { language: session.language, ..Frame::request(request::HEART_BEAT) };
         let mut frame = frame.with_body(proto::json::to_vec(&data));
         cluster.ask_own_set(&session.connection, frame.clone().with_ext(ACCESS_KEY, &session.user)).await;
 
@@ -121,7 +121,7 @@ async fn masters(session: &Session, role: Role) -> Vec<String> {
 async fn connect(session: &Session, master: &str) -> Option<Arc<ClientConnection>> {
     let way_back = Arc::new(OnceLock::<Weak<ClientConnection>>::new());
     let (client, link) = (session.connection.clone(), way_back.clone());
-    let handler = move |_: &str, request: Command| {
+    let handler = move |_: &str, request: Frame| {
         if request.is_one_way() {
             client.push(request);
             return None;

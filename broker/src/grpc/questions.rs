@@ -13,10 +13,10 @@ use proto::grpc::{TransactionId, outgoing};
 use proto::header::{CheckTransactionStateRequest, GetConsumerRunningInfoRequest};
 use proto::light_queue::LITE_TOPIC_FIELD;
 use proto::message::Record;
-use proto::remoting::{Command, MAX_FRAME};
+use proto::remoting::{Frame, MAX_FRAME};
 use tokio::sync::mpsc;
 
-pub async fn pass_on(session: &Session, mut requests: mpsc::Receiver<Command>) {
+pub async fn pass_on(session: &Session, mut requests: mpsc::Receiver<Frame>) {
     while let Some(request) = requests.recv().await {
         let is_passed_on = if let Some(stream) = session.stream()
             && let Some(command) = command(session, &stream, &request)
@@ -42,7 +42,7 @@ pub fn encoded(command: Telemetry) -> Vec<u8> {
     v2::TelemetryCommand { status: Some(Status::ok()), command: Some(command) }.encode_to_vec()
 }
 
-fn command(session: &Session, stream: &Stream, request: &Command) -> Option<Telemetry> {
+fn command(session: &Session, stream: &Stream, request: &Frame) -> Option<Telemetry> {
     let nonce = request.opaque.to_string();
     let message = |it: &Record<'_>| Some(Box::new(outgoing::message(it, &Resource::named(it.topic), MAX_FRAME)));
     Some(match request.code {
@@ -102,7 +102,7 @@ pub async fn on_answer(session: &Session, status: Status, command: Telemetry) {
 }
 
 /// An SDK tells only its threads. It pops all queues of its topics, and holds what this replica renews for it.
-async fn running_info(session: &Session, jstack: Option<String>) -> Command {
+async fn running_info(session: &Session, jstack: Option<String>) -> Frame {
     let subscription_set: Vec<_> = session.roles.borrow().subscriptions.values().cloned().collect();
     let mut mq_pop_table = Vec::new();
     for subscription in &subscription_set {

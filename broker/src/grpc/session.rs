@@ -13,7 +13,7 @@ use node::remoting::Connection;
 use parking_lot::Mutex;
 use proto::body::SubscriptionData;
 use proto::grpc::v2::{self, Status};
-use proto::remoting::{Command, Language};
+use proto::remoting::{Frame, Language};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -68,7 +68,7 @@ pub struct Roles {
 
 impl Session {
     /// Also returns the requests that brokers make of the client.
-    pub fn new(cluster: Arc<Cluster>, caller: &Caller<'_>) -> (Arc<Session>, mpsc::Receiver<Command>) {
+    pub fn new(cluster: Arc<Cluster>, caller: &Caller<'_>) -> (Arc<Session>, mpsc::Receiver<Frame>) {
         let invisible_time = cluster.broker().config.default_invisible_time_mills;
         let ended = CancellationToken::new();
         let (connection, requests) = caller.peer.client(ended.clone());

@@ -8,7 +8,7 @@ use node::clock::monotonic_ms;
 use node::grpc::Peer;
 use parking_lot::Mutex;
 use proto::grpc::v2::{Code, Status};
-use proto::remoting::{Command, Language};
+use proto::remoting::{Frame, Language};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -67,7 +67,7 @@ impl Sessions {
         Ok(session)
     }
 
-    async fn run(self: Arc<Self>, session: Arc<Session>, requests: mpsc::Receiver<Command>, stop: CancellationToken) {
+    async fn run(self: Arc<Self>, session: Arc<Session>, requests: mpsc::Receiver<Frame>, stop: CancellationToken) {
         tokio::select! {
             biased;
             // A client that is sent to another replica still works on its messages, so they are not released.

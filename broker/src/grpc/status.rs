@@ -6,13 +6,13 @@ use messaging::error::OperationError;
 use proto::code::response::*;
 use proto::forward::MAY_HAVE_EFFECT;
 use proto::grpc::v2::{Code, Status};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 pub fn of_error(error: OperationError) -> Status {
     of_answer(wire::refusal(error))
 }
 
-pub fn of_answer(answer: Command) -> Status {
+pub fn of_answer(answer: Frame) -> Status {
     let code = match answer.code {
         FLUSH_DISK_TIMEOUT => return Code::MasterPersistenceTimeout.because("the disk has not confirmed it in time"),
         FLUSH_SLAVE_TIMEOUT => {
@@ -36,7 +36,7 @@ pub fn of_answer(answer: Command) -> Status {
 }
 
 /// Passes on an answer that reports success.
-pub fn successful(answer: Command) -> Result<Command, Status> {
+pub fn successful(answer: Frame) -> Result<Frame, Status> {
     if answer.code == SUCCESS { Ok(answer) } else { Err(of_answer(answer)) }
 }
 

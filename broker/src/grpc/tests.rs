@@ -19,7 +19,7 @@ use proto::grpc::v2::receive_message_response::Content;
 use proto::grpc::v2::settings::PubSub;
 use proto::grpc::v2::telemetry_command::Command as Telemetry;
 use proto::grpc::v2::{self, Code, Resource, Status, SystemProperties};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 /// A broker with the topic `T`, and a client of it.
 async fn start(change: impl FnOnce(&mut Config)) -> (Fixture, Client) {
@@ -50,7 +50,7 @@ async fn route(client: &Client, endpoint: &str) -> Vec<v2::MessageQueue> {
     answer.message_queues
 }
 
-async fn succeed(broker: &Fixture, request: Command) -> Command {
+async fn succeed(broker: &Fixture, request: Frame) -> Frame {
     let answer = broker.call(request).await;
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
     answer
@@ -58,12 +58,12 @@ async fn succeed(broker: &Fixture, request: Command) -> Command {
 
 async fn create_topic(broker: &Fixture, name: &str, attributes: &str) {
     let header = crate::remoting::tests::settings::topic(name, 4, attributes);
-    succeed(broker, Command::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&header)).await;
+    succeed(broker, Frame::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&header)).await;
 }
 
 async fn create_group(broker: &Fixture, config: SubscriptionGroupConfig) {
     let body = proto::json::to_vec(&SubscriptionGroupConfig { group_name: "G".into(), ..config });
-    succeed(broker, Command::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(body)).await;
+    succeed(broker, Frame::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(body)).await;
 }
 
 async fn create_ordered_group(broker: &Fixture) {

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use proto::acl::is_refusal;
 use proto::body::KvTable;
 use proto::code::request;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -103,7 +103,7 @@ async fn responder(broker: &Broker, client: &Client, address: &str) -> Responder
     }
     // An open connection would keep leading to a name's former address.
     let client = client.with_own_connections();
-    let answer = match client.call(address, Command::request(request::GET_BROKER_RUNTIME_INFO), TIMEOUT).await {
+    let answer = match client.call(address, Frame::request(request::GET_BROKER_RUNTIME_INFO), TIMEOUT).await {
         Ok(answer) => answer,
         Err(CallError::Connect { .. }) => return Responder::Refusing,
         Err(_) => return Responder::Unknown,

@@ -13,7 +13,7 @@ use node::remoting::Connection;
 use proto::body::TopicConfig;
 use proto::code::request;
 use proto::header::SendMessageRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::topic::{self, perm};
 use proto::{BrokerId, Millis, alias};
 use std::collections::BTreeMap;
@@ -43,7 +43,7 @@ fn queue(id: BrokerId, queues: i32) -> i32 {
 }
 
 /// Notes that a connection sends through the alias at this slave. An old client names only the queue.
-pub(crate) fn note_use(server: &Server, connection: &Connection, command: &Command) {
+pub(crate) fn note_use(server: &Server, connection: &Connection, command: &Frame) {
     let (name, queue) = match command.code {
         _ if !server.broker.config.enable_failover_alias => return,
         request::SEND_MESSAGE => (crate::wire::BROKER_SET, "queueId"),

@@ -15,7 +15,7 @@ use proto::header::{
 };
 use proto::message::{Message, sys_flag};
 use proto::pop::popped_topic;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::topic::{AUTO_CREATE_TOPIC_KEY_TOPIC, perm};
 use proto::{MASTER_ID, alias, properties};
 use std::collections::BTreeMap;
@@ -151,7 +151,7 @@ impl OtherBrokers {
         let ask = async |set: BrokerData| {
             let address = set.broker_addrs.values().next().filter(|_| set.broker_name != config.broker_name)?;
             let header = GetSubscriptionGroupConfigRequest { group: group.to_owned() };
-            let question = Command::request(request::GET_SUBSCRIPTIONGROUP_CONFIG).with_header(&header);
+            let question = Frame::request(request::GET_SUBSCRIPTIONGROUP_CONFIG).with_header(&header);
             let answer = self.client.call(address, question, QUESTION_TIMEOUT).await.ok()?;
             let settings: SubscriptionGroupConfig = proto::json::from_slice(&answer.body).ok()?;
             (answer.code == response::SUCCESS && settings.group_name == group).then_some(settings)
@@ -161,7 +161,7 @@ impl OtherBrokers {
 
     async fn topics_with_progress(&self, address: &str, group: &str) -> Result<TopicList, String> {
         let header = QueryTopicsByConsumerRequest { group: group.to_owned() };
-        let question = Command::request(request::QUERY_TOPICS_BY_CONSUMER).with_header(&header);
+        let question = Frame::request(request::QUERY_TOPICS_BY_CONSUMER).with_header(&header);
         match self.client.call(address, question.with_ext(WITHOUT_NEW, true), QUESTION_TIMEOUT).await {
             Ok(it) if it.code != response::SUCCESS => Err(format!("refused with code {}", it.code)),
             Ok(it) => proto::json::from_request(&it.body).map_err(|error| error.to_string()),
@@ -176,7 +176,7 @@ fn needed_topic<'a>(message: &'a Message, popped_by: Option<&str>) -> &'a str {
     popped_by.and_then(|group| popped_topic(group, &message.topic)).unwrap_or(&message.topic)
 }
 
-fn command(config: &Config, message: &Message, popped_by: Option<&str>) -> Command {
+fn command(config: &Config, message: &Message, popped_by: Option<&str>) -> Frame {
     // The other master needs the group to tell it from the topic in the name of a retry topic.
     let group =
         popped_by.or_else(|| properties::get(&message.properties, properties::PRODUCER_GROUP)).map(str::to_owned);
@@ -199,7 +199,7 @@ fn command(config: &Config, message: &Message, popped_by: Option<&str>) -> Comma
         batch: Some(false),
         broker_name: None,
     };
-    Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(message.body.clone())
+    Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(message.body.clone())
 }
 
 /// The masters of a route that take messages, except those of the set `own`.

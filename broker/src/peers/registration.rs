@@ -24,7 +24,7 @@ use proto::header::{
     BrokerHeartbeatRequest, CheckReplicaRequest, RegisterBrokerRequest, RegisterBrokerResponse, UnregisterBrokerRequest,
 };
 use proto::network::ADDRESS_BY_NETWORK;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use requests::{LARGEST, Requests, requests};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -185,7 +185,7 @@ async fn report_departures(broker: Arc<Broker>, client: Client, nameserver: Stri
         let departed = members.difference(&state.sync_state_set);
         for id in departed.filter(|_| state.role == Role::Master && broker.config.has_controllers()) {
             let header = CheckReplicaRequest { broker_name: broker.config.broker_name.clone(), broker_id: *id };
-            let check = Command::request(request::BATON_CHECK_REPLICA).with_header(&header);
+            let check = Frame::request(request::BATON_CHECK_REPLICA).with_header(&header);
             let _or_it_expires = client.notify(&nameserver, check).await;
         }
         members = state.sync_state_set;
@@ -223,7 +223,7 @@ async fn keep_alive(broker: Arc<Broker>, client: Client, nameserver: String, sto
         ..Default::default()
     };
     while stop.run_until_cancelled(tokio::time::sleep(HEARTBEAT_INTERVAL)).await.is_some() {
-        let heartbeat = Command::request(request::BROKER_HEARTBEAT).with_header(&header);
+        let heartbeat = Frame::request(request::BROKER_HEARTBEAT).with_header(&header);
         // The registration warns if the nameserver cannot be reached.
         let _lost = client.call(&nameserver, heartbeat, HEARTBEAT_INTERVAL).await;
     }
@@ -242,7 +242,7 @@ async fn register(
     broker: &Broker,
     client: &Client,
     nameserver: &str,
-    commands: Vec<Command>,
+    commands: Vec<Frame>,
 ) -> Result<(Answer, Arc<ClientConnection>), String> {
     let timeout = Duration::from_millis(broker.config.register_broker_timeout_mills);
     let why = |error: CallError| error.to_string();
@@ -301,13 +301,13 @@ fn registration(server: &Server) -> Option<Requests> {
         topic.perm &= broker_permission | !6;
     }
     let mut all = requests(&header, settings.topics.version, topics, LARGEST);
-    let with_alias = |it: Command| if config.enable_failover_alias { it.with_ext(HAS_ALIAS, true) } else { it };
+    let with_alias = |it: Frame| if config.enable_failover_alias { it.with_ext(HAS_ALIAS, true) } else { it };
     all.commands = all.commands.into_iter().map(|it| with_alias(with_addresses(broker, it))).collect();
     Some(all)
 }
 
 /// Adds the addresses for clients in other networks to a registration.
-fn with_addresses(broker: &Broker, command: Command) -> Command {
+fn with_addresses(broker: &Broker, command: Frame) -> Frame {
     match broker.live().address_by_network(broker.store_host.port()) {
         Ok(it) if !it.is_empty() => command.with_ext(ADDRESS_BY_NETWORK, it),
         // A broker with a wrong entry does not start.
@@ -322,7 +322,7 @@ async fn unregister(broker: &Broker, client: &Client, nameserver: &str) {
         broker_addr: broker.address.clone(),
         broker_id: broker.public_id(),
     };
-    let command = Command::request(request::UNREGISTER_BROKER).with_header(&header);
+    let command = Frame::request(request::UNREGISTER_BROKER).with_header(&header);
     if let Err(error) = client.call(nameserver, command, UNREGISTER_TIMEOUT).await {
         tracing::info!(nameserver, %error, "not unregistered; the nameserver finds out by itself");
     }

@@ -15,7 +15,7 @@ use node::task;
 use proto::code::{request, response};
 use proto::header::ReadLogRequest;
 use proto::message::Record;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{Millis, Offset};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -205,8 +205,7 @@ async fn ask_uncompared(
     let read = async |offset, size: usize| {
         let (broker_name, size) = (broker.config.broker_name.clone(), i32::try_from(size)?);
         let header = ReadLogRequest { broker_name, offset, size, epoch: -1, epoch_start: 0 };
-        let answer =
-            client.call(address, Command::request(request::BATON_READ_LOG).with_header(&header), ANSWER).await?;
+        let answer = client.call(address, Frame::request(request::BATON_READ_LOG).with_header(&header), ANSWER).await?;
         ensure!(answer.code == response::SUCCESS, "it has no bytes there");
         Ok(answer.body)
     };
@@ -233,7 +232,7 @@ async fn ask_uncompared(
 }
 
 /// The request for confirmed bytes. Fails if there are none at this place yet.
-fn request_for(broker: &Broker, damage: &Damage, size: usize) -> anyhow::Result<Command> {
+fn request_for(broker: &Broker, damage: &Damage, size: usize) -> anyhow::Result<Frame> {
     let (offset, epochs) = (damage.offset, broker.replication.epochs());
     // A message is of one epoch. The replica that has it may know no later one, and cannot copy past the damage.
     let epoch_end = epochs.iter().find(|it| damage.kind == DamageKind::Changed && offset < it.end);
@@ -242,7 +241,7 @@ fn request_for(broker: &Broker, damage: &Damage, size: usize) -> anyhow::Result<
     // What is older than the first epoch was copied from its master.
     let wrote = epochs.iter().rev().find(|it| it.start < end).or(epochs.first());
     let Some(wrote) = wrote.filter(|_| end > offset) else { bail!("the damaged bytes are not confirmed") };
-    Ok(Command::request(request::BATON_READ_LOG).with_header(&ReadLogRequest {
+    Ok(Frame::request(request::BATON_READ_LOG).with_header(&ReadLogRequest {
         broker_name: broker.config.broker_name.clone(),
         offset,
         size: i32::try_from(end - offset)?,

@@ -9,7 +9,7 @@ use proto::body::{MessageQueue, TopicRouteData};
 use proto::code::{request, response};
 use proto::header::GetRouteInfoRequest;
 use proto::network::REGISTERED_ADDRESSES;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::topic::{MAX_RETRY_TOPIC, perm};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -113,7 +113,7 @@ impl Routes {
             accept_standard_json_only: Some(true),
             ..Default::default()
         };
-        let question = Command::request(request::GET_ROUTEINFO_BY_TOPIC).with_header(&header);
+        let question = Frame::request(request::GET_ROUTEINFO_BY_TOPIC).with_header(&header);
         let question = question.with_ext(REGISTERED_ADDRESSES, true);
         let answer = self.client.call(nameserver, question, timeout).await.map_err(|error| error.to_string())?;
         match answer.code {

@@ -5,7 +5,7 @@ use crate::server::Server;
 use ha::replica::slave_probes::SlaveProbe;
 use node::remoting::CallError;
 use proto::code::request;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -25,7 +25,7 @@ async fn call(server: Arc<Server>, probe: SlaveProbe) {
     let wait = Duration::from_millis(probe.wait);
     let began = Instant::now();
     // Any answer will do.
-    let answer = connection.call(Command::request(request::EXCHANGE_BROKER_HA_INFO), wait).await;
+    let answer = connection.call(Frame::request(request::EXCHANGE_BROKER_HA_INFO), wait).await;
     if matches!(answer, Err(CallError::Timeout { .. })) && began.elapsed() < wait + STALL {
         tracing::warn!(slave = probe.slave, "a slave neither acknowledges nor answers");
         server.broker.replication.slave_probes().report_silence(probe);

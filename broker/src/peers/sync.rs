@@ -19,7 +19,7 @@ use messaging::catalog::metadata::sync_protocol::{
 };
 use node::remoting::Client;
 use proto::code::{request, response};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{BrokerId, Epoch, Offset};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -307,7 +307,7 @@ pub(crate) async fn ask_master(
     request: SyncRequest,
 ) -> Result<(SyncResponse, Bytes), SyncError> {
     let ask = async |wants| {
-        let mut command = Command::request(request::BATON_METADATA_SYNC)
+        let mut command = Frame::request(request::BATON_METADATA_SYNC)
             .with_header(&SyncRequest { wants, ..request })
             .with_ext(crate::wire::BROKER_SET, broker_set);
         if let Some(boot_id) = &master.boot_id {
@@ -442,7 +442,7 @@ async fn in_store(
     }
 }
 
-fn succeeded(answer: Command) -> Result<Command, SyncError> {
+fn succeeded(answer: Frame) -> Result<Frame, SyncError> {
     match answer.code {
         response::SUCCESS => Ok(answer),
         code => Err(SyncError::Refused { code, remark: answer.remark.unwrap_or_default() }),

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use proto::Millis;
 use proto::code::{request, response};
 use proto::header::GetTopicConfigRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -211,13 +211,13 @@ async fn ask_peers(server: &Server, topic: &str, routed: &[BrokerSet]) -> Vec<Br
     join_all(peers.map(ask).collect::<Vec<_>>()).await.into_iter().flatten().flatten().collect()
 }
 
-async fn ask_about(server: &Server, address: &str, code: i32, topic: &str) -> Option<Command> {
-    let question = Command::request(code).with_header(&GetTopicConfigRequest { topic: topic.to_owned() });
+async fn ask_about(server: &Server, address: &str, code: i32, topic: &str) -> Option<Frame> {
+    let question = Frame::request(code).with_header(&GetTopicConfigRequest { topic: topic.to_owned() });
     tokio::time::timeout(PEER_TIMEOUT, server.client.call(address, question, PEER_TIMEOUT)).await.ok()?.ok()
 }
 
 /// BATON_TOPIC_SETS (31042).
-pub(crate) fn tell_peer(server: &Arc<Server>, _: &Arc<Connection>, command: Command) -> Handled {
+pub(crate) fn tell_peer(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -> Handled {
     let request: GetTopicConfigRequest = header(&command)?;
     let view = server.topology.view(&request.topic);
     Ok(Reply::Now(json(&view.map(|view| view.remembered(monotonic_ms())).unwrap_or_default())))

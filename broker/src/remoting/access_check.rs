@@ -10,17 +10,12 @@ use crate::wire::{refuse, success};
 use node::audit::Admission;
 use node::remoting::Connection;
 use proto::code::{request, response};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 impl Rpc {
     /// An `Err` is the answer to a request that is not executed. Call this in order of arrival, because signed requests
     /// are numbered.
-    pub(super) fn admit(
-        &self,
-        connection: &Connection,
-        command: &Command,
-        request: Request,
-    ) -> Result<Admission, Command> {
+    pub(super) fn admit(&self, connection: &Connection, command: &Frame, request: Request) -> Result<Admission, Frame> {
         let control = &self.server.access_control;
         if command.code == request::BATON_CHALLENGE && control.is_on() && !self.access.knows(command) {
             let why =
@@ -64,7 +59,7 @@ impl Rpc {
 
     /// The answer to a request that only controllers and replicas may send, and whose sender has not proved to be one.
     /// RocketMQ's controllers never sign. So their news of a new master is not believed, but looked into at once.
-    fn unproven(&self, command: &Command, refusal: Command) -> Command {
+    fn unproven(&self, command: &Frame, refusal: Frame) -> Frame {
         let must_sign = self.server.broker.config.access.controller_acl_enable;
         if command.code != request::NOTIFY_BROKER_ROLE_CHANGED || must_sign {
             return refusal;
@@ -75,7 +70,7 @@ impl Rpc {
 }
 
 /// `tools.yml` alone does not make Baton's `mqadmin` sign for brokers.
-fn for_tools(refusal: Command) -> Command {
+fn for_tools(refusal: Frame) -> Frame {
     let why = refusal.remark.unwrap_or_default();
     refuse(refusal.code, format!("{why}. Baton's tool signs it with `mqadmin --sign-for-brokers COMMAND`"))
 }

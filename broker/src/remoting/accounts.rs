@@ -12,17 +12,17 @@ use node::remoting::Connection;
 use proto::body::DataVersion;
 use proto::code::{request, response};
 use proto::header::{DeletePlainAccountRequest, PlainAclVersionResponse};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Reads and writes files, so it runs on a blocking thread.
-pub(super) fn handle(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+pub(super) fn handle(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let control = server.access_control.clone();
     blocking(&server.broker, LongWork::Tables, connection, move |broker| answer(broker, &control, &command))
 }
 
-fn answer(broker: &Broker, control: &AccessControl, command: &Command) -> Answer {
+fn answer(broker: &Broker, control: &AccessControl, command: &Frame) -> Answer {
     let accounts = control.accounts.as_ref().ok_or_else(|| {
         let remark = format!("request type {} needs `aclEnable=true` in the broker's file", command.code);
         refuse(response::REQUEST_CODE_NOT_SUPPORTED, remark)
@@ -79,6 +79,6 @@ fn text(value: &impl serde::Serialize) -> String {
     String::from_utf8_lossy(&proto::json::to_vec(value)).into_owned()
 }
 
-fn unreadable(error: PlainAclError) -> Command {
+fn unreadable(error: PlainAclError) -> Frame {
     refuse(response::SYSTEM_ERROR, error.to_string())
 }

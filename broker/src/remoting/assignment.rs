@@ -16,7 +16,7 @@ use proto::body::{
     RequestMode,
 };
 use proto::code::response;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::topic::RETRY_PREFIX;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ const SHORT_LIST: usize = 80 << 10;
 const LONGEST_LIST: usize = 32 << 20;
 
 /// Answers without assignments if the topic or the group is not known. The client then keeps its queues.
-pub(super) fn query(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+pub(super) fn query(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let request: QueryAssignmentRequest = body(&command)?;
     let (broker, routes, asker) = (server.broker.clone(), server.routes.clone(), asker(connection, &command));
     later(async move {
@@ -87,7 +87,7 @@ fn mode(broker: &Broker, topic: &str, group: &str) -> MessageRequestMode {
     MessageRequestMode { mode, pop_share_queue_num, ..Default::default() }
 }
 
-pub(super) fn set_mode(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(super) fn set_mode(broker: &Arc<Broker>, command: &Frame) -> Handled {
     only_on_master(broker)?;
     let mode: MessageRequestMode = body(command)?;
     check(broker, &mode)?;
@@ -95,7 +95,7 @@ pub(super) fn set_mode(broker: &Arc<Broker>, command: &Command) -> Handled {
     after(broker, create.into_iter().chain([Change::SetRequestMode(mode)]).collect(), success())
 }
 
-fn check(broker: &Broker, mode: &MessageRequestMode) -> Result<(), Command> {
+fn check(broker: &Broker, mode: &MessageRequestMode) -> Result<(), Frame> {
     let topic = &mode.topic;
     let settings = broker.metadata.settings();
     if topic.starts_with(RETRY_PREFIX) {

@@ -8,13 +8,13 @@ use messaging::Broker;
 use messaging::quotas::LongWork;
 use node::clock::wall_ms;
 use proto::code::request;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 use store::AgeOf;
 
 /// Deletes expired log files, the queue files that point only into them, and the empty queues of unused topics.
 /// RocketMQ has a request for each of the three.
-pub(super) fn clean(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(super) fn clean(broker: &Arc<Broker>, command: &Frame) -> Handled {
     later(clean_now(broker.clone(), command.code))
 }
 

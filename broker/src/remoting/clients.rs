@@ -24,7 +24,7 @@ use proto::forward::ForwardHeader;
 use proto::header::{
     GetConsumerListByGroupRequest, GetConsumerRunningInfoRequest, HeartbeatResponse, UnregisterClientRequest,
 };
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::topic::{retry_topic, validate_group};
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -47,7 +47,7 @@ static REFUSED: LogLimiter = LogLimiter::new();
 
 /// Registers the client at once, because GET_CONSUMER_LIST_BY_GROUP may be its next request. Missing groups and retry
 /// topics are created before the answer, unless that takes longer than [`CREATION_WAIT`].
-pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let broker = &server.broker;
     let data = body(&command).and_then(|it: HeartbeatData| check_client_id(&it.client_id).map(|()| it));
     let data = data.inspect_err(|it| log_refused(connection, &command, it.remark.as_deref().unwrap_or_default()))?;
@@ -125,7 +125,7 @@ struct Missing {
     popped_topic: Option<String>,
 }
 
-async fn create(broker: Arc<Broker>, missing: Vec<Missing>, answer: Command) -> Command {
+async fn create(broker: Arc<Broker>, missing: Vec<Missing>, answer: Frame) -> Frame {
     let mut changes = Vec::with_capacity(missing.len());
     for Missing { change, popped_topic } in missing {
         changes.push(match popped_topic {
@@ -143,7 +143,7 @@ fn consumers(heartbeat: &HeartbeatData) -> impl Iterator<Item = &ConsumerData> {
 }
 
 /// Refuses a client id of more than [`LONGEST_ID`] bytes.
-pub(super) fn check_client_id(id: &str) -> Result<(), Command> {
+pub(super) fn check_client_id(id: &str) -> Result<(), Frame> {
     match id.len() {
         0..=LONGEST_ID => Ok(()),
         len => Err(refuse(response::SYSTEM_ERROR, format!("a clientID of {len} bytes: want at most {LONGEST_ID}"))),
@@ -151,7 +151,7 @@ pub(super) fn check_client_id(id: &str) -> Result<(), Command> {
 }
 
 /// Logs a refused heartbeat. Its client does not report the refusal, and gets no messages.
-fn log_refused(connection: &Connection, command: &Command, why: &str) {
+fn log_refused(connection: &Connection, command: &Frame, why: &str) {
     let peer = connection.peer;
     REFUSED.log(|suppressed| {
         let ((client, groups), why) = (sender(&command.body), beginning(why));
@@ -212,7 +212,7 @@ fn creates(broker: &Broker, connection: &Connection, consumer: &ConsumerData) ->
     Some(changes)
 }
 
-pub(super) fn unregister(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+pub(super) fn unregister(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let request: UnregisterClientRequest = header(&command)?;
     let (producer, consumer) = (request.producer_group.as_deref(), request.consumer_group.as_deref());
     let changed = server.broker.clients.lock().unregister(connection.id, producer, consumer);
@@ -228,7 +228,7 @@ struct CheckClientRequest {
 }
 
 /// Checks a consumer's expression. A consumer whose expression is refused does not start, and reports the remark.
-pub(super) fn check_config(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn check_config(broker: &Broker, command: &Frame) -> Answer {
     let request: CheckClientRequest = body(command)?;
     if let Some(it) = request.subscription_data.filter(|it| !is_tag(Some(&it.expression_type))) {
         check_expression_type(broker, &it.expression_type).map_err(refusal)?;
@@ -239,12 +239,12 @@ pub(super) fn check_config(broker: &Broker, command: &Command) -> Answer {
 }
 
 /// The address of the client that has sent a request, also if another replica has forwarded it.
-pub(super) fn asker(connection: &Connection, command: &Command) -> String {
+pub(super) fn asker(connection: &Connection, command: &Frame) -> String {
     let forwarded = ForwardHeader::read(&command.ext).ok().flatten();
     forwarded.map_or(connection.peer, |it| it.born_host).to_string()
 }
 
-pub(super) fn consumer_list(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+pub(super) fn consumer_list(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let request: GetConsumerListByGroupRequest = header(&command)?;
     let asker = asker(connection, &command);
     let ids =
@@ -256,14 +256,14 @@ pub(super) fn consumer_list(server: &Arc<Server>, connection: &Arc<Connection>, 
 }
 
 /// Asks the consumer and passes on its answer, because only the consumer knows which queues it has.
-pub(super) fn running_info(server: &Arc<Server>, _: &Arc<Connection>, command: Command) -> Handled {
+pub(super) fn running_info(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -> Handled {
     let request: GetConsumerRunningInfoRequest = header(&command)?;
-    let question = Command::request(command.code).with_header(&request);
+    let question = Frame::request(command.code).with_header(&request);
     ask_consumer(server, &request.consumer_group, &request.client_id, question)
 }
 
 /// Passes a question of an operator on to a consumer, and its answer back.
-pub(super) fn ask_consumer(server: &Server, group: &str, client: &str, question: Command) -> Handled {
+pub(super) fn ask_consumer(server: &Server, group: &str, client: &str, question: Frame) -> Handled {
     let name = format!("<{group}> <{client}>");
     let Some(connection) = server.consumer(group, client) else {
         return Err(refuse(response::SYSTEM_ERROR, format!("The Consumer {name} not online")));
@@ -272,7 +272,7 @@ pub(super) fn ask_consumer(server: &Server, group: &str, client: &str, question:
         Ok(match connection.call(question, CONSUMER_TIMEOUT).await {
             // Go's client reports success also when it could not write its answer, and says why in the remark.
             Ok(answer) if answer.code == response::SUCCESS => {
-                Command { remark: answer.remark, ..success().with_body(answer.body) }
+                Frame { remark: answer.remark, ..success().with_body(answer.body) }
             }
             Ok(answer) => refuse(answer.code, answer.remark.unwrap_or_default()),
             Err(error @ CallError::Timeout { .. }) => {

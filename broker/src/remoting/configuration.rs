@@ -13,7 +13,7 @@ use node::remoting::Connection;
 use proto::body::DataVersion;
 use proto::code::response;
 use proto::header::GetBrokerConfigResponse;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 
 pub(super) fn get(broker: &Broker) -> Answer {
@@ -26,11 +26,11 @@ pub(super) fn get(broker: &Broker) -> Answer {
 
 /// Changes what this broker can change while it runs, and writes all settings into the file with which it was started.
 /// Baton's `mqadmin` prints the answer's body, RocketMQ's does not read it.
-pub(super) fn update(server: &Arc<Server>, _: &Arc<Connection>, command: Command) -> Handled {
+pub(super) fn update(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -> Handled {
     detached(&server.configuration_tasks, change(server.clone(), command))
 }
 
-async fn change(server: Arc<Server>, command: Command) -> Answer {
+async fn change(server: Arc<Server>, command: Frame) -> Answer {
     let (broker, _turn) = (&server.broker, server.configuring.lock().await);
     let old = broker.live().clone();
     let (new, mut settings) = old.updated(&String::from_utf8_lossy(&command.body)).map_err(|why| match why {

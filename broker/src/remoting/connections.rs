@@ -9,9 +9,9 @@ use proto::code::response;
 use proto::header::{
     GetConsumerConnectionListRequest, GetProducerConnectionListRequest, QuerySubscriptionByConsumerRequest,
 };
-use proto::remoting::{Command, MAX_FRAME};
+use proto::remoting::{Frame, MAX_FRAME};
 
-pub(super) fn of_consumers(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn of_consumers(broker: &Broker, command: &Frame) -> Answer {
     let request: GetConsumerConnectionListRequest = header(command)?;
     let group = &request.consumer_group;
     let offline = || refuse(response::CONSUMER_NOT_ONLINE, format!("the consumer group[{group}] not online"));
@@ -20,7 +20,7 @@ pub(super) fn of_consumers(broker: &Broker, command: &Command) -> Answer {
     found.map(|it| json(&it)).ok_or_else(offline)
 }
 
-pub(super) fn of_producers(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn of_producers(broker: &Broker, command: &Frame) -> Answer {
     let request: GetProducerConnectionListRequest = header(command)?;
     let group = &request.producer_group;
     let unknown = || refuse(response::SYSTEM_ERROR, format!("the producer group[{group}] not exist"));
@@ -40,7 +40,7 @@ pub(super) fn all_producers(broker: &Broker) -> Answer {
 }
 
 /// What a connected group subscribes to in a topic; nothing if it is offline or does not subscribe.
-pub(super) fn subscription(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn subscription(broker: &Broker, command: &Frame) -> Answer {
     let request: QuerySubscriptionByConsumerRequest = header(command)?;
     let subscription_data = request.topic.as_ref().and_then(|it| subscribed(broker, &request.group, it));
     Ok(json(&QuerySubscriptionResponseBody { group: request.group, subscription_data, topic: request.topic }))

@@ -23,7 +23,7 @@ use proto::header::{
     GetConsumeStatsRequest, GetSubscriptionGroupConfigRequest, QueryTopicsByConsumerRequest,
 };
 use proto::light_queue::parent;
-use proto::remoting::{Command, MAX_FRAME};
+use proto::remoting::{Frame, MAX_FRAME};
 use proto::topic::{is_system_group, retry_topic, validate_group};
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -34,12 +34,12 @@ const LARGEST_GROUP: usize = 64 << 10;
 /// Least bytes of one queue's progress in an answer, without the names of topic and broker set.
 const SHORTEST_ROW: usize = 110;
 
-pub(super) fn put(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(super) fn put(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let checked = only_on_master(broker).and_then(|()| body(command)).and_then(|group| change(broker, group));
     after(broker, vec![checked?], success())
 }
 
-fn change(broker: &Broker, group: SubscriptionGroupConfig) -> Result<Change, Command> {
+fn change(broker: &Broker, group: SubscriptionGroupConfig) -> Result<Change, Frame> {
     validate_group(&group.group_name).map_err(|error| refuse(response::INVALID_PARAMETER, error.to_string()))?;
     if group.retry_queue_nums > MOST_QUEUES {
         let remark = format!("retryQueueNums is {}: want at most {MOST_QUEUES}", group.retry_queue_nums);
@@ -68,14 +68,14 @@ struct GroupConfigList {
     group_config_list: Vec<SubscriptionGroupConfig>,
 }
 
-pub(super) fn put_list(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(super) fn put_list(broker: &Arc<Broker>, command: &Frame) -> Handled {
     only_on_master(broker)?;
     let list = body::<GroupConfigList>(command)?.group_config_list;
     after(broker, changes_of_list(list, |it| it.group_name.clone(), |it| change(broker, it))?, success())
 }
 
 /// Deletes a group. With `cleanOffset` its offsets are deleted too.
-pub(super) fn delete(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(super) fn delete(broker: &Arc<Broker>, command: &Frame) -> Handled {
     only_on_master(broker)?;
     let request: DeleteSubscriptionGroupRequest = header(command)?;
     if is_system_group(&request.group_name) {
@@ -98,13 +98,13 @@ pub(super) fn delete(broker: &Arc<Broker>, command: &Command) -> Handled {
     })
 }
 
-pub(super) fn get(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn get(broker: &Broker, command: &Frame) -> Answer {
     let request: GetSubscriptionGroupConfigRequest = header(command)?;
     let group = existing_group(broker, &broker.metadata.settings(), &request.group);
     group.map(|it| json(&*it)).ok_or_else(|| refusal(group_missing(&request.group)))
 }
 
-pub(super) fn all(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn all(broker: &Broker, command: &Frame) -> Answer {
     broker.check_tables().map_err(refusal)?;
     let request: GetAllSubscriptionGroupRequest = header(command)?;
     let settings = broker.metadata.settings();
@@ -117,7 +117,7 @@ pub(super) fn all(broker: &Broker, command: &Command) -> Answer {
 }
 
 /// Answers a group's progress in one topic, in the named topics, or in all topics for which it has offsets.
-pub(super) fn stats(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn stats(broker: &Broker, command: &Frame) -> Answer {
     let request: GetConsumeStatsRequest = header(command)?;
     let group = &request.consumer_group;
     check_asked_name(group)?;
@@ -139,7 +139,7 @@ pub(super) fn stats(broker: &Broker, command: &Command) -> Answer {
 }
 
 /// Refuses a name that is far longer than any group's. The look-up of each queue's offset would copy it.
-pub(super) fn check_asked_name(group: &str) -> Result<(), Command> {
+pub(super) fn check_asked_name(group: &str) -> Result<(), Frame> {
     const LONGEST: usize = 1024;
     match group.len() {
         0..=LONGEST => Ok(()),
@@ -149,7 +149,7 @@ pub(super) fn check_asked_name(group: &str) -> Result<(), Command> {
 
 /// Adds the least size of the progress in these topics to the `bytes` of an answer. Refuses an answer that no frame
 /// can hold, before it fills the memory.
-pub(super) fn count_rows(broker: &Broker, topics: &BTreeSet<String>, bytes: usize) -> Result<usize, Command> {
+pub(super) fn count_rows(broker: &Broker, topics: &BTreeSet<String>, bytes: usize) -> Result<usize, Frame> {
     let size = |topic: &String| {
         let queues = settings_of(broker, topic).map_or(0, |it| it.read_queue_nums.max(0));
         let rows = queues as usize + queues_from(broker, topic, queues).count();
@@ -210,7 +210,7 @@ pub(crate) fn progress(broker: &Broker, group: &str, topic: &str) -> Option<Vec<
 }
 
 /// The change that creates a group which an operator's request names, unless it exists.
-pub(super) fn created_on_demand(broker: &Broker, group: &str) -> Result<Option<Change>, Command> {
+pub(super) fn created_on_demand(broker: &Broker, group: &str) -> Result<Option<Change>, Frame> {
     if broker.metadata.settings().groups.get(group).is_some() {
         return Ok(None);
     }
@@ -220,7 +220,7 @@ pub(super) fn created_on_demand(broker: &Broker, group: &str) -> Result<Option<C
     Ok(Some(Change::CreateGroup(messaging::catalog::groups::auto_created(group))))
 }
 
-pub(super) fn topics(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn topics(broker: &Broker, command: &Frame) -> Answer {
     let request: QueryTopicsByConsumerRequest = header(command)?;
     let mut topics = broker.metadata.offsets().topics_of(&request.group);
     if command.ext.contains_key(WITHOUT_NEW) {

@@ -14,7 +14,7 @@ use proto::header::{
     BatonLastHeartbeatRequest, BatonLastHeartbeatResponse, ExchangeHaInfo, HoldWritesRequest, HoldWritesResponse,
     NotifyBrokerRoleChangedRequest, ReadLogRequest, ReleaseWritesRequest,
 };
-use proto::remoting::{Command, MAX_FRAME};
+use proto::remoting::{Frame, MAX_FRAME};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -67,7 +67,7 @@ pub(super) fn status(broker: &Broker) -> Answer {
 
 /// Tells a slave the address of this master's replication port. A request that names a master's address changes
 /// nothing: this replica learns that from the controllers, together with the epoch (S2).
-pub(super) fn exchange(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn exchange(broker: &Broker, command: &Frame) -> Answer {
     let request: ExchangeHaInfo = header(command)?;
     if request.master_ha_address.is_some() || !broker.is_master() {
         return Ok(success());
@@ -79,7 +79,7 @@ pub(super) fn exchange(broker: &Broker, command: &Command) -> Answer {
     }))
 }
 
-pub(super) fn role_changed(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn role_changed(broker: &Broker, command: &Frame) -> Answer {
     let request: NotifyBrokerRoleChangedRequest = header(command)?;
     let other = request.broker_name.as_ref().filter(|it| **it != broker.config.broker_name);
     if let Some(other) = other {
@@ -92,7 +92,7 @@ pub(super) fn role_changed(broker: &Broker, command: &Command) -> Answer {
 }
 
 /// S10: holds appends, because the controllers are about to make another replica master.
-pub(super) fn hold_writes(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(super) fn hold_writes(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let request: HoldWritesRequest = header(command)?;
     if request.broker_name != broker.config.broker_name || !broker.is_master() {
         return Err(refusal(broker.not_master()));
@@ -106,7 +106,7 @@ pub(super) fn hold_writes(broker: &Arc<Broker>, command: &Command) -> Handled {
     })
 }
 
-pub(super) fn release_writes(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(super) fn release_writes(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let request: ReleaseWritesRequest = header(command)?;
     if request.broker_name != broker.config.broker_name {
         return Err(refusal(broker.not_master()));
@@ -119,7 +119,7 @@ pub(super) fn release_writes(broker: &Arc<Broker>, command: &Command) -> Handled
 }
 
 /// BATON_LAST_HEARTBEAT: tells the controller leader whether this slave hears a master that it suspects.
-pub(super) fn hears_master(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(super) fn hears_master(broker: &Arc<Broker>, command: &Frame) -> Handled {
     const LONGEST_WAIT_MS: i64 = 1_000;
     let BatonLastHeartbeatRequest { broker_name, broker_id, wait_mills } = header(command)?;
     broker.check_set(&broker_name).map_err(|why| refuse(response::SYSTEM_ERROR, why))?;
@@ -136,7 +136,7 @@ pub(super) fn hears_master(broker: &Arc<Broker>, command: &Command) -> Handled {
 
 /// BATON_READ_LOG: returns a part of the log to a replica whose disk has lost it. The bytes are the same on both if
 /// one epoch has written them. Without epochs they have to be confirmed.
-pub(super) fn read_log(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn read_log(broker: &Broker, command: &Frame) -> Answer {
     /// Room for the rest of the frame.
     const HEADER: usize = 4096;
     let request: ReadLogRequest = header(command)?;

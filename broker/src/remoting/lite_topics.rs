@@ -18,7 +18,7 @@ use proto::header::{
     TriggerLiteDispatchRequest,
 };
 use proto::light_queue::{self, QUEUE_ID, wildcard};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use serde::Serialize;
 use serde_json::json;
 use std::cmp::Reverse;
@@ -45,7 +45,7 @@ pub(super) fn of_broker(broker: &Broker) -> Answer {
     })))
 }
 
-pub(super) fn of_parent(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn of_parent(broker: &Broker, command: &Frame) -> Answer {
     let GetParentTopicInfoRequest { topic } = header(command)?;
     let (config, settings) = (parent(broker, &topic)?, broker.metadata.settings().clone());
     Ok(json(&json!({
@@ -57,7 +57,7 @@ pub(super) fn of_parent(broker: &Broker, command: &Command) -> Answer {
     })))
 }
 
-pub(super) fn of_topic(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn of_topic(broker: &Broker, command: &Frame) -> Answer {
     let GetLiteTopicInfoRequest { parent_topic, lite_topic } = header(command)?;
     parent(broker, &parent_topic)?;
     let (queue, all) = (queue(&parent_topic, &lite_topic)?, wildcard(&parent_topic).into());
@@ -78,7 +78,7 @@ pub(super) fn of_topic(broker: &Broker, command: &Command) -> Answer {
     })))
 }
 
-pub(super) fn of_client(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn of_client(broker: &Broker, command: &Frame) -> Answer {
     let GetLiteClientInfoRequest { parent_topic, group, client_id, max_count } = header(command)?;
     parent(broker, &parent_topic)?;
     bound_to(broker, &group)?;
@@ -124,7 +124,7 @@ pub(super) fn resolve_parent(broker: &Broker, group: &str, topics: &mut BTreeSet
 }
 
 /// Without a named lite topic this counts those that the group has begun to read.
-pub(super) fn of_group(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn of_group(broker: &Broker, command: &Frame) -> Answer {
     let GetLiteGroupInfoRequest { group, lite_topic, top_k } = header(command)?;
     let (parent, named) = (bound_to(broker, &group)?, lite_topic.filter(|it| !it.is_empty()));
     let named_queue = named.as_ref().map(|it| queue(&parent, it)).transpose()?;
@@ -153,7 +153,7 @@ pub(super) fn of_group(broker: &Broker, command: &Command) -> Answer {
     })))
 }
 
-pub(super) fn dispatch(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn dispatch(broker: &Broker, command: &Frame) -> Answer {
     let TriggerLiteDispatchRequest { group, client_id } = header(command)?;
     bound_to(broker, &group)?;
     lite::wake(broker, &group, client_id.as_deref().filter(|it| !it.is_empty()));
@@ -192,7 +192,7 @@ fn groups_by_parent(settings: &Settings) -> BTreeMap<&str, Vec<&str>> {
     all
 }
 
-fn parent(broker: &Broker, topic: &str) -> Result<TopicConfig, Command> {
+fn parent(broker: &Broker, topic: &str) -> Result<TopicConfig, Frame> {
     match broker.metadata.settings().topics.config(topic) {
         Some(config) if light_queue::is_parent(config) => Ok(config.clone()),
         Some(_) => Err(refuse(response::INVALID_PARAMETER, format!("topic {topic} lacks message.type=LITE"))),
@@ -200,14 +200,14 @@ fn parent(broker: &Broker, topic: &str) -> Result<TopicConfig, Command> {
     }
 }
 
-fn bound_to(broker: &Broker, group: &str) -> Result<String, Command> {
+fn bound_to(broker: &Broker, group: &str) -> Result<String, Frame> {
     let settings = broker.metadata.settings();
     let config = settings.groups.get(group).ok_or_else(|| refusal(group_missing(group)))?;
     let unbound = || refuse(response::INVALID_PARAMETER, format!("group {group} lacks the attribute {BOUND_TO}"));
     config.attributes.get(BOUND_TO).cloned().ok_or_else(unbound)
 }
 
-fn queue(parent: &str, name: &str) -> Result<Arc<str>, Command> {
+fn queue(parent: &str, name: &str) -> Result<Arc<str>, Frame> {
     let illegal = || refuse(response::INVALID_PARAMETER, "liteTopic: want 1 to 64 letters, digits, `_` or `-`");
     light_queue::of_lite_topic(parent, name).map(Arc::from).ok_or_else(illegal)
 }

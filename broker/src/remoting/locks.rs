@@ -5,9 +5,9 @@ use crate::wire::{Answer, body, json, success};
 use messaging::Broker;
 use node::clock::monotonic_ms;
 use proto::body::{LockBatchRequestBody, LockBatchResponseBody};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
-pub(super) fn lock(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn lock(broker: &Broker, command: &Frame) -> Answer {
     let request: LockBatchRequestBody = body(command)?;
     // Each lock keeps a copy of the id.
     check_client_id(&request.client_id)?;
@@ -21,7 +21,7 @@ pub(super) fn lock(broker: &Broker, command: &Command) -> Answer {
     Ok(json(&LockBatchResponseBody { lock_ok_mq_set: taken }))
 }
 
-pub(super) fn unlock(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn unlock(broker: &Broker, command: &Frame) -> Answer {
     let request: LockBatchRequestBody = body(command)?;
     let mut locks = broker.consumption.locks.lock();
     for queue in request.mq_set {

@@ -28,7 +28,7 @@ use proto::header::{
 };
 use proto::json::{from_request, to_vec};
 use proto::light_queue;
-use proto::remoting::{Command, MAX_FRAME};
+use proto::remoting::{Frame, MAX_FRAME};
 use proto::topic::is_brokers_group;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +49,7 @@ const CPP: &str = "CPP";
 type Offsets = BTreeMap<i32, i64>;
 
 /// Moves a group to the offsets of a time, or to one that the request names. Its consumers may be connected or not.
-pub(super) fn reset(server: &Arc<Server>, _: &Arc<Connection>, command: Command) -> Handled {
+pub(super) fn reset(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -> Handled {
     let request: ResetOffsetRequest = only_on_master(&server.broker).and_then(|()| header(&command))?;
     let (server, broker) = (server.clone(), server.broker.clone());
     later(async move {
@@ -94,7 +94,7 @@ pub(super) fn reset(server: &Arc<Server>, _: &Arc<Connection>, command: Command)
 }
 
 /// Moves a group in each of its lite topics. It does not read the queues of their parent, which the request names.
-fn move_lite_group(broker: &Broker, request: &ResetOffsetRequest) -> Result<ResetOffsetBody, Command> {
+fn move_lite_group(broker: &Broker, request: &ResetOffsetRequest) -> Result<ResetOffsetBody, Frame> {
     let ResetOffsetRequest { topic: parent, group, .. } = request;
     if request.queue_id.is_some_and(|it| it >= 0) {
         let remark = format!("group {group} reads lite topics: name no queue, or the topic %LMQ%${parent}$NAME");
@@ -116,7 +116,7 @@ fn body(broker: &Broker, topic: &str, offsets: Offsets) -> ResetOffsetBody {
     ResetOffsetBody { offset_table: offsets.into_iter().map(entry).collect() }
 }
 
-fn wanted_offsets(broker: &Broker, request: &ResetOffsetRequest) -> Result<Offsets, Command> {
+fn wanted_offsets(broker: &Broker, request: &ResetOffsetRequest) -> Result<Offsets, Frame> {
     let ResetOffsetRequest { topic, group, timestamp, .. } = request;
     let config = settings_of(broker, topic).ok_or_else(|| refusal(topic_missing(topic)))?;
     existing_group(broker, &broker.metadata.settings(), group).ok_or_else(|| refusal(group_missing(group)))?;
@@ -144,7 +144,7 @@ fn wanted_offsets(broker: &Broker, request: &ResetOffsetRequest) -> Result<Offse
 }
 
 /// Moves a group on this broker, which takes long with many queues. Call [`keep_offsets`] afterwards.
-fn move_group(broker: &Broker, group: &str, topic: &str, offsets: &Offsets) -> Result<(), Command> {
+fn move_group(broker: &Broker, group: &str, topic: &str, offsets: &Offsets) -> Result<(), Frame> {
     // The request has waited for its turn.
     only_on_master(broker)?;
     if is_brokers_group(group) {
@@ -169,7 +169,7 @@ fn move_group(broker: &Broker, group: &str, topic: &str, offsets: &Offsets) -> R
 }
 
 /// Waits until the published offsets are on this broker's disk, and all required replicas have them (S13).
-pub(super) async fn keep_offsets(broker: &Broker) -> Result<(), Command> {
+pub(super) async fn keep_offsets(broker: &Broker) -> Result<(), Frame> {
     let version = *broker.metadata.versions().borrow();
     // A broker without slaves would lose the change if it died.
     if tokio::time::timeout(LONGEST_SAVE, crate::background::save_offsets_now(broker)).await != Ok(true) {
@@ -181,7 +181,7 @@ pub(super) async fn keep_offsets(broker: &Broker) -> Result<(), Command> {
 }
 
 /// Without `isForce` a reset does not move a group forward.
-fn not_ahead(broker: &Broker, request: &ResetOffsetRequest, mut offsets: Offsets) -> Result<Offsets, Command> {
+fn not_ahead(broker: &Broker, request: &ResetOffsetRequest, mut offsets: Offsets) -> Result<Offsets, Frame> {
     let ResetOffsetRequest { topic, group, .. } = request;
     for (queue_id, offset) in &mut offsets {
         let committed = broker.metadata.offsets().get(group, topic, *queue_id);
@@ -193,11 +193,7 @@ fn not_ahead(broker: &Broker, request: &ResetOffsetRequest, mut offsets: Offsets
 }
 
 /// Sends RESET_CONSUMER_CLIENT_OFFSET (220) to each consumer of the group.
-fn ask_consumers_to_move(
-    server: &Server,
-    request: &ResetOffsetRequest,
-    table: &ResetOffsetBody,
-) -> Result<(), Command> {
+fn ask_consumers_to_move(server: &Server, request: &ResetOffsetRequest, table: &ResetOffsetBody) -> Result<(), Frame> {
     let ResetOffsetRequest { topic, group, timestamp, .. } = request;
     let members = server.consumers(group);
     if members.is_empty() {
@@ -213,7 +209,7 @@ fn ask_consumers_to_move(
         is_force: Some(false),
         ..Default::default()
     };
-    let push = Command::request(request::RESET_CONSUMER_CLIENT_OFFSET).with_header(&header);
+    let push = Frame::request(request::RESET_CONSUMER_CLIENT_OFFSET).with_header(&header);
     let for_java = push.clone().with_body(to_vec(table));
     let for_cpp = LazyCell::new(|| push.with_body(to_vec(&ResetOffsetBodyForC::from(table.clone()))));
     let mut missed = 0;
@@ -231,7 +227,7 @@ fn ask_consumers_to_move(
 }
 
 /// Asks the consumers of a group how far they are. Those that do not answer are left out.
-pub(super) fn consumer_status(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+pub(super) fn consumer_status(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let (server, from) = (server.clone(), connection.source.ip());
     later(async move {
         let request: GetConsumerStatusRequest = header(&command)?;
@@ -245,7 +241,7 @@ pub(super) fn consumer_status(server: &Arc<Server>, connection: &Arc<Connection>
         }
         members.retain(|(client, _)| wanted.is_none_or(|it| it == &*client.id));
         let question = GetConsumerStatusRequest { client_addr: None, ..request };
-        let question = Command::request(request::GET_CONSUMER_STATUS_FROM_CLIENT).with_header(&question);
+        let question = Frame::request(request::GET_CONSUMER_STATUS_FROM_CLIENT).with_header(&question);
         let received = AtomicUsize::new(0);
         let ask = async |(client, connection): (Client, Arc<Connection>)| {
             let answer = connection.call(question.clone(), STATUS_TIMEOUT).await.ok()?;
@@ -263,7 +259,7 @@ pub(super) fn consumer_status(server: &Arc<Server>, connection: &Arc<Connection>
 }
 
 /// Gives a group the offsets of another one.
-pub(super) fn clone_offsets(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(super) fn clone_offsets(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let request: CloneGroupOffsetRequest = only_on_master(broker).and_then(|()| header(command))?;
     let broker = broker.clone();
     later(async move {
@@ -277,7 +273,7 @@ pub(super) fn clone_offsets(broker: &Arc<Broker>, command: &Command) -> Handled 
     })
 }
 
-fn move_to_other_group(broker: &Broker, request: &CloneGroupOffsetRequest) -> Result<(), Command> {
+fn move_to_other_group(broker: &Broker, request: &CloneGroupOffsetRequest) -> Result<(), Frame> {
     let (from, to) = (&request.src_group, &request.dest_group);
     broker.metadata.settings().groups.get(to).ok_or_else(|| refusal(group_missing(to)))?;
     let mut topics = match request.topic.as_deref().filter(|it| !it.trim().is_empty()) {
@@ -298,7 +294,7 @@ fn move_to_other_group(broker: &Broker, request: &CloneGroupOffsetRequest) -> Re
 
 /// Answers for each queue the lowest offset that any group has committed. For a queue in which the compared group is
 /// below all others, it answers the largest number.
-pub(super) fn correction(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn correction(broker: &Broker, command: &Frame) -> Answer {
     let request: QueryCorrectionOffsetRequest = header(command)?;
     let (topic, left_out) = (&request.topic, request.filter_groups.as_deref().unwrap_or_default());
     let left_out: BTreeSet<&str> = left_out.split(',').collect();

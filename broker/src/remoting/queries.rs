@@ -11,7 +11,7 @@ use proto::Offset;
 use proto::code::response;
 use proto::header::{ConsumeMessageDirectlyRequest, QueryMessageRequest, QueryMessageResponse, ViewMessageRequest};
 use proto::message::{Record, parse_offset_message_id, replace_store_host};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 use store::LogSlice;
 
@@ -25,7 +25,7 @@ const MOST_BYTES: usize = 4 << 20;
 /// A complete index counts its last message as lacking, and that is shorter.
 const INDEX_LAG: Offset = 32 << 20;
 
-pub(super) fn by_key(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn by_key(broker: &Broker, command: &Frame) -> Answer {
     let request: QueryMessageRequest = header(command)?;
     let is_unique = request.unique_key_query == Some(true);
     let most = if is_unique { MOST_UNIQUE } else { usize::try_from(request.max_num).unwrap_or(0).min(MOST) };
@@ -54,7 +54,7 @@ pub(super) fn by_key(broker: &Broker, command: &Command) -> Answer {
     Err(refuse(code, why).with_header(&header))
 }
 
-pub(super) fn by_id(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn by_id(broker: &Broker, command: &Frame) -> Answer {
     let request: ViewMessageRequest = header(command)?;
     Ok(success().with_body(copied(broker, &[record(broker, request.offset)?])))
 }
@@ -73,7 +73,7 @@ fn copied(broker: &Broker, messages: &[LogSlice]) -> Bytes {
 }
 
 /// Only confirmed messages are found, because others may still be cut (S3).
-fn record(broker: &Broker, offset: Offset) -> Result<LogSlice, Command> {
+fn record(broker: &Broker, offset: Offset) -> Result<LogSlice, Frame> {
     let confirmed = offset >= 0 && offset < broker.store.confirm_offset();
     let found = broker.store.message_at(offset).map_err(refusal)?;
     let missing = || refuse(response::SYSTEM_ERROR, format!("can not find message by offset: {offset}"));
@@ -86,12 +86,12 @@ fn record(broker: &Broker, offset: Offset) -> Result<LogSlice, Command> {
 }
 
 /// Lets a consumer consume one message now, and answers what came of it. The group's progress does not change.
-pub(super) fn consume_directly(server: &Arc<Server>, _: &Arc<Connection>, command: Command) -> Handled {
+pub(super) fn consume_directly(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -> Handled {
     let (request, question) = directly(&server.broker, &command)?;
     clients::ask_consumer(server, &request.consumer_group, &request.client_id.unwrap_or_default(), question)
 }
 
-fn directly(broker: &Broker, command: &Command) -> Result<(ConsumeMessageDirectlyRequest, Command), Command> {
+fn directly(broker: &Broker, command: &Frame) -> Result<(ConsumeMessageDirectlyRequest, Frame), Frame> {
     let mut request: ConsumeMessageDirectlyRequest = header(command)?;
     let id = request.msg_id.as_deref().unwrap_or_default();
     let bad_id = || refuse(response::SYSTEM_ERROR, format!("msgId `{id}` names no place in a commit log"));
@@ -103,6 +103,6 @@ fn directly(broker: &Broker, command: &Command) -> Result<(ConsumeMessageDirectl
     request.group_sys_flag = settings.groups.get(&request.consumer_group).map(|it| it.group_sys_flag);
     request.broker_name = Some(broker.config.broker_name.clone());
     // The consumer may read the message late or never, so this makes no copy of it.
-    let question = Command::request(command.code).with_header(&request).with_body(Bytes::from_owner(record));
+    let question = Frame::request(command.code).with_header(&request).with_body(Bytes::from_owner(record));
     Ok((request, question))
 }

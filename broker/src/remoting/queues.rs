@@ -14,7 +14,7 @@ use proto::header::{
     QueryConsumeQueueRequest, SearchOffsetRequest,
 };
 use proto::queue_entry::QueueEntry;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 
 /// Most entries of a queue that an answer shows.
@@ -25,7 +25,7 @@ fn bounds(broker: &Broker, topic: &str, queue_id: i32) -> (i64, i64) {
 }
 
 /// Answers once the queues have every message that was acknowledged before the request.
-pub(super) fn max_offset(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(super) fn max_offset(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let request: GetMaxOffsetRequest = header(command)?;
     let answer = move |broker: &Broker| {
         success().with_header(&OffsetResponse { offset: bounds(broker, &request.topic, request.queue_id).1 })
@@ -38,7 +38,7 @@ pub(super) fn max_offset(broker: &Arc<Broker>, command: &Command) -> Handled {
     })
 }
 
-pub(super) fn min_offset(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn min_offset(broker: &Broker, command: &Frame) -> Answer {
     let request: GetMinOffsetRequest = header(command)?;
     let (offset, _) = bounds(broker, &request.topic, request.queue_id);
     Ok(success().with_header(&OffsetResponse { offset }))
@@ -46,7 +46,7 @@ pub(super) fn min_offset(broker: &Broker, command: &Command) -> Answer {
 
 /// Finds a message by its store time. `lower`, the default, is the first message that is not older. `upper` is the last
 /// one that is not newer.
-pub(super) fn offset_by_time(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn offset_by_time(broker: &Broker, command: &Frame) -> Answer {
     let request: SearchOffsetRequest = header(command)?;
     let (topic, queue_id, timestamp) = (&request.topic, request.queue_id, request.timestamp);
     let upper = request.boundary_type.as_deref().is_some_and(|it| it.eq_ignore_ascii_case("upper"));
@@ -59,7 +59,7 @@ pub(super) fn offset_by_time(broker: &Broker, command: &Command) -> Answer {
     Ok(success().with_header(&OffsetResponse { offset }))
 }
 
-pub(super) fn earliest_time(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn earliest_time(broker: &Broker, command: &Frame) -> Answer {
     let request: GetMinOffsetRequest = header(command)?;
     let (min, _) = bounds(broker, &request.topic, request.queue_id);
     let timestamp = broker.store.store_time(&request.topic, request.queue_id, min).unwrap_or(-1);
@@ -67,7 +67,7 @@ pub(super) fn earliest_time(broker: &Broker, command: &Command) -> Answer {
 }
 
 /// Shows a queue's entries, and with a group which of them its tags let pass.
-pub(super) fn entries(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn entries(broker: &Broker, command: &Frame) -> Answer {
     let request: QueryConsumeQueueRequest = header(command)?;
     let QueryConsumeQueueRequest { topic, queue_id, index, count, consumer_group: group } = request;
     let missing = || refuse(response::SYSTEM_ERROR, format!("{queue_id}@{topic} is not exist!"));

@@ -10,10 +10,10 @@ use node::remoting::{Connection, Reply};
 use proto::code::response;
 use proto::forward::LONGEST_ROLE_WATCH;
 use proto::header::{RelayHelloRequest, RelayHelloResponse, WatchRoleRequest, WatchRoleResponse};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 
-pub(super) fn watch_role(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(super) fn watch_role(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let known: WatchRoleRequest = header(command)?;
     let broker = broker.clone();
     later(async move {
@@ -43,7 +43,7 @@ fn told(broker: &Broker, state: &RoleState) -> WatchRoleResponse {
     }
 }
 
-pub(super) fn hello(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+pub(super) fn hello(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let hello: RelayHelloRequest = header(&command)?;
     server.broker.check_set(&hello.broker_name).map_err(|why| refuse(response::SERVICE_NOT_AVAILABLE, why))?;
     let once = |_| refuse(response::SYSTEM_ERROR, "this connection has had its hello");

@@ -13,7 +13,7 @@ use node::clock::wall_ms;
 use node::remoting::Connection;
 use proto::code::{request, response};
 use proto::header::{PushReplyMessageRequest, SendMessageRequest, SendMessageResponse};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{properties, topic};
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use std::time::Duration;
 /// How long a requester may take to confirm a reply. A replier waits as long by default.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
-pub(super) fn reply(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+pub(super) fn reply(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let push = push_request(server, connection, &command);
     let (queue_id, push) = push.map_err(|refused| with_send_fields(&server.broker, refused))?;
     let (server, connection) = (server.clone(), connection.clone());
@@ -47,7 +47,7 @@ pub(super) fn reply(server: &Arc<Server>, connection: &Arc<Connection>, command:
 }
 
 /// Checks a reply. Returns its queue, and the request that gives it to the requester.
-fn push_request(server: &Server, connection: &Arc<Connection>, command: &Command) -> Result<(i32, Command), Command> {
+fn push_request(server: &Server, connection: &Arc<Connection>, command: &Frame) -> Result<(i32, Frame), Frame> {
     let broker = &server.broker;
     let born_host = ClientRequest::new(server, connection, command.clone(), None)?.born_host();
     let reply: SendMessageRequest = match command.code {
@@ -78,18 +78,18 @@ fn push_request(server: &Server, connection: &Arc<Connection>, command: &Command
         store_host: broker.store_host.to_string(),
         store_timestamp: now,
     };
-    let push = Command::request(request::PUSH_REPLY_MESSAGE_TO_CLIENT).with_header(&push);
+    let push = Frame::request(request::PUSH_REPLY_MESSAGE_TO_CLIENT).with_header(&push);
     Ok((reply.queue_id.max(0), push.with_body(command.body.clone())))
 }
 
 /// The id of the client that waits for a reply.
-fn requester(push: &Command) -> Result<String, String> {
+fn requester(push: &Frame) -> Result<String, String> {
     let header: PushReplyMessageRequest = push.header().map_err(|error| error.to_string())?;
     let id = header.properties.as_deref().and_then(|it| properties::get(it, properties::REPLY_TO_CLIENT));
     id.map(str::to_owned).ok_or_else(|| format!("reply message properties[{}] is null", properties::REPLY_TO_CLIENT))
 }
 
-async fn push_to_requester(server: &Server, push: Command) -> Result<(), String> {
+async fn push_to_requester(server: &Server, push: Frame) -> Result<(), String> {
     let client = requester(&push)?;
     let own = server.client_connections(&client);
     let connections = if own.is_empty() { server.slave_connections() } else { own };
@@ -118,16 +118,16 @@ fn not_found(client: &str) -> String {
 }
 
 /// Appends the reply to its topic, as if it had been sent there.
-async fn store(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Command {
+async fn store(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Frame {
     let code = match command.code {
         request::SEND_REPLY_MESSAGE => request::SEND_MESSAGE,
         _ => request::SEND_MESSAGE_V2,
     };
-    answered(produce::send(server, connection, Command { code, ..command }, None)).await
+    answered(produce::send(server, connection, Frame { code, ..command }, None)).await
 }
 
 /// Answers a master's PUSH_REPLY_MESSAGE_TO_CLIENT (326) on a slave. The slave does not wait for its client's answer.
-pub(crate) fn pass_on(server: &Server, push: &Command) -> Command {
+pub(crate) fn pass_on(server: &Server, push: &Frame) -> Frame {
     if push.code != request::PUSH_REPLY_MESSAGE_TO_CLIENT {
         let remark = format!(" request type {} not supported", push.code);
         return refuse(response::REQUEST_CODE_NOT_SUPPORTED, remark);

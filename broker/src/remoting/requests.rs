@@ -13,7 +13,7 @@ use messaging::Broker;
 use messaging::quotas::LongWork;
 use node::remoting::Connection;
 use proto::code::request::*;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 
 #[derive(Clone, Copy)]
@@ -37,12 +37,12 @@ pub(super) struct Request {
 #[derive(Clone, Copy)]
 pub(super) enum Handler {
     /// Neither changes settings nor waits for anything.
-    Now(fn(&Broker, &Command) -> Answer),
+    Now(fn(&Broker, &Frame) -> Answer),
     /// Runs on a blocking thread.
-    Blocking(LongWork, fn(&Broker, &Command) -> Answer),
-    Later(fn(&Arc<Broker>, &Command) -> Handled),
+    Blocking(LongWork, fn(&Broker, &Frame) -> Answer),
+    Later(fn(&Arc<Broker>, &Frame) -> Handled),
     /// Needs the connection, or more of the process than the broker.
-    Connected(fn(&Arc<Server>, &Arc<Connection>, Command) -> Handled),
+    Connected(fn(&Arc<Server>, &Arc<Connection>, Frame) -> Handled),
     /// Keeps the order of its connection, also across a change of the master.
     Send,
 }

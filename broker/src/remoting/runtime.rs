@@ -8,12 +8,12 @@ use messaging::waiting::timers;
 use messaging::{Broker, disk_space};
 use node::clock::{monotonic_ms, wall_ms};
 use proto::body::KvTable;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::topic::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub(super) fn info(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn info(broker: &Broker, command: &Frame) -> Answer {
     let mut table = BTreeMap::new();
     if command.ext.contains_key(DELETED_TOPICS) {
         let deleted: BTreeMap<_, _> = broker.store.deleted_topics().into_iter().collect();

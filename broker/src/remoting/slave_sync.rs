@@ -18,7 +18,7 @@ use node::clock::{monotonic_ms, wall_ms};
 use node::remoting::{Connection, Reply};
 use proto::body::{DataVersion, TimerMetrics, TimingCount};
 use proto::code::response;
-use proto::remoting::{Command, MAX_FRAME};
+use proto::remoting::{Frame, MAX_FRAME};
 use proto::timer::TimerCheckpoint;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ const LONGEST_HOLD: Duration = Duration::from_secs(30);
 const LONGEST_TIMER_MS: i64 = 7 * 86_400_000;
 
 /// BATON_METADATA_SYNC: records what the slave has, and answers what it lacks.
-pub(super) fn baton(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+pub(super) fn baton(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let broker = &server.broker;
     let request: SyncRequest = header(&command)?;
     if !broker.is_master() {
@@ -61,7 +61,7 @@ pub(super) fn baton(server: &Arc<Server>, connection: &Arc<Connection>, command:
     later(async move { Ok(answer(&server, request, secret).await) })
 }
 
-async fn answer(server: &Arc<Server>, request: SyncRequest, secret: Option<String>) -> Command {
+async fn answer(server: &Arc<Server>, request: SyncRequest, secret: Option<String>) -> Frame {
     let broker = &server.broker;
     let deadline = Instant::now() + LONGEST_HOLD.min(Duration::from_millis(request.wait));
     let mut versions = broker.metadata.versions();
@@ -133,7 +133,7 @@ async fn answer(server: &Arc<Server>, request: SyncRequest, secret: Option<Strin
 
 /// Encodes an answer. One that is longer than [`PART`] is sent in parts. A slave that does not know parts gets an error
 /// if the answer does not fit one frame. Otherwise the slave would close the connection.
-fn packed(server: &Server, body: &SyncBody, version: SyncVersion, request: &SyncRequest) -> Command {
+fn packed(server: &Server, body: &SyncBody, version: SyncVersion, request: &SyncRequest) -> Frame {
     /// Bytes for everything but the body.
     const HEADER: usize = 4096;
     let (packing, body) = match request.takes.pack(proto::json::to_vec(body)) {
@@ -166,7 +166,7 @@ fn by_topic(all: Vec<QueueEnd>) -> BTreeMap<String, BTreeMap<i32, i64>> {
     ends
 }
 
-pub(super) fn consumer_offsets(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn consumer_offsets(broker: &Broker, command: &Frame) -> Answer {
     broker.check_tables().map_err(refusal)?;
     // Pulls wait for the table's lock, so the copy is encoded without it.
     if command.ext.contains_key(WITH_POPS) {
@@ -196,7 +196,7 @@ pub(super) fn timer_metrics(broker: &Broker) -> Answer {
 }
 
 /// Only RocketMQ's slaves ask for this.
-pub(super) fn timer_check_point(server: &Arc<Server>, connection: &Arc<Connection>, _: Command) -> Handled {
+pub(super) fn timer_check_point(server: &Arc<Server>, connection: &Arc<Connection>, _: Frame) -> Handled {
     let broker = &server.broker;
     if broker.replication.is_replica(connection.source.ip()) {
         broker.waiting.timers.has_rocketmq.store(true, Ordering::Relaxed);

@@ -7,7 +7,7 @@ use proto::body::*;
 use proto::code::{request, response};
 use proto::header::*;
 use proto::message::{Record, records};
-use proto::remoting::{Command, PackedFields};
+use proto::remoting::{Frame, PackedFields};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -93,7 +93,7 @@ impl Fixture {
         fixture.until(|answer| answer.contains("\"role\":\"master\"")).await;
         // A change without effect ends when this mastership owns the tables. After that no version moves by itself.
         let group = proto::body::SubscriptionGroupConfig { group_name: "TOOLS_CONSUMER".into(), ..Default::default() };
-        let same = Command::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
+        let same = Frame::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
         let answer = fixture.call(same.with_body(proto::json::to_vec(&group))).await;
         assert_eq!(answer.code, proto::code::response::SUCCESS, "{:?}", answer.remark);
         fixture
@@ -118,12 +118,12 @@ impl Fixture {
         tokio::time::timeout(DEADLINE, wait).await.expect("the status did not become what it should");
     }
 
-    pub(crate) async fn call(&self, command: Command) -> Command {
+    pub(crate) async fn call(&self, command: Frame) -> Frame {
         self.client.call(&self.address, command, DEADLINE).await.expect("an answer")
     }
 
-    async fn ask(&self, code: i32, header: &impl PackedHeader) -> Command {
-        self.call(Command::request(code).with_header(header)).await
+    async fn ask(&self, code: i32, header: &impl PackedHeader) -> Frame {
+        self.call(Frame::request(code).with_header(header)).await
     }
 
     pub(crate) async fn stop(mut self) -> tempfile::TempDir {
@@ -134,7 +134,7 @@ impl Fixture {
         self.root
     }
 
-    pub(crate) async fn send(&self, topic: &str, queue_id: i32, body: &str) -> Command {
+    pub(crate) async fn send(&self, topic: &str, queue_id: i32, body: &str) -> Frame {
         self.call(send(topic, queue_id, body, "TAGS\u{1}TagA\u{2}UNIQ_KEY\u{1}k\u{2}")).await
     }
 
@@ -148,8 +148,8 @@ impl Fixture {
 
     async fn begins_at_0_after_cleaning(&self) -> bool {
         self.until(|it| it.contains("\"dispatchBehind\":0")).await;
-        assert_eq!(self.call(Command::request(request::DELETE_EXPIRED_COMMITLOG)).await.code, response::SUCCESS);
-        let info = self.call(Command::request(request::GET_BROKER_RUNTIME_INFO)).await;
+        assert_eq!(self.call(Frame::request(request::DELETE_EXPIRED_COMMITLOG)).await.code, response::SUCCESS);
+        let info = self.call(Frame::request(request::GET_BROKER_RUNTIME_INFO)).await;
         let info: KvTable = proto::json::from_slice(&info.body).expect("a table");
         info.table["commitLogMinOffset"] == "0"
     }
@@ -160,7 +160,7 @@ impl Fixture {
         offset: i64,
         subscription: &str,
         hold: Duration,
-    ) -> (Command, PullMessageResponse) {
+    ) -> (Frame, PullMessageResponse) {
         let answer = self.call(pull(topic, offset, subscription, hold)).await;
         let header = answer.header().expect("a pull answer has all its fields");
         (answer, header)
@@ -189,12 +189,12 @@ pub(crate) fn send_header(topic: &str, queue_id: i32, properties: &str) -> SendM
     }
 }
 
-fn send(topic: &str, queue_id: i32, body: &str, properties: &str) -> Command {
+fn send(topic: &str, queue_id: i32, body: &str, properties: &str) -> Frame {
     let header = send_header(topic, queue_id, properties);
-    Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body.to_owned())
+    Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body.to_owned())
 }
 
-fn pull(topic: &str, offset: i64, subscription: &str, hold: Duration) -> Command {
+fn pull(topic: &str, offset: i64, subscription: &str, hold: Duration) -> Frame {
     let suspend = if hold.is_zero() { 0 } else { pull_sys_flag::SUSPEND };
     let header = PullMessageRequest {
         consumer_group: "CG".into(),
@@ -206,10 +206,10 @@ fn pull(topic: &str, offset: i64, subscription: &str, hold: Duration) -> Command
         subscription: Some(subscription.into()),
         ..Default::default()
     };
-    Command::request(request::PULL_MESSAGE).with_header(&header)
+    Frame::request(request::PULL_MESSAGE).with_header(&header)
 }
 
-fn bodies(answer: &Command) -> Vec<String> {
+fn bodies(answer: &Frame) -> Vec<String> {
     let body = |it: Record<'_>| String::from_utf8_lossy(it.body).into_owned();
     records(&answer.body).map(|it| body(it.expect("a whole record"))).collect()
 }

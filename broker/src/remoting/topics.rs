@@ -21,7 +21,7 @@ use proto::header::{
 };
 use proto::light_queue;
 use proto::pop::{RetryVersion, retry_topic};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::topic::{RETRY_PREFIX, is_system_topic, reply_topic, validate_topic};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -48,11 +48,11 @@ const VALUES: [(&str, &[&str]); 3] = [
 /// Most bytes of a topic's attributes. Nameservers and slaves get them with every topic.
 const MOST_ATTRIBUTES: usize = 4096;
 
-pub(super) fn put(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(super) fn put(broker: &Arc<Broker>, command: &Frame) -> Handled {
     after(broker, vec![Change::PutTopic(requested(broker, command)?)], success())
 }
 
-fn requested(broker: &Broker, command: &Command) -> Result<TopicConfig, Command> {
+fn requested(broker: &Broker, command: &Frame) -> Result<TopicConfig, Frame> {
     only_on_master(broker)?;
     let request: CreateTopicRequest = header(command)?;
     let settings = broker.metadata.settings();
@@ -83,7 +83,7 @@ pub(super) fn settings_of(broker: &Broker, topic: &str) -> Option<TopicConfig> {
 
 /// Refuses changes of settings on a slave, which copies its master's. The code is not the one for sends, which clients
 /// retry, so that operators see the refusal.
-pub(super) fn only_on_master(broker: &Broker) -> Result<(), Command> {
+pub(super) fn only_on_master(broker: &Broker) -> Result<(), Frame> {
     if broker.is_master() {
         return Ok(());
     }
@@ -91,7 +91,7 @@ pub(super) fn only_on_master(broker: &Broker) -> Result<(), Command> {
     Err(refuse(response::SYSTEM_ERROR, remark))
 }
 
-fn validate(broker: &Broker, config: &TopicConfig) -> Result<(), Command> {
+fn validate(broker: &Broker, config: &TopicConfig) -> Result<(), Frame> {
     validate_topic(&config.topic_name).map_err(|error| refuse(response::INVALID_PARAMETER, error.to_string()))?;
     if is_system_topic(&config.topic_name) {
         let remark = format!("The topic[{}] is conflict with system topic.", config.topic_name);
@@ -132,7 +132,7 @@ fn validate(broker: &Broker, config: &TopicConfig) -> Result<(), Command> {
 }
 
 /// Fails if the attributes of a topic or group would take too much memory.
-pub(super) fn check_attributes(attributes: &BTreeMap<String, String>) -> Result<(), Command> {
+pub(super) fn check_attributes(attributes: &BTreeMap<String, String>) -> Result<(), Frame> {
     /// Each entry takes memory, however short it is.
     const MOST_KEYS: usize = 32;
     let bytes: usize = attributes.iter().map(|(key, value)| key.len() + value.len()).sum();
@@ -149,10 +149,10 @@ pub(super) fn check_attributes(attributes: &BTreeMap<String, String>) -> Result<
 pub(super) fn changes_of_list<T>(
     list: Vec<T>,
     name: fn(&T) -> String,
-    change: impl Fn(T) -> Result<Change, Command>,
-) -> Result<Vec<Change>, Command> {
+    change: impl Fn(T) -> Result<Change, Frame>,
+) -> Result<Vec<Change>, Frame> {
     let last_of_each: BTreeMap<_, _> = list.into_iter().map(|it| (name(&it), it)).collect();
-    let naming = |name: &str, refusal: Command| {
+    let naming = |name: &str, refusal: Frame| {
         let why = refusal.remark.as_deref().unwrap_or_default();
         refuse(refusal.code, format!("`{}` in the list: {why}", proto::printable(name)))
     };
@@ -166,10 +166,10 @@ struct CreateTopicList {
     topic_config_list: Vec<TopicConfig>,
 }
 
-pub(super) fn put_list(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(super) fn put_list(broker: &Arc<Broker>, command: &Frame) -> Handled {
     only_on_master(broker)?;
     let (list, settings) = (body::<CreateTopicList>(command)?.topic_config_list, broker.metadata.settings());
-    let change = |topic: TopicConfig| -> Result<Change, Command> {
+    let change = |topic: TopicConfig| -> Result<Change, Frame> {
         let current = settings.topics.config(&topic.topic_name).map(|it| &it.attributes);
         let topic = TopicConfig { attributes: changed(current, &topic.attributes)?, ..topic };
         validate(broker, &topic)?;
@@ -182,13 +182,13 @@ pub(super) fn put_list(broker: &Arc<Broker>, command: &Command) -> Handled {
 pub(super) fn changed(
     current: Option<&BTreeMap<String, String>>,
     changes: &BTreeMap<String, String>,
-) -> Result<BTreeMap<String, String>, Command> {
+) -> Result<BTreeMap<String, String>, Frame> {
     let none = BTreeMap::new();
     topics::apply_signed(current.unwrap_or(&none), changes).map_err(|why| refuse(response::SYSTEM_ERROR, why))
 }
 
 /// Deletes a topic with its messages, see [`deletions`]. After that it can be created again.
-pub(super) fn delete(server: &Arc<Server>, _: &Arc<Connection>, command: Command) -> Handled {
+pub(super) fn delete(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -> Handled {
     let broker = &server.broker;
     let request: DeleteTopicRequest = header(&command)?;
     let topic = request.topic;
@@ -233,7 +233,7 @@ fn pop_retry_topics(settings: &Settings, topic: &str) -> Vec<String> {
     names.filter(|it| settings.topics.get(it).is_some() && !has_another(it)).collect()
 }
 
-pub(super) fn get(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn get(broker: &Broker, command: &Frame) -> Answer {
     let request: GetTopicConfigRequest = header(command)?;
     let settings = broker.metadata.settings();
     settings.topics.config(&request.topic).map(json).ok_or_else(|| refusal(topic_missing(&request.topic)))
@@ -241,7 +241,7 @@ pub(super) fn get(broker: &Broker, command: &Command) -> Answer {
 
 /// Answers the whole table, or with `topicSeq` a page of it. If the table has changed since the last page, the first
 /// page comes again.
-pub(super) fn all(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn all(broker: &Broker, command: &Frame) -> Answer {
     broker.check_tables().map_err(refusal)?;
     let request: GetAllTopicConfigRequest = header(command)?;
     let settings = broker.metadata.settings();
@@ -271,7 +271,7 @@ pub(super) fn page(
     Some(start..start + size + usize::from(start + size + 1 == total))
 }
 
-pub(super) fn stats(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn stats(broker: &Broker, command: &Frame) -> Answer {
     let request: GetTopicStatsInfoRequest = header(command)?;
     let topic = request.topic;
     let config = settings_of(broker, &topic).ok_or_else(|| refusal(topic_missing(&topic)))?;
@@ -300,7 +300,7 @@ pub(super) fn queue(broker: &Broker, topic: &str, queue_id: i32) -> MessageQueue
     MessageQueue { broker_name: broker.config.broker_name.clone(), queue_id, topic: topic.to_owned() }
 }
 
-pub(super) fn consumed_by(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn consumed_by(broker: &Broker, command: &Frame) -> Answer {
     let request: QueryTopicConsumeByWhoRequest = header(command)?;
     let mut group_list = broker.clients.lock().groups_subscribed_to(&request.topic);
     group_list.extend(broker.metadata.offsets().groups_of(&request.topic));

@@ -5,14 +5,14 @@ use messaging::Broker;
 use proto::body::{TruncatedPart, TruncatedParts};
 use proto::code::response;
 use proto::header::{TruncatedMessagesRequest, TruncatedMessagesResponse};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::time::UNIX_EPOCH;
 use store::TruncatedTail;
 
 /// Bytes of messages in one answer.
 const PART: usize = 4 << 20;
 
-pub(super) fn messages(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn messages(broker: &Broker, command: &Frame) -> Answer {
     let request: TruncatedMessagesRequest = header(command)?;
     let tails = broker.store.truncated_tails();
     let Some(wanted) = request.part else {

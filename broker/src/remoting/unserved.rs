@@ -1,14 +1,14 @@
 //! Refuses what this broker does not serve. Where RocketMQ's tools have a command for it, the answer says why.
 
 use proto::code::{request, response};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
-pub(super) fn refuse(code: i32) -> Command {
+pub(super) fn refuse(code: i32) -> Frame {
     let remark = match why(code) {
         Some(why) => why.to_owned(),
         None => format!(" request type {code} not supported"),
     };
-    Command::error(response::REQUEST_CODE_NOT_SUPPORTED, remark)
+    Frame::error(response::REQUEST_CODE_NOT_SUPPORTED, remark)
 }
 
 fn why(code: i32) -> Option<&'static str> {

@@ -10,13 +10,13 @@ use proto::acl::ACCESS_KEY;
 use proto::body::{AclInfo, UserInfo};
 use proto::code::{request, response};
 use proto::header::{AclRequest, DeleteAclRequest, ListAclsRequest, ListUsersRequest, UserRequest};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The user that has signed the request. A request without a name comes from somebody who needs none, and who may do
 /// everything. Fails if the user is gone: a slave that does not know this yet may have passed the request on.
-fn caller(broker: &Broker, command: &Command) -> Result<Option<Arc<User>>, Command> {
+fn caller(broker: &Broker, command: &Frame) -> Result<Option<Arc<User>>, Frame> {
     let Some(name) = command.ext.get(ACCESS_KEY) else { return Ok(None) };
     match broker.metadata.settings().directory.user(name).cloned() {
         None if broker.config.has_users() => Err(refused(Refused::NoUser)),
@@ -24,7 +24,7 @@ fn caller(broker: &Broker, command: &Command) -> Result<Option<Arc<User>>, Comma
     }
 }
 
-pub(super) fn change(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(super) fn change(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let change = requested(command)?;
     keep_initial_users(broker, &change)?;
     let caller = caller(broker, command)?;
@@ -38,7 +38,7 @@ pub(super) fn is_about_users(code: i32) -> bool {
 
 /// Passes on a change that was signed with the shared secret, and signs it again. The usual connection for forwarding
 /// signs nothing until this replica checks its clients.
-pub(super) fn forward_signed(server: &Server, command: Command) -> Handled {
+pub(super) fn forward_signed(server: &Server, command: Frame) -> Handled {
     /// Two replicas that take each other for the master must not pass a request back and forth.
     const PASSED_ON: &str = "batonPassedOn";
     const ANSWER: Duration = Duration::from_secs(4);
@@ -58,7 +58,7 @@ pub(super) fn forward_signed(server: &Server, command: Command) -> Handled {
 
 /// Checks a change before this replica forwards it. Only super users change one another. A RocketMQ master would take
 /// the request for this replica's own, and so for a super user's.
-pub(super) fn check_forwarded(broker: &Broker, command: &Command) -> Result<(), Command> {
+pub(super) fn check_forwarded(broker: &Broker, command: &Frame) -> Result<(), Frame> {
     let changes_user =
         matches!(command.code, request::AUTH_CREATE_USER | request::AUTH_UPDATE_USER | request::AUTH_DELETE_USER);
     if !changes_user {
@@ -75,7 +75,7 @@ pub(super) fn check_forwarded(broker: &Broker, command: &Command) -> Result<(), 
 }
 
 /// Refuses what each start and each new master would undo, because this broker's file names the user.
-fn keep_initial_users(broker: &Broker, change: &Change) -> Result<(), Command> {
+fn keep_initial_users(broker: &Broker, change: &Change) -> Result<(), Frame> {
     let secret = broker.config.credentials().ok().flatten();
     if let (Change::CreateUser(user) | Change::UpdateUser(user), Some((name, secret))) = (change, &secret)
         && user.username.as_ref() == Some(name)
@@ -100,7 +100,7 @@ fn keep_initial_users(broker: &Broker, change: &Change) -> Result<(), Command> {
     Err(refuse(response::NO_PERMISSION, remark))
 }
 
-fn requested(command: &Command) -> Result<Change, Command> {
+fn requested(command: &Frame) -> Result<Change, Frame> {
     Ok(match command.code {
         request::AUTH_CREATE_USER => Change::CreateUser(user_in(command)?),
         request::AUTH_UPDATE_USER => Change::UpdateUser(user_in(command)?),
@@ -116,17 +116,17 @@ fn requested(command: &Command) -> Result<Change, Command> {
     })
 }
 
-fn user_in(command: &Command) -> Result<UserInfo, Command> {
+fn user_in(command: &Frame) -> Result<UserInfo, Frame> {
     let username = Some(name_in(command)?);
     Ok(UserInfo { username, ..body(command)? })
 }
 
-fn name_in(command: &Command) -> Result<String, Command> {
+fn name_in(command: &Frame) -> Result<String, Frame> {
     let request: UserRequest = header(command)?;
     request.username.filter(|it| !it.trim().is_empty()).ok_or_else(|| refused(Refused::BlankName))
 }
 
-fn refused(why: Refused) -> Command {
+fn refused(why: Refused) -> Frame {
     let code = match why {
         Refused::BlankName => response::INVALID_PARAMETER,
         Refused::CreatesSuper | Refused::Word { key: "subject", .. } => response::SYSTEM_ERROR,
@@ -146,27 +146,27 @@ fn told(broker: &Broker, user: &User, caller: Option<&User>) -> UserInfo {
 }
 
 /// `copyUser` takes an answer without a body for a user that does not exist.
-pub(super) fn get(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn get(broker: &Broker, command: &Frame) -> Answer {
     let (name, caller) = (name_in(command)?, caller(broker, command)?);
     let settings = broker.metadata.settings();
     Ok(settings.directory.user(&name).map_or_else(success, |it| json(&told(broker, it, caller.as_deref()))))
 }
 
-pub(super) fn list(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn list(broker: &Broker, command: &Frame) -> Answer {
     let request: ListUsersRequest = header(command)?;
     let (settings, caller) = (broker.metadata.settings(), caller(broker, command)?);
     let users = settings.directory.users(request.filter.as_deref().unwrap_or_default());
     Ok(json(&users.map(|it| told(broker, it, caller.as_deref())).collect::<Vec<_>>()))
 }
 
-pub(super) fn get_acl(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn get_acl(broker: &Broker, command: &Frame) -> Answer {
     let request: AclRequest = header(command)?;
     let subject = request.subject.unwrap_or_default();
     let acl = broker.metadata.settings().directory.acl_info(&subject).map_err(refused)?;
     Ok(acl.map_or_else(success, |it| json(&it)))
 }
 
-pub(super) fn list_acls(broker: &Broker, command: &Command) -> Answer {
+pub(super) fn list_acls(broker: &Broker, command: &Frame) -> Answer {
     let ListAclsRequest { subject_filter, resource_filter } = header(command)?;
     let (subject, resource) = (subject_filter.unwrap_or_default(), resource_filter.unwrap_or_default());
     Ok(json(&broker.metadata.settings().directory.acl_infos(&subject, &resource)))

@@ -7,7 +7,7 @@ use messaging::catalog::Change;
 use messaging::quotas::LongWork;
 use node::remoting::Connection;
 use proto::code::response;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -30,8 +30,8 @@ pub(crate) fn blocking(
 pub(crate) async fn long_work<T: Send + 'static>(
     broker: &Broker,
     kind: LongWork,
-    work: impl FnOnce() -> Result<T, Command> + Send + 'static,
-) -> Result<T, Command> {
+    work: impl FnOnce() -> Result<T, Frame> + Send + 'static,
+) -> Result<T, Frame> {
     broker.quotas.computed(kind, None, work).await.map_err(refusal)?
 }
 
@@ -47,7 +47,7 @@ pub(crate) fn detached(permits: &Arc<Semaphore>, work: impl Future<Output = Answ
 }
 
 /// Changes settings, waits for the slaves, and answers `then`.
-pub(crate) fn after(broker: &Arc<Broker>, changes: Vec<Change>, then: Command) -> Handled {
+pub(crate) fn after(broker: &Arc<Broker>, changes: Vec<Change>, then: Frame) -> Handled {
     let broker = broker.clone();
     later(async move { broker.change(changes).await.map(|_| then).map_err(refusal) })
 }

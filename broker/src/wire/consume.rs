@@ -21,7 +21,7 @@ use proto::header::{
     NotificationResponse, OffsetResponse, PollingInfoResponse, PopMessageResponse, PullMessageRequest, pull_sys_flag,
 };
 use proto::light_queue;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::net::IpAddr;
 use std::sync::Arc;
 use store::{GetStatus, LogSlice};
@@ -65,7 +65,7 @@ pub(crate) fn caller(connection: &Arc<Connection>) -> Arc<dyn Caller> {
     Arc::new(Consumer(connection.clone()))
 }
 
-fn reply<T: 'static>(outcome: Outcome<T>, encode: fn(T) -> Command) -> Handled {
+fn reply<T: 'static>(outcome: Outcome<T>, encode: fn(T) -> Frame) -> Handled {
     match outcome.map_err(refusal)? {
         operation::Answer::Ready(value) => Ok(Reply::Now(encode(value))),
         operation::Answer::Pending(value) => later(async move { value.await.map(encode).map_err(refusal) }),
@@ -73,7 +73,7 @@ fn reply<T: 'static>(outcome: Outcome<T>, encode: fn(T) -> Command) -> Handled {
 }
 
 /// PULL_MESSAGE (11), LITE_PULL_MESSAGE (361).
-pub(crate) fn pull(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+pub(crate) fn pull(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let mut request: PullMessageRequest = header(&command)?;
     if let Some(age) = repeat_age(&command.ext) {
         // The client has been waiting, and may have committed a newer offset meanwhile.
@@ -83,7 +83,7 @@ pub(crate) fn pull(server: &Arc<Server>, connection: &Arc<Connection>, command: 
     reply(pull::pull(&server.broker, &caller(connection), request), pulled)
 }
 
-fn pulled(pulled: Pulled) -> Command {
+fn pulled(pulled: Pulled) -> Frame {
     let code = match pulled.outcome {
         PullOutcome::Found => response::SUCCESS,
         PullOutcome::NotFound => response::PULL_NOT_FOUND,
@@ -95,7 +95,7 @@ fn pulled(pulled: Pulled) -> Command {
         PullCause::Reset => "OFFSET_RESET",
         PullCause::NoMemory => NO_MEMORY,
     };
-    let answer = Command { remark: Some(remark.to_owned()), ..Command::response(code) };
+    let answer = Frame { remark: Some(remark.to_owned()), ..Frame::response(code) };
     answer.with_header(&pulled.header).with_body(concatenated(&pulled.messages))
 }
 
@@ -121,7 +121,7 @@ fn remark(status: GetStatus) -> &'static str {
 }
 
 /// POP_MESSAGE (200050), POP_LITE_MESSAGE (200070).
-pub(crate) fn pop(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+pub(crate) fn pop(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let (broker, caller) = (&server.broker, &caller(connection));
     // The client writes this name into its receipt handles.
     check_set(broker, command.ext.get(BROKER_SET).unwrap_or("")).map_err(refusal)?;
@@ -132,7 +132,7 @@ pub(crate) fn pop(server: &Arc<Server>, connection: &Arc<Connection>, command: C
 }
 
 /// Clients read the header of an answer without messages, too.
-pub(crate) fn polled(Polled { result, header, messages, is_repeated }: Polled) -> Command {
+pub(crate) fn polled(Polled { result, header, messages, is_repeated }: Polled) -> Frame {
     match result {
         PollResult::HasMessages if is_repeated => found(messages).with_ext(REPEATED, true),
         PollResult::HasMessages => found(messages),
@@ -142,22 +142,22 @@ pub(crate) fn polled(Polled { result, header, messages, is_repeated }: Polled) -
     .with_header(&header)
 }
 
-fn found(messages: Bytes) -> Command {
-    Command { remark: Some("FOUND".to_owned()), ..success() }.with_body(messages)
+fn found(messages: Bytes) -> Frame {
+    Frame { remark: Some("FOUND".to_owned()), ..success() }.with_body(messages)
 }
 
 /// NOTIFICATION (200054).
-pub(crate) fn notification(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+pub(crate) fn notification(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     reply(peek::notification(&server.broker, connection.id, header(&command)?), notified)
 }
 
-pub(crate) fn notified(result: PollResult) -> Command {
+pub(crate) fn notified(result: PollResult) -> Frame {
     let (has_msg, is_full) = (result == PollResult::HasMessages, result == PollResult::Full);
     success().with_header(&NotificationResponse { has_msg, polling_full: Some(is_full) })
 }
 
 /// PEEK_MESSAGE (200052).
-pub(crate) fn peek(broker: &Broker, command: &Command) -> Answer {
+pub(crate) fn peek(broker: &Broker, command: &Frame) -> Answer {
     let (messages, rest_num) = peek::peek(broker, &header(command)?).map_err(refusal)?;
     let answer = match messages.is_empty() {
         true => refuse(response::PULL_NOT_FOUND, NO_MESSAGE),
@@ -167,56 +167,56 @@ pub(crate) fn peek(broker: &Broker, command: &Command) -> Answer {
 }
 
 /// POLLING_INFO (200055).
-pub(crate) fn polling_info(broker: &Broker, command: &Command) -> Answer {
+pub(crate) fn polling_info(broker: &Broker, command: &Frame) -> Answer {
     let polling_num = peek::count_waiting(broker, &header(command)?).map_err(refusal)? as i32;
     Ok(success().with_header(&PollingInfoResponse { polling_num }))
 }
 
 /// LITE_SUBSCRIPTION_CTL (200071).
-pub(crate) fn subscribe_lite(broker: &Broker, command: &Command) -> Answer {
+pub(crate) fn subscribe_lite(broker: &Broker, command: &Frame) -> Answer {
     lite::subscribe(broker, body(command)?).map(|()| success()).map_err(refusal)
 }
 
 /// ACK_MESSAGE (200051).
-pub(crate) fn ack(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(crate) fn ack(broker: &Arc<Broker>, command: &Frame) -> Handled {
     reply(receipts::ack(broker, header(command)?, lite_topic(command)), |()| success())
 }
 
 /// BATCH_ACK_MESSAGE (200151).
-pub(crate) fn ack_batch(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+pub(crate) fn ack_batch(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let size = command.body.len();
     let read = move || if size == 0 { Ok(Default::default()) } else { decoded(&command) };
     reply(receipts::ack_batch(&server.broker, connection.source.ip(), size, read), |()| success())
 }
 
 /// CHANGE_MESSAGE_INVISIBLETIME (200053).
-pub(crate) fn change_invisible_time(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(crate) fn change_invisible_time(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let changed = receipts::change_invisible_time(broker, header(command)?, lite_topic(command));
     reply(changed, |it| success().with_header(&it))
 }
 
 /// BATON_RENEW_MESSAGE (31040).
-pub(crate) fn renew(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(crate) fn renew(broker: &Arc<Broker>, command: &Frame) -> Handled {
     reply(receipts::renew(broker, header(command)?, lite_topic(command)), |()| success())
 }
 
 /// BATON_DEAD_LETTER (31041).
-pub(crate) fn dead_letter(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(crate) fn dead_letter(broker: &Arc<Broker>, command: &Frame) -> Handled {
     reply(receipts::dead_letter(broker, header(command)?, lite_topic(command)), |()| success())
 }
 
-fn lite_topic(command: &Command) -> Option<String> {
+fn lite_topic(command: &Frame) -> Option<String> {
     command.ext.get(light_queue::LITE_TOPIC_FIELD).filter(|it| !it.is_empty()).map(str::to_owned)
 }
 
 /// QUERY_CONSUMER_OFFSET (14).
-pub(crate) fn query_offset(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+pub(crate) fn query_offset(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let offset = offsets::query(&server.broker, connection.source.ip(), header(&command)?);
     reply(offset, |offset| success().with_header(&OffsetResponse { offset }))
 }
 
 /// UPDATE_CONSUMER_OFFSET (15).
-pub(crate) fn update_offset(broker: &Broker, command: &Command) -> Answer {
+pub(crate) fn update_offset(broker: &Broker, command: &Frame) -> Answer {
     let by = if command.ext.contains_key(FROM_PULL) { CommittedBy::Pull } else { CommittedBy::Request };
     offsets::update(broker, &header(command)?, by).map(|()| success()).map_err(refusal)
 }

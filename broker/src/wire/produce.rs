@@ -16,7 +16,7 @@ use messaging::produce::{recall, send_back};
 use node::remoting::{Connection, Reply};
 use proto::code::{request, response};
 use proto::header::{ConsumerSendMsgBackRequest, RecallMessageResponse, SendMessageRequest};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 
 /// From this version on a client may set its own limit of attempts.
@@ -26,7 +26,7 @@ const V3_4_9: i32 = 121;
 pub(crate) fn send(
     server: &Arc<Server>,
     connection: &Arc<Connection>,
-    command: Command,
+    command: Frame,
     order_guard: Option<OrderGuard>,
 ) -> Reply {
     let request = match ClientRequest::new(server, connection, command, order_guard) {
@@ -70,7 +70,7 @@ fn acknowledge(server: &Arc<Server>, mut request: ClientRequest, sent: Result<Se
     let (server, position) = (server.clone(), sent.position);
     Reply::Later(Box::pin(async move {
         match durability.await.map(code_of) {
-            Ok(Some(code)) => Command { code, ..answer },
+            Ok(Some(code)) => Frame { code, ..answer },
             Ok(None) => Box::pin(forward::deposed(&server, request, unacked, answer, position)).await,
             Err(error) => with_send_fields(&server.broker, refusal(error)),
         }
@@ -89,14 +89,14 @@ pub(crate) fn code_of(durability: Durability) -> Option<i32> {
 }
 
 /// CONSUMER_SEND_MSG_BACK (36).
-pub(crate) fn send_back(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(crate) fn send_back(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let (broker, mut request) = (broker.clone(), header::<ConsumerSendMsgBackRequest>(command)?);
     request.max_reconsume_times.take_if(|_| command.version < V3_4_9);
     later(async move { send_back::send_back(&broker, &request).await.map(|()| success()).map_err(refusal) })
 }
 
 /// RECALL_MESSAGE (370).
-pub(crate) fn recall(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+pub(crate) fn recall(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let (server, request) = (server.clone(), ClientRequest::new(server, connection, command, None)?);
     later(async move {
         let recalled = recall::recall(&server.broker, &header(&request.command)?, request.born_host()).await;
@@ -107,7 +107,7 @@ pub(crate) fn recall(server: &Arc<Server>, connection: &Arc<Connection>, command
 }
 
 /// END_TRANSACTION (37).
-pub(crate) fn end(server: &Arc<Server>, connection: &Arc<Connection>, command: Command) -> Handled {
+pub(crate) fn end(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let (server, request) = (server.clone(), ClientRequest::new(server, connection, command, None)?);
     later(async move {
         let ended = end_transaction(&server.broker, &header(&request.command)?).await;
@@ -116,7 +116,7 @@ pub(crate) fn end(server: &Arc<Server>, connection: &Arc<Connection>, command: C
 }
 
 /// RESUME_CHECK_HALF_MESSAGE (323).
-pub(crate) fn resume(broker: &Arc<Broker>, command: &Command) -> Handled {
+pub(crate) fn resume(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let (broker, request) = (broker.clone(), header(command)?);
     later(async move { resume_check(&broker, &request).await.map(|()| success()).map_err(refusal) })
 }

@@ -21,9 +21,9 @@ fn consumer(namesrv: &Namesrv, timeout: Duration) -> PullConsumer {
     })
 }
 
-fn pulled(code: i32, next: i64) -> Command {
+fn pulled(code: i32, next: i64) -> Frame {
     let fields = [("suggestWhichBrokerId", 0), ("nextBeginOffset", next), ("minOffset", 0), ("maxOffset", 9)];
-    fields.iter().fold(Command::response(code), |it, (key, value)| it.with_ext(key, value))
+    fields.iter().fold(Frame::response(code), |it, (key, value)| it.with_ext(key, value))
 }
 
 fn record(body: &str) -> Vec<u8> {
@@ -46,7 +46,7 @@ fn record(body: &str) -> Vec<u8> {
 }
 
 /// Returns a consumer of a set whose master answers with `script`.
-async fn with_master(script: impl Fn(Command) -> Reply + Send + Sync + 'static) -> (Namesrv, Server, PullConsumer) {
+async fn with_master(script: impl Fn(Frame) -> Reply + Send + Sync + 'static) -> (Namesrv, Server, PullConsumer) {
     let server = Server::start(move |_, request| script(request)).await;
     let namesrv = Namesrv::start().await;
     namesrv.route("T", &[("a", Some(&server.address))]);
@@ -145,7 +145,7 @@ async fn the_deadline_names_the_last_failure() {
 async fn offsets_are_stored_and_asked_for() {
     let stored = Arc::new(Mutex::new(None));
     let (_n, _s, consumer) = with_master(move |request| {
-        let answer = Command::response(0);
+        let answer = Frame::response(0);
         Reply::Now(match request.code {
             request::UPDATE_CONSUMER_OFFSET => {
                 *stored.lock() = Some(request.header::<UpdateConsumerOffsetRequest>().unwrap().commit_offset);
@@ -153,7 +153,7 @@ async fn offsets_are_stored_and_asked_for() {
             }
             _ => match *stored.lock() {
                 Some(offset) => answer.with_header(&OffsetResponse { offset }),
-                None => Command::error(22, "none"),
+                None => Frame::error(22, "none"),
             },
         })
     })

@@ -7,7 +7,7 @@ use node::remoting::CallError;
 use proto::body::MessageQueue;
 use proto::code::response;
 use proto::header::SendMessageResponse;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use tokio::time::{Instant, timeout};
 
 pub(super) enum Attempt {
@@ -27,7 +27,7 @@ pub(super) enum Attempt {
 /// An answer without an error. Its header is not decoded yet.
 pub(super) struct Answer {
     status: SendStatus,
-    command: Command,
+    command: Frame,
 }
 
 /// Sends the request, and waits for the answer or the deadline. If the answer is late, a new master ends the attempt,
@@ -35,7 +35,7 @@ pub(super) struct Answer {
 pub(super) async fn run(
     shared: &Shared,
     topic: &Topic,
-    request: Command,
+    request: Frame,
     queue: &MessageQueue,
     address: &str,
     deadline: Instant,
@@ -66,7 +66,7 @@ pub(super) async fn run(
     }
 }
 
-fn classify(command: Command) -> Attempt {
+fn classify(command: Frame) -> Attempt {
     let status = match command.code {
         response::SUCCESS => SendStatus::SendOk,
         response::FLUSH_DISK_TIMEOUT => SendStatus::FlushDiskTimeout,

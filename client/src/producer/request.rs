@@ -13,7 +13,7 @@ use proto::compression;
 use proto::header::SendMessageRequest;
 use proto::message::sys_flag;
 use proto::properties;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::topic::AUTO_CREATE_TOPIC_KEY_TOPIC;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::OnceLock;
@@ -80,9 +80,9 @@ impl Prepared {
         &self.header.topic
     }
 
-    pub(crate) fn command(&mut self, queue: &MessageQueue) -> Command {
+    pub(crate) fn command(&mut self, queue: &MessageQueue) -> Frame {
         (self.header.queue_id, self.header.broker_name) = (queue.queue_id, Some(queue.broker_name.clone()));
-        Command::request(self.code).with_header(&self.header).with_body(self.body.clone())
+        Frame::request(self.code).with_header(&self.header).with_body(self.body.clone())
     }
 }
 

@@ -11,7 +11,7 @@ use crate::replicas::{BrokerSet, Outcome, RaftCommand, Replicas};
 use node::remoting::Client;
 use proto::code::{request, response};
 use proto::header::{HoldWritesResponse, ReleaseWritesRequest};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{BrokerId, Millis, Offset};
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,7 +68,7 @@ impl LeaderEnvironment for Process {
 
     async fn hold_writes(&self, set: &BrokerSet, target: BrokerId) -> Result<Offset, String> {
         let address = master_address(set);
-        let request = Command::request(request::BATON_HOLD_WRITES).with_header(&hold_request(set, target));
+        let request = Frame::request(request::BATON_HOLD_WRITES).with_header(&hold_request(set, target));
         let answer = self.client.call(address, request, Duration::from_millis(HOLD_ANSWER_MS)).await;
         let answer = answer.map_err(|e| format!("the master did not answer: {e}"))?;
         if answer.code != response::SUCCESS {
@@ -80,7 +80,7 @@ impl LeaderEnvironment for Process {
 
     async fn release_writes(&self, set: &BrokerSet) {
         let header = ReleaseWritesRequest { broker_name: set.name.clone(), master_epoch: set.master_epoch };
-        let request = Command::request(request::BATON_RELEASE_WRITES).with_header(&header);
+        let request = Frame::request(request::BATON_RELEASE_WRITES).with_header(&header);
         if let Err(e) = self.client.call(master_address(set), request, Duration::from_millis(ROUND_TRIP_MS)).await {
             warn!(broker_set = set.name, %e, "the master was not told to go on; it does by itself within {HOLD_MS} ms");
         }

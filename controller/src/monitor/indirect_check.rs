@@ -6,7 +6,7 @@ use node::remoting::Client;
 use proto::BrokerId;
 use proto::code::{request, response};
 use proto::header::{BatonLastHeartbeatRequest, BatonLastHeartbeatResponse};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
@@ -21,7 +21,7 @@ pub(crate) async fn ask(
     id: BrokerId,
     timeout: Duration,
 ) -> Vec<IndirectHeartbeat> {
-    let question = Command::request(request::BATON_LAST_HEARTBEAT).with_header(&BatonLastHeartbeatRequest {
+    let question = Frame::request(request::BATON_LAST_HEARTBEAT).with_header(&BatonLastHeartbeatRequest {
         broker_name: broker_set.to_owned(),
         broker_id: id,
         wait_mills: None,
@@ -62,8 +62,8 @@ pub(crate) async fn ask_witnesses(
 }
 
 /// The request that makes a slave call its master.
-pub fn question_to_slave(inquiry: &Inquiry) -> Command {
-    Command::request(request::BATON_LAST_HEARTBEAT).with_header(&BatonLastHeartbeatRequest {
+pub fn question_to_slave(inquiry: &Inquiry) -> Frame {
+    Frame::request(request::BATON_LAST_HEARTBEAT).with_header(&BatonLastHeartbeatRequest {
         broker_name: inquiry.broker_set.clone(),
         broker_id: inquiry.master,
         wait_mills: Some(inquiry.wait as i64),
@@ -71,7 +71,7 @@ pub fn question_to_slave(inquiry: &Inquiry) -> Command {
 }
 
 /// What a slave's answer says. `None` if the slave follows another master, or does not know the request.
-pub fn slave_hears(answer: &Command) -> Option<bool> {
+pub fn slave_hears(answer: &Frame) -> Option<bool> {
     let header: BatonLastHeartbeatResponse = answer.header().ok().filter(|_| answer.code == response::SUCCESS)?;
     Some(header.heard_mills_ago.is_some())
 }

@@ -9,7 +9,7 @@ use proto::BrokerId;
 use proto::body::SyncStateSet;
 use proto::code::request;
 use proto::header::NotifyBrokerRoleChangedRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::time::Duration;
 use tracing::{debug, info};
 
@@ -33,7 +33,7 @@ pub(crate) fn notify(client: &Client, set: &BrokerSet, id: BrokerId) {
 }
 
 /// The request that tells `receiver` who is master of its set.
-pub fn notification(set: &BrokerSet, receiver: &Replica) -> Command {
+pub fn notification(set: &BrokerSet, receiver: &Replica) -> Frame {
     let it = SetSummary::from(set);
     let header = NotifyBrokerRoleChangedRequest {
         master_address: it.master_address,
@@ -48,5 +48,5 @@ pub fn notification(set: &BrokerSet, receiver: &Replica) -> Command {
     };
     let body = SyncStateSet { sync_state_set: it.sync_state_set, sync_state_set_epoch: it.sync_state_set_epoch };
     let body = serde_json::to_vec(&body).unwrap_or_default();
-    Command::request(request::NOTIFY_BROKER_ROLE_CHANGED).with_header(&header).with_body(body).one_way()
+    Frame::request(request::NOTIFY_BROKER_ROLE_CHANGED).with_header(&header).with_body(body).one_way()
 }

@@ -7,7 +7,7 @@ use node::access::Secret;
 use node::audit::Admission;
 use node::remoting::Connection;
 use proto::code::request;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::net::SocketAddr;
 
 /// The secret that this group of controllers shares with its brokers and operators.
@@ -41,7 +41,7 @@ impl ControllerAccess {
     }
 
     /// The answer to a request that is refused, or that asks for a challenge. `None`: the request may be executed.
-    pub(super) fn answer(&self, connection: &Connection, request: &Command) -> Option<Command> {
+    pub(super) fn answer(&self, connection: &Connection, request: &Frame) -> Option<Frame> {
         if self.readers == Readers::Everybody && only_reads(request.code) {
             return None;
         }
@@ -84,18 +84,18 @@ mod tests {
         )
     }
 
-    fn signed(key: &str, secret: &str) -> Command {
-        let mut it = Command::request(request::CLEAN_BROKER_DATA).with_ext("brokerName", "a");
+    fn signed(key: &str, secret: &str) -> Frame {
+        let mut it = Frame::request(request::CLEAN_BROKER_DATA).with_ext("brokerName", "a");
         proto::acl::sign(&mut it, key, secret);
         it
     }
 
-    fn refusal_by(access: &ControllerAccess, request: &Command) -> Option<String> {
+    fn refusal_by(access: &ControllerAccess, request: &Frame) -> Option<String> {
         let (connection, _pushed) = Connection::detached(([127, 0, 0, 1], 1).into());
         access.answer(&connection, request).map(|it| format!("{} {}", it.code, it.remark.unwrap_or_default()))
     }
 
-    fn refusal(request: &Command) -> Option<String> {
+    fn refusal(request: &Frame) -> Option<String> {
         refusal_by(&access(), request)
     }
 
@@ -112,23 +112,23 @@ mod tests {
              $ROCKETMQ_HOME/conf/tools.yml, Java brokers from innerClientAuthenticationCredentials, Baton from \
              controllerAccessKey and controllerSecretKey"
         ]
-        .assert_eq(&refusal(&Command::request(request::CLEAN_BROKER_DATA)).unwrap());
+        .assert_eq(&refusal(&Frame::request(request::CLEAN_BROKER_DATA)).unwrap());
     }
 
     #[test]
     fn reading_is_open_and_everything_is_where_there_is_no_secret() {
-        assert_eq!(refusal(&Command::request(request::CONTROLLER_GET_SYNC_STATE_DATA)), None);
-        assert!(refusal(&Command::request(request::BROKER_HEARTBEAT)).is_some());
-        assert!(refusal(&Command::request(request::CONTROLLER_GET_NEXT_BROKER_ID)).is_some());
-        assert!(refusal(&Command::request(31_999)).is_some(), "a code of tomorrow");
+        assert_eq!(refusal(&Frame::request(request::CONTROLLER_GET_SYNC_STATE_DATA)), None);
+        assert!(refusal(&Frame::request(request::BROKER_HEARTBEAT)).is_some());
+        assert!(refusal(&Frame::request(request::CONTROLLER_GET_NEXT_BROKER_ID)).is_some());
+        assert!(refusal(&Frame::request(31_999)).is_some(), "a code of tomorrow");
         let strict = ControllerAccess { readers: Readers::Members, ..access() };
         for code in [1004, 1005, 1006, 1010, 1012] {
-            let mut question = Command::request(code);
+            let mut question = Frame::request(code);
             assert!(refusal_by(&strict, &question).is_some(), "{code}");
             proto::acl::sign(&mut question, "operator", "12345678");
             assert_eq!(refusal_by(&strict, &question), None, "RocketMQ's brokers and tools ask {code}");
         }
         let everybody = ControllerAccess::new(None, Vec::new(), Readers::Everybody);
-        assert_eq!(refusal_by(&everybody, &Command::request(request::CLEAN_BROKER_DATA)), None);
+        assert_eq!(refusal_by(&everybody, &Frame::request(request::CLEAN_BROKER_DATA)), None);
     }
 }

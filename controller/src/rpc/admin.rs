@@ -8,13 +8,13 @@ use node::properties::{self, NotChanged, write_settings};
 use proto::BrokerId;
 use proto::code::response;
 use proto::header::CleanBrokerDataRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tracing::info;
 
 impl Service {
-    pub(super) async fn clean_broker_data(&self, request: &Command) -> Result<Command, Failure> {
+    pub(super) async fn clean_broker_data(&self, request: &Frame) -> Result<Frame, Failure> {
         self.leader.term()?;
         let request: CleanBrokerDataRequest = request.header()?;
         let living =
@@ -27,20 +27,20 @@ impl Service {
             Failure::Text(response::CONTROLLER_INVALID_CLEAN_BROKER_METADATA, text)
         })?;
         match self.leader.clean(request.broker_name, ids, living).await? {
-            Outcome::Cleaned => Ok(Command::response(response::SUCCESS)),
-            Outcome::Refused(why) => Ok(Command::error(code_of(&why), why.to_string())),
+            Outcome::Cleaned => Ok(Frame::response(response::SUCCESS)),
+            Outcome::Refused(why) => Ok(Frame::error(code_of(&why), why.to_string())),
             other => Err(unexpected(&other)),
         }
     }
 
     /// This controller's effective configuration, sorted.
-    pub(super) fn get_config(&self) -> Command {
-        Command::response(response::SUCCESS).with_body(sorted(&node::properties::print(&**self.config.load())))
+    pub(super) fn get_config(&self) -> Frame {
+        Frame::response(response::SUCCESS).with_body(sorted(&node::properties::print(&**self.config.load())))
     }
 
     /// Changes the settings of this controller only, as RocketMQ does. Baton's tool prints the answer's body,
     /// RocketMQ's does not read it.
-    pub(super) async fn update_config(&self, request: &Command) -> Result<Command, Failure> {
+    pub(super) async fn update_config(&self, request: &Frame) -> Result<Frame, Failure> {
         let refuse = |text: String| Failure::Text(response::SYSTEM_ERROR, text);
         let body = std::str::from_utf8(&request.body).map_err(|e| refuse(format!("body of request 1009: {e}")))?;
         let current = self.config.load_full();
@@ -77,7 +77,7 @@ impl Service {
             let written = written.map_err(std::io::Error::other).and_then(|it| it);
             written.map_err(|e| refuse(format!("changed, but not written to configStorePath: {e}")))?;
         }
-        Ok(Command::response(response::SUCCESS).with_body(told))
+        Ok(Frame::response(response::SUCCESS).with_body(told))
     }
 }
 

@@ -14,7 +14,7 @@ use proto::header::{
     RegisterBrokerToControllerRequest, RegisterBrokerToControllerResponse,
 };
 use proto::release::{Release, format_version_in, with_format_version};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 
 /// The priority of a broker that reports none, as in RocketMQ.
@@ -33,11 +33,11 @@ pub struct BrokerRequests<'a, E> {
 
 impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
     /// Answers the requests 1001 to 1004, 1012 and 1013. A failure is an answer with its code.
-    pub async fn answer(&self, command: &Command) -> Command {
+    pub async fn answer(&self, command: &Frame) -> Frame {
         self.try_answer(command).await.unwrap_or_else(Failure::answer)
     }
 
-    pub(super) async fn try_answer(&self, command: &Command) -> Result<Command, Failure> {
+    pub(super) async fn try_answer(&self, command: &Frame) -> Result<Frame, Failure> {
         match command.code {
             request::CONTROLLER_ALTER_SYNC_STATE_SET => self.alter_sync_state_set(command).await,
             request::CONTROLLER_ELECT_MASTER => self.elect_master(command).await,
@@ -46,18 +46,18 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
             request::CONTROLLER_GET_NEXT_BROKER_ID => self.next_broker_id(command).await,
             request::CONTROLLER_APPLY_BROKER_ID => self.apply_broker_id(command).await,
             code => {
-                Ok(Command::error(response::REQUEST_CODE_NOT_SUPPORTED, format!(" request type {code} not supported")))
+                Ok(Frame::error(response::REQUEST_CODE_NOT_SUPPORTED, format!(" request type {code} not supported")))
             }
         }
     }
 
-    async fn replica_info(&self, request: &Command) -> Result<Command, Failure> {
+    async fn replica_info(&self, request: &Frame) -> Result<Frame, Failure> {
         self.leader.term()?;
         let GetReplicaInfoRequest { broker_name, boot_id } = request.header()?;
         self.check_registered(&broker_name, boot_id).await?;
         let Some(set) = self.leader.summary(broker_name).await? else {
             let (code, text) = (response::CONTROLLER_BROKER_METADATA_NOT_EXIST, "Broker metadata is not existed");
-            return Ok(Command::error(code, text));
+            return Ok(Frame::error(code, text));
         };
         let header = GetReplicaInfoResponse {
             master_broker_id: set.master,
@@ -66,7 +66,7 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
             master_ha_address: set.master_ha_address.clone(),
             master_boot_id: set.master_boot_id.clone(),
         };
-        Ok(Command::response(response::SUCCESS).with_header(&header).with_body(json(&sync_state_set(&set))))
+        Ok(Frame::response(response::SUCCESS).with_header(&header).with_body(json(&sync_state_set(&set))))
     }
 
     /// Refuses the request of a process that has not registered with the set.
@@ -78,21 +78,21 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
         Ok(())
     }
 
-    async fn next_broker_id(&self, request: &Command) -> Result<Command, Failure> {
+    async fn next_broker_id(&self, request: &Frame) -> Result<Frame, Failure> {
         self.leader.term()?;
         let GetNextBrokerIdRequest { cluster_name, broker_name, promised_epoch, max_offset } = request.header()?;
         if let Some(end) = max_offset.filter(|_| broker_name.len() <= LONGEST_NAME) {
             self.leader.on_older_messages(broker_name.clone(), end).await;
         }
         let next = self.leader.next_broker_id(broker_name.clone(), promised_epoch).await?;
-        Ok(Command::response(response::SUCCESS).with_header(&GetNextBrokerIdResponse {
+        Ok(Frame::response(response::SUCCESS).with_header(&GetNextBrokerIdResponse {
             cluster_name: Some(cluster_name),
             broker_name: Some(broker_name),
             next_broker_id: Some(next),
         }))
     }
 
-    async fn apply_broker_id(&self, request: &Command) -> Result<Command, Failure> {
+    async fn apply_broker_id(&self, request: &Frame) -> Result<Frame, Failure> {
         self.leader.term()?;
         let release = Release::of_sender(request);
         let request: ApplyBrokerIdRequest = request.header()?;
@@ -117,13 +117,13 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
             at_ms: wall_ms(),
         };
         match self.leader.apply_broker_id(change).await? {
-            Outcome::BrokerIdApplied => Ok(Command::response(response::SUCCESS).with_header(&header)),
+            Outcome::BrokerIdApplied => Ok(Frame::response(response::SUCCESS).with_header(&header)),
             Outcome::Refused(why) => Ok(refused(&why, &header)),
             other => Err(unexpected(&other)),
         }
     }
 
-    async fn register(&self, request: &Command) -> Result<Command, Failure> {
+    async fn register(&self, request: &Frame) -> Result<Frame, Failure> {
         self.leader.term()?;
         let release = Release::of_sender(request);
         let remembered_version = format_version_in(request);
@@ -158,7 +158,7 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
             header.master_epoch = Some(summary.master_epoch);
             header.sync_state_set_epoch = Some(summary.sync_state_set_epoch);
         }
-        let answer = Command::response(response::SUCCESS).with_header(&header).with_body(body);
+        let answer = Frame::response(response::SUCCESS).with_header(&header).with_body(body);
         Ok(match version {
             Some(version) => with_format_version(answer, version),
             None => answer,
@@ -168,7 +168,7 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
 
 /// Takes a heartbeat, on every controller and in order of arrival. RocketMQ's brokers send it one-way. Baton's wait for
 /// the answer, which has the lease.
-pub(super) fn heartbeat(service: Arc<Service>, connection: u64, request: &Command) -> Reply {
+pub(super) fn heartbeat(service: Arc<Service>, connection: u64, request: &Frame) -> Reply {
     let raft_lease = if service.raft.lease_holds() { RaftLease::Held } else { RaftLease::NotHeld };
     let heartbeat = match decode_heartbeat(request, connection, &service.config.load(), raft_lease) {
         Ok(it) => it,
@@ -181,28 +181,28 @@ pub(super) fn heartbeat(service: Arc<Service>, connection: u64, request: &Comman
     let answer = service.monitor.heartbeat(heartbeat);
     Reply::Later(Box::pin(async move {
         let header = answer.await;
-        let answer = Command::error(response::SUCCESS, "Heart beat success").with_header(&header);
+        let answer = Frame::error(response::SUCCESS, "Heart beat success").with_header(&header);
         with_format_version(answer, service.raft.versions.current())
     }))
 }
 
 /// Decodes request 904, with defaults for what RocketMQ's brokers leave out. The error is the answer to a faulty one.
 pub fn decode_heartbeat(
-    request: &Command,
+    request: &Frame,
     connection: u64,
     config: &Config,
     raft_lease: RaftLease,
-) -> Result<Heartbeat, Command> {
+) -> Result<Heartbeat, Frame> {
     let it: BrokerHeartbeatRequest = match request.header() {
         Ok(it) => it,
         Err(why @ HeaderError::IllTyped { field: "brokerId", .. }) => {
             let text = format!("Heart beat with empty brokerId: {why}");
-            return Err(Command::error(response::CONTROLLER_INVALID_REQUEST, text));
+            return Err(Frame::error(response::CONTROLLER_INVALID_REQUEST, text));
         }
         Err(why) => return Err(Failure::Header(why).answer()),
     };
     let Some(id) = it.broker_id else {
-        return Err(Command::error(response::CONTROLLER_INVALID_REQUEST, "Heart beat with empty brokerId"));
+        return Err(Frame::error(response::CONTROLLER_INVALID_REQUEST, "Heart beat with empty brokerId"));
     };
     let default_timeout = config.default_heartbeat_timeout_mills as i64;
     let millis = |it: i64| it.clamp(0, LONGEST_TIMEOUT) as u64;

@@ -10,7 +10,7 @@ use node::clock::wall_ms;
 use proto::body::{BrokerMemberGroup, ElectMasterResponseBody, SyncStateSet};
 use proto::code::response;
 use proto::header::{AlterSyncStateSetRequest, AlterSyncStateSetResponse, ElectMasterRequest, ElectMasterResponse};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 /// A longer list names replicas that do not exist. It is refused before it gets into the log.
 const MOST_REPLICAS: usize = 1_024;
@@ -27,7 +27,7 @@ impl From<ElectError> for Failure {
 }
 
 impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
-    pub(super) async fn elect_master(&self, request: &Command) -> Result<Command, Failure> {
+    pub(super) async fn elect_master(&self, request: &Frame) -> Result<Frame, Failure> {
         self.leader.term()?;
         flag(request, UNCLEAN)?;
         let unclean =
@@ -52,7 +52,7 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
             Outcome::Elected(set, broker_addrs) => {
                 let (broker_name, cluster) = (set.broker_set.clone(), set.cluster.clone());
                 let group = BrokerMemberGroup { broker_addrs, broker_name, cluster };
-                Ok(elected(Command::response(response::SUCCESS), &set, Some(group)))
+                Ok(elected(Frame::response(response::SUCCESS), &set, Some(group)))
             }
             Outcome::MasterStillAlive(set) => {
                 let text = format!(
@@ -60,14 +60,14 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
                     set.master.unwrap_or_default(),
                     set.broker_set
                 );
-                Ok(elected(Command::error(response::CONTROLLER_MASTER_STILL_EXIST, text), &set, None))
+                Ok(elected(Frame::error(response::CONTROLLER_MASTER_STILL_EXIST, text), &set, None))
             }
             Outcome::Refused(why) => Ok(refused(&why, &ElectMasterResponse::default())),
             other => Err(unexpected(&other)),
         }
     }
 
-    pub(super) async fn alter_sync_state_set(&self, request: &Command) -> Result<Command, Failure> {
+    pub(super) async fn alter_sync_state_set(&self, request: &Frame) -> Result<Frame, Failure> {
         self.leader.term()?;
         let header: AlterSyncStateSetRequest = request.header()?;
         let body: SyncStateSet = serde_json::from_slice(&request.body).map_err(|e| {
@@ -93,7 +93,7 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
         match outcome {
             Outcome::Altered(it) => {
                 let header = AlterSyncStateSetResponse { new_sync_state_set_epoch: it.sync_state_set_epoch };
-                Ok(Command::response(response::SUCCESS).with_header(&header).with_body(json(&sync_state_set(&it))))
+                Ok(Frame::response(response::SUCCESS).with_header(&header).with_body(json(&sync_state_set(&it))))
             }
             Outcome::Refused(why) => Ok(refused(&why, &AlterSyncStateSetResponse::default())),
             other => Err(unexpected(&other)),
@@ -102,7 +102,7 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
 }
 
 /// The answer with the elected master. Brokers need the complete header and body with the codes 0 and 2011.
-fn elected(answer: Command, summary: &SetSummary, broker_member_group: Option<BrokerMemberGroup>) -> Command {
+fn elected(answer: Frame, summary: &SetSummary, broker_member_group: Option<BrokerMemberGroup>) -> Frame {
     let header = ElectMasterResponse {
         master_broker_id: summary.master,
         master_address: summary.master_address.clone(),

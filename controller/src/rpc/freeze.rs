@@ -9,11 +9,11 @@ use crate::replicas::{BrokerSet, Freeze, NoSuccessor, Outcome, RaftCommand};
 use node::clock::wall_ms;
 use proto::BrokerId;
 use proto::code::response;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 impl Service {
     /// For how many milliseconds the request freezes a replica, if it does.
-    pub(super) fn freeze_time(&self, request: &Command) -> Result<Option<i64>, Failure> {
+    pub(super) fn freeze_time(&self, request: &Frame) -> Result<Option<i64>, Failure> {
         let Some(text) = request.ext.get("forMills") else { return Ok(None) };
         self.require_version(OBSERVERS_AND_FREEZES, "a freeze")?;
         text.parse().ok().filter(|it| (0..=LONGEST_PAUSE_MS).contains(it)).map(Some).ok_or_else(|| {
@@ -22,7 +22,7 @@ impl Service {
         })
     }
 
-    pub(super) async fn freeze(&self, request: &Command) -> Result<Command, Failure> {
+    pub(super) async fn freeze(&self, request: &Frame) -> Result<Frame, Failure> {
         let id = request.ext.get("brokerId").and_then(|it| it.parse::<BrokerId>().ok());
         let (Some(name), Some(id), Some(ms)) = (request.ext.get("brokerName"), id, self.freeze_time(request)?) else {
             let text = "freeze: want brokerName, a number as brokerId, and forMills";
@@ -38,7 +38,7 @@ impl Service {
             _ if set.master == Some(id) => format!("frozen for {} s, but master until a switchover", ms / 1_000),
             _ => format!("frozen for {} s", ms / 1_000),
         };
-        Ok(Command::response(response::SUCCESS).with_body(format!("replica {id} of {name}: {state}\n")))
+        Ok(Frame::response(response::SUCCESS).with_body(format!("replica {id} of {name}: {state}\n")))
     }
 
     /// Freezes the master before its mastership moves, so that no later leader finds it replaced and not frozen.

@@ -8,14 +8,14 @@ use proto::Millis;
 use proto::body::HistoryLine;
 use proto::code::response;
 use proto::header::{BatonExplainRequest, BatonHistoryRequest, BatonLastHeartbeatRequest, BatonLastHeartbeatResponse};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 /// How many events an answer has, if the request does not say.
 const USUAL: i64 = 20;
 
 impl Service {
     /// The newest events, oldest first.
-    pub(super) async fn history(&self, request: &Command) -> Result<Command, Failure> {
+    pub(super) async fn history(&self, request: &Frame) -> Result<Frame, Failure> {
         let staleness = self.staleness(request)?;
         let BatonHistoryRequest { broker_name, most } = request.header()?;
         let most = most.unwrap_or(USUAL).max(0) as usize;
@@ -30,7 +30,7 @@ impl Service {
         Ok(success(staleness).with_body(json(&lines)))
     }
 
-    pub(super) async fn explain(&self, request: &Command) -> Result<Command, Failure> {
+    pub(super) async fn explain(&self, request: &Frame) -> Result<Frame, Failure> {
         self.leader.term()?;
         let BatonExplainRequest { broker_name, at_mills } = request.header()?;
         let set = self.known_set(&broker_name, None).await?;
@@ -39,11 +39,11 @@ impl Service {
         });
         let (health, waiting) = seen.await.unwrap_or_default();
         let text = explain::explain(&set, at_mills, &health, &waiting);
-        Ok(Command::response(response::SUCCESS).with_body(text))
+        Ok(Frame::response(response::SUCCESS).with_body(text))
     }
 
     /// When this controller last heard a replica, if it has. Every controller answers this.
-    pub(super) async fn last_heartbeat(&self, request: &Command) -> Result<Command, Failure> {
+    pub(super) async fn last_heartbeat(&self, request: &Frame) -> Result<Frame, Failure> {
         let BatonLastHeartbeatRequest { broker_name, broker_id, .. } = request.header()?;
         let seen = self.monitor.query(move |now, it| {
             (it.monitor.liveness.silent_for(now, &broker_name, broker_id), it.monitor.liveness.masters_heard(now))
@@ -51,7 +51,7 @@ impl Service {
         let (heard, masters) = seen.await.unwrap_or_default();
         let (heard_mills_ago, masters_heard) = (heard.map(|it| it as i64), Some(masters as i64));
         let header = BatonLastHeartbeatResponse { heard_mills_ago, masters_heard };
-        Ok(Command::response(response::SUCCESS).with_header(&header))
+        Ok(Frame::response(response::SUCCESS).with_header(&header))
     }
 
     async fn known_set(&self, broker_name: &str, staleness: Option<Millis>) -> Result<BrokerSet, Failure> {

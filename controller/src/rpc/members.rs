@@ -5,10 +5,10 @@ use super::{Failure, Service};
 use crate::raft::MembershipRequest;
 use proto::code::response;
 use proto::header::BatonControllersRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 impl Service {
-    pub(super) async fn controllers(&self, command: &Command) -> Result<Command, Failure> {
+    pub(super) async fn controllers(&self, command: &Frame) -> Result<Frame, Failure> {
         self.leader.term()?;
         let request: BatonControllersRequest = command.header()?;
         let refuse = |text: String| Failure::Text(response::CONTROLLER_INVALID_REQUEST, text);
@@ -45,7 +45,7 @@ impl Service {
                 self.raft.ask(ask.clone()).await?.map_err(|why| refuse(why.to_string()))?;
             }
         }
-        Ok(Command::response(response::SUCCESS).with_body(self.list_controllers()))
+        Ok(Frame::response(response::SUCCESS).with_body(self.list_controllers()))
     }
 
     /// The members as the leader sees them, one per line.

@@ -9,7 +9,7 @@ use node::clock::wall_ms;
 use proto::BrokerId;
 use proto::code::response;
 use proto::header::{DrainRequest, PauseRequest, RetireRequest, SwitchoverRequest, SwitchoverResponse};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 
 /// The longest pause or freeze, so that a forgotten one ends by itself.
@@ -38,7 +38,7 @@ impl From<SwitchError> for Failure {
 
 /// Refuses a field that is neither `true` nor `false`. RocketMQ reads anything but `true` as false. A typing error
 /// could then carry out a change that was only to be shown.
-pub(super) fn flag(request: &Command, field: &str) -> Result<(), Failure> {
+pub(super) fn flag(request: &Frame, field: &str) -> Result<(), Failure> {
     let is_flag = |it: &str| it.eq_ignore_ascii_case("true") || it.eq_ignore_ascii_case("false");
     match request.ext.get(field).filter(|it| !is_flag(it)) {
         None => Ok(()),
@@ -54,7 +54,7 @@ fn failed(text: String) -> Failure {
 }
 
 impl Service {
-    pub(super) async fn switchover(&self, request: &Command) -> Result<Command, Failure> {
+    pub(super) async fn switchover(&self, request: &Frame) -> Result<Frame, Failure> {
         self.leader.term()?;
         flag(request, "dryRun")?;
         let freeze = self.freeze_time(request)?;
@@ -68,7 +68,7 @@ impl Service {
         }
         if request.dry_run.unwrap_or(false) {
             let plan = self.leader.successor(&set, wanted).await?;
-            let answer = Command::response(response::SUCCESS).with_header(&planned(&set, &plan));
+            let answer = Frame::response(response::SUCCESS).with_header(&planned(&set, &plan));
             // The echo tells this release from one that would ignore the freeze.
             return Ok(match freeze {
                 Some(ms) => answer.with_ext("forMills", ms),
@@ -88,7 +88,7 @@ impl Service {
             elect_mills: Some(done.elected_in_ms as i64),
             ..planned(&set, &done.plan)
         };
-        Ok(Command::response(response::SUCCESS).with_header(&header))
+        Ok(Frame::response(response::SUCCESS).with_header(&header))
     }
 
     pub(super) async fn set(&self, broker_set: &str) -> Result<BrokerSet, Failure> {
@@ -100,7 +100,7 @@ impl Service {
 
     // ---- drain
 
-    pub(super) async fn drain(&self, request: &Command) -> Result<Command, Failure> {
+    pub(super) async fn drain(&self, request: &Frame) -> Result<Frame, Failure> {
         self.leader.term()?;
         flag(request, "drain")?;
         let request: DrainRequest = request.header()?;
@@ -120,7 +120,7 @@ impl Service {
             }
         }
         match failures {
-            0 => Ok(Command::response(response::SUCCESS).with_body(text)),
+            0 => Ok(Frame::response(response::SUCCESS).with_body(text)),
             _ => Err(failed(text.trim_end().to_owned())),
         }
     }
@@ -193,7 +193,7 @@ impl Service {
 
     // ---- removal
 
-    pub(super) async fn retire(&self, request: &Command) -> Result<Command, Failure> {
+    pub(super) async fn retire(&self, request: &Frame) -> Result<Frame, Failure> {
         self.leader.term()?;
         flag(request, "retire")?;
         let RetireRequest { broker_name: broker_set, broker_id: id, retire } = request.header()?;
@@ -214,12 +214,12 @@ impl Service {
             (Outcome::Refused(why), _) => return Err(Failure::Text(code_of(&why), why.to_string())),
             (other, _) => return Err(unexpected(&other)),
         };
-        Ok(Command::response(response::SUCCESS).with_body(text))
+        Ok(Frame::response(response::SUCCESS).with_body(text))
     }
 
     // ---- pause
 
-    pub(super) async fn pause(&self, request: &Command) -> Result<Command, Failure> {
+    pub(super) async fn pause(&self, request: &Frame) -> Result<Frame, Failure> {
         self.leader.term()?;
         let request: PauseRequest = request.header()?;
         if !(0..=LONGEST_PAUSE_MS).contains(&request.for_mills) {
@@ -245,7 +245,7 @@ impl Service {
                 other => return Err(unexpected(&other)),
             };
         }
-        Ok(Command::response(response::SUCCESS).with_body(text))
+        Ok(Frame::response(response::SUCCESS).with_body(text))
     }
 }
 

@@ -6,7 +6,7 @@ use crate::replicas::BrokerSet;
 use proto::body::{BrokerReplicasInfo, ReplicaIdentity, ReplicasInfo};
 use proto::code::response;
 use proto::header::GetMetadataInfoResponse;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{BrokerId, Millis};
 use std::collections::BTreeSet;
 
@@ -17,11 +17,11 @@ const MOST_NAMES: usize = 20_000;
 
 impl Service {
     /// Which controller leads. Every controller answers this, because brokers find the leader by it.
-    pub(super) fn metadata(&self) -> Command {
+    pub(super) fn metadata(&self) -> Frame {
         let leadership = self.raft.known_leadership();
         let members = self.raft.members();
         let leader = leadership.leader.and_then(|id| members.get(id));
-        let answer = Command::response(response::SUCCESS).with_header(&GetMetadataInfoResponse {
+        let answer = Frame::response(response::SUCCESS).with_header(&GetMetadataInfoResponse {
             group: Some(self.config.load().group().to_owned()),
             controller_leader_id: leader.map(|it| it.name.clone()),
             controller_leader_address: leader.map(|it| it.address.clone()),
@@ -34,7 +34,7 @@ impl Service {
 
     /// How stale this observer's answer may be, or `None` on the leader. Others answer nothing. Brokers never send
     /// `allowStale`, so they learn their roles only from the leader.
-    pub(super) fn staleness(&self, request: &Command) -> Result<Option<Millis>, Failure> {
+    pub(super) fn staleness(&self, request: &Frame) -> Result<Option<Millis>, Failure> {
         match self.leader.term() {
             Ok(_) => Ok(None),
             Err(_) if request.ext.get("allowStale") == Some("true") => {
@@ -55,7 +55,7 @@ impl Service {
         }
     }
 
-    pub(super) async fn sync_state_data(&self, request: &Command) -> Result<Command, Failure> {
+    pub(super) async fn sync_state_data(&self, request: &Frame) -> Result<Frame, Failure> {
         let staleness = self.staleness(request)?;
         if request.body.len() > LARGEST_BODY {
             let text = format!("a body of {} bytes: want at most {LARGEST_BODY}", request.body.len());
@@ -84,8 +84,8 @@ impl Service {
     }
 }
 
-pub(super) fn success(staleness: Option<Millis>) -> Command {
-    let answer = Command::response(response::SUCCESS);
+pub(super) fn success(staleness: Option<Millis>) -> Frame {
+    let answer = Frame::response(response::SUCCESS);
     match staleness {
         Some(ms) => answer.with_ext("staleMills", ms),
         None => answer,

@@ -7,7 +7,7 @@ mod served;
 
 use crate::config::Config;
 use node::remoting::{Client, ClientOptions};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
@@ -50,7 +50,7 @@ impl Rig {
 
     /// Sends a request. Returns the answer as `code remark {ext} body`.
     async fn told(&self, code: i32, ext: &[(&str, &str)], body: &str) -> String {
-        let request = ext.iter().fold(Command::request(code), |it, (key, value)| it.with_ext(key, value));
+        let request = ext.iter().fold(Frame::request(code), |it, (key, value)| it.with_ext(key, value));
         let request = request.with_body(body.as_bytes().to_vec());
         let it = self.client.call(&self.address, request, TIMEOUT).await.expect("answers");
         let ext = it.ext.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ");

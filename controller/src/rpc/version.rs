@@ -5,7 +5,7 @@ use crate::leader::Participant;
 use crate::replicas::RaftCommand;
 use proto::code::response;
 use proto::release::{FormatVersion, NEWEST_FORMAT};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 /// So many processes are named that keep the version from rising.
 const MOST_NAMED: usize = 10;
@@ -28,16 +28,16 @@ impl Service {
     }
 
     /// The version, and a line for each process.
-    pub(super) async fn show_version(&self) -> Result<Command, Failure> {
+    pub(super) async fn show_version(&self) -> Result<Frame, Failure> {
         let mut text = format!("format version {}\n", self.raft.read(|it| it.version()).await?);
         for Participant { name, release } in self.processes().await? {
             text += &format!("{name}\t{}\n", release.map_or("not heard".to_owned(), |it| it.to_string()));
         }
-        Ok(Command::response(response::SUCCESS).with_body(text))
+        Ok(Frame::response(response::SUCCESS).with_body(text))
     }
 
     /// Raises the version to the newest one that this controller knows, if all other processes know it too.
-    pub(super) async fn raise_version(&self) -> Result<Command, Failure> {
+    pub(super) async fn raise_version(&self) -> Result<Frame, Failure> {
         if self.raft.read(|it| it.version()).await? < NEWEST_FORMAT {
             let checked = check_raise(NEWEST_FORMAT, &self.processes().await?);
             checked.map_err(|why| Failure::Text(response::CONTROLLER_INVALID_REQUEST, why))?;

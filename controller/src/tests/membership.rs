@@ -32,7 +32,7 @@ impl Group {
     }
 
     async fn change(&self, action: &str, i: usize) -> String {
-        let request = Command::request(31020)
+        let request = Frame::request(31020)
             .with_ext("action", action)
             .with_ext("controllerId", format!("n{i}"))
             .with_ext("controllerAddress", &self.addresses[i]);
@@ -151,8 +151,8 @@ impl Group {
     }
 }
 
-pub(super) fn take_id(id: i64) -> Command {
-    Command::request(1013)
+pub(super) fn take_id(id: i64) -> Frame {
+    Frame::request(1013)
         .with_ext("clusterName", "c")
         .with_ext("brokerName", "a")
         .with_ext("appliedBrokerId", id)
@@ -179,7 +179,7 @@ async fn three_controllers_become_five_and_three_again() {
     }
     // The others know what the first three have written, and can write without the removed ones.
     group.ask(take_id(3), &[0]).await;
-    let next = group.ask(Command::request(1012).with_ext("clusterName", "c").with_ext("brokerName", "a"), &[0]).await;
+    let next = group.ask(Frame::request(1012).with_ext("clusterName", "c").with_ext("brokerName", "a"), &[0]).await;
     assert_eq!(&next.ext["nextBrokerId"], "4");
     for i in 2..5 {
         group.stop(i).await;
@@ -379,7 +379,7 @@ async fn the_last_disk_of_three_begins_a_new_group() {
     std::fs::remove_dir_all(dir(0)).expect("removes");
     std::fs::rename(&restored, dir(0)).expect("moves");
     group.launch(0, false).await.expect("starts alone");
-    let next = group.ask(Command::request(1012).with_ext("clusterName", "c").with_ext("brokerName", "a"), &[0]).await;
+    let next = group.ask(Frame::request(1012).with_ext("clusterName", "c").with_ext("brokerName", "a"), &[0]).await;
     assert_eq!(&next.ext["nextBrokerId"], "3");
     group.stop(0).await;
 }

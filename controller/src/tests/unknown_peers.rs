@@ -78,7 +78,7 @@ async fn no_stranger_raises_the_term_or_ends_a_controller() {
     assert!(called.accept().is_err(), "a controller has called a stranger");
     for i in 0..3 {
         assert!(group.raft(i).leadership().borrow().term < 1_000);
-        let peers = group.client.call(&group.addresses[i], Command::request(1005), TIMEOUT).await.expect("answers");
+        let peers = group.client.call(&group.addresses[i], Frame::request(1005), TIMEOUT).await.expect("answers");
         assert!(!peers.ext["peers"].contains("n9"), "{peers:?}");
     }
     group.works(2).await;

@@ -11,14 +11,14 @@ use std::io::Write;
 const BODY: &str = r#"{"filterServerList":["f"],"topicConfigSerializeWrapper":{"dataVersion":{"counter":1,"stateVersion":2,"timestamp":1700000000000},"mappingDataVersion":{"counter":0,"stateVersion":0,"timestamp":1700000000000},"topicConfigTable":{"T":{"attributes":{"message.type":"NORMAL"},"order":false,"perm":6,"readQueueNums":8,"topicFilterType":"SINGLE_TAG","topicName":"T","topicSysFlag":0,"writeQueueNums":8}},"topicQueueMappingDetailMap":{},"topicQueueMappingInfoMap":{"ST":{"bname":"broker-a","currIdMap":{0:0,1:1},"dirty":false,"epoch":1700000000000,"scope":"__global__","topic":"ST","totalQueues":8}}}}"#;
 const MAPPING: &str = r#"{"bname":"broker-a","currIdMap":{0:0,1:1},"dirty":false,"epoch":1700000000000,"scope":"__global__","topic":"ST","totalQueues":8}"#;
 
-fn request(version: i32, body: impl Into<bytes::Bytes>) -> Command {
+fn request(version: i32, body: impl Into<bytes::Bytes>) -> Frame {
     let fields =
         [("clusterName", "c"), ("brokerName", "broker-a"), ("brokerAddr", "10.0.0.1:10911"), ("brokerId", "0")];
-    let command = fields.iter().fold(Command::request(103), |it, (key, value)| it.with_ext(key, value));
-    Command { version, ..command.with_body(body) }
+    let command = fields.iter().fold(Frame::request(103), |it, (key, value)| it.with_ext(key, value));
+    Frame { version, ..command.with_body(body) }
 }
 
-fn summary(request: &Command) -> String {
+fn summary(request: &Frame) -> String {
     match Registration::decode(request, 1) {
         Ok(it) => format!(
             "version {} topics {:?} mappings {:?} filters {:?} timeout {}",

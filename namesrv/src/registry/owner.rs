@@ -13,7 +13,7 @@ use node::clock::monotonic_ms;
 use node::properties::write_settings;
 use node::remoting::Connection;
 use proto::code::response;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -72,8 +72,8 @@ struct Owner {
 /// A changed setting, with the answer that is sent once it is written.
 struct Unsaved {
     save: Save,
-    answer: Command,
-    reply: oneshot::Sender<Command>,
+    answer: Frame,
+    reply: oneshot::Sender<Frame>,
 }
 
 impl Owner {
@@ -119,7 +119,7 @@ impl Owner {
         use mpsc::error::TrySendError::{Closed, Full};
         if let Err(Full(change) | Closed(change)) = self.unsaved.try_send(change) {
             let why = "changed in memory, and not kept: too many changes wait to be written; repeat it in a while";
-            self.answer(change.reply, Command::error(response::SYSTEM_BUSY, why));
+            self.answer(change.reply, Frame::error(response::SYSTEM_BUSY, why));
         }
     }
 
@@ -188,12 +188,12 @@ async fn save(mut unsaved: mpsc::Receiver<Unsaved>, mut on_disk: Arc<KvConfig>) 
     }
 }
 
-fn not_saved(save: &Save, why: &str, answer: Command) -> Command {
+fn not_saved(save: &Save, why: &str, answer: Frame) -> Frame {
     let path = save.path.display();
     tracing::error!(%path, why, "cannot save");
     let remark = format!("changed in memory, but {path} cannot be written: {why}");
     match save.content {
-        Content::KeyValues(_, Keeping::IfPossible) => Command { remark: Some(remark), ..answer },
-        _ => Command::error(response::SYSTEM_ERROR, remark),
+        Content::KeyValues(_, Keeping::IfPossible) => Frame { remark: Some(remark), ..answer },
+        _ => Frame::error(response::SYSTEM_ERROR, remark),
     }
 }

@@ -10,11 +10,11 @@ use proto::header::{
     AddWritePermOfBrokerResponse, DeleteTopicInNamesrvRequest, GetTopicsByClusterRequest,
     WipeWritePermOfBrokerResponse, WritePermOfBrokerRequest,
 };
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use tracing::info;
 
 impl Nameserver {
-    pub(super) fn cluster_info(&self, asker: Asker, request: &Command) -> Command {
+    pub(super) fn cluster_info(&self, asker: Asker, request: &Frame) -> Frame {
         let asked = request.ext.get(WITH_ALIASES).is_some_and(|it| it == "true");
         let aliases = if asked { Aliases::Shown } else { Aliases::Hidden };
         let mut info = self.table.cluster_info(aliases);
@@ -23,7 +23,7 @@ impl Nameserver {
     }
 
     /// The order is kept with the key-value settings, so it outlasts the set's registrations and this process.
-    pub(super) fn wipe_write_permission(&mut self, request: &Command) -> Result<Answer> {
+    pub(super) fn wipe_write_permission(&mut self, request: &Frame) -> Result<Answer> {
         let WritePermOfBrokerRequest { broker_name: broker_set } = request.header()?;
         let wipe_topic_count = self.table.count_topics(&broker_set) as i32;
         let answer = success().with_header(&WipeWritePermOfBrokerResponse { wipe_topic_count });
@@ -34,7 +34,7 @@ impl Nameserver {
         Ok(self.change_kv(answer, Keeping::IfPossible, |kv| kv.put(WRITE_PERM_WIPED, &broker_set, Some("true".into()))))
     }
 
-    pub(super) fn add_write_permission(&mut self, request: &Command) -> Result<Answer> {
+    pub(super) fn add_write_permission(&mut self, request: &Frame) -> Result<Answer> {
         let WritePermOfBrokerRequest { broker_name: broker_set } = request.header()?;
         let add_topic_count = self.table.count_topics(&broker_set) as i32;
         let answer = success().with_header(&AddWritePermOfBrokerResponse { add_topic_count });
@@ -45,14 +45,14 @@ impl Nameserver {
         Ok(self.change_kv(answer, Keeping::IfPossible, |kv| kv.delete(WRITE_PERM_WIPED, &broker_set)))
     }
 
-    pub(super) fn all_topics(&self) -> Command {
+    pub(super) fn all_topics(&self) -> Frame {
         match self.config.enable_all_topic_list {
             true => topic_list(self.table.topics(), None),
             false => disabled(),
         }
     }
 
-    pub(super) fn topics_by_cluster(&self, request: &Command) -> Result {
+    pub(super) fn topics_by_cluster(&self, request: &Frame) -> Result {
         let header: GetTopicsByClusterRequest = request.header()?;
         Ok(match self.config.enable_topic_list {
             true => topic_list(self.table.topics_of_cluster(&header.cluster), None),
@@ -60,12 +60,12 @@ impl Nameserver {
         })
     }
 
-    pub(super) fn system_topics(&self, asker: Asker) -> Command {
+    pub(super) fn system_topics(&self, asker: Asker) -> Frame {
         let (topics, broker_addr) = self.table.system_topics(asker);
         topic_list(topics, broker_addr)
     }
 
-    pub(super) fn unit_topics(&self, request: &Command) -> Command {
+    pub(super) fn unit_topics(&self, request: &Frame) -> Frame {
         if !self.config.enable_topic_list {
             return disabled();
         }
@@ -78,7 +78,7 @@ impl Nameserver {
     }
 
     /// With its last route a topic also loses its order configuration, which would give the next one its queues.
-    pub(super) fn delete_topic(&mut self, request: &Command) -> Result<Answer> {
+    pub(super) fn delete_topic(&mut self, request: &Frame) -> Result<Answer> {
         let DeleteTopicInNamesrvRequest { topic, cluster_name } = request.header()?;
         self.table.delete_topic(&topic, cluster_name.as_deref().filter(|it| !it.is_empty()));
         info!(topic, cluster = cluster_name, "topic deleted from routes");
@@ -90,10 +90,10 @@ impl Nameserver {
     }
 }
 
-fn topic_list(topics: Vec<String>, broker_addr: Option<String>) -> Command {
+fn topic_list(topics: Vec<String>, broker_addr: Option<String>) -> Frame {
     success().with_body(proto::json::to_vec(&TopicList { topic_list: topics, broker_addr }))
 }
 
-fn disabled() -> Command {
-    Command::error(response::SYSTEM_ERROR, "disable")
+fn disabled() -> Frame {
+    Frame::error(response::SYSTEM_ERROR, "disable")
 }

@@ -10,13 +10,13 @@ use proto::header::{
     BrokerHeartbeatRequest, GetBrokerMemberGroupRequest, QueryDataVersionRequest, QueryDataVersionResponse,
     RegisterBrokerResponse, RegisterTopicRequest, UnregisterBrokerRequest,
 };
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use tracing::{info, warn};
 
 /// The result of a registration.
 #[derive(Debug)]
 pub(crate) enum Registering {
-    Answered(Command),
+    Answered(Frame),
     /// Another address holds the broker's id. See [`Registered::Contested`].
     Contested {
         holder: String,
@@ -55,11 +55,11 @@ impl Nameserver {
                      replica of the same set, give one of them another brokerName"
                 );
                 let header = RegisterBrokerResponse { superseded_by: Some(holder), ..Default::default() };
-                Registering::Answered(Command::error(response::SUCCESS, remark).with_header(&header))
+                Registering::Answered(Frame::error(response::SUCCESS, remark).with_header(&header))
             }
             Registered::Full => Registering::Answered(full()),
             Registered::Incomplete => {
-                Registering::Answered(Command::error(response::SYSTEM_ERROR, "register broker failed"))
+                Registering::Answered(Frame::error(response::SYSTEM_ERROR, "register broker failed"))
             }
             Registered::Contested { holder, connection } => {
                 Registering::Contested { holder, connection, registration: Box::new(registration) }
@@ -67,7 +67,7 @@ impl Nameserver {
         }
     }
 
-    pub(super) fn unregister_broker(&mut self, now: Millis, request: &Command) -> Result {
+    pub(super) fn unregister_broker(&mut self, now: Millis, request: &Frame) -> Result {
         let header: UnregisterBrokerRequest = request.header()?;
         let member =
             Member { cluster: header.cluster_name, address: header.broker_addr, broker_set: header.broker_name };
@@ -76,13 +76,13 @@ impl Nameserver {
         Ok(success())
     }
 
-    pub(super) fn broker_heartbeat(&mut self, now: Millis, request: &Command) -> Result {
+    pub(super) fn broker_heartbeat(&mut self, now: Millis, request: &Frame) -> Result {
         let header: BrokerHeartbeatRequest = request.header()?;
         self.table.heartbeat(now, &header.cluster_name, &header.broker_addr);
         Ok(success())
     }
 
-    pub(super) fn query_data_version(&mut self, now: Millis, request: &Command) -> Result {
+    pub(super) fn query_data_version(&mut self, now: Millis, request: &Frame) -> Result {
         let header: QueryDataVersionRequest = request.header()?;
         // A version has three numbers. All registrations would wait while a long body is read.
         let body = &request.body[..request.body.len().min(1024)];
@@ -96,18 +96,18 @@ impl Nameserver {
         })
     }
 
-    pub(super) fn broker_member_group(&self, request: &Command) -> Result {
+    pub(super) fn broker_member_group(&self, request: &Frame) -> Result {
         let header: GetBrokerMemberGroupRequest = request.header()?;
         let group = self.table.members(&header.cluster_name.unwrap_or_default(), &header.broker_name);
         let body = proto::json::to_vec(&GetBrokerMemberGroupResponseBody { broker_member_group: Some(group) });
         // Java's answer has this remark although it is a success.
-        Ok(Command::error(response::SUCCESS, "not set any response code").with_body(body))
+        Ok(Frame::error(response::SUCCESS, "not set any response code").with_body(body))
     }
 
-    pub(super) fn register_topic(&mut self, request: &Command) -> Result {
+    pub(super) fn register_topic(&mut self, request: &Frame) -> Result {
         let header: RegisterTopicRequest = request.header()?;
         if header.topic.len() > crate::registration::LONGEST_NAME {
-            return Ok(Command::error(response::SYSTEM_ERROR, "the topic's name is too long"));
+            return Ok(Frame::error(response::SYSTEM_ERROR, "the topic's name is too long"));
         }
         if let Ok(route) = proto::json::from_request::<TopicRouteData>(&request.body)
             && !self.table.register_topic(&header.topic, route.queue_datas)
@@ -125,11 +125,11 @@ impl Nameserver {
     }
 }
 
-fn full() -> Command {
+fn full() -> Frame {
     let remark = format!(
         "the routes of this nameserver would take more than {} MiB: delete unused topics, and look for broker sets \
          that are not yours (clusterList)",
         size::LARGEST >> 20
     );
-    Command::error(response::SYSTEM_ERROR, remark)
+    Frame::error(response::SYSTEM_ERROR, remark)
 }

@@ -4,7 +4,7 @@ use super::{Nameserver, success};
 use crate::route::Round;
 use proto::Millis;
 use proto::code::response;
-use proto::remoting::{Command, MAX_FRAME};
+use proto::remoting::{Frame, MAX_FRAME};
 use serde::Serialize;
 use tracing::{info, warn};
 
@@ -19,22 +19,20 @@ pub(crate) struct Peer {
 }
 
 impl Nameserver {
-    pub(super) fn peer_routes(&self, now: Millis, request: &Command) -> Command {
+    pub(super) fn peer_routes(&self, now: Millis, request: &Frame) -> Frame {
         let answer = success().with_ext(INSTANCE, &self.instance);
         if request.ext.get(INSTANCE) == Some(&self.instance) {
             return answer;
         }
         let known = match proto::json::from_request(&request.body) {
             Ok(known) => known,
-            Err(why) => return Command::error(response::SYSTEM_ERROR, format!("the versions in the body: {why}")),
+            Err(why) => return Frame::error(response::SYSTEM_ERROR, format!("the versions in the body: {why}")),
         };
         match self.table.report(now, &known).map(|it| proto::json::to_vec(&it)) {
             // The header needs room, too.
             Some(body) if body.len() < MAX_FRAME - 1024 => answer.with_body(body),
-            Some(_) => {
-                Command::error(response::SYSTEM_ERROR, "the routes do not fit into a frame: delete unused topics")
-            }
-            None => Command::error(response::REQUEST_CODE_NOT_SUPPORTED, "this nameserver has no namesrvPeers"),
+            Some(_) => Frame::error(response::SYSTEM_ERROR, "the routes do not fit into a frame: delete unused topics"),
+            None => Frame::error(response::REQUEST_CODE_NOT_SUPPORTED, "this nameserver has no namesrvPeers"),
         }
     }
 

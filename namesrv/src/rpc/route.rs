@@ -8,16 +8,16 @@ use proto::alias::WITH_ALIASES;
 use proto::code::response;
 use proto::header::GetRouteInfoRequest;
 use proto::network::REGISTERED_ADDRESSES;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::route_json::{self, Form};
 
 impl Nameserver {
-    pub(super) fn route_info(&self, now: Millis, asker: Asker, request: &Command) -> Result {
+    pub(super) fn route_info(&self, now: Millis, asker: Asker, request: &Frame) -> Result {
         let header: GetRouteInfoRequest = request.header()?;
         if self.config.need_wait_for_service
             && now.saturating_sub(self.started) < self.config.wait_seconds_for_service.saturating_mul(1000)
         {
-            return Ok(Command::error(response::SYSTEM_ERROR, "name server not ready"));
+            return Ok(Frame::error(response::SYSTEM_ERROR, "name server not ready"));
         }
         // Java looks up a missing topic as `null`, and prints it so.
         let topic = header.topic.as_deref().unwrap_or("null");
@@ -29,7 +29,7 @@ impl Nameserver {
                 "No topic route info in name server for the topic: {topic}\n\
                  See https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details."
             );
-            return Ok(Command::error(response::TOPIC_NOT_EXIST, remark));
+            return Ok(Frame::error(response::TOPIC_NOT_EXIST, remark));
         };
         if !is_of_broker {
             self.table.replace_addresses(&mut route.broker_datas, asker);

@@ -4,14 +4,14 @@ use super::{Answer, Content, Nameserver, Save, success};
 use crate::Config;
 use node::properties::{NotChanged, saved_for_restart};
 use proto::code::response;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 impl Nameserver {
-    pub(super) fn update_config(&mut self, request: &Command) -> Answer {
+    pub(super) fn update_config(&mut self, request: &Frame) -> Answer {
         let (config, changes) = match self.config.updated(&String::from_utf8_lossy(&request.body)) {
             Ok(it) => it,
-            Err(e @ NotChanged::BlackListed) => return Command::error(response::NO_PERMISSION, e.to_string()).into(),
-            Err(e) => return Command::error(response::SYSTEM_ERROR, e.to_string()).into(),
+            Err(e @ NotChanged::BlackListed) => return Frame::error(response::NO_PERMISSION, e.to_string()).into(),
+            Err(e) => return Frame::error(response::SYSTEM_ERROR, e.to_string()).into(),
         };
         for (key, value) in &changes {
             tracing::info!(key, value, "an operator has changed the configuration");
@@ -39,7 +39,7 @@ impl Nameserver {
         }
     }
 
-    pub(super) fn get_config(&self) -> Command {
+    pub(super) fn get_config(&self) -> Frame {
         success().with_body(sorted(&node::properties::print(&self.config)))
     }
 }

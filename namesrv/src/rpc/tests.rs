@@ -8,7 +8,7 @@ use proto::header::RegisterBrokerRequest;
 
 impl Nameserver {
     /// Does what the registry does, if no broker contests a name.
-    fn answer(&mut self, now: Millis, from: ConnectionId, request: &Command) -> Answer {
+    fn answer(&mut self, now: Millis, from: ConnectionId, request: &Frame) -> Answer {
         if request.code != request::REGISTER_BROKER {
             let asker = Asker { ip: [10, 0, 0, 9].into(), reached: [10, 0, 0, 1].into(), connection: from };
             return self.read(now, asker, request).map_or_else(|| self.change(now, request), Answer::from);
@@ -16,7 +16,7 @@ impl Nameserver {
         match Registration::decode(request, from).map(|it| self.register_broker(now, it)) {
             Ok(Registering::Answered(answer)) => answer.into(),
             Ok(contested) => panic!("{contested:?}"),
-            Err(e) => Command::error(response::SYSTEM_ERROR, e.to_string()).into(),
+            Err(e) => Frame::error(response::SYSTEM_ERROR, e.to_string()).into(),
         }
     }
 }
@@ -25,11 +25,11 @@ const BROKER: ConnectionId = 1;
 const CLIENT: ConnectionId = 2;
 
 /// Compares the answer with `expect`: code, remark, fields and body, each on its own line.
-fn check(nameserver: &mut Nameserver, request: Command, expect: Expect) {
+fn check(nameserver: &mut Nameserver, request: Frame, expect: Expect) {
     expect.assert_eq(&ask(nameserver, &request));
 }
 
-fn ask(nameserver: &mut Nameserver, request: &Command) -> String {
+fn ask(nameserver: &mut Nameserver, request: &Frame) -> String {
     let it = nameserver.answer(10_000, CLIENT, request).command;
     let mut text = format!("{}", it.code);
     for part in it.remark.iter().cloned().chain((!it.ext.is_empty()).then(|| format!("{:?}", it.ext))) {
@@ -50,7 +50,7 @@ fn whole(answer: Answer) -> String {
     }
 }
 
-fn registration(id: i64, address: &str, state_version: i64) -> Command {
+fn registration(id: i64, address: &str, state_version: i64) -> Frame {
     let header = RegisterBrokerRequest {
         cluster_name: "c".into(),
         broker_name: "broker-a".into(),
@@ -71,7 +71,7 @@ fn registration(id: i64, address: &str, state_version: i64) -> Command {
         ..TopicConfigSerializeWrapper::default()
     };
     let body = RegisterBrokerBody { topic_config_serialize_wrapper: wrapper, ..RegisterBrokerBody::default() };
-    Command::request(request::REGISTER_BROKER).with_header(&header).with_body(proto::json::to_vec(&body))
+    Frame::request(request::REGISTER_BROKER).with_header(&header).with_body(proto::json::to_vec(&body))
 }
 
 fn with_master() -> Nameserver {
@@ -81,8 +81,8 @@ fn with_master() -> Nameserver {
     nameserver
 }
 
-fn request(code: i32, fields: &[(&str, &str)]) -> Command {
-    fields.iter().fold(Command::request(code), |it, (key, value)| it.with_ext(key, value))
+fn request(code: i32, fields: &[(&str, &str)]) -> Frame {
+    fields.iter().fold(Frame::request(code), |it, (key, value)| it.with_ext(key, value))
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn an_alias_is_shown_to_those_who_ask_for_it() {
 #[test]
 fn a_route_has_two_forms_chosen_by_the_askers_version() {
     let mut ns = with_master();
-    let ask_route = |version, fields: &[(&str, &str)]| Command { version, ..request(105, fields) };
+    let ask_route = |version, fields: &[(&str, &str)]| Frame { version, ..request(105, fields) };
     let standard = expect![[r#"
         0
         {"brokerDatas":[{"brokerAddrs":{"0":"10.0.0.1:10911"},"brokerName":"broker-a","cluster":"c","enableActingMaster":false}],"filterServerTable":{},"queueDatas":[{"brokerName":"broker-a","perm":6,"readQueueNums":8,"topicSysFlag":0,"writeQueueNums":8}]}"#]];
@@ -404,21 +404,21 @@ fn key_value_settings() {
 #[test]
 fn settings_change_at_run_time() {
     let mut ns = Nameserver::default();
-    let answer = ns.answer(0, CLIENT, &Command::request(318).with_body("enableTopicList=false\n"));
+    let answer = ns.answer(0, CLIENT, &Frame::request(318).with_body("enableTopicList=false\n"));
     let saved = whole(answer);
     assert!(saved.contains("enableTopicList=false\n"), "{saved}");
     assert!(saved.lines().is_sorted(), "{saved}");
     assert!(ask(&mut ns, &request(319, &[])).contains("\nenableTopicList=false\n"));
     check(
         &mut ns,
-        Command::request(318).with_body("kvConfigPath=/x"),
+        Frame::request(318).with_body("kvConfigPath=/x"),
         expect![[r#"
         16
         Can not update config in black list."#]],
     );
     check(
         &mut ns,
-        Command::request(318).with_body("enableTopicList=perhaps"),
+        Frame::request(318).with_body("enableTopicList=perhaps"),
         expect![[r#"
         1
         nothing was changed: `enableTopicList=perhaps`: want true or false"#]],
@@ -430,9 +430,9 @@ fn a_nameserver_with_a_file_keeps_all_changes_there() {
     let config = crate::Config { file: Some("namesrv.conf".into()), ..Default::default() };
     let mut ns = Nameserver { config, ..Default::default() };
     for text in ["enableTopicList=false", "waitSecondsForService=7", "enableTopicList=true"] {
-        assert_eq!(ns.answer(0, CLIENT, &Command::request(318).with_body(text)).command.code, 0);
+        assert_eq!(ns.answer(0, CLIENT, &Frame::request(318).with_body(text)).command.code, 0);
     }
-    let last = ns.answer(0, CLIENT, &Command::request(318).with_body("orderMessageEnable=true")).save.unwrap();
+    let last = ns.answer(0, CLIENT, &Frame::request(318).with_body("orderMessageEnable=true")).save.unwrap();
     let changes = [("enableTopicList", "true"), ("orderMessageEnable", "true"), ("waitSecondsForService", "7")];
     let changes = changes.map(|(key, value)| (key.to_owned(), value.to_owned()));
     assert_eq!(last, Save { path: "namesrv.conf".into(), content: Content::Settings(changes.into()) });

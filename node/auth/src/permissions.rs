@@ -14,7 +14,7 @@ use proto::code::request::*;
 use proto::header::Field;
 use proto::json::{JsonError, from_request};
 use proto::message::parse_offset_message_id;
-use proto::remoting::{Command, PackedFields};
+use proto::remoting::{Frame, PackedFields};
 use proto::topic::{RETRY_PREFIX, is_system_topic, reply_topic, retry_topic};
 use proto::{Offset, batch, light_queue};
 use std::borrow::Cow;
@@ -23,7 +23,7 @@ use std::net::IpAddr;
 
 /// A request as it reached this process.
 pub struct Received<'a> {
-    pub command: &'a Command,
+    pub command: &'a Frame,
     /// The address that the client's connection comes from. The client must not be able to choose it.
     pub from: IpAddr,
     /// The client that a proxy names. The proxy need not be trusted, so this only takes rights away.
@@ -49,7 +49,7 @@ impl<'a> Received<'a> {
     }
 
     /// A request to a process without messages and topics.
-    pub fn without_store(command: &'a Command, from: IpAddr) -> Received<'a> {
+    pub fn without_store(command: &'a Frame, from: IpAddr) -> Received<'a> {
         Received {
             command,
             from,
@@ -411,7 +411,7 @@ impl<'a> Needs<'a> {
     }
 
     /// The message also appears in the light queues that its properties name. In a batch each message has its own.
-    fn light_queues(&mut self, request: &Command, fields: &SendFields) -> Result<(), JsonError> {
+    fn light_queues(&mut self, request: &Frame, fields: &SendFields) -> Result<(), JsonError> {
         let field = |name| self.ext.get(name).unwrap_or("");
         // The broker reads the field in the same way, so no message of a batch escapes this check.
         let inner = match bool::parse(field(fields.batch)) {
@@ -455,7 +455,7 @@ impl<'a> Needs<'a> {
 mod tests {
     use super::*;
 
-    fn needed(request: Command) -> String {
+    fn needed(request: Frame) -> String {
         let check = |it: &Check| {
             let actions: Vec<_> = it.any_of.iter().map(|it| it.name()).collect();
             format!("{}:{} {}", it.kind.name(), it.name, actions.join("/"))
@@ -478,15 +478,15 @@ mod tests {
         }
     }
 
-    fn with(code: i32, fields: &[(&str, &str)]) -> Command {
-        fields.iter().fold(Command::request(code), |it, (key, value)| it.with_ext(key, value))
+    fn with(code: i32, fields: &[(&str, &str)]) -> Frame {
+        fields.iter().fold(Frame::request(code), |it, (key, value)| it.with_ext(key, value))
     }
 
     #[test]
     fn a_batch_with_too_many_light_queues_is_refused_unchecked() {
         let properties = format!("INNER_MULTI_DISPATCH\u{1}{}", ["%LMQ%a"; 1_000].join(","));
         let message = batch::BatchMessage { properties, ..Default::default() };
-        let send = Command::request(SEND_BATCH_MESSAGE).with_ext("b", "T").with_ext("m", true);
+        let send = Frame::request(SEND_BATCH_MESSAGE).with_ext("b", "T").with_ext("m", true);
         let of = |count| needed(send.clone().with_body(batch::encode(&vec![message.clone(); count]).unwrap()));
         assert_eq!([of(20), of(21)], ["Topic:T Pub, Topic:%LMQ%a Pub", "undecodable"]);
     }
@@ -568,7 +568,7 @@ mod tests {
 
     #[test]
     fn requests_about_many_things_need_rights_for_each() {
-        let of = |code, body: &'static str| needed(Command::request(code).with_body(body));
+        let of = |code, body: &'static str| needed(Frame::request(code).with_body(body));
         let heartbeat = r#"{"clientID":"c","consumerDataSet":[{"groupName":"g","subscriptionDataSet":
             [{"topic":"T"},{"topic":"%RETRY%g_T"},{"topic":"%RETRY%g"}]}],"producerDataSet":[{"groupName":"p"}]}"#;
         assert_eq!(of(HEART_BEAT, heartbeat), "Topic:T Sub, Group:g Sub");
@@ -588,7 +588,7 @@ mod tests {
     fn a_request_about_very_many_things_is_checked_in_moments() {
         let topics: Vec<_> = (0..99_000).map(|it| format!(r#"{{"topic":"{it}"}}"#)).collect();
         let body = format!(r#"{{"consumerDataSet":[{{"subscriptionDataSet":[{}]}}]}}"#, topics.join(","));
-        let request = Command::request(HEART_BEAT).with_body(body);
+        let request = Frame::request(HEART_BEAT).with_body(body);
         let received = Received::without_store(&request, [1, 2, 3, 4].into());
         let began = std::time::Instant::now();
         assert_eq!(permissions_of(&received, "C").map(|it| it.len()), Ok(99_001));

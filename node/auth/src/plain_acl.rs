@@ -17,7 +17,7 @@ use address::AddressPattern;
 use proto::acl::{ACCESS_KEY, SigningKey};
 use proto::code::request::*;
 use proto::printable;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::topic::TRACE_TOPIC;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -136,7 +136,7 @@ impl PlainAcl {
     }
 
     /// Whether the account that the request names has signed it. White lists also admit requests without a signature.
-    pub fn is_signed(&self, request: &proto::remoting::Command) -> bool {
+    pub fn is_signed(&self, request: &proto::remoting::Frame) -> bool {
         let account = request.ext.get(ACCESS_KEY).and_then(|name| self.accounts.get(name));
         account.is_some_and(|it| has_signed(&it.key, request))
     }
@@ -155,7 +155,7 @@ impl PlainAcl {
 }
 
 /// Every account may write message traces.
-fn is_trace(request: &Command) -> bool {
+fn is_trace(request: &Frame) -> bool {
     let topic = match request.code {
         SEND_MESSAGE => "topic",
         SEND_MESSAGE_V2 | SEND_BATCH_MESSAGE => "b",

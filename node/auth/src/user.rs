@@ -3,7 +3,7 @@
 use crate::directory::Refused;
 use proto::acl::SigningKey;
 use proto::body::UserInfo;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::fmt;
 
 /// Fields that some clients send and do not sign: Go's its token, which Java's signs, Java's its zone, and Java's up to
@@ -86,12 +86,12 @@ impl User {
     }
 
     /// Whether this user has signed the request, with a client in any language.
-    pub fn has_signed(&self, request: &Command) -> bool {
+    pub fn has_signed(&self, request: &Frame) -> bool {
         has_signed(&self.key, request)
     }
 }
 
-pub(crate) fn has_signed(key: &SigningKey, request: &Command) -> bool {
+pub(crate) fn has_signed(key: &SigningKey, request: &Frame) -> bool {
     let is_there = |field: &&str| request.ext.contains_key(field);
     let fits_without = |fields: &&[&str]| fields.iter().any(is_there) && key.verify(request, fields);
     key.verify(request, &[]) || [&UNSIGNED[1..], &UNSIGNED].iter().any(fits_without)
@@ -122,8 +122,8 @@ mod tests {
     use super::*;
     use proto::acl::{SIGNATURE, sign};
 
-    fn signed_then(add: &[(&str, &str)]) -> Command {
-        let mut request = Command::request(12).with_ext("topic", "T").with_body("body");
+    fn signed_then(add: &[(&str, &str)]) -> Frame {
+        let mut request = Frame::request(12).with_ext("topic", "T").with_body("body");
         sign(&mut request, "ak", "12345678");
         add.iter().fold(request, |request, (key, value)| request.with_ext(key, value))
     }
@@ -136,7 +136,7 @@ mod tests {
         assert!(user.has_signed(&signed_then(&[("_UNIQUE_KEY_QUERY", "true")])), "Java up to 4.9.3");
         assert!(user.has_signed(&signed_then(&[("SecurityToken", "t")])), "Go with a token");
         assert!(!user.has_signed(&signed_then(&[("queueId", "1")])), "a changed request");
-        let cpp = Command::request(105)
+        let cpp = Frame::request(105)
             .with_ext("AccessKey", "ak")
             .with_ext("OnsChannel", "ALIYUN")
             .with_ext("topic", "T")

@@ -23,14 +23,14 @@ fn hello(reached: &str) -> ChallengeRequest {
 
 /// The client's session after its question for a challenge; `None` if the server gave none.
 fn open(access: &Access, connection: &Connection, hello: &ChallengeRequest) -> Option<Session> {
-    let asked = Command::request(request::BATON_CHALLENGE).with_header(hello);
+    let asked = Frame::request(request::BATON_CHALLENGE).with_header(hello);
     let answer: ChallengeResponse = access.challenge(connection, &asked).expect("an answer").header().unwrap();
     let ChallengeRequest { access_key, nonce, dialled, reached } = hello.clone();
     Some(Session::new("12345678", &Agreed { access_key, nonce, challenge: answer.challenge?, dialled, reached }))
 }
 
-fn pause() -> Command {
-    Command::request(request::BATON_PAUSE).with_ext("brokerName", "a").with_ext("forMills", 1)
+fn pause() -> Frame {
+    Frame::request(request::BATON_PAUSE).with_ext("brokerName", "a").with_ext("forMills", 1)
 }
 
 #[test]
@@ -77,12 +77,12 @@ fn a_signature_for_another_address_is_refused() {
 #[test]
 fn rocketmqs_signature_does_for_rocketmqs_requests_only_and_not_at_all_where_it_is_refused() {
     let access = Access::new(Some(secret()), Vec::new());
-    let signed = |mut it: Command| {
+    let signed = |mut it: Frame| {
         proto::acl::sign(&mut it, "operators", "12345678");
         it
     };
-    let clean = Command::request(request::CLEAN_BROKER_DATA).with_ext("brokerName", "a");
-    let refusal = |it: &Command| access.refuse(&connection(), it).and_then(|it| it.remark);
+    let clean = Frame::request(request::CLEAN_BROKER_DATA).with_ext("brokerName", "a");
+    let refusal = |it: &Frame| access.refuse(&connection(), it).and_then(|it| it.remark);
     assert_eq!(refusal(&signed(clean.clone())), None);
     assert!(refusal(&signed(clean.clone().with_ext("leftOver", "x"))).unwrap().contains("`leftOver`"));
     assert!(refusal(&signed(pause())).unwrap().contains("can be cut into other requests"));
@@ -103,7 +103,7 @@ fn only_a_client_with_the_secret_gets_a_proof_and_that_fits_only_its_connection(
     let (access, here) = (Access::new(Some(secret()), vec!["controller-0:9878".into()]), connection());
     let hello = hello("10.0.0.1:9878");
     let proof = |session: &mut Session| {
-        let mut asked = Command::request(request::BATON_CHALLENGE).with_header(&hello);
+        let mut asked = Frame::request(request::BATON_CHALLENGE).with_header(&hello);
         session.sign(&mut asked);
         access.challenge(&here, &asked).unwrap().header::<ChallengeResponse>().unwrap().proof
     };

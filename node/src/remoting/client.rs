@@ -17,7 +17,7 @@ use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 use proto::code::response;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -88,7 +88,7 @@ pub enum CallError {
 }
 
 /// Handles a request that a server sends to this client. Gets the server's address, and returns the answer, if any.
-pub type PeerHandler = Arc<dyn Fn(&str, Command) -> Option<Command> + Send + Sync>;
+pub type PeerHandler = Arc<dyn Fn(&str, Frame) -> Option<Frame> + Send + Sync>;
 
 type Attempt = Shared<BoxFuture<'static, Result<Arc<ClientConnection>, CallError>>>;
 
@@ -149,7 +149,7 @@ impl Client {
     /// Sends a request and waits for its answer. Connects first if necessary. `timeout` covers both.
     ///
     /// After a GO_AWAY later requests get a new connection. Earlier ones still get their answers on the old one.
-    pub async fn call(&self, address: &str, request: Command, timeout: Duration) -> Result<Command, CallError> {
+    pub async fn call(&self, address: &str, request: Frame, timeout: Duration) -> Result<Frame, CallError> {
         if let Some(connection) = self.pool.open(address) {
             return connection.start(request, timeout).await.inspect(|it| self.pool.on_answer(&connection, it));
         }
@@ -157,7 +157,7 @@ impl Client {
         Box::pin(self.connect_and_call(address, request, timeout)).await
     }
 
-    async fn connect_and_call(&self, address: &str, request: Command, timeout: Duration) -> Result<Command, CallError> {
+    async fn connect_and_call(&self, address: &str, request: Frame, timeout: Duration) -> Result<Frame, CallError> {
         let code = request.code;
         let deadline = Instant::now() + timeout;
         let timed_out =
@@ -171,7 +171,7 @@ impl Client {
     }
 
     /// Sends a one-way request, to which there is no answer. Connects first if necessary.
-    pub async fn notify(&self, address: &str, request: Command) -> Result<(), CallError> {
+    pub async fn notify(&self, address: &str, request: Frame) -> Result<(), CallError> {
         self.connection(address).await?.notify(request)
     }
 
@@ -210,7 +210,7 @@ impl Pool {
     }
 
     /// Forgets a connection whose server is stopping. The connection closes with its last call.
-    fn on_answer(&self, connection: &Arc<ClientConnection>, answer: &Command) {
+    fn on_answer(&self, connection: &Arc<ClientConnection>, answer: &Frame) {
         if answer.code == response::GO_AWAY {
             self.slots.lock().retain(|_, slot| !matches!(slot, Slot::Open(it) if Arc::ptr_eq(it, connection)));
         }

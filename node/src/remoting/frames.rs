@@ -3,7 +3,7 @@
 use super::output::Output;
 use crate::socket::Socket;
 use bytes::{Buf, BytesMut};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{Decoded, FrameError};
 use std::io;
 use std::pin::Pin;
@@ -84,14 +84,14 @@ impl Frames {
     }
 
     /// The next complete frame, if there is one. Fails if a frame is too large or cannot be decoded.
-    pub(super) fn next(&mut self) -> Result<Option<Command>, CloseReason> {
-        match Command::frame_size(&self.input)? {
+    pub(super) fn next(&mut self) -> Result<Option<Frame>, CloseReason> {
+        match Frame::frame_size(&self.input)? {
             Decoded::NeedMore(size) | Decoded::Complete((), size) if size > self.largest => {
                 Err(CloseReason::Large(size, self.largest))
             }
             _ => {
                 let before = self.input.len();
-                let next = Command::decode(&mut self.input);
+                let next = Frame::decode(&mut self.input);
                 let left = self.input.len();
                 if before > KEEP && (left <= KEEP || before - left > KEEP) {
                     self.input = BytesMut::from(&self.input[..]);
@@ -103,7 +103,7 @@ impl Frames {
 
     /// The size in bytes of the frame that has arrived in part, or 4 while its size is unknown.
     pub(super) fn incomplete(&self) -> Option<usize> {
-        match Command::frame_size(&self.input) {
+        match Frame::frame_size(&self.input) {
             Ok(Decoded::NeedMore(size)) if !self.input.is_empty() => Some(size),
             _ => None,
         }
@@ -185,7 +185,7 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let stream = tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let mut input = BytesMut::new();
-        Command::request(1).with_body(vec![0; KEEP / 2]).encode(&mut input);
+        Frame::request(1).with_body(vec![0; KEEP / 2]).encode(&mut input);
         input.extend_from_slice(&[0]);
         let mut frames = Frames::new(stream.into(), input, usize::MAX);
         drop(frames.next().unwrap().unwrap());
@@ -200,7 +200,7 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let stream = tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let mut input = BytesMut::new();
-        Command::request(1).with_body(vec![0; 8 << 20]).encode(&mut input);
+        Frame::request(1).with_body(vec![0; 8 << 20]).encode(&mut input);
         let mut frames = Frames::new(stream.into(), input, usize::MAX);
         drop(frames.next().unwrap().unwrap());
         assert!(!frames.input.try_reclaim(2 * KEEP));

@@ -13,7 +13,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use proto::code::{request, response};
 use proto::header::GetConsumerRunningInfoRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -55,11 +55,11 @@ impl GracefulClose {
 
     /// GO_AWAY, if the graceful stop has begun and the request is not to be served. One-way requests are still served,
     /// because their senders would not repeat them.
-    pub(super) fn answer(&mut self, request: &Command) -> Option<Command> {
+    pub(super) fn answer(&mut self, request: &Frame) -> Option<Frame> {
         self.quiet = None;
         self.knows_go_away = request.version > LAST_WITHOUT;
         let told = self.is_stopping && self.knows_go_away && !request.is_one_way();
-        told.then(|| Command::error(response::GO_AWAY, "please go away"))
+        told.then(|| Frame::error(response::GO_AWAY, "please go away"))
     }
 
     /// Checks whether the graceful stop has begun. If not, the task wakes when it does.
@@ -106,9 +106,9 @@ async fn ping(connection: &Connection) -> bool {
     // Java's client answers a question about a group that cannot exist, and logs nothing. RocketMQ's proxy ignores it.
     let (consumer_group, client_id) = ("<ping>".to_owned(), "<ping>".to_owned());
     let header = GetConsumerRunningInfoRequest { consumer_group, client_id, jstack_enable: None };
-    let question = Command::request(request::GET_CONSUMER_RUNNING_INFO).with_header(&header);
+    let question = Frame::request(request::GET_CONSUMER_RUNNING_INFO).with_header(&header);
     // Both answer that they do not know this request, but they log an error.
-    let unknown = Command::request(request::BROKER_HEARTBEAT);
+    let unknown = Frame::request(request::BROKER_HEARTBEAT);
     connection.call(question, FIRST_PING_TIMEOUT).await.is_ok() || connection.call(unknown, PING_TIMEOUT).await.is_ok()
 }
 
@@ -125,7 +125,7 @@ mod tests {
         ] {
             let (connection, pushed) = Connection::detached(([127, 0, 0, 1], 1).into());
             let mut close = GracefulClose { is_stopping: true, ..GracefulClose::new(CancellationToken::new()) };
-            close.answer(&Command { version, ..Command::request(request::SEND_MESSAGE) });
+            close.answer(&Frame { version, ..Frame::request(request::SEND_MESSAGE) });
             std::future::poll_fn(|cx| close.poll_quiet(cx, &connection, Instant::now() - unused_for)).await;
             assert_eq!(!pushed.is_empty(), wanted, "version {version}, unused for {unused_for:?}");
         }

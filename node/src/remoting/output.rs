@@ -4,7 +4,7 @@
 //! of megabytes would take milliseconds, and as much memory again.
 
 use bytes::{Buf, Bytes, BytesMut};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::VecDeque;
 
 /// From so many bytes on, a copy of a body costs more than another system call.
@@ -30,7 +30,7 @@ impl Output {
     }
 
     /// Adds a frame of `most` bytes at most. Otherwise adds nothing, and fails with the frame's size.
-    pub(super) fn push(&mut self, command: Command, most: usize) -> Result<(), usize> {
+    pub(super) fn push(&mut self, command: Frame, most: usize) -> Result<(), usize> {
         let at = self.buffer.len();
         let size = command.encode_head(&mut self.buffer);
         if size > most {
@@ -75,8 +75,8 @@ impl Buf for Output {
 mod tests {
     use super::*;
 
-    fn answer(size: usize) -> Command {
-        Command::response(0).with_body(vec![size as u8; size])
+    fn answer(size: usize) -> Frame {
+        Frame::response(0).with_body(vec![size as u8; size])
     }
 
     #[test]

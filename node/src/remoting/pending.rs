@@ -2,7 +2,7 @@
 
 use super::CallError;
 use parking_lot::Mutex;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ struct Shared {
 
 struct State {
     /// By opaque. `None` once the connection has closed, because no answer can come any more.
-    waiting: Option<BTreeMap<i32, oneshot::Sender<Command>>>,
+    waiting: Option<BTreeMap<i32, oneshot::Sender<Frame>>>,
     next_opaque: i32,
 }
 
@@ -40,9 +40,9 @@ impl Pending {
     /// future is not polled. Fails if the connection has closed.
     pub(super) fn expect(
         &self,
-        request: &mut Command,
+        request: &mut Frame,
         timeout: Duration,
-    ) -> Result<impl Future<Output = Result<Command, CallError>> + Send + 'static + use<>, CallError> {
+    ) -> Result<impl Future<Output = Result<Frame, CallError>> + Send + 'static + use<>, CallError> {
         let (answer, answered) = oneshot::channel();
         let code = request.code;
         request.opaque = self.insert(answer).ok_or_else(|| self.closed_error(code))?;
@@ -61,7 +61,7 @@ impl Pending {
     }
 
     /// `None` if the connection has closed.
-    fn insert(&self, answer: oneshot::Sender<Command>) -> Option<i32> {
+    fn insert(&self, answer: oneshot::Sender<Frame>) -> Option<i32> {
         let mut state = self.shared.state.lock();
         let State { waiting, next_opaque } = &mut *state;
         let waiting = waiting.as_mut()?;
@@ -76,7 +76,7 @@ impl Pending {
     }
 
     /// Hands an answer to the request that waits for it. An answer without such a request is dropped.
-    pub(super) fn answer(&self, response: Command) {
+    pub(super) fn answer(&self, response: Frame) {
         let waiting = self.shared.state.lock().waiting.as_mut().and_then(|it| it.remove(&response.opaque));
         if let Some(waiting) = waiting {
             let _ = waiting.send(response); // the caller may have stopped waiting

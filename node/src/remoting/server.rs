@@ -17,7 +17,7 @@ pub(crate) use turn::{AddressShare, Turn};
 use super::{CallError, OutputBudget, pending::Pending};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::signature::Session;
 use std::any::Any;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -37,16 +37,16 @@ const PUSH_BYTES: usize = 32 << 20;
 /// How a handler answers a request.
 pub enum Reply {
     /// The answer. The server sets its opaque and response flag. It writes no answer to a one-way request.
-    Now(Command),
+    Now(Frame),
     /// A future of the answer. It is dropped when the connection closes, but see [`Handler::outlives_connection`].
-    Later(BoxFuture<'static, Command>),
+    Later(BoxFuture<'static, Frame>),
     /// No answer at all.
     None,
 }
 
 pub trait Handler: Send + Sync + 'static {
     /// Answers a request. Must not block: leave long work to [`Reply::Later`].
-    fn handle(&self, connection: &Arc<Connection>, request: Command) -> Reply;
+    fn handle(&self, connection: &Arc<Connection>, request: Frame) -> Reply;
     /// Whether a [`Reply::Later`] to this request code stands still while the peer reads no answers. Its answer is
     /// then not built yet, and takes no memory. It must hold no lock or permit for which other peers wait.
     fn waits_for_reader(&self, _code: i32) -> bool {
@@ -58,7 +58,7 @@ pub trait Handler: Send + Sync + 'static {
         false
     }
     /// Whether a request with this code, or its answer, moves messages. The [`Quota`] does not limit those.
-    fn is_exempt(&self, _code: i32, _answer: Option<&Command>) -> bool {
+    fn is_exempt(&self, _code: i32, _answer: Option<&Frame>) -> bool {
         false
     }
     /// Called once, after the connection's last request.
@@ -94,7 +94,7 @@ pub struct Connection {
     pub output: Arc<OutputBudget>,
     /// The quota of the peer's address for work on other threads.
     pub long_work: Arc<Quota>,
-    outbound: mpsc::Sender<Command>,
+    outbound: mpsc::Sender<Frame>,
     /// Our requests that the peer has not answered.
     pending: Pending,
     /// Asks the task to end.
@@ -114,7 +114,7 @@ impl Connection {
         long_work: Arc<Quota>,
         stop: CancellationToken,
         graceful_stop: CancellationToken,
-    ) -> (Arc<Connection>, mpsc::Receiver<Command>) {
+    ) -> (Arc<Connection>, mpsc::Receiver<Frame>) {
         static NEXT_ID: AtomicU64 = AtomicU64::new(1);
         let (outbound, queue) = mpsc::channel(PUSH_CAPACITY);
         let connection = Connection {
@@ -137,7 +137,7 @@ impl Connection {
     }
 
     /// A connection without a socket, for tests of handlers. The queue receives what is pushed to it.
-    pub fn detached(peer: SocketAddr) -> (Arc<Connection>, mpsc::Receiver<Command>) {
+    pub fn detached(peer: SocketAddr) -> (Arc<Connection>, mpsc::Receiver<Frame>) {
         let never = CancellationToken::new;
         let output = Arc::new(OutputBudget::new(usize::MAX));
         Connection::new(
@@ -166,12 +166,12 @@ impl Connection {
     }
 
     /// Queues a one-way request to the peer. False if the connection is closed or too many requests wait already.
-    pub fn push(&self, request: Command) -> bool {
+    pub fn push(&self, request: Frame) -> bool {
         self.queue(request.one_way())
     }
 
     /// A peer that does not read may not keep megabytes here.
-    fn queue(&self, mut request: Command) -> bool {
+    fn queue(&self, mut request: Frame) -> bool {
         let (size, waiting) = (request.body.len() + request.header_memory(), PUSH_CAPACITY - self.outbound.capacity());
         if !self.output.admits(size * (waiting + 1)) || size * waiting > PUSH_BYTES {
             return false;
@@ -182,7 +182,7 @@ impl Connection {
 
     /// Sends a request to the peer and waits for its answer. A full queue fails with [`CallError::Closed`], as a closed
     /// connection does.
-    pub async fn call(&self, mut request: Command, timeout: Duration) -> Result<Command, CallError> {
+    pub async fn call(&self, mut request: Frame, timeout: Duration) -> Result<Frame, CallError> {
         let code = request.code;
         let waiting = self.pending.expect(&mut request, timeout)?;
         if !self.queue(request) {
@@ -192,7 +192,7 @@ impl Connection {
     }
 
     /// Ends a [`Connection::call`] whose request was taken from the queue, and given to the peer in another protocol.
-    pub fn answered(&self, answer: Command) {
+    pub fn answered(&self, answer: Frame) {
         self.pending.answer(answer);
     }
 
@@ -228,7 +228,7 @@ mod tests {
         let never = CancellationToken::new;
         let [first, second] = [0; 2]
             .map(|_| Connection::new((address, address), address, budget.clone(), Arc::default(), never(), never()));
-        let request = Command::request(1).with_ext("long", "x".repeat(1 << 20));
+        let request = Frame::request(1).with_ext("long", "x".repeat(1 << 20));
         assert!(first.0.push(request.clone()) && !second.0.push(request.clone()));
         drop(first);
         assert!(second.0.push(request));

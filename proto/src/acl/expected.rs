@@ -6,7 +6,7 @@
 use super::{ACCESS_KEY, SIGNATURE};
 use crate::code::request::*;
 use crate::header::*;
-use crate::remoting::Command;
+use crate::remoting::Frame;
 
 /// Fields that only Baton's processes add to RocketMQ's requests. These processes sign with [`crate::signature`].
 const BATONS: [&str; 10] = [
@@ -23,7 +23,7 @@ const BATONS: [&str; 10] = [
 ];
 
 /// Says what this request has that RocketMQ's brokers and tools never send with its code. `None` if there is nothing.
-pub fn surplus(request: &Command) -> Option<String> {
+pub fn surplus(request: &Frame) -> Option<String> {
     let Some((fields, body)) = expected(request.code) else {
         return Some("RocketMQ has no request with this code that needs a signature".to_owned());
     };
@@ -90,10 +90,10 @@ mod tests {
     /// An attacker has a slave's heartbeat, and builds other requests from its parts.
     #[test]
     fn what_is_left_over_of_a_cut_request_has_no_place() {
-        let mut heartbeat = Command::request(BROKER_HEARTBEAT).with_ext("brokerName", "broker-a").with_ext("epoch", 3);
+        let mut heartbeat = Frame::request(BROKER_HEARTBEAT).with_ext("brokerName", "broker-a").with_ext("epoch", 3);
         crate::acl::sign(&mut heartbeat, "ak", "12345678");
         assert_eq!(surplus(&heartbeat), None);
-        let cut = |code| Command { code, ..heartbeat.clone() };
+        let cut = |code| Frame { code, ..heartbeat.clone() };
         expect_test::expect!["it carries a field `epoch`, which this code does not have"]
             .assert_eq(&surplus(&cut(CLEAN_BROKER_DATA)).unwrap());
         expect_test::expect!["RocketMQ has no request with this code that needs a signature"]
@@ -102,7 +102,7 @@ mod tests {
         expect_test::expect!["it carries a field `promisedEpoch`, which this code does not have"]
             .assert_eq(&surplus(&with_ours).unwrap());
         assert!(surplus(&heartbeat.clone().with_ext("bootId", "b")).unwrap().contains("a broker of format 1"));
-        let with_body = Command::request(CLEAN_BROKER_DATA).with_ext("brokerName", "broker-a").with_body("3");
+        let with_body = Frame::request(CLEAN_BROKER_DATA).with_ext("brokerName", "broker-a").with_body("3");
         expect_test::expect!["it carries a body, which this code does not have"]
             .assert_eq(&surplus(&with_body).unwrap());
     }

@@ -8,12 +8,12 @@
 //! ```
 //! An empty text is a missing one. Only 16 bits of the code travel, so codes above 32767 need the JSON form.
 
-use super::{Command, FrameError, Language, MAX_FIELDS, PackedFields};
+use super::{Frame, FrameError, Language, MAX_FIELDS, PackedFields};
 use bytes::{BufMut, BytesMut};
 use std::borrow::Cow;
 
 /// Returns false, and writes nothing, if this form cannot carry the command.
-pub(super) fn encode(command: &Command, out: &mut BytesMut) -> bool {
+pub(super) fn encode(command: &Frame, out: &mut BytesMut) -> bool {
     let Ok(code) = i16::try_from(command.code) else { return false };
     if command.ext.keys().any(|key| key.len() > i16::MAX as usize) {
         return false;
@@ -37,7 +37,7 @@ pub(super) fn encode(command: &Command, out: &mut BytesMut) -> bool {
     true
 }
 
-pub(super) fn decode(header: &[u8]) -> Result<Command, FrameError> {
+pub(super) fn decode(header: &[u8]) -> Result<Frame, FrameError> {
     let mut input = Input { rest: header };
     let mut command = fixed(&mut input)?;
     let remark = i32::from_be_bytes(input.array("remark length")?);
@@ -48,12 +48,12 @@ pub(super) fn decode(header: &[u8]) -> Result<Command, FrameError> {
 }
 
 /// Decodes everything but the remark and the extension fields.
-pub(super) fn decode_fixed(header: &[u8]) -> Result<Command, FrameError> {
+pub(super) fn decode_fixed(header: &[u8]) -> Result<Frame, FrameError> {
     fixed(&mut Input { rest: header })
 }
 
-fn fixed(input: &mut Input) -> Result<Command, FrameError> {
-    Ok(Command {
+fn fixed(input: &mut Input) -> Result<Frame, FrameError> {
+    Ok(Frame {
         code: i16::from_be_bytes(input.array("code")?) as i32,
         // Convert the number through its name, so that an unknown one becomes OTHER.
         language: Language::from_name(Language(input.array::<1>("language")?[0]).name()),

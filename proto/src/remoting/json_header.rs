@@ -10,7 +10,7 @@
 mod compact;
 mod value;
 
-use super::{Command, FrameError, Language};
+use super::{Frame, FrameError, Language};
 use bytes::BytesMut;
 use serde::de::{Deserializer, IgnoredAny, MapAccess, Visitor};
 use std::fmt;
@@ -21,7 +21,7 @@ const FIXED_ESTIMATE: usize = 160;
 /// A header of more bytes has to be strict JSON, because fastjson's dialect takes many times longer to read.
 const LONGEST_LENIENT: usize = 8 * 1024;
 
-pub(super) fn encode(command: &Command, out: &mut BytesMut) {
+pub(super) fn encode(command: &Frame, out: &mut BytesMut) {
     let fields = command.ext.text_size() + 6 * command.ext.len();
     out.reserve(FIXED_ESTIMATE + fields + command.remark.as_ref().map_or(0, String::len) + command.body.len());
     out.extend_from_slice(b"{\"code\":");
@@ -98,7 +98,7 @@ fn put_text(out: &mut BytesMut, text: &str) {
     out.extend_from_slice(b"\"");
 }
 
-pub(super) fn decode(header: &[u8]) -> Result<Command, FrameError> {
+pub(super) fn decode(header: &[u8]) -> Result<Frame, FrameError> {
     if let Some(command) = compact::decode(header) {
         return Ok(command);
     }
@@ -112,11 +112,11 @@ pub(super) fn decode(header: &[u8]) -> Result<Command, FrameError> {
 }
 
 /// Decodes only code, flag, opaque and version, from strict JSON. This takes no memory, however long the header is.
-pub(super) fn decode_fixed(header: &[u8]) -> Result<Command, FrameError> {
+pub(super) fn decode_fixed(header: &[u8]) -> Result<Frame, FrameError> {
     read(header, Fields::Fixed).map_err(|e| FrameError::Json(e.to_string()))
 }
 
-fn read(header: &[u8], fields: Fields) -> Result<Command, serde_json::Error> {
+fn read(header: &[u8], fields: Fields) -> Result<Frame, serde_json::Error> {
     let mut input = serde_json::Deserializer::from_slice(header);
     let command = input.deserialize_any(HeaderVisitor(fields))?;
     input.end()?;
@@ -135,18 +135,18 @@ struct HeaderVisitor(Fields);
 const MOST_KEYS: usize = 32;
 
 impl<'de> Visitor<'de> for HeaderVisitor {
-    type Value = Command;
+    type Value = Frame;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object")
     }
 
-    fn visit_str<E: serde::de::Error>(self, _text: &str) -> Result<Command, E> {
+    fn visit_str<E: serde::de::Error>(self, _text: &str) -> Result<Frame, E> {
         Err(value::unexpected_text(&self))
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Command, A::Error> {
-        let mut command = Command { language: Language::JAVA, ..Default::default() };
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Frame, A::Error> {
+        let mut command = Frame { language: Language::JAVA, ..Default::default() };
         let mut keys = 0..MOST_KEYS;
         while let Some(key) = map.next_key::<Text>()? {
             keys.next().ok_or_else(|| serde::de::Error::custom(format!("more than {MOST_KEYS} keys")))?;

@@ -18,17 +18,17 @@ fn frame(header: &str, body: &[u8]) -> BytesMut {
     out
 }
 
-fn decode_all(mut bytes: BytesMut) -> Result<Command, FrameError> {
-    let command = Command::decode(&mut bytes)?.expect("a whole frame");
+fn decode_all(mut bytes: BytesMut) -> Result<Frame, FrameError> {
+    let command = Frame::decode(&mut bytes)?.expect("a whole frame");
     assert!(bytes.is_empty());
     Ok(command)
 }
 
-fn java(code: i32, opaque: i32) -> Command {
-    Command { opaque, version: 479, language: Language::JAVA, ..Command::request(code) }
+fn java(code: i32, opaque: i32) -> Frame {
+    Frame { opaque, version: 479, language: Language::JAVA, ..Frame::request(code) }
 }
 
-fn check_json(command: &Command, want: Expect) {
+fn check_json(command: &Frame, want: Expect) {
     let mut out = BytesMut::new();
     command.encode(&mut out);
     want.assert_eq(std::str::from_utf8(&out[8..out.len() - command.body.len()]).unwrap());
@@ -68,7 +68,7 @@ fn a_code_beyond_16_bits_travels_in_json() {
 #[test]
 fn json_headers_are_written_as_java_writes_them() {
     check_json(
-        &Command { opaque: 101, flag: 1, version: 0, language: Language::JAVA, ..Default::default() }
+        &Frame { opaque: 101, flag: 1, version: 0, language: Language::JAVA, ..Default::default() }
             .with_ext("isLeader", true)
             .with_ext("peers", "n0:127.0.0.1:9877;"),
         expect![[
@@ -76,7 +76,7 @@ fn json_headers_are_written_as_java_writes_them() {
         ]],
     );
     check_json(
-        &Command::error(17, "no \"T\"\n\u{1}\\ größe").answering(-5),
+        &Frame::error(17, "no \"T\"\n\u{1}\\ größe").answering(-5),
         expect![[
             r#"{"code":17,"extFields":{},"flag":1,"language":"RUST","opaque":-5,"remark":"no \"T\"\n\u0001\\ größe","serializeTypeCurrentRPC":"JSON","version":513}"#
         ]],
@@ -92,7 +92,7 @@ fn json_headers_are_written_as_java_writes_them() {
 #[test]
 fn json_headers_are_read_as_leniently_as_java_reads_them() {
     let read = |header: &str| decode_all(frame(header, b"")).unwrap();
-    assert_eq!(read("{}"), Command { language: Language::JAVA, ..Default::default() });
+    assert_eq!(read("{}"), Frame { language: Language::JAVA, ..Default::default() });
     let minimal = read(r#"{"code":1005,"opaque":5}"#);
     assert_eq!((minimal.code, minimal.opaque), (1005, 5));
     let coerced = read(
@@ -154,7 +154,7 @@ fn frames_that_are_no_frames_are_refused() {
 #[test]
 fn long_headers_are_refused_where_nobody_needs_them() {
     let long = |code: i32, size: usize| java(code, 7).with_ext("a", "x".repeat(size));
-    let both = |command: &Command| {
+    let both = |command: &Frame| {
         let (mut json, mut binary) = (BytesMut::new(), BytesMut::new());
         command.encode(&mut json);
         command.encode_binary(&mut binary);
@@ -172,7 +172,7 @@ fn long_headers_are_refused_where_nobody_needs_them() {
         assert!(matches!(refused, Err(FrameError::HeaderSize { .. })), "{refused:?}");
     }
     let mut begun = hex("00fffff0 00ffff00");
-    assert_eq!(Command::decode(&mut begun), Err(FrameError::HeaderSize { header: 0xff_ff00 }), "not waited for");
+    assert_eq!(Frame::decode(&mut begun), Err(FrameError::HeaderSize { header: 0xff_ff00 }), "not waited for");
 }
 
 #[test]
@@ -181,12 +181,12 @@ fn frames_are_taken_one_by_one_and_a_part_of_one_waits() {
     java(1, 1).with_body("one").encode(&mut buf);
     java(2, 2).encode(&mut buf);
     let whole = buf.clone();
-    assert_eq!(Command::decode(&mut buf).unwrap().unwrap().body, "one");
-    assert_eq!(Command::decode(&mut buf).unwrap().unwrap().code, 2);
-    assert_eq!(Command::decode(&mut buf), Ok(None));
+    assert_eq!(Frame::decode(&mut buf).unwrap().unwrap().body, "one");
+    assert_eq!(Frame::decode(&mut buf).unwrap().unwrap().code, 2);
+    assert_eq!(Frame::decode(&mut buf), Ok(None));
     for cut in 0..whole.len() / 2 {
         let mut part = BytesMut::from(&whole[..cut]);
-        assert_eq!(Command::decode(&mut part), Ok(None), "{cut}");
+        assert_eq!(Frame::decode(&mut part), Ok(None), "{cut}");
         assert_eq!(part, whole[..cut]);
     }
 }
@@ -194,15 +194,15 @@ fn frames_are_taken_one_by_one_and_a_part_of_one_waits() {
 #[test]
 fn a_length_alone_does_not_make_the_buffer_swell() {
     let mut buf = hex("00fffffc 00000000");
-    assert_eq!(Command::decode(&mut buf), Ok(None));
+    assert_eq!(Frame::decode(&mut buf), Ok(None));
     assert!(buf.capacity() <= 2 * RESERVE, "{}", buf.capacity());
 }
 
-fn any_command() -> impl Strategy<Value = Command> {
+fn any_command() -> impl Strategy<Value = Frame> {
     let ext = prop::collection::btree_map("[a-zA-Z_]{1,8}", ".{1,20}", 0..6);
     let fields = (any::<i16>(), any::<i32>(), any::<i32>(), any::<i16>(), 0u8..14);
     (fields, prop::option::of(".{1,30}"), ext, prop::collection::vec(any::<u8>(), 0..50)).prop_map(
-        |((code, opaque, flag, version, language), remark, ext, body)| Command {
+        |((code, opaque, flag, version, language), remark, ext, body)| Frame {
             code: code.into(),
             opaque,
             flag,
@@ -228,7 +228,7 @@ proptest! {
     #[test]
     fn no_bytes_make_the_decoder_panic_or_swell(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let mut buf = BytesMut::from(&bytes[..]);
-        let _ = Command::decode(&mut buf);
+        let _ = Frame::decode(&mut buf);
         prop_assert!(buf.capacity() <= bytes.len() + 2 * RESERVE);
     }
 
@@ -238,12 +238,12 @@ proptest! {
         out.put_u32(4 + header.len() as u32);
         out.put_u32(header.len() as u32 | u32::from(kind) << 24);
         out.put_slice(&header);
-        let _ = Command::decode(&mut out);
+        let _ = Frame::decode(&mut out);
     }
 
     #[test]
     fn no_json_text_makes_the_decoder_panic(header in "[{}\\[\\]\",:'a-e0-9 \\\\-]{0,100}") {
-        let _ = Command::decode(&mut frame(&header, b""));
+        let _ = Frame::decode(&mut frame(&header, b""));
     }
 }
 
@@ -252,7 +252,7 @@ proptest! {
 fn an_answer_that_fills_more_than_a_frame_is_refused_in_words() {
     let answer = |size: usize| {
         let mut out = BytesMut::new();
-        Command::response(0).with_body(vec![b'x'; size]).answering(7).encode(&mut out);
+        Frame::response(0).with_body(vec![b'x'; size]).answering(7).encode(&mut out);
         decode_all(out).expect("a frame that is read")
     };
     assert_eq!(answer(MAX_FRAME - 1000).body.len(), MAX_FRAME - 1000);
@@ -265,11 +265,11 @@ fn an_answer_that_fills_more_than_a_frame_is_refused_in_words() {
 fn the_number_of_fields_has_a_limit() {
     for (count, is_read) in [(MAX_FIELDS, true), (MAX_FIELDS + 1, false)] {
         let command =
-            Command { ext: (0..count).map(|it| (it.to_string(), "x".to_owned())).collect(), ..Command::response(0) };
+            Frame { ext: (0..count).map(|it| (it.to_string(), "x".to_owned())).collect(), ..Frame::response(0) };
         let (mut json, mut binary) = (BytesMut::new(), BytesMut::new());
         command.encode(&mut json);
         assert!(binary_header::encode(&command, &mut binary));
-        assert_eq!([Command::decode(&mut json).is_ok(), binary_header::decode(&binary).is_ok()], [is_read; 2]);
+        assert_eq!([Frame::decode(&mut json).is_ok(), binary_header::decode(&binary).is_ok()], [is_read; 2]);
     }
 }
 

@@ -13,8 +13,8 @@ fn pair() -> (Session, Session) {
     (Session::new("12345678", &agreed()), Session::new("12345678", &agreed()))
 }
 
-fn pause() -> Command {
-    Command::request(request::BATON_PAUSE).with_ext("brokerName", "broker-a").with_ext("forMills", 1000)
+fn pause() -> Frame {
+    Frame::request(request::BATON_PAUSE).with_ext("brokerName", "broker-a").with_ext("forMills", 1000)
 }
 
 #[test]
@@ -35,7 +35,7 @@ fn nothing_in_a_signed_request_can_be_changed() {
     let (mut client, mut server) = pair();
     let mut signed = pause().with_body("body");
     client.sign(&mut signed);
-    let changes: [fn(&mut Command); 9] = [
+    let changes: [fn(&mut Frame); 9] = [
         |it| it.code = request::BATON_SWITCHOVER,
         |it| it.flag = 2,
         |it| it.opaque += 1,

@@ -12,7 +12,7 @@ use node::remoting::client::PeerHandler;
 use node::remoting::{ClientConnection, Connection};
 use parking_lot::Mutex;
 use proto::Millis;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -51,7 +51,7 @@ impl Remoting {
     }
 
     /// Call this for each request, in their order.
-    pub fn note(&self, command: &Command) {
+    pub fn note(&self, command: &Frame) {
         if Registration::is_changed_by(command.code) {
             self.registration.lock().note(monotonic_ms(), command, &self.client.output);
         }
@@ -65,7 +65,7 @@ impl Remoting {
     /// Passes the requests of the broker on to the client, and its answers back.
     fn way_back(&self, link: Arc<OnceLock<Weak<ClientConnection>>>) -> PeerHandler {
         let client = self.client.clone();
-        Arc::new(move |_: &str, request: Command| {
+        Arc::new(move |_: &str, request: Frame| {
             if request.is_one_way() {
                 client.push(request);
                 return None;
@@ -84,8 +84,8 @@ impl Remoting {
 }
 
 impl Transport for Remoting {
-    type Request = Command;
-    type Answer = Command;
+    type Request = Frame;
+    type Answer = Frame;
     type Link = Arc<ClientConnection>;
 
     fn set<'a>(&'a self, all: &'a Availabilities, linked: Option<&'a str>) -> Option<&'a str> {
@@ -125,9 +125,9 @@ impl Transport for Remoting {
     fn send(
         &self,
         link: &Arc<ClientConnection>,
-        request: &Command,
+        request: &Frame,
         repeat_age: Option<Millis>,
-    ) -> BoxFuture<'static, Attempt<Command>> {
+    ) -> BoxFuture<'static, Attempt<Frame>> {
         if repeat_age.is_some() {
             self.proxy.metrics.repeats.inc();
         }

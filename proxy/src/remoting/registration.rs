@@ -5,7 +5,7 @@ use node::remoting::{ConnectionBudget, OutputBudget};
 use proto::Millis;
 use proto::body::HeartbeatData;
 use proto::code::request::{HEART_BEAT, UNREGISTER_CLIENT};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 
 /// Bytes of the largest heartbeat that is kept. That is enough for thousands of subscriptions.
@@ -17,7 +17,7 @@ const EXPIRES_AFTER: Millis = 75_000;
 #[derive(Default)]
 pub struct Registration {
     /// The last heartbeat with subscriptions, and what has followed it.
-    requests: Vec<Command>,
+    requests: Vec<Frame>,
     /// The index of the one heartbeat among them that has no subscriptions.
     short_heartbeat: Option<usize>,
     last_heartbeat: Millis,
@@ -30,7 +30,7 @@ impl Registration {
     }
 
     /// If the request cannot be kept, nothing is: the rest might register the client for a group that it has left.
-    pub fn note(&mut self, now: Millis, request: &Command, budget: &Arc<OutputBudget>) {
+    pub fn note(&mut self, now: Millis, request: &Frame, budget: &Arc<OutputBudget>) {
         let size = memory_of(request);
         if size > LARGEST || self.requests.len() >= MOST_REQUESTS || !budget.admits(size) {
             *self = Registration::default();
@@ -50,12 +50,12 @@ impl Registration {
         self.memory = Some(budget.reserve(self.requests.iter().map(memory_of).sum()));
     }
 
-    pub fn requests(&self, now: Millis) -> &[Command] {
+    pub fn requests(&self, now: Millis) -> &[Frame] {
         if now <= self.last_heartbeat + EXPIRES_AFTER { &self.requests } else { &[] }
     }
 }
 
-fn memory_of(request: &Command) -> usize {
+fn memory_of(request: &Frame) -> usize {
     request.body.len() + request.header_memory()
 }
 
@@ -69,11 +69,11 @@ mod tests {
         for (opaque, name) in (0..).zip(requests) {
             let heartbeat = HeartbeatData { without_sub: *name == "short", ..Default::default() };
             let request = match *name {
-                "unregister" => Command::request(UNREGISTER_CLIENT),
-                "huge" => Command::request(HEART_BEAT).with_body(vec![b' '; LARGEST + 1]),
-                _ => Command::request(HEART_BEAT).with_body(proto::json::to_vec(&heartbeat)),
+                "unregister" => Frame::request(UNREGISTER_CLIENT),
+                "huge" => Frame::request(HEART_BEAT).with_body(vec![b' '; LARGEST + 1]),
+                _ => Frame::request(HEART_BEAT).with_body(proto::json::to_vec(&heartbeat)),
             };
-            registration.note(0, &Command { opaque, ..request }, &budget);
+            registration.note(0, &Frame { opaque, ..request }, &budget);
         }
         assert!(registration.requests(EXPIRES_AFTER + 1).is_empty());
         registration.requests(EXPIRES_AFTER).iter().map(|request| request.opaque).collect()

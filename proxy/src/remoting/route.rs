@@ -5,11 +5,11 @@ use crate::{Proxy, discovery};
 use forwarding::masters::Availability;
 use proto::body::{BrokerData, ClusterInfo, TopicRouteData};
 use proto::code::{request, response};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::route_json::{self, Form};
 use std::sync::Arc;
 
-pub async fn ask(proxy: Arc<Proxy>, client: Arrival, question: Command) -> Command {
+pub async fn ask(proxy: Arc<Proxy>, client: Arrival, question: Frame) -> Frame {
     let answer = match proxy.nameservers.ask_any(&question).await {
         Ok(answer) if answer.code == response::SUCCESS => answer,
         Ok(refusal) => return refusal,
@@ -23,23 +23,23 @@ pub async fn ask(proxy: Arc<Proxy>, client: Arrival, question: Command) -> Comma
     body.map_or_else(|refusal| refusal, |body| answer.with_body(body))
 }
 
-pub async fn change(proxy: Arc<Proxy>, change: Command) -> Command {
+pub async fn change(proxy: Arc<Proxy>, change: Frame) -> Frame {
     proxy.nameservers.tell_all(&change).await.unwrap_or_else(no_nameserver)
 }
 
-async fn route(proxy: &Arc<Proxy>, client: Arrival, body: &[u8], form: Form) -> Result<Vec<u8>, Command> {
+async fn route(proxy: &Arc<Proxy>, client: Arrival, body: &[u8], form: Form) -> Result<Vec<u8>, Frame> {
     let mut route: TopicRouteData = proto::json::from_slice(body).map_err(failure)?;
     route.leave_out_aliases();
     discovery::learn_from(proxy, route.broker_datas.iter()).await;
     redirect_route(&mut route, |set| entrance(proxy, client, set)).map_err(failure)?;
     if route.broker_datas.is_empty() {
         let why = format!("the topic is in no broker set of mqproxy's `rocketMQClusterName={}`", proxy.config.cluster);
-        return Err(Command::error(response::TOPIC_NOT_EXIST, why));
+        return Err(Frame::error(response::TOPIC_NOT_EXIST, why));
     }
     Ok(route_json::encode(&route, form))
 }
 
-async fn cluster(proxy: &Arc<Proxy>, client: Arrival, body: &[u8]) -> Result<Vec<u8>, Command> {
+async fn cluster(proxy: &Arc<Proxy>, client: Arrival, body: &[u8]) -> Result<Vec<u8>, Frame> {
     let mut cluster: ClusterInfo = proto::json::from_slice(body).map_err(failure)?;
     cluster.leave_out_aliases();
     discovery::learn_from(proxy, cluster.broker_addr_table.values()).await;
@@ -59,10 +59,10 @@ fn entrance(proxy: &Proxy, client: Arrival, set: &BrokerData) -> Result<Option<E
 }
 
 /// Clients keep their last route after this code.
-fn failure(why: impl ToString) -> Command {
-    Command::error(response::SYSTEM_ERROR, why.to_string())
+fn failure(why: impl ToString) -> Frame {
+    Frame::error(response::SYSTEM_ERROR, why.to_string())
 }
 
-fn no_nameserver(why: String) -> Command {
+fn no_nameserver(why: String) -> Frame {
     failure(format!("mqproxy reaches no nameserver: {why}"))
 }

@@ -3,7 +3,7 @@
 use super::Chaos;
 use super::servers::Servers;
 use baton_tests::{SECOND, TIMEOUT, ask_within, holds_within, queries, wire};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 /// How many topics one fault deletes and makes anew, one after the other.
 const TOPICS_AT_ONCE: usize = 8;
@@ -82,7 +82,7 @@ fn fill(broker: &str, topic: &str, queues: &[i32], label: &str) -> Option<Messag
     queues.iter().enumerate().map(send).collect()
 }
 
-fn is_done(answer: &Command) -> bool {
+fn is_done(answer: &Frame) -> bool {
     answer.code == queries::OK
 }
 
@@ -93,7 +93,7 @@ fn read(broker: &str, topic: &str) -> Option<Messages> {
         let mut records = queries::read_queue(broker, topic, queue)?;
         // The new queue goes on with the old one's offsets, and only a master moves a consumer forward to them.
         if records.is_empty() {
-            let question = Command::request(GET_MIN_OFFSET).with_ext("topic", topic).with_ext("queueId", queue);
+            let question = Frame::request(GET_MIN_OFFSET).with_ext("topic", topic).with_ext("queueId", queue);
             let mut connection = wire::Connection::open(broker, 5 * SECOND).ok()?;
             let first = connection.call(question, 5 * SECOND).ok()?.ext.get("offset")?.parse().ok()?;
             records = queries::pull(&mut connection, topic, queue, first).ok()?.0;

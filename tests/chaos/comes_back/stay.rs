@@ -95,9 +95,9 @@ impl Client {
     fn ask(
         &self,
         connection: &mut Option<Connection>,
-        request: &proto::remoting::Command,
+        request: &proto::remoting::Frame,
         before: impl Fn(),
-    ) -> Option<proto::remoting::Command> {
+    ) -> Option<proto::remoting::Frame> {
         while !self.stop.load(Relaxed) {
             let Some(open) = connection else {
                 match Connection::open(&self.address, SEND_TIMEOUT) {

@@ -1,7 +1,7 @@
 //! Foreign servers: one records the requests that it gets, and one relays everything.
 
 use bytes::BytesMut;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
@@ -9,30 +9,30 @@ use std::sync::{Arc, Mutex};
 /// Answers every request with an error, and records the request.
 pub(super) struct Heard {
     pub(super) address: String,
-    requests: Arc<Mutex<Vec<Command>>>,
+    requests: Arc<Mutex<Vec<Frame>>>,
 }
 
 impl Heard {
     pub(super) fn start() -> Heard {
-        let requests = Arc::<Mutex<Vec<Command>>>::default();
+        let requests = Arc::<Mutex<Vec<Frame>>>::default();
         let heard = requests.clone();
         let address = serve(move |stream| listen(stream, &heard));
         Heard { address, requests }
     }
 
     /// Returns the requests since the last call.
-    pub(super) fn take(&self) -> Vec<Command> {
+    pub(super) fn take(&self) -> Vec<Frame> {
         std::mem::take(&mut self.requests.lock().expect("no panic"))
     }
 }
 
-fn listen(mut stream: TcpStream, heard: &Mutex<Vec<Command>>) {
+fn listen(mut stream: TcpStream, heard: &Mutex<Vec<Frame>>) {
     let (mut buf, mut chunk) = (BytesMut::new(), [0; 4096]);
     while let Ok(read @ 1..) = stream.read(&mut chunk) {
         buf.extend_from_slice(&chunk[..read]);
-        while let Ok(Some(request)) = Command::decode(&mut buf) {
+        while let Ok(Some(request)) = Frame::decode(&mut buf) {
             let mut answer = BytesMut::new();
-            Command::error(1, "as it happens").answering(request.opaque).encode(&mut answer);
+            Frame::error(1, "as it happens").answering(request.opaque).encode(&mut answer);
             heard.lock().expect("no panic").push(request);
             if stream.write_all(&answer).is_err() {
                 return;

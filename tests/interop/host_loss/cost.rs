@@ -5,7 +5,7 @@ use baton_tests::proxy::Mqproxy;
 use baton_tests::wire::Connection;
 use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, queries};
 use client::{Message, Producer, ProducerOptions, SendStatus};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -50,8 +50,8 @@ fn idle_kib(cluster: &Cluster) -> u64 {
         let mut connection = Connection::open(&proxy.remoting, TIMEOUT).expect("the proxy takes a client");
         let client =
             serde_json::json!({ "clientID": format!("idle@{number}"), "producerDataSet": [{ "groupName": "idle" }] });
-        let route = Command::request(105).with_ext("topic", TOPIC);
-        let heartbeat = Command::request(34).with_body(client.to_string());
+        let route = Frame::request(105).with_ext("topic", TOPIC);
+        let heartbeat = Frame::request(34).with_body(client.to_string());
         for request in [route, heartbeat, queries::send_request(TOPIC, 0, vec![b'.'; 1024])] {
             let answer = connection.call(request, TIMEOUT).expect("an answer");
             assert_eq!(answer.code, queries::OK, "{:?}", answer.remark);

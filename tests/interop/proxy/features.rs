@@ -8,7 +8,7 @@ use baton_tests::process::Process;
 use baton_tests::proxy::Mqproxy;
 use baton_tests::sdk::{Client, Driver, Fields, Remoting};
 use baton_tests::{TIMEOUT, queries, wait_until, wire};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -177,7 +177,7 @@ fn request_reply(case: &Case) {
     // A producer sends heartbeats to the sets whose route it has, and a set gives replies only to producers it knows.
     requester.send("no request", &[]);
     wait_until("both masters know the requester", TIMEOUT, || {
-        let connections = Command::request(204).with_ext("producerGroup", &case.name);
+        let connections = Frame::request(204).with_ext("producerGroup", &case.name);
         let knows =
             |master| wire::call(master, connections.clone(), TIMEOUT).is_ok_and(|list| list.code == queries::OK);
         case.site.masters.iter().all(|master| knows(master))

@@ -6,7 +6,7 @@ use baton_tests::connected_client::{self, ConnectedClient};
 use baton_tests::proxy::Mqproxy;
 use baton_tests::{Cluster, ClusterSpec, ControllerForm, TIMEOUT, queries, wait_until, wire};
 use proto::code::request;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use serde_json::json;
 
 const MARKUP: &str = "<img src=x onerror=alert(1)><script>alert(2)</script>";
@@ -50,7 +50,7 @@ fn a_new_user_sends_finds_and_reads_messages_and_moves_a_group() {
 
     queries::create_group(&dev.broker, "billing").expect("an answer");
     queries::commit_offset(&dev.broker, "billing", "orders", 0, 0).expect("an answer");
-    let give_up = Command::request(request::CONSUMER_SEND_MSG_BACK).with_ext("group", "billing");
+    let give_up = Frame::request(request::CONSUMER_SEND_MSG_BACK).with_ext("group", "billing");
     dev.ask(give_up.with_ext("offset", 0).with_ext("delayLevel", -1));
     browser.click("nav a", "Groups");
     browser.sees("td a", "billing");
@@ -85,7 +85,7 @@ fn ten_thousand_topics_come_in_pages_and_can_be_filtered() {
     let name = |number| format!("tenant-{number:04}-{}", "events".repeat(if number == 27 { 19 } else { 1 }));
     let topics: Vec<_> = (0..10_000).map(|it| json!({ "topicName": name(it) })).collect();
     let list = json!({ "topicConfigList": topics }).to_string();
-    dev.ask(Command::request(request::UPDATE_AND_CREATE_TOPIC_LIST).with_body(list));
+    dev.ask(Frame::request(request::UPDATE_AND_CREATE_TOPIC_LIST).with_body(list));
     browser.open(&dev.broker, "topics");
     browser.sees("main", "10,000 topics · page 1 of 400");
     browser.click("button", "Next");

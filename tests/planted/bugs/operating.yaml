@@ -387,7 +387,7 @@
   edits:
     - file: broker/src/remoting/groups.rs
       sound: 'keep_offsets(&broker).await'
-      faulty: 'Ok::<(), Command>(())'
+      faulty: 'Ok::<(), Frame>(())'
 
 - name: RestartedSlaveMissesStalledMaster
   what: a restarted slave asks for elections for ever, and never follows a master with a full disk

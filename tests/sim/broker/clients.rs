@@ -16,7 +16,7 @@ use proto::header::{
     QueryConsumerOffsetRequest, SendMessageRequest, SendMessageResponse, UpdateConsumerOffsetRequest, pull_sys_flag,
 };
 use proto::message::parse_offset_message_id;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::topic::AUTO_CREATE_TOPIC_KEY_TOPIC;
 use proto::{Epoch, properties};
 
@@ -59,7 +59,7 @@ struct Asking {
 }
 
 impl Asked {
-    fn command(&self, ctx: &mut SimContext, asking: &Asking) -> Command {
+    fn command(&self, ctx: &mut SimContext, asking: &Asking) -> Frame {
         let (consumer_group, topic) = (GROUP.to_owned(), Topic::Read.name().to_owned());
         match *self {
             Asked::Send(sending) => {
@@ -86,9 +86,9 @@ impl Asked {
                     properties: Some(own),
                     ..SendMessageRequest::default()
                 };
-                Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body)
+                Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body)
             }
-            Asked::Pull { queue, at } => Command::request(request::PULL_MESSAGE).with_header(&PullMessageRequest {
+            Asked::Pull { queue, at } => Frame::request(request::PULL_MESSAGE).with_header(&PullMessageRequest {
                 consumer_group,
                 topic,
                 queue_id: queue as i32,
@@ -101,7 +101,7 @@ impl Asked {
             Asked::Commit { queue, offset: commit_offset } => {
                 let queue_id = queue as i32;
                 let header = UpdateConsumerOffsetRequest { consumer_group, topic, queue_id, commit_offset };
-                Command::request(request::UPDATE_CONSUMER_OFFSET).with_header(&header)
+                Frame::request(request::UPDATE_CONSUMER_OFFSET).with_header(&header)
             }
             Asked::Query { queue } => {
                 let header = QueryConsumerOffsetRequest {
@@ -110,20 +110,18 @@ impl Asked {
                     queue_id: queue as i32,
                     ..QueryConsumerOffsetRequest::default()
                 };
-                Command::request(request::QUERY_CONSUMER_OFFSET).with_header(&header)
+                Frame::request(request::QUERY_CONSUMER_OFFSET).with_header(&header)
             }
-            Asked::Create(topic) => {
-                Command::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&CreateTopicRequest {
-                    topic: topic_name(topic),
-                    read_queue_nums: 1,
-                    write_queue_nums: 1,
-                    perm: 6,
-                    ..CreateTopicRequest::default()
-                })
-            }
+            Asked::Create(topic) => Frame::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&CreateTopicRequest {
+                topic: topic_name(topic),
+                read_queue_nums: 1,
+                write_queue_nums: 1,
+                perm: 6,
+                ..CreateTopicRequest::default()
+            }),
             Asked::Delete => {
                 let header = DeleteTopicRequest { topic: Topic::Remade.name().to_owned() };
-                Command::request(request::DELETE_TOPIC_IN_BROKER).with_header(&header)
+                Frame::request(request::DELETE_TOPIC_IN_BROKER).with_header(&header)
             }
             Asked::Heartbeat => producers::heartbeat(asking.client),
             Asked::End { half, state, answers } => producers::end(asking.client, half, state, answers),
@@ -203,7 +201,7 @@ impl Broker {
         deposed
     }
 
-    pub(super) fn on_answered(&mut self, ctx: &mut SimContext, requester: Requester, answer: Command) {
+    pub(super) fn on_answered(&mut self, ctx: &mut SimContext, requester: Requester, answer: Frame) {
         if ctx.burns() {
             return;
         }
@@ -227,13 +225,7 @@ impl Broker {
     }
 
     /// Returns what the client learns from an answer. `epoch`: this broker has led it since it was asked.
-    fn learned(
-        &mut self,
-        ctx: &mut SimContext,
-        asked: Asked,
-        epoch: Option<Epoch>,
-        answer: &Command,
-    ) -> Option<Packet> {
+    fn learned(&mut self, ctx: &mut SimContext, asked: Asked, epoch: Option<Epoch>, answer: &Frame) -> Option<Packet> {
         let master = self.leads().is_some();
         match asked {
             Asked::Send(Sending { message, topic, .. }) => {
@@ -293,7 +285,7 @@ impl Broker {
     }
 
     /// Tells the checks if an answer says that the message is stored.
-    fn tell_stored(&mut self, ctx: &mut SimContext, message: u32, answer: &Command) {
+    fn tell_stored(&mut self, ctx: &mut SimContext, message: u32, answer: &Frame) {
         if answer.code != response::SUCCESS {
             return;
         }

@@ -12,7 +12,7 @@ use ha::replica::role::{BrokerSetView, ControllerAnswer, ControllerRequest};
 use ha::replica::sync_state_set::ProposalOutcome;
 use proto::Millis;
 use proto::code::request;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 impl Broker {
     pub(super) fn request(&self, start: impl FnOnce(&RoleRequests)) {
@@ -22,7 +22,7 @@ impl Broker {
     }
 
     /// Called before a request leaves.
-    pub(super) fn on_request(&self, ctx: &mut SimContext, request: &mut Command) {
+    pub(super) fn on_request(&self, ctx: &mut SimContext, request: &mut Frame) {
         if request.code == request::BROKER_HEARTBEAT && self.leads().is_some() {
             ctx.reaches(Point::Heartbeat, self.node);
         }

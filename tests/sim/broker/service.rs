@@ -9,7 +9,7 @@ use crate::mutants::Mutant;
 use crate::net::{ConnId, Port};
 use crate::packet::Packet;
 use crate::records::Topic;
-use crate::sdk::Frame;
+use crate::sdk::GrpcFrame;
 use crate::tasks::Tasks;
 use broker::{Embedded, EmbeddedParts, SyncBody};
 use futures_util::FutureExt;
@@ -20,7 +20,7 @@ use node::remoting::{CallError, ClientConnection, Connect, Connection, Connector
 use proto::body::TopicConfig;
 use proto::code::{request, response};
 use proto::forward::ForwardOutcome;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{Epoch, Millis};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -44,8 +44,8 @@ pub(super) enum Requester {
 #[derive(Default)]
 struct Wanted {
     connections: Vec<(String, oneshot::Sender<Result<ClientConnection, CallError>>)>,
-    answers: Vec<(Requester, Command)>,
-    grpc_answers: Vec<(ConnId, Frame)>,
+    answers: Vec<(Requester, Frame)>,
+    grpc_answers: Vec<(ConnId, GrpcFrame)>,
 }
 
 /// Opens the connections of the service.
@@ -72,7 +72,7 @@ enum Outgoing {
 struct Peer {
     connection: Arc<Connection>,
     /// What the broker sends unasked.
-    pushed: mpsc::Receiver<Command>,
+    pushed: mpsc::Receiver<Frame>,
     /// Whether the peer has sent a heartbeat. The broker sends nothing unasked to others.
     is_registered: bool,
     closed: CancellationToken,
@@ -120,7 +120,7 @@ impl Service {
         }
     }
 
-    fn answer(&self, peer: &Peer, requester: Requester, command: Command) {
+    fn answer(&self, peer: &Peer, requester: Requester, command: Frame) {
         let reply = self.tasks.enter(|| self.embedded.handle(&peer.connection, command));
         match reply {
             Reply::Now(answer) => self.wanted.lock().expect("one thread").answers.push((requester, answer)),
@@ -137,7 +137,7 @@ impl Service {
         }
     }
 
-    pub(super) fn ask(&mut self, client: NodeId, asked: Asked, epoch: Option<Epoch>, command: Command) {
+    pub(super) fn ask(&mut self, client: NodeId, asked: Asked, epoch: Option<Epoch>, command: Frame) {
         let mut peer = self.clients.remove(&client).unwrap_or_else(|| Peer::new(client.0));
         peer.is_registered |= matches!(asked, Asked::Heartbeat);
         self.answer(&peer, Requester::Client(client, asked, epoch), command);
@@ -188,7 +188,7 @@ impl Broker {
         }
         for (conn, peer) in &mut it.service.replicas {
             // The master's call of a slave that is overdue.
-            let is_probe = |request: &Command| request.code == request::EXCHANGE_BROKER_HA_INFO;
+            let is_probe = |request: &Frame| request.code == request::EXCHANGE_BROKER_HA_INFO;
             for probe in std::iter::from_fn(|| peer.pushed.try_recv().ok()).filter(is_probe) {
                 ctx.send(*conn, self.node, Packet::Remoting(Box::new(probe)));
             }
@@ -239,7 +239,7 @@ impl Broker {
     }
 
     /// Takes a request that gets no answer.
-    pub(super) fn on_one_way(&mut self, from: NodeId, command: Command) {
+    pub(super) fn on_one_way(&mut self, from: NodeId, command: Frame) {
         let Some(it) = self.service_mut() else { return };
         it.tasks.enter(|| it.embedded.handle(&Peer::new(from.0).connection, command));
     }
@@ -250,7 +250,7 @@ impl Broker {
             Some(Outgoing::Opening(_, address, opened)) => drop(opened.send(Err(CallError::Refused { address }))),
             Some(Outgoing::Open(_, end, sent)) => {
                 for opaque in sent {
-                    let lost = Command::error(response::SERVICE_NOT_AVAILABLE, "the connection has closed");
+                    let lost = Frame::error(response::SERVICE_NOT_AVAILABLE, "the connection has closed");
                     end.answer(ForwardOutcome::NotAppended.write(lost).answering(opaque));
                 }
                 end.close();
@@ -266,30 +266,30 @@ impl Broker {
         }
     }
 
-    pub(super) fn on_grpc(&mut self, conn: ConnId, frame: Frame) {
+    pub(super) fn on_grpc(&mut self, conn: ConnId, frame: GrpcFrame) {
         let Some(Service { tasks, embedded, wanted, proxies, .. }) = self.service_mut() else { return };
         let proxy = proxies.entry(conn).or_insert_with(|| grpc::Connection::accept(embedded));
         match frame {
-            Frame::Call(number, call) => {
+            GrpcFrame::Call(number, call) => {
                 let (answer, wanted) = (proxy.call(number, call), wanted.clone());
                 let answered = async move {
-                    let frame = answer.await.map(|messages| (conn, Frame::Answer(number, messages)));
+                    let frame = answer.await.map(|messages| (conn, GrpcFrame::Answer(number, messages)));
                     wanted.lock().expect("one thread").grpc_answers.extend(frame);
                 };
                 tasks.enter(|| drop(node::task::spawn(answered)));
             }
-            Frame::Cancel(number) => proxy.end(number),
-            Frame::Answer(..) => {}
+            GrpcFrame::Cancel(number) => proxy.end(number),
+            GrpcFrame::Answer(..) => {}
         }
     }
 
     /// Takes a request of another replica, or an answer to one of this broker's.
-    pub(super) fn on_remoting(&mut self, ctx: &mut SimContext, conn: ConnId, mut command: Command) {
+    pub(super) fn on_remoting(&mut self, ctx: &mut SimContext, conn: ConnId, mut command: Frame) {
         let node = self.node;
         let Some(it) = self.service_mut() else { return };
         if let Some(Outgoing::Open(from, end, _)) = it.outgoing.get(&conn) {
             if !command.is_response() {
-                let answer = Command::response(response::REQUEST_CODE_NOT_SUPPORTED).answering(command.opaque);
+                let answer = Frame::response(response::REQUEST_CODE_NOT_SUPPORTED).answering(command.opaque);
                 return ctx.send(conn, node, Packet::Remoting(Box::new(answer)));
             }
             it.answered_last = *from;
@@ -315,7 +315,7 @@ impl Broker {
 }
 
 /// For a planted bug: changes an answer with the master's tables as if no topic had been deleted.
-fn hide_deletion(known: &mut Option<TopicConfig>, answer: &mut Command) {
+fn hide_deletion(known: &mut Option<TopicConfig>, answer: &mut Frame) {
     let name = Topic::Remade.name();
     let Ok(mut body) = proto::json::from_slice::<SyncBody>(&answer.body) else { return };
     if !body.has_settings() {
@@ -337,7 +337,7 @@ fn hide_deletion(known: &mut Option<TopicConfig>, answer: &mut Command) {
 }
 
 /// For a planted bug: takes the ends of the queues out of an answer with the master's tables.
-fn hide_queue_ends(answer: &mut Command) {
+fn hide_queue_ends(answer: &mut Frame) {
     let body = proto::json::from_slice::<SyncBody>(&answer.body);
     let Some(mut body) = body.ok().filter(|it| !it.queue_ends.is_empty()) else { return };
     body.queue_ends.clear();

@@ -23,12 +23,12 @@ use proto::header::{
     AlterSyncStateSetRequest, BrokerHeartbeatResponse, GetMetadataInfoResponse, RegisterBrokerToControllerRequest,
 };
 use proto::release::with_format_version;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 /// A request whose task has not begun.
 pub enum Asked {
     Decoded { call: u64, set: SetId, request: Request },
-    Remoting(Command),
+    Remoting(Frame),
 }
 
 impl Controller {
@@ -46,8 +46,8 @@ impl Controller {
     }
 
     /// Takes a request of one of Baton's brokers.
-    pub(super) fn on_remoting(&mut self, ctx: &mut SimContext, conn: ConnId, command: Command) {
-        let (Some(it), success) = (&self.process, Command::response(response::SUCCESS)) else { return };
+    pub(super) fn on_remoting(&mut self, ctx: &mut SimContext, conn: ConnId, command: Frame) {
+        let (Some(it), success) = (&self.process, Frame::response(response::SUCCESS)) else { return };
         let answer = match command.code {
             request::CONTROLLER_GET_METADATA_INFO => success.with_header(&GetMetadataInfoResponse {
                 controller_leader_address: self.leader().map(group::address),
@@ -167,7 +167,7 @@ impl Controller {
 }
 
 /// For a planted bug: lets a proposal name the epochs that the controllers have.
-fn skip_comparison(command: &mut Command, state: &Replicas) -> Option<()> {
+fn skip_comparison(command: &mut Frame, state: &Replicas) -> Option<()> {
     let known = state.get(&command.header::<AlterSyncStateSetRequest>().ok()?.broker_name)?;
     let proposed: SyncStateSet = proto::json::from_slice(&command.body).ok()?;
     let proposed = SyncStateSet { sync_state_set_epoch: known.sync_state_set_epoch, ..proposed };

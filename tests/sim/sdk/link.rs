@@ -11,7 +11,7 @@ const LOST_ANSWERS: u64 = 8;
 
 /// What passes between a proxy and a broker.
 #[derive(Clone, Debug)]
-pub enum Frame {
+pub enum GrpcFrame {
     Call(u64, Call),
     Cancel(u64),
     /// The messages of a call that has ended.
@@ -125,7 +125,7 @@ impl Link {
             timeout_ms,
             request: request.encode_to_vec(),
         };
-        ctx.send(conn, self.host, Packet::Grpc(Box::new(Frame::Call(self.next_call, call))));
+        ctx.send(conn, self.host, Packet::Grpc(Box::new(GrpcFrame::Call(self.next_call, call))));
         let deadline = timeout_ms.map_or(u64::MAX, |timeout| ctx.now + timeout * 1_000);
         self.open.insert(self.next_call, OpenCall { conn, deadline, is_answer_lost: false });
         self.next_call
@@ -143,7 +143,7 @@ impl Link {
         match incoming {
             Incoming::Failed | Incoming::Closed => self.cut(ctx, 0),
             Incoming::Data(Packet::Grpc(frame)) => {
-                let Frame::Answer(number, messages) = &**frame else { return };
+                let GrpcFrame::Answer(number, messages) = &**frame else { return };
                 let Some(call) = self.open.get_mut(number) else { return };
                 if ctx.now >= ctx.profile.faults_until || !ctx.rng.chance(LOST_ANSWERS) {
                     return self.end(ctx, *number, Ok(messages.clone()));
@@ -164,7 +164,7 @@ impl Link {
         while let Some((number, call)) = self.open.iter().find(|(_, call)| ctx.now >= call.deadline) {
             let number = *number;
             let is_broker_silent = !call.is_answer_lost;
-            ctx.send(call.conn, self.host, Packet::Grpc(Box::new(Frame::Cancel(number))));
+            ctx.send(call.conn, self.host, Packet::Grpc(Box::new(GrpcFrame::Cancel(number))));
             self.end(ctx, number, Err(Failure::DeadlineExceeded));
             if is_broker_silent {
                 self.cut(ctx, 0);

@@ -12,7 +12,7 @@ use crate::records::Topic;
 use proto::MASTER_ID;
 use proto::body::{BrokerData, QueueData, TopicRouteData};
 use proto::code::response;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeSet;
 
 /// In so many of 1,000 ticks a live broker registers that is not registered.
@@ -83,7 +83,7 @@ impl Nameserver {
         registered.filter(|broker| broker.leads().is_some()).max_by_key(|broker| broker.leads())
     }
 
-    pub fn answer(&self, ctx: &mut SimContext, brokers: &[Broker], conn: ConnId, question: &Command) {
+    pub fn answer(&self, ctx: &mut SimContext, brokers: &[Broker], conn: ConnId, question: &Frame) {
         let mut route = TopicRouteData::default();
         for set in ctx.sets() {
             let Some(master) = self.master(brokers, set) else { continue };
@@ -102,8 +102,8 @@ impl Nameserver {
             route.queue_datas.push(QueueData { broker_name, ..queues });
         }
         let answer = match question.ext.get("topic") == Some(Topic::Fifo.name()) && !route.queue_datas.is_empty() {
-            true => Command::response(response::SUCCESS).with_body(proto::json::to_vec(&route)),
-            false => Command::response(response::TOPIC_NOT_EXIST),
+            true => Frame::response(response::SUCCESS).with_body(proto::json::to_vec(&route)),
+            false => Frame::response(response::TOPIC_NOT_EXIST),
         };
         ctx.send(conn, self.node, Packet::Remoting(Box::new(answer.answering(question.opaque))));
     }

@@ -16,7 +16,7 @@ use proto::code::{request, response};
 use proto::forward::LONGEST_ROLE_WATCH;
 use proto::header::SendMessageRequest;
 use proto::properties;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The numbers of these messages are above those of message groups.
@@ -40,7 +40,7 @@ pub struct ProxiedProducer {
     relay: Relay,
     link: Option<Link>,
     connects_at: Millis,
-    open: BTreeMap<RequestId, Command>,
+    open: BTreeMap<RequestId, Frame>,
     last_message: u32,
 }
 
@@ -57,7 +57,7 @@ struct Link {
     /// By opaque.
     attempts: Vec<(RequestId, u32)>,
     /// Each with the time at which the proxy has it.
-    answers: VecDeque<(Millis, Command)>,
+    answers: VecDeque<(Millis, Frame)>,
 }
 
 fn now(ctx: &SimContext) -> Millis {
@@ -124,7 +124,7 @@ impl ProxiedProducer {
                 self.step(ctx, Input::Connected(target));
             }
             (_, Some(link), Incoming::Data(Packet::Remoting(answer))) => {
-                link.answers.push_back((now(ctx) + ANSWER_LAG_MS, Command::clone(answer)));
+                link.answers.push_back((now(ctx) + ANSWER_LAG_MS, Frame::clone(answer)));
             }
             (_, Some(_), Incoming::Failed | Incoming::Closed) => self.unlink(ctx),
             _ => {}
@@ -165,7 +165,7 @@ impl ProxiedProducer {
         self.unlink(ctx);
         ctx.say(self.host, format_args!("the proxy links to {target:?}"));
         let conn = ctx.connect(self.host, ctx.at(&target.address).expect("a broker"), Port::Main);
-        let hello = Command { opaque: HELLO, ..remoting::hello(target).expect("Baton's broker") };
+        let hello = Frame { opaque: HELLO, ..remoting::hello(target).expect("Baton's broker") };
         ctx.send(conn, self.host, Packet::Remoting(Box::new(hello)));
         self.link = Some(Link { conn, target: target.clone(), attempts: Vec::new(), answers: VecDeque::new() });
     }
@@ -188,11 +188,11 @@ impl ProxiedProducer {
         };
         let body = Written::body(self.last_message, 0);
         let request_id = self.last_message.into();
-        self.open.insert(request_id, Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body));
+        self.open.insert(request_id, Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body));
         self.step(ctx, Input::Arrived { request_id, treatment: Treatment::SEND, age: 0 });
     }
 
-    fn on_answer(&mut self, ctx: &mut SimContext, answer: Command) {
+    fn on_answer(&mut self, ctx: &mut SimContext, answer: Frame) {
         let (request_id, attempt) = self.link.as_ref().expect("a link").attempts[answer.opaque as usize];
         let outcome = match remoting::outcome(answer) {
             Attempt::Answered(answer) => {
@@ -216,7 +216,7 @@ impl ProxiedProducer {
                     let link = self.link.as_mut().expect("a relay sends only while it has a link");
                     let repeat_age = repeat_age.filter(|_| !ctx.is(Mutant::ProxyMarksNoRepeat));
                     let request = remoting::attempt(&self.open[&request_id], repeat_age);
-                    let request = Command { opaque: link.attempts.len() as i32, ..request };
+                    let request = Frame { opaque: link.attempts.len() as i32, ..request };
                     link.attempts.push((request_id, attempt));
                     ctx.send(link.conn, self.host, Packet::Remoting(Box::new(request)));
                 }

@@ -5,7 +5,7 @@ use admin::mqbench::demo::BROKER_SET;
 use bytes::BytesMut;
 use proto::body::{ConsumerData, HeartbeatData, LockBatchRequestBody, MessageQueue};
 use proto::code::{request, response};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::io;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -38,7 +38,7 @@ pub(super) async fn invent_groups(target: &Target) -> io::Result<()> {
 pub(super) async fn ask_for_statistics(target: &Target) -> io::Result<()> {
     let mut stream = connect(&target.broker).await?;
     loop {
-        call(&mut stream, Command::request(request::GET_TOPIC_STATS_INFO).with_ext("topic", WIDE_TOPIC)).await?;
+        call(&mut stream, Frame::request(request::GET_TOPIC_STATS_INFO).with_ext("topic", WIDE_TOPIC)).await?;
     }
 }
 
@@ -62,11 +62,11 @@ pub(super) async fn invent_offsets(target: &Target) -> io::Result<()> {
 }
 
 /// Sends a request and reads its answer. Fails if the broker refuses it.
-async fn call(stream: &mut TcpStream, command: Command) -> io::Result<()> {
+async fn call(stream: &mut TcpStream, command: Frame) -> io::Result<()> {
     stream.write_all(&frames([command])).await?;
     let mut input = BytesMut::new();
     loop {
-        let frame = Command::decode(&mut input).map_err(io::Error::other)?;
+        let frame = Frame::decode(&mut input).map_err(io::Error::other)?;
         match frame {
             // A broker tells a new consumer to rebalance.
             Some(it) if !it.is_response() => {}
@@ -85,7 +85,7 @@ async fn call(stream: &mut TcpStream, command: Command) -> io::Result<()> {
     }
 }
 
-fn heartbeat(groups: Vec<String>) -> Command {
+fn heartbeat(groups: Vec<String>) -> Frame {
     let consumer = |group_name: String| ConsumerData {
         group_name,
         consume_from_where: "CONSUME_FROM_LAST_OFFSET".to_owned(),
@@ -98,10 +98,10 @@ fn heartbeat(groups: Vec<String>) -> Command {
         consumer_data_set: groups.into_iter().map(consumer).collect(),
         ..HeartbeatData::default()
     };
-    Command::request(request::HEART_BEAT).with_body(proto::json::to_vec(&body))
+    Frame::request(request::HEART_BEAT).with_body(proto::json::to_vec(&body))
 }
 
-fn locks(first: i32) -> Command {
+fn locks(first: i32) -> Frame {
     let queue = |queue_id: i32| MessageQueue { broker_name: BROKER_SET.to_owned(), queue_id, topic: TOPIC.to_owned() };
     let body = LockBatchRequestBody {
         client_id: "attack".to_owned(),
@@ -109,11 +109,11 @@ fn locks(first: i32) -> Command {
         mq_set: (first..i32::MAX).take(BATCH).map(queue).collect(),
         only_this_broker: false,
     };
-    Command::request(request::LOCK_BATCH_MQ).with_body(proto::json::to_vec(&body))
+    Frame::request(request::LOCK_BATCH_MQ).with_body(proto::json::to_vec(&body))
 }
 
-fn offset(queue: i32) -> Command {
-    Command::request(request::UPDATE_CONSUMER_OFFSET)
+fn offset(queue: i32) -> Frame {
+    Frame::request(request::UPDATE_CONSUMER_OFFSET)
         .with_ext("consumerGroup", GROUP)
         .with_ext("topic", TOPIC)
         .with_ext("queueId", queue)

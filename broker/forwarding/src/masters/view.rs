@@ -2,7 +2,7 @@
 
 use proto::code::response;
 use proto::header::WatchRoleResponse;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{Epoch, Millis};
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ pub enum Report {
 
 impl Report {
     /// Reads the answer to BATON_WATCH_ROLE of a replica that is to be in `set`.
-    pub fn of_answer(set: &str, answer: &Command) -> Report {
+    pub fn of_answer(set: &str, answer: &Frame) -> Report {
         match (answer.code, answer.header::<WatchRoleResponse>()) {
             (response::GO_AWAY | response::SYSTEM_BUSY, _) => Report::Unreachable,
             // Another set's broker has taken the address.
@@ -217,8 +217,8 @@ mod tests {
     #[test]
     fn a_broker_of_another_set_at_a_replicas_address_is_not_used() {
         let role = WatchRoleResponse { broker_name: "b".to_owned(), epoch: Some(7), is_master: true };
-        let answer = Command::response(response::SUCCESS).with_header(&role);
+        let answer = Frame::response(response::SUCCESS).with_header(&role);
         assert_eq!(["a", "b"].map(|set| Report::of_answer(set, &answer)), [Unreachable, Master { epoch: 7 }]);
-        assert_eq!(Report::of_answer("a", &Command::response(response::REQUEST_CODE_NOT_SUPPORTED)), Foreign);
+        assert_eq!(Report::of_answer("a", &Frame::response(response::REQUEST_CODE_NOT_SUPPORTED)), Foreign);
     }
 }

@@ -8,7 +8,7 @@ use crate::replica::sync_state_set::ProposalOutcome;
 use proto::body::{ElectMasterResponseBody, SyncStateSet};
 use proto::code::response;
 use proto::header::*;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use tracing::{info, warn};
 
 /// The view in one of the four headers that name the master with the same fields.
@@ -23,7 +23,7 @@ macro_rules! view {
     }};
 }
 
-pub(super) fn ok(answer: &Command) -> Result<&Command, RequestError> {
+pub(super) fn ok(answer: &Frame) -> Result<&Frame, RequestError> {
     match answer.code {
         response::SUCCESS => Ok(answer),
         code => Err(RequestError::Code { code, remark: answer.remark.clone().unwrap_or_default() }),
@@ -31,7 +31,7 @@ pub(super) fn ok(answer: &Command) -> Result<&Command, RequestError> {
 }
 
 /// `None` if the controllers do not know this replica.
-pub(super) fn registered(answer: &Command) -> Result<Option<BrokerSetView>, RequestError> {
+pub(super) fn registered(answer: &Frame) -> Result<Option<BrokerSetView>, RequestError> {
     if answer.code == response::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED {
         return Ok(None);
     }
@@ -40,7 +40,7 @@ pub(super) fn registered(answer: &Command) -> Result<Option<BrokerSetView>, Requ
     Ok(Some(view!(header, set.sync_state_set, set.sync_state_set_epoch)))
 }
 
-pub(super) fn elected(answer: &Command) -> Result<Option<BrokerSetView>, RequestError> {
+pub(super) fn elected(answer: &Frame) -> Result<Option<BrokerSetView>, RequestError> {
     if answer.code == response::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED {
         return Ok(None);
     }
@@ -56,7 +56,7 @@ pub(super) fn elected(answer: &Command) -> Result<Option<BrokerSetView>, Request
     Ok(Some(view))
 }
 
-pub(super) fn replica_info(answer: &Command) -> Result<Option<BrokerSetView>, RequestError> {
+pub(super) fn replica_info(answer: &Frame) -> Result<Option<BrokerSetView>, RequestError> {
     if let response::CONTROLLER_BROKER_METADATA_NOT_EXIST | response::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED =
         answer.code
     {
@@ -82,7 +82,7 @@ pub(super) fn never_sent(purpose: ProposalPurpose) -> ProposalOutcome {
 }
 
 /// Only a refusal that the controller evaluated proves that the proposal will never be committed.
-pub(super) fn altered(answer: &Command) -> ProposalOutcome {
+pub(super) fn altered(answer: &Frame) -> ProposalOutcome {
     match answer.code {
         response::SUCCESS => match body::<SyncStateSet>(answer) {
             Ok(it) => ProposalOutcome::Accepted { set: it.sync_state_set, set_epoch: it.sync_state_set_epoch },
@@ -107,6 +107,6 @@ pub(super) fn altered(answer: &Command) -> ProposalOutcome {
     }
 }
 
-fn body<T: serde::de::DeserializeOwned>(answer: &Command) -> Result<T, RequestError> {
+fn body<T: serde::de::DeserializeOwned>(answer: &Frame) -> Result<T, RequestError> {
     proto::json::from_slice(&answer.body).map_err(|e| RequestError::Answer(e.to_string()))
 }

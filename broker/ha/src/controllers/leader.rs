@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use proto::code::{request, response};
 use proto::header::GetMetadataInfoResponse;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -111,7 +111,7 @@ impl Controllers {
     }
 
     async fn who_leads(&self, address: &str) -> Result<NamedLeader, String> {
-        let request = Command::request(request::CONTROLLER_GET_METADATA_INFO);
+        let request = Frame::request(request::CONTROLLER_GET_METADATA_INFO);
         let answer = self.client.call(address, request, FIND_TIMEOUT).await.map_err(|e| e.to_string())?;
         if answer.code == response::NO_PERMISSION {
             return Err(format!("{address}: {}", answer.remark.unwrap_or_default()));

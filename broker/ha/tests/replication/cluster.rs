@@ -7,7 +7,7 @@ use proto::body::{ElectMasterResponseBody, SyncStateSet};
 use proto::code::{request, response};
 use proto::header::*;
 use proto::message::Message;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{BrokerId, Epoch, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -350,7 +350,7 @@ impl State {
     }
 
     /// S2: a new boot id of the master ends its mastership.
-    fn register(&mut self, request: RegisterBrokerToControllerRequest) -> Command {
+    fn register(&mut self, request: RegisterBrokerToControllerRequest) -> Frame {
         let boot_id = request.boot_id.unwrap();
         let known = self
             .replicas
@@ -367,14 +367,14 @@ impl State {
             sync_state_set_epoch: Some(self.version),
             ..Default::default()
         };
-        Command::response(0).with_header(&header).with_body(proto::json::to_vec(&self.body()))
+        Frame::response(0).with_header(&header).with_body(proto::json::to_vec(&self.body()))
     }
 
-    fn elect_for(&mut self, id: BrokerId) -> Command {
+    fn elect_for(&mut self, id: BrokerId) -> Frame {
         let code = if self.master.is_some() { response::CONTROLLER_MASTER_STILL_EXIST } else { 0 };
         if self.master.is_none() {
             if !self.set.is_empty() && !self.set.contains(&id) {
-                return Command::error(response::CONTROLLER_ELECT_MASTER_FAILED, "Failed to elect a new master");
+                return Frame::error(response::CONTROLLER_ELECT_MASTER_FAILED, "Failed to elect a new master");
             }
             self.elect(id, [id].into());
         }
@@ -388,48 +388,48 @@ impl State {
             master_boot_id: info.master_boot_id,
         };
         let body = ElectMasterResponseBody { broker_member_group: None, sync_state_set: self.set.clone() };
-        Command::response(code).with_header(&header).with_body(proto::json::to_vec(&body))
+        Frame::response(code).with_header(&header).with_body(proto::json::to_vec(&body))
     }
 
-    fn alter(&mut self, request: &AlterSyncStateSetRequest, wanted: SyncStateSet) -> Command {
+    fn alter(&mut self, request: &AlterSyncStateSetRequest, wanted: SyncStateSet) -> Frame {
         let current = Some(request.master_broker_id) == self.master && request.master_epoch == self.epoch;
         if self.refuse || !current || wanted.sync_state_set_epoch != self.version {
-            return Command::error(response::CONTROLLER_FENCED_SYNC_STATE_SET_EPOCH, "no");
+            return Frame::error(response::CONTROLLER_FENCED_SYNC_STATE_SET_EPOCH, "no");
         }
         self.set = wanted.sync_state_set;
         self.version += 1;
-        Command::response(0).with_body(proto::json::to_vec(&self.body()))
+        Frame::response(0).with_body(proto::json::to_vec(&self.body()))
     }
 
-    fn answer(&mut self, command: &Command) -> Result<Command, HeaderError> {
+    fn answer(&mut self, command: &Frame) -> Result<Frame, HeaderError> {
         if self.failing == Some(command.code) {
             self.failed += 1;
-            return Ok(Command::error(response::SYSTEM_ERROR, "as the test wants"));
+            return Ok(Frame::error(response::SYSTEM_ERROR, "as the test wants"));
         }
         Ok(match command.code {
             request::CONTROLLER_GET_METADATA_INFO => {
-                Command::response(0).with_header(&GetMetadataInfoResponse { is_leader: true, ..Default::default() })
+                Frame::response(0).with_header(&GetMetadataInfoResponse { is_leader: true, ..Default::default() })
             }
             request::CONTROLLER_GET_NEXT_BROKER_ID => {
                 let next_broker_id = Some(self.replicas.len() as BrokerId + 1);
-                Command::response(0).with_header(&GetNextBrokerIdResponse { next_broker_id, ..Default::default() })
+                Frame::response(0).with_header(&GetNextBrokerIdResponse { next_broker_id, ..Default::default() })
             }
             request::CONTROLLER_APPLY_BROKER_ID => {
                 let asked: ApplyBrokerIdRequest = command.header()?;
                 if self.replicas.get(&asked.applied_broker_id).is_some_and(|known| known.2 != asked.register_check_code)
                 {
-                    return Ok(Command::error(response::CONTROLLER_BROKER_ID_INVALID, "taken"));
+                    return Ok(Frame::error(response::CONTROLLER_BROKER_ID_INVALID, "taken"));
                 }
                 self.replicas
                     .insert(asked.applied_broker_id, (String::new(), String::new(), asked.register_check_code));
-                Command::response(0)
+                Frame::response(0)
             }
             request::CONTROLLER_REGISTER_BROKER => self.register(command.header()?),
             request::CONTROLLER_ELECT_MASTER => {
                 self.elect_for(command.header::<ElectMasterRequest>()?.broker_id.unwrap())
             }
             request::CONTROLLER_GET_REPLICA_INFO => {
-                Command::response(0).with_header(&self.replica_info()).with_body(proto::json::to_vec(&self.body()))
+                Frame::response(0).with_header(&self.replica_info()).with_body(proto::json::to_vec(&self.body()))
             }
             request::CONTROLLER_ALTER_SYNC_STATE_SET => {
                 self.alter(&command.header()?, proto::json::from_slice(&command.body).unwrap())
@@ -437,7 +437,7 @@ impl State {
             request::BROKER_HEARTBEAT => {
                 let heartbeat: BrokerHeartbeatRequest = command.header()?;
                 self.heard.insert(heartbeat.broker_id.unwrap(), heartbeat);
-                Command::response(0).with_header(&BrokerHeartbeatResponse {
+                Frame::response(0).with_header(&BrokerHeartbeatResponse {
                     lease_mills: Some(2000),
                     registered: None,
                     interval_mills: self.wanted_interval,
@@ -445,7 +445,7 @@ impl State {
                     sync_state_set_epoch: Some(self.version),
                 })
             }
-            other => Command::error(response::REQUEST_CODE_NOT_SUPPORTED, format!("{other}")),
+            other => Frame::error(response::REQUEST_CODE_NOT_SUPPORTED, format!("{other}")),
         })
     }
 }
@@ -453,7 +453,7 @@ impl State {
 struct Rpc(Arc<Mutex<State>>);
 
 impl Handler for Rpc {
-    fn handle(&self, _: &Arc<Connection>, request: Command) -> Reply {
+    fn handle(&self, _: &Arc<Connection>, request: Frame) -> Reply {
         Reply::Now(self.0.lock().unwrap().answer(&request).unwrap())
     }
 

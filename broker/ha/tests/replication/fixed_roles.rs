@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use proto::Offset;
 use proto::body::{BrokerMemberGroup, GetBrokerMemberGroupResponseBody, KvTable};
 use proto::code::request;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -117,9 +117,9 @@ struct Answers {
 struct Rpc(Arc<Mutex<Answers>>);
 
 impl Handler for Rpc {
-    fn handle(&self, _: &Arc<Connection>, question: Command) -> Reply {
+    fn handle(&self, _: &Arc<Connection>, question: Frame) -> Reply {
         let answers = self.0.lock();
-        let success = Command::response(0);
+        let success = Frame::response(0);
         Reply::Now(match question.code {
             request::GET_BROKER_MEMBER_GROUP => {
                 let group = BrokerMemberGroup { broker_addrs: answers.members.clone(), ..BrokerMemberGroup::default() };
@@ -132,7 +132,7 @@ impl Handler for Rpc {
                 let table = figures.map(|(key, value)| (key.to_owned(), value.to_string())).into();
                 success.with_body(proto::json::to_vec(&KvTable { table }))
             }
-            other => Command::error(3, format!("{other}")),
+            other => Frame::error(3, format!("{other}")),
         })
     }
 

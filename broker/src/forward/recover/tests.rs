@@ -17,7 +17,7 @@ fn properties_of(key: &str) -> String {
     properties::build([("UNIQ_KEY", key), ("TAGS", "a")])
 }
 
-fn request(key: &str) -> Command {
+fn request(key: &str) -> Frame {
     let header = SendMessageRequest {
         topic: "orders".into(),
         queue_id: 3,
@@ -25,10 +25,10 @@ fn request(key: &str) -> Command {
         properties: Some(properties_of(key)),
         ..SendMessageRequest::default()
     };
-    Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("x")
+    Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("x")
 }
 
-fn batch_of(keys: &[&str]) -> [Command; 1] {
+fn batch_of(keys: &[&str]) -> [Frame; 1] {
     let messages: Vec<_> = keys
         .iter()
         .map(|it| BatchMessage { flag: 0, body: Bytes::from_static(b"x"), properties: properties_of(it) })
@@ -41,7 +41,7 @@ fn batch_of(keys: &[&str]) -> [Command; 1] {
         ..SendMessageRequest::default()
     };
     let body = batch::encode(&messages).unwrap();
-    [Command::request(request::SEND_BATCH_MESSAGE).with_header(&header).with_body(body)]
+    [Frame::request(request::SEND_BATCH_MESSAGE).with_header(&header).with_body(body)]
 }
 
 /// A log of these (key, born timestamp, topic, properties beside the key).
@@ -69,7 +69,7 @@ fn log(records: &[(&str, i64, &str, &str)]) -> (Vec<u8>, Vec<Offset>) {
 }
 
 /// Searches a log of `records` for these sends, from end to end.
-fn results(records: &[(&str, i64, &str, &str)], sends: &[Command]) -> Vec<SearchResult> {
+fn results(records: &[(&str, i64, &str, &str)], sends: &[Frame]) -> Vec<SearchResult> {
     let (bytes, _) = log(records);
     let mut search = LogSearch::default();
     for (id, send) in sends.iter().enumerate() {
@@ -191,8 +191,8 @@ fn a_send_is_searched_for_in_all_epochs_at_which_it_was_sent() {
 #[test]
 fn what_carries_no_key_cannot_be_known_again() {
     let bare = SendMessageRequest { topic: "orders".into(), ..SendMessageRequest::default() };
-    assert_eq!(identity(&Command::request(request::SEND_MESSAGE_V2).with_header(&bare)), None);
-    assert_eq!(identity(&Command::request(request::SEND_MESSAGE_V2)), None);
+    assert_eq!(identity(&Frame::request(request::SEND_MESSAGE_V2).with_header(&bare)), None);
+    assert_eq!(identity(&Frame::request(request::SEND_MESSAGE_V2)), None);
     let [batch] = batch_of(&["b1"]);
     let garbled = batch.with_body(Bytes::from_static(b"garbage"));
     assert_eq!(identity(&garbled), None);
@@ -201,9 +201,9 @@ fn what_carries_no_key_cannot_be_known_again() {
 #[test]
 fn an_answer_that_came_too_late_becomes_an_acknowledgement() {
     let header = SendMessageResponse { msg_id: "id".into(), ..SendMessageResponse::default() };
-    let answer = Command::error(response::SERVICE_NOT_AVAILABLE, "deposed").with_header(&header);
+    let answer = Frame::error(response::SERVICE_NOT_AVAILABLE, "deposed").with_header(&header);
     let kept = acknowledged(ForwardOutcome::Unknown { epoch: 3, end: 9 }.write(answer));
-    assert_eq!(kept, Command::response(response::SUCCESS).with_header(&header));
+    assert_eq!(kept, Frame::response(response::SUCCESS).with_header(&header));
 }
 
 /// An application sends one message to each queue, or with each tag. The first copy is stored and answered already.
@@ -212,7 +212,7 @@ fn the_same_message_for_another_queue_or_tag_is_another_send() {
     let with = |change: fn(&mut SendMessageRequest)| {
         let mut header = send_header(&request("K")).unwrap();
         change(&mut header);
-        let send = Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("x");
+        let send = Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("x");
         results(&[("K", BORN, "orders", "")], &[send]) != [SearchResult::Absent]
     };
     assert!(with(|_| {}) && with(|it| it.queue_id = -1));

@@ -86,7 +86,7 @@ async fn bodies_that_cannot_be_unpacked_into_one_answer_come_with_the_next() {
     header.sys_flag = proto::message::sys_flag::COMPRESSED;
     let body = proto::compression::compress(&vec![0; 6 << 20]).unwrap();
     for _ in 0..3 {
-        succeed(&broker, Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body.clone())).await;
+        succeed(&broker, Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body.clone())).await;
     }
     broker.until(|status| status.contains("\"dispatchBehind\":0")).await;
     for count in [2, 1] {
@@ -116,7 +116,7 @@ async fn operators_see_a_consumer_and_reach_it_until_it_leaves() {
     let Telemetry::Settings(settings) = next_command(&mut stream).await else { panic!("no settings") };
     assert_eq!(settings.backoff_policy.unwrap().max_attempts, 17);
     broker.until(|it| it.contains("\"consumers\":1")).await;
-    let question = Command::request(request::GET_CONSUMER_RUNNING_INFO).with_ext("consumerGroup", "G");
+    let question = Frame::request(request::GET_CONSUMER_RUNNING_INFO).with_ext("consumerGroup", "G");
     let asking = succeed(&broker, question.with_ext("clientId", "one").with_ext("jstackEnable", true));
     let (answer, ()) = tokio::join!(asking, async {
         let Telemetry::PrintThreadStackTrace(it) = next_command(&mut stream).await else { panic!("no question") };

@@ -32,7 +32,7 @@ async fn a_compressed_message_of_remoting_comes_with_all_its_properties() {
     let mut header = crate::remoting::tests::send_header("T", 2, &properties);
     header.sys_flag = sys_flag::COMPRESSED;
     let body = proto::compression::compress(b"hello").unwrap();
-    succeed(&broker, Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body)).await;
+    succeed(&broker, Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body)).await;
     let got = receive_one(&client, &from("T")).await;
     assert_eq!((&*got.body, &got.user_properties), (&b"hello"[..], &[("colour".into(), "red".into())].into()));
     let it = system(&got);
@@ -69,8 +69,7 @@ async fn a_transaction_is_ended_only_in_its_own_topic() {
     create_topic(&broker, "payments", "").await;
     let properties = proto::properties::build([("TRAN_MSG", "true"), ("PGROUP", "T"), ("UNIQ_KEY", "id")]);
     let header = crate::remoting::tests::send_header("payments", 0, &properties);
-    let prepared =
-        succeed(&broker, Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("x")).await;
+    let prepared = succeed(&broker, Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("x")).await;
     let (_, position) = proto::message::parse_offset_message_id(&prepared.ext["msgId"]).unwrap();
     let transaction_id = format!("0 {position} false broker-a");
     let commit =

@@ -140,7 +140,7 @@ async fn a_waiting_receive_does_not_take_over_the_batch_of_one_with_the_same_att
     // So long that each receive needs a second pop.
     let request = briefly(pushed(0, "same"), 4_000);
     let sending = async {
-        let waiting = Command::request(request::POLLING_INFO).with_ext("topic", "T").with_ext("consumerGroup", "G");
+        let waiting = Frame::request(request::POLLING_INFO).with_ext("topic", "T").with_ext("consumerGroup", "G");
         let waiting = waiting.with_ext("queueId", 0);
         while succeed(&broker, waiting.clone()).await.ext.get("pollingNum") != Some("2") {
             tokio::task::yield_now().await;
@@ -157,7 +157,7 @@ async fn operators_see_how_many_messages_a_push_consumer_holds() {
     let (broker, client) = with_ordered_message().await;
     receive_one(&client, &pushed(0, "first")).await;
     broker.until(|status| status.contains("\"consumers\":1")).await;
-    let question = Command::request(request::GET_CONSUMER_RUNNING_INFO).with_ext("consumerGroup", "G");
+    let question = Frame::request(request::GET_CONSUMER_RUNNING_INFO).with_ext("consumerGroup", "G");
     let answer = succeed(&broker, question.with_ext("clientId", "one").with_ext("jstackEnable", false)).await;
     let info: proto::body::ConsumerRunningInfo = proto::json::from_slice(&answer.body).unwrap();
     assert_eq!(info.properties["BATON_HELD_MESSAGES"], "1");

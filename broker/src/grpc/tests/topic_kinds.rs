@@ -23,7 +23,7 @@ async fn a_client_hears_that_another_has_taken_its_lite_topic() {
     let consumer = PubSub::Subscription(v2::Subscription { group: named("G"), ..Default::default() });
     let mut stream = open_telemetry(&loser, consumer).await;
     assert!(matches!(next_command(&mut stream).await, Telemetry::Settings(_)));
-    let members = Command::request(request::GET_CONSUMER_CONNECTION_LIST).with_ext("consumerGroup", "G");
+    let members = Frame::request(request::GET_CONSUMER_CONNECTION_LIST).with_ext("consumerGroup", "G");
     let joined = async {
         while broker.call(members.clone()).await.code != response::SUCCESS {
             tokio::time::sleep(std::time::Duration::from_millis(10)).await;

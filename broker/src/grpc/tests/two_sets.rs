@@ -17,14 +17,14 @@ struct Nameserver {
 }
 
 impl Handler for Nameserver {
-    fn handle(&self, _: &Arc<Connection>, request: Command) -> Reply {
+    fn handle(&self, _: &Arc<Connection>, request: Frame) -> Reply {
         let route = self.route.lock();
         Reply::Now(match request.code {
             request::GET_ROUTEINFO_BY_TOPIC if &request.ext["topic"] == "T" && !route.queue_datas.is_empty() => {
-                Command::response(response::SUCCESS).with_body(proto::json::to_vec(&*route))
+                Frame::response(response::SUCCESS).with_body(proto::json::to_vec(&*route))
             }
-            request::GET_ROUTEINFO_BY_TOPIC => Command::response(response::TOPIC_NOT_EXIST),
-            _ => Command::response(response::SUCCESS),
+            request::GET_ROUTEINFO_BY_TOPIC => Frame::response(response::TOPIC_NOT_EXIST),
+            _ => Frame::response(response::SUCCESS),
         })
     }
 
@@ -79,7 +79,7 @@ impl Site {
 
 /// Waits until a broker that no client has called knows both sets.
 async fn follows_both(broker: &Fixture) {
-    let question = Command::request(request::BATON_TOPIC_SETS).with_ext("topic", "T");
+    let question = Frame::request(request::BATON_TOPIC_SETS).with_ext("topic", "T");
     let knows = async {
         while String::from_utf8_lossy(&succeed(broker, question.clone()).await.body).matches("broker-").count() < 2 {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -96,7 +96,7 @@ fn at(set: &str, mut request: v2::ReceiveMessageRequest) -> v2::ReceiveMessageRe
 async fn stored_in(broker: &Fixture) -> i64 {
     let mut count = 0;
     for queue_id in 0..4 {
-        let question = Command::request(request::GET_MAX_OFFSET).with_ext("topic", "T").with_ext("queueId", queue_id);
+        let question = Frame::request(request::GET_MAX_OFFSET).with_ext("topic", "T").with_ext("queueId", queue_id);
         count += succeed(broker, question).await.ext["offset"].parse::<i64>().unwrap();
     }
     count
@@ -182,7 +182,7 @@ async fn no_broker_takes_the_groups_of_a_set_that_has_just_left() {
 async fn a_set_from_which_the_topic_was_deleted_keeps_no_groups() {
     let (site, a, b) = Site::start("+message.type=FIFO", |_| {}).await;
     follows_both(&a).await;
-    succeed(&b, Command::request(request::DELETE_TOPIC_IN_BROKER).with_ext("topic", "T")).await;
+    succeed(&b, Frame::request(request::DELETE_TOPIC_IN_BROKER).with_ext("topic", "T")).await;
     site.route(&[("broker-a", &a)], 4);
     let client = connect(&a, "one").await;
     let is_taken = async {
@@ -201,7 +201,7 @@ async fn after_a_topic_has_grown_all_sends_of_a_group_use_the_new_queues() {
     site.route(&[("broker-a", &a), ("broker-b", &b)], 8);
     let grown = crate::remoting::tests::settings::topic("T", 8, "");
     for broker in [&a, &b] {
-        succeed(broker, Command::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&grown)).await;
+        succeed(broker, Frame::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&grown)).await;
     }
     let group = Some(group_of_queue(12, 16));
     let sends =
@@ -232,7 +232,7 @@ async fn a_set_that_lacks_a_group_takes_its_settings_from_the_others() {
         let (_site, a, b) = Site::start("+message.type=FIFO", |_| {}).await;
         create_ordered_group(&a).await;
         let client = connect(&b, "one").await;
-        let question = Command::request(request::GET_SUBSCRIPTIONGROUP_CONFIG).with_ext("group", "G");
+        let question = Frame::request(request::GET_SUBSCRIPTIONGROUP_CONFIG).with_ext("group", "G");
         if announces_itself_first {
             let mut stream = open_telemetry(&client, consumer_of("T")).await;
             let Telemetry::Settings(settings) = next_command(&mut stream).await else { panic!("no settings") };
@@ -255,7 +255,7 @@ async fn a_pop_that_outlives_its_receive_gives_its_message_back_uncounted() {
     let settings = SubscriptionGroupConfig { consume_message_orderly: true, retry_max_times: 0, ..Default::default() };
     create_group(&b, settings).await;
     let leaving = connect(&a, "leaving").await;
-    let waiting = Command::request(request::POLLING_INFO).with_ext("topic", "T").with_ext("consumerGroup", "G");
+    let waiting = Frame::request(request::POLLING_INFO).with_ext("topic", "T").with_ext("consumerGroup", "G");
     let request = at("broker-b", from("T"));
     tokio::select! {
         messages = receive(&leaving, &request) => panic!("{messages:?}"),

@@ -23,7 +23,7 @@ use proto::header::{
     GetBrokerMemberGroupRequest, QueryDataVersionRequest, QueryDataVersionResponse, RegisterBrokerRequest,
     UnregisterBrokerRequest,
 };
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::topic::SELF_TEST_TOPIC;
 use proto::{MASTER_ID, Millis};
 use std::collections::{BTreeMap, BTreeSet};
@@ -104,7 +104,7 @@ impl Nameserver {
     async fn carrier(&self) -> Result<Option<String>, String> {
         let cluster_name = Some(proto::alias::cluster(&self.server.broker.config.broker_cluster_name));
         let header = GetBrokerMemberGroupRequest { cluster_name, broker_name: self.name.clone() };
-        let question = Command::request(request::GET_BROKER_MEMBER_GROUP).with_header(&header);
+        let question = Frame::request(request::GET_BROKER_MEMBER_GROUP).with_header(&header);
         let answer = self.call(question, CHECK_TIMEOUT).await?;
         let body: GetBrokerMemberGroupResponseBody =
             proto::json::from_slice(&answer.body).map_err(|error| format!("code {}: {error}", answer.code))?;
@@ -148,7 +148,7 @@ impl Nameserver {
         Ok(if obsolete { RETRY } else { CHECK_PERIOD })
     }
 
-    async fn call(&self, command: Command, timeout: Duration) -> Result<Command, String> {
+    async fn call(&self, command: Frame, timeout: Duration) -> Result<Frame, String> {
         let why = |error: CallError| error.to_string();
         self.client.call(&self.address, command, timeout).await.map_err(why)
     }
@@ -162,7 +162,7 @@ impl Nameserver {
             broker_addr: self.server.broker.address.clone(),
             broker_id: Some(MASTER_ID),
         };
-        let query = Command::request(request::QUERY_DATA_VERSION).with_header(&header);
+        let query = Frame::request(request::QUERY_DATA_VERSION).with_header(&header);
         let answer = self.call(query.with_body(proto::json::to_vec(&alias.version)), CHECK_TIMEOUT).await?;
         let header: QueryDataVersionResponse = answer.header().map_err(|error| error.to_string())?;
         Ok(!header.changed)
@@ -204,7 +204,7 @@ impl Nameserver {
             broker_addr: self.server.broker.address.clone(),
             broker_id: MASTER_ID,
         };
-        let command = Command::request(request::UNREGISTER_BROKER).with_header(&header);
+        let command = Frame::request(request::UNREGISTER_BROKER).with_header(&header);
         self.call(command, UNREGISTER_TIMEOUT).await?;
         tracing::info!(nameserver = self.address, alias = self.name, "alias withdrawn");
         self.announced = None;

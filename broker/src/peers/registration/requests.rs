@@ -12,7 +12,7 @@ use proto::body::{
 };
 use proto::code::request;
 use proto::header::RegisterBrokerRequest;
-use proto::remoting::{Command, MAX_FRAME};
+use proto::remoting::{Frame, MAX_FRAME};
 use std::collections::BTreeMap;
 use std::io::Write;
 
@@ -25,7 +25,7 @@ type Topics = BTreeMap<String, TopicConfig>;
 
 /// A registration. Send its commands in this order.
 pub(super) struct Requests {
-    pub(super) commands: Vec<Command>,
+    pub(super) commands: Vec<Frame>,
     /// Bytes that the registration would take as one uncompressed request.
     pub(super) size: usize,
 }
@@ -43,7 +43,7 @@ pub(super) fn requests(
     let size = plain.len();
     let command = |compressed, body: Vec<u8>| {
         let header = RegisterBrokerRequest { compressed: Some(compressed), ..header.clone() };
-        Command::request(request::REGISTER_BROKER).with_header(&header).with_body(body)
+        Frame::request(request::REGISTER_BROKER).with_header(&header).with_body(body)
     };
     if size <= largest {
         return Requests { commands: vec![command(false, plain).with_ext(ALL_TOPICS, true)], size };

@@ -17,7 +17,7 @@ use proto::body::{
 };
 use proto::code::{request, response};
 use proto::header::GetTopicStatsInfoRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::timer::TimerCheckpoint;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
@@ -198,7 +198,7 @@ fn of_own_messages(store: &Store, mut popped: ByQueue<PopProgress>) -> ByQueue<P
 /// Fails unless this slave's log, which ended at `log_end`, is a copy of the master's. A master whose disk was replaced
 /// has no topics. With its tables this slave would delete their messages. Returns the master's figures.
 async fn check_copy(broker: &Broker, client: &Client, master: &str, log_end: Offset) -> Result<KvTable, SyncError> {
-    let question = Command::request(request::GET_BROKER_RUNTIME_INFO).with_ext(DELETED_TOPICS, "true");
+    let question = Frame::request(request::GET_BROKER_RUNTIME_INFO).with_ext(DELETED_TOPICS, "true");
     let figures: KvTable = parse(&succeeded(client.call(master, question, JAVA_TIMEOUT).await?)?.body)?;
     let is_copy = broker.replication.copies_master() && log_end_of(&figures) >= Some(log_end);
     if is_copy { Ok(figures) } else { Err(SyncError::NoCopy) }
@@ -227,7 +227,7 @@ async fn ask_list<T: DeserializeOwned>(
     following: &FollowedMaster,
     code: i32,
 ) -> Result<Option<Vec<T>>, SyncError> {
-    match succeeded(client.call(&following.master.address, Command::request(code), JAVA_TIMEOUT).await?) {
+    match succeeded(client.call(&following.master.address, Frame::request(code), JAVA_TIMEOUT).await?) {
         Ok(answer) if answer.body.is_empty() => Ok(Some(Vec::new())),
         Ok(answer) => parse(&answer.body).map(Some),
         Err(SyncError::Refused { .. }) => Ok(None),
@@ -244,7 +244,7 @@ pub(super) struct DeliveryProgress {
 }
 
 pub(super) async fn ask_progress(client: &Client, address: &str) -> Result<DeliveryProgress, SyncError> {
-    let question = Command::request(request::GET_ALL_CONSUMER_OFFSET).with_ext(WITH_POPS, "true");
+    let question = Frame::request(request::GET_ALL_CONSUMER_OFFSET).with_ext(WITH_POPS, "true");
     let offsets = match succeeded(client.call(address, question, JAVA_TIMEOUT).await?) {
         Ok(answer) => Some(parse(&answer.body)?),
         // Java answers this for an empty table.
@@ -262,7 +262,7 @@ pub(super) async fn ask_progress(client: &Client, address: &str) -> Result<Deliv
 
 /// Asks how far a broker has delivered its timers. `None` if it has none.
 async fn ask_timers(client: &Client, address: &str) -> Result<Option<TimerProgress>, SyncError> {
-    let command = Command::request(request::GET_TIMER_CHECK_POINT);
+    let command = Frame::request(request::GET_TIMER_CHECK_POINT);
     match succeeded(client.call(address, command, JAVA_TIMEOUT).await?) {
         Ok(answer) => Ok(TimerCheckpoint::decode(&answer.body).as_ref().map(timer_checkpoint::progress)),
         Err(SyncError::Refused { .. }) => Ok(None),
@@ -295,7 +295,7 @@ pub(super) async fn ask_queue_ends(
     let mut ends = Vec::new();
     for topic in topics {
         let header = GetTopicStatsInfoRequest { topic: topic.to_string() };
-        let command = Command::request(request::GET_TOPIC_STATS_INFO).with_header(&header);
+        let command = Frame::request(request::GET_TOPIC_STATS_INFO).with_header(&header);
         let answer = match succeeded(client.call(&following.master.address, command, JAVA_TIMEOUT).await?) {
             Ok(answer) => answer,
             // The topic has been deleted meanwhile.
@@ -313,7 +313,7 @@ pub(super) async fn ask_queue_ends(
 }
 
 async fn ask<T: DeserializeOwned>(client: &Client, address: &str, code: i32) -> Result<T, SyncError> {
-    let answer = client.call(address, Command::request(code), JAVA_TIMEOUT).await?;
+    let answer = client.call(address, Frame::request(code), JAVA_TIMEOUT).await?;
     parse(&succeeded(answer)?.body)
 }
 

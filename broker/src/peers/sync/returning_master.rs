@@ -11,7 +11,7 @@ use node::remoting::Client;
 use proto::body::{KvTable, TimerProgress};
 use proto::code::{request, response};
 use proto::header::ReadLogRequest;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::topic::{REVIVE_GROUP, SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC, TRANSACTION_GROUP};
 use proto::{MASTER_ID, Offset};
 use std::ops::Range;
@@ -76,7 +76,7 @@ async fn ask(
 }
 
 async fn ask_log(client: &Client, slave: &str) -> Result<Range<Offset>, String> {
-    let question = Command::request(request::GET_BROKER_RUNTIME_INFO);
+    let question = Frame::request(request::GET_BROKER_RUNTIME_INFO);
     let answer = client.call(slave, question, LONGEST).await.map_err(|it| it.to_string())?;
     let figures: KvTable = proto::json::from_slice(&answer.body).unwrap_or_default();
     let offset = |key: &str| figures.table.get(key).and_then(|it| it.parse::<Offset>().ok());
@@ -106,7 +106,7 @@ async fn is_copy(
     while at < end {
         let (broker_name, size) = (config.broker_name.clone(), i32::try_from(end - at).unwrap_or(i32::MAX));
         let question = ReadLogRequest { broker_name, offset: at, size, epoch: -1, epoch_start: 0 };
-        let answer = ask(Command::request(request::BATON_READ_LOG).with_header(&question)).await?;
+        let answer = ask(Frame::request(request::BATON_READ_LOG).with_header(&question)).await?;
         let holds = || store.holds(at, &answer.body).map_err(|it| it.to_string());
         match answer.code {
             response::SUCCESS if !answer.body.is_empty() && holds()? => at += answer.body.len() as Offset,

@@ -82,7 +82,7 @@ async fn java_master(listener: TcpListener, topics: Vec<Vec<&'static str>>, betw
     let (mut socket, _) = listener.accept().await.expect("the slave");
     let (mut buffer, mut asked) = (BytesMut::new(), 0);
     loop {
-        while let Some(question) = Command::decode(&mut buffer).expect("a frame") {
+        while let Some(question) = Frame::decode(&mut buffer).expect("a frame") {
             let mut answer = match question.code {
                 request::GET_ALL_TOPIC_CONFIG => {
                     let named = |it: &&str| (it.to_string(), messaging::catalog::topics::derived(it.to_string(), 1));
@@ -93,11 +93,11 @@ async fn java_master(listener: TcpListener, topics: Vec<Vec<&'static str>>, betw
                     };
                     between(asked);
                     asked += 1;
-                    Command::response(response::SUCCESS).with_body(proto::json::to_vec(&table))
+                    Frame::response(response::SUCCESS).with_body(proto::json::to_vec(&table))
                 }
-                request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG => Command::response(response::SUCCESS)
+                request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG => Frame::response(response::SUCCESS)
                     .with_body(proto::json::to_vec(&SubscriptionGroupWrapper::default())),
-                _ => Command::error(response::SYSTEM_ERROR, "nothing"),
+                _ => Frame::error(response::SYSTEM_ERROR, "nothing"),
             };
             answer.opaque = question.opaque;
             let mut out = BytesMut::new();
@@ -202,10 +202,10 @@ async fn baton_master(listener: TcpListener, version: SyncVersion, body: SyncBod
     let (mut socket, _) = listener.accept().await.expect("the slave");
     let (mut buffer, header) = (BytesMut::new(), SyncResponse { version, packing: Packing::Plain, begins: None });
     while socket.read_buf(&mut buffer).await.expect("read") > 0 {
-        let Some(question) = Command::decode(&mut buffer).expect("a frame") else { continue };
-        let answer = Command::response(response::SUCCESS).with_header(&header).with_body(proto::json::to_vec(&body));
+        let Some(question) = Frame::decode(&mut buffer).expect("a frame") else { continue };
+        let answer = Frame::response(response::SUCCESS).with_header(&header).with_body(proto::json::to_vec(&body));
         let mut out = BytesMut::new();
-        Command { opaque: question.opaque, ..answer }.encode(&mut out);
+        Frame { opaque: question.opaque, ..answer }.encode(&mut out);
         socket.write_all(&out).await.expect("answered");
     }
 }

@@ -6,7 +6,7 @@ use crate::wire::answered;
 use node::remoting::Reply;
 use proto::code::{request, response};
 use proto::forward::ForwardHeader;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::time::Duration;
 
 /// The language of that client.
@@ -16,7 +16,7 @@ const GO: &str = "GO";
 const TOO_LATE: Duration = Duration::from_millis(3_500);
 
 /// Whether the sender does not notice a refusal. Another replica that passes the request on does.
-pub(crate) fn is_sender_of(command: &Command) -> bool {
+pub(crate) fn is_sender_of(command: &Frame) -> bool {
     command.code == request::CONSUMER_SEND_MSG_BACK
         && command.language.name() == GO
         && matches!(ForwardHeader::read(&command.ext), Ok(None))
@@ -42,18 +42,18 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_refusal_is_late() {
-        let answered_at_once = |answer: Command| match delay_refusal(Reply::Now(answer)) {
+        let answered_at_once = |answer: Frame| match delay_refusal(Reply::Now(answer)) {
             Reply::Later(answer) => answer.now_or_never().is_some(),
             _ => panic!("the answer may be late"),
         };
-        assert!(answered_at_once(Command::response(response::SUCCESS)));
+        assert!(answered_at_once(Frame::response(response::SUCCESS)));
         assert!(!answered_at_once(refuse(response::SERVICE_NOT_AVAILABLE, "no master")));
     }
 
     #[test]
     fn only_gos_own_requests_count() {
         let from =
-            |name| Command { language: Language::from_name(name), ..Command::request(request::CONSUMER_SEND_MSG_BACK) };
+            |name| Frame { language: Language::from_name(name), ..Frame::request(request::CONSUMER_SEND_MSG_BACK) };
         assert!(is_sender_of(&from("GO")) && !is_sender_of(&from("JAVA")));
         assert!(is_sender_of(&from("GO").with_body("versions up to 2.1.0 add the message")));
         let mut forwarded = from("GO");

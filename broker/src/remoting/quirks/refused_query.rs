@@ -16,7 +16,7 @@ use proto::Millis;
 use proto::code::{request, response};
 use proto::forward::ForwardHeader;
 use proto::header::{OffsetResponse, QueryConsumerOffsetRequest};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -29,7 +29,7 @@ const TOO_LATE: Duration = Duration::from_millis(5_500);
 const JAVA_5: i32 = 413;
 
 /// Whether this is such a client's own question for its offset. A replica that passes it on notes the refusal itself.
-fn is_query(command: &Command) -> bool {
+fn is_query(command: &Frame) -> bool {
     let has_fault = || match command.language.name() {
         "JAVA" => command.version < JAVA_5,
         // All versions of the Go client name the same version.
@@ -49,7 +49,7 @@ pub(crate) struct Asker {
 
 impl Asker {
     /// Returns `None` for all other requests.
-    pub(crate) fn of(connection: &Arc<Connection>, command: &Command) -> Option<Asker> {
+    pub(crate) fn of(connection: &Arc<Connection>, command: &Frame) -> Option<Asker> {
         is_query(command).then(|| {
             let delay = if command.language.name() == "JAVA" { TOO_LATE } else { Duration::ZERO };
             Asker { connection: connection.clone(), delay }
@@ -96,7 +96,7 @@ fn copy(broker: &Broker, asked: &QueryConsumerOffsetRequest) -> Option<i64> {
 }
 
 /// Refuses the question that follows a refusal.
-pub(crate) fn check(connection: &Connection, command: &Command) -> Result<(), Command> {
+pub(crate) fn check(connection: &Connection, command: &Frame) -> Result<(), Frame> {
     let asks_for_beginning = matches!(command.code, request::GET_MAX_OFFSET | request::SEARCH_OFFSET_BY_TIMESTAMP);
     let until = || ConnectionState::of(connection).doubts_offset_until.load(Ordering::Relaxed);
     if asks_for_beginning && monotonic_ms() < until() {

@@ -7,7 +7,7 @@ use messaging::consume::long_polling::LongPolling;
 use messaging::consume::pop::{PollResult, Polled, age};
 use node::remoting::Reply;
 use proto::code::request;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ fn may_wait(code: i32) -> bool {
 /// Lets the request wait only briefly. Its client asks again. Other requests stay as they are.
 ///
 /// Once the broker stops, the request does not wait at all: it would take messages after [`until_stop`] has answered.
-pub(crate) fn with_short_wait(polling: &LongPolling, mut command: Command) -> Command {
+pub(crate) fn with_short_wait(polling: &LongPolling, mut command: Frame) -> Frame {
     let number = |name: &str| command.ext.get(name).and_then(|it| it.parse::<i64>().ok());
     if may_wait(command.code)
         && let Some(poll_time) = number("pollTime")
@@ -68,8 +68,7 @@ mod tests {
     #[test]
     fn a_forwarded_pop_waits_briefly_and_not_at_all_once_the_slave_stops() {
         let polling = LongPolling::default();
-        let forwarded =
-            || with_short_wait(&polling, Command::request(request::POP_MESSAGE).with_ext("pollTime", 15_000));
+        let forwarded = || with_short_wait(&polling, Frame::request(request::POP_MESSAGE).with_ext("pollTime", 15_000));
         assert_eq!(&forwarded().ext["pollTime"], "3000");
         polling.close();
         assert_eq!(&forwarded().ext["pollTime"], "0");

@@ -19,21 +19,21 @@ fn client(user: &str, password: &str) -> Client {
     Client::new(ClientOptions { credentials, ..ClientOptions::default() })
 }
 
-async fn ask(by: &Client, broker: &Fixture, command: Command) -> (i32, String) {
+async fn ask(by: &Client, broker: &Fixture, command: Frame) -> (i32, String) {
     let answer = by.call(&broker.address, command, DEADLINE).await.expect("an answer");
     let text = String::from_utf8_lossy(&answer.body).into_owned();
     (answer.code, answer.remark.unwrap_or(text))
 }
 
-pub(crate) fn user(code: i32, name: &str, body: &str) -> Command {
-    Command::request(code).with_ext("username", name).with_body(body.to_owned())
+pub(crate) fn user(code: i32, name: &str, body: &str) -> Frame {
+    Frame::request(code).with_ext("username", name).with_body(body.to_owned())
 }
 
-pub(crate) fn policies(subject: &str, resource: &str) -> Command {
+pub(crate) fn policies(subject: &str, resource: &str) -> Frame {
     let body = format!(
         r#"{{"subject":"{subject}","policies":[{{"entries":[{{"resource":"{resource}","actions":["Pub"],"decision":"Allow"}}]}}]}}"#
     );
-    Command::request(request::AUTH_CREATE_ACL).with_ext("subject", subject).with_body(body)
+    Frame::request(request::AUTH_CREATE_ACL).with_ext("subject", subject).with_body(body)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -42,9 +42,9 @@ async fn users_do_what_their_policies_allow_and_strangers_nothing() {
     let stranger = Client::new(ClientOptions::default());
     for code in [request::SEND_MESSAGE_V2, request::GET_BROKER_CONFIG, request::HEART_BEAT, request::AUTH_LIST_USER] {
         let refused = (response::NO_PERMISSION, "username cannot be null.".to_owned());
-        assert_eq!(ask(&stranger, &broker, Command::request(code)).await, refused, "{code}");
+        assert_eq!(ask(&stranger, &broker, Frame::request(code)).await, refused, "{code}");
     }
-    let wrong = ask(&client("root", "guessed"), &broker, Command::request(request::GET_BROKER_CONFIG)).await;
+    let wrong = ask(&client("root", "guessed"), &broker, Frame::request(request::GET_BROKER_CONFIG)).await;
     assert_eq!(wrong, (response::NO_PERMISSION, "check signature failed.".to_owned()));
     // Baton's tools first ask for a challenge, which only replicas get.
     let credentials = Some(("root".to_owned(), "root-secret".to_owned()));
@@ -58,17 +58,17 @@ async fn users_do_what_their_policies_allow_and_strangers_nothing() {
     let (code, why) = ask(&u, &broker, send("other", 0, "hello", "")).await;
     let want = "User:u has no permission to access Topic:other from 127.0.0.1, no matched policies.";
     assert_eq!((code, why.as_str()), (response::NO_PERMISSION, want), "{unknown}");
-    let by_user = ask(&u, &broker, Command::request(request::GET_BROKER_CONFIG)).await;
+    let by_user = ask(&u, &broker, Frame::request(request::GET_BROKER_CONFIG)).await;
     assert!(by_user.1.contains("no permission to access Cluster:DefaultCluster"), "{by_user:?}");
 
     // The right to ask for the cluster's figures shows no password.
     let reader = policies("User:u", "Cluster:DefaultCluster");
-    let reader = Command { body: String::from_utf8_lossy(&reader.body).replace("Pub", "Get").into(), ..reader };
+    let reader = Frame { body: String::from_utf8_lossy(&reader.body).replace("Pub", "Get").into(), ..reader };
     assert_eq!(ask(&root, &broker, reader).await, done);
-    let listed = ask(&u, &broker, Command::request(request::AUTH_LIST_USER)).await.1;
+    let listed = ask(&u, &broker, Frame::request(request::AUTH_LIST_USER)).await.1;
     assert!(listed.contains("root") && !listed.contains("password"), "{listed}");
 
-    let (code, config) = ask(&root, &broker, Command::request(request::GET_BROKER_CONFIG)).await;
+    let (code, config) = ask(&root, &broker, Frame::request(request::GET_BROKER_CONFIG)).await;
     assert_eq!(code, response::SUCCESS, "{config}");
     assert!(config.contains("initAuthenticationUser=******") && !config.contains("secret\""), "{config}");
     let twice = ask(&root, &broker, user(request::AUTH_CREATE_USER, "u", r#"{"password":"x"}"#)).await;
@@ -85,12 +85,12 @@ async fn users_do_what_their_policies_allow_and_strangers_nothing() {
     let found = ask(&broker.client, &broker, user(request::AUTH_GET_USER, "u", "")).await.1;
     assert_eq!(found, r#"{"password":"pw","userStatus":"enable","userType":"Normal","username":"u"}"#);
     assert_eq!(ask(&broker.client, &broker, user(request::AUTH_GET_USER, "nobody", "")).await, done);
-    let none = Command::request(request::AUTH_LIST_ACL).with_ext("resourceFilter", "Group:");
+    let none = Frame::request(request::AUTH_LIST_ACL).with_ext("resourceFilter", "Group:");
     assert_eq!(ask(&broker.client, &broker, none).await, (response::SUCCESS, "[]".to_owned()));
 
     let broker = Fixture::start_on(broker.stop().await, with_users).await;
     assert_eq!(ask(&u, &broker, send("T1", 0, "again", "")).await.0, response::SUCCESS);
-    assert_eq!(ask(&root, &broker, Command::request(request::AUTH_LIST_USER)).await.1, "User:root is disabled.");
+    assert_eq!(ask(&root, &broker, Frame::request(request::AUTH_LIST_USER)).await.1, "User:root is disabled.");
     broker.stop().await;
 }
 
@@ -107,7 +107,7 @@ async fn nobody_copies_the_users_of_a_single_broker() {
     let running = start(&stop).await.expect("a broker");
     let stranger = Client::new(ClientOptions::default());
     for code in [request::BATON_METADATA_SYNC, request::BATON_HOLD_WRITES, request::AUTH_LIST_USER] {
-        let answer = stranger.call(&running.address, Command::request(code), DEADLINE).await.expect("an answer");
+        let answer = stranger.call(&running.address, Frame::request(code), DEADLINE).await.expect("an answer");
         assert!(
             [response::NO_PERMISSION, response::SERVICE_NOT_AVAILABLE].contains(&answer.code),
             "{code}: {answer:?}"
@@ -136,9 +136,9 @@ async fn a_place_in_the_log_opens_no_other_topic() {
     let create = user(request::AUTH_CREATE_USER, "u", r#"{"password":"pw"}"#);
     assert_eq!(ask(&broker.client, &broker, create).await.0, response::SUCCESS);
     let acl = r#"{"subject":"User:u","policies":[{"entries":[{"resource":"Group:g","actions":["All"],"decision":"Allow"}]}]}"#;
-    let allow = Command::request(request::AUTH_CREATE_ACL).with_body(acl);
+    let allow = Frame::request(request::AUTH_CREATE_ACL).with_body(acl);
     assert_eq!(ask(&broker.client, &broker, allow).await.0, response::SUCCESS);
-    let at = |code| Command::request(code).with_ext("offset", 0).with_ext("group", "g").with_ext("topic", "%RETRY%g");
+    let at = |code| Frame::request(code).with_ext("offset", 0).with_ext("group", "g").with_ext("topic", "%RETRY%g");
     for code in [request::VIEW_MESSAGE_BY_ID, request::CONSUMER_SEND_MSG_BACK] {
         let (answered, why) = ask(&client("u", "pw"), &broker, at(code).with_ext("delayLevel", 0)).await;
         assert_eq!(answered, response::NO_PERMISSION, "{code}: {why}");
@@ -192,7 +192,7 @@ async fn accounts_of_rocketmq_4_are_followed_as_their_files_change() {
     assert_eq!(other.1, format!("{exception}No default permission for topic:U"));
 
     // A tool adds an account. The file is then changed by hand, once with a mistake.
-    let add = Command::request(request::UPDATE_AND_CREATE_ACL_CONFIG)
+    let add = Frame::request(request::UPDATE_AND_CREATE_ACL_CONFIG)
         .with_ext("accessKey", "newcomer")
         .with_ext("secretKey", "newcomer-secret")
         .with_ext("defaultTopicPerm", "PUB");
@@ -201,7 +201,7 @@ async fn accounts_of_rocketmq_4_are_followed_as_their_files_change() {
     assert!(file.is_symlink() && fs::read_to_string(&real).expect("readable").contains("newcomer"));
     assert_eq!(real.metadata().expect("there").permissions().mode() & 0o777, 0o640);
     assert_eq!(ask(&by("newcomer"), &broker, send("U", 0, "hello", "")).await.0, response::SUCCESS);
-    let (operator, ask_versions) = (by("operator"), Command::request(request::GET_BROKER_CLUSTER_ACL_INFO));
+    let (operator, ask_versions) = (by("operator"), Frame::request(request::GET_BROKER_CLUSTER_ACL_INFO));
     let version = operator.call(&broker.address, ask_versions, DEADLINE).await;
     let version: PlainAclVersionResponse = version.expect("an answer").header().expect("complete");
     assert!(version.version.contains("\"counter\":1"), "{}", version.version);
@@ -236,7 +236,7 @@ async fn accounts_of_rocketmq_4_become_users_once() {
     assert_eq!(ask(&clients, &broker, send("T", 0, "hello", "")).await.0, response::SUCCESS);
     assert_eq!(ask(&clients, &broker, send("RMQ_SYS_TRACE_TOPIC", 0, "trace", "")).await.0, response::SUCCESS);
     for command in
-        [send("secrets", 0, "hello", ""), send("news", 0, "hello", ""), Command::request(request::GET_BROKER_CONFIG)]
+        [send("secrets", 0, "hello", ""), send("news", 0, "hello", ""), Frame::request(request::GET_BROKER_CONFIG)]
     {
         assert_eq!(ask(&clients, &broker, command).await.0, response::NO_PERMISSION);
     }
@@ -245,7 +245,7 @@ async fn accounts_of_rocketmq_4_become_users_once() {
     let broker = Fixture::start_on(broker.stop().await, migrate).await;
     let refused = ask(&clients, &broker, send("T", 0, "hello", "")).await;
     assert_eq!(refused.1, "User:clients is not found.", "an operator has deleted this user");
-    assert_eq!(ask(&boss, &broker, Command::request(request::GET_BROKER_CONFIG)).await.0, response::SUCCESS);
+    assert_eq!(ask(&boss, &broker, Frame::request(request::GET_BROKER_CONFIG)).await.0, response::SUCCESS);
     broker.stop().await;
 }
 
@@ -270,7 +270,7 @@ async fn a_prepared_message_is_shown_to_nobody_who_may_not_write_its_topic() {
             None
         }));
         let heartbeat = format!(r#"{{"clientID":"{name}","producerDataSet":[{{"groupName":"PG"}}]}}"#);
-        let heartbeat = Command::request(request::HEART_BEAT).with_body(heartbeat);
+        let heartbeat = Frame::request(request::HEART_BEAT).with_body(heartbeat);
         assert_eq!(ask(&client, &broker, heartbeat).await.0, response::SUCCESS);
         (client, asked)
     };
@@ -288,7 +288,7 @@ async fn a_prepared_message_is_shown_to_nobody_who_may_not_write_its_topic() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nobody_reads_the_shared_secret_and_it_guards_users_that_are_off() {
     let hides_secret = async |by: &Client, broker: &Fixture| {
-        for question in [Command::request(request::AUTH_LIST_USER), user(request::AUTH_GET_USER, "inner", "")] {
+        for question in [Frame::request(request::AUTH_LIST_USER), user(request::AUTH_GET_USER, "inner", "")] {
             let (code, told) = ask(by, broker, question).await;
             assert!(code == response::SUCCESS && told.contains("inner") && !told.contains("inner-secret"), "{told}");
         }
@@ -309,7 +309,7 @@ async fn nobody_reads_the_shared_secret_and_it_guards_users_that_are_off() {
     let broker = Fixture::start_on(broker.stop().await, demands).await;
     for code in request::AUTH_CREATE_USER..=request::AUTH_LIST_ACL {
         for stranger in [&broker.client, &client("inner", "guessed")] {
-            let (answered, why) = ask(stranger, &broker, Command::request(code)).await;
+            let (answered, why) = ask(stranger, &broker, Frame::request(code)).await;
             assert!(answered == response::NO_PERMISSION && why.contains("--sign-for-brokers"), "{code}: {why}");
         }
     }
@@ -326,9 +326,9 @@ async fn a_user_without_rights_stores_nothing_by_a_reply() {
     let broker = Fixture::start_with(with_users).await;
     ask(&broker.client, &broker, user(request::AUTH_CREATE_USER, "u", r#"{"password":"pw"}"#)).await;
     let reply = send(&proto::topic::reply_topic("DefaultCluster"), 0, "x", "");
-    let (_, why) = ask(&client("u", "pw"), &broker, Command { code: request::SEND_REPLY_MESSAGE_V2, ..reply }).await;
+    let (_, why) = ask(&client("u", "pw"), &broker, Frame { code: request::SEND_REPLY_MESSAGE_V2, ..reply }).await;
     assert!(why.contains("REPLY_TO_CLIENT"), "{why}");
-    let (_, figures) = ask(&broker.client, &broker, Command::request(request::GET_BROKER_RUNTIME_INFO)).await;
+    let (_, figures) = ask(&broker.client, &broker, Frame::request(request::GET_BROKER_RUNTIME_INFO)).await;
     assert!(figures.contains(r#""commitLogMaxOffset":"0""#), "{figures}");
     broker.stop().await;
 }
@@ -345,7 +345,7 @@ async fn the_users_travel_to_a_slave_without_the_shared_secret() {
         takes_delta: false,
         wants: Wanted::Whole,
     };
-    let poll = Command::request(request::BATON_METADATA_SYNC).with_header(&header);
+    let poll = Frame::request(request::BATON_METADATA_SYNC).with_header(&header);
     let credentials = Some(("inner".to_owned(), "inner-secret".to_owned()));
     let slave = Client::new(ClientOptions { credentials, signing: Signing::Challenge, ..ClientOptions::default() });
     let (_, text) = ask(&slave, &broker, poll).await;

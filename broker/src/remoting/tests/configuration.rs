@@ -3,8 +3,8 @@
 use super::settings::{parsed, topic};
 use super::*;
 
-async fn update(broker: &Fixture, text: &str) -> Command {
-    broker.call(Command::request(request::UPDATE_BROKER_CONFIG).with_body(text.to_owned())).await
+async fn update(broker: &Fixture, text: &str) -> Frame {
+    broker.call(Frame::request(request::UPDATE_BROKER_CONFIG).with_body(text.to_owned())).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -29,7 +29,7 @@ async fn a_change_has_its_effect_at_once_and_is_kept_in_the_file() {
     let saved = update(&broker, "defaultTopicQueueNums=3").await;
     assert_eq!(saved.body, "`defaultTopicQueueNums` is saved, and takes effect when the server is started again");
     assert!(std::fs::read_to_string(&path).expect("readable").ends_with("\ndefaultTopicQueueNums=3\n"));
-    let shown = broker.call(Command::request(request::GET_BROKER_CONFIG)).await;
+    let shown = broker.call(Frame::request(request::GET_BROKER_CONFIG)).await;
     let shown = String::from_utf8_lossy(&shown.body);
     assert!(shown.contains("\nmaxMessageSize=5\n") && shown.contains("\ndefaultTopicQueueNums=8\n"), "{shown}");
     broker.stop().await;
@@ -54,7 +54,7 @@ async fn what_cannot_change_is_refused_by_name_and_nothing_changes() {
         request::GET_COLD_DATA_FLOW_CTR_INFO,
         request::SET_COMMITLOG_READ_MODE,
     ] {
-        let refused = broker.call(Command::request(code)).await;
+        let refused = broker.call(Frame::request(code)).await;
         assert_eq!(refused.code, response::REQUEST_CODE_NOT_SUPPORTED);
         assert!(refused.remark.as_deref().is_some_and(|it| it.contains("this broker")), "{:?}", refused.remark);
     }
@@ -79,7 +79,7 @@ async fn a_new_permission_comes_with_a_new_version_of_the_topics() {
     let broker = Fixture::start().await;
     let version = async || {
         let all: TopicConfigSerializeWrapper =
-            parsed(&broker.call(Command::request(request::GET_ALL_TOPIC_CONFIG)).await);
+            parsed(&broker.call(Frame::request(request::GET_ALL_TOPIC_CONFIG)).await);
         all.data_version
     };
     let create = topic("Ordered", 1, "");

@@ -18,11 +18,11 @@ pub(super) async fn metrics(broker: &Fixture) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_consumer_is_asked_which_queues_it_has() {
     let broker = Fixture::start().await;
-    let consumer = Client::new(ClientOptions::default()).with_handler(Arc::new(|_, asked: Command| {
+    let consumer = Client::new(ClientOptions::default()).with_handler(Arc::new(|_, asked: Frame| {
         let fields = ["consumerGroup", "clientId"].map(|it| asked.ext.get(it).unwrap_or(""));
         let is_it = asked.code == request::GET_CONSUMER_RUNNING_INFO && fields == ["CG", "c1"];
-        let answer = Command::response(response::SUCCESS).with_body(r#"{"mqTable":{}}"#);
-        is_it.then(|| Command { remark: Some("fine".to_owned()), ..answer })
+        let answer = Frame::response(response::SUCCESS).with_body(r#"{"mqTable":{}}"#);
+        is_it.then(|| Frame { remark: Some("fine".to_owned()), ..answer })
     }));
     consumer.call(&broker.address, heartbeat("c1", &["T"]), DEADLINE).await.expect("an answer");
     let ask = |client: &str| GetConsumerRunningInfoRequest {
@@ -67,7 +67,7 @@ async fn the_metric_and_the_progress_of_a_group_have_the_same_lag() {
     let broker = Fixture::start_with(|it| (it.file_reserved_time, it.flush_disk_type) = (0, sync)).await;
     let lags = async || {
         broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
-        let ask = Command::request(request::GET_CONSUME_STATS).with_ext("consumerGroup", "TOOLS_CONSUMER");
+        let ask = Frame::request(request::GET_CONSUME_STATS).with_ext("consumerGroup", "TOOLS_CONSUMER");
         let stats: ConsumeStats = super::settings::parsed(&broker.call(ask).await);
         let page = metrics(&broker).await;
         let sample = page.lines().find(|it| it.starts_with("rocketmq_consumer_lag_messages{")).expect("a sample");
@@ -156,8 +156,8 @@ async fn after_a_refused_offset_a_client_is_not_told_the_end_of_the_queue() {
     let broker = Fixture::start().await;
     let end = GetMaxOffsetRequest { topic: "T".into(), ..Default::default() };
     let query = QueryConsumerOffsetRequest { consumer_group: "CG".into(), topic: "T".into(), ..Default::default() };
-    let query = Command::request(request::QUERY_CONSUMER_OFFSET).with_header(&query);
-    let query = Command { language: proto::remoting::Language::from_name("GO"), ..query };
+    let query = Frame::request(request::QUERY_CONSUMER_OFFSET).with_header(&query);
+    let query = Frame { language: proto::remoting::Language::from_name("GO"), ..query };
     for (named, code) in [("broker-a", response::SUCCESS), ("broker-b", response::SERVICE_NOT_AVAILABLE)] {
         assert_eq!(broker.call(query.clone().with_ext("bname", named)).await.code, code);
         assert_eq!(broker.ask(request::GET_MAX_OFFSET, &end).await.code, code);
@@ -171,8 +171,8 @@ async fn an_old_java_client_gives_up_before_its_offset_is_refused() {
     const CLIENT_WAITS: Duration = Duration::from_secs(5);
     let broker = Fixture::start().await;
     let query = QueryConsumerOffsetRequest { consumer_group: "CG".into(), topic: "T".into(), ..Default::default() };
-    let query = Command::request(request::QUERY_CONSUMER_OFFSET).with_header(&query);
-    let query = Command { language: proto::remoting::Language::from_name("JAVA"), version: 401, ..query };
+    let query = Frame::request(request::QUERY_CONSUMER_OFFSET).with_header(&query);
+    let query = Frame { language: proto::remoting::Language::from_name("JAVA"), version: 401, ..query };
     assert_eq!(broker.call(query.clone().with_ext("bname", "broker-a")).await.code, response::SUCCESS);
     let asked = std::time::Instant::now();
     let refused = async { (broker.call(query.with_ext("bname", "broker-b")).await.code, asked.elapsed()) };

@@ -14,7 +14,7 @@ async fn busy() -> (Fixture, Client) {
     for body in ["a", "b", "c"] {
         assert_eq!(broker.send("T", 0, body).await.code, response::SUCCESS);
     }
-    let consumer = Client::new(ClientOptions::default()).with_handler(Arc::new(|_, asked: Command| {
+    let consumer = Client::new(ClientOptions::default()).with_handler(Arc::new(|_, asked: Frame| {
         let body = match asked.code {
             request::GET_CONSUMER_RUNNING_INFO if asked.ext.get("jstackEnable").is_some_and(|it| it == "true") => {
                 r#"{"jstack":"main\n","mqTable":{}}"#
@@ -22,7 +22,7 @@ async fn busy() -> (Fixture, Client) {
             request::CONSUME_MESSAGE_DIRECTLY => r#"{"consumeResult":"CR_SUCCESS"}"#,
             _ => return None,
         };
-        Some(Command::response(response::SUCCESS).with_body(body))
+        Some(Frame::response(response::SUCCESS).with_body(body))
     }));
     consumer.call(&broker.address, heartbeat("c1", &["T"]), DEADLINE).await.expect("an answer");
     broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
@@ -37,7 +37,7 @@ async fn busy() -> (Fixture, Client) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_cluster_page_gets_figures_in_rocketmqs_forms() {
     let (broker, _consumer) = busy().await;
-    let KvTable { table } = parsed(&broker.call(Command::request(request::GET_BROKER_RUNTIME_INFO)).await);
+    let KvTable { table } = parsed(&broker.call(Frame::request(request::GET_BROKER_RUNTIME_INFO)).await);
     let value = |key: &str| table.get(key).unwrap_or_else(|| panic!("{key} is missing"));
     for key in [
         "bootTimestamp",
@@ -94,7 +94,7 @@ async fn the_cluster_page_gets_figures_in_rocketmqs_forms() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_topic_page_gets_types_offsets_and_consumers() {
     let (broker, _consumer) = busy().await;
-    let all: TopicConfigSerializeWrapper = parsed(&broker.call(Command::request(request::GET_ALL_TOPIC_CONFIG)).await);
+    let all: TopicConfigSerializeWrapper = parsed(&broker.call(Frame::request(request::GET_ALL_TOPIC_CONFIG)).await);
     let kind = |it: &TopicConfig| it.attributes.get("message.type").cloned();
     assert_eq!(all.topic_config_table.get("T").and_then(kind).as_deref(), Some("NORMAL"));
     let stats: TopicStatsTable =
@@ -103,7 +103,7 @@ async fn the_topic_page_gets_types_offsets_and_consumers() {
     assert_eq!((offset.min_offset, offset.max_offset), (0, 3));
     assert!(offset.last_update_timestamp > 0);
     let system: proto::body::TopicList =
-        parsed(&broker.call(Command::request(request::GET_SYSTEM_TOPIC_LIST_FROM_BROKER)).await);
+        parsed(&broker.call(Frame::request(request::GET_SYSTEM_TOPIC_LIST_FROM_BROKER)).await);
     assert_eq!(
         ["DefaultCluster_REPLY_TOPIC", "T"].map(|name| system.topic_list.iter().any(|it| it == name)),
         [true, false]
@@ -114,7 +114,7 @@ async fn the_topic_page_gets_types_offsets_and_consumers() {
     // The page sends a topic's attributes with a sign when it changes them, and a list of topics does so too.
     let list = r#"{"topicConfigList":[{"topicName":"T","attributes":{"+message.type":"FIFO"},"readQueueNums":1,
         "writeQueueNums":1,"perm":6}]}"#;
-    let put = Command::request(request::UPDATE_AND_CREATE_TOPIC_LIST).with_body(list);
+    let put = Frame::request(request::UPDATE_AND_CREATE_TOPIC_LIST).with_body(list);
     assert_eq!(broker.call(put).await.code, response::SUCCESS);
     let get = GetTopicConfigRequest { topic: "T".into() };
     let changed: TopicConfig = parsed(&broker.ask(request::GET_TOPIC_CONFIG, &get).await);
@@ -139,7 +139,7 @@ async fn the_topic_page_gets_types_offsets_and_consumers() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_consumer_page_gets_groups_progress_and_clients() {
     let (broker, _consumer) = busy().await;
-    let groups = broker.call(Command::request(request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG)).await;
+    let groups = broker.call(Frame::request(request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG)).await;
     assert!(parsed::<SubscriptionGroupWrapper>(&groups).subscription_group_table.contains_key("CG"));
     let stats = GetConsumeStatsRequest { consumer_group: "CG".into(), topic: None, topic_list: None };
     let stats: ConsumeStats = parsed(&broker.ask(request::GET_CONSUME_STATS, &stats).await);
@@ -178,7 +178,7 @@ async fn the_consumer_page_gets_groups_progress_and_clients() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_producer_page_gets_all_producers() {
     let (broker, _consumer) = busy().await;
-    let all: ProducerTableInfo = parsed(&broker.call(Command::request(request::GET_ALL_PRODUCER_INFO)).await);
+    let all: ProducerTableInfo = parsed(&broker.call(Frame::request(request::GET_ALL_PRODUCER_INFO)).await);
     let [producer] = all.data.get("PG").map(Vec::as_slice).unwrap_or_default() else { panic!("{all:?}") };
     assert_eq!((producer.client_id.as_str(), producer.remote_ip.starts_with("127.0.0.1")), ("c1", true));
     let age = node::clock::wall_ms() - producer.last_update_timestamp;
@@ -226,7 +226,7 @@ async fn an_operator_may_have_expired_files_deleted_at_once() {
     })
     .await;
     let first = async || {
-        let info: KvTable = parsed(&broker.call(Command::request(request::GET_BROKER_RUNTIME_INFO)).await);
+        let info: KvTable = parsed(&broker.call(Frame::request(request::GET_BROKER_RUNTIME_INFO)).await);
         info.table["commitLogMinOffset"].parse::<i64>().expect("an offset")
     };
     for code in [request::CLEAN_EXPIRED_CONSUMEQUEUE, request::CLEAN_UNUSED_TOPIC, request::DELETE_EXPIRED_COMMITLOG] {
@@ -236,7 +236,7 @@ async fn an_operator_may_have_expired_files_deleted_at_once() {
         }
         broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
         let before = first().await;
-        assert_eq!(broker.call(Command::request(code)).await.code, response::SUCCESS);
+        assert_eq!(broker.call(Frame::request(code)).await.code, response::SUCCESS);
         assert!(first().await > before, "{code}");
     }
     broker.stop().await;
@@ -250,7 +250,7 @@ async fn the_refusal_of_a_list_names_its_entry() {
     for (code, list) in
         [(request::UPDATE_AND_CREATE_TOPIC_LIST, topics), (request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST, groups)]
     {
-        let why = broker.call(Command::request(code).with_body(list)).await.remark.unwrap_or_default();
+        let why = broker.call(Frame::request(code).with_body(list)).await.remark.unwrap_or_default();
         assert!(why.starts_with("`bad` in the list: "), "{why}");
     }
     broker.stop().await;

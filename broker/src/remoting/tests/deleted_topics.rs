@@ -5,19 +5,19 @@ use super::transactions::{consumed, end, prepare};
 use super::*;
 use proto::message::sys_flag::TRANSACTION_COMMIT;
 
-async fn succeeds(broker: &Fixture, command: Command) -> Command {
+async fn succeeds(broker: &Fixture, command: Frame) -> Frame {
     let answer = broker.call(command).await;
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
     answer
 }
 
-fn waiting(queue_id: i32, body: &str, wait: &str) -> Command {
+fn waiting(queue_id: i32, body: &str, wait: &str) -> Frame {
     send("T", queue_id, body, &format!("UNIQ_KEY\u{1}{body}\u{2}{}\u{2}", wait.replace('=', "\u{1}")))
 }
 
 async fn set_queues(broker: &Fixture, read_queue_nums: i32, write_queue_nums: i32) {
     let request = CreateTopicRequest { read_queue_nums, write_queue_nums, ..topic("T", 0, "") };
-    succeeds(broker, Command::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&request)).await;
+    succeeds(broker, Frame::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&request)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -27,14 +27,14 @@ async fn nothing_of_a_deleted_topic_appears_in_the_next_one() {
     let open = prepare(&broker, "old transaction", "").await;
     succeeds(&broker, waiting(1, "old timer", "TIMER_DELAY_MS=2000")).await;
     succeeds(&broker, waiting(1, "old delay", "DELAY=1")).await;
-    succeeds(&broker, Command::request(request::DELETE_TOPIC_IN_BROKER).with_ext("topic", "T")).await;
+    succeeds(&broker, Frame::request(request::DELETE_TOPIC_IN_BROKER).with_ext("topic", "T")).await;
 
     let page = super::consumers::metrics(&broker).await;
     assert!(!page.lines().any(|it| it.contains("_total{") && it.contains("topic=\"T\"")), "{page}");
     let figures = ViewBrokerStatsDataRequest { stats_name: "TOPIC_PUT_NUMS".into(), stats_key: "T".into() };
     assert_eq!(broker.ask(request::VIEW_BROKER_STATS_DATA, &figures).await.code, response::SYSTEM_ERROR);
     let (_, offset) = proto::message::parse_offset_message_id(&stored.msg_id).expect("an id");
-    let by_id = Command::request(request::VIEW_MESSAGE_BY_ID).with_ext("offset", offset);
+    let by_id = Frame::request(request::VIEW_MESSAGE_BY_ID).with_ext("offset", offset);
     assert_eq!(broker.call(by_id).await.code, response::SYSTEM_ERROR);
 
     // Each is due after the old one of its kind.

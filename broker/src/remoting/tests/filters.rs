@@ -12,7 +12,7 @@ fn subscription(topic: &str, expression_type: &str, expression: &str, version: i
     }
 }
 
-fn heartbeat(subscriptions: Vec<SubscriptionData>) -> Command {
+fn heartbeat(subscriptions: Vec<SubscriptionData>) -> Frame {
     let consumer = ConsumerData {
         group_name: "CG".into(),
         message_model: "CLUSTERING".into(),
@@ -20,11 +20,11 @@ fn heartbeat(subscriptions: Vec<SubscriptionData>) -> Command {
         ..Default::default()
     };
     let data = HeartbeatData { client_id: "c".into(), consumer_data_set: vec![consumer], ..Default::default() };
-    Command::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data))
+    Frame::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data))
 }
 
 /// A pull whose subscription is in the group's heartbeats, as push consumers send it.
-fn pull(topic: &str, offset: i64, version: i64, sys_flag: i32) -> Command {
+fn pull(topic: &str, offset: i64, version: i64, sys_flag: i32) -> Frame {
     let header = PullMessageRequest {
         consumer_group: "CG".into(),
         topic: topic.into(),
@@ -35,10 +35,10 @@ fn pull(topic: &str, offset: i64, version: i64, sys_flag: i32) -> Command {
         sub_version: version,
         ..Default::default()
     };
-    Command::request(request::PULL_MESSAGE).with_header(&header)
+    Frame::request(request::PULL_MESSAGE).with_header(&header)
 }
 
-fn next_offset(answer: &Command) -> i64 {
+fn next_offset(answer: &Frame) -> i64 {
     answer.header::<PullMessageResponse>().expect("a pull answer has all its fields").next_begin_offset
 }
 
@@ -112,7 +112,7 @@ async fn an_expression_is_refused_with_the_place_or_the_key_that_allows_it() {
     let check = |expression_type: &str, expression: &str| {
         let data = subscription("T", expression_type, expression, 1);
         let body = serde_json::json!({ "clientId": "c", "group": "CG", "subscriptionData": data });
-        Command::request(request::CHECK_CLIENT_CONFIG).with_body(body.to_string())
+        Frame::request(request::CHECK_CLIENT_CONFIG).with_body(body.to_string())
     };
     for (broker, command, code, remark) in [
         (&allowing, check("SQL92", "size > 5"), response::SUCCESS, ""),

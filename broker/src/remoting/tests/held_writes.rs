@@ -58,7 +58,7 @@ async fn a_busy_connection_leaves_the_queue_of_held_writes() {
         it.ha_trusted_addresses = "127.0.0.1".to_owned();
     })
     .await;
-    let asked = broker.call(Command::request(request::EXCHANGE_BROKER_HA_INFO)).await;
+    let asked = broker.call(Frame::request(request::EXCHANGE_BROKER_HA_INFO)).await;
     let info: proto::header::ExchangeHaInfo = asked.header().expect("the master's addresses");
     let mut slave = TcpStream::connect(info.master_ha_address.expect("one for slaves")).await.expect("connected");
     slave.write_i64(0).await.expect("its log's end");

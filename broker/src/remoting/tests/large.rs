@@ -14,12 +14,12 @@ async fn heartbeat(broker: &Fixture, groups: impl Iterator<Item = String>) {
         consumer_data_set: groups.map(group).collect(),
         ..HeartbeatData::default()
     };
-    let answer = broker.call(Command::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data))).await;
+    let answer = broker.call(Frame::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data))).await;
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
 }
 
 async fn groups(broker: &Fixture) -> usize {
-    let answer = broker.call(Command::request(request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG)).await;
+    let answer = broker.call(Frame::request(request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG)).await;
     let wrapper: SubscriptionGroupWrapper = proto::json::from_slice(&answer.body).expect("groups");
     wrapper.subscription_group_table.len()
 }
@@ -38,7 +38,7 @@ async fn one_heartbeat_creates_no_thousands_of_groups() {
 async fn a_heartbeat_of_millions_of_nothings_is_refused() {
     let broker = Fixture::start().await;
     let data = format!("{{\"clientID\":\"c\",\"consumerDataSet\":[{}{{}}]}}", "{},".repeat(1 << 21));
-    let answer = broker.call(Command::request(request::HEART_BEAT).with_body(data)).await;
+    let answer = broker.call(Frame::request(request::HEART_BEAT).with_body(data)).await;
     assert_eq!(answer.code, response::SYSTEM_ERROR);
     assert!(answer.remark.is_some_and(|it| it.contains("want at most 4194304")));
     broker.stop().await;
@@ -145,7 +145,7 @@ async fn only_queues_that_exist_are_locked_by_groups_that_exist() {
             mq_set: [queue("T", 0), queue("T", 4), queue("None", 0)].into(),
             ..Default::default()
         };
-        let answer = broker.call(Command::request(request::LOCK_BATCH_MQ).with_body(proto::json::to_vec(&body))).await;
+        let answer = broker.call(Frame::request(request::LOCK_BATCH_MQ).with_body(proto::json::to_vec(&body))).await;
         let locked: LockBatchResponseBody = proto::json::from_slice(&answer.body).expect("queues");
         locked.lock_ok_mq_set.into_iter().collect::<Vec<_>>()
     };
@@ -168,7 +168,7 @@ async fn a_removal_of_lite_topics_has_limits_too() {
             "action": "PARTIAL_REMOVE", "clientId": "c", "group": "g", "topic": topic, "liteTopicSet": names
         });
         let body = serde_json::json!({ "subscriptionSet": vec![one; times] }).to_string();
-        let answer = broker.call(Command::request(request::LITE_SUBSCRIPTION_CTL).with_body(body)).await;
+        let answer = broker.call(Frame::request(request::LITE_SUBSCRIPTION_CTL).with_body(body)).await;
         assert_eq!(answer.code, want, "{:?}", answer.remark);
     }
     broker.stop().await;
@@ -177,7 +177,7 @@ async fn a_removal_of_lite_topics_has_limits_too() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn progress_that_fits_no_frame_is_not_computed() {
     let broker = Fixture::start().await;
-    let of_group = |code| Command::request(code).with_ext("consumerGroup", "TOOLS_CONSUMER");
+    let of_group = |code| Frame::request(code).with_ext("consumerGroup", "TOOLS_CONSUMER");
     for topic in ["A", "B", "C"] {
         let wide = CreateTopicRequest {
             topic: topic.into(),
@@ -195,7 +195,7 @@ async fn progress_that_fits_no_frame_is_not_computed() {
         assert!(why.starts_with("too many queues"), "{code}: {why}");
     }
     for (code, field) in [(request::GET_CONSUME_STATS, "consumerGroup"), (request::QUERY_CONSUME_TIME_SPAN, "group")] {
-        let answer = broker.call(Command::request(code).with_ext("topic", "A").with_ext(field, "g".repeat(2000))).await;
+        let answer = broker.call(Frame::request(code).with_ext("topic", "A").with_ext(field, "g".repeat(2000))).await;
         assert!(answer.remark.is_some_and(|it| it.contains("name of 2000 bytes")), "{code}");
     }
     broker.stop().await;

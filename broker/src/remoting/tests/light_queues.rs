@@ -70,7 +70,7 @@ async fn a_pull_stores_no_offset_for_a_light_queue_that_does_not_exist() {
     let commit = |name: &str| pull(name, 0, "*", Duration::ZERO).with_ext("sysFlag", flags);
     assert_eq!(broker.call(commit("%LMQ%none")).await.code, response::PULL_NOT_FOUND);
     assert_eq!(broker.call(commit(&format!("%LMQ%{}", "x".repeat(300)))).await.code, response::TOPIC_NOT_EXIST);
-    let offsets = broker.call(Command::request(request::GET_ALL_CONSUMER_OFFSET)).await;
+    let offsets = broker.call(Frame::request(request::GET_ALL_CONSUMER_OFFSET)).await;
     assert!(!String::from_utf8_lossy(&offsets.body).contains("%LMQ%"), "{offsets:?}");
 }
 
@@ -93,7 +93,7 @@ async fn what_a_light_queue_leaves_behind_can_be_deleted_and_is_no_metric() {
     let (before, _) = sync(SyncVersion { master_epoch: -1, settings: 0, offsets: 0 }).await;
     let delete = DeleteTopicRequest { topic };
     assert_eq!(broker.ask(request::DELETE_TOPIC_IN_BROKER, &delete).await.code, response::SUCCESS);
-    let offsets = broker.call(Command::request(request::GET_ALL_CONSUMER_OFFSET)).await;
+    let offsets = broker.call(Frame::request(request::GET_ALL_CONSUMER_OFFSET)).await;
     assert!(!String::from_utf8_lossy(&offsets.body).contains("%LMQ%a"));
     let deleted = sync(before).await.1.deleted_topics;
     assert!(deleted.contains_key("%LMQ%a"), "slaves delete it, too: {deleted:?}");
@@ -132,7 +132,7 @@ async fn expire_first_file(broker: &Fixture) {
     let expired = async {
         while let Ok(file) = std::fs::File::open(&first) {
             file.set_modified(std::time::UNIX_EPOCH).expect("its owner");
-            assert_eq!(broker.call(Command::request(request::DELETE_EXPIRED_COMMITLOG)).await.code, response::SUCCESS);
+            assert_eq!(broker.call(Frame::request(request::DELETE_EXPIRED_COMMITLOG)).await.code, response::SUCCESS);
         }
     };
     tokio::time::timeout(DEADLINE, expired).await.expect("the first file is deleted");
@@ -171,10 +171,10 @@ impl LiteReader<'_> {
             offset_option,
         };
         let body = proto::json::to_vec(&LiteSubscriptionRequest { subscription_set: vec![subscription] });
-        self.broker.call(Command::request(request::LITE_SUBSCRIPTION_CTL).with_body(body)).await.code
+        self.broker.call(Frame::request(request::LITE_SUBSCRIPTION_CTL).with_body(body)).await.code
     }
 
-    async fn pop(&self, invisible_time: i64) -> Command {
+    async fn pop(&self, invisible_time: i64) -> Frame {
         let header = PopLiteMessageRequest {
             client_id: self.id.into(),
             consumer_group: "LG".into(),
@@ -189,7 +189,7 @@ impl LiteReader<'_> {
     }
 
     /// Acknowledges all messages of an answer, and returns their lite topics and bodies.
-    async fn finish(&self, popped: &Command) -> Vec<(String, String)> {
+    async fn finish(&self, popped: &Frame) -> Vec<(String, String)> {
         let PopMessageResponse { pop_time, invisible_time, revive_queue_id, .. } = popped.header().expect("all fields");
         let mut found = Vec::new();
         for record in records(&popped.body) {
@@ -204,7 +204,7 @@ impl LiteReader<'_> {
                 extra_info: format!("{offset} {pop_time} {invisible_time} {revive_queue_id} 0 broker-a 0 {offset}"),
                 offset,
             };
-            let ack = Command::request(request::ACK_MESSAGE).with_header(&ack).with_ext("liteTopic", name);
+            let ack = Frame::request(request::ACK_MESSAGE).with_header(&ack).with_ext("liteTopic", name);
             assert_eq!(self.broker.call(ack).await.code, response::SUCCESS);
             found.push((name.to_owned(), String::from_utf8_lossy(record.body).into_owned()));
         }
@@ -225,10 +225,10 @@ async fn create_parent(broker: &Fixture) {
 }
 
 /// The request that gives the reader's group an attribute.
-fn group(attribute: &str, value: &str) -> Command {
+fn group(attribute: &str, value: &str) -> Frame {
     let attributes = [(format!("+{attribute}"), value.to_owned())].into();
     let group = SubscriptionGroupConfig { group_name: "LG".into(), attributes, ..Default::default() };
-    Command::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(proto::json::to_vec(&group))
+    Frame::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(proto::json::to_vec(&group))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -248,7 +248,7 @@ async fn the_offset_of_a_lite_topic_goes_with_its_last_message_and_reader() {
     pass_one_message("read").await;
     assert_eq!(reader.subscribe(LiteAction::PartialRemove, &["ended"]).await, response::SUCCESS);
     expire_first_file(&broker).await;
-    let offsets = broker.call(Command::request(request::GET_ALL_CONSUMER_OFFSET)).await;
+    let offsets = broker.call(Frame::request(request::GET_ALL_CONSUMER_OFFSET)).await;
     let has_offset = |name: &str| String::from_utf8_lossy(&offsets.body).contains(&format!("$L${name}@LG"));
     assert_eq!(["ended", "read"].map(has_offset), [false, true]);
     pass_one_message("ended").await;

@@ -11,7 +11,7 @@ const LONG_AGO: Duration = Duration::from_millis(150);
 
 const LAST: &str = "CONSUME_FROM_LAST_OFFSET";
 
-fn heartbeat(group: &str, from: &str) -> Command {
+fn heartbeat(group: &str, from: &str) -> Frame {
     let subscription = SubscriptionData { topic: "T".into(), sub_string: "*".into(), ..Default::default() };
     let consumer = ConsumerData {
         group_name: group.into(),
@@ -22,7 +22,7 @@ fn heartbeat(group: &str, from: &str) -> Command {
         ..Default::default()
     };
     let data = HeartbeatData { client_id: group.into(), consumer_data_set: vec![consumer], ..Default::default() };
-    Command::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data))
+    Frame::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data))
 }
 
 /// The offset at which a connected group begins.
@@ -32,7 +32,7 @@ async fn first_offset(broker: &Fixture, group: &str) -> i64 {
 }
 
 /// A broker with a message from long before these consumers connect, and one from after that.
-async fn with_history(consumers: &[Command], change: impl FnOnce(&mut Config)) -> Fixture {
+async fn with_history(consumers: &[Frame], change: impl FnOnce(&mut Config)) -> Fixture {
     let broker = Fixture::start_with(change).await;
     assert_eq!(broker.send("T", 0, "old").await.code, response::SUCCESS);
     tokio::time::sleep(LONG_AGO).await;
@@ -62,8 +62,8 @@ async fn a_new_group_skips_the_history_of_a_young_topic_only_if_it_wants_to() {
 struct Nameserver(Mutex<TopicRouteData>);
 
 impl Handler for Nameserver {
-    fn handle(&self, _: &Arc<Connection>, request: Command) -> Reply {
-        let answer = Command::response(response::SUCCESS);
+    fn handle(&self, _: &Arc<Connection>, request: Frame) -> Reply {
+        let answer = Frame::response(response::SUCCESS);
         Reply::Now(match request.code {
             request::GET_ROUTEINFO_BY_TOPIC => answer.with_body(proto::json::to_vec(&*self.0.lock())),
             _ => answer,
@@ -82,7 +82,7 @@ async fn a_silent_nameserver_keeps_no_consumer_from_its_queues() {
     tokio::spawn(listener.serve(Arc::new(Nameserver::default()), None, Limits::default(), stop.clone()));
     let broker = Fixture::start_with(|it| it.namesrv_addr = Some(addresses)).await;
     let question = QueryAssignmentRequest { topic: "T".into(), ..Default::default() };
-    let question = Command::request(request::QUERY_ASSIGNMENT).with_body(proto::json::to_vec(&question));
+    let question = Frame::request(request::QUERY_ASSIGNMENT).with_body(proto::json::to_vec(&question));
     let answer = tokio::time::timeout(Duration::from_millis(2_900), broker.call(question)).await;
     assert_eq!(answer.expect("in time").code, response::SUCCESS);
     drop(silent);
@@ -96,8 +96,7 @@ async fn a_nameserver_is_not_asked_for_a_topic_that_cannot_exist() {
     let (a, b) = two_sets(&[]).await;
     let has_queues = async |topic: String| {
         let question = QueryAssignmentRequest { topic, message_model: "BROADCASTING".into(), ..Default::default() };
-        let answer =
-            a.call(Command::request(request::QUERY_ASSIGNMENT).with_body(proto::json::to_vec(&question))).await;
+        let answer = a.call(Frame::request(request::QUERY_ASSIGNMENT).with_body(proto::json::to_vec(&question))).await;
         String::from_utf8_lossy(&answer.body).contains("queueId")
     };
     // This nameserver has a route for every name.
@@ -107,7 +106,7 @@ async fn a_nameserver_is_not_asked_for_a_topic_that_cannot_exist() {
 }
 
 /// The broker sets `a` and `b`, both [`with_history`], and a nameserver that runs as long as the test's runtime.
-async fn two_sets(consumers: &[Command]) -> (Fixture, Fixture) {
+async fn two_sets(consumers: &[Frame]) -> (Fixture, Fixture) {
     let nameserver = Arc::new(Nameserver::default());
     let listener = Listener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local.to_string();
@@ -192,7 +191,7 @@ async fn a_consumer_that_returns_after_an_outage_gets_what_came_just_before_it()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_consumer_that_connects_again_gets_what_came_since_its_first_connection() {
     let broker = with_history(&[heartbeat("last", LAST)], |_| {}).await;
-    let leave = Command::request(request::UNREGISTER_CLIENT).with_ext("clientID", "last");
+    let leave = Frame::request(request::UNREGISTER_CLIENT).with_ext("clientID", "last");
     assert_eq!(broker.call(leave.with_ext("consumerGroup", "last")).await.code, response::SUCCESS);
     tokio::time::sleep(LONG_AGO).await;
     assert_eq!(broker.call(heartbeat("last", LAST)).await.code, response::SUCCESS);

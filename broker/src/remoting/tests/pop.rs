@@ -35,7 +35,7 @@ struct PoppedMessage {
 }
 
 /// Reads an answer as RocketMQ's client does.
-fn messages(answer: &Command) -> Vec<PoppedMessage> {
+fn messages(answer: &Frame) -> Vec<PoppedMessage> {
     let header: PopMessageResponse = answer.header().expect("a pop answer has all its fields");
     let starts: BTreeMap<String, String> = entries(header.start_offset_info.as_deref());
     let of = |record: Record<'_>| {
@@ -355,7 +355,7 @@ async fn a_batch_of_acknowledgements_and_wrong_requests_get_rocketmqs_codes() {
     assert_eq!(bodies_of(&popped), ["a", "c"]);
     let others = pop(&broker, &PopMessageRequest { queue_id: 1, ..request(LONG, Duration::ZERO) }).await;
     assert_eq!(bodies_of(&others), ["b", "d"]);
-    let batch = |body: String| Command::request(request::BATCH_ACK_MESSAGE).with_body(body);
+    let batch = |body: String| Frame::request(request::BATCH_ACK_MESSAGE).with_body(body);
     // An entry that nobody can read is skipped. It has no time, so it may be one of an earlier master.
     for (queue_id, popped, more) in [(0, &popped, ""), (1, &others, r#",{"r":"x"}"#)] {
         let pop_time: i64 = popped[0].handle.split(' ').nth(1).and_then(|it| it.parse().ok()).expect("a time");
@@ -403,7 +403,7 @@ async fn the_progress_of_a_connected_group_shows_what_it_has_not_acknowledged() 
     assert_eq!(broker.call(super::settings::heartbeat("c1", &["T"])).await.code, response::SUCCESS);
     assert_eq!(pop(&broker, &request(1, Duration::ZERO)).await.len(), 1);
     assert_eq!(pop(&broker, &request(LONG, DEADLINE)).await[0].attempts, 1);
-    let stats = broker.call(Command::request(request::GET_CONSUME_STATS).with_ext("consumerGroup", "CG")).await;
+    let stats = broker.call(Frame::request(request::GET_CONSUME_STATS).with_ext("consumerGroup", "CG")).await;
     assert!(String::from_utf8_lossy(&stats.body).contains("%RETRY%CG_T"), "{stats:?}");
     broker.stop().await;
 }
@@ -415,7 +415,7 @@ async fn a_receipt_of_another_broker_set_is_named_so_whatever_its_topic_and_offs
     for (code, topic) in
         [request::ACK_MESSAGE, request::CHANGE_MESSAGE_INVISIBLETIME].map(|it| [(it, "T"), (it, "none")]).concat()
     {
-        let receipt = Command::request(code).with_ext("consumerGroup", "CG").with_ext("topic", topic);
+        let receipt = Frame::request(code).with_ext("consumerGroup", "CG").with_ext("topic", topic);
         let receipt = receipt.with_ext("queueId", 0).with_ext("offset", 99).with_ext("invisibleTime", 1);
         let remark = broker.call(receipt.with_ext("extraInfo", "99 1 1 0 0 broker-b 0 99")).await.remark;
         assert!(remark.as_ref().is_some_and(|it| it.contains("is for broker-b")), "{code} {topic}: {remark:?}");
@@ -430,7 +430,7 @@ async fn a_dead_letter_that_is_sent_again_goes_where_its_group_pops() {
         let request = PopMessageRequest { order, ..request(LONG, DEADLINE) };
         send_all(&broker, &["a"]).await;
         let answer = broker.ask(request::POP_MESSAGE, &request).await;
-        let progress = Command::request(request::GET_CONSUME_STATS).with_ext("consumerGroup", "CG");
+        let progress = Frame::request(request::GET_CONSUME_STATS).with_ext("consumerGroup", "CG");
         let stats: ConsumeStats = super::settings::parsed(&broker.call(progress.with_ext("topic", "T")).await);
         assert_eq!(stats.offset_table.iter().map(|it| it.1.in_flight()).sum::<i64>(), 1, "as the metric counts it");
         let offset = records(&answer.body).next().expect("a message").expect("a whole record").physical_offset;
@@ -456,8 +456,8 @@ async fn an_operator_may_name_a_group_before_its_first_consumer() {
         let broker = Fixture::start_with(|it| it.auto_create_subscription_group = auto_create).await;
         send_all(&broker, &["a"]).await;
         let mode = r#"{"consumerGroup":"new","mode":"POP","topic":"T"}"#;
-        assert_eq!(broker.call(Command::request(request::SET_MESSAGE_REQUEST_MODE).with_body(mode)).await.code, code);
-        let clone = Command::request(request::CLONE_GROUP_OFFSET).with_ext("srcGroup", "new");
+        assert_eq!(broker.call(Frame::request(request::SET_MESSAGE_REQUEST_MODE).with_body(mode)).await.code, code);
+        let clone = Frame::request(request::CLONE_GROUP_OFFSET).with_ext("srcGroup", "new");
         assert_eq!(broker.call(clone.with_ext("destGroup", "newer")).await.code, code);
         broker.stop().await;
     }
@@ -467,7 +467,7 @@ async fn an_operator_may_name_a_group_before_its_first_consumer() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_popped_message_is_a_dead_letter_only_when_it_is_sent_back() {
     let broker = Fixture::start().await;
-    let group = Command::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
+    let group = Frame::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
     assert_eq!(broker.call(group.with_body(r#"{"groupName":"CG","retryMaxTimes":1}"#)).await.code, response::SUCCESS);
     send_all(&broker, &["a"]).await;
     for attempts in 0..3 {
@@ -486,7 +486,7 @@ async fn a_popped_message_is_a_dead_letter_only_when_it_is_sent_back() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_with_a_list_in_place_of_an_object_is_refused() {
     let broker = Fixture::start().await;
-    let mode = Command::request(request::SET_MESSAGE_REQUEST_MODE).with_body(r#"["CG","POP",0,"T"]"#);
+    let mode = Frame::request(request::SET_MESSAGE_REQUEST_MODE).with_body(r#"["CG","POP",0,"T"]"#);
     let remark = broker.call(mode).await.remark;
     assert!(remark.as_ref().is_some_and(|it| it.contains("invalid type: sequence")), "{remark:?}");
     broker.stop().await;
@@ -497,7 +497,7 @@ async fn a_pop_for_another_broker_set_takes_nothing() {
     let broker = Fixture::start().await;
     send_all(&broker, &["a"]).await;
     for (set, code) in [("broker-b", response::MESSAGE_ILLEGAL), ("broker-a", response::SUCCESS)] {
-        let pop = Command::request(request::POP_MESSAGE).with_header(&request(LONG, Duration::ZERO));
+        let pop = Frame::request(request::POP_MESSAGE).with_header(&request(LONG, Duration::ZERO));
         assert_eq!(broker.call(pop.with_ext("bname", set)).await.code, code, "{set}");
     }
     broker.stop().await;
@@ -543,7 +543,7 @@ async fn a_client_is_told_which_queues_it_pops_and_the_mode_outlives_a_restart()
             strategy_name: "AVG".into(),
             topic: "T".into(),
         };
-        let question = Command::request(request::QUERY_ASSIGNMENT).with_body(proto::json::to_vec(&question));
+        let question = Frame::request(request::QUERY_ASSIGNMENT).with_body(proto::json::to_vec(&question));
         let answer: QueryAssignmentResponse = proto::json::from_slice(&broker.call(question).await.body).expect("JSON");
         let queues = answer.message_queue_assignments.unwrap_or_default().into_iter();
         queues.map(|it| (it.message_queue.queue_id, it.mode)).collect::<Vec<_>>()
@@ -557,13 +557,13 @@ async fn a_client_is_told_which_queues_it_pops_and_the_mode_outlives_a_restart()
             pop_share_queue_num: 0,
             topic: topic.into(),
         };
-        Command::request(request::SET_MESSAGE_REQUEST_MODE).with_body(proto::json::to_vec(&mode))
+        Frame::request(request::SET_MESSAGE_REQUEST_MODE).with_body(proto::json::to_vec(&mode))
     };
     assert_eq!(broker.call(set("none")).await.code, response::TOPIC_NOT_EXIST);
     assert_eq!(broker.call(set("%RETRY%CG")).await.code, response::NO_PERMISSION);
     assert_eq!(broker.call(set("T")).await.code, response::SUCCESS);
     assert_eq!(assigned(&broker).await, [(-1, RequestMode::Pop)]);
-    let all = broker.call(Command::request(request::GET_ALL_MESSAGE_REQUEST_MODE)).await;
+    let all = broker.call(Frame::request(request::GET_ALL_MESSAGE_REQUEST_MODE)).await;
     let want = r#"{"messageRequestModeMap":{"T":{"CG":{"consumerGroup":"CG","mode":"POP","popShareQueueNum":0,"topic":"T"}}}}"#;
     assert_eq!(String::from_utf8_lossy(&all.body), want);
     let broker = Fixture::start_on(broker.stop().await, |_| {}).await;
@@ -666,7 +666,7 @@ async fn a_popped_message_of_another_set_is_taken_only_where_its_group_will_find
         ("%RETRY%CG+%RETRY%CG_T", response::INVALID_PARAMETER),
     ] {
         let header = SendMessageRequest { producer_group: "CG".into(), topic: topic.into(), ..Default::default() };
-        let send = Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("again");
+        let send = Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("again");
         assert_eq!(broker.call(send).await.code, code, "{topic}");
     }
     broker.stop().await;
@@ -683,7 +683,7 @@ async fn join_to_pop(broker: &Fixture) {
         ..Default::default()
     };
     let data = HeartbeatData { client_id: "sdk".into(), consumer_data_set: vec![consumer], ..Default::default() };
-    let heartbeat = Command::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data));
+    let heartbeat = Frame::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data));
     assert_eq!(broker.call(heartbeat).await.code, response::SUCCESS);
 }
 

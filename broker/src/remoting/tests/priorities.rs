@@ -45,7 +45,7 @@ async fn a_group_may_disregard_priorities() {
     let broker = start(|_| {}, &[[2; 20].as_slice(), &[1]].concat()).await;
     let attributes = [("+priority.factor".to_owned(), "0".to_owned())].into();
     let group = SubscriptionGroupConfig { group_name: "CG".into(), attributes, ..Default::default() };
-    let put = Command::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(proto::json::to_vec(&group));
+    let put = Frame::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(proto::json::to_vec(&group));
     assert_eq!(broker.call(put).await.code, response::SUCCESS);
     // Two of three pops come to queue 1 before queue 2.
     assert!(pop_singly(&broker, 20).await.contains('1'));

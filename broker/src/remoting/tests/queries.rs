@@ -17,7 +17,7 @@ fn query(key: &str, unique: bool) -> QueryMessageRequest {
 
 impl Fixture {
     /// Asks until a message is found, because the index is written after the answer to a send.
-    async fn find(&self, request: &QueryMessageRequest) -> Command {
+    async fn find(&self, request: &QueryMessageRequest) -> Frame {
         let found = async {
             loop {
                 let answer = self.ask(request::QUERY_MESSAGE, request).await;
@@ -89,12 +89,12 @@ async fn a_message_names_the_replica_that_has_found_it() {
 async fn an_operator_has_a_consumer_consume_one_message() {
     let broker = Fixture::start().await;
     let sent: SendMessageResponse = broker.send("T", 0, "again").await.header().expect("a send answer");
-    let consumer = Client::new(ClientOptions::default()).with_handler(Arc::new(|_, asked: Command| {
+    let consumer = Client::new(ClientOptions::default()).with_handler(Arc::new(|_, asked: Frame| {
         let fields = ["brokerName", "topicSysFlag", "groupSysFlag"].map(|it| asked.ext.get(it).map(str::to_owned));
         let is_it = asked.code == request::CONSUME_MESSAGE_DIRECTLY
             && bodies(&asked) == ["again"]
             && fields == [Some("broker-a".into()), Some("0".into()), Some("0".into())];
-        is_it.then(|| Command::response(response::SUCCESS).with_body(r#"{"consumeResult":"CR_SUCCESS"}"#))
+        is_it.then(|| Frame::response(response::SUCCESS).with_body(r#"{"consumeResult":"CR_SUCCESS"}"#))
     }));
     consumer.call(&broker.address, heartbeat("c1", &["T"]), DEADLINE).await.expect("an answer");
     let ask = |client: &str, id: &str| ConsumeMessageDirectlyRequest {
@@ -142,7 +142,7 @@ async fn peers_that_read_no_answers_keep_no_query_of_others_waiting() {
     let broker = Fixture::start().await;
     broker.call(send("T", 0, &"x".repeat(900_000), "UNIQ_KEY\u{1}k\u{2}")).await;
     broker.find(&query("k", true)).await;
-    let ask = Command::request(request::QUERY_MESSAGE).with_header(&query("k", true));
+    let ask = Frame::request(request::QUERY_MESSAGE).with_header(&query("k", true));
     let (mut requests, mut peers) = (bytes::BytesMut::new(), Vec::new());
     (0..20).for_each(|_| ask.encode(&mut requests));
     for _ in 0..4 {

@@ -19,18 +19,18 @@ async fn start_on(root: tempfile::TempDir) -> Fixture {
     .await
 }
 
-fn delayed(topic: &str, body: &str, level: i32) -> Command {
+fn delayed(topic: &str, body: &str, level: i32) -> Frame {
     send(topic, 1, body, &format!("DELAY\u{1}{level}\u{2}UNIQ_KEY\u{1}{body}\u{2}"))
 }
 
-async fn pull_from(broker: &Fixture, topic: &str, queue_id: i32, offset: i64) -> Command {
+async fn pull_from(broker: &Fixture, topic: &str, queue_id: i32, offset: i64) -> Frame {
     let mut header: PullMessageRequest = pull(topic, offset, "*", DEADLINE).header().expect("a pull");
     header.queue_id = queue_id;
     broker.ask(request::PULL_MESSAGE, &header).await
 }
 
 /// The first message from `offset` on, as (body, attempts, properties, store time, physical offset).
-fn first(answer: &Command) -> (String, i32, String, i64, i64) {
+fn first(answer: &Frame) -> (String, i32, String, i64, i64) {
     let it = records(&answer.body).next().expect("a message").expect("a whole record");
     let body = String::from_utf8_lossy(it.body).into_owned();
     (body, it.reconsume_times, it.properties.to_owned(), it.store_timestamp, it.physical_offset)
@@ -41,7 +41,7 @@ fn property(properties: &str, name: &str) -> Option<String> {
 }
 
 async fn delay_offsets(broker: &Fixture) -> DelayOffsetTable {
-    let answer = broker.call(Command::request(request::GET_ALL_DELAY_OFFSET)).await;
+    let answer = broker.call(Frame::request(request::GET_ALL_DELAY_OFFSET)).await;
     proto::json::from_slice(&answer.body).expect("a table")
 }
 
@@ -93,7 +93,7 @@ async fn a_level_above_the_last_is_the_last_and_a_batch_cannot_wait() {
     let inner = batch::BatchMessage { flag: 0, body: "a".into(), properties: "DELAY\u{1}1\u{2}".into() };
     let body = batch::encode(&[inner]).expect("encoded");
     let header = SendMessageRequest { batch: Some(true), ..send_header("T", 1, "") };
-    let command = Command::request(request::SEND_BATCH_MESSAGE).with_header(&header).with_body(body);
+    let command = Frame::request(request::SEND_BATCH_MESSAGE).with_header(&header).with_body(body);
     assert_eq!(broker.call(command).await.code, response::MESSAGE_ILLEGAL);
     broker.stop().await;
 }
@@ -103,7 +103,7 @@ async fn a_level_above_the_last_is_the_last_and_a_batch_cannot_wait() {
 async fn a_message_that_is_sent_back_comes_again_and_then_is_a_dead_letter() {
     let broker = start().await;
     let group = SubscriptionGroupConfig { group_name: "CG".into(), retry_max_times: 2, ..Default::default() };
-    let create = Command::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
+    let create = Frame::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
     assert_eq!(broker.call(create.with_body(proto::json::to_vec(&group))).await.code, response::SUCCESS);
     let sent: SendMessageResponse = broker.send("T", 0, "hard").await.header().expect("a send answer");
     let (_, mut offset) = parse_offset_message_id(&sent.msg_id).expect("an id of ours");
@@ -132,7 +132,7 @@ async fn each_kind_of_bad_send_back_gets_its_code() {
     none.retry_queue_nums = 0;
     let some = SubscriptionGroupConfig { group_name: "CG".into(), ..Default::default() };
     for group in [none, some] {
-        let create = Command::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
+        let create = Frame::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
         assert_eq!(broker.call(create.with_body(proto::json::to_vec(&group))).await.code, response::SUCCESS);
     }
     let sent: SendMessageResponse = broker.send("T", 0, "there").await.header().expect("a send answer");
@@ -148,7 +148,7 @@ async fn each_kind_of_bad_send_back_gets_its_code() {
         let answer = broker.ask(request::CONSUMER_SEND_MSG_BACK, &header).await;
         assert_eq!(answer.code, code, "{what}: {:?}", answer.remark);
     }
-    assert_eq!(broker.call(Command::request(request::CONSUMER_SEND_MSG_BACK)).await.code, response::SYSTEM_ERROR);
+    assert_eq!(broker.call(Frame::request(request::CONSUMER_SEND_MSG_BACK)).await.code, response::SYSTEM_ERROR);
     assert_eq!(first(&pull_from(&broker, "%DLQ%CG", 0, 0).await).0, "there");
     broker.stop().await;
 }

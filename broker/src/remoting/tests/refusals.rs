@@ -11,22 +11,22 @@ use proto::timer::RecallHandle;
 const VARYING: [&str; 3] = ["popTime", "msgId", "transactionId"];
 
 /// A request that passes the checks of its header, whatever its code.
-fn plain(code: i32) -> Command {
+fn plain(code: i32) -> Frame {
     const FIELDS: &str = "topic=T consumerGroup=CG group=CG producerGroup=PG queueId=0 offset=0 queueOffset=0 \
         commitOffset=0 maxMsgNums=1 maxMsgNum=1 sysFlag=0 suspendTimeoutMillis=0 subVersion=0 invisibleTime=60000 \
         pollTime=0 bornTime=0 initMode=0 delayLevel=0 defaultTopic=none defaultTopicQueueNums=1 bornTimestamp=1 flag=0 \
         tranStateTableOffset=0 commitLogOffset=0 commitOrRollback=8 msgId=id clientId=c timestamp=0 recallHandle=x";
     let handle = "0 1 60000 0 0 broker-a 0 0";
-    with(Command::request(code).with_ext("extraInfo", handle), FIELDS)
+    with(Frame::request(code).with_ext("extraInfo", handle), FIELDS)
 }
 
 /// Sets fields, given as `name=value`. In a value, `:` and `;` stand for the separators of properties.
-fn with(command: Command, fields: &str) -> Command {
+fn with(command: Frame, fields: &str) -> Frame {
     let pairs = fields.split_whitespace().map(|it| it.split_once('=').expect("name=value"));
     pairs.fold(command, |it, (name, value)| it.with_ext(name, value.replace(':', "\u{1}").replace(';', "\u{2}")))
 }
 
-async fn line(broker: &Fixture, name: &str, command: Command) -> String {
+async fn line(broker: &Fixture, name: &str, command: Frame) -> String {
     let answer = broker.call(command).await;
     if answer.code == response::SUCCESS {
         return format!("{name}\n    accepted\n");
@@ -55,7 +55,7 @@ async fn with_topic(change: impl FnOnce(&mut Config)) -> Fixture {
     let closed = with(plain(request::UPDATE_AND_CREATE_TOPIC), "topic=Closed readQueueNums=1 writeQueueNums=1 perm=0");
     assert_eq!(broker.call(closed).await.code, response::SUCCESS);
     let group = SubscriptionGroupConfig { group_name: "Off".into(), consume_enable: false, ..Default::default() };
-    let off = Command::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(proto::json::to_vec(&group));
+    let off = Frame::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(proto::json::to_vec(&group));
     assert_eq!(broker.call(off).await.code, response::SUCCESS);
     Fixture::start_on(broker.stop().await, change).await
 }
@@ -88,7 +88,7 @@ async fn empty_requests(broker: &Fixture) -> String {
     let codes = (0..=520).chain(900..=910).chain(1000..=1015).chain(2000..=2005).chain(3000..=3011);
     let mut all = String::new();
     for code in codes.chain(31_000..=31_030).chain(200_050..=200_080).chain([200_151]) {
-        let line = line(broker, &code.to_string(), Command::request(code)).await;
+        let line = line(broker, &code.to_string(), Frame::request(code)).await;
         if !line.contains(&format!("3 \" request type {code} not supported\"")) {
             all += &line;
         }

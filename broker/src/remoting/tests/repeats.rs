@@ -10,7 +10,7 @@ fn deduplicating(config: &mut Config) {
     config.deduplicate_sends = true;
 }
 
-async fn stored(broker: &Fixture, send: Command) -> SendMessageResponse {
+async fn stored(broker: &Fixture, send: Frame) -> SendMessageResponse {
     let answer = broker.call(send).await;
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
     answer.header().expect("the answer to a send")
@@ -56,7 +56,7 @@ async fn the_rest_of_a_batch_follows_its_beginning() {
         let message = |it: &&'static str| batch::BatchMessage { flag: 0, body: (*it).into(), properties: KEY.into() };
         let body = batch::encode(&Vec::from_iter(bodies.iter().map(message))).expect("a batch");
         let header = SendMessageRequest { batch: Some(true), ..send_header("T", queue_id, "") };
-        Command::request(request::SEND_BATCH_MESSAGE).with_header(&header).with_body(body)
+        Frame::request(request::SEND_BATCH_MESSAGE).with_header(&header).with_body(body)
     };
     let broker = Fixture::start_with(deduplicating).await;
     stored(&broker, batch(1, &["a", "b"])).await;
@@ -85,7 +85,7 @@ async fn a_message_that_was_rolled_back_can_begin_another_transaction() {
 async fn a_topics_attribute_counts_more_than_the_brokers_key() {
     for of_broker in [false, true] {
         let broker = Fixture::start_with(|it| it.deduplicate_sends = of_broker).await;
-        let create = Command::request(request::UPDATE_AND_CREATE_TOPIC).with_ext("topic", "T").with_ext("perm", 6);
+        let create = Frame::request(request::UPDATE_AND_CREATE_TOPIC).with_ext("topic", "T").with_ext("perm", 6);
         let create = create.with_ext("readQueueNums", 1).with_ext("writeQueueNums", 1);
         let refused = broker.call(create.clone().with_ext("attributes", "+deduplicateSends=yes")).await;
         assert!(refused.remark.is_some_and(|it| it.contains("want true or false")));

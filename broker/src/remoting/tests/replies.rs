@@ -6,24 +6,24 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 /// A connected producer, and the requests that the broker sends to it. It answers each with success.
-async fn requester(broker: &Fixture, id: &str) -> (Client, mpsc::UnboundedReceiver<Command>) {
+async fn requester(broker: &Fixture, id: &str) -> (Client, mpsc::UnboundedReceiver<Frame>) {
     let (told, pushed) = mpsc::unbounded_channel();
     let client = Client::new(ClientOptions::default()).with_handler(Arc::new(move |_, command| {
         let _ = told.send(command);
-        Some(Command::response(response::SUCCESS))
+        Some(Frame::response(response::SUCCESS))
     }));
     let group = ProducerData { group_name: "PG".into() };
     let data = HeartbeatData { client_id: id.into(), producer_data_set: vec![group], ..Default::default() };
-    let heartbeat = Command::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data));
+    let heartbeat = Frame::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data));
     client.call(&broker.address, heartbeat, DEADLINE).await.expect("an answer");
     (client, pushed)
 }
 
 /// SEND_REPLY_MESSAGE_V2 (325).
-fn reply(to: &str, body: &str) -> Command {
+fn reply(to: &str, body: &str) -> Frame {
     let properties = format!("MSG_TYPE\u{1}reply\u{2}CORRELATION_ID\u{1}7\u{2}REPLY_TO_CLIENT\u{1}{to}\u{2}");
     let header = send_header(&reply_topic("DefaultCluster"), 0, &properties);
-    Command::request(request::SEND_REPLY_MESSAGE_V2).with_header(&header).with_body(body.to_owned())
+    Frame::request(request::SEND_REPLY_MESSAGE_V2).with_header(&header).with_body(body.to_owned())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -54,7 +54,7 @@ async fn a_replier_is_told_what_became_of_its_reply() {
     assert_eq!(gone.code, response::SYSTEM_ERROR);
     assert!(gone.remark.as_deref().is_some_and(|it| it.contains("channel of <c3> not found")), "{:?}", gone.remark);
     // The old form, whose fields have long names.
-    let mut old = Command::request(request::SEND_REPLY_MESSAGE).with_body("yes");
+    let mut old = Frame::request(request::SEND_REPLY_MESSAGE).with_body("yes");
     reply("c1", "").header::<SendMessageRequest>().expect("a send").write_v1(&mut old.ext);
     let answer = broker.call(old.clone()).await;
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);

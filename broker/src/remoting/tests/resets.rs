@@ -74,7 +74,7 @@ async fn a_consumer_that_reads_ahead_follows_a_reset_to_the_offset_that_it_commi
     assert_eq!(pull_ahead().await, response::PULL_OFFSET_MOVED, "the commit came alone");
     let read =
         UpdateConsumerOffsetRequest { consumer_group: GROUP.into(), topic: "T".into(), queue_id: 0, commit_offset: 0 };
-    let from_slave = Command::request(request::UPDATE_CONSUMER_OFFSET).with_header(&read);
+    let from_slave = Frame::request(request::UPDATE_CONSUMER_OFFSET).with_header(&read);
     broker.call(from_slave.with_ext(crate::wire::FROM_PULL, true)).await;
     assert_eq!(pull_ahead().await, response::SUCCESS, "the group has read there from a slave");
     broker.stop().await;
@@ -129,10 +129,10 @@ async fn consumers_can_be_left_to_move_themselves() {
     let broker = with_messages(3, |it| it.use_server_side_reset_offset = false).await;
     let (told, mut pushed) = mpsc::unbounded_channel();
     let status = r#"{"messageQueueTable":{{"brokerName":"broker-a","queueId":0,"topic":"T"}:3}}"#;
-    let consumer = Client::new(ClientOptions::default()).with_handler(Arc::new(move |_, asked: Command| {
+    let consumer = Client::new(ClientOptions::default()).with_handler(Arc::new(move |_, asked: Frame| {
         let is_status = asked.code == request::GET_CONSUMER_STATUS_FROM_CLIENT;
         let _ = told.send(asked);
-        is_status.then(|| Command::response(response::SUCCESS).with_body(status))
+        is_status.then(|| Frame::response(response::SUCCESS).with_body(status))
     }));
     consumer.call(&broker.address, heartbeat("c1", &["T"]), DEADLINE).await.expect("an answer");
     for queue_id in 0..4 {
@@ -142,7 +142,7 @@ async fn consumers_can_be_left_to_move_themselves() {
     }
     let answer = broker.ask(request::INVOKE_BROKER_TO_RESET_OFFSET, &reset(-1)).await;
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
-    let push = async |pushed: &mut mpsc::UnboundedReceiver<Command>, code| loop {
+    let push = async |pushed: &mut mpsc::UnboundedReceiver<Frame>, code| loop {
         let push = pushed.recv().await.expect("a request");
         if push.code == code {
             return push;

@@ -18,7 +18,7 @@ async fn a_java_slave_gets_the_topics_on_the_second_port() {
     drop(below);
     let broker = Fixture::start_with(|it| it.listen_port = port).await;
     let second = format!("127.0.0.1:{}", port - 2);
-    let command = Command::request(request::GET_ALL_TOPIC_CONFIG);
+    let command = Frame::request(request::GET_ALL_TOPIC_CONFIG);
     let answer = broker.client.call(&second, command, DEADLINE).await.expect("an answer");
     let topics: TopicConfigSerializeWrapper = proto::json::from_slice(&answer.body).expect("topics");
     assert!(topics.topic_config_table.contains_key("broker-a"), "{topics:?}");
@@ -29,7 +29,7 @@ async fn a_java_slave_gets_the_topics_on_the_second_port() {
 async fn a_second_port_that_is_taken_does_not_keep_a_broker_from_starting() {
     let (port, below) = two_ports(12_000);
     let broker = Fixture::start_with(|it| it.listen_port = port).await;
-    assert_eq!(broker.call(Command::request(request::GET_ALL_TOPIC_CONFIG)).await.code, response::SUCCESS);
+    assert_eq!(broker.call(Frame::request(request::GET_ALL_TOPIC_CONFIG)).await.code, response::SUCCESS);
     broker.stop().await;
     drop(below);
 }

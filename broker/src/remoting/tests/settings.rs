@@ -16,7 +16,7 @@ pub(crate) fn topic(name: &str, queues: i32, attributes: &str) -> CreateTopicReq
     }
 }
 
-pub(super) fn parsed<T: serde::de::DeserializeOwned>(answer: &Command) -> T {
+pub(super) fn parsed<T: serde::de::DeserializeOwned>(answer: &Frame) -> T {
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
     proto::json::from_slice(&answer.body).expect("a readable body")
 }
@@ -29,7 +29,7 @@ async fn a_topic_is_created_changed_shown_and_deleted() {
     let shown: TopicConfig =
         parsed(&broker.ask(request::GET_TOPIC_CONFIG, &GetTopicConfigRequest { topic: "T".into() }).await);
     assert_eq!((shown.read_queue_nums, shown.attributes.get("message.type").map(String::as_str)), (3, Some("FIFO")));
-    let all: TopicConfigSerializeWrapper = parsed(&broker.call(Command::request(request::GET_ALL_TOPIC_CONFIG)).await);
+    let all: TopicConfigSerializeWrapper = parsed(&broker.call(Frame::request(request::GET_ALL_TOPIC_CONFIG)).await);
     assert!(all.topic_config_table.contains_key("T") && all.topic_config_table.contains_key("TBW102"));
     broker.send("T", 1, "counted").await;
     broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
@@ -105,7 +105,7 @@ async fn offsets_are_kept_per_group_and_unknown_ones_start_at_zero_on_a_young_qu
     assert_eq!(code(commit("Unknown", "T")).await, response::SUBSCRIPTION_GROUP_NOT_EXIST);
     assert_eq!(code(commit("TOOLS_CONSUMER", "Unknown")).await, response::TOPIC_NOT_EXIST);
     assert_eq!(code(commit("TOOLS_CONSUMER", "T")).await, response::SUCCESS);
-    let table: ConsumerOffsetTable = parsed(&broker.call(Command::request(request::GET_ALL_CONSUMER_OFFSET)).await);
+    let table: ConsumerOffsetTable = parsed(&broker.call(Frame::request(request::GET_ALL_CONSUMER_OFFSET)).await);
     assert_eq!(table.offset_table.get("T@TOOLS_CONSUMER").and_then(|it| it.get(&0)), Some(&1));
     let by: GroupList = parsed(
         &broker.ask(request::QUERY_TOPIC_CONSUME_BY_WHO, &QueryTopicConsumeByWhoRequest { topic: "T".into() }).await,
@@ -151,7 +151,7 @@ async fn a_group_misses_nothing_of_a_queue_that_was_added_while_it_was_away() {
     }
     let begins = async {
         loop {
-            broker.call(Command::request(request::DELETE_EXPIRED_COMMITLOG)).await;
+            broker.call(Frame::request(request::DELETE_EXPIRED_COMMITLOG)).await;
             let first = GetMinOffsetRequest { topic: "T".into(), queue_id: 1 };
             match broker.ask(request::GET_MIN_OFFSET, &first).await.header::<OffsetResponse>() {
                 Ok(OffsetResponse { offset: 1.. }) => return,
@@ -165,7 +165,7 @@ async fn a_group_misses_nothing_of_a_queue_that_was_added_while_it_was_away() {
     broker.stop().await;
 }
 
-pub(super) fn heartbeat(client: &str, subscribed: &[&str]) -> Command {
+pub(super) fn heartbeat(client: &str, subscribed: &[&str]) -> Frame {
     let subscription = |topic: &&str| SubscriptionData {
         topic: (*topic).into(),
         sub_string: "*".into(),
@@ -184,7 +184,7 @@ pub(super) fn heartbeat(client: &str, subscribed: &[&str]) -> Command {
         producer_data_set: vec![ProducerData { group_name: "PG".into() }],
         ..Default::default()
     };
-    Command::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data))
+    Frame::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data))
 }
 
 /// All heartbeats and most pulls need the same lock.
@@ -194,7 +194,7 @@ async fn a_heartbeat_that_names_a_large_group_many_times_keeps_nobody_waiting() 
     let topics: Vec<_> = (0..99_000).map(|it| format!(r#"{{"topic":"{it}"}}"#)).collect();
     let beat = |more: &str, groups: &str| {
         let body = format!(r#"{{"clientID":"c","heartbeatFingerprint":7,{more}"consumerDataSet":[{groups}]}}"#);
-        Command::request(request::HEART_BEAT).with_body(body)
+        Frame::request(request::HEART_BEAT).with_body(body)
     };
     let full = format!(r#"{{"groupName":"CG","subscriptionDataSet":[{}]}}"#, topics.join(","));
     assert_eq!(broker.call(beat("", &full)).await.code, response::SUCCESS);
@@ -270,7 +270,7 @@ async fn a_queue_is_locked_by_one_client_at_a_time() {
             mq_set: [queue.clone()].into(),
             only_this_broker: false,
         };
-        Command::request(code).with_body(proto::json::to_vec(&body))
+        Frame::request(code).with_body(proto::json::to_vec(&body))
     };
     let held = async |client| {
         let answer = broker.call(ask(request::LOCK_BATCH_MQ, client)).await;
@@ -286,7 +286,7 @@ async fn a_queue_is_locked_by_one_client_at_a_time() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn operators_see_figures_settings_and_roles() {
     let broker = Fixture::start().await;
-    let info: KvTable = parsed(&broker.call(Command::request(request::GET_BROKER_RUNTIME_INFO)).await);
+    let info: KvTable = parsed(&broker.call(Frame::request(request::GET_BROKER_RUNTIME_INFO)).await);
     for key in [
         "brokerVersionDesc",
         "putTps",
@@ -297,20 +297,20 @@ async fn operators_see_figures_settings_and_roles() {
     ] {
         assert!(info.table.contains_key(key), "{key}");
     }
-    let config = broker.call(Command::request(request::GET_BROKER_CONFIG)).await;
+    let config = broker.call(Frame::request(request::GET_BROKER_CONFIG)).await;
     let text = String::from_utf8_lossy(&config.body).into_owned();
     assert!(text.contains("brokerName=broker-a\n") && config.ext.contains_key("version"), "{text}");
-    let epochs = broker.call(Command::request(request::GET_BROKER_EPOCH_CACHE)).await;
+    let epochs = broker.call(Frame::request(request::GET_BROKER_EPOCH_CACHE)).await;
     assert_eq!(epochs.code, response::SYSTEM_ERROR, "only in controller mode");
-    let status: HaRuntimeInfo = parsed(&broker.call(Command::request(request::GET_BROKER_HA_STATUS)).await);
+    let status: HaRuntimeInfo = parsed(&broker.call(Frame::request(request::GET_BROKER_HA_STATUS)).await);
     assert!(status.master && status.ha_connection_info.is_empty());
     let ha: ExchangeHaInfo =
-        broker.call(Command::request(request::EXCHANGE_BROKER_HA_INFO)).await.header().expect("addresses");
+        broker.call(Frame::request(request::EXCHANGE_BROKER_HA_INFO)).await.header().expect("addresses");
     assert_eq!(ha.master_address.as_deref(), Some(broker.address.as_str()));
     for code in [request::GET_ALL_DELAY_OFFSET, request::GET_ALL_MESSAGE_REQUEST_MODE, request::GET_TIMER_METRICS] {
-        let _: serde_json::Value = parsed(&broker.call(Command::request(code)).await);
+        let _: serde_json::Value = parsed(&broker.call(Frame::request(code)).await);
     }
-    assert_eq!(broker.call(Command::request(request::GET_TIMER_CHECK_POINT)).await.body.len(), 56);
+    assert_eq!(broker.call(Frame::request(request::GET_TIMER_CHECK_POINT)).await.body.len(), 56);
     broker.stop().await;
 }
 
@@ -341,7 +341,7 @@ async fn a_slaves_poll_brings_everything_first_and_then_what_changes() {
             takes_delta: false,
             wants: Wanted::Whole,
         };
-        broker.call(Command::request(request::BATON_METADATA_SYNC).with_header(&header))
+        broker.call(Frame::request(request::BATON_METADATA_SYNC).with_header(&header))
     };
     let first = poll(SyncVersion { master_epoch: -1, settings: 0, offsets: 0 }).await;
     let body: SyncBody = parsed(&first);

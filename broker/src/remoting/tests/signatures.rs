@@ -17,7 +17,7 @@ fn signer(secret: &str) -> Client {
 }
 
 async fn asked(by: &Client, broker: &Fixture, code: i32) -> (i32, String) {
-    let answer = by.call(&broker.address, Command::request(code), DEADLINE).await.expect("an answer");
+    let answer = by.call(&broker.address, Frame::request(code), DEADLINE).await.expect("an answer");
     (answer.code, answer.remark.unwrap_or_default())
 }
 
@@ -60,9 +60,9 @@ async fn a_strict_client_uses_only_a_server_that_has_its_secret() {
         .await;
         let credentials = Some(("baton".to_owned(), "12345678".to_owned()));
         let strict = Client::new(ClientOptions { credentials, signing: Signing::Mutual, ..ClientOptions::default() });
-        let forwarded = strict.unsigned().call(&broker.address, Command::request(CODES[0]), DEADLINE).await;
+        let forwarded = strict.unsigned().call(&broker.address, Frame::request(CODES[0]), DEADLINE).await;
         assert_eq!(forwarded.ok().map(|it| it.code), is_used.then_some(response::NO_PERMISSION));
-        match strict.call(&broker.address, Command::request(request::GET_BROKER_RUNTIME_INFO), DEADLINE).await {
+        match strict.call(&broker.address, Frame::request(request::GET_BROKER_RUNTIME_INFO), DEADLINE).await {
             Ok(answer) => assert!(is_used && answer.code == response::SUCCESS),
             Err(why) => assert!(!is_used && why.to_string().contains("does not prove"), "{why}"),
         }

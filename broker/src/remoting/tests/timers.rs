@@ -26,12 +26,12 @@ async fn start_on(root: tempfile::TempDir) -> Fixture {
     .await
 }
 
-fn timer(body: &str, time: &str) -> Command {
+fn timer(body: &str, time: &str) -> Frame {
     let time = time.replace('=', "\u{1}").replace('|', "\u{2}");
     send("T", 0, body, &format!("UNIQ_KEY\u{1}{body}\u{2}{time}"))
 }
 
-async fn accepted(broker: &Fixture, timer: Command) -> SendMessageResponse {
+async fn accepted(broker: &Fixture, timer: Frame) -> SendMessageResponse {
     let answer = broker.call(timer).await;
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
     answer.header().expect("a send answer")
@@ -57,7 +57,7 @@ async fn bodies_of(broker: &Fixture, count: usize) -> Vec<String> {
 }
 
 async fn progress(broker: &Fixture) -> TimerProgress {
-    let answer = broker.call(Command::request(request::GET_ALL_DELAY_OFFSET)).await;
+    let answer = broker.call(Frame::request(request::GET_ALL_DELAY_OFFSET)).await;
     let table: DelayOffsetTable = proto::json::from_slice(&answer.body).expect("a table");
     table.timers.unwrap_or_default()
 }
@@ -99,7 +99,7 @@ async fn each_time_that_is_not_possible_gets_its_code() {
     let header = SendMessageRequest { batch: Some(true), ..send_header("T", 0, "") };
     let inner = |properties: &str| batch::BatchMessage { flag: 0, body: "x".into(), properties: properties.into() };
     let body = batch::encode(&[inner("TIMER_DELAY_MS\u{1}5\u{2}")]).expect("encoded");
-    let batch = Command::request(request::SEND_BATCH_MESSAGE).with_header(&header).with_body(body);
+    let batch = Frame::request(request::SEND_BATCH_MESSAGE).with_header(&header).with_body(body);
     for (what, command, code) in [
         ("too late", timer("x", "TIMER_DELAY_SEC=11|"), response::MESSAGE_ILLEGAL),
         ("no number", timer("x", "TIMER_DELAY_SEC=soon|"), response::MESSAGE_ILLEGAL),
@@ -237,7 +237,7 @@ async fn a_message_that_waits_for_long_is_moved_and_comes_once() {
     }
     wait_progress(&broker, |it| it.first_open >= Some(9)).await;
     let broker = start_on(broker.stop().await).await;
-    let answer = broker.call(Command::request(request::GET_TIMER_METRICS)).await;
+    let answer = broker.call(Frame::request(request::GET_TIMER_METRICS)).await;
     let metrics: TimerMetrics = proto::json::from_slice(&answer.body).expect("numbers");
     assert_eq!(metrics.timing_count.get("T").map(|it| it.count), Some(1));
     broker.stop().await;
@@ -247,7 +247,7 @@ async fn a_message_that_waits_for_long_is_moved_and_comes_once() {
 async fn a_timer_of_a_deleted_topic_does_not_come_although_it_was_moved_behind_the_deletion() {
     let broker = start().await;
     send_after(&broker, "old", 3_000).await;
-    let delete = Command::request(request::DELETE_TOPIC_IN_BROKER).with_ext("topic", "T");
+    let delete = Frame::request(request::DELETE_TOPIC_IN_BROKER).with_ext("topic", "T");
     assert_eq!(broker.call(delete).await.code, response::SUCCESS);
     for _ in 0..12 {
         accepted(&broker, send("U", 0, "quick", "TIMER_DELAY_MS\u{1}1\u{2}")).await;
@@ -302,7 +302,7 @@ async fn what_rocketmqs_broker_has_delivered_is_not_delivered_again() {
     send_after(&broker, "waits", 4000).await;
     let came = delivered(&broker, 1).await[0].1;
     let checkpoint = async |broker: &Fixture| {
-        let answer = broker.call(Command::request(request::GET_TIMER_CHECK_POINT)).await;
+        let answer = broker.call(Frame::request(request::GET_TIMER_CHECK_POINT)).await;
         TimerCheckpoint::decode(&answer.body).expect("a checkpoint")
     };
     wait_progress(&broker, |it| it.read_to == 2).await;

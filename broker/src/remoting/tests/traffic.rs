@@ -77,11 +77,11 @@ async fn a_pull_of_an_unknown_consumer_waits_for_its_heartbeat() {
     let consumer =
         ConsumerData { group_name: "CG".into(), subscription_data_set: vec![subscription], ..Default::default() };
     let data = HeartbeatData { client_id: "c".into(), consumer_data_set: vec![consumer], ..Default::default() };
-    let heartbeat = Command::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data));
+    let heartbeat = Frame::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data));
     let known = |flag| {
         let mut header: PullMessageRequest = pull("T", 0, "", DEADLINE).header().expect("a pull");
         header.sys_flag = flag;
-        Command::request(request::PULL_MESSAGE).with_header(&header)
+        Frame::request(request::PULL_MESSAGE).with_header(&header)
     };
     assert_eq!(broker.call(known(0)).await.code, response::SUBSCRIPTION_NOT_EXIST, "this one does not wait");
     let (pulled, introduced) = tokio::join!(broker.call(known(pull_sys_flag::SUSPEND)), async {
@@ -123,7 +123,7 @@ async fn a_batch_is_several_messages_of_one_queue() {
     };
     let body = batch::encode(&[message("a"), message("b"), message("c")]).expect("encoded");
     let header = SendMessageRequest { batch: Some(true), ..send_header("T", 2, "") };
-    let command = Command::request(request::SEND_BATCH_MESSAGE).with_header(&header);
+    let command = Frame::request(request::SEND_BATCH_MESSAGE).with_header(&header);
     let answer = broker.call(command.clone().with_body(body)).await;
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
     let stored: SendMessageResponse = answer.header().expect("a send answer");
@@ -154,8 +154,8 @@ async fn each_kind_of_bad_send_gets_its_code() {
         ("big properties", send("T", 0, "x", &huge), response::MESSAGE_ILLEGAL),
         ("timer of more than three days", send("T", 0, "x", timer), response::MESSAGE_ILLEGAL),
         ("transaction of no group", send("T", 0, "x", transaction), response::MESSAGE_ILLEGAL),
-        ("no header", Command::request(request::SEND_MESSAGE_V2), response::SYSTEM_ERROR),
-        ("no such code", Command::request(29_999), response::REQUEST_CODE_NOT_SUPPORTED),
+        ("no header", Frame::request(request::SEND_MESSAGE_V2), response::SYSTEM_ERROR),
+        ("no such code", Frame::request(29_999), response::REQUEST_CODE_NOT_SUPPORTED),
     ] {
         let answer = broker.call(command).await;
         assert_eq!(answer.code, code, "{what}: {:?}", answer.remark);
@@ -173,10 +173,9 @@ async fn a_message_that_failed_too_often_goes_to_the_dead_letter_topic() {
     let broker = Fixture::start().await;
     let retry =
         |times| SendMessageRequest { reconsume_times: Some(times), ..send_header("%RETRY%CG", 0, "DELAY\u{1}3\u{2}") };
-    let last =
-        Command::request(request::SEND_MESSAGE_V2).with_header(&retry(16)).with_body("waits for its last attempt");
+    let last = Frame::request(request::SEND_MESSAGE_V2).with_header(&retry(16)).with_body("waits for its last attempt");
     assert_eq!(broker.call(last).await.code, response::SUCCESS);
-    let dead = Command::request(request::SEND_MESSAGE_V2).with_header(&retry(17)).with_body("dead");
+    let dead = Frame::request(request::SEND_MESSAGE_V2).with_header(&retry(17)).with_body("dead");
     assert_eq!(broker.call(dead).await.code, response::SUCCESS);
     let (answer, _) = broker.pull("%DLQ%CG", 0, "*", DEADLINE).await;
     assert_eq!(bodies(&answer), ["dead"]);
@@ -190,12 +189,12 @@ async fn each_kind_of_bad_pull_gets_its_code() {
     let none = Duration::ZERO;
     assert_eq!(broker.call(pull("T", 0, "*", none)).await.code, response::SUBSCRIPTION_GROUP_NOT_EXIST);
     let group = SubscriptionGroupConfig { group_name: "CG".into(), ..Default::default() };
-    let create = Command::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
+    let create = Frame::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
     assert_eq!(broker.call(create.clone().with_body(proto::json::to_vec(&group))).await.code, response::SUCCESS);
     let changed = |change: fn(&mut PullMessageRequest)| {
         let mut header: PullMessageRequest = pull("T", 0, "*", none).header().expect("a pull");
         change(&mut header);
-        Command::request(request::PULL_MESSAGE).with_header(&header)
+        Frame::request(request::PULL_MESSAGE).with_header(&header)
     };
     for (command, code) in [
         (changed(|it| it.topic = "Missing".into()), response::TOPIC_NOT_EXIST),
@@ -245,7 +244,7 @@ async fn a_newer_pull_of_a_connection_ends_the_older_one_of_the_same_queue() {
         broker.until(|it| it.contains("\"heldPulls\":1")).await;
         broker.call(pull("T", 1, "*", DEADLINE)).await
     };
-    let feed = async |older: Command| {
+    let feed = async |older: Frame| {
         assert_eq!(older.code, response::PULL_NOT_FOUND);
         assert_eq!(broker.send("T", 0, "second").await.code, response::SUCCESS);
     };
@@ -273,7 +272,7 @@ async fn a_send_that_names_another_broker_set_is_stored_but_creates_no_topic() {
     let sends = [("b", refused), ("b@2", refused), ("broker-a@2", stored), ("b", stored), ("b@2", stored)];
     for (named, code) in sends {
         let header = SendMessageRequest { broker_name: Some(named.into()), ..send_header("T", 0, "") };
-        let answer = broker.call(Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("m")).await;
+        let answer = broker.call(Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("m")).await;
         assert_eq!(answer.code, code, "{named}: {:?}", answer.remark);
     }
     broker.stop().await;

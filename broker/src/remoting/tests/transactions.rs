@@ -28,11 +28,11 @@ async fn start_on(root: tempfile::TempDir) -> Fixture {
     .await
 }
 
-fn prepared(body: &str, more: &str) -> Command {
+fn prepared(body: &str, more: &str) -> Frame {
     let properties = format!("TRAN_MSG\u{1}true\u{2}PGROUP\u{1}PG\u{2}UNIQ_KEY\u{1}{body}\u{2}{more}");
     // RocketMQ's brokers and ours compute the age of a moved message from its birth.
     let header = SendMessageRequest { born_timestamp: wall_ms(), ..send_header("T", 1, &properties) };
-    Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body.to_owned())
+    Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body.to_owned())
 }
 
 /// Prepares a message. Returns what its producer sends to end the transaction.
@@ -52,7 +52,7 @@ pub(super) async fn prepare(broker: &Fixture, body: &str, more: &str) -> EndTran
     }
 }
 
-pub(super) async fn end(broker: &Fixture, transaction: &EndTransactionRequest, how: i32) -> Command {
+pub(super) async fn end(broker: &Fixture, transaction: &EndTransactionRequest, how: i32) -> Frame {
     let request = EndTransactionRequest { commit_or_rollback: how, ..transaction.clone() };
     broker.ask(request::END_TRANSACTION, &request).await
 }
@@ -89,7 +89,7 @@ async fn wait_progress(broker: &Fixture, is_right: fn(i64) -> bool) {
 }
 
 /// A connected producer, and the checks that it gets.
-async fn producer(broker: &Fixture) -> (Client, mpsc::UnboundedReceiver<Command>) {
+async fn producer(broker: &Fixture) -> (Client, mpsc::UnboundedReceiver<Frame>) {
     let (told, checks) = mpsc::unbounded_channel();
     let client = Client::new(ClientOptions::default()).with_handler(Arc::new(move |_, command| {
         let _ = told.send(command);
@@ -97,13 +97,13 @@ async fn producer(broker: &Fixture) -> (Client, mpsc::UnboundedReceiver<Command>
     }));
     let group = ProducerData { group_name: "PG".into() };
     let data = HeartbeatData { client_id: "p1".into(), producer_data_set: vec![group], ..Default::default() };
-    let heartbeat = Command::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data));
+    let heartbeat = Frame::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data));
     client.call(&broker.address, heartbeat, DEADLINE).await.expect("an answer");
     (client, checks)
 }
 
 /// Waits for the next check. Returns the message's text, how often it was asked for, and the answer to be sent.
-async fn next_check(checks: &mut mpsc::UnboundedReceiver<Command>) -> (String, String, EndTransactionRequest) {
+async fn next_check(checks: &mut mpsc::UnboundedReceiver<Frame>) -> (String, String, EndTransactionRequest) {
     let asked = tokio::time::timeout(DEADLINE, checks.recv()).await.expect("a check").expect("a connection");
     assert_eq!(asked.code, request::CHECK_TRANSACTION_STATE);
     let header: CheckTransactionStateRequest = asked.header().expect("a check's header");
@@ -364,13 +364,13 @@ async fn what_looks_like_a_half_message_in_a_body_ends_nothing() {
     const HEAD: i64 = 88;
     let broker = Fixture::start_with(|_| {}).await;
     let real = prepare(&broker, "real", "").await;
-    let view = Command::request(request::VIEW_MESSAGE_BY_ID).with_ext("offset", real.commit_log_offset);
+    let view = Frame::request(request::VIEW_MESSAGE_BY_ID).with_ext("offset", real.commit_log_offset);
     let half = broker.call(view).await.body;
     let send = |body: Vec<u8>| {
         let header = send_header("T", 0, "UNIQ_KEY\u{1}K\u{2}");
-        Command::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body)
+        Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body)
     };
-    let log_offset = |answer: Command| {
+    let log_offset = |answer: Frame| {
         let stored: SendMessageResponse = answer.header().expect("a send answer");
         proto::message::parse_offset_message_id(&stored.msg_id).expect("an id").1
     };
@@ -437,7 +437,7 @@ async fn a_commit_succeeds_only_when_the_slave_has_it() {
     })
     .await;
     let transaction = prepare(&broker, "paid", "").await;
-    let asked = broker.call(Command::request(request::EXCHANGE_BROKER_HA_INFO)).await;
+    let asked = broker.call(Frame::request(request::EXCHANGE_BROKER_HA_INFO)).await;
     let info: ExchangeHaInfo = asked.header().expect("the master's addresses");
     let mut slave = TcpStream::connect(info.master_ha_address.expect("one for slaves")).await.expect("connected");
     slave.write_i64(0).await.expect("its log's end");

@@ -53,7 +53,7 @@ async fn a_master_gets_no_lease_while_a_requested_election_is_under_way() {
 
     // The election waits for the end of that lease. The master goes on sending heartbeats.
     let ext = of(&[("brokerId", "2"), ("designateElect", "true")]);
-    let request = ext.iter().fold(Command::request(1002), |it, (key, value)| it.with_ext(key, value));
+    let request = ext.iter().fold(Frame::request(1002), |it, (key, value)| it.with_ext(key, value));
     let operator = Client::new(ClientOptions::default());
     let first_without_lease = async {
         let deadline = Instant::now() + TIMEOUT;

@@ -74,9 +74,9 @@ async fn a_host_with_all_replicas_of_a_set_is_not_drained_in_part() {
 struct Drains;
 
 impl Handler for Drains {
-    fn handle(&self, _: &Arc<Connection>, request: Command) -> Reply {
+    fn handle(&self, _: &Arc<Connection>, request: Frame) -> Reply {
         match request.code {
-            31002 => Reply::Now(Command::response(0).with_ext("endOffset", 100)),
+            31002 => Reply::Now(Frame::response(0).with_ext("endOffset", 100)),
             _ => Reply::None,
         }
     }

@@ -34,13 +34,13 @@ accounts:
     admin: true
 ";
 
-fn signed(code: i32, by: &str, fields: &[(&str, &str)]) -> Command {
-    let mut it = fields.iter().fold(Command::request(code), |it, (key, value)| it.with_ext(key, value));
+fn signed(code: i32, by: &str, fields: &[(&str, &str)]) -> Frame {
+    let mut it = fields.iter().fold(Frame::request(code), |it, (key, value)| it.with_ext(key, value));
     proto::acl::sign(&mut it, by, "12345678");
     it
 }
 
-fn admit(acl: &PlainAcl, command: &Command, from: &str) -> Result<(), PlainRefusal> {
+fn admit(acl: &PlainAcl, command: &Frame, from: &str) -> Result<(), PlainRefusal> {
     acl.admit(&Received::without_store(command, from.parse().expect("an address")))
 }
 
@@ -54,7 +54,7 @@ fn folder(text: &str) -> tempfile::TempDir {
 fn the_example_admits_what_it_says() {
     let folder = folder(EXAMPLE);
     let (_, acl) = PlainAclFiles::open(folder.path()).expect("a good file");
-    let ask = |request: &Command, from: &str| match admit(&acl, request, from) {
+    let ask = |request: &Frame, from: &str| match admit(&acl, request, from) {
         Ok(()) => "passes".to_owned(),
         Err(refusal) => refusal.to_string(),
     };
@@ -62,8 +62,8 @@ fn the_example_admits_what_it_says() {
     let pull = |topic, group| signed(PULL_MESSAGE, "RocketMQ", &[("topic", topic), ("consumerGroup", group)]);
     let send = |topic| signed(SEND_MESSAGE_V2, "RocketMQ", &[("b", topic)]);
     for (request, from, want) in [
-        (&Command::request(UPDATE_BROKER_CONFIG), "10.10.103.7", "passes"),
-        (&Command::request(UPDATE_BROKER_CONFIG), far, "No accessKey is configured"),
+        (&Frame::request(UPDATE_BROKER_CONFIG), "10.10.103.7", "passes"),
+        (&Frame::request(UPDATE_BROKER_CONFIG), far, "No accessKey is configured"),
         (&signed(PULL_MESSAGE, "nobody", &[]), far, "No acl config for nobody"),
         (&send("topicB").with_ext("c", "more"), far, "Check signature failed for accessKey=RocketMQ"),
         (&send("topicB"), far, "passes"),
@@ -87,10 +87,10 @@ fn the_example_admits_what_it_says() {
             "Need admin permission for request code=3005, but accessKey=RocketMQ is not",
         ),
         (&signed(UPDATE_BROKER_CONFIG, "rocketmq2", &[]), far, "passes"),
-        (&Command::request(UPDATE_BROKER_CONFIG).with_ext(ACCESS_KEY, "rocketmq2"), "192.168.1.4", "passes"),
-        (&Command::request(AUTH_LIST_USER), "10.10.103.7", "No accessKey is configured"),
+        (&Frame::request(UPDATE_BROKER_CONFIG).with_ext(ACCESS_KEY, "rocketmq2"), "192.168.1.4", "passes"),
+        (&Frame::request(AUTH_LIST_USER), "10.10.103.7", "No accessKey is configured"),
         (
-            &Command::request(AUTH_LIST_USER).with_ext(ACCESS_KEY, "rocketmq2"),
+            &Frame::request(AUTH_LIST_USER).with_ext(ACCESS_KEY, "rocketmq2"),
             "192.168.1.4",
             "Check signature failed for accessKey=rocketmq2",
         ),
@@ -219,7 +219,7 @@ fn tools_change_the_files() {
     assert!(edit(Edit::PutAccount(wrong)).err().expect("refused").contains("want more than 6 characters"));
     let everywhere = GlobalWhiteAddressesRequest { global_white_addrs: "1.2.3.*".into(), acl_file_full_path: None };
     let acl = edit(Edit::PutGlobalAddresses(everywhere)).expect("changed");
-    assert_eq!(admit(&acl, &Command::request(SEND_MESSAGE), from), Ok(()));
+    assert_eq!(admit(&acl, &Frame::request(SEND_MESSAGE), from), Ok(()));
     assert_eq!(edit(Edit::DeleteAccount("newcomer".into())).expect("deleted").accounts(), 2);
     assert!(edit(Edit::DeleteAccount("newcomer".into())).err().expect("refused").contains("no file has"));
     let versions = files.versions().expect("readable");

@@ -4,7 +4,7 @@ use super::*;
 use crate::directory::Change;
 use proto::body::{AclInfo, UserInfo};
 use proto::code::request::*;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 fn directory(acl: &str) -> Directory {
     let mut directory = Directory::default();
@@ -40,8 +40,8 @@ fn acl(custom: &[&str], default: &[&str]) -> Directory {
     ))
 }
 
-fn signed(code: i32, by: &str, fields: &[(&str, &str)]) -> Command {
-    let mut it = fields.iter().fold(Command::request(code), |it, (key, value)| it.with_ext(key, value));
+fn signed(code: i32, by: &str, fields: &[(&str, &str)]) -> Frame {
+    let mut it = fields.iter().fold(Frame::request(code), |it, (key, value)| it.with_ext(key, value));
     proto::acl::sign(&mut it, by, "12345678");
     it
 }
@@ -53,7 +53,7 @@ fn rules() -> Rules {
     }
 }
 
-fn answer(rules: &Rules, directory: &Directory, request: &Command) -> String {
+fn answer(rules: &Rules, directory: &Directory, request: &Frame) -> String {
     let received = Received::without_store(request, [10, 0, 0, 9].into());
     match rules.admit(directory, &received) {
         Ok(Caller::Anybody) => "anybody".to_owned(),
@@ -66,12 +66,12 @@ fn answer(rules: &Rules, directory: &Directory, request: &Command) -> String {
 fn only_who_has_signed_is_somebody() {
     let directory = acl(&["Topic:T Pub Allow"], &[]);
     let send = |by: &str| signed(SEND_MESSAGE, by, &[("topic", "T")]);
-    let ask = |request: &Command| answer(&rules(), &directory, request);
+    let ask = |request: &Frame| answer(&rules(), &directory, request);
     assert_eq!(ask(&send("u")), "u");
     assert_eq!(ask(&send("off")), "User:off is disabled.");
     assert_eq!(ask(&send("x")), "User:x is not found.");
     assert_eq!(ask(&send("")), "username cannot be null.");
-    assert_eq!(ask(&Command::request(SEND_MESSAGE)), "username cannot be null.");
+    assert_eq!(ask(&Frame::request(SEND_MESSAGE)), "username cannot be null.");
     assert_eq!(ask(&send("u").with_ext("queueId", 3)), "check signature failed.");
     let mut unsigned = send("u");
     unsigned.ext.remove(proto::acl::SIGNATURE);
@@ -117,7 +117,7 @@ fn the_closest_entry_decides() {
 #[test]
 fn white_lists_open_single_codes() {
     let directory = acl(&[], &[]);
-    let everybody = Command::request(GET_BROKER_RUNTIME_INFO);
+    let everybody = Frame::request(GET_BROKER_RUNTIME_INFO);
     let user = signed(GET_BROKER_RUNTIME_INFO, "u", &[]);
     let mut rules = rules();
     rules.open = Whitelist::parse("28, apache.rocketmq.v2.SendMessageRequest");
@@ -126,7 +126,7 @@ fn white_lists_open_single_codes() {
     assert!(answer(&rules, &directory, &user).contains("no permission to access Cluster:C"));
     rules.authorization = None;
     assert_eq!(answer(&rules, &directory, &everybody), "anybody");
-    assert_eq!(answer(&rules, &directory, &Command::request(SEND_MESSAGE)), "username cannot be null.");
+    assert_eq!(answer(&rules, &directory, &Frame::request(SEND_MESSAGE)), "username cannot be null.");
     let open = Whitelist::parse("28");
     rules = Rules { authorization: Some(Authorization { open, cluster: "C".into() }), open: Whitelist::default() };
     assert_eq!(answer(&rules, &directory, &user), "u");

@@ -9,7 +9,7 @@ use crate::socket::Socket;
 use crate::telemetry::REQUESTS;
 use crate::tls::ClientTls;
 use futures_util::future::Either;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -108,9 +108,9 @@ impl ClientConnection {
     /// Queues the request now, in the order of the calls, and returns a future of its answer.
     pub fn start(
         &self,
-        mut request: Command,
+        mut request: Frame,
         timeout: Duration,
-    ) -> impl Future<Output = Result<Command, CallError>> + Send + 'static + use<> {
+    ) -> impl Future<Output = Result<Frame, CallError>> + Send + 'static + use<> {
         let queued = self.shared.pending.expect(&mut request, timeout).and_then(|waiting| {
             self.queue(request)?;
             Ok(waiting)
@@ -119,16 +119,16 @@ impl ClientConnection {
     }
 
     /// Answers a request of the server that the [`PeerHandler`] has left open. Dropped if the server does not read.
-    pub fn answer(&self, opaque: i32, answer: Command) {
+    pub fn answer(&self, opaque: i32, answer: Frame) {
         let _full = self.shared.outgoing.push(&answer.answering(opaque));
     }
 
     /// Queues a one-way request.
-    pub(super) fn notify(&self, request: Command) -> Result<(), CallError> {
+    pub(super) fn notify(&self, request: Frame) -> Result<(), CallError> {
         self.queue(request.one_way())
     }
 
-    fn queue(&self, request: Command) -> Result<(), CallError> {
+    fn queue(&self, request: Frame) -> Result<(), CallError> {
         if self.is_closed() {
             return Err(self.shared.pending.closed_error(request.code));
         }

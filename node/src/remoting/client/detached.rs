@@ -6,7 +6,7 @@ use super::task::Outgoing;
 use super::{CallError, Pending};
 use bytes::BytesMut;
 use futures_util::future::BoxFuture;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
@@ -48,17 +48,17 @@ impl ClientConnection {
 
 impl DetachedEnd {
     /// Returns the requests that were sent since the last call, in order.
-    pub fn take_requests(&self) -> Vec<Command> {
+    pub fn take_requests(&self) -> Vec<Frame> {
         let (mut bytes, mut requests) = (BytesMut::new(), Vec::new());
         self.shared.outgoing.take(&mut bytes);
         while !bytes.is_empty() {
-            let request = Command::decode(&mut bytes).ok().flatten();
+            let request = Frame::decode(&mut bytes).ok().flatten();
             requests.push(request.expect("a client sends whole frames"));
         }
         requests
     }
 
-    pub fn answer(&self, answer: Command) {
+    pub fn answer(&self, answer: Frame) {
         self.shared.pending.answer(answer);
     }
 

@@ -4,7 +4,7 @@ use super::{ClientConnection, ClientOptions, Signing};
 use parking_lot::Mutex;
 use proto::code::{request, response};
 use proto::header::{ChallengeRequest, ChallengeResponse};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::signature::{Agreed, Session};
 use std::net::SocketAddr;
 
@@ -33,7 +33,7 @@ impl Signer {
             dialled: connection.address.clone(),
             reached: crate::remoting::canonical(reached),
         };
-        let asked = Command::request(request::BATON_CHALLENGE).with_header(&hello);
+        let asked = Frame::request(request::BATON_CHALLENGE).with_header(&hello);
         let answer = connection.start(asked.clone(), options.connect_timeout).await.map_err(|e| e.to_string())?;
         let ChallengeRequest { access_key, nonce, dialled, reached } = hello;
         let Some(challenge) = header(&answer).challenge else {
@@ -60,7 +60,7 @@ impl Signer {
     }
 
     /// Signs the request and hands it to `send`. Requests leave in the order of their signatures.
-    pub(super) fn signed<T>(&self, mut request: Command, send: impl FnOnce(&Command) -> T) -> T {
+    pub(super) fn signed<T>(&self, mut request: Frame, send: impl FnOnce(&Frame) -> T) -> T {
         match self {
             Signer::Nobody => send(&request),
             Signer::RocketMq { access_key, secret } => {
@@ -77,11 +77,11 @@ impl Signer {
 }
 
 /// A refusal has neither of the fields.
-fn header(answer: &Command) -> ChallengeResponse {
+fn header(answer: &Frame) -> ChallengeResponse {
     answer.header().unwrap_or_default()
 }
 
-fn unproven(answer: &Command) -> String {
+fn unproven(answer: &Frame) -> String {
     const LONGEST_REMARK: usize = 300;
     let remark = answer.remark.iter().flat_map(|it| it.chars()).filter(|it| !it.is_control()).take(LONGEST_REMARK);
     let said =

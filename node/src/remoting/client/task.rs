@@ -9,7 +9,7 @@ use bytes::BytesMut;
 use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
 use proto::code::response;
-use proto::remoting::{Command, FrameError, MAX_FRAME};
+use proto::remoting::{Frame, FrameError, MAX_FRAME};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ pub(super) struct Full {
 }
 
 impl Outgoing {
-    pub(super) fn push(&self, request: &Command) -> Result<(), Full> {
+    pub(super) fn push(&self, request: &Frame) -> Result<(), Full> {
         let mut bytes = self.bytes.lock();
         if bytes.len() >= OUTGOING_CAPACITY {
             return Err(Full { waiting: bytes.len() });
@@ -150,8 +150,8 @@ impl Task {
                     Ok(None) => break,
                     // A master passes its clients' replies on to its slaves, so any client can cause this.
                     Err(CloseReason::Frame(why @ FrameError::LongHeader { opaque, flag, .. })) => {
-                        if !(Command { flag, ..Command::default() }).is_one_way() {
-                            self.answer(opaque, Command::error(response::MESSAGE_ILLEGAL, why.to_string()));
+                        if !(Frame { flag, ..Frame::default() }).is_one_way() {
+                            self.answer(opaque, Frame::error(response::MESSAGE_ILLEGAL, why.to_string()));
                         }
                     }
                     Err(why) => return Err(why),
@@ -162,7 +162,7 @@ impl Task {
         Ok(())
     }
 
-    fn arrived(&mut self, command: Command) {
+    fn arrived(&mut self, command: Frame) {
         if command.is_response() {
             return self.shared.pending.answer(command);
         }
@@ -172,7 +172,7 @@ impl Task {
             // RocketMQ's client gives the same answer. It shows a nameserver that the broker is alive.
             None => {
                 let remark = format!(" request type {} not supported", command.code);
-                Some(Command::error(response::REQUEST_CODE_NOT_SUPPORTED, remark))
+                Some(Frame::error(response::REQUEST_CODE_NOT_SUPPORTED, remark))
             }
         };
         if let (Some(answer), false) = (answer, one_way) {
@@ -181,7 +181,7 @@ impl Task {
     }
 
     /// Drops the answer if the server asks without reading.
-    fn answer(&mut self, opaque: i32, answer: Command) {
+    fn answer(&mut self, opaque: i32, answer: Frame) {
         if self.frames.output.len() < MAX_FRAME {
             answer.answering(opaque).encode(&mut self.frames.output.buffer);
         }

@@ -17,7 +17,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use proto::FrameError;
 use proto::code::response;
-use proto::remoting::{Command, MAX_FRAME, MAX_LONG_HEADER};
+use proto::remoting::{Frame, MAX_FRAME, MAX_LONG_HEADER};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -41,7 +41,7 @@ const LONGEST_REMARK: usize = 16 * 1024;
 const LONGEST_ESCAPE: usize = 6;
 
 /// The memory that a request may keep until its answer, in bytes.
-pub fn counted_size(request: &Command) -> usize {
+pub fn counted_size(request: &Frame) -> usize {
     request.body.len() + request.header_memory().saturating_sub(USUAL_HEADER)
 }
 
@@ -72,7 +72,7 @@ pub(crate) async fn serve(
     stream: Socket,
     input: BytesMut,
     connection: Arc<Connection>,
-    outbound: mpsc::Receiver<Command>,
+    outbound: mpsc::Receiver<Frame>,
     handler: Arc<dyn Handler>,
     limits: Limits,
     share: AddressShare,
@@ -135,7 +135,7 @@ struct Task {
     connection: Arc<Connection>,
     handler: Arc<dyn Handler>,
     frames: Frames,
-    outbound: mpsc::Receiver<Command>,
+    outbound: mpsc::Receiver<Frame>,
     later: Unanswered,
     /// See [`Handler::waits_for_reader`].
     when_read: Unanswered,
@@ -352,10 +352,10 @@ impl Task {
             let next = match self.frames.next() {
                 Err(CloseReason::Frame(why @ FrameError::LongHeader { opaque, flag, .. })) => {
                     self.requests.count(false);
-                    let refused = Command::error(response::MESSAGE_ILLEGAL, why.to_string());
+                    let refused = Frame::error(response::MESSAGE_ILLEGAL, why.to_string());
                     self.write(
                         refused,
-                        RequestInfo { code: 0, opaque, one_way: Command { flag, ..Command::default() }.is_one_way() },
+                        RequestInfo { code: 0, opaque, one_way: Frame { flag, ..Frame::default() }.is_one_way() },
                     );
                     continue;
                 }
@@ -375,7 +375,7 @@ impl Task {
         Ok(Reading::Full)
     }
 
-    fn handle(&mut self, request: Command) {
+    fn handle(&mut self, request: Frame) {
         let asked = RequestInfo { code: request.code, opaque: request.opaque, one_way: request.is_one_way() };
         match self.handler.is_exempt(request.code, None) {
             true => self.requests.count(true),
@@ -398,7 +398,7 @@ impl Task {
         }
     }
 
-    fn write(&mut self, mut answer: Command, asked: RequestInfo) {
+    fn write(&mut self, mut answer: Frame, asked: RequestInfo) {
         if self.handler.is_exempt(asked.code, None) && !self.handler.is_exempt(asked.code, Some(&answer)) {
             // The request has counted as exempt. Its refusal has to outweigh that.
             self.requests.count_against(2);
@@ -420,19 +420,19 @@ impl Task {
         let most = MAX_FRAME.min(body + MAX_LONG_HEADER);
         if let Err(size) = self.frames.output.push(answer.answering(asked.opaque), most) {
             let why = format!("the answer has {size} bytes, and peers read {most} at most: ask for less");
-            Command::error(response::SYSTEM_ERROR, why).answering(asked.opaque).encode(&mut self.frames.output.buffer);
+            Frame::error(response::SYSTEM_ERROR, why).answering(asked.opaque).encode(&mut self.frames.output.buffer);
         }
         self.share.hold_at_least(self.frames.output.len());
     }
 
-    fn no_room(&self, size: usize) -> Command {
+    fn no_room(&self, size: usize) -> Frame {
         BUSY.log(|suppressed| {
             let peer = self.connection.source;
             warn!(
                 %peer, size, suppressed, "answers refused: peers have not read too much of what they asked for"
             );
         });
-        Command::error(response::SYSTEM_BUSY, format!("no memory for an answer of {size} bytes; ask again in a while"))
+        Frame::error(response::SYSTEM_BUSY, format!("no memory for an answer of {size} bytes; ask again in a while"))
     }
 
     /// These answers go on whatever the peer does, also between turns. They may hold what other peers wait for.

@@ -349,7 +349,7 @@ mod tests {
     use crate::remoting::{Connection, Handler, Limits, Reply};
     use futures_util::future::join_all;
     use futures_util::task::noop_waker;
-    use proto::remoting::Command;
+    use proto::remoting::Frame;
     use tokio::io::AsyncReadExt;
     use tokio::net::{TcpListener, TcpStream};
 
@@ -464,8 +464,8 @@ mod tests {
     struct AnswersAtLength;
 
     impl Handler for AnswersAtLength {
-        fn handle(&self, _: &Arc<Connection>, _: Command) -> Reply {
-            Reply::Now(Command::response(0).with_body(vec![0; LARGE]))
+        fn handle(&self, _: &Arc<Connection>, _: Frame) -> Reply {
+            Reply::Now(Frame::response(0).with_body(vec![0; LARGE]))
         }
 
         fn closed(&self, _: &Arc<Connection>) {}
@@ -481,7 +481,7 @@ mod tests {
         let (long_work, stop, graceful_stop, mut input) = Default::default();
         let (connection, outbound) =
             Connection::new((peer, peer), peer, limits.output.clone(), long_work, stop, graceful_stop);
-        Command::request(1).encode(&mut input);
+        Frame::request(1).encode(&mut input);
         tokio::spawn(serve(
             stream.into(),
             input,

@@ -3,7 +3,7 @@
 use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, Either};
 use futures_util::stream::FuturesUnordered;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use std::future::{Pending, pending};
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 const LONG_STEP: Duration = Duration::from_micros(100);
 
 /// An answer, its request, and the bytes that the request has counted for.
-type Answered = (Command, RequestInfo, usize);
+type Answered = (Frame, RequestInfo, usize);
 
 #[derive(Default)]
 pub(super) struct Unanswered(FuturesUnordered<Either<Later, Pending<Answered>>>);
@@ -44,7 +44,7 @@ impl Unanswered {
 
 /// An answer that is not ready, and what the request says about it.
 pub(super) struct Later {
-    pub answer: BoxFuture<'static, Command>,
+    pub answer: BoxFuture<'static, Frame>,
     pub request: RequestInfo,
     /// Bytes of the request's body, which `answer` may keep.
     pub body: usize,

@@ -2,11 +2,11 @@
 //! All other headers, and all errors, are left to the general decoder.
 
 use super::{MOST_KEYS, plain_length};
-use crate::remoting::{Command, Language, MAX_FIELDS, PackedFields};
+use crate::remoting::{Frame, Language, MAX_FIELDS, PackedFields};
 
-pub(super) fn decode(header: &[u8]) -> Option<Command> {
+pub(super) fn decode(header: &[u8]) -> Option<Frame> {
     let mut input = Input(std::str::from_utf8(header).ok()?);
-    let mut command = Command { language: Language::JAVA, ..Default::default() };
+    let mut command = Frame { language: Language::JAVA, ..Default::default() };
     input.object(MOST_KEYS, |input, key| {
         match key {
             "code" => command.code = input.integer()?,

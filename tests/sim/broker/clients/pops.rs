@@ -11,7 +11,7 @@ use proto::header::{
 };
 use proto::message::Record;
 use proto::pop::{ReceiptHandle, marked_topic};
-use proto::remoting::Command;
+use proto::remoting::Frame;
 use proto::{Epoch, properties};
 
 /// How long a popped message is invisible to others, in ms.
@@ -24,8 +24,8 @@ const POLL_MS: i64 = 400;
 const MOST: i32 = 8;
 
 /// `shows_too_soon`: see [`crate::mutants::Mutant::ShowsPoppedTooSoon`].
-pub fn pop(shows_too_soon: bool) -> Command {
-    Command::request(request::POP_MESSAGE).with_header(&PopMessageRequest {
+pub fn pop(shows_too_soon: bool) -> Frame {
+    Frame::request(request::POP_MESSAGE).with_header(&PopMessageRequest {
         consumer_group: POP_GROUP.to_owned(),
         topic: Topic::Popped.name().to_owned(),
         queue_id: -1,
@@ -36,10 +36,10 @@ pub fn pop(shows_too_soon: bool) -> Command {
     })
 }
 
-pub fn settle(popped: &Popped, how: Settling) -> Command {
+pub fn settle(popped: &Popped, how: Settling) -> Frame {
     let Popped { topic, queue_id, queue_offset: offset, handle, .. } = popped.clone();
     let consumer_group = POP_GROUP.to_owned();
-    let command = Command::request(match how {
+    let command = Frame::request(match how {
         Settling::Ack => request::ACK_MESSAGE,
         Settling::Change => request::CHANGE_MESSAGE_INVISIBLETIME,
         Settling::Renew => request::BATON_RENEW_MESSAGE,
@@ -76,7 +76,7 @@ fn popped(record: &Record<'_>, answer: &PopMessageResponse, broker_set: &str) ->
 
 impl Broker {
     /// Returns the messages that the consumer has popped. `epoch`: this broker has handed them out as its master.
-    pub(super) fn popped(&mut self, ctx: &mut SimContext, epoch: Option<Epoch>, answer: &Command) -> Vec<Popped> {
+    pub(super) fn popped(&mut self, ctx: &mut SimContext, epoch: Option<Epoch>, answer: &Frame) -> Vec<Popped> {
         let header: PopMessageResponse = answer.header().unwrap_or_default();
         let (mut body, mut all) = (&answer.body[..], Vec::new());
         while answer.code == response::SUCCESS && !body.is_empty() {
@@ -104,7 +104,7 @@ impl Broker {
         popped: Popped,
         how: Settling,
         epoch: Option<Epoch>,
-        answer: &Command,
+        answer: &Frame,
     ) -> Option<Packet> {
         if answer.code != response::SUCCESS {
             return None;

@@ -10,7 +10,7 @@ use proto::code::{request, response};
 use proto::header::{CheckTransactionStateRequest, EndTransactionRequest, RecallMessageRequest, SendMessageResponse};
 use proto::message::{parse_offset_message_id, sys_flag};
 use proto::properties;
-use proto::remoting::Command;
+use proto::remoting::Frame;
 
 /// Each producer has a group of its own, so it is asked about its own transactions.
 pub fn group(client: NodeId) -> String {
@@ -34,14 +34,14 @@ pub fn mark(own: &mut String, ctx: &SimContext, sending: Sending, asking: &Askin
     }
 }
 
-pub fn heartbeat(client: NodeId) -> Command {
+pub fn heartbeat(client: NodeId) -> Frame {
     let producer_data_set = vec![ProducerData { group_name: group(client) }];
     let data = HeartbeatData { client_id: format!("client-{}", client.0), producer_data_set, ..Default::default() };
-    Command::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data))
+    Frame::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data))
 }
 
-pub fn end(client: NodeId, half: HalfMessage, state: TransactionState, answers: bool) -> Command {
-    Command::request(request::END_TRANSACTION).with_header(&EndTransactionRequest {
+pub fn end(client: NodeId, half: HalfMessage, state: TransactionState, answers: bool) -> Frame {
+    Frame::request(request::END_TRANSACTION).with_header(&EndTransactionRequest {
         producer_group: group(client),
         tran_state_table_offset: half.queue_offset,
         commit_log_offset: half.position,
@@ -56,8 +56,8 @@ pub fn end(client: NodeId, half: HalfMessage, state: TransactionState, answers: 
     })
 }
 
-pub fn recall(client: NodeId, handle: &str) -> Command {
-    Command::request(request::RECALL_MESSAGE).with_header(&RecallMessageRequest {
+pub fn recall(client: NodeId, handle: &str) -> Frame {
+    Frame::request(request::RECALL_MESSAGE).with_header(&RecallMessageRequest {
         producer_group: Some(group(client)),
         topic: Topic::Read.name().to_owned(),
         recall_handle: handle.to_owned(),
@@ -65,7 +65,7 @@ pub fn recall(client: NodeId, handle: &str) -> Command {
 }
 
 /// Returns what the producer can do with the message, if it waits.
-pub fn waits(message: u32, topic: Topic, answer: &Command) -> Option<Waits> {
+pub fn waits(message: u32, topic: Topic, answer: &Frame) -> Option<Waits> {
     let stored: SendMessageResponse = answer.header().ok().filter(|_| answer.code == response::SUCCESS)?;
     match topic {
         Topic::Half => {
@@ -79,7 +79,7 @@ pub fn waits(message: u32, topic: Topic, answer: &Command) -> Option<Waits> {
 
 impl Broker {
     /// Passes on what the broker sends to a client unasked.
-    pub(in crate::broker) fn on_pushed(&mut self, ctx: &mut SimContext, client: NodeId, command: &Command) {
+    pub(in crate::broker) fn on_pushed(&mut self, ctx: &mut SimContext, client: NodeId, command: &Frame) {
         let asks = command.header::<CheckTransactionStateRequest>();
         let Some(it) = asks.ok().filter(|_| command.code == request::CHECK_TRANSACTION_STATE) else { return };
         let key = it.msg_id.and_then(|it| u128::from_str_radix(&it, 16).ok()).unwrap_or_default();

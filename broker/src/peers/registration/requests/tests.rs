@@ -39,7 +39,7 @@ fn a_large_one_is_compressed_unless_that_loses_something() {
 fn what_is_still_too_large_goes_in_parts_with_versions_of_their_own() {
     let topics = topics(1_001, |it| it.order = true);
     let it = of(&topics, 20_000);
-    let wrapper = |it: &Command| {
+    let wrapper = |it: &Frame| {
         assert!(it.body.len() <= 20_000 && it.ext.contains_key(PART_OF_REGISTRATION), "{}", it.body.len());
         proto::json::from_slice::<RegisterBrokerBody>(&it.body).unwrap().topic_config_serialize_wrapper
     };

@@ -35,7 +35,7 @@ async fn info(broker: &Fixture, code: i32, lite_topic: &str) -> Value {
     let fields =
         [("topic", "L"), ("parentTopic", "L"), ("group", "LG"), ("clientId", "one"), ("liteTopic", lite_topic)];
     let answer =
-        broker.call(fields.iter().fold(Command::request(code), |it, (name, value)| it.with_ext(name, value))).await;
+        broker.call(fields.iter().fold(Frame::request(code), |it, (name, value)| it.with_ext(name, value))).await;
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
     serde_json::from_slice(&answer.body).unwrap_or_default()
 }

@@ -26,9 +26,9 @@ async fn progress_resets_and_clones_that_name_the_parent_mean_its_lite_topics() 
     reset(-1).await;
     assert_eq!(lags(&broker, "LG").await, behind(0));
 
-    let clone = Command::request(request::CLONE_GROUP_OFFSET).with_ext("srcGroup", "LG").with_ext("destGroup", "next");
+    let clone = Frame::request(request::CLONE_GROUP_OFFSET).with_ext("srcGroup", "LG").with_ext("destGroup", "next");
     assert_eq!(broker.call(clone.with_ext("topic", "L")).await.code, response::SUCCESS);
-    let offsets = broker.call(Command::request(request::GET_ALL_CONSUMER_OFFSET)).await;
+    let offsets = broker.call(Frame::request(request::GET_ALL_CONSUMER_OFFSET)).await;
     assert!(String::from_utf8_lossy(&offsets.body).contains("$L$a@next"));
 
     reset(0).await;

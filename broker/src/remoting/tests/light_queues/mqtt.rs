@@ -50,9 +50,9 @@ async fn a_device_has_offsets_without_a_stored_group() {
     let query = QueryConsumerOffsetRequest { consumer_group: DEVICE.into(), topic: QUEUE.into(), ..Default::default() };
     let answer: OffsetResponse = broker.ask(request::QUERY_CONSUMER_OFFSET, &query).await.header().expect("an offset");
     assert_eq!(answer.offset, 1);
-    let topics = broker.call(Command::request(request::QUERY_TOPICS_BY_CONSUMER).with_ext("group", DEVICE)).await;
+    let topics = broker.call(Frame::request(request::QUERY_TOPICS_BY_CONSUMER).with_ext("group", DEVICE)).await;
     assert_eq!(proto::json::from_slice::<TopicList>(&topics.body).expect("a list").topic_list, [QUEUE]);
-    let groups = broker.call(Command::request(request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG)).await;
+    let groups = broker.call(Frame::request(request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG)).await;
     assert!(!String::from_utf8_lossy(&groups.body).contains("%LMQ%"));
     broker.stop().await;
 }
