@@ -43,7 +43,7 @@ use axum::http::uri::Scheme;
 use bytes::Bytes;
 use call::Arrival;
 use cluster::Cluster;
-use codec::{Answer, BytesCodec, Reply};
+use codec::{BytesCodec, EncodedResponse, Reply};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use isolation::Isolation;
@@ -152,7 +152,7 @@ struct Unary {
 
 impl Unary {
     /// Answers before the call's deadline. A refusal is an answer, too: for gRPC the call has succeeded.
-    fn serve<R: Send + 'static, A: Into<Answer>, F: Future<Output = Result<A, Status>> + Send>(
+    fn serve<R: Send + 'static, A: Into<EncodedResponse>, F: Future<Output = Result<A, Status>> + Send>(
         self,
         kind: Kind,
         decode: fn(Bytes) -> Result<R, Status>,
@@ -163,7 +163,7 @@ impl Unary {
         Box::pin(async move {
             let handled = async { handle(arrival, decode(codec::only_message(body).await?)?).await.map(Into::into) };
             let handled = tokio::time::timeout_at(deadline, handled).await.unwrap_or_else(|_| Err(status::late()));
-            let Answer { code, messages } = handled.unwrap_or_else(Answer::from);
+            let EncodedResponse { code, messages } = handled.unwrap_or_else(EncodedResponse::from);
             if let Kind::Traffic(name) | Kind::Other(name) = kind {
                 server.metrics.call_answered(name, code, began.elapsed());
             }

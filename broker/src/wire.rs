@@ -20,7 +20,7 @@ pub const FROM_PULL: &str = "batonFromPull";
 pub(crate) const REPEATED: &str = "batonRepeated";
 
 /// The answer of a handler. A refusal is an answer too; as an `Err` it lets `?` end the handler early.
-pub(crate) type Answer = Result<Frame, Frame>;
+pub(crate) type HandledNow = Result<Frame, Frame>;
 /// The same for a handler that may answer later.
 pub(crate) type Handled = Result<Reply, Frame>;
 
@@ -108,6 +108,6 @@ pub(crate) fn refusal(error: impl Into<OperationError>) -> Frame {
     refuse(code, remark)
 }
 
-pub(crate) fn later(answer: impl Future<Output = Answer> + Send + 'static) -> Handled {
+pub(crate) fn later(answer: impl Future<Output = HandledNow> + Send + 'static) -> Handled {
     Ok(Reply::Later(Box::pin(async move { answer.await.unwrap_or_else(|refused| refused) })))
 }

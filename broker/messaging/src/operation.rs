@@ -21,22 +21,22 @@ pub trait Caller: Send + Sync {
 }
 
 /// An operation does at once what has to keep the order of its connection. Only what waits is pending.
-pub type Outcome<T> = Result<Answer<T>, OperationError>;
+pub type Outcome<T> = Result<Eventual<T>, OperationError>;
 
-pub enum Answer<T> {
+pub enum Eventual<T> {
     Ready(T),
     Pending(BoxFuture<'static, Result<T, OperationError>>),
 }
 
-impl<T> Answer<T> {
+impl<T> Eventual<T> {
     pub(crate) fn later(answer: impl Future<Output = Result<T, OperationError>> + Send + 'static) -> Outcome<T> {
-        Ok(Answer::Pending(Box::pin(answer)))
+        Ok(Eventual::Pending(Box::pin(answer)))
     }
 
     pub async fn wait(self) -> Result<T, OperationError> {
         match self {
-            Answer::Ready(value) => Ok(value),
-            Answer::Pending(answer) => answer.await,
+            Eventual::Ready(value) => Ok(value),
+            Eventual::Pending(answer) => answer.await,
         }
     }
 }

@@ -17,17 +17,17 @@ const CHUNK: usize = 64 * 1024;
 pub type Messages = BoxStream<'static, Result<Vec<u8>, tonic::Status>>;
 pub type Reply = Result<tonic::Response<Messages>, tonic::Status>;
 
-pub struct Answer {
+pub struct EncodedResponse {
     pub code: Code,
     pub messages: Messages,
 }
 
 macro_rules! answers {
     ($($response:ident),*) => {$(
-        impl From<v2::$response> for Answer {
-            fn from(response: v2::$response) -> Answer {
+        impl From<v2::$response> for EncodedResponse {
+            fn from(response: v2::$response) -> EncodedResponse {
                 let code = response.status.as_ref().map_or(Code::Unspecified, Status::code);
-                Answer { code, messages: stream::iter([Ok(response.encode_to_vec())]).boxed() }
+                EncodedResponse { code, messages: stream::iter([Ok(response.encode_to_vec())]).boxed() }
             }
         }
     )*};
@@ -36,14 +36,14 @@ answers!(StatusResponse, QueryRouteResponse, QueryAssignmentResponse, SendMessag
 answers!(AckMessageResponse, ChangeInvisibleDurationResponse);
 
 /// The status is the first field of every response, so this answers any call.
-impl From<Status> for Answer {
-    fn from(status: Status) -> Answer {
+impl From<Status> for EncodedResponse {
+    fn from(status: Status) -> EncodedResponse {
         v2::StatusResponse { status: Some(status) }.into()
     }
 }
 
-impl From<()> for Answer {
-    fn from((): ()) -> Answer {
+impl From<()> for EncodedResponse {
+    fn from((): ()) -> EncodedResponse {
         Status::ok().into()
     }
 }

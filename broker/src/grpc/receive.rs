@@ -3,7 +3,7 @@
 use super::batch::{Batch, Source};
 use super::call::{Arrival, group_name, topic_name};
 use super::cluster::Target;
-use super::codec::Answer;
+use super::codec::EncodedResponse;
 use super::deliveries::{Assignment, Attempt, Held};
 use super::operation::{Ack, DeadLetter};
 use super::receipts::invisible_ms;
@@ -68,7 +68,7 @@ struct Receive<'a> {
     invisible_time: i64,
 }
 
-pub async fn receive(arrival: Arrival, mut request: v2::ReceiveMessageRequest) -> Result<Answer, Status> {
+pub async fn receive(arrival: Arrival, mut request: v2::ReceiveMessageRequest) -> Result<EncodedResponse, Status> {
     let queue = request.message_queue.take().unwrap_or_default();
     let filter = request.filter_expression.take().unwrap_or_default();
     let topic = topic_name(&queue.topic)?;
@@ -316,7 +316,7 @@ async fn end(source: &Source, Delivery { receipt, .. }: Delivery<'_>, is_dead_le
 }
 
 /// A status, the messages, and the present time.
-fn answer(session: Arc<Session>, attempt: Attempt, messages: Vec<v2::Message>, held: Vec<Held>) -> Answer {
+fn answer(session: Arc<Session>, attempt: Attempt, messages: Vec<v2::Message>, held: Vec<Held>) -> EncodedResponse {
     let status = if messages.is_empty() { Code::MessageNotFound.because("no new message") } else { Status::ok() };
     let code = status.code();
     let now = Content::DeliveryTimestamp(v2::Timestamp::from_ms(wall_ms()));
@@ -332,5 +332,5 @@ fn answer(session: Arc<Session>, attempt: Attempt, messages: Vec<v2::Message>, h
         stream::empty()
     });
     let messages = stream::iter(encoded).map(Ok).chain(written.flatten());
-    Answer { code, messages: messages.boxed() }
+    EncodedResponse { code, messages: messages.boxed() }
 }

@@ -20,7 +20,7 @@ pub struct ServerMetrics {
     pub alias_sends: Counter,
     rpc_latency: Latencies,
     /// The series of `rpc_latency`, so that a request builds no labels.
-    rpc_series: RwLock<BTreeMap<(Answer, &'static str), Histogram>>,
+    rpc_series: RwLock<BTreeMap<(ResponseCode, &'static str), Histogram>>,
     put_latency: Histogram,
     /// Uncompressed size of the last registration with a nameserver.
     pub registration_bytes: AtomicUsize,
@@ -60,23 +60,23 @@ impl ServerMetrics {
     pub fn answered(&self, name: &'static str, answer: i32, took: Duration) {
         // RocketMQ's codes. A client that answers for another may send any number.
         let is_known = matches!(answer, 0..=30 | 200..=215 | 604 | 1500);
-        self.observe(name, Answer::Remoting(is_known.then_some(answer)), took);
+        self.observe(name, ResponseCode::Remoting(is_known.then_some(answer)), took);
     }
 
     pub fn call_answered(&self, name: &'static str, answer: Code, took: Duration) {
-        self.observe(name, Answer::Grpc(answer), took);
+        self.observe(name, ResponseCode::Grpc(answer), took);
     }
 
-    fn observe(&self, name: &'static str, answer: Answer, took: Duration) {
+    fn observe(&self, name: &'static str, answer: ResponseCode, took: Duration) {
         let ms = took.as_secs_f64() * 1000.0;
         if let Some(series) = self.rpc_series.read().get(&(answer, name)) {
             return series.observe(ms);
         }
         let (protocol, code) = match answer {
-            Answer::Remoting(Some(response::SUCCESS)) => ("remoting", "success".to_owned()),
-            Answer::Remoting(code) => ("remoting", code.map_or("other".to_owned(), |it| it.to_string())),
-            Answer::Grpc(Code::Ok) => ("grpc", "success".to_owned()),
-            Answer::Grpc(code) => ("grpc", i32::from(code).to_string()),
+            ResponseCode::Remoting(Some(response::SUCCESS)) => ("remoting", "success".to_owned()),
+            ResponseCode::Remoting(code) => ("remoting", code.map_or("other".to_owned(), |it| it.to_string())),
+            ResponseCode::Grpc(Code::Ok) => ("grpc", "success".to_owned()),
+            ResponseCode::Grpc(code) => ("grpc", i32::from(code).to_string()),
         };
         let labels = vec![("protocol_type", protocol.into()), ("request_code", name.into()), ("response_code", code)];
         let series = self.rpc_latency.get_or_create_owned(&labels);
@@ -86,7 +86,7 @@ impl ServerMetrics {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Answer {
+enum ResponseCode {
     Remoting(Option<i32>),
     Grpc(Code),
 }

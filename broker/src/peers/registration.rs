@@ -50,7 +50,7 @@ const UNREGISTER_TIMEOUT: Duration = Duration::from_secs(1);
 const FAILOVER: Duration = Duration::from_secs(10);
 
 /// What a nameserver has made of a registration.
-enum Answer {
+enum Verdict {
     Registered,
     /// A master with a newer epoch has the place. The text names both addresses.
     Superseded(String),
@@ -131,7 +131,7 @@ async fn keep_registered(server: Arc<Server>, client: Client, nameserver: String
                 false => server.presence.reached_nameservers.lock().remove(&nameserver),
             };
             match outcome {
-                Ok((Answer::Superseded(why), carrier)) => {
+                Ok((Verdict::Superseded(why), carrier)) => {
                     let since = *superseded_since.get_or_insert_with(Instant::now);
                     if registered && since.elapsed() < FAILOVER {
                         tracing::info!(nameserver, why, "not registered; this is normal after a failover");
@@ -141,7 +141,7 @@ async fn keep_registered(server: Arc<Server>, client: Client, nameserver: String
                     // No quick retry: a deposed master must not hurry to take the place of a successor that has died.
                     (failing, connection) = (false, Some(carrier));
                 }
-                Ok((Answer::Registered, carrier)) => {
+                Ok((Verdict::Registered, carrier)) => {
                     if superseded_since.take().is_some() || !registered || failing {
                         tracing::info!(nameserver, "registered: clients find this broker");
                     }
@@ -243,7 +243,7 @@ async fn register(
     client: &Client,
     nameserver: &str,
     commands: Vec<Frame>,
-) -> Result<(Answer, Arc<ClientConnection>), String> {
+) -> Result<(Verdict, Arc<ClientConnection>), String> {
     let timeout = Duration::from_millis(broker.config.register_broker_timeout_mills);
     let why = |error: CallError| error.to_string();
     // Take the connection before the call. If the call opens another one, the broker registers once too often, and
@@ -256,7 +256,7 @@ async fn register(
                 // Only Baton's nameserver has this field.
                 if let Ok(RegisterBrokerResponse { superseded_by: Some(holder), .. }) = answer.header() {
                     let why = answer.remark.unwrap_or(holder);
-                    return Ok((Answer::Superseded(why), connection));
+                    return Ok((Verdict::Superseded(why), connection));
                 }
             }
             response::REQUEST_CODE_NOT_SUPPORTED => {
@@ -265,7 +265,7 @@ async fn register(
             code => return Err(format!("code {code}: {}", answer.remark.unwrap_or_default())),
         }
     }
-    Ok((Answer::Registered, connection))
+    Ok((Verdict::Registered, connection))
 }
 
 /// The requests that register this replica; `None` without a role, and for a slave with another broker's address.

@@ -4,7 +4,7 @@
 use super::work::blocking;
 use crate::access_control::{AccessControl, Accounts};
 use crate::server::Server;
-use crate::wire::{Answer, Handled, header, json, refuse, success};
+use crate::wire::{Handled, HandledNow, header, json, refuse, success};
 use auth::{Edit, PlainAclError};
 use messaging::Broker;
 use messaging::quotas::LongWork;
@@ -22,7 +22,7 @@ pub(super) fn handle(server: &Arc<Server>, connection: &Arc<Connection>, command
     blocking(&server.broker, LongWork::Tables, connection, move |broker| answer(broker, &control, &command))
 }
 
-fn answer(broker: &Broker, control: &AccessControl, command: &Frame) -> Answer {
+fn answer(broker: &Broker, control: &AccessControl, command: &Frame) -> HandledNow {
     let accounts = control.accounts.as_ref().ok_or_else(|| {
         let remark = format!("request type {} needs `aclEnable=true` in the broker's file", command.code);
         refuse(response::REQUEST_CODE_NOT_SUPPORTED, remark)
@@ -46,7 +46,7 @@ fn answer(broker: &Broker, control: &AccessControl, command: &Frame) -> Answer {
 }
 
 /// Nobody sees the shared secret, which also opens controllers and nameservers.
-fn all(broker: &Broker, accounts: &Accounts) -> Answer {
+fn all(broker: &Broker, accounts: &Accounts) -> HandledNow {
     let mut all = accounts.files.lock().config().map_err(unreadable)?;
     let secret = broker.config.access.secret(broker.config.credentials().unwrap_or_default());
     for account in &mut all.plain_access_configs {
@@ -57,11 +57,11 @@ fn all(broker: &Broker, accounts: &Accounts) -> Answer {
     Ok(json(&all))
 }
 
-fn edit(accounts: &Accounts, edit: &Edit, failed: i32) -> Answer {
+fn edit(accounts: &Accounts, edit: &Edit, failed: i32) -> HandledNow {
     accounts.edit(edit).map(|()| success()).map_err(|error| refuse(failed, format!("{error:#}")))
 }
 
-fn versions(broker: &Broker, accounts: &Accounts) -> Answer {
+fn versions(broker: &Broker, accounts: &Accounts) -> HandledNow {
     let files = accounts.files.lock();
     let (main, versions) = (files.main(), files.versions().map_err(unreadable)?);
     let of_main = versions.iter().find(|it| it.0 == main).map_or_else(DataVersion::default, |it| it.1);

@@ -3,7 +3,7 @@
 
 use super::work::long_work;
 use crate::disk::retention::{self, FreeSpace};
-use crate::wire::{Answer, Handled, later, refusal, success};
+use crate::wire::{Handled, HandledNow, later, refusal, success};
 use messaging::Broker;
 use messaging::quotas::LongWork;
 use node::clock::wall_ms;
@@ -18,7 +18,7 @@ pub(super) fn clean(broker: &Arc<Broker>, command: &Frame) -> Handled {
     later(clean_now(broker.clone(), command.code))
 }
 
-async fn clean_now(broker: Arc<Broker>, code: i32) -> Answer {
+async fn clean_now(broker: Arc<Broker>, code: i32) -> HandledNow {
     let (cleaned, needed_from) = (broker.clone(), retention::needed_by_others(&broker).await);
     let age = if code == request::DELETE_EXPIRED_COMMITLOG { AgeOf::FileUnlessMissing } else { AgeOf::File };
     let clean = move || {

@@ -5,7 +5,7 @@ mod conflicts;
 
 use crate::connection_state::ConnectionState;
 use crate::server::Server;
-use crate::wire::{Answer, Handled, body, header, json, later, refusal, refuse, success};
+use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
 use messaging::Broker;
 use messaging::catalog::on_demand::{as_in_other_sets, may_create};
 use messaging::catalog::{Change, groups, topics};
@@ -228,7 +228,7 @@ struct CheckClientRequest {
 }
 
 /// Checks a consumer's expression. A consumer whose expression is refused does not start, and reports the remark.
-pub(super) fn check_config(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn check_config(broker: &Broker, command: &Frame) -> HandledNow {
     let request: CheckClientRequest = body(command)?;
     if let Some(it) = request.subscription_data.filter(|it| !is_tag(Some(&it.expression_type))) {
         check_expression_type(broker, &it.expression_type).map_err(refusal)?;

@@ -2,7 +2,7 @@
 
 use super::work::detached;
 use crate::server::Server;
-use crate::wire::{Answer, Handled, refuse, success};
+use crate::wire::{Handled, HandledNow, refuse, success};
 use messaging::Broker;
 use messaging::catalog::metadata::MetadataError;
 use messaging::catalog::{Change, topics};
@@ -16,7 +16,7 @@ use proto::header::GetBrokerConfigResponse;
 use proto::remoting::Frame;
 use std::sync::Arc;
 
-pub(super) fn get(broker: &Broker) -> Answer {
+pub(super) fn get(broker: &Broker) -> HandledNow {
     let text: String = broker.live().lines().iter().map(|(key, value)| format!("{key}={value}\n")).collect();
     let version =
         DataVersion { counter: 0, state_version: 0, timestamp: broker.statistics.boot_timestamp.min(wall_ms()) };
@@ -30,7 +30,7 @@ pub(super) fn update(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) 
     detached(&server.configuration_tasks, change(server.clone(), command))
 }
 
-async fn change(server: Arc<Server>, command: Frame) -> Answer {
+async fn change(server: Arc<Server>, command: Frame) -> HandledNow {
     let (broker, _turn) = (&server.broker, server.configuring.lock().await);
     let old = broker.live().clone();
     let (new, mut settings) = old.updated(&String::from_utf8_lossy(&command.body)).map_err(|why| match why {

@@ -1,7 +1,7 @@
 //! Shows connected clients to operators: GET_CONSUMER_CONNECTION_LIST (203), GET_PRODUCER_CONNECTION_LIST (204),
 //! GET_ALL_PRODUCER_INFO (328), QUERY_SUBSCRIPTION_BY_CONSUMER (345).
 
-use crate::wire::{Answer, header, json, refuse};
+use crate::wire::{HandledNow, header, json, refuse};
 use messaging::Broker;
 use node::clock::{monotonic_ms, wall_ms};
 use proto::body::{QuerySubscriptionResponseBody, SubscriptionData};
@@ -11,7 +11,7 @@ use proto::header::{
 };
 use proto::remoting::{Frame, MAX_FRAME};
 
-pub(super) fn of_consumers(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn of_consumers(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetConsumerConnectionListRequest = header(command)?;
     let group = &request.consumer_group;
     let offline = || refuse(response::CONSUMER_NOT_ONLINE, format!("the consumer group[{group}] not online"));
@@ -20,7 +20,7 @@ pub(super) fn of_consumers(broker: &Broker, command: &Frame) -> Answer {
     found.map(|it| json(&it)).ok_or_else(offline)
 }
 
-pub(super) fn of_producers(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn of_producers(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetProducerConnectionListRequest = header(command)?;
     let group = &request.producer_group;
     let unknown = || refuse(response::SYSTEM_ERROR, format!("the producer group[{group}] not exist"));
@@ -28,7 +28,7 @@ pub(super) fn of_producers(broker: &Broker, command: &Frame) -> Answer {
     found.map(|it| json(&it)).ok_or_else(unknown)
 }
 
-pub(super) fn all_producers(broker: &Broker) -> Answer {
+pub(super) fn all_producers(broker: &Broker) -> HandledNow {
     if broker.clients.lock().producer_table_bytes() > MAX_FRAME {
         let remark = "too many producers for one answer: ask with `mqadmin producerConnection -g GROUP`";
         return Err(refuse(response::SYSTEM_ERROR, remark));
@@ -40,7 +40,7 @@ pub(super) fn all_producers(broker: &Broker) -> Answer {
 }
 
 /// What a connected group subscribes to in a topic; nothing if it is offline or does not subscribe.
-pub(super) fn subscription(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn subscription(broker: &Broker, command: &Frame) -> HandledNow {
     let request: QuerySubscriptionByConsumerRequest = header(command)?;
     let subscription_data = request.topic.as_ref().and_then(|it| subscribed(broker, &request.group, it));
     Ok(json(&QuerySubscriptionResponseBody { group: request.group, subscription_data, topic: request.topic }))

@@ -9,7 +9,7 @@ use super::topics::{
 };
 use super::work::after;
 use crate::peers::other_brokers::WITHOUT_NEW;
-use crate::wire::{Answer, Handled, body, header, json, later, refusal, refuse, success};
+use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
 use messaging::Broker;
 use messaging::catalog::Change;
 use messaging::catalog::attributes::check_group;
@@ -98,13 +98,13 @@ pub(super) fn delete(broker: &Arc<Broker>, command: &Frame) -> Handled {
     })
 }
 
-pub(super) fn get(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetSubscriptionGroupConfigRequest = header(command)?;
     let group = existing_group(broker, &broker.metadata.settings(), &request.group);
     group.map(|it| json(&*it)).ok_or_else(|| refusal(group_missing(&request.group)))
 }
 
-pub(super) fn all(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn all(broker: &Broker, command: &Frame) -> HandledNow {
     broker.check_tables().map_err(refusal)?;
     let request: GetAllSubscriptionGroupRequest = header(command)?;
     let settings = broker.metadata.settings();
@@ -117,7 +117,7 @@ pub(super) fn all(broker: &Broker, command: &Frame) -> Answer {
 }
 
 /// Answers a group's progress in one topic, in the named topics, or in all topics for which it has offsets.
-pub(super) fn stats(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn stats(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetConsumeStatsRequest = header(command)?;
     let group = &request.consumer_group;
     check_asked_name(group)?;
@@ -220,7 +220,7 @@ pub(super) fn created_on_demand(broker: &Broker, group: &str) -> Result<Option<C
     Ok(Some(Change::CreateGroup(messaging::catalog::groups::auto_created(group))))
 }
 
-pub(super) fn topics(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn topics(broker: &Broker, command: &Frame) -> HandledNow {
     let request: QueryTopicsByConsumerRequest = header(command)?;
     let mut topics = broker.metadata.offsets().topics_of(&request.group);
     if command.ext.contains_key(WITHOUT_NEW) {

@@ -3,7 +3,7 @@
 //! BATON_READ_LOG (31008), and BATON_LAST_HEARTBEAT (31012).
 
 use crate::peers::repair;
-use crate::wire::{Answer, Handled, body, header, json, later, refusal, refuse, success};
+use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
 use messaging::Broker;
 use messaging::waiting::hand_over;
 use proto::body::{
@@ -18,7 +18,7 @@ use proto::remoting::{Frame, MAX_FRAME};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) fn epochs(broker: &Broker) -> Answer {
+pub(super) fn epochs(broker: &Broker) -> HandledNow {
     if !broker.config.has_controllers() {
         return Err(refuse(response::SYSTEM_ERROR, "this request only for controllerMode"));
     }
@@ -32,7 +32,7 @@ pub(super) fn epochs(broker: &Broker) -> Answer {
     }))
 }
 
-pub(super) fn status(broker: &Broker) -> Answer {
+pub(super) fn status(broker: &Broker) -> HandledNow {
     let status = broker.replication.status();
     let slave = |it: &::ha::SlaveStatus| HaConnectionRuntimeInfo {
         addr: it.address.clone(),
@@ -67,7 +67,7 @@ pub(super) fn status(broker: &Broker) -> Answer {
 
 /// Tells a slave the address of this master's replication port. A request that names a master's address changes
 /// nothing: this replica learns that from the controllers, together with the epoch (S2).
-pub(super) fn exchange(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn exchange(broker: &Broker, command: &Frame) -> HandledNow {
     let request: ExchangeHaInfo = header(command)?;
     if request.master_ha_address.is_some() || !broker.is_master() {
         return Ok(success());
@@ -79,7 +79,7 @@ pub(super) fn exchange(broker: &Broker, command: &Frame) -> Answer {
     }))
 }
 
-pub(super) fn role_changed(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn role_changed(broker: &Broker, command: &Frame) -> HandledNow {
     let request: NotifyBrokerRoleChangedRequest = header(command)?;
     let other = request.broker_name.as_ref().filter(|it| **it != broker.config.broker_name);
     if let Some(other) = other {
@@ -136,7 +136,7 @@ pub(super) fn hears_master(broker: &Arc<Broker>, command: &Frame) -> Handled {
 
 /// BATON_READ_LOG: returns a part of the log to a replica whose disk has lost it. The bytes are the same on both if
 /// one epoch has written them. Without epochs they have to be confirmed.
-pub(super) fn read_log(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn read_log(broker: &Broker, command: &Frame) -> HandledNow {
     /// Room for the rest of the frame.
     const HEADER: usize = 4096;
     let request: ReadLogRequest = header(command)?;

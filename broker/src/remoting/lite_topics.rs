@@ -3,7 +3,7 @@
 //! The bodies have RocketMQ's fields, except the sizes of its internal tables. As there, -1 stands for none.
 
 use super::groups::progress;
-use crate::wire::{Answer, header, json, refusal, refuse, success};
+use crate::wire::{HandledNow, header, json, refusal, refuse, success};
 use messaging::Broker;
 use messaging::catalog::Settings;
 use messaging::catalog::attributes::{LitePolicy, lite_expiration};
@@ -28,7 +28,7 @@ use std::sync::Arc;
 /// Most entries of a list in an answer.
 const MOST_LISTED: usize = 10_000;
 
-pub(super) fn of_broker(broker: &Broker) -> Answer {
+pub(super) fn of_broker(broker: &Broker) -> HandledNow {
     broker.check_tables().map_err(refusal)?;
     let settings = broker.metadata.settings().clone();
     let topics = settings.topics.names().filter_map(|it| settings.topics.config(it));
@@ -45,7 +45,7 @@ pub(super) fn of_broker(broker: &Broker) -> Answer {
     })))
 }
 
-pub(super) fn of_parent(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn of_parent(broker: &Broker, command: &Frame) -> HandledNow {
     let GetParentTopicInfoRequest { topic } = header(command)?;
     let (config, settings) = (parent(broker, &topic)?, broker.metadata.settings().clone());
     Ok(json(&json!({
@@ -57,7 +57,7 @@ pub(super) fn of_parent(broker: &Broker, command: &Frame) -> Answer {
     })))
 }
 
-pub(super) fn of_topic(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn of_topic(broker: &Broker, command: &Frame) -> HandledNow {
     let GetLiteTopicInfoRequest { parent_topic, lite_topic } = header(command)?;
     parent(broker, &parent_topic)?;
     let (queue, all) = (queue(&parent_topic, &lite_topic)?, wildcard(&parent_topic).into());
@@ -78,7 +78,7 @@ pub(super) fn of_topic(broker: &Broker, command: &Frame) -> Answer {
     })))
 }
 
-pub(super) fn of_client(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn of_client(broker: &Broker, command: &Frame) -> HandledNow {
     let GetLiteClientInfoRequest { parent_topic, group, client_id, max_count } = header(command)?;
     parent(broker, &parent_topic)?;
     bound_to(broker, &group)?;
@@ -124,7 +124,7 @@ pub(super) fn resolve_parent(broker: &Broker, group: &str, topics: &mut BTreeSet
 }
 
 /// Without a named lite topic this counts those that the group has begun to read.
-pub(super) fn of_group(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn of_group(broker: &Broker, command: &Frame) -> HandledNow {
     let GetLiteGroupInfoRequest { group, lite_topic, top_k } = header(command)?;
     let (parent, named) = (bound_to(broker, &group)?, lite_topic.filter(|it| !it.is_empty()));
     let named_queue = named.as_ref().map(|it| queue(&parent, it)).transpose()?;
@@ -153,7 +153,7 @@ pub(super) fn of_group(broker: &Broker, command: &Frame) -> Answer {
     })))
 }
 
-pub(super) fn dispatch(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn dispatch(broker: &Broker, command: &Frame) -> HandledNow {
     let TriggerLiteDispatchRequest { group, client_id } = header(command)?;
     bound_to(broker, &group)?;
     lite::wake(broker, &group, client_id.as_deref().filter(|it| !it.is_empty()));

@@ -1,13 +1,13 @@
 //! Handles the queue locks of ordered consumers: LOCK_BATCH_MQ (41), UNLOCK_BATCH_MQ (42).
 
 use super::clients::check_client_id;
-use crate::wire::{Answer, body, json, success};
+use crate::wire::{HandledNow, body, json, success};
 use messaging::Broker;
 use node::clock::monotonic_ms;
 use proto::body::{LockBatchRequestBody, LockBatchResponseBody};
 use proto::remoting::Frame;
 
-pub(super) fn lock(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn lock(broker: &Broker, command: &Frame) -> HandledNow {
     let request: LockBatchRequestBody = body(command)?;
     // Each lock keeps a copy of the id.
     check_client_id(&request.client_id)?;
@@ -21,7 +21,7 @@ pub(super) fn lock(broker: &Broker, command: &Frame) -> Answer {
     Ok(json(&LockBatchResponseBody { lock_ok_mq_set: taken }))
 }
 
-pub(super) fn unlock(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn unlock(broker: &Broker, command: &Frame) -> HandledNow {
     let request: LockBatchRequestBody = body(command)?;
     let mut locks = broker.consumption.locks.lock();
     for queue in request.mq_set {

@@ -9,7 +9,7 @@ use super::lite_topics::{read_in_place_of, resolve_parent};
 use super::topics::{only_on_master, queue, settings_of};
 use super::work::long_work;
 use crate::server::Server;
-use crate::wire::{Answer, Handled, header, json, later, refusal, refuse, success};
+use crate::wire::{Handled, HandledNow, header, json, later, refusal, refuse, success};
 use futures_util::future::join_all;
 use messaging::Broker;
 use messaging::catalog::on_demand::existing_group;
@@ -294,7 +294,7 @@ fn move_to_other_group(broker: &Broker, request: &CloneGroupOffsetRequest) -> Re
 
 /// Answers for each queue the lowest offset that any group has committed. For a queue in which the compared group is
 /// below all others, it answers the largest number.
-pub(super) fn correction(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn correction(broker: &Broker, command: &Frame) -> HandledNow {
     let request: QueryCorrectionOffsetRequest = header(command)?;
     let (topic, left_out) = (&request.topic, request.filter_groups.as_deref().unwrap_or_default());
     let left_out: BTreeSet<&str> = left_out.split(',').collect();

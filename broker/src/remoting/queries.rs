@@ -3,7 +3,7 @@
 
 use super::clients;
 use crate::server::Server;
-use crate::wire::{Answer, Handled, header, refusal, refuse, success};
+use crate::wire::{Handled, HandledNow, header, refusal, refuse, success};
 use bytes::{Bytes, BytesMut};
 use messaging::Broker;
 use node::remoting::Connection;
@@ -25,7 +25,7 @@ const MOST_BYTES: usize = 4 << 20;
 /// A complete index counts its last message as lacking, and that is shorter.
 const INDEX_LAG: Offset = 32 << 20;
 
-pub(super) fn by_key(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn by_key(broker: &Broker, command: &Frame) -> HandledNow {
     let request: QueryMessageRequest = header(command)?;
     let is_unique = request.unique_key_query == Some(true);
     let most = if is_unique { MOST_UNIQUE } else { usize::try_from(request.max_num).unwrap_or(0).min(MOST) };
@@ -54,7 +54,7 @@ pub(super) fn by_key(broker: &Broker, command: &Frame) -> Answer {
     Err(refuse(code, why).with_header(&header))
 }
 
-pub(super) fn by_id(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn by_id(broker: &Broker, command: &Frame) -> HandledNow {
     let request: ViewMessageRequest = header(command)?;
     Ok(success().with_body(copied(broker, &[record(broker, request.offset)?])))
 }

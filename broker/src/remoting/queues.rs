@@ -2,7 +2,7 @@
 //! (29), GET_EARLIEST_MSG_STORETIME (32), QUERY_CONSUME_QUEUE (321).
 
 use super::connections::subscribed;
-use crate::wire::{Answer, Handled, header, json, later, refusal, refuse, success};
+use crate::wire::{Handled, HandledNow, header, json, later, refusal, refuse, success};
 use messaging::Broker;
 use messaging::broker::LONGEST_DISPATCH;
 use messaging::filter::subscription::{TagFilter, is_tag};
@@ -38,7 +38,7 @@ pub(super) fn max_offset(broker: &Arc<Broker>, command: &Frame) -> Handled {
     })
 }
 
-pub(super) fn min_offset(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn min_offset(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetMinOffsetRequest = header(command)?;
     let (offset, _) = bounds(broker, &request.topic, request.queue_id);
     Ok(success().with_header(&OffsetResponse { offset }))
@@ -46,7 +46,7 @@ pub(super) fn min_offset(broker: &Broker, command: &Frame) -> Answer {
 
 /// Finds a message by its store time. `lower`, the default, is the first message that is not older. `upper` is the last
 /// one that is not newer.
-pub(super) fn offset_by_time(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn offset_by_time(broker: &Broker, command: &Frame) -> HandledNow {
     let request: SearchOffsetRequest = header(command)?;
     let (topic, queue_id, timestamp) = (&request.topic, request.queue_id, request.timestamp);
     let upper = request.boundary_type.as_deref().is_some_and(|it| it.eq_ignore_ascii_case("upper"));
@@ -59,7 +59,7 @@ pub(super) fn offset_by_time(broker: &Broker, command: &Frame) -> Answer {
     Ok(success().with_header(&OffsetResponse { offset }))
 }
 
-pub(super) fn earliest_time(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn earliest_time(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetMinOffsetRequest = header(command)?;
     let (min, _) = bounds(broker, &request.topic, request.queue_id);
     let timestamp = broker.store.store_time(&request.topic, request.queue_id, min).unwrap_or(-1);
@@ -67,7 +67,7 @@ pub(super) fn earliest_time(broker: &Broker, command: &Frame) -> Answer {
 }
 
 /// Shows a queue's entries, and with a group which of them its tags let pass.
-pub(super) fn entries(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn entries(broker: &Broker, command: &Frame) -> HandledNow {
     let request: QueryConsumeQueueRequest = header(command)?;
     let QueryConsumeQueueRequest { topic, queue_id, index, count, consumer_group: group } = request;
     let missing = || refuse(response::SYSTEM_ERROR, format!("{queue_id}@{topic} is not exist!"));

@@ -8,7 +8,7 @@ use super::{
 use crate::forward::{Fallback, Forwarding, Idempotency};
 use crate::peers::topology;
 use crate::server::Server;
-use crate::wire::{Answer, Handled, consume, produce};
+use crate::wire::{Handled, HandledNow, consume, produce};
 use messaging::Broker;
 use messaging::quotas::LongWork;
 use node::remoting::Connection;
@@ -37,9 +37,9 @@ pub(super) struct Request {
 #[derive(Clone, Copy)]
 pub(super) enum Handler {
     /// Neither changes settings nor waits for anything.
-    Now(fn(&Broker, &Frame) -> Answer),
+    Now(fn(&Broker, &Frame) -> HandledNow),
     /// Runs on a blocking thread.
-    Blocking(LongWork, fn(&Broker, &Frame) -> Answer),
+    Blocking(LongWork, fn(&Broker, &Frame) -> HandledNow),
     Later(fn(&Arc<Broker>, &Frame) -> Handled),
     /// Needs the connection, or more of the process than the broker.
     Connected(fn(&Arc<Server>, &Arc<Connection>, Frame) -> Handled),

@@ -1,7 +1,7 @@
 //! Handles GET_BROKER_RUNTIME_INFO (28), which `clusterList`, `brokerStatus`, and RocketMQ's Dashboard and exporter
 //! read. They expect RocketMQ's keys, and all values as text.
 
-use crate::wire::{Answer, json};
+use crate::wire::{HandledNow, json};
 use messaging::catalog::metadata::sync_protocol::DELETED_TOPICS;
 use messaging::counters::statistics::{Rates, Totals};
 use messaging::waiting::timers;
@@ -13,7 +13,7 @@ use proto::topic::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub(super) fn info(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn info(broker: &Broker, command: &Frame) -> HandledNow {
     let mut table = BTreeMap::new();
     if command.ext.contains_key(DELETED_TOPICS) {
         let deleted: BTreeMap<_, _> = broker.store.deleted_topics().into_iter().collect();

@@ -4,7 +4,7 @@
 
 use crate::peers::long_answers::PART;
 use crate::server::{MOST_SLAVES, Server};
-use crate::wire::{Answer, Handled, header, json, later, refusal, refuse, success};
+use crate::wire::{Handled, HandledNow, header, json, later, refusal, refuse, success};
 use ha::Role;
 use messaging::Broker;
 use messaging::catalog::metadata::sync_protocol::{
@@ -166,7 +166,7 @@ fn by_topic(all: Vec<QueueEnd>) -> BTreeMap<String, BTreeMap<i32, i64>> {
     ends
 }
 
-pub(super) fn consumer_offsets(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn consumer_offsets(broker: &Broker, command: &Frame) -> HandledNow {
     broker.check_tables().map_err(refusal)?;
     // Pulls wait for the table's lock, so the copy is encoded without it.
     if command.ext.contains_key(WITH_POPS) {
@@ -177,15 +177,15 @@ pub(super) fn consumer_offsets(broker: &Broker, command: &Frame) -> Answer {
     Ok(json(&table))
 }
 
-pub(super) fn delay_offsets(broker: &Broker) -> Answer {
+pub(super) fn delay_offsets(broker: &Broker) -> HandledNow {
     Ok(json(&broker.metadata.offsets().delays().to_file()))
 }
 
-pub(super) fn request_modes(broker: &Broker) -> Answer {
+pub(super) fn request_modes(broker: &Broker) -> HandledNow {
     Ok(json(&broker.metadata.settings().modes))
 }
 
-pub(super) fn timer_metrics(broker: &Broker) -> Answer {
+pub(super) fn timer_metrics(broker: &Broker) -> HandledNow {
     let (offsets, now) = (broker.metadata.offsets(), wall_ms());
     let waiting = &offsets.delays().timers().waiting;
     let of_topic = |(topic, count): (&String, &u64)| (topic.clone(), TimingCount { count: *count, time_stamp: now });

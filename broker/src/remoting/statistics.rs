@@ -3,7 +3,7 @@
 
 use super::groups::{check_asked_name, count_rows, leave_out_unsubscribed, stats_of};
 use super::topics::{queue, settings_of};
-use crate::wire::{Answer, header, json, refusal, refuse};
+use crate::wire::{HandledNow, header, json, refusal, refuse};
 use messaging::Broker;
 use messaging::counters::statistics::traffic::{Traffic, Unit};
 use messaging::error::topic_missing;
@@ -15,7 +15,7 @@ use proto::remoting::Frame;
 use std::collections::BTreeMap;
 
 /// Answers the figures of one counter. A counter without traffic does not exist, as in RocketMQ.
-pub(super) fn view(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn view(broker: &Broker, command: &Frame) -> HandledNow {
     let ViewBrokerStatsDataRequest { stats_name: name, stats_key: key } = header(command)?;
     let missing = || refuse(response::SYSTEM_ERROR, format!("The stats <{name}> <{key}> not exist"));
     figures(broker, &name, &key).map(|it| json(&it)).ok_or_else(missing)
@@ -41,7 +41,7 @@ fn figures(broker: &Broker, name: &str, key: &str) -> Option<BrokerStatsData> {
 }
 
 /// Answers the progress of all groups.
-pub(super) fn consumption(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn consumption(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetConsumeStatsInBrokerRequest = header(command)?;
     let groups: Vec<String> = broker.metadata.settings().groups.names().map(ToString::to_string).collect();
     let (mut wanted, mut bytes) = (Vec::new(), 0);
@@ -69,7 +69,7 @@ pub(super) fn consumption(broker: &Broker, command: &Frame) -> Answer {
 }
 
 /// Answers for each queue of a topic from when to when its messages are, and how old the group's next one is.
-pub(super) fn time_span(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn time_span(broker: &Broker, command: &Frame) -> HandledNow {
     let QueryConsumeTimeSpanRequest { topic, group } = header(command)?;
     check_asked_name(&group)?;
     let queues = settings_of(broker, &topic).map(|it| it.write_queue_nums);

@@ -4,7 +4,7 @@
 
 use super::work::{after, detached};
 use crate::server::Server;
-use crate::wire::{Answer, Handled, body, header, json, refusal, refuse, success};
+use crate::wire::{Handled, HandledNow, body, header, json, refusal, refuse, success};
 use messaging::Broker;
 use messaging::catalog::deletions::{self, DeletionError};
 use messaging::catalog::{Change, Settings, attributes, topics};
@@ -207,7 +207,7 @@ pub(super) fn delete(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) 
 }
 
 /// Deletes a topic, and the retry topics in which messages of it wait that groups have popped.
-async fn remove(broker: Arc<Broker>, topic: String) -> Answer {
+async fn remove(broker: Arc<Broker>, topic: String) -> HandledNow {
     let clears = broker.live().clear_retry_topic_when_delete_topic;
     let mut topics = if clears { pop_retry_topics(&broker.metadata.settings(), &topic) } else { Vec::new() };
     topics.push(topic);
@@ -233,7 +233,7 @@ fn pop_retry_topics(settings: &Settings, topic: &str) -> Vec<String> {
     names.filter(|it| settings.topics.get(it).is_some() && !has_another(it)).collect()
 }
 
-pub(super) fn get(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetTopicConfigRequest = header(command)?;
     let settings = broker.metadata.settings();
     settings.topics.config(&request.topic).map(json).ok_or_else(|| refusal(topic_missing(&request.topic)))
@@ -241,7 +241,7 @@ pub(super) fn get(broker: &Broker, command: &Frame) -> Answer {
 
 /// Answers the whole table, or with `topicSeq` a page of it. If the table has changed since the last page, the first
 /// page comes again.
-pub(super) fn all(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn all(broker: &Broker, command: &Frame) -> HandledNow {
     broker.check_tables().map_err(refusal)?;
     let request: GetAllTopicConfigRequest = header(command)?;
     let settings = broker.metadata.settings();
@@ -271,7 +271,7 @@ pub(super) fn page(
     Some(start..start + size + usize::from(start + size + 1 == total))
 }
 
-pub(super) fn stats(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn stats(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetTopicStatsInfoRequest = header(command)?;
     let topic = request.topic;
     let config = settings_of(broker, &topic).ok_or_else(|| refusal(topic_missing(&topic)))?;
@@ -300,14 +300,14 @@ pub(super) fn queue(broker: &Broker, topic: &str, queue_id: i32) -> MessageQueue
     MessageQueue { broker_name: broker.config.broker_name.clone(), queue_id, topic: topic.to_owned() }
 }
 
-pub(super) fn consumed_by(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn consumed_by(broker: &Broker, command: &Frame) -> HandledNow {
     let request: QueryTopicConsumeByWhoRequest = header(command)?;
     let mut group_list = broker.clients.lock().groups_subscribed_to(&request.topic);
     group_list.extend(broker.metadata.offsets().groups_of(&request.topic));
     Ok(json(&GroupList { group_list }))
 }
 
-pub(super) fn system(broker: &Broker) -> Answer {
+pub(super) fn system(broker: &Broker) -> HandledNow {
     let settings = broker.metadata.settings();
     let cluster = &broker.config.broker_cluster_name;
     let own = [cluster, &broker.config.broker_name, &reply_topic(cluster)];

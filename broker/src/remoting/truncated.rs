@@ -1,6 +1,6 @@
 //! Handles BATON_TRUNCATED_MESSAGES (31021): shows an operator what was cut from the log of this replica.
 
-use crate::wire::{Answer, header, json, refusal, refuse, success};
+use crate::wire::{HandledNow, header, json, refusal, refuse, success};
 use messaging::Broker;
 use proto::body::{TruncatedPart, TruncatedParts};
 use proto::code::response;
@@ -12,7 +12,7 @@ use store::TruncatedTail;
 /// Bytes of messages in one answer.
 const PART: usize = 4 << 20;
 
-pub(super) fn messages(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn messages(broker: &Broker, command: &Frame) -> HandledNow {
     let request: TruncatedMessagesRequest = header(command)?;
     let tails = broker.store.truncated_tails();
     let Some(wanted) = request.part else {

@@ -3,7 +3,7 @@
 use super::work::after;
 use crate::forward::call_master;
 use crate::server::Server;
-use crate::wire::{Answer, Handled, body, header, json, later, refuse, success};
+use crate::wire::{Handled, HandledNow, body, header, json, later, refuse, success};
 use auth::{Change, Refused, User, UserType};
 use messaging::{Broker, catalog};
 use proto::acl::ACCESS_KEY;
@@ -146,27 +146,27 @@ fn told(broker: &Broker, user: &User, caller: Option<&User>) -> UserInfo {
 }
 
 /// `copyUser` takes an answer without a body for a user that does not exist.
-pub(super) fn get(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {
     let (name, caller) = (name_in(command)?, caller(broker, command)?);
     let settings = broker.metadata.settings();
     Ok(settings.directory.user(&name).map_or_else(success, |it| json(&told(broker, it, caller.as_deref()))))
 }
 
-pub(super) fn list(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn list(broker: &Broker, command: &Frame) -> HandledNow {
     let request: ListUsersRequest = header(command)?;
     let (settings, caller) = (broker.metadata.settings(), caller(broker, command)?);
     let users = settings.directory.users(request.filter.as_deref().unwrap_or_default());
     Ok(json(&users.map(|it| told(broker, it, caller.as_deref())).collect::<Vec<_>>()))
 }
 
-pub(super) fn get_acl(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn get_acl(broker: &Broker, command: &Frame) -> HandledNow {
     let request: AclRequest = header(command)?;
     let subject = request.subject.unwrap_or_default();
     let acl = broker.metadata.settings().directory.acl_info(&subject).map_err(refused)?;
     Ok(acl.map_or_else(success, |it| json(&it)))
 }
 
-pub(super) fn list_acls(broker: &Broker, command: &Frame) -> Answer {
+pub(super) fn list_acls(broker: &Broker, command: &Frame) -> HandledNow {
     let ListAclsRequest { subject_filter, resource_filter } = header(command)?;
     let (subject, resource) = (subject_filter.unwrap_or_default(), resource_filter.unwrap_or_default());
     Ok(json(&broker.metadata.settings().directory.acl_infos(&subject, &resource)))

@@ -1,6 +1,6 @@
 //! The ways in which a handler lets its answer wait: for a thread, for the slaves, or beyond its connection.
 
-use crate::wire::{Answer, Handled, later, refusal, refuse};
+use crate::wire::{Handled, HandledNow, later, refusal, refuse};
 use futures_util::FutureExt;
 use messaging::Broker;
 use messaging::catalog::Change;
@@ -16,7 +16,7 @@ pub(crate) fn blocking(
     broker: &Arc<Broker>,
     kind: LongWork,
     connection: &Connection,
-    work: impl FnOnce(&Broker) -> Answer + Send + 'static,
+    work: impl FnOnce(&Broker) -> HandledNow + Send + 'static,
 ) -> Handled {
     let (broker, from, quota) = (broker.clone(), connection.source.ip(), connection.long_work.clone());
     later(async move {
@@ -37,7 +37,7 @@ pub(crate) async fn long_work<T: Send + 'static>(
 
 /// Does work that goes on if the client hangs up. It begins with one of `permits`, because the limits of the connection
 /// no longer count it then.
-pub(crate) fn detached(permits: &Arc<Semaphore>, work: impl Future<Output = Answer> + Send + 'static) -> Handled {
+pub(crate) fn detached(permits: &Arc<Semaphore>, work: impl Future<Output = HandledNow> + Send + 'static) -> Handled {
     let begin = |permit| node::task::spawn(async move { (work.await, permit).0 });
     let done = match permits.clone().try_acquire_owned() {
         Ok(permit) => begin(Ok(permit)).left_future(),

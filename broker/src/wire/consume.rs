@@ -1,6 +1,8 @@
 //! The requests of consumers: pulls, pops with their receipts, and offsets.
 
-use super::{Answer, BROKER_SET, FROM_PULL, Handled, REPEATED, body, decoded, header, later, refusal, refuse, success};
+use super::{
+    BROKER_SET, FROM_PULL, Handled, HandledNow, REPEATED, body, decoded, header, later, refusal, refuse, success,
+};
 use crate::connection_state::ConnectionState;
 use crate::server::Server;
 use bytes::{Bytes, BytesMut};
@@ -67,8 +69,8 @@ pub(crate) fn caller(connection: &Arc<Connection>) -> Arc<dyn Caller> {
 
 fn reply<T: 'static>(outcome: Outcome<T>, encode: fn(T) -> Frame) -> Handled {
     match outcome.map_err(refusal)? {
-        operation::Answer::Ready(value) => Ok(Reply::Now(encode(value))),
-        operation::Answer::Pending(value) => later(async move { value.await.map(encode).map_err(refusal) }),
+        operation::Eventual::Ready(value) => Ok(Reply::Now(encode(value))),
+        operation::Eventual::Pending(value) => later(async move { value.await.map(encode).map_err(refusal) }),
     }
 }
 
@@ -157,7 +159,7 @@ pub(crate) fn notified(result: PollResult) -> Frame {
 }
 
 /// PEEK_MESSAGE (200052).
-pub(crate) fn peek(broker: &Broker, command: &Frame) -> Answer {
+pub(crate) fn peek(broker: &Broker, command: &Frame) -> HandledNow {
     let (messages, rest_num) = peek::peek(broker, &header(command)?).map_err(refusal)?;
     let answer = match messages.is_empty() {
         true => refuse(response::PULL_NOT_FOUND, NO_MESSAGE),
@@ -167,13 +169,13 @@ pub(crate) fn peek(broker: &Broker, command: &Frame) -> Answer {
 }
 
 /// POLLING_INFO (200055).
-pub(crate) fn polling_info(broker: &Broker, command: &Frame) -> Answer {
+pub(crate) fn polling_info(broker: &Broker, command: &Frame) -> HandledNow {
     let polling_num = peek::count_waiting(broker, &header(command)?).map_err(refusal)? as i32;
     Ok(success().with_header(&PollingInfoResponse { polling_num }))
 }
 
 /// LITE_SUBSCRIPTION_CTL (200071).
-pub(crate) fn subscribe_lite(broker: &Broker, command: &Frame) -> Answer {
+pub(crate) fn subscribe_lite(broker: &Broker, command: &Frame) -> HandledNow {
     lite::subscribe(broker, body(command)?).map(|()| success()).map_err(refusal)
 }
 
@@ -216,7 +218,7 @@ pub(crate) fn query_offset(server: &Arc<Server>, connection: &Arc<Connection>, c
 }
 
 /// UPDATE_CONSUMER_OFFSET (15).
-pub(crate) fn update_offset(broker: &Broker, command: &Frame) -> Answer {
+pub(crate) fn update_offset(broker: &Broker, command: &Frame) -> HandledNow {
     let by = if command.ext.contains_key(FROM_PULL) { CommittedBy::Pull } else { CommittedBy::Request };
     offsets::update(broker, &header(command)?, by).map(|()| success()).map_err(refusal)
 }

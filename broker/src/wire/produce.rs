@@ -34,8 +34,8 @@ pub(crate) fn send(
         Err(refused) => return Reply::Now(with_send_fields(&server.broker, refused)),
     };
     match start(server, connection, &request) {
-        Ok(operation::Answer::Ready(sent)) => acknowledge(server, request, Ok(sent)),
-        Ok(operation::Answer::Pending(sent)) => {
+        Ok(operation::Eventual::Ready(sent)) => acknowledge(server, request, Ok(sent)),
+        Ok(operation::Eventual::Pending(sent)) => {
             let server = server.clone();
             Reply::Later(Box::pin(async move { answered(acknowledge(&server, request, sent.await)).await }))
         }

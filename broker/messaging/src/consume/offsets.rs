@@ -5,7 +5,7 @@ use super::page_cache::warm_beginning;
 use crate::broker::Broker;
 use crate::catalog::on_demand::{group_settings, is_light_group};
 use crate::error::{OperationError, group_missing, topic_missing};
-use crate::operation::{Answer, Outcome};
+use crate::operation::{Eventual, Outcome};
 use crate::quotas::LongWork;
 use proto::header::{QueryConsumerOffsetRequest, UpdateConsumerOffsetRequest};
 use proto::light_queue;
@@ -23,10 +23,10 @@ pub enum CommittedBy {
 pub fn query(broker: &Arc<Broker>, from: IpAddr, request: QueryConsumerOffsetRequest) -> Outcome<i64> {
     let known = broker.metadata.offsets().get(&request.consumer_group, &request.topic, request.queue_id);
     if let Some(offset) = known {
-        return Ok(Answer::Ready(offset));
+        return Ok(Eventual::Ready(offset));
     }
     let broker = broker.clone();
-    Answer::later(async move { begin(&broker, from, request).await })
+    Eventual::later(async move { begin(&broker, from, request).await })
 }
 
 /// Tells a group without an offset where to start: at the first message, if that is still there and likely in memory,

@@ -12,7 +12,7 @@ use super::pull_filter::PullFilter;
 use crate::broker::Broker;
 use crate::catalog::on_demand::{as_in_other_sets, group_to_create};
 use crate::error::OperationError;
-use crate::operation::{Answer, Caller, Outcome};
+use crate::operation::{Caller, Eventual, Outcome};
 use crate::waiting::pop::queue::PopOrder;
 use crate::waiting::pop::retry_topics;
 use crate::waiting::pop::table::GroupQueue;
@@ -75,7 +75,7 @@ pub fn pop(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PopMessageRe
         return Pop::new(broker, caller, request)?.start(broker);
     };
     let (broker, caller) = (broker.clone(), caller.clone());
-    Answer::later(async move {
+    Eventual::later(async move {
         broker.change(vec![as_in_other_sets(&broker, create, &request.topic).await]).await?;
         Ok(Pop::new(&broker, &caller, request)?.answer(&broker).await)
     })
@@ -121,7 +121,7 @@ impl Pop {
 
     fn start(self, broker: &Arc<Broker>) -> Outcome<Polled> {
         let broker = broker.clone();
-        Answer::later(async move { Ok(self.answer(&broker).await) })
+        Eventual::later(async move { Ok(self.answer(&broker).await) })
     }
 
     async fn answer(self, broker: &Broker) -> Polled {

@@ -19,7 +19,7 @@ use crate::clients::Subscription;
 use crate::counters::statistics::QueueRead;
 use crate::error::OperationError;
 use crate::filter::subscription::TAG;
-use crate::operation::{Answer, Caller, Outcome};
+use crate::operation::{Caller, Eventual, Outcome};
 use check::{Checked, check};
 use node::clock::monotonic_ms;
 use proto::body::SubscriptionGroupConfig;
@@ -118,7 +118,7 @@ pub fn pull(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PullMessage
         return serve(broker, caller, request);
     };
     let (broker, caller) = (broker.clone(), caller.clone());
-    Answer::later(async move {
+    Eventual::later(async move {
         broker.change(vec![create]).await?;
         // The group's first pull may come before the consumer's first heartbeat, too.
         serve(&broker, &caller, request)?.wait().await
@@ -145,7 +145,7 @@ fn lacks_heartbeat(refused: &OperationError) -> bool {
 /// for seconds.
 fn after_heartbeat(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PullMessageRequest) -> Outcome<Pulled> {
     let (broker, caller, mut request) = (broker.clone(), caller.clone(), request);
-    Answer::later(async move {
+    Eventual::later(async move {
         let deadline = Instant::now() + HEARTBEAT_WAIT;
         let mut heartbeats = 0;
         loop {
@@ -207,7 +207,7 @@ impl Pull {
         }
         // The consumer may have read on at a successor, of which this master knows nothing (S5).
         let broker = broker.clone();
-        Answer::later(async move {
+        Eventual::later(async move {
             let _or_unsure =
                 tokio::time::timeout(LEASE_WAIT, broker.replication.until_confirmed_for(self.arrived)).await;
             self.read(&broker)?.wait().await
@@ -220,15 +220,15 @@ impl Pull {
             return self.read_once(broker);
         }
         let (next, answer) = match self.try_read(broker, header.queue_offset) {
-            ReadAttempt::Answer(answer) => return Ok(Answer::Ready(answer)),
+            ReadAttempt::Answer(answer) => return Ok(Eventual::Ready(answer)),
             ReadAttempt::Postponed(answer) => (header.queue_offset, answer),
             ReadAttempt::Nothing { next, answer, .. } => (next, answer),
         };
         let Some(permit) = broker.consumption.long_polling.permit(self.caller.id()) else {
-            return Ok(Answer::Ready(answer));
+            return Ok(Eventual::Ready(answer));
         };
         let broker = broker.clone();
-        Answer::later(async move {
+        Eventual::later(async move {
             let _permit = permit;
             Ok(self.wait(&broker, next).await)
         })
@@ -241,10 +241,10 @@ impl Pull {
         let undispatched = broker.undispatched();
         let attempt = self.try_read(broker, self.header.queue_offset);
         let Some(end) = undispatched.filter(|_| matches!(attempt, ReadAttempt::Nothing { .. })) else {
-            return attempt.at_once().map(Answer::Ready);
+            return attempt.at_once().map(Eventual::Ready);
         };
         let broker = broker.clone();
-        Answer::later(async move {
+        Eventual::later(async move {
             broker.wait_dispatched(end, LONGEST_DISPATCH).await;
             self.try_read(&broker, self.header.queue_offset).at_once()
         })

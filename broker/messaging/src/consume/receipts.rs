@@ -4,7 +4,7 @@
 use super::pop_check::{check_set, is_light_queue};
 use crate::broker::Broker;
 use crate::error::{OperationError, topic_missing};
-use crate::operation::{Answer, Outcome};
+use crate::operation::{Eventual, Outcome};
 use crate::produce::send_back;
 use crate::quotas::LongWork;
 use crate::waiting::pop::pops::Pops;
@@ -49,11 +49,11 @@ pub fn ack_batch(
         let acks = check_batch(broker, read()?)?;
         if is_quick(pops, &acks) {
             ack_some(broker, pops, &acks);
-            return Ok(Answer::Ready(()));
+            return Ok(Eventual::Ready(()));
         }
     }
     let broker = broker.clone();
-    Answer::later(async move {
+    Eventual::later(async move {
         let pops = loaded(&broker).await?;
         let working = broker.clone();
         let ack = move || check_batch(&working, read()?).map(|acks| ack_some(&working, &pops, &acks));
@@ -93,7 +93,7 @@ pub fn renew(broker: &Arc<Broker>, request: ChangeInvisibleTimeRequest, lite_top
 /// not in flight stays as it is, so a repeated request makes no second copy.
 pub fn dead_letter(broker: &Arc<Broker>, request: AckMessageRequest, lite_topic: Option<String>) -> Outcome<()> {
     let broker = broker.clone();
-    Answer::later(async move {
+    Eventual::later(async move {
         let (pops, lite_topic) = (loaded(&broker).await?, lite_topic.as_deref());
         let AckMessageRequest { consumer_group, topic, queue_id, extra_info, offset } = request.clone();
         let queue = popped_from(&broker, lite_topic, &topic, &consumer_group, queue_id)?;
@@ -123,10 +123,10 @@ fn when_loaded<T>(
     answer: impl FnOnce(&Broker, &Pops) -> Result<T, OperationError> + Send + 'static,
 ) -> Outcome<T> {
     if let Some(pops) = broker.pops() {
-        return answer(broker, &pops).map(Answer::Ready);
+        return answer(broker, &pops).map(Eventual::Ready);
     }
     let broker = broker.clone();
-    Answer::later(async move { loaded(&broker).await.and_then(|pops| answer(&broker, &pops)) })
+    Eventual::later(async move { loaded(&broker).await.and_then(|pops| answer(&broker, &pops)) })
 }
 
 async fn loaded(broker: &Broker) -> Result<Arc<Pops>, OperationError> {

@@ -13,7 +13,7 @@ use crate::broker::Broker;
 use crate::catalog::on_demand::may_create;
 use crate::catalog::{Change, groups, topics};
 use crate::error::{OperationError, group_missing, topic_missing};
-use crate::operation::{Answer, Outcome};
+use crate::operation::{Eventual, Outcome};
 use crate::quotas::creations::Kind;
 use bytes::Bytes;
 use ha::{Ack, Refusal, WritePermit};
@@ -115,7 +115,7 @@ pub fn check_size(broker: &Broker, bytes: usize) -> Result<(), OperationError> {
 pub fn send(broker: &Arc<Broker>, request: SendRequest) -> Outcome<Sent> {
     let send = Send::new(broker, request)?;
     let changes = match send.needs(broker)? {
-        Prerequisite::Nothing => return send.append(broker).map(Answer::Ready),
+        Prerequisite::Nothing => return send.append(broker).map(Eventual::Ready),
         // The connection's next send must not overtake it.
         _ if !send.request.may_wait => return Err(OperationError::MustWait),
         Prerequisite::Create(changes) => {
@@ -127,14 +127,14 @@ pub fn send(broker: &Arc<Broker>, request: SendRequest) -> Outcome<Sent> {
         Prerequisite::Replicate => Vec::new(),
         Prerequisite::OpenTransactions(mastership) => {
             let broker = broker.clone();
-            return Answer::later(async move {
+            return Eventual::later(async move {
                 mastership.transactions.until_read().await;
                 send.append(&broker)
             });
         }
     };
     let broker = broker.clone();
-    Answer::later(async move {
+    Eventual::later(async move {
         broker.change(changes).await?;
         send.append(&broker)
     })

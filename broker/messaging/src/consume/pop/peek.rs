@@ -6,7 +6,7 @@ use crate::broker::Broker;
 use crate::clients::ConnectionId;
 use crate::consume::pop_check::{PoppedTopic, check};
 use crate::error::OperationError;
-use crate::operation::{Answer, Outcome};
+use crate::operation::{Eventual, Outcome};
 use crate::waiting::pop::queue::PopOrder;
 use crate::waiting::pop::table::GroupQueue;
 use proto::header::{NotificationRequest, PeekMessageRequest, PollingInfoRequest};
@@ -22,7 +22,7 @@ pub fn notification(
 ) -> Outcome<PollResult> {
     let from = check(broker, &request.topic, &request.consumer_group, request.queue_id)?;
     let broker = broker.clone();
-    Answer::later(async move { Ok(notified(&broker, connection, request, &from).await) })
+    Eventual::later(async move { Ok(notified(&broker, connection, request, &from).await) })
 }
 
 async fn notified(broker: &Broker, connection: u64, request: NotificationRequest, from: &PoppedTopic) -> PollResult {
