@@ -41,7 +41,7 @@ use node::remoting::{Connection, Handler, Reply};
 use proto::code::{request, response};
 use proto::remoting::Frame;
 use quirks::{ignored_error, refused_query, waiting_pop};
-use requests::{Exemption, OnClose, Request};
+use requests::{Exemption, OnClose, RequestRow};
 use std::sync::Arc;
 use std::time::Instant;
 use work::blocking;
@@ -55,10 +55,10 @@ pub struct Rpc {
 
 impl Handler for Rpc {
     fn handle(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
-        let (request, began) = (requests::of(command.code), Instant::now());
+        let (row, began) = (requests::of(command.code), Instant::now());
         let (ignores_errors, asker) =
             (ignored_error::is_sender_of(&command), refused_query::Asker::of(connection, &command));
-        let reply = self.answer(connection, command, request);
+        let reply = self.answer(connection, command, row);
         let reply = match asker {
             Some(asker) => asker.watch(reply),
             None if ignores_errors => ignored_error::delay_refusal(reply),
@@ -66,14 +66,14 @@ impl Handler for Rpc {
         };
         match reply {
             Reply::Now(answer) => {
-                count(&self.server, request, &answer, began);
+                count(&self.server, row, &answer, began);
                 Reply::Now(answer)
             }
             Reply::Later(answer) => {
                 let server = self.server.clone();
                 Reply::Later(Box::pin(async move {
                     let answer = answer.await;
-                    count(&server, request, &answer, began);
+                    count(&server, row, &answer, began);
                     answer
                 }))
             }
@@ -116,20 +116,20 @@ impl Handler for Rpc {
 }
 
 /// Counts an answer for metrics and statistics.
-fn count(server: &Server, request: Request, answer: &Frame, began: Instant) {
+fn count(server: &Server, row: RequestRow, answer: &Frame, began: Instant) {
     let took = began.elapsed();
-    if let Some(name) = request.metric {
+    if let Some(name) = row.metric {
         server.metrics.answered(name, answer.code, took);
     }
-    if matches!(request.handler, requests::Handler::Send) {
+    if matches!(row.handler, requests::Handler::Send) {
         server.send_answered(took);
     }
 }
 
 impl Rpc {
-    fn answer(&self, connection: &Arc<Connection>, command: Frame, request: Request) -> Reply {
-        let route = |command| self.route(connection, command, request).unwrap_or_else(Reply::Now);
-        match self.admit(connection, &command, request) {
+    fn answer(&self, connection: &Arc<Connection>, command: Frame, row: RequestRow) -> Reply {
+        let route = |command| self.route(connection, command, row).unwrap_or_else(Reply::Now);
+        match self.admit(connection, &command, row) {
             Ok(admission) => audit::logged(connection, command, admission, route),
             Err(answer) => audit::logged(connection, command, Admission::Refused, |_| Reply::Now(answer)),
         }
@@ -143,19 +143,19 @@ impl Rpc {
 
     /// Serves a request for a client that the other front end has admitted.
     pub(crate) fn serve_admitted(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
-        let request = requests::of(command.code);
-        self.route(connection, command, request).unwrap_or_else(Reply::Now)
+        let row = requests::of(command.code);
+        self.route(connection, command, row).unwrap_or_else(Reply::Now)
     }
 
     /// Executes an admitted request here, or forwards it to the master.
-    fn route(&self, connection: &Arc<Connection>, command: Frame, request: Request) -> Handled {
+    fn route(&self, connection: &Arc<Connection>, command: Frame, row: RequestRow) -> Handled {
         let (server, broker) = (&self.server, &self.server.broker);
         // If the set is another one, the sender's route is old, and this process has the address of that set's replica.
-        if let Some(named) = command.ext.get(BROKER_SET).filter(|_| request.has_offsets) {
+        if let Some(named) = command.ext.get(BROKER_SET).filter(|_| row.has_offsets) {
             broker.check_set(named).map_err(|why| refuse(response::SERVICE_NOT_AVAILABLE, why))?;
         }
         refused_query::check(connection, &command)?;
-        let forwarding = match request.forwarding {
+        let forwarding = match row.forwarding {
             Some(it) if matches!(forward::route(server, connection, &command, it)?, Route::Forwarded) => it,
             _ => return Ok(self.dispatch(connection, command, None)),
         };

@@ -5,7 +5,7 @@
 //! request has checked the client's rights, and signs the request itself.
 
 use super::Rpc;
-use super::requests::Request;
+use super::requests::RequestRow;
 use crate::wire::{refuse, success};
 use node::audit::Admission;
 use node::remoting::Connection;
@@ -15,7 +15,7 @@ use proto::remoting::Frame;
 impl Rpc {
     /// An `Err` is the answer to a request that is not executed. Call this in order of arrival, because signed requests
     /// are numbered.
-    pub(super) fn admit(&self, connection: &Connection, command: &Frame, request: Request) -> Result<Admission, Frame> {
+    pub(super) fn admit(&self, connection: &Connection, command: &Frame, row: RequestRow) -> Result<Admission, Frame> {
         let control = &self.server.access_control;
         if command.code == request::BATON_CHALLENGE && control.is_on() && !self.access.knows(command) {
             let why =
@@ -25,7 +25,7 @@ impl Rpc {
         if let Some(challenge) = self.access.challenge(connection, command) {
             return Err(challenge);
         }
-        if request.is_for_replicas {
+        if row.is_for_replicas {
             let refusal = match control.is_on() && self.access.is_open() {
                 true => Some(refuse(response::NO_PERMISSION, "this broker has access control, and no replicas")),
                 false => self.access.refuse(connection, command),
@@ -41,7 +41,7 @@ impl Rpc {
         if self.access.has_signed(connection, command) {
             return Ok(Admission::Signed);
         }
-        if request.is_public {
+        if row.is_public {
             return Ok(Admission::Unsigned);
         }
         control.admit(&self.server.broker, connection, command).map_err(|refusal| {

@@ -17,7 +17,7 @@ use proto::remoting::Frame;
 use std::sync::Arc;
 
 #[derive(Clone, Copy)]
-pub(super) struct Request {
+pub(super) struct RequestRow {
     pub handler: Handler,
     /// `None` if every replica answers it itself.
     pub forwarding: Option<Forwarding>,
@@ -77,40 +77,40 @@ const POP: Forwarding = Forwarding { waits_for_clients: true, is_waiting_read: t
 /// Only the master has the newest consumer offsets, queue locks and ends of queues. It also knows all consumers of a
 /// group. A replica that has just started knows few of them, and a consumer that believed it would take the others'
 /// queues. Most changes by operators are not forwarded, because their tools know the master.
-pub(super) fn of(code: i32) -> Request {
+pub(super) fn of(code: i32) -> RequestRow {
     use Exemption::{Always, OnSuccess, WithMessages};
     use Handler::{Blocking, Connected, Later, Now};
     use LongWork::{LogReads, Peeks, Queries, Statistics, Tables};
     use OnClose::{Finish, FinishOneWay};
-    let send = Request { on_close: FinishOneWay, exemption: Always, ..master(Handler::Send, Forwarding::SEND) };
-    let held = |it| Request { exemption: WithMessages, metric: None, ..it };
-    let offset = |handler| Request { has_offsets: true, ..master(handler, OFFSET) };
-    let for_replicas = |handler| Request { is_for_replicas: true, ..any(handler) };
+    let send = RequestRow { on_close: FinishOneWay, exemption: Always, ..master(Handler::Send, Forwarding::SEND) };
+    let held = |it| RequestRow { exemption: WithMessages, metric: None, ..it };
+    let offset = |handler| RequestRow { has_offsets: true, ..master(handler, OFFSET) };
+    let for_replicas = |handler| RequestRow { is_for_replicas: true, ..any(handler) };
     match code {
         SEND_MESSAGE => send.named("send_message"),
         SEND_MESSAGE_V2 => send.named("send_message_v2"),
         SEND_BATCH_MESSAGE => send.named("send_batch_message"),
         // A requester ignores a reply that comes twice.
         SEND_REPLY_MESSAGE | SEND_REPLY_MESSAGE_V2 => {
-            Request { exemption: Always, ..master(Connected(super::reply::reply), WAITING) }
+            RequestRow { exemption: Always, ..master(Connected(super::reply::reply), WAITING) }
         }
         // Its refusal may come seconds later. The C++ client hangs up after 3 s, and up to 1.2.4 forgets the message.
         CONSUMER_SEND_MSG_BACK => {
             let once = master(Later(produce::send_back), Forwarding { fallback: Fallback::ActingSlave, ..ONCE });
-            Request { has_offsets: true, on_close: Finish, exemption: OnSuccess, ..once }
+            RequestRow { has_offsets: true, on_close: Finish, exemption: OnSuccess, ..once }
                 .named("consumer_send_msg_back")
         }
         // Every master knows which transactions have ended, and ends none a second time. It may recall a timer twice.
         END_TRANSACTION => {
-            Request { on_close: FinishOneWay, exemption: Always, ..master(Connected(produce::end), REPEATABLE) }
+            RequestRow { on_close: FinishOneWay, exemption: Always, ..master(Connected(produce::end), REPEATABLE) }
         }
         RECALL_MESSAGE => master(Connected(produce::recall), REPEATABLE),
         RESUME_CHECK_HALF_MESSAGE => any(Later(produce::resume)),
 
-        PULL_MESSAGE | LITE_PULL_MESSAGE => held(Request { has_offsets: true, ..any(Connected(consume::pull)) }),
+        PULL_MESSAGE | LITE_PULL_MESSAGE => held(RequestRow { has_offsets: true, ..any(Connected(consume::pull)) }),
         QUERY_CONSUMER_OFFSET => offset(Connected(consume::query_offset)).named("query_consumer_offset"),
         UPDATE_CONSUMER_OFFSET => {
-            Request { on_close: FinishOneWay, ..offset(Now(consume::update_offset)) }.named("update_consumer_offset")
+            RequestRow { on_close: FinishOneWay, ..offset(Now(consume::update_offset)) }.named("update_consumer_offset")
         }
         GET_MAX_OFFSET => master(Later(queues::max_offset), READ),
         GET_MIN_OFFSET => master(Now(queues::min_offset), READ),
@@ -118,23 +118,23 @@ pub(super) fn of(code: i32) -> Request {
         GET_CONSUMER_LIST_BY_GROUP => master(Connected(clients::consumer_list), READ),
         QUERY_ASSIGNMENT => master(Connected(assignment::query), READ),
         LOCK_BATCH_MQ => master(Now(locks::lock), GROUP_STATE).named("lock_batch_mq"),
-        UNLOCK_BATCH_MQ => Request { on_close: FinishOneWay, ..master(Now(locks::unlock), GROUP_STATE) },
+        UNLOCK_BATCH_MQ => RequestRow { on_close: FinishOneWay, ..master(Now(locks::unlock), GROUP_STATE) },
 
         // A pop whose answer is lost is repeated. Its first messages come again when their time is over.
         POP_MESSAGE => held(master(Connected(consume::pop), POP)),
         POP_LITE_MESSAGE => held(master(Connected(consume::pop), Forwarding { fallback: Fallback::Nobody, ..POP })),
         LITE_SUBSCRIPTION_CTL => master(Now(consume::subscribe_lite), REPEATABLE),
-        ACK_MESSAGE => Request { exemption: Always, ..master(Later(consume::ack), RECEIPT) },
+        ACK_MESSAGE => RequestRow { exemption: Always, ..master(Later(consume::ack), RECEIPT) },
         // Its JSON takes long to read.
-        BATCH_ACK_MESSAGE => Request { exemption: OnSuccess, ..master(Connected(consume::ack_batch), RECEIPT) },
+        BATCH_ACK_MESSAGE => RequestRow { exemption: OnSuccess, ..master(Connected(consume::ack_batch), RECEIPT) },
         CHANGE_MESSAGE_INVISIBLETIME => {
-            Request { exemption: Always, ..master(Later(consume::change_invisible_time), RECEIPT) }
+            RequestRow { exemption: Always, ..master(Later(consume::change_invisible_time), RECEIPT) }
         }
-        BATON_RENEW_MESSAGE => Request { exemption: Always, ..master(Later(consume::renew), RECEIPT) },
-        BATON_DEAD_LETTER => Request { exemption: OnSuccess, ..master(Later(consume::dead_letter), RECEIPT) },
+        BATON_RENEW_MESSAGE => RequestRow { exemption: Always, ..master(Later(consume::renew), RECEIPT) },
+        BATON_DEAD_LETTER => RequestRow { exemption: OnSuccess, ..master(Later(consume::dead_letter), RECEIPT) },
         NOTIFICATION => {
             let forwarding = Forwarding { waits_for_clients: true, is_waiting_read: true, ..GROUP_STATE };
-            Request { metric: None, ..master(Connected(consume::notification), forwarding) }
+            RequestRow { metric: None, ..master(Connected(consume::notification), forwarding) }
         }
         PEEK_MESSAGE => master(Blocking(Peeks, consume::peek), GROUP_STATE),
         POLLING_INFO => master(Now(consume::polling_info), GROUP_STATE),
@@ -148,8 +148,8 @@ pub(super) fn of(code: i32) -> Request {
         GET_ALL_PRODUCER_INFO => any(Blocking(Statistics, |it, _| connections::all_producers(it))),
         QUERY_SUBSCRIPTION_BY_CONSUMER => any(Now(connections::subscription)),
 
-        BATON_WATCH_ROLE => Request { is_public: true, metric: None, ..any(Later(relays::watch_role)) },
-        BATON_RELAY_HELLO => Request { is_public: true, ..any(Connected(relays::hello)) },
+        BATON_WATCH_ROLE => RequestRow { is_public: true, metric: None, ..any(Later(relays::watch_role)) },
+        BATON_RELAY_HELLO => RequestRow { is_public: true, ..any(Connected(relays::hello)) },
 
         NOTIFY_BROKER_ROLE_CHANGED => for_replicas(Now(ha::role_changed)),
         BATON_HOLD_WRITES => for_replicas(Later(ha::hold_writes)),
@@ -157,7 +157,7 @@ pub(super) fn of(code: i32) -> Request {
         BATON_LAST_HEARTBEAT => for_replicas(Later(ha::hears_master)),
         BATON_READ_LOG => for_replicas(Blocking(LogReads, ha::read_log)),
         BATON_METADATA_SYNC => {
-            Request { has_offsets: true, exemption: Always, ..for_replicas(Connected(slave_sync::baton)) }
+            RequestRow { has_offsets: true, exemption: Always, ..for_replicas(Connected(slave_sync::baton)) }
         }
         GET_BROKER_EPOCH_CACHE => any(Now(|it, _| ha::epochs(it))),
         GET_BROKER_HA_STATUS => any(Now(|it, _| ha::status(it))),
@@ -226,8 +226,8 @@ pub(super) fn of(code: i32) -> Request {
 }
 
 /// A request that every replica answers.
-fn any(handler: Handler) -> Request {
-    Request {
+fn any(handler: Handler) -> RequestRow {
+    RequestRow {
         handler,
         forwarding: None,
         is_for_replicas: false,
@@ -239,12 +239,12 @@ fn any(handler: Handler) -> Request {
     }
 }
 
-fn master(handler: Handler, forwarding: Forwarding) -> Request {
-    Request { forwarding: Some(forwarding), ..any(handler) }
+fn master(handler: Handler, forwarding: Forwarding) -> RequestRow {
+    RequestRow { forwarding: Some(forwarding), ..any(handler) }
 }
 
-impl Request {
-    fn named(self, metric: &'static str) -> Request {
-        Request { metric: Some(metric), ..self }
+impl RequestRow {
+    fn named(self, metric: &'static str) -> RequestRow {
+        RequestRow { metric: Some(metric), ..self }
     }
 }

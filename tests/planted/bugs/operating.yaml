@@ -273,7 +273,7 @@
   test: remoting::tests::consumers::a_pull_for_another_broker_set_gets_no_messages_of_this_one
   edits:
     - file: broker/src/remoting.rs
-      sound: request.has_offsets
+      sound: row.has_offsets
       faulty: 'false'
 
 - name: EachPullParsesItsTags
