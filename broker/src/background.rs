@@ -268,7 +268,6 @@ mod tests {
             let config = Config { mapped_file_size_commit_log: 1 << 20, ..config };
             let disk = Arc::new(NoFlush::default());
             let (store, _) = Store::open_without_threads(config.store(), disk.clone()).expect("opened");
-            let store = Arc::new(store);
             store.seal_tail().expect("a new log");
             store.open_writes(1);
             store.append(&[message(topic, "")]).expect("appended");

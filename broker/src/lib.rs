@@ -68,7 +68,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use store::{DelayLevels, Recovery, Store};
+use store::{DelayLevels, Recovery, Store, StoreThreads};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
@@ -189,13 +189,13 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
         noted.inspect_err(|_| inner.cancel())?;
     }
     let store_host = SocketAddr::new(ip, port);
-    let parts = Parts { config, address: address.clone(), store_host, store, replication, metadata };
-    let server = Server::new(parts, access_control, client.clone());
+    let parts = Parts { config, address: address.clone(), store_host, store: store.clone(), replication, metadata };
+    let server = Server::new(parts, access_control, client);
     let role = server.broker.role.clone();
     let (namesrv_addr, nameservers) = (server.namesrv_addr.clone(), server.namesrv_addr.subscribe());
     let front_ends = FrontEnds::new(server, listener.local)?;
     let grpc_service = front_ends.grpc_service.clone();
-    let main = tokio::spawn(run(front_ends, (listener, routes), others, client, nameservers, stop, inner));
+    let main = tokio::spawn(run(front_ends, (listener, routes), others, store, nameservers, stop, inner));
     Ok(Running { address, role, namesrv_addr, grpc_service, main })
 }
 
@@ -257,7 +257,7 @@ async fn open(
     config: Config,
     dledger: Option<PathBuf>,
     stop: CancellationToken,
-) -> anyhow::Result<(Config, Arc<Store>, Recovery, Metadata)> {
+) -> anyhow::Result<(Config, StoreThreads, Recovery, Metadata)> {
     // Recovery reads the whole tail of the log.
     tokio::task::spawn_blocking(move || {
         let files = config.store();
@@ -355,13 +355,14 @@ async fn run(
     front_ends: FrontEnds,
     (listener, routes): (Listener, ExtraRoutes),
     others: Vec<Listener>,
-    client: Client,
+    store: StoreThreads,
     namesrv_addr: watch::Receiver<Option<String>>,
     stop: CancellationToken,
     inner: CancellationToken,
 ) -> anyhow::Result<()> {
     let FrontEnds { rpc: handler, grpc, grpc_service: service } = front_ends;
     let server = handler.server.clone();
+    let client = server.client.clone();
     let (broker, mut tasks) = (&server.broker, JoinSet::new());
     let http = routes.added_to(status::router(server.clone()));
     let (mut listening, graceful_stop) = (JoinSet::new(), CancellationToken::new());
@@ -425,7 +426,6 @@ async fn run(
     background::save_offsets_now(broker).await;
     background::save_delays_now(broker).await;
     broker.metadata.renew_backups().await;
-    let store = broker.store.clone();
     tokio::task::spawn_blocking(move || store.shutdown()).await??;
     tracing::info!("stopped");
     failed.map_or(Ok(()), |why| Err(anyhow::anyhow!(why)))

@@ -18,7 +18,10 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
-use store::{BackgroundTask, DiskAccess, DiskObserver, GetResult, PutError, Recovery, Store, StoreConfig, StoreError};
+use store::{
+    BackgroundTask, DiskAccess, DiskObserver, GetResult, PutError, Recovery, Store, StoreConfig, StoreError,
+    StoreThreads,
+};
 use tempfile::TempDir;
 
 /// File sizes in bytes. They are small, so that each run has several files.
@@ -53,7 +56,7 @@ impl DiskObserver for Room {
 pub struct StoreDisk {
     folder: Option<TempDir>,
     /// Open while a process runs.
-    store: Option<Arc<Store>>,
+    store: Option<StoreThreads>,
     /// When the process last probed the disk, by its own clock.
     probed: Millis,
     is_full: Arc<Room>,
@@ -187,7 +190,7 @@ impl StoreDisk {
         let (known, on_disk) = (self.records.whole_end_below(unread), self.on_disk);
         self.forget_from(known);
         self.on_disk = on_disk.min(store.max_offset());
-        (self.store, self.probed, self.writes) = (Some(Arc::new(store)), 0, None);
+        (self.store, self.probed, self.writes) = (Some(store), 0, None);
         self.look();
         Ok(recovery)
     }

@@ -1,8 +1,8 @@
 //! The message store: commit log, consume queues and checkpoint, byte for byte as RocketMQ has them on disk.
 //!
 //! Begin with `log/append`, then read `recovery`. One writer at a time appends, under the append lock. Any number of
-//! readers use the mapped files. Replication may read everything below [`Shared::max_offset`]. Consumers see only
-//! dispatched messages, and nothing above [`Shared::confirm_offset`] is dispatched (S3).
+//! readers use the mapped files. Replication may read everything below [`Store::max_offset`]. Consumers see only
+//! dispatched messages, and nothing above [`Store::confirm_offset`] is dispatched (S3).
 //!
 //! - `log` appends, flushes, cuts and expires the commit log. `log/damage` repairs what the disk has lost or changed.
 //! - `queues` builds the consume queues from the log, reads them, and deletes topics.
@@ -20,7 +20,7 @@ mod log;
 mod queues;
 mod recent;
 mod recovery;
-mod shared;
+mod store;
 mod wake;
 
 pub use disk::{DiskAccess, DiskObserver};
@@ -30,7 +30,7 @@ pub use queues::LOST_AND_FOUND;
 pub use queues::delay_levels::DelayLevels;
 pub use recent::{Fingerprint, RecentMessages};
 pub use recovery::log_folder::FOLDER as OWN_FOLDER;
-pub use shared::Shared;
+pub use store::Store;
 
 use disk::{At, Disk, NoObserver};
 use log::mapped_file::MappedFile;
@@ -229,7 +229,7 @@ pub trait MessageFilter {
     fn wants_record(&self, record: &[u8], examined: &mut usize) -> bool;
 }
 
-/// A queue that has grown since the last [`Shared::dispatched`] call.
+/// A queue that has grown since the last [`Store::dispatched`] call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grown {
     pub topic: Arc<str>,
@@ -268,9 +268,9 @@ pub enum NewestTail {
 }
 
 /// The loop of one of the store's threads. It runs until the store stops.
-type ThreadLoop = fn(&Shared);
+type ThreadLoop = fn(&Store);
 
-/// The work of the store's threads. A store without threads runs it through [`Shared::run_task`].
+/// The work of the store's threads. A store without threads runs it through [`Store::run_task`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BackgroundTask {
     /// Adds everything that is confirmed to the consume queues.
@@ -284,33 +284,33 @@ pub enum BackgroundTask {
     Index,
 }
 
-/// An open message store. Its folders are locked against other processes.
-///
-/// This is the guard of the store's threads, which end when it is dropped. The operations are those of [`Shared`].
-pub struct Store {
-    shared: Arc<Shared>,
-    threads: Mutex<Vec<std::thread::JoinHandle<()>>>,
-}
-
 impl Store {
-    /// Opens and recovers a store, and starts its threads. The store takes no appends before [`Shared::open_writes`].
+    /// Opens and recovers a store, and starts its threads. The store takes no appends before [`Store::open_writes`].
     /// Fails if another process uses its folders, or if a file cannot be used.
-    pub fn open(config: StoreConfig) -> Result<(Arc<Store>, Recovery), StoreError> {
+    pub fn open(config: StoreConfig) -> Result<(StoreThreads, Recovery), StoreError> {
         let (store, recovery) = Store::open_without_threads(config, Arc::new(NoObserver))?;
         store.start_threads()?;
-        Ok((Arc::new(store), recovery))
+        Ok((store, recovery))
     }
 
     /// Like [`Store::open`], but without threads, for the simulation: each task runs only when the caller starts it
-    /// with [`Shared::run_task`]. `watch` observes every disk access.
+    /// with [`Store::run_task`]. `watch` observes every disk access.
     pub fn open_without_threads(
         config: StoreConfig,
         watch: Arc<dyn DiskObserver>,
-    ) -> Result<(Store, Recovery), StoreError> {
-        let (shared, recovery) = Shared::open(config, Disk(watch))?;
-        Ok((Store { shared: Arc::new(shared), threads: Mutex::default() }, recovery))
+    ) -> Result<(StoreThreads, Recovery), StoreError> {
+        let (store, recovery) = Store::load(config, Disk(watch))?;
+        Ok((StoreThreads { store: Arc::new(store), threads: Mutex::default() }, recovery))
     }
+}
 
+/// The guard of a store's threads, which end when it is dropped. Whoever only uses the store holds an `Arc<Store>`.
+pub struct StoreThreads {
+    store: Arc<Store>,
+    threads: Mutex<Vec<std::thread::JoinHandle<()>>>,
+}
+
+impl StoreThreads {
     /// Stops the store: flushes everything, writes the checkpoint, and removes the abort file. After an error the next
     /// start recovers as after a crash.
     pub fn shutdown(&self) -> Result<(), StoreError> {
@@ -323,16 +323,16 @@ impl Store {
 
     fn start_threads(&self) -> Result<(), StoreError> {
         let loops: [(&str, ThreadLoop); 6] = [
-            ("store-dispatch", Shared::run_dispatch),
-            ("store-flush", Shared::run_flush),
-            ("store-check", Shared::run_checkpoint),
+            ("store-dispatch", Store::run_dispatch),
+            ("store-flush", Store::run_flush),
+            ("store-check", Store::run_checkpoint),
             ("store-allocate", |it| it.log.allocator.run(&|| it.is_stopped())),
-            ("store-probe", Shared::run_probe),
-            ("store-index", Shared::run_index),
+            ("store-probe", Store::run_probe),
+            ("store-index", Store::run_index),
         ];
         for (name, run) in loops {
-            let shared = self.shared.clone();
-            let thread = std::thread::Builder::new().name(name.into()).spawn(move || run(&shared));
+            let store = self.store.clone();
+            let thread = std::thread::Builder::new().name(name.into()).spawn(move || run(&store));
             self.threads.lock().push(thread.at(&self.config.root, "start a store thread")?);
         }
         Ok(())
@@ -347,14 +347,14 @@ impl Store {
     }
 }
 
-impl std::ops::Deref for Store {
-    type Target = Shared;
-    fn deref(&self) -> &Shared {
-        &self.shared
+impl std::ops::Deref for StoreThreads {
+    type Target = Arc<Store>;
+    fn deref(&self) -> &Arc<Store> {
+        &self.store
     }
 }
 
-impl Drop for Store {
+impl Drop for StoreThreads {
     fn drop(&mut self) {
         self.stop_threads();
     }

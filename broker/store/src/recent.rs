@@ -9,7 +9,7 @@
 mod identity;
 mod table;
 
-use crate::{Appended, LogSlice, Shared};
+use crate::{Appended, LogSlice, Store};
 use foldhash::quality::RandomState;
 use identity::Identity;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
@@ -65,7 +65,7 @@ impl Recent {
 
 /// The recent messages, locked. Keep it until a new message is appended, so that its repeat cannot come in between.
 pub struct RecentMessages<'a> {
-    store: &'a Shared,
+    store: &'a Store,
     table: MappedMutexGuard<'a, Table>,
 }
 
@@ -97,7 +97,7 @@ impl RecentMessages<'_> {
     }
 }
 
-impl Shared {
+impl Store {
     pub fn fingerprint(&self, message: &Message) -> Fingerprint {
         Fingerprint(Identity::of_message(message).fingerprint(&self.recent.hasher))
     }

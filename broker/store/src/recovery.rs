@@ -24,7 +24,7 @@ use crate::log::scan::{Step, Verify};
 use crate::queues::consume_queue::ConsumeQueue;
 use crate::queues::dispatch::{Dispatcher, OnGap, Round};
 use crate::queues::queues_at_stop::StoppedAt;
-use crate::{QueueEnd, Recovery, Shared, StoreError};
+use crate::{QueueEnd, Recovery, Store, StoreError};
 use checkpoint::{Checkpoint, Verified, weighted_sum};
 use log_end::MaybeTorn;
 use proto::Offset;
@@ -34,7 +34,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tracing::warn;
 
-impl Shared {
+impl Store {
     /// Recovers the store and sets every position. No thread may run yet. `known` says how the previous process ended,
     /// and recovery adds what it finds.
     pub(crate) fn recover(&self, known: Recovery) -> Result<Recovery, StoreError> {
@@ -232,7 +232,7 @@ impl Shared {
         Ok(lost)
     }
 
-    /// Like [`Shared::detect_losses`], for a store without a log. The identity file may be outside the store, or be all
+    /// Like [`Store::detect_losses`], for a store without a log. The identity file may be outside the store, or be all
     /// that an operator has left of it.
     fn detect_lost_store(&self, saved: &Checkpoint) -> Result<bool, StoreError> {
         let lost = self.config.has_id && *saved == Checkpoint::default();

@@ -62,7 +62,7 @@ pub(crate) fn message(topic: &str, queue_id: i32, body: impl AsRef<[u8]>) -> Mes
 }
 
 /// A store that takes appends.
-pub(crate) fn master(config: StoreConfig) -> Arc<Store> {
+pub(crate) fn master(config: StoreConfig) -> StoreThreads {
     let store = Store::open(config).unwrap().0;
     store.seal_tail().unwrap();
     store.open_writes(1);
@@ -70,7 +70,7 @@ pub(crate) fn master(config: StoreConfig) -> Arc<Store> {
 }
 
 /// Like [`master`], but without threads and with an observer of the disk.
-pub(crate) fn master_by_hand(config: StoreConfig, disk: Arc<dyn DiskObserver>) -> Store {
+pub(crate) fn master_by_hand(config: StoreConfig, disk: Arc<dyn DiskObserver>) -> StoreThreads {
     let store = Store::open_without_threads(config, disk).unwrap().0;
     store.seal_tail().unwrap();
     store.open_writes(1);

@@ -473,7 +473,7 @@
   what: the last member leads after 5 s without its checkpoint and its newest files
   test: restored_store::the_last_member_without_its_checkpoint_waits_for_all_replicas
   edits:
-    - file: broker/store/src/shared.rs
+    - file: broker/store/src/store.rs
       sound: '(true, true)'
       faulty: '(true, is_lost)'
 

@@ -284,7 +284,7 @@
   what: a power failure brings back the intent of a cut, and the next start cuts flushed messages (S12)
   test: tests::failing::a_start_after_a_crash_syncs_the_stores_folder
   edits:
-    - file: broker/store/src/shared.rs
+    - file: broker/store/src/store.rs
       sound: 'disk.sync_dir(root)'
       faulty: 'Ok(())'
 
@@ -333,8 +333,8 @@
   what: a member without its checkpoint and its newest log files is elected, and the others cut theirs (S7)
   test: restored_store::a_member_without_its_checkpoint_and_its_newest_log_file_does_not_lead
   edits:
-    - file: broker/store/src/shared.rs
-      sound: 'shared.detect_lost_checkpoint()?'
+    - file: broker/store/src/store.rs
+      sound: 'store.detect_lost_checkpoint()?'
       faulty: 'false'
 
 - name: SlaveExpiresBeforeItsMaster
@@ -392,7 +392,7 @@
   what: the answer to an earlier registration erases the note of a log that is being set aside
   test: tests::damaged::a_log_that_was_set_aside_counts_as_lost_until_it_is_copied_again
   edits:
-    - file: broker/store/src/shared.rs
+    - file: broker/store/src/store.rs
       sound: 'self.positions.lost_until.load(Ordering::Acquire) > 0'
       faulty: 'self.lacks_lost_bytes()'
 

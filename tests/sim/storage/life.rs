@@ -13,7 +13,7 @@ use node::clock::{self, Virtual};
 use proto::Offset;
 use std::path::PathBuf;
 use std::sync::Arc;
-use store::{BackgroundTask, DelayLevels, FlushDiskType, IndexSize, Store, StoreConfig};
+use store::{BackgroundTask, DelayLevels, FlushDiskType, IndexSize, Store, StoreConfig, StoreThreads};
 
 const STEPS: u64 = 60;
 /// A store that does not open after so many starts breaks a rule. Without a limit the run would never end.
@@ -25,7 +25,7 @@ pub struct StoreRun {
     home: tempfile::TempDir,
     generation: u32,
     pages: Pages,
-    store: Option<Store>,
+    store: Option<StoreThreads>,
     pub model: Model,
     /// What may be true instead, because a step was interrupted or has failed.
     others: Vec<Model>,
@@ -157,7 +157,7 @@ impl StoreRun {
         Ok(())
     }
 
-    fn store(&self) -> &Store {
+    fn store(&self) -> &StoreThreads {
         self.store.as_ref().expect("looked at between steps only")
     }
 
@@ -620,7 +620,7 @@ impl StoreRun {
 
     fn opened(
         &mut self,
-        store: Store,
+        store: StoreThreads,
         recovery: &store::Recovery,
         models: Vec<Model>,
         end: ShutdownKind,

@@ -14,7 +14,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
-use store::{FlushDiskType, Store, StoreConfig};
+use store::{FlushDiskType, Store, StoreConfig, StoreThreads};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -43,7 +43,7 @@ pub fn bytes(store: &Store) -> Vec<u8> {
 }
 
 pub struct Broker {
-    pub store: Arc<Store>,
+    pub store: StoreThreads,
     pub replication: Arc<Replication>,
     /// While it is true this broker, as master, finds its slaves' metadata complete at once (S13).
     pub finds_metadata_complete: Arc<AtomicBool>,

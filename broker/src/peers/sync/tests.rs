@@ -11,13 +11,14 @@ use messaging::broker::Parts;
 use node::remoting::ClientOptions;
 use proto::body::{DataVersion, DelayOffsetTable, SubscriptionGroupWrapper, TopicConfigSerializeWrapper};
 use proto::ha::EpochEntry;
+use store::StoreThreads;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 /// Pause between two reads of the consume queues.
 const LOOK: Duration = Duration::from_millis(5);
 
-fn store(root: &std::path::Path) -> Arc<Store> {
+fn store(root: &std::path::Path) -> StoreThreads {
     let config = crate::Config {
         store_path_root_dir: Some(root.display().to_string()),
         mapped_file_size_commit_log: 1 << 20,
@@ -111,7 +112,7 @@ async fn java_master(listener: TcpListener, topics: Vec<Vec<&'static str>>, betw
 }
 
 /// A broker that takes the tables of epoch 1. It writes its own log, so that a test can let that grow.
-async fn slave(root: &std::path::Path, stop: &CancellationToken) -> Arc<Broker> {
+async fn slave(root: &std::path::Path, stop: &CancellationToken) -> (Arc<Broker>, StoreThreads) {
     messaging::use_small_limits();
     let config = crate::Config {
         broker_name: "b".into(),
@@ -132,15 +133,15 @@ async fn slave(root: &std::path::Path, stop: &CancellationToken) -> Arc<Broker> 
     let mut role = broker.role.clone();
     role.wait_for(|it| it.role == Role::Master).await.expect("it writes its own log here");
     broker.metadata.follow(1).await.expect("running");
-    broker
+    (broker, store)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_topic_gets_while_a_java_master_says_that_it_is_gone_stays() {
     let root = tempfile::tempdir().expect("temp dir");
     let stop = CancellationToken::new();
-    let broker = slave(root.path(), &stop).await;
-    let (store, client) = (broker.store.clone(), Client::new(ClientOptions::default()));
+    let (broker, store) = slave(root.path(), &stop).await;
+    let client = Client::new(ClientOptions::default());
     let old = send(&store, "T");
     while store.dispatched_offset() < old {
         tokio::time::sleep(LOOK).await;
@@ -178,7 +179,8 @@ async fn what_a_topic_gets_while_a_java_master_says_that_it_is_gone_stays() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn timers_do_not_keep_the_log_under_a_java_master_that_has_none() {
     let (root, stop) = (tempfile::tempdir().expect("temp dir"), CancellationToken::new());
-    let (broker, client) = (slave(root.path(), &stop).await, Client::new(ClientOptions::default()));
+    let (broker, store) = slave(root.path(), &stop).await;
+    let client = Client::new(ClientOptions::default());
     let end = send(&broker.store, proto::topic::TIMER_TOPIC);
     while broker.store.dispatched_offset() < end {
         tokio::time::sleep(LOOK).await;
@@ -194,7 +196,7 @@ async fn timers_do_not_keep_the_log_under_a_java_master_that_has_none() {
     master_ends.abort();
     broker.replication.shutdown().await;
     stop.cancel();
-    broker.store.shutdown().expect("a clean end");
+    store.shutdown().expect("a clean end");
 }
 
 /// Answers each poll of a slave with the same tables.
@@ -214,7 +216,8 @@ async fn baton_master(listener: TcpListener, version: SyncVersion, body: SyncBod
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slave_keeps_its_tables_until_its_log_from_the_time_of_fixed_roles_has_matched() {
     let (root, stop) = (tempfile::tempdir().expect("temp dir"), CancellationToken::new());
-    let (broker, client) = (slave(root.path(), &stop).await, Client::new(ClientOptions::default()));
+    let (broker, store) = slave(root.path(), &stop).await;
+    let client = Client::new(ClientOptions::default());
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound").to_string();
     let master = MasterAddress { id: 1, address, ha_address: None, boot_id: None };
@@ -235,14 +238,15 @@ async fn a_slave_keeps_its_tables_until_its_log_from_the_time_of_fixed_roles_has
     master_ends.abort();
     broker.replication.shutdown().await;
     stop.cancel();
-    broker.store.shutdown().expect("a clean end");
+    store.shutdown().expect("a clean end");
 }
 
 /// As the next master it would take a delayed message for delivered, whose copy it lacks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slave_takes_no_progress_that_is_ahead_of_its_log() {
     let (root, stop) = (tempfile::tempdir().expect("temp dir"), CancellationToken::new());
-    let (broker, client) = (slave(root.path(), &stop).await, Client::new(ClientOptions::default()));
+    let (broker, store) = slave(root.path(), &stop).await;
+    let client = Client::new(ClientOptions::default());
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let master = MasterAddress {
         id: 1,
@@ -269,5 +273,5 @@ async fn a_slave_takes_no_progress_that_is_ahead_of_its_log() {
     master_ends.abort();
     broker.replication.shutdown().await;
     stop.cancel();
-    broker.store.shutdown().expect("a clean end");
+    store.shutdown().expect("a clean end");
 }

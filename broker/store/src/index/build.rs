@@ -8,7 +8,7 @@ use super::{Builder, Index, IndexFile, Trust};
 use crate::disk::At;
 use crate::log::disk_reader::DiskReader;
 use crate::queues::dispatch::Next;
-use crate::{Shared, StoreError};
+use crate::{Store, StoreError};
 use proto::Offset;
 use proto::message::Record;
 use std::sync::atomic::Ordering;
@@ -35,7 +35,7 @@ struct Batch {
     end: Offset,
 }
 
-impl Shared {
+impl Store {
     /// Lets the index thread pause before its next round.
     pub(crate) fn defer_index(&self) {
         if let Some(index) = &self.index {
@@ -218,7 +218,7 @@ impl Shared {
         while let Some(newest) = index.newest().filter(|it| it.header().end_offset >= to) {
             let kept =
                 newest.partition(|entry| !entry.is_blank() && entry.offset < to).at(&newest.path, "read index")?;
-            Shared::cut_file(index, &newest, kept)?;
+            Store::cut_file(index, &newest, kept)?;
         }
         // If the log was cut again meanwhile, the next round follows.
         let _ = index.cut_to.compare_exchange(to, Offset::MAX, Ordering::AcqRel, Ordering::Acquire);
@@ -236,7 +236,7 @@ impl Shared {
             }
             warn!(file = %newest.path.display(), kept, of = header.next, "the index does not match the commit log");
             // No cut mends a header without a time.
-            Shared::cut_file(index, &newest, if header.end_timestamp > 0 { kept } else { FIRST })?;
+            Store::cut_file(index, &newest, if header.end_timestamp > 0 { kept } else { FIRST })?;
         }
         Ok(self.log.min())
     }

@@ -2,7 +2,7 @@
 
 use super::layout::{Entry, key_hash, keys};
 use crate::disk::At;
-use crate::{LogSlice, Shared, StoreError};
+use crate::{LogSlice, Store, StoreError};
 use proto::Offset;
 use proto::message::Record;
 use std::collections::BTreeMap;
@@ -42,7 +42,7 @@ struct Question<'a> {
     limit: Offset,
 }
 
-impl Shared {
+impl Store {
     /// The newest messages of a topic that have this unique key, or this word in KEYS. At most `max_messages` and
     /// `max_bytes`, but at least one. `times` are store times in milliseconds since 1970. It waits briefly for the
     /// keys of new messages. Fails if the disk cannot read the index or a message.

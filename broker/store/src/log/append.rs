@@ -6,7 +6,7 @@
 use crate::disk::{At, lacks_descriptor};
 use crate::log::mapped_file::{MappedFile, WriteBy};
 use crate::queues::offsets::QueueOffsets;
-use crate::{Appended, PutError, Shared, StoreConfig, StoreError};
+use crate::{Appended, PutError, Store, StoreConfig, StoreError};
 use proto::message::{BLANK_SIZE, Message, patch, sys_flag};
 use proto::{Epoch, Offset, light_queue, properties};
 use smallvec::SmallVec;
@@ -109,14 +109,14 @@ fn encode(config: &StoreConfig, messages: &[Message]) -> Result<Encoded, PutErro
     Ok(encoded)
 }
 
-impl Shared {
+impl Store {
     /// Appends messages one after another, all in one file. Each gets the next offset of its queue. The caller has
     /// checked topics and queues. This waits neither for the flush nor for other replicas.
     pub fn append(&self, messages: &[Message]) -> Result<Appended, PutError> {
         self.append_unannounced(messages, None).inspect(|_| self.announce())
     }
 
-    /// The epoch at which [`Shared::append_unannounced`] would append now.
+    /// The epoch at which [`Store::append_unannounced`] would append now.
     pub fn open_epoch(&self, only: Option<Epoch>) -> Result<Epoch, PutError> {
         self.writer.lock().gate.epoch(only)
     }
@@ -136,7 +136,7 @@ impl Shared {
     }
 
     /// Says whether this replica lacks many megabytes of its master's log. Call it before each
-    /// [`Shared::append_replicated`].
+    /// [`Store::append_replicated`].
     ///
     /// Such a replica copies first, because only its log protects messages. Its index thread pauses, and its flushes
     /// follow each other without an interval.
@@ -147,7 +147,7 @@ impl Shared {
         }
     }
 
-    /// Like [`Shared::append`], but wakes nobody before [`Shared::announce`]. So many appends share a packet and a
+    /// Like [`Store::append`], but wakes nobody before [`Store::announce`]. So many appends share a packet and a
     /// flush. With `only`, fails with [`PutError::Closed`] if the store does not take appends of that epoch.
     pub fn append_unannounced(&self, messages: &[Message], only: Option<Epoch>) -> Result<Appended, PutError> {
         let size = messages.iter().map(|it| it.body.len()).sum();
@@ -240,7 +240,7 @@ impl Shared {
         self.log.allocator.request_pages(file, at, bytes.len());
     }
 
-    /// See [`Shared::set_far_behind`].
+    /// See [`Store::set_far_behind`].
     pub(crate) fn is_far_behind(&self) -> bool {
         self.health.is_far_behind.load(Ordering::Relaxed)
     }
@@ -266,7 +266,7 @@ impl Shared {
     }
 
     /// Refuses appends from now on. When this returns, no append is under way, and none succeeds until
-    /// [`Shared::open_writes`] (S2, S10). `why` is the reason in their errors.
+    /// [`Store::open_writes`] (S2, S10). `why` is the reason in their errors.
     pub fn close_writes(&self, why: &str) {
         self.writer.lock().gate = AppendGate::Closed(why.into());
     }

@@ -1,15 +1,15 @@
 //! Damage of the commit log: what the disk cannot read, or has changed.
 //!
 //! Readers find it, because they compare the checksum of each message that may come from the disk. The broker then asks
-//! other replicas for the bytes, and passes them to [`Shared::repair`]. If no replica has them, it calls
-//! [`Shared::skip_damage`]: a filler ([`super::filler`]) takes the place of the message, and readers go on behind it.
+//! other replicas for the bytes, and passes them to [`Store::repair`]. If no replica has them, it calls
+//! [`Store::skip_damage`]: a filler ([`super::filler`]) takes the place of the message, and readers go on behind it.
 
 use crate::disk::At;
 use crate::log::disk_reader::{DiskReader, is_whole};
 use crate::log::filler::Filler;
 use crate::log::mapped_file::{MappedFile, pieces};
 use crate::log::scan::{Step, Verify, record_size};
-use crate::{Shared, StoreError};
+use crate::{Store, StoreError};
 use node::clock::monotonic_ms;
 use parking_lot::Mutex;
 use proto::message::{BLANK_SIZE, MIN_SIZE, QUEUE_OFFSET, Record, RecordCheck, check, store_timestamp};
@@ -73,7 +73,7 @@ pub struct DamageCounts {
     pub lost: u64,
 }
 
-/// What [`Shared::repair`] has made of another replica's bytes.
+/// What [`Store::repair`] has made of another replica's bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RepairResult {
     Done,
@@ -83,7 +83,7 @@ pub enum RepairResult {
     NoCopy,
 }
 
-/// What [`Shared::skip_damage`] has found.
+/// What [`Store::skip_damage`] has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SkipResult {
     /// The message is lost, and readers skip its place.
@@ -160,7 +160,7 @@ impl Damages {
     }
 }
 
-impl Shared {
+impl Store {
     /// Waits until a reader has found more damage of the log. Only one task may call this: the repair does.
     pub async fn damage_found(&self) {
         self.damages.found.notified().await;

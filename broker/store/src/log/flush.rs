@@ -4,7 +4,7 @@ use crate::disk::{At, DiskAccess, lacks_descriptor};
 use crate::queues::consume_queue::ConsumeQueue;
 use crate::recovery::checkpoint::{Verified, weighted_sum};
 use crate::recovery::log_folder;
-use crate::{FlushDiskType, Shared, StoreError};
+use crate::{FlushDiskType, Store, StoreError};
 use node::clock::{monotonic_ms, wall_ms};
 use parking_lot::{Mutex, MutexGuard};
 use proto::Offset;
@@ -25,7 +25,7 @@ const ASYNC_FLUSH_INTERVAL: Duration = Duration::from_millis(450);
 /// kernel locks the pages of a flush until the disk takes them. An append to one of them would wait, and all producers
 /// with it.
 const SETTLING: Duration = Duration::from_millis(50);
-/// See [`Shared::has_backlog_to_flush`].
+/// See [`Store::has_backlog_to_flush`].
 const BACKLOG_BYTES: Offset = 16 << 20;
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 /// While the log grows by so many bytes between two checkpoints, the next one follows at once. A start after a crash
@@ -61,7 +61,7 @@ impl CheckpointLock {
     }
 }
 
-impl Shared {
+impl Store {
     /// The loop of the flush thread. One flush serves everything appended before it began.
     pub(crate) fn run_flush(&self) {
         self.wakes.flush.register_thread();
@@ -179,20 +179,20 @@ impl Shared {
         self.save_checkpoint_under(&self.checkpoint_lock.lock())
     }
 
-    /// Like [`Shared::save_checkpoint`]. The caller holds the checkpoint lock, so that no deletion removes the queues
+    /// Like [`Store::save_checkpoint`]. The caller holds the checkpoint lock, so that no deletion removes the queues
     /// that are synced here.
     pub(crate) fn save_checkpoint_under(&self, _held: &MutexGuard<'_, Option<Covered>>) -> Result<(), StoreError> {
         self.save_covered(&self.covered())
     }
 
-    /// Notes what the next [`Shared::save_noted`] is to cover, and returns where that ends in the log.
+    /// Notes what the next [`Store::save_noted`] is to cover, and returns where that ends in the log.
     pub(crate) fn note_covered(&self) -> Offset {
         // Take the lock first, so that no cut comes between the look and the note.
         let mut noted = self.checkpoint_lock.0.lock();
         noted.insert(self.covered()).verified.dispatched
     }
 
-    /// Like [`Shared::save_checkpoint`], but only up to what was noted, if that still holds.
+    /// Like [`Store::save_checkpoint`], but only up to what was noted, if that still holds.
     pub(crate) fn save_noted(&self) -> Result<(), StoreError> {
         let mut noted = self.checkpoint_lock.0.lock();
         let covered = noted.take().unwrap_or_else(|| self.covered());

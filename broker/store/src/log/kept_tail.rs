@@ -15,7 +15,7 @@ use crate::log::mapped_file::{MappedFile, PAGE, file_name, numbered_files, piece
 use crate::log::retention::modified_ms;
 use crate::log::scan::{Step, Verify};
 use crate::recovery::log_folder;
-use crate::{NewestTail, Shared, StoreError, TruncatedTail};
+use crate::{NewestTail, Store, StoreError, TruncatedTail};
 use proto::{Epoch, Offset, message};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
@@ -37,7 +37,7 @@ enum LogFiles {
     Stay,
 }
 
-impl Shared {
+impl Store {
     /// Keeps `[from, to)` of the log, durably. Call this just before the log is cut at `from`.
     pub(crate) fn keep_tail(&self, epoch: Epoch, from: Offset, to: Offset) -> Result<TruncatedTail, StoreError> {
         self.keep(epoch, from..to, LogFiles::Leave)
@@ -214,7 +214,7 @@ impl Shared {
         Ok(deleted)
     }
 
-    /// What [`Shared::truncate`] has cut and kept.
+    /// What [`Store::truncate`] has cut and kept.
     pub fn truncated_tails(&self) -> Vec<TruncatedTail> {
         // The log may have moved to its own disk since a cut.
         let parents = [Some(self.config.root.clone()), log_folder::on_own_disk(&self.config)];

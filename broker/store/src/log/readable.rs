@@ -16,7 +16,7 @@ use crate::log::mapped_file::{MappedFile, PAGE, pieces};
 use crate::log::scan::{Step, Verify, record_size};
 use crate::queues::QueueTable;
 use crate::queues::offsets::{QueueOffsets, has_queue_offset};
-use crate::{LogSlice, Shared, StoreError};
+use crate::{LogSlice, Store, StoreError};
 use proto::message::{MIN_SIZE, Record, store_timestamp};
 use proto::queue_entry::QueueEntry;
 use proto::{Millis, Offset};
@@ -56,9 +56,9 @@ impl<'a> EntryCache<'a> {
     }
 }
 
-impl Shared {
+impl Store {
     /// Up to `max_len` bytes from `offset`, within one file. `None` at the log's end or outside the log. If the disk
-    /// cannot read these bytes, access to them ends the process. [`Shared::read_log`] checks that.
+    /// cannot read these bytes, access to them ends the process. [`Store::read_log`] checks that.
     pub fn slice(&self, offset: Offset, max_len: usize) -> Option<LogSlice> {
         self.log.slice(offset, max_len)
     }
@@ -75,7 +75,7 @@ impl Shared {
         }
     }
 
-    /// Like [`Shared::slice`], but fails if the disk cannot read the bytes. If they are not repaired within seconds,
+    /// Like [`Store::slice`], but fails if the disk cannot read the bytes. If they are not repaired within seconds,
     /// this replica reports its disk to the controllers as failed.
     pub fn read_log(&self, offset: Offset, max_len: usize) -> Result<Option<LogSlice>, StoreError> {
         let Some(slice) = self.log.slice(offset, max_len) else { return Ok(None) };
@@ -259,7 +259,7 @@ impl Shared {
     }
 
     /// The record that a queue entry points at. `None` if it is not in the log any more, or is lost. Fails if the disk
-    /// cannot read it or has changed it: another replica may have it. `read` is from [`Shared::read_together`].
+    /// cannot read it or has changed it: another replica may have it. `read` is from [`Store::read_together`].
     pub(crate) fn record_of(&self, entry: &QueueEntry, read: Range<Offset>) -> Result<Option<LogSlice>, StoreError> {
         let (offset, size) = (entry.offset, entry.size.max(0) as usize);
         let was_on_disk = self.may_be_on_disk_only(offset);
@@ -290,7 +290,7 @@ impl Shared {
         Ok(self.record(offset, size)?.filter(is_there))
     }
 
-    /// Like [`Shared::record_at`], for an offset that a client names. A message's body may contain what looks like a
+    /// Like [`Store::record_at`], for an offset that a client names. A message's body may contain what looks like a
     /// record, with any topic and a size that covers the messages of others. So this wants the record in its queue.
     pub fn message_at(&self, offset: Offset) -> Result<Option<LogSlice>, StoreError> {
         let dispatched = self.dispatched_offset();
@@ -305,7 +305,7 @@ impl Shared {
         Ok(is_message.then_some(found))
     }
 
-    /// Like [`Shared::record_at`], but also compares the checksum. `None` only where the log has no bytes, or where a
+    /// Like [`Store::record_at`], but also compares the checksum. `None` only where the log has no bytes, or where a
     /// message is lost. If it has something else than a whole record, the disk has changed a message. That fails like a
     /// page that cannot be read.
     pub fn intact_record_at(&self, offset: Offset) -> Result<Option<LogSlice>, StoreError> {

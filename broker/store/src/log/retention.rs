@@ -3,7 +3,7 @@
 use crate::disk::At;
 use crate::log::mapped_file::MappedFile;
 use crate::queues::consume_queue::ConsumeQueue;
-use crate::{AgeOf, QueueEnd, Shared, StoreError};
+use crate::{AgeOf, QueueEnd, Store, StoreError};
 use node::log_limiter::LogLimiter;
 use proto::message::store_timestamp;
 use proto::{Offset, light_queue};
@@ -24,7 +24,7 @@ fn warn_of_missing(file: &Path) {
     WARNINGS.log(|_| warn!(file = %file.display(), advice, "a commit log file is missing, and still takes its room"));
 }
 
-impl Shared {
+impl Store {
     /// Changes how long log files are kept from now on (`fileReservedTime`).
     pub fn set_reserved_hours(&self, hours: u64) {
         self.reserved_hours.store(hours, Ordering::Relaxed);

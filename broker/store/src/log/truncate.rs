@@ -13,7 +13,7 @@ use crate::log::{CutError, INTENT};
 use crate::queues::dispatch::Dispatcher;
 use crate::queues::offsets::QueueOffsets;
 use crate::recovery::checkpoint::{Verified, weighted_sum};
-use crate::{Shared, StoreError, TruncatedTail};
+use crate::{Store, StoreError, TruncatedTail};
 use node::clock::monotonic_ms;
 use proto::light_queue;
 use proto::{Epoch, Offset, queue_entry};
@@ -62,7 +62,7 @@ fn parse_intent(text: &str) -> Option<(Offset, i64)> {
     }
 }
 
-impl Shared {
+impl Store {
     /// Cuts the log at `to` in one crash-safe step (S9). The consume queues and all positions follow. Returns where the
     /// cut tail is kept, a folder whose name contains `epoch`, or `None` if there was nothing to cut. The cut is
     /// durable when this returns.
@@ -70,7 +70,7 @@ impl Shared {
         self.truncate_until(to, epoch, StopAfter::Never)
     }
 
-    /// When [`Shared::seal_tail`] has last read a message, in monotonic milliseconds. It reads all that are in no queue
+    /// When [`Store::seal_tail`] has last read a message, in monotonic milliseconds. It reads all that are in no queue
     /// yet, which takes minutes for a large log without queues.
     pub fn tail_read_at(&self) -> u64 {
         self.health.counted_ms.load(Ordering::Relaxed)
@@ -85,7 +85,7 @@ impl Shared {
         let crash = |step: StopAfter| {
             if step == stop { Err(StoreError::Unusable(format!("stopped {step:?}"))) } else { Ok(()) }
         };
-        // Take the locks in the order that `shared` requires.
+        // Take the locks in the order that `store` requires.
         let _checkpoint = self.checkpoint_lock.lock();
         let mut d = self.dispatch.lock();
         let mut writer = self.writer.lock();

@@ -10,7 +10,7 @@ use crate::log::scan::{Step, Verify};
 use crate::queues::consume_queue::{ConsumeQueue, Staged};
 use crate::queues::offsets::has_queue_offset;
 use crate::queues::pace::Pace;
-use crate::{DelayLevels, Shared, StoreError};
+use crate::{DelayLevels, Store, StoreError};
 use node::time_slice::BatchScheduling;
 use proto::message::{MIN_SIZE, Record, sys_flag};
 use proto::queue_entry::QueueEntry;
@@ -86,7 +86,7 @@ impl Dispatcher {
     }
 }
 
-impl Shared {
+impl Store {
     /// Bytes that are confirmed but not dispatched yet.
     pub fn dispatch_behind(&self) -> i64 {
         (self.confirm_offset() - self.dispatched_offset()).max(0)

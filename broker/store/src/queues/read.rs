@@ -5,7 +5,7 @@ use crate::log::filler;
 use crate::log::scan::{Step, Verify};
 use crate::queues::consume_queue::ConsumeQueue;
 use crate::queues::dispatch::tags_code;
-use crate::{GetResult, GetStatus, LogSlice, MessageFilter, Shared, StoreError};
+use crate::{GetResult, GetStatus, LogSlice, MessageFilter, Store, StoreError};
 use proto::message::{MIN_SIZE, Record, store_timestamp};
 use proto::queue_entry::QueueEntry;
 use proto::{Offset, light_queue};
@@ -38,7 +38,7 @@ impl MessageFilter for ByTags<'_> {
     }
 }
 
-impl Shared {
+impl Store {
     /// Reads up to `max_messages` messages or `max_bytes` bytes (at least one message) whose tags code passes `wanted`.
     pub fn get(
         &self,
@@ -72,7 +72,7 @@ impl Shared {
         self.queues.all().iter().map(|queue| (queue.topic.clone(), queue.id)).collect()
     }
 
-    /// Like [`Shared::get`], for messages that `filter` wants. It may end before the queue does and return no message.
+    /// Like [`Store::get`], for messages that `filter` wants. It may end before the queue does and return no message.
     /// The next read then continues at `next_begin_offset`.
     pub fn get_filtered(
         &self,
@@ -163,7 +163,7 @@ impl Shared {
             && Record::decode(record).is_ok_and(|it| self.is_deleted(&it) && light_queue::is_of_parent(topic, it.topic))
     }
 
-    /// Like [`Shared::intact_record_at`], for the message of a queue's entry. `place` is its topic, queue and queue
+    /// Like [`Store::intact_record_at`], for the message of a queue's entry. `place` is its topic, queue and queue
     /// offset. If the disk has changed the entry, this searches the log. `None` for a blank slot.
     pub fn waiting_record(
         &self,

@@ -5,13 +5,13 @@ use crate::queues::consume_queue::ConsumeQueue;
 use crate::queues::dispatch::{Dispatcher, OnGap, Round};
 use crate::queues::offsets::QueueOffsets;
 use crate::recovery::checkpoint::Verified;
-use crate::{QueueEnd, Shared, StoreError};
+use crate::{QueueEnd, Store, StoreError};
 use proto::message::Record;
 use proto::{Epoch, Offset, light_queue};
 use std::sync::atomic::Ordering;
 use tracing::warn;
 
-impl Shared {
+impl Store {
     /// The queue offset with which a queue has begun. It is not 0 if the topic was deleted and created again.
     pub fn queue_begin(&self, topic: &str, queue_id: i32) -> i64 {
         self.topics.get().queue_begin(topic, queue_id)
@@ -23,19 +23,19 @@ impl Shared {
         self.delete(topic, None, None)
     }
 
-    /// Like [`Shared::delete_topic`], but fails if the store does not take appends of `epoch`. Another master may have
+    /// Like [`Store::delete_topic`], but fails if the store does not take appends of `epoch`. Another master may have
     /// made the topic anew since, and this log may have its messages. Messages from `below` on stay.
     pub fn delete_topic_at(&self, epoch: Epoch, topic: &str, below: Option<Offset>) -> Result<(), StoreError> {
         self.delete(topic, below, Some(epoch))
     }
 
-    /// Like [`Shared::delete_topic`], for a slave, which hears of the deletion later. `below` is where the master's log
+    /// Like [`Store::delete_topic`], for a slave, which hears of the deletion later. `below` is where the master's log
     /// ended at the deletion. Messages after it stay.
     pub fn delete_topic_below(&self, topic: &str, below: Offset) -> Result<(), StoreError> {
         self.delete(topic, Some(below), None)
     }
 
-    /// The deleted topics, each with the offset for [`Shared::delete_topic_below`]. Slaves and new replicas need them.
+    /// The deleted topics, each with the offset for [`Store::delete_topic_below`]. Slaves and new replicas need them.
     pub fn deleted_topics(&self) -> Vec<(String, Offset)> {
         self.topics.get().deleted().collect()
     }
@@ -274,20 +274,20 @@ impl Shared {
         limits.queue_ends().filter(is_begin).map(to_end).collect()
     }
 
-    /// [`Shared::queue_begin`] of the queues that have begun anew, and of which nothing has expired since.
+    /// [`Store::queue_begin`] of the queues that have begun anew, and of which nothing has expired since.
     pub fn queue_begins(&self) -> Vec<QueueEnd> {
         let is_first = |it: &QueueEnd| self.queue_bounds(&it.topic, it.queue_id).is_some_and(|(min, _)| min == it.end);
         self.topics.get().queue_begins().filter(is_first).collect()
     }
 
-    /// Takes over a master's [`Shared::queue_begins`]. This log may begin too late to show them.
+    /// Takes over a master's [`Store::queue_begins`]. This log may begin too late to show them.
     pub fn keep_queue_begins(&self, mut begins: Vec<QueueEnd>) -> Result<(), StoreError> {
         // A queue with earlier entries notes its beginning when those are removed.
         begins.retain(|it| self.queues.get(&it.topic, it.queue_id).is_none_or(|queue| queue.bounds().0 >= it.end));
         self.topics.change(|limits| begins.iter().for_each(|it| limits.raise_begin(it)))
     }
 
-    /// Like [`Shared::raise_queue_ends`], for some of the queues.
+    /// Like [`Store::raise_queue_ends`], for some of the queues.
     pub fn keep_queue_ends(&self, ends: &[QueueEnd]) -> Result<(), StoreError> {
         self.topics.change(|limits| limits.raise(ends))?;
         self.writer.lock().next.raise_to(&self.topics.get(), i64::MAX);

@@ -2,12 +2,12 @@
 
 use crate::queues::offsets::has_queue_offset;
 use crate::recovery::checkpoint::Verified;
-use crate::{Shared, StoreError};
+use crate::{Store, StoreError};
 use proto::Offset;
 use std::collections::BTreeMap;
 use tracing::info;
 
-impl Shared {
+impl Store {
     /// Whether format 1 has written this checkpoint for these queues. It adds up their ends without weights.
     pub(crate) fn matches_in_format_1(&self, verified: Verified) -> bool {
         self.queues.all().iter().map(|it| it.counted()).sum::<i64>() == verified.entries

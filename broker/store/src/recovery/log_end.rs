@@ -7,7 +7,7 @@ use crate::log::mapped_file::{MappedFile, file_name};
 use crate::log::scan::{Step, Verify, may_lack_queue_offset};
 use crate::queues::offsets::{QueueOffsets, has_queue_offset};
 use crate::recovery::host_boot;
-use crate::{Recovery, Shared, StoreError};
+use crate::{Recovery, Store, StoreError};
 use proto::Offset;
 use proto::message::Record;
 use tracing::warn;
@@ -45,7 +45,7 @@ pub(crate) enum MaybeTorn {
     Behind(Offset),
 }
 
-impl Shared {
+impl Store {
     /// Verifies record after record from `begin`, where one must begin. Records that end at `flushed` or before were
     /// completely on disk, so their checksum is enough.
     pub(crate) fn find_end(&self, begin: Offset, flushed: Offset, suspect: MaybeTorn) -> Result<LogEnd, StoreError> {

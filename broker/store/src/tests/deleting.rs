@@ -36,7 +36,7 @@ impl DiskObserver for DeletesWhileSyncing {
 fn a_topic_that_is_deleted_while_another_is_synced_leaves_the_store_in_service() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Arc::new(DeletesWhileSyncing::default());
-    let store = Arc::new(master_by_hand(config(dir.path()), disk.clone()));
+    let store = master_by_hand(config(dir.path()), disk.clone());
     disk.store.set(Arc::downgrade(&store)).unwrap();
     append(&store, "busy", "a");
     append(&store, "idle", "b");
@@ -110,7 +110,7 @@ impl DiskObserver for WhileRemoving {
 fn expired_files_go_without_holding_up_appends_and_not_beside_the_dispatcher() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Arc::new(WhileRemoving::default());
-    let store = Arc::new(master_by_hand(config(dir.path()), disk.clone()));
+    let store = master_by_hand(config(dir.path()), disk.clone());
     disk.store.set(Arc::downgrade(&store)).unwrap();
     for _ in 0..60 {
         store.append(&[message("T", 0, [b'x'; 300])]).unwrap();

@@ -397,7 +397,7 @@ fn the_probe_fails_with_the_disk_of_the_queues() {
 }
 
 /// A slave with half a record, all of which is flushed and confirmed.
-fn with_half_a_record(root: &Path, disk: Arc<dyn DiskObserver>) -> (Store, usize) {
+fn with_half_a_record(root: &Path, disk: Arc<dyn DiskObserver>) -> (StoreThreads, usize) {
     let store = Store::open_without_threads(replicated(root), disk).unwrap().0;
     let mut record = Vec::new();
     let half = message("T", 0, "body").encode_into(&mut record, 0, 0, 1).unwrap() - 1;

@@ -3,7 +3,7 @@
 use super::*;
 
 /// A store with one dispatched message of U. Returns the log's end, too.
-fn store_with_u(dir: &Path) -> (Store, Offset) {
+fn store_with_u(dir: &Path) -> (StoreThreads, Offset) {
     let store = master_by_hand(config(dir), Arc::new(NoObserver));
     let end = store.append(&[message("U", 0, "old")]).unwrap().end;
     store.run_task(BackgroundTask::Dispatch);

@@ -6,7 +6,7 @@ fn end(topic: &str, queue_id: i32, end: i64) -> QueueEnd {
     QueueEnd { topic: topic.to_owned(), queue_id, end }
 }
 
-fn by_hand(root: &Path) -> Store {
+fn by_hand(root: &Path) -> StoreThreads {
     Store::open_without_threads(replicated(root), Arc::new(NoObserver)).unwrap().0
 }
 
@@ -20,7 +20,7 @@ fn append(store: &Store, topic: &str) -> i64 {
 }
 
 /// A store in whose log retention has deleted everything that queue old/0 had.
-fn expired(root: &Path) -> Store {
+fn expired(root: &Path) -> StoreThreads {
     let store = by_hand(root);
     lead(&store);
     (0..3).for_each(|_| assert!(append(&store, "old") < 3));

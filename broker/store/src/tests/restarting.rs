@@ -15,7 +15,7 @@ impl DiskObserver for Synced {
 }
 
 /// Fills a store with a message in each queue. Its checkpoint covers all of them.
-fn filled(root: &Path) -> Store {
+fn filled(root: &Path) -> StoreThreads {
     let store = master_by_hand(config(root), Arc::new(NoObserver));
     (0..QUEUES).for_each(|queue_id| drop(store.append(&[message("T", queue_id, "old")]).unwrap()));
     [BackgroundTask::Dispatch, BackgroundTask::Checkpoint].iter().for_each(|it| store.run_task(*it));

@@ -20,7 +20,7 @@ fn queue(store: &Store) -> Option<(i64, i64)> {
 }
 
 /// Simulates the death of the process, without a checkpoint.
-fn dies(store: Arc<Store>, root: &Path) {
+fn dies(store: StoreThreads, root: &Path) {
     drop(store);
     fs::write(root.join("abort"), "1").unwrap();
     fs::remove_file(root.join("checkpoint")).unwrap();

@@ -332,7 +332,7 @@ fn a_cut_of_what_no_consumer_has_seen_does_not_sync_the_queues() {
 }
 
 /// A slave's log of ten records. Five are known to be confirmed, and the seventh is damaged.
-fn damaged_slave(dir: &Path, damage: impl FnOnce(&mut [u8])) -> (Store, Vec<Appended>) {
+fn damaged_slave(dir: &Path, damage: impl FnOnce(&mut [u8])) -> (StoreThreads, Vec<Appended>) {
     let other = tempfile::tempdir().unwrap();
     let source = master(config(other.path()));
     let appended = fill(&source, 0..10, 'a');

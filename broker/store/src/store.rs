@@ -34,8 +34,9 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::{Notify, watch};
 use tracing::warn;
 
-/// A [`crate::Store`] without its threads. Each module adds the operations of its part.
-pub struct Shared {
+/// An open message store. Its folders are locked against other processes.
+/// Each module adds the operations of its part.
+pub struct Store {
     pub(crate) config: StoreConfig,
     pub(crate) disk: Disk,
     pub(crate) log: CommitLog,
@@ -89,9 +90,9 @@ pub(crate) struct Health {
     stopped: AtomicBool,
     /// Whether the disk has refused the last write to a consume queue. No queue grows until it takes that one.
     pub dispatch_fails: AtomicBool,
-    /// See [`Shared::set_far_behind`].
+    /// See [`Store::set_far_behind`].
     pub is_far_behind: AtomicBool,
-    /// When [`Shared::count_tail`] last took a step, in monotonic milliseconds.
+    /// When [`Store::count_tail`] last took a step, in monotonic milliseconds.
     pub counted_ms: AtomicU64,
 }
 
@@ -120,7 +121,7 @@ pub(crate) struct Wakes {
     pub checkpoint: Wake,
     pub probe: Wake,
     pub index: Wake,
-    /// Whether the log has grown since the last [`Shared::announce`].
+    /// Whether the log has grown since the last [`Store::announce`].
     pub is_unannounced: AtomicBool,
     /// Whether a consumer has read a queue since the dispatch thread last looked.
     pub is_read: AtomicBool,
@@ -128,9 +129,9 @@ pub(crate) struct Wakes {
     pub is_dispatch_paused: AtomicBool,
 }
 
-impl Shared {
+impl Store {
     /// Opens the files and recovers. No thread runs yet.
-    pub(crate) fn open(mut config: StoreConfig, disk: Disk) -> Result<(Shared, Recovery), StoreError> {
+    pub(crate) fn load(mut config: StoreConfig, disk: Disk) -> Result<(Store, Recovery), StoreError> {
         let entry = queue_entry::SIZE as u64;
         config.consume_queue_file_size = config.consume_queue_file_size.div_ceil(entry).max(1) * entry;
         if config.commit_log_file_size <= MIN_SIZE as u64 + 8 || config.commit_log_file_size > i32::MAX as u64 {
@@ -153,7 +154,7 @@ impl Shared {
         let index = config.index.map(|size| Index::new(root.join("index"), size, disk.clone(), trust));
         let at_stop = QueuesAtStop::take(&root, &disk, &checkpoint::read(&root.join("checkpoint")))?;
         let at_stop = at_stop.filter(|_| !known.unclean);
-        let shared = Shared {
+        let store = Store {
             index,
             recent: Recent::new(),
             log: CommitLog::load(config.commit_log.clone(), config.commit_log_file_size, made_with, disk.clone())?,
@@ -181,27 +182,27 @@ impl Shared {
             disk,
         };
         if found.is_accepted_as_lost() {
-            let log = shared.log.dir.display();
+            let log = store.log.dir.display();
             warn!(%log, "the commit log is taken as it is; what the store had before is lost");
-            host_boot::note_lost_flushed(&root, &shared.disk)?;
+            host_boot::note_lost_flushed(&root, &store.disk)?;
         }
         let mut is_lost = known.lost_flushed;
         if found.is_accepted {
-            shared.take_log_as_it_is(found.carried_over)?;
-        } else if shared.detect_lost_checkpoint()? {
+            store.take_log_as_it_is(found.carried_over)?;
+        } else if store.detect_lost_checkpoint()? {
             (known.lost_unflushed, is_lost) = (true, true);
         }
-        log_folder::keep(&shared.config, &found, &shared.disk)?;
-        *shared.locks.lock() = vec![lock, log_lock];
-        let mut recovery = shared.recover(known)?;
+        log_folder::keep(&store.config, &found, &store.disk)?;
+        *store.locks.lock() = vec![lock, log_lock];
+        let mut recovery = store.recover(known)?;
         recovery.lost_flushed |= is_lost;
-        if shared.config.has_master && !shared.config.replicated {
+        if store.config.has_master && !store.config.replicated {
             // Controllers that the set had earlier, and gets again, may take a slave with a fixed role for in sync.
-            host_boot::note_lost_flushed(&shared.config.root, &shared.disk)?;
+            host_boot::note_lost_flushed(&store.config.root, &store.disk)?;
         } else if !recovery.host_restarted && !recovery.lost_flushed && !recovery.lost_unflushed {
-            shared.losses_reported()?;
+            store.losses_reported()?;
         }
-        Ok((shared, recovery))
+        Ok((store, recovery))
     }
 
     pub(crate) fn is_stopped(&self) -> bool {
@@ -249,12 +250,12 @@ impl Shared {
         host_boot::note_lost_flushed(&self.config.root, &self.disk)
     }
 
-    /// Whether the log ends before what [`Shared::note_loss`] was told.
+    /// Whether the log ends before what [`Store::note_loss`] was told.
     pub fn lacks_lost_bytes(&self) -> bool {
         self.log.max() < self.positions.lost_until.load(Ordering::Acquire)
     }
 
-    /// Takes the note of [`Shared::note_loss`] back if the log is that long again. Call this after copying bytes.
+    /// Takes the note of [`Store::note_loss`] back if the log is that long again. Call this after copying bytes.
     pub fn forget_copied_loss(&self) -> Result<(), StoreError> {
         if self.positions.lost_until.load(Ordering::Acquire) == 0 || self.lacks_lost_bytes() {
             return Ok(());
@@ -331,7 +332,7 @@ impl Shared {
         self.health.failed.get().is_some()
     }
 
-    /// Fails if the store [has failed](Shared::has_failed).
+    /// Fails if the store [has failed](Store::has_failed).
     pub(crate) fn check_usable(&self) -> Result<(), StoreError> {
         self.health.failed.get().map_or(Ok(()), |why| Err(StoreError::Unusable(why.clone())))
     }
