@@ -5,8 +5,8 @@ use crate::connection_state::ConnectionState;
 use anyhow::Context;
 use arc_swap::ArcSwap;
 use auth::{Authorization, Caller, Edit, PlainAcl, PlainAclFiles, Received, Rules, Whitelist};
+use catalog::Settings;
 use messaging::Broker;
-use messaging::catalog::Settings;
 use messaging::config::Config;
 use node::atomic_file::{self, Readers};
 use node::audit::Admission;
@@ -70,7 +70,7 @@ impl AccessControl {
     /// Decides about a client's request. An `Err` is the refusal, which the log has, too.
     pub fn admit(&self, broker: &Broker, connection: &Connection, command: &Frame) -> Result<Admission, Frame> {
         let topic_at = |offset| topic_at(broker, offset);
-        let has_topic = |topic: &str| broker.metadata.settings().topics.get(topic).is_some();
+        let has_topic = |topic: &str| broker.catalog.settings().topics.get(topic).is_some();
         let received = Received {
             command,
             from: connection.source.ip(),
@@ -90,7 +90,7 @@ impl AccessControl {
     pub fn admit_call(&self, broker: &Broker, call: &auth::Call<'_>) -> Result<(), String> {
         let by_account = |it: &Accounts| it.acl.load().admit_call(call).err().map(|it| it.to_string());
         let by_user =
-            |it: &Rules| it.admit_call(&broker.metadata.settings().directory, call).err().map(|it| it.to_string());
+            |it: &Rules| it.admit_call(&broker.catalog.settings().directory, call).err().map(|it| it.to_string());
         let refusal = self.accounts.as_ref().and_then(by_account).or_else(|| self.rules.as_ref().and_then(by_user));
         let Some(why) = refusal else { return Ok(()) };
         REFUSED
@@ -118,11 +118,11 @@ impl AccessControl {
             }
         }
         let Some(rules) = &self.rules else { return Ok(admission) };
-        if !broker.metadata.is_current() {
+        if !broker.catalog.is_current() {
             let why = "service not available now: this replica does not have its set's users yet";
             return Err(Frame::error(response::SERVICE_NOT_AVAILABLE, why));
         }
-        match rules.admit(&broker.metadata.settings().directory, received) {
+        match rules.admit(&broker.catalog.settings().directory, received) {
             Ok(Caller::User(user)) => {
                 tracing::debug!(user = user.name, code, from = %received.from, "admitted");
                 Ok(Admission::Signed)
@@ -144,7 +144,8 @@ pub fn group_with_same_retries(broker: &Broker, group: &str, topic: &str) -> Opt
 
 /// A group without offsets does not count. Any producer can create one, and would lock out the group that pops.
 fn has_consumed(broker: &Broker, group: &str) -> bool {
-    broker.metadata.settings().groups.get(group).is_some() && broker.metadata.offsets().has_group(group)
+    broker.catalog.settings().groups.get(group).is_some()
+        && broker.catalog.read(|progress| progress.offsets().has_group(group))
 }
 
 /// The topic of the stored message at this place, or the one that it waits for: half messages and delayed ones are in

@@ -1,15 +1,17 @@
 //! The background tasks of a broker. They follow its role, remove silent clients, notify consumers, publish and save
 //! consumer offsets, and finish deletions. [`crate::disk::retention`] deletes old files.
 
+use crate::disk::store_format;
 use crate::server::Server;
+use catalog::table_sizes::Watched;
 use ha::{Role, RoleState};
 use messaging::Broker;
-use messaging::catalog::deletions;
-use messaging::catalog::lite_expiry::LiteExpiry;
-use messaging::catalog::metadata::table_sizes::Watched;
+use messaging::settings::deletions;
+use messaging::settings::lite_expiry::LiteExpiry;
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
 use proto::light_queue::is_light;
+use proto::release::JOURNAL_FORMAT;
 use proto::topic::{TIMER_TOPIC, TRACE_TOPIC, group_of, is_system_topic};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,8 +19,8 @@ use std::time::Duration;
 use store::Store;
 use tokio_util::sync::CancellationToken;
 
-/// How often slaves can get new consumer offsets. This is half of the 100 ms that S13 allows them to lag.
-const OFFSETS_PERIOD: Duration = Duration::from_millis(50);
+/// As often as the commit log is flushed with `ASYNC_FLUSH`.
+const JOURNAL_FLUSH_PERIOD: Duration = Duration::from_millis(450);
 /// How often the broker looks for consumer groups whose members wait for a notification.
 const REBALANCE_PERIOD: Duration = Duration::from_millis(50);
 const SECOND: Duration = Duration::from_secs(1);
@@ -76,7 +78,7 @@ pub async fn follow_role(server: Arc<Server>, stop: CancellationToken) {
 
 /// A table's backup lacks the last change, and the slaves now take this replica's tables.
 fn log_forgotten_topics(broker: &Broker) {
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let is_forgotten = |it: &Arc<str>| settings.topics.get(it).is_none() && !is_system_topic(it) && !is_light(it);
     let topics: BTreeSet<_> = broker.store.queues().into_iter().map(|it| it.0).filter(is_forgotten).collect();
     if !topics.is_empty() {
@@ -88,22 +90,18 @@ fn log_forgotten_topics(broker: &Broker) {
 async fn apply_role(server: &Server, state: &RoleState, stop: &CancellationToken) {
     let (broker, epoch) = (&server.broker, state.master_epoch);
     tracing::info!(role = ?state.role, epoch, broker_id = state.broker_id, "serving in this role");
-    if state.role == Role::Master && broker.metadata.is_lost() {
+    if state.role == Role::Master && broker.catalog.is_lost() {
         let why = "elected without topics, groups or offsets: they were damaged here, and no other replica could be \
                    master. Follow `A table is damaged or missing` in docs/RECOVERY.md";
         server.failed.send_replace(Some(why));
         return;
     }
-    if state.role == Role::Master && broker.metadata.is_from_backup() {
+    if state.role == Role::Master && broker.catalog.is_from_backup() {
         log_forgotten_topics(broker);
     }
     if state.role == Role::Master {
         crate::disk::deleted_waiting::warn(broker);
         broker.promote(epoch, stop).await;
-    }
-    if matches!(state.role, Role::Slave { .. }) && broker.config.has_controllers() {
-        // The new master gives out the locks. If this replica led again, its old ones would block the holders.
-        *broker.consumption.locks.lock() = Default::default();
     }
     broker.register_soon();
     // The waiting pulls read again, because another role may answer them differently.
@@ -125,7 +123,7 @@ pub async fn every_second(server: Arc<Server>, stop: CancellationToken) {
         broker.statistics.sample(monotonic_ms(), jiff::Zoned::now().date());
         if second % EXPIRY_PERIOD == 0 {
             server.expire_clients();
-            broker.consumption.locks.lock().expire(monotonic_ms());
+            broker.mastership().inspect(|mastership| mastership.expire_locks());
             broker.consumption.lite_topics.lock().expire(monotonic_ms());
             server.long_answers.lock().expire(monotonic_ms());
             tables.look();
@@ -152,16 +150,36 @@ pub async fn wake_pulls(broker: Arc<Broker>, stop: CancellationToken) {
     }
 }
 
-pub async fn publish_offsets(broker: Arc<Broker>, stop: CancellationToken) {
-    while !stopped(&stop, OFFSETS_PERIOD).await {
-        if broker.serves_groups() {
-            if let Some(pops) = broker.pops() {
-                pops.publish(&broker.metadata);
-            }
-            broker.metadata.publish_offsets();
-            let current = *broker.metadata.versions().borrow();
-            broker.metadata_replication.check_polls(&broker.replication, current);
+pub async fn replicate_progress(broker: Arc<Broker>, stop: CancellationToken) {
+    stop.run_until_cancelled(broker.replicate_progress()).await;
+}
+
+/// Begins the journal of the progress as soon as the cluster's format allows one, and flushes it.
+pub async fn keep_journal(broker: Arc<Broker>, stop: CancellationToken) {
+    let mut format = broker.replication.format_version();
+    loop {
+        if !broker.catalog.has_journal() && *format.borrow_and_update() >= JOURNAL_FORMAT {
+            begin_journal(&broker).await;
         }
+        if !broker.serves_groups() {
+            broker.catalog.seal_locally(broker.store.max_offset());
+        }
+        broker.catalog.flush_journal().await;
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => return,
+            () = tokio::time::sleep(JOURNAL_FLUSH_PERIOD) => {}
+            Ok(()) = format.changed() => {}
+        }
+    }
+}
+
+async fn begin_journal(broker: &Broker) {
+    let root = broker.config.root();
+    // First, because an older release would ignore the journal. After a failure the caller tries again.
+    if let Ok(Ok(())) = node::task::blocking(move || store_format::raise(&root, JOURNAL_FORMAT)).await {
+        broker.catalog.begin_journal().await;
+        save_offsets_now(broker).await;
     }
 }
 
@@ -175,13 +193,13 @@ pub async fn save_offsets(broker: Arc<Broker>, stop: CancellationToken) {
     let period = || Duration::from_millis(broker.live().flush_consumer_offset_interval.max(1));
     while !stopped(&stop, period()).await {
         save_offsets_now(&broker).await;
-        broker.metadata.renew_backups().await;
+        broker.catalog.renew_backups().await;
     }
 }
 
 /// Returns whether the file has the offsets.
 pub async fn save_offsets_now(broker: &Broker) -> bool {
-    broker.metadata.save_offsets(keeps_copies(&broker.store)).await
+    broker.catalog.save_offsets(keeps_copies(&broker.store)).await
 }
 
 pub async fn save_delays(broker: Arc<Broker>, stop: CancellationToken) {
@@ -192,7 +210,7 @@ pub async fn save_delays(broker: Arc<Broker>, stop: CancellationToken) {
 }
 
 pub async fn save_delays_now(broker: &Broker) {
-    broker.metadata.save_delays(flushed(&broker.store)).await;
+    broker.catalog.save_delays(flushed(&broker.store)).await;
 }
 
 /// Finishes the deletions of topics that a request, or the last master, has left. Deletes idle lite topics.

@@ -9,15 +9,13 @@ use crate::remoting::Rpc;
 use crate::server::Server;
 use crate::services;
 use anyhow::Context;
+use catalog::Catalog;
 use ha::{DetachedReplica, HaConfig, Replication, RoleRequests};
-use messaging::catalog::OffsetTable;
-use messaging::catalog::metadata::Metadata;
 use messaging::config::Config;
 use node::access::Access;
 use node::grpc::{Channel, Peer, Service};
 use node::remoting::{Client, ClientOptions, Connection, Connector, Handler, Reply};
 use node::task;
-use parking_lot::MutexGuard;
 use proto::remoting::Frame;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -47,12 +45,12 @@ impl Embedded {
         let Parts { config, store, recovery, replica, connector } = parts;
         let address = config.address(config.listen_port)?;
         let store_host: SocketAddr = address.parse().context("brokerIP1 is an IP address in a simulation")?;
-        let (metadata, writer) = Metadata::load(&config, &config.root())?;
+        let (catalog, writer) = Catalog::load(config.catalog(store.max_offset())?)?;
         task::spawn(writer.always_journaling().run_as_task());
         let client = Client::new(ClientOptions { connector: Some(connector), ..ClientOptions::default() });
-        let ha_config = HaConfig { loss: loss(&recovery, &metadata), ..config.ha(config.listen_port)? };
+        let ha_config = HaConfig { loss: loss(&recovery, &catalog), ..config.ha(config.listen_port)? };
         let (replication, requests) = Replication::detached(ha_config, store.clone(), &client, replica);
-        let parts = messaging::Parts { config, address, store_host, store, replication, metadata };
+        let parts = messaging::Parts { config, address, store_host, store, replication, catalog };
         let server = Server::new(parts, AccessControl::default(), client.clone());
         let rpc = Arc::new(Rpc { server, access: Access::new(None, Vec::new()) });
         for service in services(&rpc, &client, &CancellationToken::new()) {
@@ -93,11 +91,10 @@ impl Embedded {
 
     /// The names of all topics.
     pub fn topics(&self) -> Vec<Arc<str>> {
-        self.rpc.server.broker.metadata.settings().topics.names().cloned().collect()
+        self.rpc.server.broker.catalog.settings().topics.names().cloned().collect()
     }
 
-    /// The consumer offsets, locked.
-    pub fn offsets(&self) -> MutexGuard<'_, OffsetTable> {
-        self.rpc.server.broker.metadata.offsets()
+    pub fn catalog(&self) -> &Catalog {
+        &self.rpc.server.broker.catalog
     }
 }

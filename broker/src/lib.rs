@@ -35,10 +35,10 @@ mod remoting;
 mod server;
 mod wire;
 
+pub use catalog::sync::SyncBody;
 pub use disk::retention::FreeSpace;
 pub use embedded::{Embedded, Parts as EmbeddedParts};
 pub use ha::{Role, RoleState};
-pub use messaging::catalog::metadata::sync_protocol::SyncBody;
 pub use messaging::config::{BrokerRole, Config, ConfigProblem, DLedgerGroup, DLedgerPeer, FlushDiskType};
 
 use crate::access_control::AccessControl;
@@ -50,10 +50,10 @@ use crate::remoting::Rpc;
 use crate::remoting::reply::pass_on;
 use crate::server::Server;
 use anyhow::Context;
+use catalog::{Catalog, Clamped, Progress, missing_tables};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use ha::{HaConfig, Replication};
-use messaging::catalog::metadata::{self, Metadata};
 use messaging::config::address::Addressed;
 use messaging::waiting::{delay, pop, timers, transactions};
 use messaging::{Parts, config, disk_space};
@@ -117,7 +117,7 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     node::ownership::check(&config.root())?;
     store_format::check(&config.root())?;
     let dledger = dledger_store::find(&config)?;
-    metadata::missing_tables::check(&config.root())?;
+    missing_tables::check(&config.root())?;
     let access_control = AccessControl::open(&config)?;
     let tls = node::tls::Tls::new(&config.tls)?;
     // Bind before the store is opened, so that a second broker fails before it touches a file.
@@ -149,14 +149,14 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     };
     listener.while_starting("it asks the master for its settings", check).await?;
     let opening = open(config, dledger, stop.clone());
-    let (config, store, recovery, metadata) = listener.while_starting("it opens its store", opening).await?;
+    let (config, store, recovery, catalog) = listener.while_starting("it opens its store", opening).await?;
     disk_space::capped_levels(&config).chain(disk_space::too_small(&config)).for_each(|it| tracing::warn!("{it}"));
     for cut in &recovery.cut {
         tracing::warn!(cut, "recovery cut the log");
     }
     // Replication ends later than the listener and the registration, so it has a token of its own.
     let inner = CancellationToken::new();
-    let ha_config = HaConfig { loss: loss(&recovery, &metadata), ..config.ha(port)? };
+    let ha_config = HaConfig { loss: loss(&recovery, &catalog), ..config.ha(port)? };
     if config.has_controllers() {
         let (epochs, identity) = (absolute(&ha_config.epoch_file), absolute(&ha_config.identity_file));
         tracing::info!(epochs, identity, "files of this replica");
@@ -165,10 +165,10 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
         // A slave also knows which waiting messages this master had delivered. If this log has lost some of their
         // copies, they have to be delivered again. So the master then keeps its own progress.
         if config.acting_master_enabled() && !recovery.lost_acknowledged() {
-            let progress = sync::take_over_progress(&ha_config, &store, &metadata, &client);
+            let progress = sync::take_over_progress(&ha_config, &store, &catalog, &client);
             listener.while_starting("it asks its slaves for their progress", progress).await;
         }
-        move_back(&store, &metadata, &config.delay_levels());
+        catalog.edit(|progress| move_back(&store, progress, &config.delay_levels()));
     }
     let replication = Replication::start(ha_config, store.clone(), client.clone(), inner.clone());
     let replication = match listener.while_starting("it prepares the replication", replication).await {
@@ -189,7 +189,7 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
         noted.inspect_err(|_| inner.cancel())?;
     }
     let store_host = SocketAddr::new(ip, port);
-    let parts = Parts { config, address: address.clone(), store_host, store: store.clone(), replication, metadata };
+    let parts = Parts { config, address: address.clone(), store_host, store: store.clone(), replication, catalog };
     let server = Server::new(parts, access_control, client);
     let role = server.broker.role.clone();
     let (namesrv_addr, nameservers) = (server.namesrv_addr.clone(), server.namesrv_addr.subscribe());
@@ -257,12 +257,12 @@ async fn open(
     config: Config,
     dledger: Option<PathBuf>,
     stop: CancellationToken,
-) -> anyhow::Result<(Config, StoreThreads, Recovery, Metadata)> {
+) -> anyhow::Result<(Config, StoreThreads, Recovery, Catalog)> {
     // Recovery reads the whole tail of the log.
     tokio::task::spawn_blocking(move || {
         let files = config.store();
         tracing::info!(root = absolute(&files.root), commit_log = absolute(&files.commit_log), "store");
-        let had_tables = dledger.is_none() && metadata::missing_tables::is_batons(&files.root);
+        let had_tables = dledger.is_none() && missing_tables::is_batons(&files.root);
         if let Some(from) = dledger {
             dledger_store::carry_over(&config, &from, &|| stop.is_cancelled())?;
         }
@@ -275,8 +275,8 @@ async fn open(
         store_format::mark(&config.root());
         // Slaves ask for this setting, and need the size that is in force.
         let config = Config { mapped_file_size_commit_log: store.log_file_size(), ..config };
-        let metadata = Metadata::open(&config, &config.root())?;
-        Ok((config, store, recovery, metadata))
+        let catalog = Catalog::open(config.catalog(store.max_offset())?)?;
+        Ok((config, store, recovery, catalog))
     })
     .await?
 }
@@ -289,15 +289,16 @@ fn absolute(path: &Path) -> String {
 /// Moves consumer offsets and delay levels back that are beyond the ends of their queues. Otherwise the next messages
 /// would be skipped. Only a master with a fixed role can do this at its start: another replica may lack the rest of its
 /// queues.
-fn move_back(store: &Store, metadata: &Metadata, levels: &DelayLevels) {
+fn move_back(store: &Store, progress: &mut Progress, levels: &DelayLevels) {
     let ends: BTreeMap<_, _> = store.queue_ends().into_iter().map(|it| ((it.topic, it.queue_id), it.end)).collect();
     let end = |topic: &str, queue_id| ends.get(&(topic.to_owned(), queue_id)).copied().unwrap_or(0);
-    let mut offsets = metadata.offsets();
-    for (queue, id, from, to) in offsets.clamp(u64::MAX, |topic, queue_id, _| end(topic, queue_id)) {
+    for Clamped { key: queue, queue_id: id, from, to } in
+        progress.clamp(u64::MAX, |topic, queue_id, _| end(topic, queue_id))
+    {
         tracing::warn!(queue, id, from, to, "a consumer offset was beyond its queue's end and was moved back");
     }
     for level in 1..=levels.max() {
-        let (from, to) = (offsets.delays().get(level), end(SCHEDULE_TOPIC, level - 1));
+        let (from, to) = (progress.delays().get(level), end(SCHEDULE_TOPIC, level - 1));
         if from > to {
             tracing::warn!(
                 level,
@@ -305,7 +306,7 @@ fn move_back(store: &Store, metadata: &Metadata, levels: &DelayLevels) {
                 to,
                 "more of a delay level was delivered than its queue has; it was moved back"
             );
-            offsets.clamp_delay(level, to);
+            progress.clamp_delay(level, to);
         }
     }
 }
@@ -335,7 +336,8 @@ fn services(rpc: &Arc<Rpc>, client: &Client, stop: &CancellationToken) -> Vec<Bo
         access_control::follow_files(server.access_control.clone(), stop.clone()).boxed(),
         background::follow_role(server.clone(), stop.clone()).boxed(),
         background::notify_consumers(server.clone(), stop.clone()).boxed(),
-        background::publish_offsets(broker.clone(), stop.clone()).boxed(),
+        background::replicate_progress(broker.clone(), stop.clone()).boxed(),
+        background::keep_journal(broker.clone(), stop.clone()).boxed(),
         background::save_offsets(broker.clone(), stop.clone()).boxed(),
         background::save_delays(broker.clone(), stop.clone()).boxed(),
         background::finish_deletions(broker.clone(), stop.clone()).boxed(),
@@ -415,7 +417,7 @@ async fn run(
     }
     broker.standing.stopping.store(true, Ordering::Release);
     registration.await.context("the registration task")?;
-    broker.publish_all_pops();
+    broker.mastership().inspect(|mastership| _ = mastership.publish());
     broker.replication.shutdown().await;
     inner.cancel();
     for tasks in [&mut listening, &mut tasks] {
@@ -425,7 +427,7 @@ async fn run(
     }
     background::save_offsets_now(broker).await;
     background::save_delays_now(broker).await;
-    broker.metadata.renew_backups().await;
+    broker.catalog.renew_backups().await;
     tokio::task::spawn_blocking(move || store.shutdown()).await??;
     tracing::info!("stopped");
     failed.map_or(Ok(()), |why| Err(anyhow::anyhow!(why)))

@@ -10,7 +10,7 @@ use crate::peers::other_brokers::OtherBrokers;
 use crate::peers::routes::Routes;
 use crate::peers::topology::Topology;
 use crate::wire::BROKER_SET;
-use messaging::catalog::Settings;
+use catalog::Settings;
 use messaging::clients::rebalances::Rebalances;
 use messaging::clients::{self, ConnectionId, Consumers};
 use messaging::counters::metrics::Metrics;
@@ -191,8 +191,7 @@ impl Server {
     pub fn connection_closed(&self, id: ConnectionId) {
         let slaves: Vec<_> = self.slaves.lock().extract_if(.., |_, it| it.id == id).collect();
         for (slave, _) in slaves {
-            let Broker { metadata, metadata_replication, replication, .. } = &*self.broker;
-            metadata_replication.forget(replication, slave, *metadata.versions().borrow());
+            self.broker.mastership().inspect(|mastership| mastership.tables.on_disconnected(slave));
         }
         if self.links.open.lock().remove(&id).is_some() {
             let changed = self.broker.clients.lock().connection_closed(id);
@@ -228,7 +227,7 @@ impl Server {
     /// Sends NOTIFY_CONSUMER_IDS_CHANGED (40) to the consumers of a group, unless the group does not want it. A
     /// consumer whose push queue is full gets none, and looks again by itself every 20 s.
     fn notify_consumers(&self, group: &str) {
-        if self.broker.metadata.settings().groups.get(group).is_some_and(|it| !it.notify_consumer_ids_changed_enable) {
+        if self.broker.catalog.settings().groups.get(group).is_some_and(|it| !it.notify_consumer_ids_changed_enable) {
             return;
         }
         let members = self.broker.clients.lock().members(group);

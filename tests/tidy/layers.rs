@@ -1,6 +1,6 @@
 //! Checks that each crate depends only on crates to its left:
-//! `proto ← node ← controller | namesrv | store ← ha ← messaging ← broker | client ← admin ← bin`, and
-//! `node ← auth ← messaging`.
+//! `proto ← node ← controller | namesrv | store ← ha ← catalog ← messaging ← broker | client ← admin ← bin`, and
+//! `node ← auth ← catalog`.
 
 use crate::{assert_none, files, name, read, root};
 use std::collections::BTreeMap;
@@ -17,10 +17,11 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("namesrv", &["proto", "auth", "node"]),
     ("store", &["proto", "node"]),
     ("ha", &["proto", "node", "store"]),
-    ("messaging", &["proto", "auth", "node", "store", "ha"]),
+    ("catalog", &["proto", "auth", "node", "store", "ha"]),
+    ("messaging", &["proto", "auth", "node", "store", "ha", "catalog"]),
     ("forwarding", &["proto", "node"]),
     ("proxy", &["proto", "node", "forwarding"]),
-    ("broker", &["proto", "auth", "node", "store", "ha", "messaging", "forwarding"]),
+    ("broker", &["proto", "auth", "node", "store", "ha", "catalog", "messaging", "forwarding"]),
     ("client", &["proto", "node"]),
     ("admin", &["proto", "node", "client"]),
     (
@@ -141,10 +142,14 @@ fn pure_files_touch_no_outside_world() {
         "broker/messaging/src/consume/pull_decision",
         "broker/messaging/src/filter",
         "broker/messaging/src/consume/lite_topics",
-        "broker/messaging/src/catalog/attributes",
+        "broker/catalog/src/entries",
+        "broker/catalog/src/follower",
+        "broker/catalog/src/leader",
+        "broker/catalog/src/ledger",
+        "broker/catalog/src/progress",
+        "broker/catalog/src/settings/attributes",
         "broker/messaging/src/waiting/pop/checkpoints",
         "broker/messaging/src/waiting/pop/message",
-        "broker/messaging/src/waiting/pop/progress",
         "broker/messaging/src/waiting/pop/queue",
         "broker/messaging/src/waiting/pop/table",
         "broker/messaging/src/waiting/transactions/open",

@@ -439,6 +439,11 @@ impl Replication {
         self.shared.epochs.current().last_epoch()
     }
 
+    /// Waits until [`Replication::log_epoch`] is at least `epoch`.
+    pub async fn log_epoch_reached(&self, epoch: Epoch) {
+        self.shared.epochs.reached(epoch).await;
+    }
+
     pub fn status(&self) -> HaStatus {
         let status = (**self.shared.status.load()).clone();
         HaStatus { master_max_offset: self.shared.store.max_offset(), ..status }

@@ -1,7 +1,5 @@
 //! The state that all operations share, and what this replica may do in its role.
 
-use crate::catalog::metadata::Metadata;
-use crate::catalog::metadata::replication::MetadataReplication;
 use crate::clients::ClientTable;
 use crate::config::Config;
 use crate::consume::state::Consumption;
@@ -14,6 +12,7 @@ use crate::quotas::Quotas;
 use crate::waiting::pop::pops::HeldPops;
 use crate::waiting::state::Waiting;
 use arc_swap::ArcSwap;
+use catalog::Catalog;
 use ha::{Replication, Role, RoleState};
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
@@ -48,8 +47,7 @@ pub struct Broker {
     pub replication: Arc<Replication>,
     pub role: watch::Receiver<RoleState>,
     pub standing: Standing,
-    pub metadata: Metadata,
-    pub metadata_replication: MetadataReplication,
+    pub catalog: Arc<Catalog>,
     /// Held while the messages of removed topics are deleted.
     pub(crate) deleting: tokio::sync::Mutex<()>,
     pub clients: Arc<Mutex<ClientTable>>,
@@ -69,12 +67,12 @@ pub struct Parts {
     pub store_host: SocketAddr,
     pub store: Arc<Store>,
     pub replication: Arc<Replication>,
-    pub metadata: Metadata,
+    pub catalog: Catalog,
 }
 
 impl Broker {
     pub fn new(parts: Parts, metrics: Metrics, links: Arc<dyn ClientLinks>, peers: Box<dyn Peers>) -> Arc<Broker> {
-        let Parts { config, address, store_host, store, replication, metadata } = parts;
+        let Parts { config, address, store_host, store, replication, catalog } = parts;
         replication.limit_copying(config.copy_limit());
         Arc::new(Broker {
             role: replication.state(),
@@ -87,8 +85,7 @@ impl Broker {
             store_host,
             store,
             replication,
-            metadata,
-            metadata_replication: MetadataReplication::default(),
+            catalog: Arc::new(catalog),
             deleting: tokio::sync::Mutex::default(),
             clients: Arc::default(),
             consumption: Consumption::default(),
@@ -194,7 +191,7 @@ impl Broker {
     /// Fails while this replica has lost its tables, and no master has replaced them.
     pub fn check_tables(&self) -> Result<(), OperationError> {
         let why = "this replica has lost its topics, groups or offsets, and waits for those of a master";
-        if self.metadata.is_lost() { Err(OperationError::Unavailable(why.into())) } else { Ok(()) }
+        if self.catalog.is_lost() { Err(OperationError::Unavailable(why.into())) } else { Ok(()) }
     }
 
     /// The record at a position of the log, for what waits there. `None` if there is none, or if no replica has it any
@@ -222,7 +219,7 @@ impl Broker {
         if light_queue::is_light(topic) && self.config.serves_light_queues() {
             return self.store.queue_bounds(topic, queue_id).is_some();
         }
-        let settings = self.metadata.settings();
+        let settings = self.catalog.settings();
         let Some(config) = settings.topics.config(topic) else { return false };
         let queues = 0..config.read_queue_nums.max(config.write_queue_nums);
         queues.contains(&queue_id) || self.store.queue_bounds(topic, queue_id).is_some()

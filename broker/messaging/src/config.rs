@@ -148,6 +148,10 @@ pub struct Config {
     pub in_sync_replicas: Option<usize>,
     /// In controller mode the master refuses writes while the SyncStateSet has fewer members.
     pub min_in_sync_replicas: usize,
+    /// In a strict set with controllers, a pop, its acknowledgement, a change of its invisible time, a commit and a
+    /// queue lock are answered only when every in-sync replica has stored them. It needs format version 4. With `false`
+    /// they save that round trip, and a failover forgets those of the last 100 ms, and all locks.
+    pub wait_for_consumer_state: bool,
     /// `SYNC_FLUSH` acknowledges a message only when it is on disk. `ASYNC_FLUSH` writes it to disk within half a
     /// second.
     pub flush_disk_type: FlushDiskType,

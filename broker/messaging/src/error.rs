@@ -1,15 +1,14 @@
 //! Why an operation is refused. Each front end maps these to its own codes.
 
-use crate::catalog::metadata::MetadataError;
-use crate::catalog::metadata::replication::NotReplicated;
 use crate::consume::lite_topics::TooManyLiteTopics;
+use catalog::{CatalogError, NotReplicated};
 use ha::TooFewInSync;
 use store::StoreError;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
     #[error(transparent)]
-    Metadata(#[from] MetadataError),
+    Catalog(#[from] CatalogError),
     #[error(transparent)]
     NotReplicated(#[from] NotReplicated),
     /// Nothing was changed.
@@ -79,16 +78,22 @@ impl From<TooManyLiteTopics> for OperationError {
     }
 }
 
+impl From<NotReplicated> for OperationError {
+    fn from(error: NotReplicated) -> OperationError {
+        ChangeError::from(error).into()
+    }
+}
+
 impl From<ChangeError> for OperationError {
     fn from(error: ChangeError) -> OperationError {
         let why = error.to_string();
         match error {
-            ChangeError::Metadata(MetadataError::NotMaster) | ChangeError::NotReplicated(NotReplicated::Deposed) => {
+            ChangeError::Catalog(CatalogError::NotMaster) | ChangeError::NotReplicated(NotReplicated::Deposed) => {
                 OperationError::NotMaster(why)
             }
-            ChangeError::Metadata(MetadataError::Stopped) => OperationError::Unavailable(why),
-            ChangeError::Metadata(
-                MetadataError::NotWritten(_) | MetadataError::BeingDeleted(_) | MetadataError::OtherVersion,
+            ChangeError::Catalog(CatalogError::Stopped) => OperationError::Unavailable(why),
+            ChangeError::Catalog(
+                CatalogError::NotWritten(_) | CatalogError::BeingDeleted(_) | CatalogError::OtherVersion,
             )
             | ChangeError::NotReplicated(NotReplicated::ReplicaBehind(_) | NotReplicated::TooFew(_))
             | ChangeError::TooFew(_) => OperationError::Failed(why),

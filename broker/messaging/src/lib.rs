@@ -13,8 +13,7 @@
 //! - `mastership`, `promotion` own what only a master has (pops, timers, transactions), and go on where the last one
 //!   stopped (S13).
 //! - `waiting` delivers messages that wait. `hand_over` passes its progress on in a planned change (S10).
-//! - `catalog` holds topics, groups, users and offsets, writes them to disk (`metadata`), passes on only what has
-//!   changed (`delta`), and deletes topics (`deletions`).
+//! - `settings` changes topics, groups and users, and deletes topics. The crate `catalog` owns all tables.
 //! - `clients` knows the connected producers and consumers, and their subscriptions.
 //! - `filter` evaluates tags and SQL92 expressions.
 //! - `quotas` limits what small requests can make the broker do.
@@ -23,7 +22,6 @@
 
 mod append;
 pub mod broker;
-pub mod catalog;
 pub mod clients;
 pub mod config;
 pub mod consume;
@@ -31,7 +29,6 @@ pub mod counters;
 pub mod disk_space;
 pub mod error;
 pub mod filter;
-pub mod json_file;
 mod limit;
 pub mod links;
 mod mastership;
@@ -39,8 +36,8 @@ pub mod operation;
 pub mod produce;
 mod promotion;
 pub mod quotas;
+pub mod settings;
 pub mod waiting;
 
 pub use broker::{Broker, Parts};
-pub use limit::use_small_limits;
 pub use mastership::Mastership;

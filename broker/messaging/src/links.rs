@@ -1,8 +1,8 @@
 //! How this crate reaches other processes. The front end implements both traits.
 
-use crate::catalog::Settings;
 use crate::clients::ConnectionId;
 use crate::config::Config;
+use catalog::Settings;
 use futures_util::future::BoxFuture;
 use proto::body::SubscriptionGroupConfig;
 use proto::header::{CheckTransactionStateRequest, NotifyUnsubscribeLiteRequest, UpdateConsumerOffsetRequest};

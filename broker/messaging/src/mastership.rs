@@ -4,14 +4,16 @@ use crate::waiting::pop::pops::Pops;
 use crate::waiting::timers::schedule::Schedule;
 use crate::waiting::transactions::claims::Transactions;
 use arc_swap::ArcSwapOption;
+use catalog::Leadership;
+use catalog::sync::SyncVersion;
 use parking_lot::Mutex;
 use proto::{Epoch, Offset};
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use tokio::sync::watch;
 
 /// One uninterrupted time as master. It may be over while somebody holds it, so `WritePermit` and the store's gate are
 /// the fence. But a late holder changes nothing of the next mastership.
-#[derive(Default)]
 pub struct Mastership {
     /// With fixed roles all masterships have the same one.
     pub(crate) epoch: Epoch,
@@ -19,10 +21,25 @@ pub struct Mastership {
     pub(crate) log_end: Offset,
     /// Wall clock in ms.
     pub(crate) began_ms: i64,
+    pub tables: Arc<Leadership>,
     /// `None` until the queues have caught up with the log.
     pub(crate) pops: ArcSwapOption<Pops>,
     pub(crate) schedule: Mutex<Schedule>,
     pub transactions: Transactions,
+}
+
+impl Mastership {
+    /// Lets the slaves have all progress so far, and returns its version.
+    pub fn publish(&self) -> SyncVersion {
+        self.record_pops();
+        self.tables.publish()
+    }
+
+    pub(crate) fn record_pops(&self) {
+        if let Some(pops) = &*self.pops.load() {
+            pops.record();
+        }
+    }
 }
 
 /// Where this replica stands in its set.

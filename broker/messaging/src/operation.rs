@@ -2,6 +2,7 @@
 
 use crate::clients::ConnectionId;
 use crate::error::OperationError;
+use catalog::Leadership;
 use futures_util::future::BoxFuture;
 use std::net::IpAddr;
 use tokio::sync::Notify;
@@ -31,6 +32,17 @@ pub enum Eventual<T> {
 impl<T> Eventual<T> {
     pub(crate) fn later(answer: impl Future<Output = Result<T, OperationError>> + Send + 'static) -> Outcome<T> {
         Ok(Eventual::Pending(Box::pin(answer)))
+    }
+
+    /// Answers once no successor can forget what the operation has changed or seen in the tables (S13).
+    pub(crate) fn confirmed(tables: &Leadership, value: T) -> Eventual<T>
+    where
+        T: Send + 'static,
+    {
+        match tables.confirmation() {
+            None => Eventual::Ready(value),
+            Some(confirmation) => Eventual::Pending(Box::pin(async move { Ok(confirmation.await.map(|()| value)?) })),
+        }
     }
 
     pub async fn wait(self) -> Result<T, OperationError> {

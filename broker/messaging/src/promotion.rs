@@ -2,6 +2,7 @@
 
 use crate::broker::Broker;
 use crate::mastership::Mastership;
+use catalog::{Clamped, Leadership, LeadershipOptions, Progress};
 use ha::Role;
 use node::clock::wall_ms;
 use proto::Epoch;
@@ -27,10 +28,45 @@ impl Broker {
             }
             if let Some(ended) = &known {
                 ended.transactions.close();
+                ended.tables.end();
             }
-            let (log_end, began_ms) = (self.store.max_offset(), wall_ms());
-            let begun = epoch.map(|epoch| Arc::new(Mastership { epoch, log_end, began_ms, ..Mastership::default() }));
-            self.standing.mastership.compare_and_swap(&known, begun);
+            self.standing.mastership.compare_and_swap(&known, epoch.map(|epoch| self.begin_mastership(epoch)));
+        }
+    }
+
+    fn begin_mastership(&self, epoch: Epoch) -> Arc<Mastership> {
+        let options = LeadershipOptions {
+            epoch,
+            confirms_updates: self.config.confirms_consumer_state(),
+            member_timeout: self.config.ha_max_time_slave_not_catchup,
+        };
+        let tables = Leadership::begin(self.catalog.clone(), self.replication.clone(), self.store.clone(), options);
+        Arc::new(Mastership {
+            epoch,
+            log_end: self.store.max_offset(),
+            began_ms: wall_ms(),
+            tables: Arc::new(tables),
+            pops: Default::default(),
+            schedule: Default::default(),
+            transactions: Default::default(),
+        })
+    }
+
+    /// Passes the progress of each mastership on to its slaves. Runs until the caller drops this future.
+    pub async fn replicate_progress(&self) {
+        let mut role = self.role.clone();
+        // An acting slave's mastership begins and ends without a change of its role.
+        let mut may_have_changed = async || _ = tokio::time::timeout(self.idle_pause(), role.changed()).await;
+        loop {
+            let Some(mastership) = self.mastership() else {
+                may_have_changed().await;
+                continue;
+            };
+            tokio::select! {
+                biased;
+                () = async { while self.lasts(&mastership) { may_have_changed().await } } => {}
+                () = mastership.tables.run(|| mastership.record_pops()) => {}
+            }
         }
     }
 
@@ -42,7 +78,7 @@ impl Broker {
         (is_master || self.is_acting_master()).then_some(epoch)
     }
 
-    pub(crate) fn lasts(&self, mastership: &Arc<Mastership>) -> bool {
+    pub fn lasts(&self, mastership: &Arc<Mastership>) -> bool {
         self.mastership().is_some_and(|it| Arc::ptr_eq(&it, mastership))
     }
 
@@ -54,10 +90,10 @@ impl Broker {
     /// Takes the tables over. Pops are served once the queues have caught up; sends do not wait for that.
     pub async fn promote(self: &Arc<Self>, epoch: Epoch, stop: &CancellationToken) {
         let Some(mastership) = self.mastership().filter(|it| it.epoch == epoch) else { return };
-        let offset_sequence = self.metadata.offsets().sequence();
+        let revision = self.catalog.read(Progress::revision);
         // Fails only when the broker is stopping.
-        let _ = self.metadata.become_master(epoch).await;
-        node::task::spawn(catch_up(self.clone(), mastership, offset_sequence, stop.clone()));
+        let _ = self.catalog.become_master(epoch).await;
+        node::task::spawn(catch_up(self.clone(), mastership, revision, stop.clone()));
     }
 
     /// When this master began to accept writes: wall clock in ms. `None` unless this replica is the master.
@@ -72,7 +108,7 @@ impl Broker {
     }
 
     /// S13: moves consumer offsets back that are beyond what their queue had at the promotion. [`Broker::commit`]
-    /// checks those that were committed since, after the sequence number `until`.
+    /// checks those that were committed since, after the revision `until`.
     fn clamp_offsets(&self, until: u64) {
         let limit = |topic: &str, queue_id, offset: i64| {
             let (_, end) = self.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
@@ -80,7 +116,7 @@ impl Broker {
             if offset > end { own.min(self.store.corrected(topic, queue_id)) } else { own }
         };
         // The limits come from the queues' files. Read these for a copy, because all pulls wait for the table's lock.
-        let (mut copy, lowered) = (self.metadata.offsets().clone(), RefCell::new(BTreeMap::new()));
+        let (mut copy, lowered) = (self.catalog.read(Progress::clone), RefCell::new(BTreeMap::new()));
         copy.clamp(until, |topic, queue_id, offset| {
             let to = limit(topic, queue_id, offset);
             if to < offset {
@@ -95,8 +131,8 @@ impl Broker {
         let limit = |topic: &str, queue_id: i32, offset: i64| {
             lowered.get(&(topic.to_owned(), queue_id, offset)).copied().unwrap_or(offset)
         };
-        let clamped = self.metadata.offsets().clamp(until, limit);
-        for (queue, id, from, to) in clamped {
+        let clamped = self.catalog.edit(|progress| progress.clamp(until, limit));
+        for Clamped { key: queue, queue_id: id, from, to } in clamped {
             tracing::warn!(queue, id, from, to, "a consumer offset was beyond its queue's end and was moved back");
         }
     }
@@ -135,10 +171,10 @@ impl Broker {
 
 /// Waits until the queues of a new master are complete, then moves back the offsets beyond their ends. A new master
 /// dispatches the end of its log only when its slaves have it.
-async fn catch_up(broker: Arc<Broker>, mastership: Arc<Mastership>, offset_sequence: u64, stop: CancellationToken) {
+async fn catch_up(broker: Arc<Broker>, mastership: Arc<Mastership>, revision: u64, stop: CancellationToken) {
     while broker.lasts(&mastership) {
         if broker.store.dispatched_offset() >= mastership.log_end {
-            broker.clamp_offsets(offset_sequence);
+            broker.clamp_offsets(revision);
             broker.load_pops(&mastership);
             return broker.consumption.long_polling.wake_all();
         }

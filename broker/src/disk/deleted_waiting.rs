@@ -25,14 +25,13 @@ pub fn warn(broker: &Broker) {
 
 /// How many entries lie between the set's progress and the beginnings of this replica's queues.
 fn count(broker: &Broker) -> i64 {
-    let mut progress = Vec::new();
-    {
-        let offsets = broker.metadata.offsets();
-        progress.push((TIMER_TOPIC, 0, offsets.delays().timers().first_open));
-        progress.push((TRANS_HALF_TOPIC, 0, offsets.get(TRANSACTION_GROUP, TRANS_HALF_TOPIC, 0)));
-        let levels = 1..=broker.waiting.delay_levels.max();
-        progress.extend(levels.map(|it| (SCHEDULE_TOPIC, it - 1, Some(offsets.delays().get(it)))));
-    }
+    let catalog = &broker.catalog;
+    let mut progress = vec![
+        (TIMER_TOPIC, 0, catalog.timers(|timers| timers.first_open)),
+        (TRANS_HALF_TOPIC, 0, catalog.offset(TRANSACTION_GROUP, TRANS_HALF_TOPIC, 0)),
+    ];
+    let levels = 1..=broker.waiting.delay_levels.max();
+    progress.extend(levels.map(|level| (SCHEDULE_TOPIC, level - 1, Some(catalog.delay_offset(level)))));
     let lacking =
         |(topic, queue_id, at): (_, _, Option<i64>)| Some(broker.store.queue_bounds(topic, queue_id)?.0 - at?);
     progress.into_iter().filter_map(lacking).filter(|it| *it > 0).sum()

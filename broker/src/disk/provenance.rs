@@ -3,11 +3,12 @@
 //! The store's lock keeps another broker out only while the owner runs.
 
 use crate::background::stopped;
-use messaging::catalog::metadata::Metadata;
-use messaging::catalog::metadata::missing_tables::{self, MissingTables};
+use catalog::Catalog;
+use catalog::json_file;
+use catalog::missing_tables::{self, MissingTables};
+use messaging::Broker;
 use messaging::config::Config;
 use messaging::config::address::host_name;
-use messaging::{Broker, json_file};
 use std::sync::Arc;
 use std::time::Duration;
 use store::Recovery;
@@ -47,10 +48,10 @@ impl Provenance {
 }
 
 /// What the start has found out about this replica's acknowledged messages and changes (S7, S13).
-pub fn loss(recovery: &Recovery, metadata: &Metadata) -> ha::Loss {
+pub fn loss(recovery: &Recovery, catalog: &Catalog) -> ha::Loss {
     match recovery {
         Recovery { lost_flushed: true, .. } => ha::Loss::Certain,
-        _ if metadata.is_lost() || metadata.is_from_backup() => ha::Loss::Tables,
+        _ if catalog.is_lost() || catalog.is_from_backup() => ha::Loss::Tables,
         Recovery { lost_unflushed: true, .. } => ha::Loss::Possible,
         _ => ha::Loss::None,
     }

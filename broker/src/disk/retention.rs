@@ -246,9 +246,9 @@ pub fn clean(
     if removed > 0 {
         forget_expired_lite_topics(broker);
     }
-    let mut used = broker.metadata.offsets().topics();
+    let mut used = broker.catalog.read(|progress| progress.offsets().topics());
     used.append(&mut broker.clients.lock().subscribed_topics());
-    let is_used = |topic: &str| used.contains(topic) || broker.metadata.settings().topics.get(topic).is_some();
+    let is_used = |topic: &str| used.contains(topic) || broker.catalog.settings().topics.get(topic).is_some();
     // A replica that is still copying cannot tell its master's live light queues from the expired ones.
     let light_queues = broker.config.max_lmq_consume_queue_num.saturating_mul(if broker.is_master() { 1 } else { 4 });
     broker.store.forget_topics(&is_used, light_queues)?;
@@ -263,14 +263,14 @@ fn forget_expired_lite_topics(broker: &Broker) {
         return;
     }
     let (settings, read) =
-        (broker.metadata.settings().clone(), broker.consumption.lite_topics.lock().all_queues(monotonic_ms()));
+        (broker.catalog.settings().clone(), broker.consumption.lite_topics.lock().all_queues(monotonic_ms()));
     let is_empty = |queue: &str| broker.store.queue_bounds(queue, light_queue::QUEUE_ID).is_none_or(|it| it.0 >= it.1);
-    let mut expired = broker.metadata.offsets().topics();
+    let mut expired = broker.catalog.read(|progress| progress.offsets().topics());
     expired.retain(|it| light_queue::is_light(it) && !read.contains(it.as_str()) && is_empty(it));
     if !expired.is_empty() {
         let parent = |group: &str| settings.groups.get(group)?.attributes.get(BOUND_TO);
         let pops = |queue: &str, group: &str| parent(group).is_some_and(|it| light_queue::is_of_parent(queue, it));
-        broker.metadata.offsets().remove(|queue, group| expired.contains(queue) && pops(queue, group));
+        broker.catalog.edit(|progress| progress.remove(|queue, group| expired.contains(queue) && pops(queue, group)));
     }
 }
 

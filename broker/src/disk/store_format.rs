@@ -3,7 +3,7 @@
 //! RocketMQ's stores have no such file, nor do those of formats 1 and 2.
 
 use anyhow::Context;
-use messaging::json_file::{self, FileError};
+use catalog::json_file::{self, FileError};
 use proto::release::{FormatVersion, Release};
 use std::io::ErrorKind;
 use std::path::Path;

@@ -80,7 +80,7 @@ impl Arrival {
             return Err(Code::ClientIdRequired.because(format!("the header {CLIENT_ID} needs 1 to {LONGEST_ID} bytes")));
         }
         // Older tables may lack a user, or the order of a group. A slave without its master gets no newer ones.
-        while !broker.metadata.is_current() && (broker.config.has_users() || !broker.is_slave_without_master()) {
+        while !broker.catalog.is_current() && (broker.config.has_users() || !broker.is_slave_without_master()) {
             tokio::time::sleep(TABLES_INTERVAL).await;
         }
         let mut user = String::new();

@@ -10,7 +10,7 @@ use crate::server::Server;
 use crate::wire::BROKER_SET;
 use futures_util::future::join_all;
 use messaging::Broker;
-use messaging::catalog::on_demand::strictest;
+use messaging::settings::on_demand::strictest;
 use node::clock::monotonic_ms;
 use node::remoting::{Client, Connection};
 use parking_lot::Mutex;
@@ -151,7 +151,7 @@ impl Cluster {
             return Ok(None);
         }
         if set == self.own_set() {
-            return Ok(self.broker().metadata.settings().topics.config(topic).and_then(of));
+            return Ok(self.broker().catalog.settings().topics.config(topic).and_then(of));
         }
         let header = GetTopicConfigRequest { topic: topic.to_owned() };
         let question = Frame::request(request::GET_TOPIC_CONFIG).with_header(&header);
@@ -184,7 +184,7 @@ impl Cluster {
 
     async fn group_in(&self, target: Target<'_>, name: &str) -> Result<Option<Arc<SubscriptionGroupConfig>>, Status> {
         if target.set == self.own_set() {
-            return Ok(self.broker().metadata.settings().groups.get(name).cloned());
+            return Ok(self.broker().catalog.settings().groups.get(name).cloned());
         }
         let header = GetSubscriptionGroupConfigRequest { group: name.to_owned() };
         let question = Frame::request(request::GET_SUBSCRIPTIONGROUP_CONFIG).with_header(&header);

@@ -165,7 +165,7 @@ fn places_without_group<'a>(
 ) -> Vec<Place<'a>> {
     let cluster = &session.cluster;
     let broker = cluster.broker();
-    let is_stored_once = match broker.metadata.settings().topics.config(topic) {
+    let is_stored_once = match broker.catalog.settings().topics.config(topic) {
         Some(config) => deduplication::applies(broker, config),
         None => broker.live().deduplicate_sends,
     };

@@ -147,7 +147,7 @@ pub async fn receive(arrival: Arrival, mut request: v2::ReceiveMessageRequest) -
 
 /// RocketMQ takes the order from the group alone, which surprises those who have only given the topic its type.
 fn warn_if_order_is_expected(session: &Session, topic: &str, group: &str) {
-    let settings = session.cluster.broker().metadata.settings();
+    let settings = session.cluster.broker().catalog.settings();
     let kind = settings.topics.config(topic).and_then(|config| config.attributes.get("message.type"));
     if kind.is_some_and(|kind| kind == "FIFO") {
         UNORDERED.log(|suppressed| {

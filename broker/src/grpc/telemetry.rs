@@ -179,7 +179,7 @@ pub async fn terminate(arrival: Arrival, _: v2::NotifyClientTerminationRequest) 
     let session = arrival.admit(UNREGISTER_CLIENT, &[]).await?;
     session.lite.lock().take();
     let group = session.roles.borrow().group.clone().unwrap_or_default();
-    let settings = session.cluster.broker().metadata.settings().groups.get(&group).cloned();
+    let settings = session.cluster.broker().catalog.settings().groups.get(&group).cloned();
     if let Some(topic) = settings.and_then(|it| it.attributes.get(BOUND_TO).cloned()) {
         let (action, client_id) = (LiteAction::CompleteRemove, session.id.clone());
         let none = LiteSubscription { action, client_id, group, topic, ..Default::default() };

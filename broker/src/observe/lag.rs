@@ -56,7 +56,7 @@ pub(super) fn write_gauges(gauges: &mut Gauges, broker: &Broker) {
 
 fn all(broker: &Broker) -> Vec<Lag> {
     // Copy the table, so that commits do not wait while the queues are read.
-    let table = broker.metadata.offsets().newer_than(None);
+    let table = broker.catalog.read(|progress| progress.offsets().all());
     let now = wall_ms();
     let mut all = Vec::with_capacity(table.len());
     for key in table.keys() {

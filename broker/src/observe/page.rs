@@ -2,8 +2,8 @@
 
 use super::lag;
 use crate::server::Server;
+use catalog::table_sizes;
 use ha::Role;
-use messaging::catalog::metadata::table_sizes;
 use messaging::counters::metrics::labels;
 use messaging::{Broker, disk_space};
 use node::clock::wall_ms;
@@ -22,7 +22,7 @@ pub(crate) fn answer(server: &Server) -> (Headers, String) {
     let mut gauges = Gauges::new(&server.metrics.constant);
     roles(&mut gauges, broker);
     storage(&mut gauges, broker);
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let ((producers, consumers), conflicts) = {
         let clients = broker.clients.lock();
         (clients.count(), clients.conflicts())
@@ -75,7 +75,7 @@ pub(crate) fn answer(server: &Server) -> (Headers, String) {
 fn waiting(broker: &Broker) -> Vec<(Labels, f64)> {
     let of = |level: i32| {
         let (_, end) = broker.store.queue_bounds(SCHEDULE_TOPIC, level - 1)?;
-        let left = end - broker.metadata.offsets().delays().get(level);
+        let left = end - broker.catalog.delay_offset(level);
         Some((vec![("level", level.to_string())], left.max(0) as f64))
     };
     (1..=broker.waiting.delay_levels.max()).filter_map(of).collect()
@@ -83,8 +83,7 @@ fn waiting(broker: &Broker) -> Vec<(Labels, f64)> {
 
 /// The number of waiting timers for each topic.
 fn timers(broker: &Broker) -> Vec<(Labels, f64)> {
-    let offsets = broker.metadata.offsets();
-    offsets.delays().timers().waiting.iter().map(|(topic, count)| (labels(topic), *count as f64)).collect()
+    broker.catalog.timers(|timers| timers.waiting.iter().map(|(topic, count)| (labels(topic), *count as f64)).collect())
 }
 
 fn roles(gauges: &mut Gauges, broker: &Broker) {

@@ -56,7 +56,7 @@ fn status(server: &Server) -> serde_json::Value {
         Role::Slave { master } => ("slave", Some(master.address.clone())),
     };
     let replication = broker.replication.status();
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let ((producers, consumers), consumer_conflicts) = {
         let clients = broker.clients.lock();
         (clients.count(), clients.conflicts())

@@ -40,7 +40,7 @@ pub async fn run(broker: Arc<Broker>, stop: CancellationToken) {
 /// Begins to act for the master. Loads which messages consumers have popped.
 fn begin(broker: &Broker) {
     let advice = match broker.config.enable_remote_escape {
-        true if broker.metadata.is_lost() => "messages that are due wait for it, because this slave has lost tables",
+        true if broker.catalog.is_lost() => "messages that are due wait for it, because this slave has lost tables",
         true => "messages that are due go to other masters",
         false => "messages that are due wait for it; `enableRemoteEscape=true` passes them on to other masters",
     };

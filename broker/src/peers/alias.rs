@@ -6,8 +6,8 @@
 
 use crate::connection_state::ConnectionState;
 use crate::server::Server;
+use catalog::topics::TopicTable;
 use ha::Role;
-use messaging::catalog::topics::TopicTable;
 use messaging::config::Config;
 use node::remoting::Connection;
 use proto::body::TopicConfig;
@@ -24,7 +24,7 @@ use std::time::Duration;
 pub(crate) fn resolve(server: &Server, header: &mut SendMessageRequest) {
     let own = &server.broker.config.broker_name;
     if let Some(id) = header.broker_name.as_deref().and_then(|it| number_of(own, it)) {
-        let queues = server.broker.metadata.settings().topics.config(&header.topic).map_or(0, |it| it.write_queue_nums);
+        let queues = server.broker.catalog.settings().topics.config(&header.topic).map_or(0, |it| it.write_queue_nums);
         header.queue_id = queue(id, queues);
         header.broker_name = Some(own.clone());
         server.metrics.alias_sends.inc();
@@ -115,7 +115,7 @@ pub(crate) fn topics(config: &Config, table: &TopicTable) -> BTreeMap<String, To
 #[cfg(test)]
 mod tests {
     use super::*;
-    use messaging::catalog::topics;
+    use catalog::topics;
 
     #[test]
     fn an_alias_of_any_id_leads_to_the_set() {

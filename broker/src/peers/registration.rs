@@ -156,7 +156,7 @@ async fn keep_registered(server: Arc<Server>, client: Client, nameserver: String
                 }
             }
         }
-        let topics = broker.metadata.settings().topics.count();
+        let topics = broker.catalog.settings().topics.count();
         let is_lost = tokio::select! {
             () = triggers.next(topics) => false,
             () = tokio::time::sleep(pause) => false,
@@ -294,7 +294,7 @@ fn registration(server: &Server) -> Option<Requests> {
         body_crc32: Some(0),
         zone_name: config.broker_zone.clone(),
     };
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let (mut topics, broker_permission) = (settings.topics.configs(), broker.live().broker_permission);
     for topic in topics.values_mut() {
         // A route shows what the broker itself permits (`brokerPermission`).

@@ -125,7 +125,7 @@ impl Routes {
 }
 
 fn own_queues(broker: &Broker, topic: &str) -> Option<Queues> {
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let config = settings.topics.config(topic).filter(|it| perm::is_readable(it.perm))?;
     Some(Arc::new(QueueCounts(vec![(broker.config.broker_name.clone(), config.read_queue_nums)])))
 }

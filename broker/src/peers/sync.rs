@@ -1,22 +1,24 @@
-//! S13 on a slave: copies topics, groups and consumer offsets from the master.
+//! S13 on a slave: copies the tables from the master. [`Follower`] decides, and this file carries that out.
 //!
-//! A Baton master answers a long poll (`metadata/sync_protocol`). A Java master does not know this request,
+//! A Baton master answers a long poll ([`catalog::sync`]). A Java master does not know this request,
 //! so `java` polls it as Java's slaves do. So does a slave with a fixed role, whichever program its master runs.
 
 mod java;
 mod returning_master;
-mod withheld;
 
 pub(crate) use returning_master::take_over_progress;
 
 use crate::background;
 use bytes::{Bytes, BytesMut};
+use catalog::Update;
+use catalog::follower::{Follower, Input, Log, Next, Output};
+use catalog::sync::{
+    Long, MASTER_BOOT_ID, MAX_UNPACKED, Packing, QueueOffsets, SyncBody, SyncRequest, SyncResponse, Wanted,
+};
 use ha::{MasterAddress, Role};
 use java::{ask_queue_ends, follow_java};
 use messaging::Broker;
-use messaging::catalog::metadata::sync_protocol::{
-    Long, MASTER_BOOT_ID, MAX_UNPACKED, Packing, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted,
-};
+use node::clock::monotonic_ms;
 use node::remoting::Client;
 use proto::code::{request, response};
 use proto::remoting::Frame;
@@ -28,20 +30,13 @@ use std::time::{Duration, Instant};
 use store::{QueueEnd, Store, StoreError};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use withheld::Withheld;
 
 /// How long the master may hold the poll.
 const WAIT: Duration = Duration::from_secs(5);
 /// How much longer this slave waits for the answer.
 const GRACE: Duration = Duration::from_secs(3);
-/// How long this slave waits until its log reaches the place where a topic was deleted.
-const LOG_ARRIVES: Duration = Duration::from_secs(30);
-/// The same wait before this slave takes a newer table. A slave whose log is further behind is in no SyncStateSet.
-const LOG_KEEPS_UP: Duration = Duration::from_secs(3);
-/// How long this slave waits for the log that belongs to the master's progress, before it withholds the progress.
-const LOG_IS_NEAR: Duration = Duration::from_millis(100);
-/// Time between two looks whether the log has the master's epoch.
-const COMPARED_PERIOD: Duration = Duration::from_millis(2);
+/// An answer of up to so many bytes is decoded faster than another thread is woken.
+const SMALL_ANSWER: usize = 32 << 10;
 /// First pause after a failed poll. It is short, because a slave without its master's settings does not join the
 /// SyncStateSet.
 const RETRY_FIRST: Duration = Duration::from_millis(20);
@@ -70,7 +65,7 @@ pub(crate) enum SyncError {
     #[error("unreadable answer: {0}")]
     Unreadable(String),
     #[error(transparent)]
-    Apply(#[from] messaging::catalog::metadata::MetadataError),
+    Apply(#[from] catalog::CatalogError),
     #[error("{0}")]
     Store(String),
     /// The master may have lost its tables together with its log.
@@ -117,63 +112,20 @@ fn following(role: &mut watch::Receiver<ha::RoleState>) -> Option<FollowedMaster
     }
 }
 
-/// The version of a slave that has nothing from any master. The master's answer then has everything.
-const NOTHING: SyncVersion = SyncVersion { master_epoch: -1, settings: 0, offsets: 0 };
-
-/// What this replica has from the master that it follows.
-struct Synced {
-    has: SyncVersion,
-    /// The queue ends that the master has sent cover its log up to here. If this replica's log begins later, it needs
-    /// newer ones.
-    covered_to: Offset,
-    /// Deleted topics, each with the end of the master's log at its deletion.
-    deleted: BTreeMap<String, Offset>,
-    /// The part of `has` that waits for the log.
-    withheld: Withheld,
-    /// Whether the last poll has succeeded. Otherwise the tables may be newer than `has`, and no delta would fit them.
-    takes_delta: bool,
-}
-
-impl Synced {
-    fn nothing() -> Synced {
-        Synced {
-            has: NOTHING,
-            covered_to: 0,
-            deleted: BTreeMap::new(),
-            withheld: Withheld::default(),
-            takes_delta: false,
-        }
-    }
-
-    /// Adds the deleted topics that the master names. A topic that its table lacks proves no deletion: the master may
-    /// have lost it, or has yet to delete its messages.
-    fn on_named(&mut self, named: BTreeMap<String, Offset>) {
-        for (topic, below) in named {
-            let known = self.deleted.entry(topic).or_default();
-            *known = below.max(*known);
-        }
-    }
-}
-
 /// Polls the master until the caller drops this future.
 async fn follow(broker: &Arc<Broker>, client: &Client, following: Option<&FollowedMaster>) {
     let Some(following) = following else { return std::future::pending().await };
-    if broker.metadata.follow(following.epoch).await.is_err() {
+    if broker.catalog.follow(following.epoch).await.is_err() {
         return std::future::pending().await;
     }
     // The long poll needs epochs: by them a slave notices that the versions of a restarted master begin again.
     if !broker.config.has_controllers() {
         return follow_java(broker, client, following).await;
     }
-    let mut synced = Synced::nothing();
+    let mut session = Session::new(broker, client, following);
     let (mut pause, mut failing_since) = (RETRY_FIRST, Instant::now());
     loop {
-        if broker.store.min_offset() > synced.covered_to {
-            synced.has = NOTHING;
-        }
-        let polled = poll(broker, client, following, &mut synced).await;
-        synced.takes_delta = polled.is_ok();
-        let failed = match polled {
+        let failed = match session.advance().await {
             Ok(()) => {
                 (pause, failing_since) = (RETRY_FIRST, Instant::now());
                 continue;
@@ -200,103 +152,120 @@ async fn follow(broker: &Arc<Broker>, client: &Client, following: Option<&Follow
     }
 }
 
-/// Polls the master once. Its settings are applied and durable when this returns, so that the next poll may
-/// acknowledge them. Its progress may be withheld.
-async fn poll(
-    broker: &Arc<Broker>,
-    client: &Client,
-    following: &FollowedMaster,
-    synced: &mut Synced,
-) -> Result<(), SyncError> {
-    let has = synced.has;
-    // This slave joins the SyncStateSet as soon as its log is there, and needs the progress then.
-    if let Some(end) = synced.withheld.first_end() {
-        wait_for_shared_log(broker, following.epoch, end).await;
+/// Copies the tables of one mastership.
+struct Session<'a> {
+    broker: &'a Arc<Broker>,
+    client: &'a Client,
+    following: &'a FollowedMaster,
+    follower: Follower,
+    next: Next,
+}
+
+impl<'a> Session<'a> {
+    fn new(broker: &'a Arc<Broker>, client: &'a Client, following: &'a FollowedMaster) -> Session<'a> {
+        Session { broker, client, following, follower: Follower::default(), next: Next::FIRST }
     }
-    let wait = if synced.withheld.is_empty() { WAIT.as_millis() as u64 } else { 0 };
-    let takes_delta = synced.takes_delta && !broker.metadata.is_lost();
-    let request = SyncRequest {
-        broker_id: following.own,
-        has,
-        wait,
-        takes: Packing::Zlib,
-        takes_delta,
-        wants: Wanted::Beginning,
-    };
-    let (own_begin, own_end) = (broker.store.min_offset(), broker.store.max_offset());
-    let (SyncResponse { version, packing, .. }, packed) =
-        ask_master(client, &following.master, &broker.config.broker_name, request).await?;
-    if version == has && synced.withheld.is_empty() {
-        return delete_topics(&broker.store, &synced.deleted).await;
+
+    /// Polls or waits once, and carries out what follows from that.
+    async fn advance(&mut self) -> Result<(), SyncError> {
+        let Broker { store, replication, config, catalog, .. } = &**self.broker;
+        let input = match self.next {
+            Next::Poll { has, applied, may_be_held } => {
+                let request = SyncRequest {
+                    broker_id: self.following.own,
+                    has,
+                    applied: Some(applied),
+                    is_learner: config.async_learner,
+                    wait: if may_be_held { WAIT.as_millis() as u64 } else { 0 },
+                    takes: Packing::Zlib,
+                    takes_delta: !catalog.is_lost(),
+                    wants: Wanted::Beginning,
+                };
+                self.poll(request).await?
+            }
+            Next::AwaitLog { end, until } => {
+                let longest = Duration::from_millis(until.saturating_sub(monotonic_ms()));
+                match end {
+                    Some(end) => wait_for_log(store, end, longest).await,
+                    None => {
+                        _ = tokio::time::timeout(longest, replication.log_epoch_reached(self.following.epoch)).await
+                    }
+                }
+                Input::Woken
+            }
+        };
+        // The epoch first, because the log is cut before it gets that.
+        let has_masters_epoch = replication.log_epoch() >= self.following.epoch;
+        let log = Log { begin: store.min_offset(), end: store.max_offset(), has_masters_epoch };
+        let mut outputs = Vec::new();
+        self.next = self.follower.step(monotonic_ms(), log, input, &mut outputs);
+        for output in outputs {
+            if let Err(error) = self.carry_out(output).await {
+                *self = Session::new(self.broker, self.client, self.following);
+                return Err(error);
+            }
+        }
+        Ok(())
     }
-    if version.master_epoch != following.epoch {
-        // S2: this replica takes no tables of another mastership. The controllers soon tell it which master counts.
-        let remark = format!("tables of epoch {}, want {}", version.master_epoch, following.epoch);
-        return Err(SyncError::Refused { code: response::SERVICE_NOT_AVAILABLE, remark });
+
+    /// Fails unless the answer is one that this replica may take.
+    async fn poll(&self, request: SyncRequest) -> Result<Input, SyncError> {
+        let Broker { store, replication, config, .. } = &**self.broker;
+        let FollowedMaster { master, epoch, .. } = self.following;
+        let (SyncResponse { version, packing, .. }, packed) =
+            ask_master(self.client, master, &config.broker_name, request).await?;
+        if version.master_epoch != *epoch {
+            // S2: this replica takes no tables of another mastership. The controllers soon tell it which master counts.
+            let remark = format!("tables of epoch {}, want {epoch}", version.master_epoch);
+            return Err(SyncError::Refused { code: response::SERVICE_NOT_AVAILABLE, remark });
+        }
+        // If an operator keeps this log, it needs its own topics and offsets.
+        if replication.may_keep_other_log() {
+            return Err(SyncError::NoCopy);
+        }
+        let mut body = decode(packing, packed).await?;
+        if !body.users_with_secret.is_empty() {
+            let lacks_secret = || SyncError::Unreadable("its users need the shared secret".to_owned());
+            body.put_secret(&config.credentials().ok().flatten().ok_or_else(lacks_secret)?.1);
+        }
+        if let Some(masters) = body.log_file_size.filter(|size| *size != store.log_file_size()) {
+            return Err(SyncError::OtherFileSize { own: store.log_file_size(), masters });
+        }
+        if request.has.master_epoch != *epoch {
+            log_undone_deletions(store, &body);
+        }
+        Ok(Input::Answer(version, body))
     }
-    // If an operator keeps this log, it needs its own topics and offsets.
-    if broker.replication.may_keep_other_log() {
-        return Err(SyncError::NoCopy);
+
+    async fn carry_out(&self, output: Output) -> Result<(), SyncError> {
+        let Session { broker, client, following, .. } = *self;
+        let store = &broker.store;
+        match output {
+            Output::DeleteTopics(deleted) => delete_topics(store, &deleted).await,
+            Output::Apply { settings, updates } => apply(broker, following.epoch, settings, updates).await.map(drop),
+            Output::RaiseQueueEnds(Some(ends)) => raise_queue_ends(broker, from_table(ends)).await,
+            Output::RaiseQueueEnds(None) => {
+                raise_queue_ends(broker, ask_queue_ends(broker, client, following).await?).await
+            }
+            Output::KeepQueueEnds(ends) => in_store(store, |store| store.keep_queue_ends(&from_table(ends))).await,
+            Output::KeepQueueBegins(begins) => {
+                in_store(store, |store| store.keep_queue_begins(from_table(begins))).await
+            }
+            Output::SaveProgress => {
+                background::save_offsets_now(broker).await.then_some(()).ok_or(SyncError::OffsetsNotWritten)?;
+                background::save_delays_now(broker).await;
+                Ok(())
+            }
+        }
+    }
+}
+
+async fn decode(packing: Packing, packed: Bytes) -> Result<Box<SyncBody>, SyncError> {
+    if packing == Packing::Plain && packed.len() <= SMALL_ANSWER {
+        return parse(&packed);
     }
     let read = move || parse(&packing.unpack(packed).map_err(|error| SyncError::Unreadable(error.to_string()))?);
-    let mut body: SyncBody =
-        node::task::computing(read).await.map_err(|it| SyncError::Unreadable(it.to_string()))??;
-    if !body.users_with_secret.is_empty() {
-        let lacks_secret = || SyncError::Unreadable("its users need the shared secret".to_owned());
-        body.put_secret(&broker.config.credentials().ok().flatten().ok_or_else(lacks_secret)?.1);
-    }
-    let own_size = broker.store.log_file_size();
-    if let Some(masters) = body.log_file_size.filter(|it| *it != own_size) {
-        return Err(SyncError::OtherFileSize { own: own_size, masters });
-    }
-    let (ends, log_end) = (std::mem::take(&mut body.queue_ends), body.log_end);
-    if has.master_epoch != version.master_epoch {
-        log_undone_deletions(&broker.store, &body);
-    }
-    let begins = from_table(std::mem::take(&mut body.queue_begins));
-    if body.has_settings() {
-        synced.on_named(std::mem::take(&mut body.deleted_topics));
-    }
-    // The table that this slave has marks these topics, and the new one does not. If this slave became the master in
-    // between, it would not know that it has to finish the deletion.
-    let _keeps_up = finish_deletions(&broker.store, &synced.deleted, LOG_KEEPS_UP).await;
-    let mut withheld = std::mem::take(&mut synced.withheld);
-    if !withheld.is_empty() {
-        // If this poll fails, the next one asks for all offsets.
-        synced.has.offsets = 0;
-    }
-    let shared_end = wait_for_shared_log(broker, following.epoch, body.confirm_offset.unwrap_or(0)).await;
-    withheld.choose(&mut body, version.offsets, shared_end, &broker.metadata.offsets());
-    let (is_whole, has_reset) = (body.whole_offsets, body.has_reset());
-    apply(broker, version, body).await?;
-    let is_first = has.master_epoch != version.master_epoch;
-    if is_first {
-        let ends = match log_end {
-            Some(_) => from_table(ends),
-            None => ask_queue_ends(broker, client, following).await?,
-        };
-        raise_queue_ends(broker, ends).await?;
-        // A log that begins after the master's end is yet to be cut. The maximum keeps this slave from asking for the
-        // queue ends again and again.
-        synced.covered_to = log_end.unwrap_or(own_end).max(own_begin);
-    } else if !ends.is_empty() {
-        in_store(&broker.store, move |store| store.keep_queue_ends(&from_table(ends))).await?;
-    }
-    // Other offsets are written every few seconds. A successor whose file lacks a group would let it begin at the end
-    // of its queues.
-    if is_first || is_whole || has_reset {
-        background::save_offsets_now(broker).await.then_some(()).ok_or(SyncError::OffsetsNotWritten)?;
-        background::save_delays_now(broker).await;
-    }
-    finish_deletions(&broker.store, &synced.deleted, LOG_ARRIVES).await?;
-    if !begins.is_empty() {
-        in_store(&broker.store, move |store| store.keep_queue_begins(begins)).await?;
-    }
-    // Nothing of these is left in the log.
-    synced.deleted.retain(|_, below| *below > broker.store.min_offset());
-    let offsets = withheld.acknowledged(version.offsets);
-    (synced.has, synced.withheld) = (SyncVersion { offsets, ..version }, withheld);
-    Ok(())
+    node::task::computing(read).await.map_err(|error| SyncError::Unreadable(error.to_string()))?
 }
 
 /// Sends a request to the master. Returns the whole answer, also if it came in parts.
@@ -332,20 +301,6 @@ pub(crate) async fn ask_master(
     Ok((header, body.freeze()))
 }
 
-/// Waits a moment until this log equals that of the master of `epoch` up to `end`. Returns how far it is known to.
-/// Until the log has that epoch, its end may be bytes of an older master, which are yet to be cut (S9).
-async fn wait_for_shared_log(broker: &Broker, epoch: Epoch, end: Offset) -> Offset {
-    let is_compared = || broker.replication.log_epoch() >= epoch;
-    let reached = async {
-        while end > 0 && !is_compared() {
-            tokio::time::sleep(COMPARED_PERIOD).await;
-        }
-        wait_for_log(&broker.store, end, LOG_IS_NEAR).await;
-    };
-    let _is_behind = tokio::time::timeout(LOG_IS_NEAR, reached).await;
-    if is_compared() { broker.store.max_offset() } else { 0 }
-}
-
 /// Waits until this log reaches `end`, for `longest` at most.
 async fn wait_for_log(store: &Store, end: Offset, longest: Duration) {
     let mut own = store.watch_max();
@@ -353,10 +308,15 @@ async fn wait_for_log(store: &Store, end: Offset, longest: Duration) {
 }
 
 /// Applies and persists the master's tables. Returns the topics that they no longer have.
-async fn apply(broker: &Arc<Broker>, version: SyncVersion, body: SyncBody) -> Result<Vec<String>, SyncError> {
-    let topics_changed = body.topics.is_some() || body.delta.as_ref().is_some_and(|it| it.topics.changes_table());
-    let is_reset = body.reset_queues.is_some();
-    let replaced = broker.metadata.replace(version, body).await?;
+async fn apply(
+    broker: &Broker,
+    epoch: Epoch,
+    settings: Option<Box<SyncBody>>,
+    updates: Vec<Arc<Update>>,
+) -> Result<Vec<String>, SyncError> {
+    let topics_changed = settings.as_ref().is_some_and(|settings| settings.changes_topics());
+    let is_reset = updates.iter().any(|update| update.has_reset());
+    let removed_topics = broker.catalog.apply(epoch, settings, updates).await?;
     if is_reset {
         // Consumers may read from this replica.
         broker.consumption.long_polling.wake_all();
@@ -364,8 +324,8 @@ async fn apply(broker: &Arc<Broker>, version: SyncVersion, body: SyncBody) -> Re
     if topics_changed {
         broker.register_topics();
     }
-    replaced.removed_topics.iter().for_each(|it| messaging::catalog::deletions::forget(broker, it));
-    Ok(replaced.removed_topics)
+    removed_topics.iter().for_each(|it| messaging::settings::deletions::forget(broker, it));
+    Ok(removed_topics)
 }
 
 /// Deletes the messages of deleted topics, once this log reaches the place where the master's log ended at the
@@ -388,24 +348,6 @@ async fn delete_topics(store: &Arc<Store>, deleted: &BTreeMap<String, Offset>) -
     Ok(())
 }
 
-/// Waits until all deletions are carried out. Only then may this slave acknowledge the master's version. After a
-/// promotion it would not know the remaining deletions, and a topic that is created again would have its old messages.
-async fn finish_deletions(
-    store: &Arc<Store>,
-    deleted: &BTreeMap<String, Offset>,
-    longest: Duration,
-) -> Result<(), SyncError> {
-    let (deadline, mut ends) = (tokio::time::Instant::now() + longest, store.watch_max());
-    loop {
-        let end = store.max_offset();
-        delete_topics(store, deleted).await?;
-        let Some(next) = deleted.values().copied().filter(|it| *it > end).min() else { return Ok(()) };
-        if !tokio::time::timeout_at(deadline, ends.wait_for(|end| *end >= next)).await.is_ok_and(|it| it.is_ok()) {
-            return Err(SyncError::Store(format!("the log ends at {end}, a topic was deleted at {next}")));
-        }
-    }
-}
-
 /// An unclean election or a backup may have brought a topic back. This store cannot take its deletion back.
 fn log_undone_deletions(store: &Store, masters: &SyncBody) {
     let Some((table, begin)) = masters.topics.as_ref().zip(masters.log_begin) else { return };
@@ -420,7 +362,7 @@ fn log_undone_deletions(store: &Store, masters: &SyncBody) {
     }
 }
 
-fn from_table(ends: BTreeMap<String, BTreeMap<i32, i64>>) -> Vec<QueueEnd> {
+fn from_table(ends: QueueOffsets) -> Vec<QueueEnd> {
     let of_topic = |(topic, queues): (String, BTreeMap<i32, i64>)| {
         queues.into_iter().map(move |(queue_id, end)| QueueEnd { topic: topic.clone(), queue_id, end })
     };

@@ -186,7 +186,7 @@ async fn ask_nameservers(server: &Server, topic: &str) -> Result<Sets, NoSets> {
         }
         remembered.extend(own.clone());
     }
-    if own.is_none() && broker.metadata.is_current() {
+    if own.is_none() && broker.catalog.is_current() {
         remembered.retain(|set| set.name != config.broker_name);
     }
     let now = monotonic_ms();
@@ -224,7 +224,7 @@ pub(crate) fn tell_peer(server: &Arc<Server>, _: &Arc<Connection>, command: Fram
 }
 
 fn own_queues(broker: &Broker, topic: &str) -> Option<QueueCounts> {
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let config = settings.topics.config(topic)?;
     let permission = config.perm & broker.live().broker_permission;
     Some(view::permitted(permission, [config.read_queue_nums, config.write_queue_nums]))

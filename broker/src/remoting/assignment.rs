@@ -6,8 +6,8 @@ use super::topics::only_on_master;
 use super::work::{after, long_work};
 use crate::server::Server;
 use crate::wire::{Handled, body, json, later, refuse, success};
+use catalog::Change;
 use messaging::Broker;
-use messaging::catalog::Change;
 use messaging::consume::assignment::{Strategy, to_pop, to_pull};
 use messaging::quotas::LongWork;
 use node::remoting::Connection;
@@ -74,7 +74,7 @@ fn assigned(
 
 /// The mode that an operator has set, or the configured one. Retry topics are always pulled.
 fn mode(broker: &Broker, topic: &str, group: &str) -> MessageRequestMode {
-    if let Some(mode) = broker.metadata.settings().mode(topic, group) {
+    if let Some(mode) = broker.catalog.settings().mode(topic, group) {
         return mode.clone();
     }
     let (mode, pop_share_queue_num) = match topic.starts_with(RETRY_PREFIX) {
@@ -97,7 +97,7 @@ pub(super) fn set_mode(broker: &Arc<Broker>, command: &Frame) -> Handled {
 
 fn check(broker: &Broker, mode: &MessageRequestMode) -> Result<(), Frame> {
     let topic = &mode.topic;
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     if topic.starts_with(RETRY_PREFIX) {
         return Err(refuse(response::NO_PERMISSION, "retry topic is not allowed to set mode"));
     }

@@ -6,14 +6,14 @@ mod conflicts;
 use crate::connection_state::ConnectionState;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
+use catalog::{Change, groups, topics};
 use messaging::Broker;
-use messaging::catalog::on_demand::{as_in_other_sets, may_create};
-use messaging::catalog::{Change, groups, topics};
 use messaging::clients::{Client, HeartbeatForm, LONGEST_ID, MOST_GROUPS, beginning};
 use messaging::consume::pull_filter::check_expression_type;
 use messaging::filter::SqlFilter;
 use messaging::filter::subscription::is_tag;
 use messaging::quotas::creations::Kind;
+use messaging::settings::on_demand::{as_in_other_sets, may_create};
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
 use node::remoting::{CallError, Connection, Reply};
@@ -76,7 +76,7 @@ pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, comm
             let topic = consumer.subscription_data_set.first().map(|subscription| subscription.topic.clone());
             match (consumer.consume_type == POPS, topic) {
                 // Only its topic leads to the settings that a new group has in other sets.
-                (true, None) if broker.metadata.settings().groups.get(&consumer.group_name).is_none() => {}
+                (true, None) if broker.catalog.settings().groups.get(&consumer.group_name).is_none() => {}
                 (pops, topic) => {
                     let popped_topic = topic.filter(|_| pops);
                     missing.extend(
@@ -187,7 +187,7 @@ fn log_unknown_group(connection: &Connection, client: &str, group: &str) {
 /// The changes that create what a consumer needs. `None` if its group does not exist and may not be created. The
 /// consumer is then not registered.
 fn creates(broker: &Broker, connection: &Connection, consumer: &ConsumerData) -> Option<Vec<Change>> {
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let name = &consumer.group_name;
     let mut changes = Vec::new();
     let retry_queues = match settings.groups.get(name) {

@@ -3,9 +3,8 @@
 use super::work::detached;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, refuse, success};
+use catalog::{Change, topics};
 use messaging::Broker;
-use messaging::catalog::metadata::MetadataError;
-use messaging::catalog::{Change, topics};
 use messaging::config::Config;
 use node::clock::wall_ms;
 use node::properties::{NotChanged, Origin, saved_for_restart, write_settings};
@@ -56,7 +55,7 @@ async fn change(server: Arc<Server>, command: Frame) -> HandledNow {
     // A slave's alias depends on its permission.
     broker.register_soon();
     // The value is in force now. So nothing may keep it from the file, or make the answer say otherwise.
-    if let Err(why) = change_tables(broker, changes).await {
+    if let Err(why) = broker.change_locally(changes).await {
         notes.push(format!("changed, but the routes do not show it yet ({why}); repeat the command"));
     }
     let Some(file) = file.filter(|_| !settings.is_empty()) else {
@@ -77,18 +76,6 @@ async fn change(server: Arc<Server>, command: Frame) -> HandledNow {
         }
     }
     Ok(success().with_body(notes.join("; ")))
-}
-
-/// Neither needs the slaves nor waits for them, unlike [`Broker::change`]. The settings are this replica's own, and
-/// operators need them most while other replicas are down.
-async fn change_tables(broker: &Broker, changes: Vec<Change>) -> Result<(), MetadataError> {
-    if changes.is_empty() || !broker.is_master() {
-        return Ok(());
-    }
-    let applied = broker.metadata.change(changes).await?;
-    broker.metadata_replication.settings_changed(&broker.replication, applied.version);
-    broker.register_soon();
-    Ok(())
 }
 
 /// What a master changes in its tables, so that the named settings have their effect. It does not matter whether they

@@ -10,11 +10,11 @@ use super::topics::{
 use super::work::after;
 use crate::peers::other_brokers::WITHOUT_NEW;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
+use catalog::Change;
+use catalog::attributes::check_group;
 use messaging::Broker;
-use messaging::catalog::Change;
-use messaging::catalog::attributes::check_group;
-use messaging::catalog::on_demand::existing_group;
 use messaging::error::group_missing;
+use messaging::settings::on_demand::existing_group;
 use node::clock::monotonic_ms;
 use proto::body::{ConsumeStats, OffsetWrapper, SubscriptionGroupConfig, SubscriptionGroupWrapper, TopicList};
 use proto::code::response;
@@ -45,7 +45,7 @@ fn change(broker: &Broker, group: SubscriptionGroupConfig) -> Result<Change, Fra
         let remark = format!("retryQueueNums is {}: want at most {MOST_QUEUES}", group.retry_queue_nums);
         return Err(refuse(response::INVALID_PARAMETER, remark));
     }
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let current = settings.groups.get(&group.group_name).map(|it| &it.attributes);
     let attributes = changed(current, &group.attributes)?;
     check_attributes(&attributes)?;
@@ -89,25 +89,24 @@ pub(super) fn delete(broker: &Arc<Broker>, command: &Frame) -> Handled {
         if !clean {
             return Ok(success());
         }
-        broker.metadata.offsets().remove_group(&request.group_name);
+        broker.catalog.edit(|progress| progress.remove_group(&request.group_name));
         if let Some(pops) = broker.pops() {
             pops.with_table(|it| it.offsets_were_deleted(&request.group_name));
         }
-        broker.metadata.publish_offsets();
         keep_offsets(&broker).await.map(|()| success())
     })
 }
 
 pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetSubscriptionGroupConfigRequest = header(command)?;
-    let group = existing_group(broker, &broker.metadata.settings(), &request.group);
+    let group = existing_group(broker, &broker.catalog.settings(), &request.group);
     group.map(|it| json(&*it)).ok_or_else(|| refusal(group_missing(&request.group)))
 }
 
 pub(super) fn all(broker: &Broker, command: &Frame) -> HandledNow {
     broker.check_tables().map_err(refusal)?;
     let request: GetAllSubscriptionGroupRequest = header(command)?;
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let total = settings.groups.count();
     let version = settings.groups.version;
     let range = page(request.group_seq, request.max_group_num, request.data_version.as_deref(), version, total);
@@ -125,7 +124,7 @@ pub(super) fn stats(broker: &Broker, command: &Frame) -> HandledNow {
     let mut topics: BTreeSet<String> = match (named(&request.topic), named(&request.topic_list)) {
         (Some(topic), _) => BTreeSet::from([topic]),
         (None, Some(list)) => list.split(';').map(str::to_owned).collect(),
-        (None, None) => broker.metadata.offsets().topics_of(group),
+        (None, None) => broker.catalog.topics_of(group),
     };
     leave_out_unsubscribed(broker, group, &mut topics);
     resolve_parent(broker, group, &mut topics);
@@ -188,7 +187,7 @@ pub(super) fn stats_of(broker: &Broker, group: &str, topic: &str) -> Option<Cons
 /// Where a group is in each queue of a topic, without times. All figures of its lag come from here. The group goes on
 /// behind what has expired.
 pub(crate) fn progress(broker: &Broker, group: &str, topic: &str) -> Option<Vec<(i32, OffsetWrapper)>> {
-    let (settings, committed) = (settings_of(broker, topic)?, broker.metadata.offsets().of(group, topic));
+    let (settings, committed) = (settings_of(broker, topic)?, broker.catalog.offsets_of(group, topic));
     let of_queue = |queue_id| {
         let (min, max) = broker.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
         let next = committed.get(&queue_id).map_or(min, |it| min.max(*it)).max(0);
@@ -211,18 +210,18 @@ pub(crate) fn progress(broker: &Broker, group: &str, topic: &str) -> Option<Vec<
 
 /// The change that creates a group which an operator's request names, unless it exists.
 pub(super) fn created_on_demand(broker: &Broker, group: &str) -> Result<Option<Change>, Frame> {
-    if broker.metadata.settings().groups.get(group).is_some() {
+    if broker.catalog.settings().groups.get(group).is_some() {
         return Ok(None);
     }
     if !broker.live().auto_create_subscription_group || validate_group(group).is_err() {
         return Err(refusal(group_missing(group)));
     }
-    Ok(Some(Change::CreateGroup(messaging::catalog::groups::auto_created(group))))
+    Ok(Some(Change::CreateGroup(catalog::groups::auto_created(group))))
 }
 
 pub(super) fn topics(broker: &Broker, command: &Frame) -> HandledNow {
     let request: QueryTopicsByConsumerRequest = header(command)?;
-    let mut topics = broker.metadata.offsets().topics_of(&request.group);
+    let mut topics = broker.catalog.topics_of(&request.group);
     if command.ext.contains_key(WITHOUT_NEW) {
         let (new, now) = (broker.consumption.new_groups.lock(), monotonic_ms());
         topics.retain(|it| !new.is_new(now, it, &request.group));

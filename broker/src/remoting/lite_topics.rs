@@ -4,9 +4,9 @@
 
 use super::groups::progress;
 use crate::wire::{HandledNow, header, json, refusal, refuse, success};
+use catalog::Settings;
+use catalog::attributes::{LitePolicy, lite_expiration};
 use messaging::Broker;
-use messaging::catalog::Settings;
-use messaging::catalog::attributes::{LitePolicy, lite_expiration};
 use messaging::consume::lite_topics::{BOUND_TO, LiteClient};
 use messaging::consume::pop::lite;
 use messaging::error::{group_missing, topic_missing};
@@ -30,7 +30,7 @@ const MOST_LISTED: usize = 10_000;
 
 pub(super) fn of_broker(broker: &Broker) -> HandledNow {
     broker.check_tables().map_err(refusal)?;
-    let settings = broker.metadata.settings().clone();
+    let settings = broker.catalog.settings().clone();
     let topics = settings.topics.names().filter_map(|it| settings.topics.config(it));
     let parents = topics.filter(|it| light_queue::is_parent(it));
     let minutes: BTreeMap<_, _> = parents.map(|it| (&it.topic_name, lite_expiration(it).unwrap_or(-1))).collect();
@@ -47,7 +47,7 @@ pub(super) fn of_broker(broker: &Broker) -> HandledNow {
 
 pub(super) fn of_parent(broker: &Broker, command: &Frame) -> HandledNow {
     let GetParentTopicInfoRequest { topic } = header(command)?;
-    let (config, settings) = (parent(broker, &topic)?, broker.metadata.settings().clone());
+    let (config, settings) = (parent(broker, &topic)?, broker.catalog.settings().clone());
     Ok(json(&json!({
         "topic": topic,
         "ttl": lite_expiration(&config).unwrap_or(-1),
@@ -101,12 +101,12 @@ pub(super) fn of_client(broker: &Broker, command: &Frame) -> HandledNow {
 /// that its clients ask for. `None` unless the group is bound to this topic.
 pub(super) fn read_in_place_of(broker: &Broker, group: &str, topic: &str) -> Option<BTreeSet<String>> {
     lite::check_bound(broker, topic, group).ok()?;
-    let mut queues = broker.metadata.offsets().topics_of(group);
+    let mut queues = broker.catalog.topics_of(group);
     let subscriptions = broker.consumption.lite_topics.lock();
     let clients = subscriptions.clients().iter().filter(|(client, _)| *client.group == *group);
     queues.extend(clients.flat_map(|(_, subscribed)| &subscribed.queues).map(ToString::to_string));
     drop(subscriptions);
-    if LitePolicy::of(broker.metadata.settings().groups.get(group).map(Arc::as_ref)).is_wildcard {
+    if LitePolicy::of(broker.catalog.settings().groups.get(group).map(Arc::as_ref)).is_wildcard {
         queues.extend(broker.store.topics_with_messages(&wildcard(topic)).iter().map(ToString::to_string));
     }
     queues.retain(|it| light_queue::is_of_parent(it, topic) && broker.has_queue(it, QUEUE_ID));
@@ -130,7 +130,7 @@ pub(super) fn of_group(broker: &Broker, command: &Frame) -> HandledNow {
     let named_queue = named.as_ref().map(|it| queue(&parent, it)).transpose()?;
     let mut queues = match &named_queue {
         Some(queue) => [queue.to_string()].into(),
-        None => broker.metadata.offsets().topics_of(&group),
+        None => broker.catalog.topics_of(&group),
     };
     queues.retain(|it| light_queue::is_of_parent(it, &parent));
     let mut by_count: Vec<_> = queues.iter().filter_map(|it| lag(broker, &group, it)).collect();
@@ -193,7 +193,7 @@ fn groups_by_parent(settings: &Settings) -> BTreeMap<&str, Vec<&str>> {
 }
 
 fn parent(broker: &Broker, topic: &str) -> Result<TopicConfig, Frame> {
-    match broker.metadata.settings().topics.config(topic) {
+    match broker.catalog.settings().topics.config(topic) {
         Some(config) if light_queue::is_parent(config) => Ok(config.clone()),
         Some(_) => Err(refuse(response::INVALID_PARAMETER, format!("topic {topic} lacks message.type=LITE"))),
         None => Err(refusal(topic_missing(topic))),
@@ -201,7 +201,7 @@ fn parent(broker: &Broker, topic: &str) -> Result<TopicConfig, Frame> {
 }
 
 fn bound_to(broker: &Broker, group: &str) -> Result<String, Frame> {
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let config = settings.groups.get(group).ok_or_else(|| refusal(group_missing(group)))?;
     let unbound = || refuse(response::INVALID_PARAMETER, format!("group {group} lacks the attribute {BOUND_TO}"));
     config.attributes.get(BOUND_TO).cloned().ok_or_else(unbound)

@@ -3,20 +3,21 @@
 //! CLONE_GROUP_OFFSET (314).
 //!
 //! An offset that is changed here survives a change of the master (S13). The consumers of the group follow with their
-//! next pull ([`OffsetTable::reset`](messaging::catalog::OffsetTable::reset)).
+//! next pull ([`Progress::reset`](catalog::Progress::reset)).
 
 use super::lite_topics::{read_in_place_of, resolve_parent};
 use super::topics::{only_on_master, queue, settings_of};
 use super::work::long_work;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, header, json, later, refusal, refuse, success};
+use catalog::NotReplicated;
 use futures_util::future::join_all;
 use messaging::Broker;
-use messaging::catalog::on_demand::existing_group;
 use messaging::clients::Client;
 use messaging::consume::pop::lite;
-use messaging::error::{ChangeError, group_missing, topic_missing};
+use messaging::error::{group_missing, topic_missing};
 use messaging::quotas::LongWork;
+use messaging::settings::on_demand::existing_group;
 use messaging::waiting::pop::table::GroupQueue;
 use node::remoting::Connection;
 use proto::body::{
@@ -119,7 +120,7 @@ fn body(broker: &Broker, topic: &str, offsets: Offsets) -> ResetOffsetBody {
 fn wanted_offsets(broker: &Broker, request: &ResetOffsetRequest) -> Result<Offsets, Frame> {
     let ResetOffsetRequest { topic, group, timestamp, .. } = request;
     let config = settings_of(broker, topic).ok_or_else(|| refusal(topic_missing(topic)))?;
-    existing_group(broker, &broker.metadata.settings(), group).ok_or_else(|| refusal(group_missing(group)))?;
+    existing_group(broker, &broker.catalog.settings(), group).ok_or_else(|| refusal(group_missing(group)))?;
     let bounds = |queue_id| broker.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
     let at_time = |queue_id| match *timestamp {
         ..0 => bounds(queue_id).1,
@@ -153,13 +154,12 @@ fn move_group(broker: &Broker, group: &str, topic: &str, offsets: &Offsets) -> R
     let (topic, group): (Arc<str>, Arc<str>) = (topic.into(), group.into());
     let name = |queue_id| GroupQueue { topic: topic.clone(), group: group.clone(), queue_id };
     for (queue_id, offset) in offsets {
-        if !broker.metadata.offsets().has_room(&group, &topic, *queue_id) {
+        if !broker.catalog.has_room(&group, &topic, *queue_id) {
             let why = format!("the broker has no room for more consumer offsets: it moved no queue from {queue_id} on");
             return Err(refuse(response::SYSTEM_ERROR, why));
         }
         broker.reset_offset(&name(*queue_id), *offset);
     }
-    broker.metadata.publish_offsets();
     // Consumers that wait for new messages hear of it at once.
     for queue_id in offsets.keys().copied() {
         broker.consumption.long_polling.wake(&topic, queue_id);
@@ -168,23 +168,23 @@ fn move_group(broker: &Broker, group: &str, topic: &str, offsets: &Offsets) -> R
     Ok(())
 }
 
-/// Waits until the published offsets are on this broker's disk, and all required replicas have them (S13).
+/// Waits until the offsets are on this broker's disk, and all required replicas have them (S13).
 pub(super) async fn keep_offsets(broker: &Broker) -> Result<(), Frame> {
-    let version = *broker.metadata.versions().borrow();
+    let mastership = broker.mastership().ok_or_else(|| refusal(NotReplicated::Deposed))?;
+    let version = mastership.publish();
     // A broker without slaves would lose the change if it died.
     if tokio::time::timeout(LONGEST_SAVE, crate::background::save_offsets_now(broker)).await != Ok(true) {
         let remark = "the disk has not taken the changed offsets: a restart may undo the change. Look into the disk";
         return Err(refuse(response::SYSTEM_ERROR, remark));
     }
-    let replicated = broker.metadata_replication.wait_replicated(&broker.replication, version).await;
-    replicated.map_err(|error| refusal(ChangeError::from(error)))
+    mastership.tables.replicated(version).await.map_err(refusal)
 }
 
 /// Without `isForce` a reset does not move a group forward.
 fn not_ahead(broker: &Broker, request: &ResetOffsetRequest, mut offsets: Offsets) -> Result<Offsets, Frame> {
     let ResetOffsetRequest { topic, group, .. } = request;
     for (queue_id, offset) in &mut offsets {
-        let committed = broker.metadata.offsets().get(group, topic, *queue_id);
+        let committed = broker.catalog.offset(group, topic, *queue_id);
         let never = || refuse(response::SYSTEM_ERROR, format!("THe consumer group <{group}> not exist"));
         let committed = committed.ok_or_else(never)?;
         *offset = if request.is_force == Some(true) { *offset } else { committed.min(*offset) };
@@ -275,10 +275,10 @@ pub(super) fn clone_offsets(broker: &Arc<Broker>, command: &Frame) -> Handled {
 
 fn move_to_other_group(broker: &Broker, request: &CloneGroupOffsetRequest) -> Result<(), Frame> {
     let (from, to) = (&request.src_group, &request.dest_group);
-    broker.metadata.settings().groups.get(to).ok_or_else(|| refusal(group_missing(to)))?;
+    broker.catalog.settings().groups.get(to).ok_or_else(|| refusal(group_missing(to)))?;
     let mut topics = match request.topic.as_deref().filter(|it| !it.trim().is_empty()) {
         Some(topic) => [topic.to_owned()].into(),
-        None => broker.metadata.offsets().topics_of(from),
+        None => broker.catalog.topics_of(from),
     };
     if let Some(consumers) = broker.clients.lock().consumers(from).filter(|_| request.offline != Some(true)) {
         let subscribed = consumers.topics();
@@ -286,7 +286,7 @@ fn move_to_other_group(broker: &Broker, request: &CloneGroupOffsetRequest) -> Re
     }
     resolve_parent(broker, from, &mut topics);
     for topic in topics.iter().filter(|it| settings_of(broker, it).is_some()) {
-        let offsets = broker.metadata.offsets().of(from, topic);
+        let offsets = broker.catalog.offsets_of(from, topic);
         move_group(broker, to, topic, &offsets)?;
     }
     Ok(())
@@ -298,8 +298,8 @@ pub(super) fn correction(broker: &Broker, command: &Frame) -> HandledNow {
     let request: QueryCorrectionOffsetRequest = header(command)?;
     let (topic, left_out) = (&request.topic, request.filter_groups.as_deref().unwrap_or_default());
     let left_out: BTreeSet<&str> = left_out.split(',').collect();
-    let offsets_of = |group: &str| broker.metadata.offsets().of(group, topic);
-    let groups = broker.metadata.offsets().groups_of(topic);
+    let offsets_of = |group: &str| broker.catalog.offsets_of(group, topic);
+    let groups = broker.catalog.groups_of(topic);
     let mut correction_offsets = Offsets::new();
     for group in groups.iter().filter(|it| !left_out.contains(it.as_str())) {
         for (queue_id, offset) in offsets_of(group) {

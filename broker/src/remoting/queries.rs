@@ -97,7 +97,7 @@ fn directly(broker: &Broker, command: &Frame) -> Result<(ConsumeMessageDirectlyR
     let bad_id = || refuse(response::SYSTEM_ERROR, format!("msgId `{id}` names no place in a commit log"));
     let (_, offset) = parse_offset_message_id(id).ok_or_else(bad_id)?;
     let record = record(broker, offset)?;
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let topic = request.topic.as_deref().and_then(|it| settings.topics.config(it));
     request.topic_sys_flag = topic.map(|it| it.topic_sys_flag);
     request.group_sys_flag = settings.groups.get(&request.consumer_group).map(|it| it.group_sys_flag);

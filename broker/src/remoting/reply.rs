@@ -56,7 +56,7 @@ fn push_request(server: &Server, connection: &Arc<Connection>, command: &Frame) 
         _ => header(command)?,
     };
     topic::validate_topic(&reply.topic).map_err(|error| refuse(response::INVALID_PARAMETER, error.to_string()))?;
-    if broker.metadata.settings().topics.get(&reply.topic).is_none() {
+    if broker.catalog.settings().topics.get(&reply.topic).is_none() {
         return Err(refusal(topic_missing(&reply.topic)));
     }
     check_size(broker, command.body.len()).map_err(refusal)?;

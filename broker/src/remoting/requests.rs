@@ -109,16 +109,15 @@ pub(super) fn of(code: i32) -> RequestRow {
 
         PULL_MESSAGE | LITE_PULL_MESSAGE => held(RequestRow { has_offsets: true, ..any(Connected(consume::pull)) }),
         QUERY_CONSUMER_OFFSET => offset(Connected(consume::query_offset)).named("query_consumer_offset"),
-        UPDATE_CONSUMER_OFFSET => {
-            RequestRow { on_close: FinishOneWay, ..offset(Now(consume::update_offset)) }.named("update_consumer_offset")
-        }
+        UPDATE_CONSUMER_OFFSET => RequestRow { on_close: FinishOneWay, ..offset(Later(consume::update_offset)) }
+            .named("update_consumer_offset"),
         GET_MAX_OFFSET => master(Later(queues::max_offset), READ),
         GET_MIN_OFFSET => master(Now(queues::min_offset), READ),
         SEARCH_OFFSET_BY_TIMESTAMP => master(Now(queues::offset_by_time), READ),
         GET_CONSUMER_LIST_BY_GROUP => master(Connected(clients::consumer_list), READ),
         QUERY_ASSIGNMENT => master(Connected(assignment::query), READ),
-        LOCK_BATCH_MQ => master(Now(locks::lock), GROUP_STATE).named("lock_batch_mq"),
-        UNLOCK_BATCH_MQ => RequestRow { on_close: FinishOneWay, ..master(Now(locks::unlock), GROUP_STATE) },
+        LOCK_BATCH_MQ => master(Later(locks::lock), GROUP_STATE).named("lock_batch_mq"),
+        UNLOCK_BATCH_MQ => RequestRow { on_close: FinishOneWay, ..master(Later(locks::unlock), GROUP_STATE) },
 
         // A pop whose answer is lost is repeated. Its first messages come again when their time is over.
         POP_MESSAGE => held(master(Connected(consume::pop), POP)),

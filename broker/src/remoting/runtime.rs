@@ -2,7 +2,7 @@
 //! read. They expect RocketMQ's keys, and all values as text.
 
 use crate::wire::{HandledNow, json};
-use messaging::catalog::metadata::sync_protocol::DELETED_TOPICS;
+use catalog::sync::DELETED_TOPICS;
 use messaging::counters::statistics::{Rates, Totals};
 use messaging::waiting::timers;
 use messaging::{Broker, disk_space};
@@ -81,7 +81,7 @@ fn put_store(broker: &Broker, table: &mut BTreeMap<String, String>) {
 fn put_delays(broker: &Broker, table: &mut BTreeMap<String, String>) {
     for level in 1..=broker.waiting.delay_levels.max() {
         let Some((_, end)) = broker.store.queue_bounds(SCHEDULE_TOPIC, level - 1) else { continue };
-        let delivered = broker.metadata.offsets().delays().get(level);
+        let delivered = broker.catalog.delay_offset(level);
         put(table, &format!("scheduleMessageOffset_{level}"), format!("{delivered},{end}"));
     }
 }
@@ -90,11 +90,8 @@ fn put_delays(broker: &Broker, table: &mut BTreeMap<String, String>) {
 fn put_timers(broker: &Broker, table: &mut BTreeMap<String, String>) {
     let now = wall_ms();
     let behind = timers::delivered_before(broker, now).map_or(0, |it| now - it);
-    let (read_to, waiting) = {
-        let offsets = broker.metadata.offsets();
-        let timers = offsets.delays().timers();
-        (timers.read_to, timers.waiting.values().sum::<u64>())
-    };
+    let read_to = broker.catalog.timers(|timers| timers.read_to);
+    let waiting: u64 = broker.catalog.timers(|timers| timers.waiting.values().sum());
     let end = broker.store.queue_bounds(TIMER_TOPIC, 0).map_or(0, |it| it.1);
     put(table, "timerReadBehind", behind / 1000);
     put(table, "timerOffsetBehind", (end - read_to).max(0));

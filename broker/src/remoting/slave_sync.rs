@@ -5,26 +5,22 @@
 use crate::peers::long_answers::PART;
 use crate::server::{MOST_SLAVES, Server};
 use crate::wire::{Handled, HandledNow, header, json, later, refusal, refuse, success};
-use ha::Role;
-use messaging::Broker;
-use messaging::catalog::metadata::sync_protocol::{
-    Long, MASTER_BOOT_ID, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted,
-};
-use messaging::catalog::metadata::timer_checkpoint;
-use messaging::catalog::offsets::WITH_POPS;
+use catalog::sync::{Long, MASTER_BOOT_ID, QueueOffsets, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted};
+use catalog::timer_checkpoint;
+use catalog::{Progress, WITH_POPS};
 use messaging::quotas::LongWork;
 use messaging::waiting::timers;
+use messaging::{Broker, Mastership};
 use node::clock::{monotonic_ms, wall_ms};
 use node::remoting::{Connection, Reply};
 use proto::body::{DataVersion, TimerMetrics, TimingCount};
 use proto::code::response;
 use proto::remoting::{Frame, MAX_FRAME};
 use proto::timer::TimerCheckpoint;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use store::QueueEnd;
+use store::{QueueEnd, Store};
 use tokio::time::Instant;
 
 /// Longest time that a poll may wait, so that a dead connection is noticed.
@@ -37,9 +33,7 @@ const LONGEST_TIMER_MS: i64 = 7 * 86_400_000;
 pub(super) fn baton(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let broker = &server.broker;
     let request: SyncRequest = header(&command)?;
-    if !broker.is_master() {
-        return Err(refusal(broker.not_master()));
-    }
+    let mastership = broker.own_mastership().ok_or_else(|| refusal(broker.not_master()))?;
     // A process with a store from other controllers may lead at the same epoch. Its tables must replace nobody's (S13).
     if command.ext.get(MASTER_BOOT_ID).is_some_and(|it| Some(it) != broker.replication.boot_id()) {
         let remark = "the slave's controllers have elected another process at this address";
@@ -55,63 +49,40 @@ pub(super) fn baton(server: &Arc<Server>, connection: &Arc<Connection>, command:
         let remark = format!("this master has {MOST_SLAVES} slaves; if you do not know them, set a shared secret");
         return Err(refuse(response::SYSTEM_BUSY, remark));
     }
-    // The slave has this secret, or only the former one. Then it must not learn this one.
-    let secret = broker.config.wanted_credentials().ok().flatten().map(|it| it.1);
+    mastership.tables.on_poll(&request);
     let server = server.clone();
-    later(async move { Ok(answer(&server, request, secret).await) })
+    later(async move { Ok(answer(server, &mastership, request).await) })
 }
 
-async fn answer(server: &Arc<Server>, request: SyncRequest, secret: Option<String>) -> Frame {
+/// Holds the poll until the slave lacks something.
+async fn answer(server: Arc<Server>, mastership: &Arc<Mastership>, request: SyncRequest) -> Frame {
     let broker = &server.broker;
     let deadline = Instant::now() + LONGEST_HOLD.min(Duration::from_millis(request.wait));
-    let mut versions = broker.metadata.versions();
+    let mut versions = broker.catalog.versions();
     let mut role = broker.role.clone();
-    let current = *versions.borrow_and_update();
-    broker.metadata_replication.note(&broker.replication, request.broker_id, request.has, current);
-    let lacks_settings =
-        |it: SyncVersion| (request.has.master_epoch, request.has.settings) != (it.master_epoch, it.settings);
     loop {
+        let newest = *versions.borrow_and_update();
         // Whole tables take megabytes until they are packed, so only a few slaves get them at a time.
-        let whole = lacks_settings(*versions.borrow());
-        let permit = if whole {
-            Some(broker.quotas.long_work[LongWork::Sync as usize].acquire(request.broker_id).await)
-        } else {
-            None
+        let permit = match (request.has.master_epoch, request.has.settings) == (newest.master_epoch, newest.settings) {
+            true => None,
+            false => Some(broker.quotas.long_work[LongWork::Sync as usize].acquire(request.broker_id).await),
         };
-        let (is_master, epoch) = {
-            let role = role.borrow_and_update();
-            (role.role == Role::Master, role.master_epoch)
-        };
-        if !is_master {
+        role.mark_unchanged();
+        if !broker.lasts(mastership) {
             return refusal(broker.not_master());
         }
-        let current = *versions.borrow_and_update();
-        // This mastership owns the tables a moment after the role has changed. Until then they belong to an older one.
-        let ours = current.master_epoch == epoch;
         let log_end = broker.store.max_offset();
-        let newer = match request.takes_delta {
-            true => broker.metadata.delta_since(request.has),
-            false => broker.metadata.newer_than(request.has),
-        };
-        if let Some((version, mut body)) = newer.filter(|_| ours) {
-            body.confirm_offset = Some(broker.store.confirm_offset());
+        if let Some((version, mut body)) = mastership.tables.lacking(&request) {
+            if body.is_small() {
+                return packed(&server, &body, version, &request);
+            }
             if body.has_settings() {
-                if let Some(secret) = secret {
+                // The slave has this secret, or only the former one. Then it must not learn this one.
+                if let Ok(Some((_, secret))) = broker.config.wanted_credentials() {
                     body.hide_secret(&secret);
                 }
                 body.log_end = Some(log_end);
-                body.log_file_size = Some(broker.store.log_file_size());
-                body.deleted_topics = broker.store.deleted_topics().into_iter().collect();
-                body.log_begin = Some(broker.store.min_offset());
-            }
-            if request.has.master_epoch != version.master_epoch {
-                body.queue_ends = by_topic(broker.store.queue_ends());
-                body.queue_begins = by_topic(broker.store.queue_begins());
-            } else if body.has_settings() {
-                // The slave may have forgotten the numbers of a deleted topic that is created again.
-                let of_sent = |all| by_topic(all).into_iter().filter(|it| body.has_topic(&it.0)).collect();
-                (body.queue_ends, body.queue_begins) =
-                    (of_sent(broker.store.ends_at_deletion()), of_sent(broker.store.queue_begins()));
+                describe_store(&broker.store, request.has.master_epoch != version.master_epoch, &mut body);
             }
             // Encode on a blocking thread, because some 14,000 topics take a while.
             let server = server.clone();
@@ -124,11 +95,22 @@ async fn answer(server: &Arc<Server>, request: SyncRequest, secret: Option<Strin
             _ = versions.changed() => {}
             _ = role.changed() => {}
             () = tokio::time::sleep_until(deadline) => {
-                let version = if ours { current } else { request.has };
-                return packed(server, &SyncBody::default(), version, &request);
+                return packed(&server, &SyncBody::default(), request.has, &request);
             }
         }
     }
+}
+
+/// Adds what belongs to the settings, and what a slave cannot read from its own log.
+fn describe_store(store: &Store, is_first_answer: bool, body: &mut SyncBody) {
+    body.log_file_size = Some(store.log_file_size());
+    body.deleted_topics = store.deleted_topics().into_iter().collect();
+    body.log_begin = Some(store.min_offset());
+    // Later the slave may have forgotten the numbers of a deleted topic that is created again.
+    let ends = if is_first_answer { store.queue_ends() } else { store.ends_at_deletion() };
+    let needed =
+        |all| by_topic(all).into_iter().filter(|(topic, _)| is_first_answer || body.has_topic(topic)).collect();
+    (body.queue_ends, body.queue_begins) = (needed(ends), needed(store.queue_begins()));
 }
 
 /// Encodes an answer. One that is longer than [`PART`] is sent in parts. A slave that does not know parts gets an error
@@ -158,8 +140,8 @@ fn packed(server: &Server, body: &SyncBody, version: SyncVersion, request: &Sync
     success().with_body(body).with_header(&SyncResponse { version, packing, begins: None })
 }
 
-fn by_topic(all: Vec<QueueEnd>) -> BTreeMap<String, BTreeMap<i32, i64>> {
-    let mut ends: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+fn by_topic(all: Vec<QueueEnd>) -> QueueOffsets {
+    let mut ends = QueueOffsets::new();
     for QueueEnd { topic, queue_id, end } in all {
         ends.entry(topic).or_default().insert(queue_id, end);
     }
@@ -170,28 +152,29 @@ pub(super) fn consumer_offsets(broker: &Broker, command: &Frame) -> HandledNow {
     broker.check_tables().map_err(refusal)?;
     // Pulls wait for the table's lock, so the copy is encoded without it.
     if command.ext.contains_key(WITH_POPS) {
-        let table = broker.metadata.offsets().to_file();
+        let table = broker.catalog.read(Progress::to_file).for_one_frame();
         return Ok(json(&table));
     }
-    let table = broker.metadata.offsets().to_java();
+    let table = broker.catalog.read(Progress::to_java);
     Ok(json(&table))
 }
 
 pub(super) fn delay_offsets(broker: &Broker) -> HandledNow {
-    Ok(json(&broker.metadata.offsets().delays().to_file()))
+    Ok(json(&broker.catalog.read(|progress| progress.delays().to_file())))
 }
 
 pub(super) fn request_modes(broker: &Broker) -> HandledNow {
-    Ok(json(&broker.metadata.settings().modes))
+    Ok(json(&broker.catalog.settings().modes))
 }
 
 pub(super) fn timer_metrics(broker: &Broker) -> HandledNow {
-    let (offsets, now) = (broker.metadata.offsets(), wall_ms());
-    let waiting = &offsets.delays().timers().waiting;
+    let delays = broker.catalog.read(|progress| progress.delays().clone());
+    let now = wall_ms();
+    let waiting = &delays.timers().waiting;
     let of_topic = |(topic, count): (&String, &u64)| (topic.clone(), TimingCount { count: *count, time_stamp: now });
     let timing_count = waiting.iter().map(of_topic).collect();
     // A slave takes the numbers if their version is another one than its own.
-    let data_version = DataVersion { counter: offsets.delays().changes() as i64, ..offsets.delays().version };
+    let data_version = DataVersion { counter: delays.changes() as i64, ..delays.version };
     Ok(json(&TimerMetrics { data_version, timing_count }))
 }
 
@@ -201,9 +184,8 @@ pub(super) fn timer_check_point(server: &Arc<Server>, connection: &Arc<Connectio
     if broker.replication.is_replica(connection.source.ip()) {
         broker.waiting.timers.has_rocketmq.store(true, Ordering::Relaxed);
     }
-    let (offsets, now) = (broker.metadata.offsets(), wall_ms());
-    let known = timer_checkpoint::of(offsets.delays());
-    drop(offsets);
+    let known = broker.catalog.read(|progress| timer_checkpoint::of(progress.delays()));
+    let now = wall_ms();
     // While no timer is due, none is delivered. The time moves on all the same. A slave that became master would
     // otherwise look at each second since then, or since 1970.
     let delivered_before = timers::delivered_before(broker, now).unwrap_or(now - LONGEST_TIMER_MS);

@@ -43,14 +43,14 @@ fn figures(broker: &Broker, name: &str, key: &str) -> Option<BrokerStatsData> {
 /// Answers the progress of all groups.
 pub(super) fn consumption(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetConsumeStatsInBrokerRequest = header(command)?;
-    let groups: Vec<String> = broker.metadata.settings().groups.names().map(ToString::to_string).collect();
+    let groups: Vec<String> = broker.catalog.settings().groups.names().map(ToString::to_string).collect();
     let (mut wanted, mut bytes) = (Vec::new(), 0);
     for group in groups {
-        let mut topics = broker.metadata.offsets().topics_of(&group);
+        let mut topics = broker.catalog.topics_of(&group);
         leave_out_unsubscribed(broker, &group, &mut topics);
         super::lite_topics::resolve_parent(broker, &group, &mut topics);
         if request.is_order == Some(true) {
-            let settings = broker.metadata.settings();
+            let settings = broker.catalog.settings();
             topics.retain(|it| settings.topics.config(it).is_some_and(|it| it.order));
         }
         bytes = count_rows(broker, &topics, bytes)?;
@@ -76,7 +76,7 @@ pub(super) fn time_span(broker: &Broker, command: &Frame) -> HandledNow {
     let span = |queue_id| {
         let (min, max) = broker.store.queue_bounds(&topic, queue_id).unwrap_or((0, 0));
         let time = |offset| broker.store.store_time(&topic, queue_id, offset);
-        let next = broker.metadata.offsets().get(&group, &topic, queue_id).unwrap_or(0).max(min);
+        let next = broker.catalog.offset(&group, &topic, queue_id).unwrap_or(0).max(min);
         let first = time(min).unwrap_or(-1);
         QueueTimeSpan {
             consume_time_stamp: if next > min { time(next - 1).unwrap_or(-1) } else { first },

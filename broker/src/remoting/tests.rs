@@ -49,7 +49,7 @@ pub(crate) struct Fixture {
 }
 
 fn config(root: &std::path::Path) -> Config {
-    messaging::use_small_limits();
+    catalog::use_small_limits();
     Config {
         broker_name: "broker-a".into(),
         bind_address: "127.0.0.1".into(),

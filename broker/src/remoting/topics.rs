@@ -5,10 +5,10 @@
 use super::work::{after, detached};
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, body, header, json, refusal, refuse, success};
+use catalog::{Change, Settings, attributes, topics};
 use messaging::Broker;
-use messaging::catalog::deletions::{self, DeletionError};
-use messaging::catalog::{Change, Settings, attributes, topics};
 use messaging::error::topic_missing;
+use messaging::settings::deletions::{self, DeletionError};
 use node::remoting::Connection;
 use proto::body::{
     DataVersion, GroupList, MessageQueue, TopicConfig, TopicConfigSerializeWrapper, TopicList, TopicOffset,
@@ -55,7 +55,7 @@ pub(super) fn put(broker: &Arc<Broker>, command: &Frame) -> Handled {
 fn requested(broker: &Broker, command: &Frame) -> Result<TopicConfig, Frame> {
     only_on_master(broker)?;
     let request: CreateTopicRequest = header(command)?;
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let current = settings.topics.config(&request.topic).map(|it| it.attributes.clone()).unwrap_or_default();
     let changes = request.attributes.as_deref().unwrap_or("");
     let attributes = topics::apply_attributes(&current, changes).map_err(|why| refuse(response::SYSTEM_ERROR, why))?;
@@ -78,7 +78,7 @@ pub(super) fn settings_of(broker: &Broker, topic: &str) -> Option<TopicConfig> {
     if light_queue::is_light(topic) && broker.has_queue(topic, light_queue::QUEUE_ID) {
         return Some(topics::derived(topic.to_owned(), 1));
     }
-    broker.metadata.settings().topics.config(topic).cloned()
+    broker.catalog.settings().topics.config(topic).cloned()
 }
 
 /// Refuses changes of settings on a slave, which copies its master's. The code is not the one for sends, which clients
@@ -168,7 +168,7 @@ struct CreateTopicList {
 
 pub(super) fn put_list(broker: &Arc<Broker>, command: &Frame) -> Handled {
     only_on_master(broker)?;
-    let (list, settings) = (body::<CreateTopicList>(command)?.topic_config_list, broker.metadata.settings());
+    let (list, settings) = (body::<CreateTopicList>(command)?.topic_config_list, broker.catalog.settings());
     let change = |topic: TopicConfig| -> Result<Change, Frame> {
         let current = settings.topics.config(&topic.topic_name).map(|it| &it.attributes);
         let topic = TopicConfig { attributes: changed(current, &topic.attributes)?, ..topic };
@@ -209,7 +209,7 @@ pub(super) fn delete(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) 
 /// Deletes a topic, and the retry topics in which messages of it wait that groups have popped.
 async fn remove(broker: Arc<Broker>, topic: String) -> HandledNow {
     let clears = broker.live().clear_retry_topic_when_delete_topic;
-    let mut topics = if clears { pop_retry_topics(&broker.metadata.settings(), &topic) } else { Vec::new() };
+    let mut topics = if clears { pop_retry_topics(&broker.catalog.settings(), &topic) } else { Vec::new() };
     topics.push(topic);
     match deletions::delete(&broker, topics).await {
         Ok(()) => Ok(success()),
@@ -235,7 +235,7 @@ fn pop_retry_topics(settings: &Settings, topic: &str) -> Vec<String> {
 
 pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetTopicConfigRequest = header(command)?;
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     settings.topics.config(&request.topic).map(json).ok_or_else(|| refusal(topic_missing(&request.topic)))
 }
 
@@ -244,7 +244,7 @@ pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {
 pub(super) fn all(broker: &Broker, command: &Frame) -> HandledNow {
     broker.check_tables().map_err(refusal)?;
     let request: GetAllTopicConfigRequest = header(command)?;
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let version = settings.topics.version;
     let total = settings.topics.count();
     let range = page(request.topic_seq, request.max_topic_num, request.data_version.as_deref(), version, total);
@@ -303,12 +303,12 @@ pub(super) fn queue(broker: &Broker, topic: &str, queue_id: i32) -> MessageQueue
 pub(super) fn consumed_by(broker: &Broker, command: &Frame) -> HandledNow {
     let request: QueryTopicConsumeByWhoRequest = header(command)?;
     let mut group_list = broker.clients.lock().groups_subscribed_to(&request.topic);
-    group_list.extend(broker.metadata.offsets().groups_of(&request.topic));
+    group_list.extend(broker.catalog.groups_of(&request.topic));
     Ok(json(&GroupList { group_list }))
 }
 
 pub(super) fn system(broker: &Broker) -> HandledNow {
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let cluster = &broker.config.broker_cluster_name;
     let own = [cluster, &broker.config.broker_name, &reply_topic(cluster)];
     let topic_list = settings
@@ -323,7 +323,7 @@ pub(super) fn system(broker: &Broker) -> HandledNow {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use messaging::catalog::{Stamp, groups};
+    use catalog::{Stamp, groups};
 
     #[test]
     fn a_reader_that_stops_when_one_entry_is_left_gets_all() {

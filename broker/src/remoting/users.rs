@@ -5,7 +5,7 @@ use crate::forward::call_master;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refuse, success};
 use auth::{Change, Refused, User, UserType};
-use messaging::{Broker, catalog};
+use messaging::Broker;
 use proto::acl::ACCESS_KEY;
 use proto::body::{AclInfo, UserInfo};
 use proto::code::{request, response};
@@ -18,7 +18,7 @@ use std::time::Duration;
 /// everything. Fails if the user is gone: a slave that does not know this yet may have passed the request on.
 fn caller(broker: &Broker, command: &Frame) -> Result<Option<Arc<User>>, Frame> {
     let Some(name) = command.ext.get(ACCESS_KEY) else { return Ok(None) };
-    match broker.metadata.settings().directory.user(name).cloned() {
+    match broker.catalog.settings().directory.user(name).cloned() {
         None if broker.config.has_users() => Err(refused(Refused::NoUser)),
         user => Ok(user),
     }
@@ -28,7 +28,7 @@ pub(super) fn change(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let change = requested(command)?;
     keep_initial_users(broker, &change)?;
     let caller = caller(broker, command)?;
-    broker.metadata.settings().directory.check(&change, caller.as_deref()).map_err(refused)?;
+    broker.catalog.settings().directory.check(&change, caller.as_deref()).map_err(refused)?;
     after(broker, vec![catalog::Change::Directory(change)], success())
 }
 
@@ -68,7 +68,7 @@ pub(super) fn check_forwarded(broker: &Broker, command: &Frame) -> Result<(), Fr
     keep_initial_users(broker, &change)?;
     match caller(broker, command)? {
         Some(caller) if caller.kind != UserType::Super => {
-            broker.metadata.settings().directory.check(&change, Some(&caller)).map_err(refused)
+            broker.catalog.settings().directory.check(&change, Some(&caller)).map_err(refused)
         }
         _ => Ok(()),
     }
@@ -148,13 +148,13 @@ fn told(broker: &Broker, user: &User, caller: Option<&User>) -> UserInfo {
 /// `copyUser` takes an answer without a body for a user that does not exist.
 pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {
     let (name, caller) = (name_in(command)?, caller(broker, command)?);
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     Ok(settings.directory.user(&name).map_or_else(success, |it| json(&told(broker, it, caller.as_deref()))))
 }
 
 pub(super) fn list(broker: &Broker, command: &Frame) -> HandledNow {
     let request: ListUsersRequest = header(command)?;
-    let (settings, caller) = (broker.metadata.settings(), caller(broker, command)?);
+    let (settings, caller) = (broker.catalog.settings(), caller(broker, command)?);
     let users = settings.directory.users(request.filter.as_deref().unwrap_or_default());
     Ok(json(&users.map(|it| told(broker, it, caller.as_deref())).collect::<Vec<_>>()))
 }
@@ -162,12 +162,12 @@ pub(super) fn list(broker: &Broker, command: &Frame) -> HandledNow {
 pub(super) fn get_acl(broker: &Broker, command: &Frame) -> HandledNow {
     let request: AclRequest = header(command)?;
     let subject = request.subject.unwrap_or_default();
-    let acl = broker.metadata.settings().directory.acl_info(&subject).map_err(refused)?;
+    let acl = broker.catalog.settings().directory.acl_info(&subject).map_err(refused)?;
     Ok(acl.map_or_else(success, |it| json(&it)))
 }
 
 pub(super) fn list_acls(broker: &Broker, command: &Frame) -> HandledNow {
     let ListAclsRequest { subject_filter, resource_filter } = header(command)?;
     let (subject, resource) = (subject_filter.unwrap_or_default(), resource_filter.unwrap_or_default());
-    Ok(json(&broker.metadata.settings().directory.acl_infos(&subject, &resource)))
+    Ok(json(&broker.catalog.settings().directory.acl_infos(&subject, &resource)))
 }

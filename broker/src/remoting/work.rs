@@ -1,9 +1,9 @@
 //! The ways in which a handler lets its answer wait: for a thread, for the slaves, or beyond its connection.
 
 use crate::wire::{Handled, HandledNow, later, refusal, refuse};
+use catalog::Change;
 use futures_util::FutureExt;
 use messaging::Broker;
-use messaging::catalog::Change;
 use messaging::quotas::LongWork;
 use node::remoting::Connection;
 use proto::code::response;

@@ -67,7 +67,7 @@ pub(crate) fn caller(connection: &Arc<Connection>) -> Arc<dyn Caller> {
     Arc::new(Consumer(connection.clone()))
 }
 
-fn reply<T: 'static>(outcome: Outcome<T>, encode: fn(T) -> Frame) -> Handled {
+pub(crate) fn reply<T: 'static>(outcome: Outcome<T>, encode: fn(T) -> Frame) -> Handled {
     match outcome.map_err(refusal)? {
         operation::Eventual::Ready(value) => Ok(Reply::Now(encode(value))),
         operation::Eventual::Pending(value) => later(async move { value.await.map(encode).map_err(refusal) }),
@@ -218,7 +218,11 @@ pub(crate) fn query_offset(server: &Arc<Server>, connection: &Arc<Connection>, c
 }
 
 /// UPDATE_CONSUMER_OFFSET (15).
-pub(crate) fn update_offset(broker: &Broker, command: &Frame) -> HandledNow {
-    let by = if command.ext.contains_key(FROM_PULL) { CommittedBy::Pull } else { CommittedBy::Request };
-    offsets::update(broker, &header(command)?, by).map(|()| success()).map_err(refusal)
+pub(crate) fn update_offset(broker: &Arc<Broker>, command: &Frame) -> Handled {
+    let by = match command.ext.contains_key(FROM_PULL) {
+        true => CommittedBy::Pull,
+        false if command.is_one_way() => CommittedBy::OneWayRequest,
+        false => CommittedBy::Request,
+    };
+    reply(offsets::update(broker, &header(command)?, by), |()| success())
 }

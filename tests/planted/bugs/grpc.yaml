@@ -144,7 +144,7 @@
   what: an ordered group is unordered in a set that lacks it
   test: grpc::tests::two_sets::a_set_that_lacks_a_group_takes_its_settings_from_the_others
   edits:
-    - file: broker/messaging/src/catalog/on_demand.rs
+    - file: broker/messaging/src/settings/on_demand.rs
       sound: settings.into_iter().min_by_key(|group| !group.consume_message_orderly)
       faulty: None
 

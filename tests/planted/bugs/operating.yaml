@@ -111,17 +111,17 @@
 
 - name: TablesInRocksDbCountAsNone
   what: topics and offsets that RocketMQ kept in RocksDB are forgotten
-  test: catalog::metadata::missing_tables::tests::tables_that_are_kept_elsewhere_are_not_taken_for_none
+  test: files::missing_tables::tests::tables_that_are_kept_elsewhere_are_not_taken_for_none
   edits:
-    - file: broker/messaging/src/catalog/metadata/missing_tables.rs
+    - file: broker/catalog/src/files/missing_tables.rs
       sound: found.join("CURRENT").exists()
       faulty: 'false'
 
 - name: LmqOffsetsCountAsNone
   what: offsets in lmqConsumerOffset.json are forgotten
-  test: catalog::metadata::missing_tables::tests::tables_that_are_kept_elsewhere_are_not_taken_for_none
+  test: files::missing_tables::tests::tables_that_are_kept_elsewhere_are_not_taken_for_none
   edits:
-    - file: broker/messaging/src/catalog/metadata/missing_tables.rs
+    - file: broker/catalog/src/files/missing_tables.rs
       sound: lmq.exists()
       faulty: 'false'
 
@@ -215,17 +215,16 @@
   what: a reset never reaches a consumer that reads from a slave with a fixed role
   test: fixed_roles::a_reset_reaches_a_consumer_that_reads_from_the_slave
   edits:
-    - file: broker/src/peers/sync/java.rs
-      after: 'reset_queues: Some('
-      sound: '!it.is_empty()'
-      faulty: 'false'
+    - file: broker/catalog/src/progress.rs
+      sound: file.reset_queues.clone()
+      faulty: Default::default()
 
 - name: SlaveWithoutOffsetsAnswers
   what: a slave that has lost its offsets lets groups begin at the end of their queues
   test: fixed_roles::a_slave_that_has_lost_its_offsets_tells_no_group_where_to_begin
   edits:
     - file: broker/messaging/src/broker.rs
-      sound: 'self.metadata.is_lost()'
+      sound: 'self.catalog.is_lost()'
       faulty: 'false'
 
 - name: WrongControllersMakeASecondMaster
@@ -238,9 +237,9 @@
 
 - name: MissingOffsetsAreTakenForNone
   what: a master without consumerOffset.json erases the offsets of all replicas
-  test: catalog::metadata::missing_tables::tests::topics_that_the_store_has_messages_of_are_not_forgotten
+  test: files::missing_tables::tests::topics_that_the_store_has_messages_of_are_not_forgotten
   edits:
-    - file: broker/messaging/src/catalog/metadata/missing_tables.rs
+    - file: broker/catalog/src/files/missing_tables.rs
       sound: 'root.join("commitLogIdentity").exists()'
       faulty: 'false'
 
@@ -294,11 +293,11 @@
 
 - name: HeartbeatsPassTheLimitOfGroups
   what: many heartbeats at once create more groups than a slave can take
-  test: quotas::creations::tests::creations_that_were_counted_together_stop_at_the_limit
+  test: settings::tests::creations_that_were_counted_together_stop_at_the_limit
   edits:
-    - file: broker/messaging/src/quotas/creations.rs
+    - file: broker/catalog/src/settings.rs
       after: 'Change::CreateGroup(_) => '
-      sound: 'has_all_groups()'
+      sound: has_all_groups()
       faulty: 'false'
 
 - name: StaleSlaveLeadsUnderMovedControllers
@@ -343,17 +342,17 @@
 
 - name: LightGroupsOffsetsAreIgnored
   what: RocketMQ's second table of offsets is not read
-  test: catalog::offsets::tests::rocketmqs_offsets_of_light_groups_are_read
+  test: progress::tests::rocketmqs_offsets_of_light_groups_are_read
   edits:
-    - file: broker/messaging/src/catalog/offsets.rs
-      sound: 'file.lmq_offset_table'
-      faulty: 'BTreeMap::new()'
+    - file: broker/catalog/src/progress.rs
+      sound: std::mem::take(&mut file.lmq_offset_table)
+      faulty: Default::default()
 
 - name: StaleJsonBesideVersion2
   what: a store of configManagerVersion=v2 opens with stale tables
-  test: catalog::metadata::missing_tables::tests::tables_that_are_kept_elsewhere_are_not_taken_for_none
+  test: files::missing_tables::tests::tables_that_are_kept_elsewhere_are_not_taken_for_none
   edits:
-    - file: broker/messaging/src/catalog/metadata/missing_tables.rs
+    - file: broker/catalog/src/files/missing_tables.rs
       sound: 'version_2.join("CURRENT").exists()'
       faulty: 'false'
 
@@ -482,7 +481,7 @@
   test: identity::a_log_without_tables_and_queues_is_refused
   edits:
     - file: broker/src/lib.rs
-      sound: 'metadata::missing_tables::is_batons(&files.root)'
+      sound: missing_tables::is_batons(&files.root)
       faulty: 'false'
 
 - name: SkewCancelsLongDelay
@@ -503,9 +502,9 @@
 
 - name: DelayProgressTakenForNew
   what: a store without `delayOffset.json` delivers all delayed messages again
-  test: catalog::metadata::missing_tables::tests::topics_that_the_store_has_messages_of_are_not_forgotten
+  test: files::missing_tables::tests::topics_that_the_store_has_messages_of_are_not_forgotten
   edits:
-    - file: broker/messaging/src/catalog/metadata/missing_tables.rs
+    - file: broker/catalog/src/files/missing_tables.rs
       sound: 'is_batons && has_delays'
       faulty: 'false'
 
@@ -685,7 +684,7 @@
   what: a store that has lost users.json starts without users
   test: remoting::tests::access_control::nobody_copies_the_users_of_a_single_broker
   edits:
-    - file: broker/messaging/src/catalog/metadata/missing_tables.rs
+    - file: broker/catalog/src/files/missing_tables.rs
       sound: "!lacks(HAS_USERS)"
       faulty: "false"
 
@@ -731,9 +730,9 @@
 
 - name: PromotionSavesNoUsers
   what: users that a promotion creates are lost at the next restart
-  test: catalog::metadata::tests::users_that_a_promotion_creates_are_on_disk
+  test: handle::tests::users_that_a_promotion_creates_are_on_disk
   edits:
-    - file: broker/messaging/src/catalog/metadata/writer.rs
+    - file: broker/catalog/src/files/writer.rs
       sound: "self.owned.become_master(epoch, next, wall_ms()).and(created)"
       faulty: "self.owned.become_master(epoch, next, wall_ms())"
 

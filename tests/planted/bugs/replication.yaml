@@ -115,9 +115,9 @@
 
 - name: TopicIsMadeAnewDuringDeletion
   what: a topic is made anew while its messages are still to be deleted
-  test: catalog::metadata::tests::a_deleted_topic_is_not_made_anew_before_its_messages_are_gone_also_by_a_successor
+  test: handle::tests::a_deleted_topic_is_not_made_anew_before_its_messages_are_gone_also_by_a_successor
   edits:
-    - file: broker/messaging/src/catalog/metadata/writer.rs
+    - file: broker/catalog/src/files/writer.rs
       sound: self.owned.settings().topics.is_being_deleted(name)
       faulty: 'false'
 
@@ -245,10 +245,10 @@
 
 - name: MemberThatStopsPollingStays
   what: a member that gets no consumer offsets any more stays in the SyncStateSet (S13)
-  test: catalog::replica_versions::tests::a_slave_that_stops_polling_is_behind_once_the_offsets_have_moved
+  test: leader::tests::scripts::a_slave_that_stops_polling_is_behind_once_the_progress_has_moved
   edits:
-    - file: broker/messaging/src/catalog/replica_versions.rs
-      sound: now >= *at + SILENT_MS
+    - file: broker/catalog/src/leader.rs
+      sound: now >= at + POLL_TIMEOUT_MS
       faulty: 'false'
 
 - name: FixedSlaveMissesADeletion
@@ -302,17 +302,17 @@
 
 - name: MemberHasOffsetsOnlyInMemory
   what: a new member that restarts has no consumer offsets, and groups skip their backlog (S13)
-  test: lost_metadata::a_new_member_has_the_offsets_on_its_disk
+  test: follower::tests::scripts::a_slave_acknowledges_what_it_has_stored
   edits:
-    - file: broker/src/peers/sync.rs
-      sound: 'is_first || is_whole || has_reset'
+    - file: broker/catalog/src/follower.rs
+      sound: is_first || updates.iter().any(|update| update.must_be_saved())
       faulty: 'false'
 
 - name: SendsDoNotWaitForNewQueues
   what: messages are acknowledged in queues that no slave knows (S13)
-  test: catalog::topics::tests::an_unchanged_topic_does_not_move_the_version
+  test: settings::topics::tests::an_unchanged_topic_does_not_move_the_version
   edits:
-    - file: broker/messaging/src/catalog/topics.rs
+    - file: broker/catalog/src/settings/topics.rs
       sound: 'queues(&it.config) >= queues(&config)'
       faulty: 'true'
 
@@ -605,7 +605,7 @@
   test: peers::sync::tests::a_slave_keeps_its_tables_until_its_log_from_the_time_of_fixed_roles_has_matched
   edits:
     - file: broker/src/peers/sync.rs
-      sound: broker.replication.may_keep_other_log()
+      sound: replication.may_keep_other_log()
       faulty: 'false'
 
 - name: FixedSlaveWaitsForDeletedBytes

@@ -55,7 +55,7 @@
   test: remoting::tests::timers::what_may_have_been_delivered_too_early_cannot_be_recalled
   edits:
     - file: broker/messaging/src/produce/recall.rs
-      sound: broker.metadata.offsets().delays().timers().may_have_delivered(handle.due, latest)
+      sound: timers.may_have_delivered(handle.due, latest)
       faulty: 'false'
 
 - name: DelayedMessageExpires
@@ -112,7 +112,7 @@
   test: remoting::tests::resets::a_consumer_that_reads_ahead_follows_a_reset_to_the_offset_that_it_commits
   edits:
     - file: broker/messaging/src/consume/offsets.rs
-      sound: is_reset && by != CommittedBy::Pull
+      sound: by != CommittedBy::Pull
       faulty: 'false'
 
 - name: ReplacedMasterDeletesTopic
@@ -127,15 +127,15 @@
   what: a deletion that is finished late takes the messages of later masters
   test: remoting::tests::settings::a_deletion_that_is_finished_late_leaves_the_messages_of_later_epochs
   edits:
-    - file: broker/messaging/src/catalog/deletions.rs
+    - file: broker/messaging/src/settings/deletions.rs
       sound: end_of_epoch(broker, removed_in)
       faulty: None::<Offset>
 
 - name: DeletionEndsLaterMark
   what: the end of a deletion removes the mark of a later one (S13)
-  test: catalog::topics::tests::an_unchanged_topic_does_not_move_the_version
+  test: settings::topics::tests::an_unchanged_topic_does_not_move_the_version
   edits:
-    - file: broker/messaging/src/catalog/topics.rs
+    - file: broker/catalog/src/settings/topics.rs
       sound: self.being_deleted.get(name) == Some(&removed_in)
       faulty: self.being_deleted.contains_key(name)
 
@@ -143,7 +143,7 @@
   what: nobody finishes a deletion that an earlier process has begun
   test: remoting::tests::settings::a_deletion_that_was_begun_is_finished_by_the_next_process
   edits:
-    - file: broker/messaging/src/catalog/deletions.rs
+    - file: broker/messaging/src/settings/deletions.rs
       sound: marked.is_empty()
       faulty: 'true'
 
@@ -185,8 +185,8 @@
   test: acting::a_slave_delivers_to_another_master_and_gives_the_progress_back
   edits:
     - file: broker/src/peers/sync/java.rs
-      sound: of_own_messages(&broker.store, offsets.pop_table)
-      faulty: Default::default()
+      sound: it.next <= end
+      faulty: 'false'
 
 - name: OldPopsOfRocketmqAreDropped
   what: what a RocketMQ broker has popped before a pause of hours never comes again
@@ -209,14 +209,14 @@
   test: remoting::tests::pop::a_new_group_gets_all_that_follows_its_first_pop_also_in_queues_that_it_had_no_room_for
   edits:
     - file: broker/messaging/src/consume/pop/read.rs
-      sound: broker.metadata.offsets().get(&queue.group, topic, queue_id).is_none()
+      sound: broker.catalog.offset(&queue.group, topic, queue_id).is_none()
       faulty: 'false'
     - file: broker/messaging/src/consume/pop/read.rs
-      sound: 0..self.from.queues
+      sound: '!broker.catalog.has_offsets(group, topic)'
       faulty: '*queue_id..queue_id + 1'
     - file: broker/messaging/src/consume/pop/read.rs
-      after: 'fn begin(&self'
-      sound: '!broker.metadata.offsets().has(group, topic)'
+      after: fn begin(&self
+      sound: '!broker.catalog.offsets().has(group, topic)'
       faulty: 'true'
 
 - name: MisdatedTimerKeepsTheLog
@@ -231,9 +231,9 @@
   what: a returning master hands out again all that its slave has popped behind a message that only it had finished
   test: peers::sync::returning_master::tests::a_master_takes_the_pops_of_a_slave_that_still_waits_for_what_the_master_has_finished
   edits:
-    - file: broker/messaging/src/catalog/offsets.rs
-      sound: it.above(done)
-      faulty: it.above(0)
+    - file: broker/catalog/src/progress.rs
+      sound: popped.above(done)
+      faulty: popped.above(0)
 
 - name: SilentNameserverHoldsUpAssignments
   what: while the first nameserver is silent, consumers that ask the broker for their queues get none
@@ -261,11 +261,11 @@
 
 - name: LaggingSlaveTakesProgress
   what: a slave passes messages whose copies it lacks, and loses them when it is made the master
-  test: peers::sync::java::tests::a_slave_that_is_behind_takes_only_the_offsets_of_groups_that_it_does_not_know
+  test: follower::tests::scripts::updates_wait_for_the_log_and_settings_do_not
   edits:
-    - file: broker/src/peers/sync/withheld.rs
-      sound: '!is_brokers_group(group) && own.get(group, topic, *queue_id).is_none()'
-      faulty: 'true'
+    - file: broker/catalog/src/progress.rs
+      sound: self.offsets.at(key, *queue).is_some()
+      faulty: 'false'
 
 - name: LateTimersBehindTheHorizonArePassed
   what: a successor skips late timers that did not fit the memory
@@ -277,19 +277,19 @@
 
 - name: RunningConsumerSkipsAfterALoss
   what: a running consumer does not hear that its offset was moved back
-  test: catalog::offsets::tests::offsets_beyond_their_queue_are_clamped_to_its_end
+  test: progress::tests::offsets_beyond_their_queue_are_clamped_to_its_end
   edits:
-    - file: broker/messaging/src/catalog/offsets.rs
-      sound: 'is_brokers_group(it.1)'
-      faulty: '!it.1.is_empty()'
+    - file: broker/catalog/src/progress.rs
+      sound: is_brokers_group(group)
+      faulty: 'true'
 
 - name: ProgressOvertakesTheLog
   what: a lagging member takes a waiting message for delivered, and lacks its copy (S13)
   test: peers::sync::tests::a_slave_takes_no_progress_that_is_ahead_of_its_log
   edits:
-    - file: broker/src/peers/sync/withheld.rs
-      sound: 'answer.confirm_offset.unwrap_or(0)'
-      faulty: '0'
+    - file: broker/catalog/src/follower/pending.rs
+      sound: batch.needs <= log_end
+      faulty: 'true'
 
 - name: PopSkipsAnAddedQueue
   what: a group that pops begins at the end of a queue that was added while it was away
@@ -303,7 +303,7 @@
   what: a deletion that is finished late deletes what a light queue has got since
   test: remoting::tests::light_queues::a_deletion_that_is_finished_late_leaves_what_a_light_queue_has_got_since
   edits:
-    - file: broker/messaging/src/catalog/deletions.rs
+    - file: broker/messaging/src/settings/deletions.rs
       after: into_iter().chain(
       sound: at_removal
       faulty: None::<Offset>
@@ -409,7 +409,7 @@
   test: peers::sync::tests::a_slave_takes_no_progress_that_is_ahead_of_its_log
   edits:
     - file: broker/src/peers/sync.rs
-      sound: 'broker.replication.log_epoch() >= epoch'
+      sound: replication.log_epoch() >= self.following.epoch
       faulty: 'true'
 
 - name: LitePopsTakeAllMemory
@@ -441,8 +441,7 @@
   test: peers::sync::tests::timers_do_not_keep_the_log_under_a_java_master_that_has_none
   edits:
     - file: broker/src/peers/sync/java.rs
-      after: 'has_rocketmqs_progress.fetch_or('
-      sound: '!is_behind'
+      sound: polled.pending.applied() > 0
       faulty: 'false'
 
 - name: RewrittenCheckPointIsDropped
@@ -474,8 +473,9 @@
   test: delayed::a_switchover_repeats_no_delivery_and_keeps_the_last_offset
   edits:
     - file: broker/messaging/src/waiting/hand_over.rs
-      sound: 'broker.serves_groups()'
-      faulty: 'false'
+      after: pub async fn pass_on_progress
+      sound: broker.mastership()
+      faulty: None
 
 - name: SlaveDeletesOpenTransaction
   what: a slave deletes the expired file of a transaction that is open on its master

@@ -273,7 +273,7 @@ impl Broker {
             Asked::Recall { message, .. } => {
                 if answer.code == response::SUCCESS {
                     let process = epoch.and(self.process.as_ref());
-                    let ahead = process.and_then(|it| it.service.embedded.offsets().delays().timers().ahead);
+                    let ahead = process.and_then(|it| it.service.embedded.catalog().timers(|timers| timers.ahead));
                     ctx.truth(self.set).recalled(message, ahead.map_or(0, |it| it.0.0.due()));
                 }
                 None

@@ -12,9 +12,9 @@ impl Broker {
         let Some(mutant) = ctx.mutant.filter(|it| it.is_in_tables()) else { return };
         let Some(it) = &self.process else { return };
         let queue = |topic: Topic, queue_id| self.disk.store().queue_bounds(topic.name(), queue_id).unwrap_or((0, 0));
-        let (leads, mut offsets) = (it.leads(), it.service.embedded.offsets());
+        let leads = it.leads();
         let (halves, timers) = (queue(Topic::Half, 0), queue(Topic::Timer, 0));
-        match mutant {
+        it.service.embedded.catalog().edit(|offsets| match mutant {
             Mutant::CountsDelaysTooSoon if leads => {
                 (1..=clients::LEVELS as i32).for_each(|level| {
                     offsets.delivered(level, queue(Topic::Delayed, level - 1).1);
@@ -37,6 +37,6 @@ impl Broker {
                 }
             }
             _ => {}
-        }
+        });
     }
 }

@@ -13,15 +13,18 @@ use crate::HaError;
 use crate::files::durable_file::{self, Loaded, failed};
 use crate::replica::epochs::EpochHistory;
 use arc_swap::ArcSwap;
+use proto::Epoch;
 use proto::ha::EpochEntry;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use tokio::sync::Notify;
 
 /// The epoch history of this replica. It has one writer at a time: the connection to the master while there is one,
 /// otherwise the replica itself. Any task may read it.
 pub(crate) struct EpochFile {
     path: PathBuf,
     current: ArcSwap<EpochHistory>,
+    changed: Notify,
 }
 
 impl EpochFile {
@@ -35,17 +38,29 @@ impl EpochFile {
             return Err(failed(&path, &"is a folder: storePathEpochFile names a file"));
         }
         let history = load(&path).map_err(|why| failed(&path, &format!("{why}; {advice}")))?.unwrap_or_default();
-        Ok(EpochFile { path, current: ArcSwap::from_pointee(history) })
+        Ok(EpochFile { path, current: ArcSwap::from_pointee(history), changed: Notify::new() })
     }
 
     /// A history without a file, for a simulation.
     pub(crate) fn detached() -> EpochFile {
-        EpochFile { path: PathBuf::new(), current: ArcSwap::default() }
+        EpochFile { path: PathBuf::new(), current: ArcSwap::default(), changed: Notify::new() }
     }
 
-    /// Replaces a history without a file.
+    /// Replaces the history, and leaves its file as it is.
     pub(crate) fn set(&self, history: EpochHistory) {
         self.current.store(Arc::new(history));
+        self.changed.notify_waiters();
+    }
+
+    /// Waits until the history has this epoch or a later one.
+    pub(crate) async fn reached(&self, epoch: Epoch) {
+        loop {
+            let changed = self.changed.notified();
+            if self.current().last_epoch() >= epoch {
+                return;
+            }
+            changed.await;
+        }
     }
 
     pub(crate) fn current(&self) -> Arc<EpochHistory> {
@@ -56,7 +71,7 @@ impl EpochFile {
     pub(crate) fn save(&self, history: EpochHistory) -> Result<(), HaError> {
         if *self.current.load_full() != history {
             durable_file::replace(&self.path, encode(&history).as_bytes())?;
-            self.current.store(Arc::new(history));
+            self.set(history);
         }
         Ok(())
     }

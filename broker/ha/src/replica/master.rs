@@ -168,6 +168,8 @@ pub struct Master {
     synced_metadata: BTreeSet<BrokerId>,
     /// The other Baton slaves, with the version that each has, and since when.
     metadata_behind: BTreeMap<BrokerId, (u64, Millis)>,
+    /// See [`MetadataState::Stalled`].
+    stalled: BTreeSet<BrokerId>,
     started: Millis,
     own_end: Offset,
     confirm: Offset,
@@ -218,6 +220,7 @@ impl Master {
             members_version: 0,
             synced_metadata: BTreeSet::new(),
             metadata_behind: BTreeMap::new(),
+            stalled: BTreeSet::new(),
             started: now,
             own_end,
             confirm: confirm.min(own_end),
@@ -379,7 +382,16 @@ impl Master {
     }
 
     fn on_metadata(&mut self, now: Millis, slave: BrokerId, state: MetadataState) {
+        self.stalled.remove(&slave);
         match state {
+            MetadataState::Stalled => {
+                self.synced_metadata.remove(&slave);
+                self.stalled.insert(slave);
+            }
+            MetadataState::LacksUpdates => {
+                self.synced_metadata.remove(&slave);
+                self.metadata_behind.remove(&slave);
+            }
             MetadataState::Complete => {
                 self.synced_metadata.insert(slave);
                 self.metadata_behind.remove(&slave);
@@ -555,7 +567,8 @@ impl Master {
     fn must_leave(&self, now: Millis, id: BrokerId) -> bool {
         // A member may come back as a learner. It cannot be elected then, so it must not count as a copy.
         let is_learner = self.slaves.get(&id).is_some_and(|it| it.kind == SlaveKind::Learner);
-        is_learner || self.is_lost(now, id) || self.lacks_metadata(now, id) && self.enough_stay(now)
+        let is_stalled = self.stalled.contains(&id);
+        is_learner || is_stalled || self.is_lost(now, id) || self.lacks_metadata(now, id) && self.enough_stay(now)
     }
 
     /// Whether a Baton slave makes no progress with the metadata. Its disk may refuse files, or it may not reach the

@@ -5,12 +5,16 @@
 use proto::{BrokerId, Epoch};
 use std::collections::BTreeMap;
 
-/// Whether a slave has all topics and groups of its master.
+/// Whether a slave has all that its master has confirmed of the tables. Only then may it join the SyncStateSet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetadataState {
     Complete,
-    /// The slave has only this version of them, or 0 if it has none of this mastership.
+    /// The slave has only this version of the topics and groups, or 0 if it has none of this mastership.
     Behind(u64),
+    /// The slave has the topics and groups, but not all that consumers were told.
+    LacksUpdates,
+    /// Answers to consumers have waited too long for this member, so it has to leave.
+    Stalled,
 }
 
 /// The last report on each slave, for the newest mastership that was reported.

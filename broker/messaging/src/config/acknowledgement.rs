@@ -20,6 +20,12 @@ impl Config {
         }
     }
 
+    /// Whether answers to consumers wait for the slaves (S13).
+    pub(crate) fn confirms_consumer_state(&self) -> bool {
+        let is_strict = self.acknowledgement() == Acknowledgement::AllInSyncStateSet;
+        self.wait_for_consumer_state && self.has_controllers() && is_strict
+    }
+
     /// What an acknowledgement promises, for the log and the status page.
     pub fn durability_in_words(&self) -> String {
         let disk = match self.flush_disk_type {

@@ -37,6 +37,7 @@ impl Default for Config {
             d_leger_self_id: String::new(),
             preferred_leader_id: String::new(),
             all_ack_in_sync_state_set: None,
+            wait_for_consumer_state: true,
             in_sync_replicas: None,
             min_in_sync_replicas: 1,
             flush_disk_type: FlushDiskType::AsyncFlush,

@@ -293,7 +293,7 @@ impl Config {
     fn unserved(&self) -> Vec<ConfigProblem> {
         let mut all = self.dledger_problems();
         if self.store_type != "default" {
-            let way_back = crate::catalog::metadata::missing_tables::ROCKSDB_WAY_BACK;
+            let way_back = catalog::missing_tables::ROCKSDB_WAY_BACK;
             all.push(ConfigProblem::StoreType { value: self.store_type.clone(), way_back });
         }
         all

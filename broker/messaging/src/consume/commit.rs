@@ -1,6 +1,7 @@
 //! Stores the offsets of consumer groups, within the bounds of their queues and of the table.
 
 use crate::broker::Broker;
+use catalog::Progress;
 use node::log_limiter::LogLimiter;
 use proto::message::MIN_SIZE;
 
@@ -12,21 +13,12 @@ impl Broker {
     /// free, because one request names all queues of a topic, and any group. False if there is none.
     pub(super) fn commit_first(&self, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
         let is_empty = self.store.queue_bounds(topic, queue_id).is_none_or(|(min, end)| min == end);
-        let mut offsets = self.metadata.offsets();
-        // Another consumer of the group may have begun meanwhile. A later offset would skip its messages.
-        if offsets.get(group, topic, queue_id).is_some() {
-            return true;
-        }
-        if is_empty && offsets.is_half_full() {
-            return false;
-        }
-        let has_room = offsets.has_room(group, topic, queue_id);
-        if has_room {
-            offsets.commit(group, topic, queue_id, offset);
-        } else {
-            log_full_table(group, topic, queue_id);
-        }
-        has_room
+        self.catalog.edit(|progress| {
+            // Another consumer of the group may have begun meanwhile. A later offset would skip its messages.
+            let has_begun = progress.offsets().get(group, topic, queue_id).is_some();
+            let may_begin = !is_empty || !progress.offsets().is_half_full();
+            has_begun || (may_begin && commit_if_room(progress, group, topic, queue_id, offset))
+        })
     }
 
     /// Stores how far a group has consumed a queue. An offset beyond the queue's end is lowered, because the group
@@ -48,20 +40,18 @@ impl Broker {
                 tracing::warn!(group, topic, queue_id, offset, end, suppressed, advice, "{what}");
             });
         }
-        let mut offsets = self.metadata.offsets();
-        if !offsets.has_room(group, topic, queue_id) {
-            drop(offsets);
-            log_full_table(group, topic, queue_id);
-            return false;
-        }
-        offsets.commit(group, topic, queue_id, kept);
-        true
+        self.catalog.edit(|progress| commit_if_room(progress, group, topic, queue_id, kept))
     }
 }
 
-fn log_full_table(group: &str, topic: &str, queue_id: i32) {
+fn commit_if_room(progress: &mut Progress, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
+    if progress.offsets().has_room(group, topic, queue_id) {
+        progress.commit(group, topic, queue_id, offset);
+        return true;
+    }
     let advice = "delete topics and groups that nobody uses, with their offsets";
     TABLE_IS_FULL.log(|suppressed| {
         tracing::error!(group, topic, queue_id, suppressed, advice, "no room for more consumer offsets");
     });
+    false
 }

@@ -15,8 +15,6 @@ pub const BOUND_TO: &str = "lite.bind.topic";
 const LIFETIME_MS: Millis = 180_000;
 /// How often silent clients are looked for.
 const EXPIRY_INTERVAL_MS: Millis = 10_000;
-/// Lite topics that one client may read.
-pub(crate) const MOST_OF_CLIENT: Limit<usize> = Limit { usual: 2_000, small: 3 };
 /// Lite topics of all clients.
 const MOST: Limit<usize> = Limit { usual: 100_000, small: 5 };
 

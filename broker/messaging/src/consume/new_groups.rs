@@ -42,7 +42,7 @@ pub fn subscribed_at(broker: &Broker, group: &str, topic: &str) -> Option<Subscr
         (consumers.subscribed_since(topic)?, clients.departed_since(group, topic))
     };
     let first = departed.unwrap_or(connected).min(connected);
-    let is_new = group_of(topic).is_none() && !broker.metadata.offsets().has(group, topic);
+    let is_new = group_of(topic).is_none() && !broker.catalog.has_offsets(group, topic);
     let wall = |since| wall_ms() - monotonic_ms().saturating_sub(since) as i64;
     is_new.then(|| SubscribedAt { first: wall(first), connected: wall(connected) })
 }
@@ -50,7 +50,7 @@ pub fn subscribed_at(broker: &Broker, group: &str, topic: &str) -> Option<Subscr
 /// Commits where the group begins in each queue of the topic. So it misses nothing if its consumers end before they
 /// have committed anything. A group with progress on another broker set begins at the first message of young queues.
 pub async fn begin(broker: &Arc<Broker>, group: &str, topic: &str, subscribed: SubscribedAt) {
-    let queues = broker.metadata.settings().topics.config(topic).map_or(0, |it| it.read_queue_nums);
+    let queues = broker.catalog.settings().topics.config(topic).map_or(0, |it| it.read_queue_nums);
     let (reader, name) = (broker.clone(), topic.to_owned());
     // This and the search below read old messages of each queue.
     let look_back = move || {
@@ -70,7 +70,7 @@ pub async fn begin(broker: &Arc<Broker>, group: &str, topic: &str, subscribed: S
     let Ok(offsets) = broker.quotas.computed(LongWork::Offsets, None, offsets).await else { return };
     // Another consumer of the group may have been quicker.
     let mut new_groups = broker.consumption.new_groups.lock();
-    if broker.metadata.offsets().has(group, topic) {
+    if broker.catalog.has_offsets(group, topic) {
         return;
     }
     for (queue_id, offset) in (0..).zip(&offsets) {
@@ -78,7 +78,7 @@ pub async fn begin(broker: &Arc<Broker>, group: &str, topic: &str, subscribed: S
         let _has_room = broker.commit_first(group, topic, queue_id, *offset);
     }
     // The offsets have a limit, and thereby so have this list and the log. A client may name any topic.
-    if broker.metadata.offsets().has(group, topic) {
+    if broker.catalog.has_offsets(group, topic) {
         new_groups.begins(monotonic_ms(), topic, group);
         let first = &offsets[..offsets.len().min(LOGGED)];
         tracing::info!(group, topic, queues, ?first, "a new group begins to read at these offsets");

@@ -3,10 +3,10 @@
 use super::new_groups;
 use super::page_cache::warm_beginning;
 use crate::broker::Broker;
-use crate::catalog::on_demand::{group_settings, is_light_group};
 use crate::error::{OperationError, group_missing, topic_missing};
 use crate::operation::{Eventual, Outcome};
 use crate::quotas::LongWork;
+use crate::settings::on_demand::{group_settings, is_light_group};
 use proto::header::{QueryConsumerOffsetRequest, UpdateConsumerOffsetRequest};
 use proto::light_queue;
 use proto::topic::is_brokers_group;
@@ -17,11 +17,13 @@ use std::sync::Arc;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum CommittedBy {
     Pull,
+    OneWayRequest,
+    /// The consumer waits for the answer, so the answer waits for the slaves.
     Request,
 }
 
 pub fn query(broker: &Arc<Broker>, from: IpAddr, request: QueryConsumerOffsetRequest) -> Outcome<i64> {
-    let known = broker.metadata.offsets().get(&request.consumer_group, &request.topic, request.queue_id);
+    let known = broker.catalog.offset(&request.consumer_group, &request.topic, request.queue_id);
     if let Some(offset) = known {
         return Ok(Eventual::Ready(offset));
     }
@@ -49,7 +51,7 @@ async fn begin(broker: &Arc<Broker>, from: IpAddr, request: QueryConsumerOffsetR
     }
     // Another consumer of the group may have committed meanwhile, or be half way through the queues.
     let _beginning = broker.consumption.new_groups.lock();
-    Ok(broker.metadata.offsets().get(group, topic, *queue_id).unwrap_or(first))
+    Ok(broker.catalog.offset(group, topic, *queue_id).unwrap_or(first))
 }
 
 /// Where a group without an offset starts in this queue. `None` if the client decides.
@@ -62,7 +64,7 @@ fn first_offset(broker: &Broker, request: &QueryConsumerOffsetRequest) -> Option
 /// message came. The client would begin at the queue's end, and skip what has arrived while the group was away.
 fn missed(broker: &Broker, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
     let time = |queue_id, offset| broker.store.store_time(topic, queue_id, offset);
-    let mut others = broker.metadata.offsets().of(group, topic);
+    let mut others = broker.catalog.offsets_of(group, topic);
     others.retain(|queue_id, offset| *offset > broker.store.queue_begin(topic, *queue_id));
     // What has expired is older than all that is there.
     let last_read = others.iter().map(|(queue_id, offset)| time(*queue_id, offset - 1).unwrap_or(i64::MIN)).max()?;
@@ -70,12 +72,13 @@ fn missed(broker: &Broker, group: &str, topic: &str, queue_id: i32) -> Option<i6
     time(queue_id, min).is_some_and(|first| last_read < first).then_some(min)
 }
 
-pub fn update(broker: &Broker, request: &UpdateConsumerOffsetRequest, by: CommittedBy) -> Result<(), OperationError> {
-    if !broker.is_master() && !broker.is_slave_without_master() {
+pub fn update(broker: &Broker, request: &UpdateConsumerOffsetRequest, by: CommittedBy) -> Outcome<()> {
+    let mastership = broker.mastership();
+    if mastership.is_none() && !broker.is_slave_without_master() {
         // A slave copies the master's table, so an offset that is written here would be lost silently.
         return Err(broker.not_master());
     }
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     if group_settings(broker, &settings, &request.consumer_group).is_none() {
         return Err(group_missing(&request.consumer_group));
     }
@@ -91,14 +94,12 @@ pub fn update(broker: &Broker, request: &UpdateConsumerOffsetRequest, by: Commit
     }
     let (group, topic) = (&request.consumer_group, &request.topic);
     // Only a pull shows that the group has followed a reset. It may have stood at this offset before, and read ahead.
-    let is_reset = broker.metadata.offsets().is_reset(group, topic, request.queue_id);
-    if is_reset && by != CommittedBy::Pull {
-        return Ok(());
+    let is_ignored = by != CommittedBy::Pull && broker.catalog.is_reset(group, topic, request.queue_id);
+    if !is_ignored && !commit(broker, group, topic, request.queue_id, request.commit_offset) {
+        return Err(OperationError::Failed("the broker has no room for more consumer offsets".into()));
     }
-    match commit(broker, group, topic, request.queue_id, request.commit_offset) {
-        true => Ok(()),
-        false => Err(OperationError::Failed("the broker has no room for more consumer offsets".into())),
-    }
+    let confirming = mastership.filter(|_| by == CommittedBy::Request);
+    Ok(confirming.map_or(Eventual::Ready(()), |mastership| Eventual::confirmed(&mastership.tables, ())))
 }
 
 /// An MQTT device may subscribe before a light queue's first message. Without an offset it may later begin at the end.
@@ -114,10 +115,10 @@ pub(super) fn commit(broker: &Broker, group: &str, topic: &str, queue_id: i32, o
         return true;
     }
     // Nobody counts light groups, or the new groups of a slave without its master. They may take half of the table.
-    let is_known = broker.metadata.settings().groups.get(group).is_some();
+    let is_known = broker.catalog.settings().groups.get(group).is_some();
     let has_room = || {
-        let offsets = broker.metadata.offsets();
-        !offsets.is_half_full() || offsets.get(group, topic, queue_id).is_some()
+        !broker.catalog.read(|progress| progress.offsets().is_half_full())
+            || broker.catalog.offset(group, topic, queue_id).is_some()
     };
     (is_known || has_room()) && broker.commit(group, topic, queue_id, offset)
 }

@@ -10,9 +10,9 @@ use super::long_polling;
 use super::pop_check::{PoppedTopic, check, filter, is_light_queue};
 use super::pull_filter::PullFilter;
 use crate::broker::Broker;
-use crate::catalog::on_demand::{as_in_other_sets, group_to_create};
 use crate::error::OperationError;
 use crate::operation::{Caller, Eventual, Outcome};
+use crate::settings::on_demand::{as_in_other_sets, group_to_create};
 use crate::waiting::pop::queue::PopOrder;
 use crate::waiting::pop::retry_topics;
 use crate::waiting::pop::table::GroupQueue;
@@ -28,7 +28,7 @@ use tokio::time::Instant;
 
 /// A waiting pop reads the queues again this often, even if it is not woken.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Time between two checks whether there is memory for the answer.
+/// Time between two checks whether there is memory for the answer, or whether the slaves confirm pops again.
 const ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Clients wait so much longer for an answer than they let the broker wait. A request that seems to be even later comes
 /// from a client with another time.
@@ -77,7 +77,7 @@ pub fn pop(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PopMessageRe
     let (broker, caller) = (broker.clone(), caller.clone());
     Eventual::later(async move {
         broker.change(vec![as_in_other_sets(&broker, create, &request.topic).await]).await?;
-        Ok(Pop::new(&broker, &caller, request)?.answer(&broker).await)
+        Pop::new(&broker, &caller, request)?.answer(&broker).await
     })
 }
 
@@ -121,56 +121,56 @@ impl Pop {
 
     fn start(self, broker: &Arc<Broker>) -> Outcome<Polled> {
         let broker = broker.clone();
-        Eventual::later(async move { Ok(self.answer(&broker).await) })
+        Eventual::later(async move { self.answer(&broker).await })
     }
 
-    async fn answer(self, broker: &Broker) -> Polled {
+    async fn answer(self, broker: &Broker) -> Result<Polled, OperationError> {
         // Only as a call begins: its client may give it up, and it would then take over its successor's batch.
         let repeated = (self.header.is_continued != Some(true)).then(|| self.read_again(broker));
         if let Some(repeated) = repeated.filter(|repeated| repeated.has_messages()) {
-            return Polled { is_repeated: true, ..self.found(broker, repeated) };
+            return Ok(Polled { is_repeated: true, ..self.found(broker, repeated).await? });
         }
         let popped = self.read(broker).await;
         if popped.has_messages() {
-            return self.found(broker, popped);
+            return self.found(broker, popped).await;
         }
         if Instant::now() >= self.deadline || self.header.poll_time <= 0 {
-            return self.nothing(PollResult::Nothing);
+            return Ok(self.nothing(PollResult::Nothing));
         }
         let Some(_permit) = broker.consumption.long_polling.permit(self.caller.id()) else {
-            return self.nothing(PollResult::Full);
+            return Ok(self.nothing(PollResult::Full));
         };
         self.wait(broker).await
     }
 
     /// Waits until there is a message or the time is up.
-    async fn wait(self, broker: &Broker) -> Polled {
+    async fn wait(self, broker: &Broker) -> Result<Polled, OperationError> {
         let id = broker.held_pops.waiting.next_id();
         loop {
             let (awaited, others) = self.awaits(broker);
             // Register before the read, so that no message in between is missed.
             let Some(mut waiting) = broker.held_pops.waiting.wait(&awaited, &others, id, limits(broker)) else {
-                return self.nothing(PollResult::Full);
+                return Ok(self.nothing(PollResult::Full));
             };
             drop(others);
             // A deleted group would begin anew. The client's next pop gets the refusal.
             if check(broker, &self.from.topic, &self.from.group, self.header.queue_id).is_err() {
-                return self.nothing(PollResult::Nothing);
+                return Ok(self.nothing(PollResult::Nothing));
             }
             let popped = self.read(broker).await;
             if popped.has_messages() {
-                return self.found(broker, popped);
+                return self.found(broker, popped).await;
             }
             // The queues were read at the deadline once more.
             if Instant::now() >= self.deadline || broker.consumption.long_polling.is_closed() || !broker.serves_groups()
             {
-                return self.nothing(PollResult::Nothing);
+                return Ok(self.nothing(PollResult::Nothing));
             }
             if popped.is_unfinished {
                 end_turn().await;
                 continue;
             }
-            let pause = if popped.lacks_memory { ROOM_CHECK_INTERVAL } else { RECHECK_INTERVAL };
+            let pause = if popped.lacks_memory || popped.is_held_up { ROOM_CHECK_INTERVAL } else { RECHECK_INTERVAL };
             tokio::select! {
                 biased;
                 () = waiting.woken() => {}
@@ -187,8 +187,14 @@ impl Pop {
         }
     }
 
-    fn found(&self, broker: &Broker, mut popped: Popped) -> Polled {
+    /// Answers when the slaves know that the messages are in flight. After an error they come again when their invisible
+    /// time is over.
+    async fn found(&self, broker: &Broker, mut popped: Popped) -> Result<Polled, OperationError> {
         popped.wake_others(broker);
+        if let Some(confirmation) = popped.taken_from.and_then(|pops| pops.tables.confirmation()) {
+            let _counted = self.caller.reserve(popped.body.capacity());
+            confirmation.await?;
+        }
         let info = popped.info;
         let header = PopMessageResponse {
             pop_time: popped.pop_time,
@@ -198,7 +204,7 @@ impl Pop {
             order_count_info: Some(info.counts).filter(|it| !it.is_empty()),
             ..self.response()
         };
-        Polled { result: PollResult::HasMessages, header, messages: popped.body.freeze(), is_repeated: false }
+        Ok(Polled { result: PollResult::HasMessages, header, messages: popped.body.freeze(), is_repeated: false })
     }
 
     fn nothing(&self, result: PollResult) -> Polled {

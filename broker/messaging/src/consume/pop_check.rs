@@ -2,10 +2,10 @@
 
 use super::pull_filter::PullFilter;
 use crate::broker::Broker;
-use crate::catalog::attributes::{has_priorities, priority_factor};
-use crate::catalog::topics;
 use crate::error::{OperationError, group_missing, topic_missing};
 use crate::filter::subscription::{SQL92, TagFilter, is_tag};
+use catalog::attributes::{has_priorities, priority_factor};
+use catalog::topics;
 use proto::light_queue;
 use proto::topic::{is_brokers_group, perm};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub(super) struct PoppedTopic {
 pub(super) fn is_light_queue(broker: &Broker, topic: &str) -> bool {
     broker.config.serves_light_queues()
         && light_queue::is_name(topic)
-        && broker.metadata.settings().topics.get(topic).is_none()
+        && broker.catalog.settings().topics.get(topic).is_none()
 }
 
 /// Makes the checks that all requests about pops have in common.
@@ -34,7 +34,7 @@ pub(super) fn check(broker: &Broker, topic: &str, group: &str, queue_id: i32) ->
         return Err(forbidden(format!("the broker[{}] pop message is forbidden", broker.address)));
     }
     let light = is_light_queue(broker, topic).then(|| (Arc::from(topic), topics::derived(topic.to_owned(), 1)));
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let (name, config) = match &light {
         Some((name, config)) => (name, config),
         None => {

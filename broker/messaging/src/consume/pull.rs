@@ -13,13 +13,13 @@ use super::pull_decision::{
 use super::pull_filter::PullFilter;
 use super::read_replica::{self, ReadableReplicas};
 use crate::broker::{Broker, LONGEST_DISPATCH};
-use crate::catalog::offsets::ReadFrom;
-use crate::catalog::on_demand::{group_to_create, is_light_group};
 use crate::clients::Subscription;
 use crate::counters::statistics::QueueRead;
 use crate::error::OperationError;
 use crate::filter::subscription::TAG;
 use crate::operation::{Caller, Eventual, Outcome};
+use crate::settings::on_demand::{group_to_create, is_light_group};
+use catalog::ReadFrom;
 use check::{Checked, check};
 use node::clock::monotonic_ms;
 use proto::body::SubscriptionGroupConfig;
@@ -89,7 +89,7 @@ pub enum PullCause {
 
 /// The result of one read of the queue.
 enum ReadAttempt {
-    Answer(Pulled),
+    Eventual(Pulled),
     /// There is no memory for the messages, because peers leave too much unread. The answer does not have them.
     Postponed(Pulled),
     /// The queue has nothing for the consumer yet. Read again from `next`.
@@ -104,7 +104,7 @@ impl ReadAttempt {
     /// The answer to a pull that does not wait for messages.
     fn at_once(self) -> Result<Pulled, OperationError> {
         match self {
-            ReadAttempt::Answer(answer) | ReadAttempt::Nothing { answer, .. } => Ok(answer),
+            ReadAttempt::Eventual(answer) | ReadAttempt::Nothing { answer, .. } => Ok(answer),
             ReadAttempt::Postponed(_) => Err(OperationError::Busy(NO_MEMORY.into())),
         }
     }
@@ -197,7 +197,7 @@ impl Pull {
     fn start(self, broker: &Arc<Broker>) -> Outcome<Pulled> {
         let header = &self.header;
         // A consumer that reads ahead may commit the very offset to which it was moved. That must not end the reset.
-        let is_reset = || broker.metadata.offsets().is_reset(&header.consumer_group, &header.topic, header.queue_id);
+        let is_reset = || broker.catalog.is_reset(&header.consumer_group, &header.topic, header.queue_id);
         if header.sys_flag & pull_sys_flag::COMMIT_OFFSET != 0 && header.commit_offset >= 0 && !is_reset() {
             self.commit(broker, header.commit_offset);
         }
@@ -220,7 +220,7 @@ impl Pull {
             return self.read_once(broker);
         }
         let (next, answer) = match self.try_read(broker, header.queue_offset) {
-            ReadAttempt::Answer(answer) => return Ok(Eventual::Ready(answer)),
+            ReadAttempt::Eventual(answer) => return Ok(Eventual::Ready(answer)),
             ReadAttempt::Postponed(answer) => (header.queue_offset, answer),
             ReadAttempt::Nothing { next, answer, .. } => (next, answer),
         };
@@ -279,8 +279,8 @@ impl Pull {
                     (recheck_at, lacks_memory) = (deadline, true);
                     answer
                 }
-                ReadAttempt::Answer(answer) if answer.outcome != PullOutcome::Retry => return answer,
-                ReadAttempt::Answer(filtered) => {
+                ReadAttempt::Eventual(answer) if answer.outcome != PullOutcome::Retry => return answer,
+                ReadAttempt::Eventual(filtered) => {
                     let next = filtered.header.next_begin_offset;
                     vain_reads += 1;
                     if next > offset && vain_reads == MOST_VAIN_READS {
@@ -348,7 +348,7 @@ impl Pull {
     /// Tells a consumer where an operator has moved its group. `None` if it may read at `offset`.
     fn moved(&self, broker: &Broker, offset: i64) -> Option<Pulled> {
         let PullMessageRequest { consumer_group, topic, queue_id, .. } = &self.header;
-        let read_from = broker.metadata.offsets().read_from(consumer_group, topic, *queue_id, offset);
+        let read_from = broker.catalog.edit(|progress| progress.read_from(consumer_group, topic, *queue_id, offset));
         let next_begin_offset = match read_from {
             ReadFrom::Asked => return None,
             ReadFrom::Reset => {
@@ -365,7 +365,7 @@ impl Pull {
 
     fn try_read(&self, broker: &Broker, offset: i64) -> ReadAttempt {
         if let Some(moved) = self.moved(broker, offset) {
-            return ReadAttempt::Answer(moved);
+            return ReadAttempt::Eventual(moved);
         }
         let max_messages =
             (self.header.max_msg_nums.max(1) as usize).min(broker.live().max_transfer_count_on_message_in_memory);
@@ -426,7 +426,7 @@ impl Pull {
         }
         let answer = Pulled { outcome, cause: PullCause::Read(found.status), header, messages: found.messages };
         match wait {
-            PullWait::No => ReadAttempt::Answer(answer),
+            PullWait::No => ReadAttempt::Eventual(answer),
             PullWait::AsAsked | PullWait::Briefly => ReadAttempt::Nothing { next, answer, wait },
         }
     }

@@ -8,9 +8,9 @@ use crate::operation::{Eventual, Outcome};
 use crate::produce::send_back;
 use crate::quotas::LongWork;
 use crate::waiting::pop::pops::Pops;
-use crate::waiting::pop::progress::InFlight;
 use crate::waiting::pop::queue::{Issuer, Receipt, ReceiptOutcome};
 use crate::waiting::pop::table::GroupQueue;
+use catalog::InFlight;
 use node::clock::wall_ms;
 use proto::body::{BatchAck, BatchAckRequest};
 use proto::header::{AckMessageRequest, ChangeInvisibleTimeRequest, ChangeInvisibleTimeResponse};
@@ -49,15 +49,17 @@ pub fn ack_batch(
         let acks = check_batch(broker, read()?)?;
         if is_quick(pops, &acks) {
             ack_some(broker, pops, &acks);
-            return Ok(Eventual::Ready(()));
+            return Ok(Eventual::confirmed(&pops.tables, ()));
         }
     }
     let broker = broker.clone();
     Eventual::later(async move {
         let pops = loaded(&broker).await?;
+        let tables = pops.tables.clone();
         let working = broker.clone();
         let ack = move || check_batch(&working, read()?).map(|acks| ack_some(&working, &pops, &acks));
-        broker.quotas.computed(LongWork::Offsets, Some(from), ack).await?
+        broker.quotas.computed(LongWork::Offsets, Some(from), ack).await??;
+        Eventual::confirmed(&tables, ()).wait().await
     })
 }
 
@@ -107,26 +109,30 @@ pub fn dead_letter(broker: &Arc<Broker>, request: AckMessageRequest, lite_topic:
             ..Default::default()
         };
         if change(&broker, &pops, &hold, lite_topic, Handle::Kept)?.0 != ReceiptOutcome::Done {
-            return Ok(());
+            return Eventual::confirmed(&pops.tables, ()).wait().await;
         }
         let entries = broker.store.entries(&queue.topic, queue.queue_id, offset, 1)?;
         let offset =
             entries.first().ok_or_else(|| OperationError::MessageMissing("the message has expired".into()))?.offset;
         send_back::dead_letter(&broker, hold.consumer_group, offset).await?;
-        ack_one(&broker, &pops, &request, lite_topic)
+        ack_one(&broker, &pops, &request, lite_topic)?;
+        Eventual::confirmed(&pops.tables, ()).wait().await
     })
 }
 
-/// Answers at once, or when a new master knows what is in flight.
-fn when_loaded<T>(
+/// Acts at once, or when a new master knows what is in flight. Answers when the slaves have the result.
+fn when_loaded<T: Send + 'static>(
     broker: &Arc<Broker>,
     answer: impl FnOnce(&Broker, &Pops) -> Result<T, OperationError> + Send + 'static,
 ) -> Outcome<T> {
     if let Some(pops) = broker.pops() {
-        return answer(broker, &pops).map(Eventual::Ready);
+        return Ok(Eventual::confirmed(&pops.tables, answer(broker, &pops)?));
     }
     let broker = broker.clone();
-    Eventual::later(async move { loaded(&broker).await.and_then(|pops| answer(&broker, &pops)) })
+    Eventual::later(async move {
+        let pops = loaded(&broker).await?;
+        Eventual::confirmed(&pops.tables, answer(&broker, &pops)?).wait().await
+    })
 }
 
 async fn loaded(broker: &Broker) -> Result<Arc<Pops>, OperationError> {
@@ -206,7 +212,7 @@ fn acknowledge(
     receipts: &[Receipt],
     handle: &ReceiptHandle,
 ) -> Vec<ReceiptOutcome> {
-    let outcomes = pops.with_offset(&broker.metadata, queue, |table, committed| match committed {
+    let outcomes = pops.with_offset(&broker.catalog, queue, |table, committed| match committed {
         Some(committed) => table.ack(queue, committed, receipts),
         None => Vec::new(),
     });
@@ -244,7 +250,7 @@ fn change(
     let pop_time = if in_order || afterwards == Handle::Kept { handle.pop_time } else { now };
     let changed = InFlight { pop_time, visible_at, attempts: 0, is_suspended: request.suspend == Some(true) };
     let receipt = receipt(broker, pops, &queue, request.offset, &handle);
-    let outcome = pops.with_offset(&broker.metadata, &queue, |table, committed| {
+    let outcome = pops.with_offset(&broker.catalog, &queue, |table, committed| {
         let committed = committed?;
         if in_order {
             table.keep_order(&queue, committed);
@@ -291,7 +297,7 @@ fn queue(broker: &Broker, topic: &str, group: &str, queue_id: i32) -> Result<Gro
         validate_group(group).map_err(|why| OperationError::InvalidArgument(why.to_string()))?;
         return Ok(GroupQueue { topic: topic.into(), group: group.into(), queue_id });
     }
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let (name, config) = settings.topics.entry(topic).ok_or_else(|| topic_missing(topic))?;
     let queues = config.config.read_queue_nums;
     if !broker.has_queue(topic, queue_id) {

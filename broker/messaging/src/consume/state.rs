@@ -1,7 +1,6 @@
 //! What this process knows of its consumers beside their offsets. None of it is replicated.
 
 use super::lite_topics::LiteSubscriptions;
-use super::locks::QueueLocks;
 use super::long_polling::LongPolling;
 use parking_lot::Mutex;
 use proto::Millis;
@@ -10,7 +9,6 @@ use std::collections::BTreeMap;
 #[derive(Default)]
 pub struct Consumption {
     pub new_groups: Mutex<NewGroups>,
-    pub locks: Mutex<QueueLocks>,
     /// The lite topics that each client reads.
     pub lite_topics: Mutex<LiteSubscriptions>,
     pub long_polling: LongPolling,

@@ -3,9 +3,9 @@
 //! A repeat gets the position of the first copy, and waits for its confirmation as the first send did (S3).
 
 use crate::broker::Broker;
-use crate::catalog::attributes;
 use crate::mastership::Mastership;
 use crate::waiting::timers;
+use catalog::attributes;
 use proto::body::TopicConfig;
 use proto::message::{Message, Record};
 use proto::properties;
@@ -61,7 +61,7 @@ pub(super) fn awaited_mastership(broker: &Broker, topic: &TopicConfig, given: &s
 pub async fn run(broker: Arc<Broker>, stop: CancellationToken) {
     let (mut checked, mut is_wanted) = (None, false);
     loop {
-        let settings = Arc::clone(&broker.metadata.settings());
+        let settings = Arc::clone(&broker.catalog.settings());
         let version = (settings.topics.version, broker.live().deduplicate_sends);
         if checked.replace(version) != Some(version) {
             is_wanted = settings.topics.iter().any(|it| applies(&broker, it));

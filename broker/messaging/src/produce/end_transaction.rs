@@ -5,8 +5,8 @@
 
 use crate::append::{InternalAppend, InternalAppendError};
 use crate::broker::Broker;
-use crate::catalog::deletions::is_orphan;
 use crate::error::OperationError;
+use crate::settings::deletions::is_orphan;
 use crate::waiting::delay;
 use crate::waiting::hand_over::when_released;
 use crate::waiting::transactions::claims::Transactions;

@@ -27,7 +27,7 @@ pub async fn recall(
     let mastership = when_released(broker).await?;
     let (now, key) = (wall_ms(), &timers::recalled_key(&handle.topic, &handle.unique_key));
     let latest = now.saturating_add(broker.live().longest_timer_s().saturating_mul(1000));
-    if broker.metadata.offsets().delays().timers().may_have_delivered(handle.due, latest) {
+    if broker.catalog.timers(|timers| timers.may_have_delivered(handle.due, latest)) {
         return Err(early());
     }
     let is_soon = handle.due - now < SOON_MS;
@@ -62,7 +62,7 @@ fn check(broker: &Broker, request: &RecallMessageRequest) -> Result<RecallHandle
         let remark = "recall failed, broker service not available: `brokerPermission` allows no writes";
         return Err(OperationError::Unavailable(remark.into()));
     }
-    if broker.metadata.settings().topics.get(topic).is_none() {
+    if broker.catalog.settings().topics.get(topic).is_none() {
         return Err(topic_missing(topic));
     }
     let illegal = |remark: String| OperationError::IllegalOperation(format!("recall failed, {remark}"));

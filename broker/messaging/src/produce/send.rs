@@ -10,12 +10,12 @@ mod stored;
 use super::deduplication;
 use crate::append::Flushed;
 use crate::broker::Broker;
-use crate::catalog::on_demand::may_create;
-use crate::catalog::{Change, groups, topics};
 use crate::error::{OperationError, group_missing, topic_missing};
 use crate::operation::{Eventual, Outcome};
 use crate::quotas::creations::Kind;
+use crate::settings::on_demand::may_create;
 use bytes::Bytes;
+use catalog::{Change, groups, topics};
 use ha::{Ack, Refusal, WritePermit};
 use node::clock::monotonic_ms;
 use proto::body::TopicConfig;
@@ -144,7 +144,7 @@ impl Send {
     /// Makes the first checks, and decides which topic the message goes to.
     fn new(broker: &Broker, request: SendRequest) -> Result<Send, OperationError> {
         let send = &request.header;
-        let is_order = |it: &Broker| it.metadata.settings().topics.config(&send.topic).is_some_and(|it| it.order);
+        let is_order = |it: &Broker| it.catalog.settings().topics.config(&send.topic).is_some_and(|it| it.order);
         if !perm::is_writeable(broker.live().broker_permission) && is_order(broker) {
             let address = &broker.address;
             return Err(OperationError::Forbidden(format!("the broker[{address}] sending message is forbidden")));
@@ -172,7 +172,7 @@ impl Send {
         if self.is_pop_retry {
             return Ok(self);
         }
-        let settings = broker.metadata.settings();
+        let settings = broker.catalog.settings();
         let known = settings.groups.get(group);
         if known.is_none() && !broker.live().auto_create_subscription_group {
             return Err(group_missing(group));
@@ -190,7 +190,7 @@ impl Send {
         let own_limit = self.request.header.max_reconsume_times;
         let limit = own_limit.unwrap_or_else(|| known.map_or(16, |it| it.retry_max_times));
         // A group that locks queues consumes in order. It sends a message back only after its last try.
-        let ordered = broker.consumption.locks.lock().is_group_locked(monotonic_ms(), group);
+        let ordered = broker.catalog.read(|progress| progress.locks().is_group_locked(monotonic_ms(), group));
         if self.request.header.reconsume_times.unwrap_or(0) > limit || ordered {
             self.topic = topic::dlq_topic(group);
             self.dead_letter = true;
@@ -199,9 +199,9 @@ impl Send {
     }
 
     fn needs(&self, broker: &Broker) -> Result<Prerequisite, OperationError> {
-        let settings = broker.metadata.settings();
+        let settings = broker.catalog.settings();
         if let Some(topic) = settings.topics.get(&self.topic) {
-            return Ok(if broker.metadata.is_replicated(topic.created) {
+            return Ok(if broker.catalog.is_replicated(topic.created) {
                 let given = self.request.header.properties.as_deref().unwrap_or_default();
                 let awaited = deduplication::awaited_mastership(broker, &topic.config, given);
                 awaited.map_or(Prerequisite::Nothing, Prerequisite::OpenTransactions)
@@ -259,7 +259,7 @@ impl Send {
     /// Makes the remaining checks and appends. A set that is too small takes no writes (S3).
     fn try_append(&self, broker: &Broker) -> Result<(Stored, WritePermit), OperationError> {
         let (encoded, is_stored_once) = {
-            let settings = broker.metadata.settings();
+            let settings = broker.catalog.settings();
             let (name, topic) = settings.topics.entry(&self.topic).ok_or_else(|| topic_missing(&self.topic))?;
             let given = self.request.header.properties.as_deref().unwrap_or_default();
             if deduplication::awaited_mastership(broker, &topic.config, given).is_some() {

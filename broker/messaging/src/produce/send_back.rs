@@ -6,10 +6,10 @@
 
 use crate::append::InternalAppendError;
 use crate::broker::Broker;
-use crate::catalog::{Change, topics};
 use crate::error::{OperationError, group_missing};
 use crate::waiting::delay;
 use crate::waiting::hand_over::LONGEST_HELD;
+use catalog::{Change, topics};
 use ha::Ack;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
 use proto::header::ConsumerSendMsgBackRequest;
@@ -40,7 +40,7 @@ async fn store_again(
     least_queues: i32,
 ) -> Result<(), OperationError> {
     broker.check_master()?;
-    let group = broker.metadata.settings().groups.get(&request.group).cloned();
+    let group = broker.catalog.settings().groups.get(&request.group).cloned();
     let group = group.ok_or_else(|| group_missing(&request.group))?;
     if !perm::is_writeable(broker.live().broker_permission) {
         return Err(OperationError::Forbidden(format!("the broker[{}] sending message is forbidden", broker.address)));
@@ -72,7 +72,7 @@ async fn store_again(
     }
     broker.statistics.sent_back.add(&origin, &group.group_name, 1, message.body.len());
     // The topic may be older than the group's number of queues.
-    let queues = broker.metadata.settings().topics.config(&topic.topic_name).map_or(1, |it| it.read_queue_nums);
+    let queues = broker.catalog.settings().topics.config(&topic.topic_name).map_or(1, |it| it.read_queue_nums);
     let queue_id = rand::random_range(0..queues.max(1));
     let message = Message { topic: topic.topic_name.into(), queue_id, ..message };
     put(broker, delay::scheduled(message, &broker.waiting.delay_levels)).await
@@ -86,8 +86,8 @@ fn derived(name: String, queues: i32, topic_sys_flag: i32) -> TopicConfig {
 async fn ensure(broker: &Broker, topic: TopicConfig) -> Result<(), OperationError> {
     let name = topic.topic_name.clone();
     let known = {
-        let settings = broker.metadata.settings();
-        settings.topics.get(&name).map(|it| (it.config.perm, broker.metadata.is_replicated(it.created)))
+        let settings = broker.catalog.settings();
+        settings.topics.get(&name).map(|it| (it.config.perm, broker.catalog.is_replicated(it.created)))
     };
     if known.is_some_and(|(perm, _)| !perm::is_writeable(perm)) {
         return Err(OperationError::Forbidden(format!("the topic[{name}] sending message is forbidden")));
@@ -148,7 +148,7 @@ fn redelivery(store_host: SocketAddr, record: &Record<'_>, delay: Option<i32>) -
 /// metrics.
 fn origin(broker: &Broker, message: &Message) -> Option<String> {
     let name = properties::get(&message.properties, properties::RETRY_TOPIC)?;
-    broker.metadata.settings().topics.get(name).map(|_| name.to_owned())
+    broker.catalog.settings().topics.get(name).map(|_| name.to_owned())
 }
 
 /// Waits while a planned change holds appends (S10).

@@ -1,9 +1,8 @@
 //! Limits how many topics and consumer groups clients create by naming them. Each stays in the tables of every replica
 //! until an operator deletes it.
 
-use crate::catalog::{Change, Settings};
+use catalog::{MOST_GROUPS, MOST_TOPICS};
 use proto::Millis;
-use proto::topic::{group_of, is_system_topic};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -19,31 +18,11 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// From this number on only operators create more. There may be more topics than groups, because each group has a
-    /// retry topic.
     fn most(self) -> usize {
         match self {
-            Kind::Group => 50_000,
-            Kind::Topic => 100_000,
+            Kind::Group => MOST_GROUPS,
+            Kind::Topic => MOST_TOPICS,
         }
-    }
-}
-
-/// Whether a change that a client has caused exceeds the limits. Many of them may have been counted against the same
-/// tables before the first one was applied. A retry or dead-letter topic is left out only with its group, if
-/// `all` would create that.
-pub fn exceeds_limit(settings: &Settings, change: &Change, all: &[Change]) -> bool {
-    let has_all_groups = || settings.groups.count() >= Kind::Group.most();
-    match change {
-        Change::CreateGroup(_) => has_all_groups(),
-        Change::CreateTopic(topic) => match group_of(&topic.topic_name) {
-            Some(group) => {
-                let creates_group = |it: &Change| matches!(it, Change::CreateGroup(it) if it.group_name == group);
-                has_all_groups() && settings.groups.get(group).is_none() && all.iter().any(creates_group)
-            }
-            None => settings.topics.count() >= Kind::Topic.most() && !is_system_topic(&topic.topic_name),
-        },
-        _ => false,
     }
 }
 
@@ -109,18 +88,5 @@ mod tests {
         assert_eq!(group(70_000, 1, 50_000), Err(TooMany::Groups(50_000)));
         assert_eq!(it.count(70_000, [10, 0, 0, 1].into(), Kind::Topic, "new", 50_000), Ok(()));
         assert_eq!(it.by.len(), 1, "of this window only");
-    }
-
-    #[test]
-    fn creations_that_were_counted_together_stop_at_the_limit() {
-        let mut owned = crate::catalog::OwnedSettings::default();
-        owned.become_master(1, Settings::default(), 0);
-        let create = |it: usize| Change::CreateGroup(crate::catalog::groups::auto_created(&it.to_string()));
-        let changes: Vec<_> = (0..Kind::Group.most() + 10).map(create).collect();
-        let next = owned.change(&changes, 0).expect("the master").expect("changes");
-        assert_eq!(next.settings.groups.count(), Kind::Group.most());
-        // The name of a pop's retry topic has the topic behind the group.
-        let retry = [Change::CreateTopic(crate::catalog::topics::derived("%RETRY%0_T".to_owned(), 1))];
-        assert!(!exceeds_limit(&next.settings, &retry[0], &retry));
     }
 }

@@ -98,9 +98,8 @@ impl Kind for Levels {
             return RETRY;
         }
         broker.metrics.delivered(batch.messages);
-        let mut offsets = broker.metadata.offsets();
         for (level, offset) in batch.reached {
-            offsets.delivered(level, offset);
+            broker.catalog.edit(|progress| progress.delivered(level, offset));
             self.delivered.insert(level);
         }
         let longest = if batch.failed { RETRY } else { SCAN_INTERVAL };
@@ -113,7 +112,7 @@ impl Kind for Levels {
 pub fn first_position(broker: &Broker) -> Offset {
     let of_level = |queue_id: i32| {
         let (min, _) = broker.store.queue_bounds(SCHEDULE_TOPIC, queue_id).unwrap_or_default();
-        let delivered = broker.metadata.offsets().delays().get(queue_id + 1);
+        let delivered = broker.catalog.delay_offset(queue_id + 1);
         log_position(broker.store.entries(SCHEDULE_TOPIC, queue_id, delivered.max(min), BATCH))
     };
     broker.store.queues_with_messages(SCHEDULE_TOPIC).into_iter().map(of_level).min().unwrap_or(Offset::MAX)
@@ -135,7 +134,7 @@ fn append_due(broker: &Broker, level: i32, delay: i64, own: &Levels, batch: &mut
     // Before the bounds: they are complete only if the queues were before.
     let queues = if broker.has_caught_up() { QueueState::Complete } else { QueueState::Growing };
     let bounds = broker.store.queue_bounds(SCHEDULE_TOPIC, queue_id);
-    let at = broker.metadata.offsets().delays().get(level);
+    let at = broker.catalog.delay_offset(level);
     let unread = match own.delivered.contains(&level) {
         true => None,
         false => broker.first_appended(SCHEDULE_TOPIC, queue_id, at),
@@ -145,7 +144,7 @@ fn append_due(broker: &Broker, level: i32, delay: i64, own: &Levels, batch: &mut
         Next::Clamp(end) => {
             tracing::warn!(level, at, end, "more of a delay level was delivered than its queue had; it was moved back");
             batch.wait = Some(Duration::ZERO);
-            return broker.metadata.offsets().clamp_delay(level, end);
+            return broker.catalog.edit(|progress| progress.clamp_delay(level, end));
         }
         Next::Nothing => return,
     };

@@ -1,7 +1,7 @@
 //! Passes the progress of consumers and deliveries on to the successor in a planned change of master (S10).
 //!
-//! Slaves usually get that progress some 50 ms late, and a planned change takes less. The successor would deliver the
-//! last messages a second time.
+//! Slaves get progress for which no answer waits some 50 ms late, and a planned change takes less. The successor would
+//! deliver the last messages a second time.
 
 use crate::broker::Broker;
 use crate::error::OperationError;
@@ -38,14 +38,12 @@ pub(crate) async fn when_released(broker: &Broker) -> Result<Arc<Mastership>, Op
 
 /// Waits until the slaves have all progress, for [`LONGEST_WAIT`] at most. Call this while appends are held.
 pub async fn pass_on_progress(broker: &Broker) {
+    let Some(mastership) = broker.mastership() else { return };
     let passed = async {
         drop(broker.waiting.deliveries.write().await);
-        broker.publish_all_pops();
-        broker.metadata.publish_offsets();
-        let version = *broker.metadata.versions().borrow();
-        broker.metadata_replication.wait_replicated(&broker.replication, version).await
+        mastership.tables.replicated(mastership.publish()).await
     };
-    if broker.serves_groups() && tokio::time::timeout(LONGEST_WAIT, passed).await != Ok(Ok(())) {
+    if tokio::time::timeout(LONGEST_WAIT, passed).await != Ok(Ok(())) {
         tracing::info!("a slave lacks the newest offsets: the next master may deliver the last messages again");
     }
 }

@@ -7,12 +7,11 @@
 //!                     └──▶ copy in %RETRY%group_topic, confirmed ──▶ done
 //! ```
 //! A group's committed offset is the lowest message that is not done. Slaves get it together with what is in flight
-//! above it (S13), so a new master delivers again only what was popped or acknowledged in the last 100 ms.
+//! above it (S13), so a new master goes on where the last one has stopped.
 
 pub(crate) mod checkpoints;
 mod message;
 pub(crate) mod pops;
-pub mod progress;
 pub mod queue;
 mod redelivery;
 pub mod revive;
@@ -24,6 +23,7 @@ pub use message::with_handle;
 use super::runner::{self, Kind};
 use crate::broker::Broker;
 use crate::mastership::Mastership;
+use catalog::Progress;
 use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
 use pops::Pops;
@@ -48,13 +48,18 @@ static FULL: LogLimiter = LogLimiter::new();
 impl Broker {
     /// A new master knows its queues' ends. From now on it serves pops.
     pub fn load_pops(&self, mastership: &Mastership) {
-        let (began_ms, offsets) = (wall_ms(), self.metadata.offsets());
-        let table = PopTable::restored(offsets.popped().map(|(topic, group, queue_id, committed, progress)| {
-            (GroupQueue { topic: topic.into(), group: group.into(), queue_id }, committed, progress.clone())
-        }));
-        // Under the lock of the offsets, so that a reset either is in the table or finds it.
-        mastership.pops.store(Some(Arc::new(Pops { table: table.into(), began_ms, held: self.held_pops.clone() })));
-        drop(offsets);
+        // Under the lock of the progress, so that a reset either is in the table or finds it.
+        self.catalog.read(|progress| {
+            let queues = progress.offsets().popped().map(|(topic, group, queue_id, committed, popped)| {
+                (GroupQueue { topic: topic.into(), group: group.into(), queue_id }, committed, popped.clone())
+            });
+            mastership.pops.store(Some(Arc::new(Pops {
+                table: PopTable::restored(queues).into(),
+                began_ms: wall_ms(),
+                held: self.held_pops.clone(),
+                tables: mastership.tables.clone(),
+            })));
+        });
         self.held_pops.wake_all();
         self.held_pops.earlier.notify_one();
     }
@@ -84,23 +89,21 @@ impl Broker {
 
     /// Moves a group for an operator. It pops from its new offset on.
     pub fn reset_offset(&self, name: &GroupQueue, offset: i64) {
-        let (mastership, mut offsets) = (self.mastership(), self.metadata.offsets());
-        let Some(pops) = mastership.and_then(|it| it.pops.load_full()) else {
-            return offsets.reset(&name.group, &name.topic, name.queue_id, offset);
-        };
-        drop(offsets);
-        // `Pops::publish` must not come in between, because it would store the old progress again.
+        let mastership = self.mastership();
+        let reset = |progress: &mut Progress| progress.reset(&name.group, &name.topic, name.queue_id, offset);
+        let loaded = self.catalog.edit(|progress| {
+            let pops = mastership.and_then(|mastership| mastership.pops.load_full());
+            if pops.is_none() {
+                reset(progress);
+            }
+            pops
+        });
+        let Some(pops) = loaded else { return };
+        // `Pops::record` must not come in between, because it would store the old progress again.
         pops.with_table(|table| {
-            self.metadata.offsets().reset(&name.group, &name.topic, name.queue_id, offset);
+            self.catalog.edit(reset);
             table.reset(name, offset);
         });
-    }
-
-    /// Like [`Pops::publish`], and nothing waits.
-    pub fn publish_all_pops(&self) {
-        if let Some(pops) = self.pops() {
-            pops.publish_due(&self.metadata, i64::MAX);
-        }
     }
 
     /// Messages of a queue that a group has popped and not acknowledged.
@@ -113,7 +116,7 @@ impl Broker {
     pub(crate) fn claim_pop(&self, pops: &Pops, name: &GroupQueue, order: &PopOrder) -> Read {
         let config = self.live();
         let most = if config.enable_pop_message_threshold { config.pop_inflight_message_threshold } else { usize::MAX };
-        let (read, is_full) = pops.with_offset(&self.metadata, name, |table, committed| {
+        let (read, is_full) = pops.with_offset(&self.catalog, name, |table, committed| {
             (table.claim(name, committed, order, most, wall_ms()), table.is_full())
         });
         if read == Read::Full && is_full {
@@ -131,9 +134,9 @@ impl Broker {
         let Some((min, end)) = self.store.queue_bounds(&name.topic, name.queue_id) else { return 0 };
         let next = match self.pops() {
             Some(pops) => {
-                pops.with_offset(&self.metadata, name, |table, committed| table.next(name, order).or(committed))
+                pops.with_offset(&self.catalog, name, |table, committed| table.next(name, order).or(committed))
             }
-            None => self.metadata.offsets().get(&name.group, &name.topic, name.queue_id),
+            None => self.catalog.offset(&name.group, &name.topic, name.queue_id),
         };
         (end - next.unwrap_or(min).max(min)).max(0)
     }
@@ -180,7 +183,7 @@ pub async fn sweep(broker: Arc<Broker>, stop: CancellationToken) {
         for part in queues.chunks(1_000) {
             for name in part {
                 let first = broker.store.queue_bounds(&name.topic, name.queue_id).map_or(0, |it| it.0);
-                pops.with_offset(&broker.metadata, name, |table, committed| table.sweep(name, committed, first));
+                pops.with_offset(&broker.catalog, name, |table, committed| table.sweep(name, committed, first));
             }
             tokio::task::yield_now().await;
         }

@@ -21,12 +21,13 @@ pub use schedule::NotRecalled;
 use super::runner::{self, Kind, RETRY};
 use crate::append::InternalAppendError;
 use crate::broker::Broker;
-use crate::json_file::FileError;
 use crate::mastership::Mastership;
 use advance::{advance, remove_wheel};
+use catalog::json_file::FileError;
 use delivery::deliver_all;
 use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
+use proto::body::TimerProgress;
 use proto::message::Record;
 use proto::properties;
 use proto::queue_entry::QueueEntry;
@@ -122,7 +123,7 @@ fn log(error: &TimerError) {
 impl Reading {
     /// Goes on where the last master has stopped. `delayOffset.json`, which slaves copy, says where that is.
     fn begin(&mut self, broker: &Broker, mastership: &Mastership) {
-        let known = broker.metadata.offsets().delays().timers().clone();
+        let known = broker.catalog.timers(|timers| timers.clone());
         // Only the progress of an earlier mastership can be beyond timers that this one has appended.
         let resume_at = |known: Option<i64>| match known.filter(|_| self.has_published) {
             Some(own) => own.max(broker.resume_at(TIMER_TOPIC, 0, None)),
@@ -276,14 +277,13 @@ impl Counts {
 /// the first timer.
 fn publish(broker: &Broker, mastership: &Mastership, arrived: &Counts, ended: &Counts) {
     let Progress { delivered, read_to, first_open, ahead } = mastership.schedule.lock().progress();
-    let mut offsets = broker.metadata.offsets();
-    let known = offsets.delays().timers();
+    let known = broker.catalog.timers(|timers| TimerProgress { waiting: BTreeMap::new(), ..*timers });
     let was = (known.delivered, known.read_to, known.first_open, known.ahead);
     let is_same = was == (delivered, read_to, Some(first_open), ahead);
     if (is_same && arrived.0.is_empty() && ended.0.is_empty()) || (known.read_to, read_to) == (0, 0) {
         return;
     }
-    offsets.change_timers(|timers| {
+    let change = |timers: &mut TimerProgress| {
         (timers.delivered, timers.read_to) = (delivered, read_to);
         (timers.first_open, timers.ahead) = (Some(first_open), ahead);
         for (topic, count) in &arrived.0 {
@@ -295,5 +295,6 @@ fn publish(broker: &Broker, mastership: &Mastership, arrived: &Counts, ended: &C
             }
         }
         timers.waiting.retain(|_, count| *count > 0);
-    });
+    };
+    broker.catalog.edit(|progress| progress.change_timers(change));
 }

@@ -29,9 +29,10 @@ use super::escape::send_to_other_master;
 use super::runner::{self, Kind, RETRY};
 use crate::append::InternalAppendError;
 use crate::broker::Broker;
-use crate::catalog::{Change, deletions, topics};
 use crate::clients::ConnectionId;
 use crate::mastership::Mastership;
+use crate::settings::deletions;
+use catalog::{Change, topics};
 use claims::Transactions;
 use message::{given_up, marked, moved, named_by, prepared, question, read_half};
 use node::clock::{monotonic_ms, wall_ms};
@@ -90,7 +91,7 @@ pub fn first_position(broker: &Broker) -> Offset {
     let Some((min, _)) = broker.store.queue_bounds(TRANS_HALF_TOPIC, 0) else {
         return Offset::MAX;
     };
-    let first_open = broker.metadata.offsets().get(TRANSACTION_GROUP, TRANS_HALF_TOPIC, 0).unwrap_or(min);
+    let first_open = broker.catalog.offset(TRANSACTION_GROUP, TRANS_HALF_TOPIC, 0).unwrap_or(min);
     crate::waiting::delay::log_position(broker.store.entries(TRANS_HALF_TOPIC, 0, first_open.max(min), BATCH))
 }
 
@@ -110,10 +111,9 @@ impl Kind for Reading {
     fn resume(broker: &Broker, mastership: &Mastership) -> Reading {
         let topics = [TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC];
         // Read both at once. With an older half offset, ended transactions would seem open.
-        let known = {
-            let offsets = broker.metadata.offsets();
-            topics.map(|it| (it, offsets.get(TRANSACTION_GROUP, it, 0)))
-        };
+        let known = broker
+            .catalog
+            .read(|progress| topics.map(|topic| (topic, progress.offsets().get(TRANSACTION_GROUP, topic, 0))));
         let [half, op] = known.map(|(topic, known)| broker.resume_at(topic, 0, known));
         mastership.transactions.begin(half, op);
         Reading
@@ -153,12 +153,11 @@ async fn follow(scan: &Scan<'_>) -> Result<Duration, ScanError> {
     while !read_on(scan)? {
         tokio::task::yield_now().await;
     }
-    {
-        let (half_offset, op_offset) = transactions.caught_up();
-        let mut offsets = broker.metadata.offsets();
-        offsets.commit(TRANSACTION_GROUP, TRANS_HALF_TOPIC, 0, half_offset);
-        offsets.commit(TRANSACTION_GROUP, TRANS_OP_HALF_TOPIC, 0, op_offset);
-    }
+    let (half_offset, op_offset) = transactions.caught_up();
+    broker.catalog.edit(|progress| {
+        progress.commit(TRANSACTION_GROUP, TRANS_HALF_TOPIC, 0, half_offset);
+        progress.commit(TRANSACTION_GROUP, TRANS_OP_HALF_TOPIC, 0, op_offset);
+    });
     let appends = broker.is_master();
     if !appends && !broker.is_acting_master() {
         // The mastership has ended during the scan. The successor has the same transactions open.
@@ -339,7 +338,7 @@ fn producer(broker: &Broker, group: &str, topic: &str) -> Option<ConnectionId> {
     let some = broker.clients.lock().some_producers(group, TRIES, rand::random_range(0..usize::MAX));
     // One user's thousands of connections must not hide the real producers.
     let others = std::iter::once_with(|| broker.clients.lock().producer_of_each_user(group)).flatten();
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     some.into_iter().chain(others).find(|(id, user)| broker.links.may_write(&settings, *id, user, topic)).map(|it| it.0)
 }
 
@@ -405,7 +404,7 @@ fn pass_on(scan: &Scan<'_>, due: &Due, batch: &mut Batch) -> Result<(), ScanErro
 /// Moves a half message to the topic of those that were given up. RESUME_CHECK_HALF_MESSAGE brings it back.
 async fn give_up(scan: &Scan<'_>, due: &Due, batch: &mut Batch) -> Result<(), ScanError> {
     let Scan { broker, transactions, .. } = *scan;
-    if broker.metadata.settings().topics.get(TRANS_CHECK_MAX_TIME_TOPIC).is_none() {
+    if broker.catalog.settings().topics.get(TRANS_CHECK_MAX_TIME_TOPIC).is_none() {
         let topic = topics::derived(TRANS_CHECK_MAX_TIME_TOPIC.to_owned(), 1);
         broker.change(vec![Change::CreateTopic(topic)]).await?;
     }

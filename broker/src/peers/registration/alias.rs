@@ -53,7 +53,7 @@ pub(super) async fn keep_announced(server: Arc<Server>, client: Client, nameserv
                 RETRY
             }
         };
-        let topics = nameserver.server.broker.metadata.settings().topics.count();
+        let topics = nameserver.server.broker.catalog.settings().topics.count();
         tokio::select! {
             () = triggers.next(topics) => {}
             () = tokio::time::sleep(pause) => {}
@@ -93,7 +93,7 @@ impl Nameserver {
         self.cut_off_since = is_cut_off.then(|| self.cut_off_since.unwrap_or(now));
         let server = &self.server;
         // A slave that has never reached its master may not know the topics.
-        let is_unfit = !server.broker.metadata.is_current()
+        let is_unfit = !server.broker.catalog.is_current()
             || server.presence.is_address_taken.load(Ordering::Relaxed)
             || server.presence.leaving.load(Ordering::Acquire);
         let cut_off_ms = self.cut_off_since.map_or(0, |it| now - it);
@@ -123,7 +123,7 @@ impl Nameserver {
             self.withdraw().await?;
             return Ok(CHECK_PERIOD);
         }
-        let settings = self.server.broker.metadata.settings().clone();
+        let settings = self.server.broker.catalog.settings().clone();
         let (config, version) = (self.server.broker.live().clone(), settings.topics.version);
         let permission = config.broker_permission;
         if let Some(it) = &self.announced

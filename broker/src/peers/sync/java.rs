@@ -1,14 +1,13 @@
 //! Copies a master's tables as Java's slaves do: polls them, and applies those that have changed.
 
-use super::withheld::{add_first_offsets, withhold_progress};
 use super::{FollowedMaster, SyncError, apply, delete_topics, parse, raise_queue_ends, succeeded, wait_for_log};
 use auth::Directory;
+use catalog::follower::PendingUpdates;
+use catalog::sync::{DELETED_TOPICS, SyncBody};
+use catalog::timer_checkpoint;
+use catalog::topics::TopicFile;
+use catalog::{Edit, OffsetFile, Update, WITH_POPS};
 use messaging::Broker;
-use messaging::catalog::metadata::sync_protocol::{DELETED_TOPICS, SyncBody, SyncVersion};
-use messaging::catalog::metadata::timer_checkpoint;
-use messaging::catalog::offsets::{ByQueue, OffsetFile, WITH_POPS};
-use messaging::catalog::topics::TopicFile;
-use messaging::waiting::pop::progress::PopProgress;
 use node::remoting::Client;
 use proto::Offset;
 use proto::body::{
@@ -41,31 +40,9 @@ pub(super) struct Polled {
     master_since: Option<String>,
     /// Where this log ended when the master was asked for its queue ends. `None` before the first whole answer.
     counted: Option<Offset>,
-    /// Progress that was ahead of this log, and where the master's log ended then.
-    withheld: Option<(Offset, DeliveryProgress)>,
-}
-
-impl Polled {
-    /// Leaves in `progress` the newest one that this log has reached. False if there is none. A slave that stays behind
-    /// thereby follows the progress as late as the log.
-    fn choose_progress(&mut self, progress: &mut DeliveryProgress, masters_end: Offset, own_end: Offset) -> bool {
-        match &mut self.withheld {
-            _ if own_end >= masters_end => self.withheld = None,
-            Some((end, older)) if own_end >= *end => {
-                *end = masters_end;
-                std::mem::swap(older, progress);
-                // The older table would erase the first offsets that this slave has taken since.
-                if let Some((chosen, newer)) = progress.offsets.as_mut().zip(older.offsets.as_ref()) {
-                    add_first_offsets(&mut chosen.offset_table, &newer.offset_table);
-                }
-            }
-            withheld => {
-                withheld.get_or_insert_with(|| (masters_end, progress.clone()));
-                return false;
-            }
-        }
-        true
-    }
+    /// The polls that have brought progress, which stands for the number of an update.
+    count: u64,
+    pending: PendingUpdates,
 }
 
 /// Polls the master until the caller drops this future.
@@ -111,7 +88,7 @@ pub(super) async fn poll_java(
     let master = &following.master.address;
     let topics: TopicConfigSerializeWrapper = ask(client, master, request::GET_ALL_TOPIC_CONFIG).await?;
     let groups: SubscriptionGroupWrapper = ask(client, master, request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG).await?;
-    let mut progress = ask_progress(client, master).await?;
+    let DeliveryProgress { offsets, delays, timers } = ask_progress(client, master).await?;
     let modes: Option<MessageRequestModeTable> = match ask(client, master, request::GET_ALL_MESSAGE_REQUEST_MODE).await
     {
         Ok(modes) => Some(modes),
@@ -122,7 +99,8 @@ pub(super) async fn poll_java(
         true => ask_directory(broker, client, following).await?,
         false => None,
     };
-    let mut is_behind = false;
+    // RocketMQ's tables name no position in the log, so they need all that it had afterwards.
+    let mut needs = 0;
     if broker.config.is_fixed_slave() || broker.config.has_controllers() {
         // Not earlier: the tables may come from a new process of the master.
         let mut figures = check_copy(broker, client, master, log_end).await?;
@@ -134,15 +112,18 @@ pub(super) async fn poll_java(
         if polled.master_since != master_since {
             *polled = Polled { master_since, ..Polled::default() };
         }
-        let masters_end = log_end_of(&figures).unwrap_or(0);
-        wait_for_log(&broker.store, masters_end, LOG_FOLLOWS).await;
-        is_behind = !polled.choose_progress(&mut progress, masters_end, broker.store.max_offset());
+        needs = log_end_of(&figures).unwrap_or(0);
+        wait_for_log(&broker.store, needs, LOG_FOLLOWS).await;
     }
-    let DeliveryProgress { offsets, delays, timers } = progress;
     broker.waiting.timers.has_rocketmq.store(true, Ordering::Relaxed);
-    let own = broker.metadata.offsets().delays().to_file();
-    let delays = with_timers(own, delays, timers);
-    let settings = broker.metadata.settings();
+    let own = broker.catalog.read(|progress| progress.delays().to_file());
+    let delays = with_timers(own, delays, timers).map(Box::new).map(Edit::Delays);
+    let edits = offsets.map(Box::new).map(Edit::Snapshot).into_iter().chain(delays).collect();
+    polled.count += 1;
+    polled.pending.push(polled.count, vec![Arc::new(Update { needs, edits })]);
+    let mut updates = polled.pending.take_reached(broker.store.max_offset());
+    updates.iter_mut().for_each(|update| keep_pops_of_own_messages(&broker.store, Arc::make_mut(update)));
+    let settings = broker.catalog.settings();
     let same_topics = settings.topics.version == topics.data_version;
     let same_groups = settings.groups.version == groups.data_version;
     // A RocketMQ master does not know these topics. If this replica becomes the master, it finishes their deletion.
@@ -151,28 +132,18 @@ pub(super) async fn poll_java(
     let deleted_below = settings.topics.deleted_below().clone();
     drop(settings);
     // A replica that has lost a table needs all of them.
-    let is_lost = broker.metadata.is_lost();
+    let is_lost = broker.catalog.is_lost();
     let (data_version, topic_config_table) = (topics.data_version, topics.topic_config_table);
     let topics = TopicFile { data_version, topic_config_table, being_deleted, deleted_below };
-    let (whole_offsets, offsets) = (offsets.is_some(), offsets.unwrap_or_default());
-    let mut body = SyncBody {
+    let settings = SyncBody {
         topics: (!same_topics || is_lost).then_some(topics),
         groups: (!same_groups || is_lost).then_some(groups),
         request_modes: modes,
         directory: directory.map(Arc::new),
-        whole_offsets,
-        offsets: offsets.offset_table,
-        popped: of_own_messages(&broker.store, offsets.pop_table),
-        reset_queues: Some(offsets.reset_queues).filter(|it| !it.is_empty()),
-        delays,
         ..SyncBody::default()
     };
-    if is_behind {
-        withhold_progress(&mut body, &broker.metadata.offsets());
-    }
-    let version = SyncVersion { master_epoch: following.epoch, settings: 0, offsets: 0 };
-    let removed = apply(broker, version, body).await?;
-    broker.waiting.timers.has_rocketmqs_progress.fetch_or(!is_behind, Ordering::Relaxed);
+    let removed = apply(broker, following.epoch, Some(Box::new(settings)), updates).await?;
+    broker.waiting.timers.has_rocketmqs_progress.fetch_or(polled.pending.applied() > 0, Ordering::Relaxed);
     // The first answer of a process proves no deletion: it may have lost its tables.
     if polled.counted.is_some() {
         delete_topics(&broker.store, &removed.into_iter().map(|topic| (topic, before)).collect()).await?;
@@ -187,12 +158,12 @@ pub(super) async fn poll_java(
 }
 
 /// Leaves out the pops of queues in which this slave lacks a popped message. It would take that for expired.
-fn of_own_messages(store: &Store, mut popped: ByQueue<PopProgress>) -> ByQueue<PopProgress> {
-    for (key, queues) in &mut popped {
+fn keep_pops_of_own_messages(store: &Store, update: &mut Update) {
+    let Some(Edit::Snapshot(file)) = update.edits.first_mut() else { return };
+    for (key, queues) in &mut file.pop_table {
         let topic = proto::topic::split_key(key).unwrap_or_default().0;
         queues.retain(|queue_id, it| store.queue_bounds(topic, *queue_id).is_some_and(|(_, end)| it.next <= end));
     }
-    popped
 }
 
 /// Fails unless this slave's log, which ended at `log_end`, is a copy of the master's. A master whose disk was replaced
@@ -236,7 +207,6 @@ async fn ask_list<T: DeserializeOwned>(
 }
 
 /// How far a broker's consumers and its own deliveries are. `None` if it has nothing of the kind.
-#[derive(Clone)]
 pub(super) struct DeliveryProgress {
     pub offsets: Option<OffsetFile>,
     pub delays: Option<DelayOffsetTable>,
@@ -291,7 +261,7 @@ pub(super) async fn ask_queue_ends(
     client: &Client,
     following: &FollowedMaster,
 ) -> Result<Vec<QueueEnd>, SyncError> {
-    let topics: Vec<_> = broker.metadata.settings().topics.names().cloned().collect();
+    let topics: Vec<_> = broker.catalog.settings().topics.names().cloned().collect();
     let mut ends = Vec::new();
     for topic in topics {
         let header = GetTopicStatsInfoRequest { topic: topic.to_string() };
@@ -320,47 +290,6 @@ async fn ask<T: DeserializeOwned>(client: &Client, address: &str, code: i32) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use messaging::catalog::OffsetTable;
-    use proto::topic::TRANSACTION_GROUP;
-
-    #[test]
-    fn a_slave_that_is_behind_takes_only_the_offsets_of_groups_that_it_does_not_know() {
-        let mut own = OffsetTable::default();
-        own.commit("known", "T", 0, 3);
-        let keys = ["T@known".to_owned(), "T@new".to_owned(), format!("H@{TRANSACTION_GROUP}")];
-        let offsets = keys.map(|key| (key, [(0, 9)].into())).into();
-        let delays = Some(DelayOffsetTable::default());
-        let mut body = SyncBody { offsets, whole_offsets: true, delays, ..SyncBody::default() };
-        withhold_progress(&mut body, &own);
-        assert_eq!(body.offsets.keys().collect::<Vec<_>>(), ["T@new"]);
-        assert!(!body.whole_offsets && body.delays.is_none());
-    }
-
-    #[test]
-    fn a_slave_that_stays_behind_takes_the_progress_that_its_log_has_reached() {
-        let mut polled = Polled::default();
-        let mut taken = |masters_end, own_end| {
-            let timers = Some(TimerProgress { read_to: masters_end, ..TimerProgress::default() });
-            let mut progress = DeliveryProgress { offsets: None, delays: None, timers };
-            polled.choose_progress(&mut progress, masters_end, own_end).then_some(progress.timers?.read_to)
-        };
-        let polls = [(100, 50), (200, 90), (300, 150), (400, 310), (500, 500)];
-        assert_eq!(polls.map(|(masters, own)| taken(masters, own)), [None, None, Some(100), Some(300), Some(500)]);
-    }
-
-    #[test]
-    fn a_slave_that_stays_behind_keeps_the_first_offset_of_a_new_group() {
-        let of = |offsets: &[(&str, i64)]| {
-            let offset_table = offsets.iter().map(|(key, it)| (key.to_string(), [(0, *it)].into())).collect();
-            let offsets = Some(OffsetFile { offset_table, ..OffsetFile::default() });
-            DeliveryProgress { offsets, delays: None, timers: None }
-        };
-        let (mut polled, mut newer) = (Polled::default(), of(&[("T@old", 9), ("T@new", 2)]));
-        assert!(!polled.choose_progress(&mut of(&[("T@old", 1)]), 100, 50));
-        assert!(polled.choose_progress(&mut newer, 200, 100));
-        let table = |it: DeliveryProgress| it.offsets.map(|it| it.offset_table);
-        assert_eq!(table(newer), table(of(&[("T@old", 1), ("T@new", 2)])));
-    }
 
     #[test]
     fn a_master_without_timers_leaves_their_progress_as_it_is() {

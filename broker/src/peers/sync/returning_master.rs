@@ -2,10 +2,10 @@
 //! consumers, and may have delivered messages for it ([`crate::peers::acting`]).
 
 use super::java::{DeliveryProgress, ask_progress};
+use catalog::Catalog;
+use catalog::OffsetFile;
+use catalog::Progress;
 use ha::HaConfig;
-use messaging::catalog::OffsetTable;
-use messaging::catalog::metadata::Metadata;
-use messaging::catalog::offsets::OffsetFile;
 use messaging::waiting::delay::log_position;
 use node::remoting::Client;
 use proto::body::{KvTable, TimerProgress};
@@ -26,7 +26,7 @@ const COMPARED_BYTES: Offset = 4096;
 
 /// Asks each slave for its offsets and deliveries, and takes over those that are ahead of this master's. If a slave
 /// does not answer, some messages are delivered twice.
-pub async fn take_over_progress(config: &HaConfig, store: &Store, metadata: &Metadata, client: &Client) {
+pub async fn take_over_progress(config: &HaConfig, store: &Store, catalog: &Catalog, client: &Client) {
     let slaves = ha::registered_replicas(config, client).await.into_iter().filter(|it| it.0 != MASTER_ID);
     for (slave, address) in slaves {
         match ask(config, store, client, &address).await {
@@ -40,7 +40,7 @@ pub async fn take_over_progress(config: &HaConfig, store: &Store, metadata: &Met
                     let (min, _) = store.queue_bounds(topic, queue_id).unwrap_or_default();
                     has_message(&log, log_position(store.entries(topic, queue_id, offset.max(min), 1)))
                 };
-                let offsets = take(&mut metadata.offsets(), progress, has_from);
+                let offsets = catalog.edit(|own| take(own, progress, has_from));
                 tracing::info!(slave, offsets, "took over what the slave has kept for this master");
             }
             Err(error) => {
@@ -124,9 +124,10 @@ async fn is_copy(
 ///
 /// How far the slave has read the records of a RocketMQ master's pops is not taken. Only its own process knows what it
 /// found there, so this master has to read them itself.
-fn take(own: &mut OffsetTable, progress: DeliveryProgress, has_from: impl Fn(&str, i32, i64) -> bool) -> usize {
-    let has_unread =
-        |group: &str, topic: &str, queue_id| has_from(topic, queue_id, own.get(group, topic, queue_id).unwrap_or(0));
+fn take(own: &mut Progress, progress: DeliveryProgress, has_from: impl Fn(&str, i32, i64) -> bool) -> usize {
+    let has_unread = |group: &str, topic: &str, queue_id| {
+        has_from(topic, queue_id, own.offsets().get(group, topic, queue_id).unwrap_or(0))
+    };
     let OffsetFile { offset_table: mut offsets, pop_table, .. } = progress.offsets.unwrap_or_default();
     for (key, queues) in &mut offsets {
         queues.retain(|queue_id, _| match proto::topic::split_key(key) {
@@ -154,7 +155,7 @@ fn take(own: &mut OffsetTable, progress: DeliveryProgress, has_from: impl Fn(&st
 #[cfg(test)]
 mod tests {
     use super::*;
-    use messaging::waiting::pop::progress::{InFlightRun, PopProgress};
+    use catalog::{InFlightRun, PopProgress};
     use proto::body::DelayOffsetTable;
     use proto::timer::TimerRank;
 
@@ -166,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_master_takes_only_what_is_further_than_its_own() {
-        let mut own = OffsetTable::default();
+        let mut own = Progress::default();
         own.commit("G", "T", 0, 12);
         own.commit("G", "T", 1, 3);
         own.delivered(1, 5);
@@ -191,8 +192,8 @@ mod tests {
         );
         assert_eq!(*own.delays(), before);
         assert_eq!(take(&mut own, progress(2_000), |_, _, _| true), 2);
-        assert_eq!(own.of("G", "T"), [(0, 12), (1, 9), (2, 1)].into());
-        assert_eq!(own.get(REVIVE_GROUP, "R", 0), None, "it reads the records of pops itself");
+        assert_eq!(own.offsets().of("G", "T"), [(0, 12), (1, 9), (2, 1)].into());
+        assert_eq!(own.offsets().get(REVIVE_GROUP, "R", 0), None, "it reads the records of pops itself");
         assert_eq!([1, 2].map(|level| own.delays().get(level)), [5, 6]);
         assert_eq!(take(&mut own, progress(1_000), |_, _, _| true), 0);
         assert_eq!(*own.delays().timers(), timers(2_000));
@@ -201,7 +202,7 @@ mod tests {
     #[test]
     fn a_master_takes_the_pops_of_a_slave_that_still_waits_for_what_the_master_has_finished() {
         let taken = |in_flight: &[(i64, i64)]| {
-            let mut own = OffsetTable::default();
+            let mut own = Progress::default();
             own.commit("G", "T", 0, 5);
             let in_flight =
                 in_flight.iter().map(|&(offset, count)| InFlightRun { offset, count, ..Default::default() });
@@ -212,8 +213,8 @@ mod tests {
                 ..OffsetFile::default()
             };
             take(&mut own, DeliveryProgress { offsets: Some(offsets), delays: None, timers: None }, |_, _, _| true);
-            let in_flight = own.popped().flat_map(|it| &it.4.in_flight).map(|it| (it.offset, it.count));
-            (own.get("G", "T", 0), in_flight.collect::<Vec<_>>())
+            let in_flight = own.offsets().popped().flat_map(|it| &it.4.in_flight).map(|it| (it.offset, it.count));
+            (own.offsets().get("G", "T", 0), in_flight.collect::<Vec<_>>())
         };
         assert_eq!(taken(&[(0, 2)]), (Some(1000), vec![]));
         assert_eq!(taken(&[(0, 7), (900, 1)]), (Some(5), vec![(5, 2), (900, 1)]));

@@ -6,6 +6,7 @@ use crate::access_control::AccessControl;
 use crate::server::Server;
 use crate::tests::message;
 use bytes::BytesMut;
+use catalog::sync::SyncVersion;
 use ha::replica::epochs::EpochHistory;
 use messaging::broker::Parts;
 use node::remoting::ClientOptions;
@@ -40,7 +41,7 @@ fn copy(master: &Store, slave: &Store, to: Offset) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_deletion_is_acknowledged_only_when_it_is_carried_out() {
+async fn a_topic_is_deleted_when_the_log_has_reached_its_deletion() {
     let (a, b) = (tempfile::tempdir().expect("temp dir"), tempfile::tempdir().expect("temp dir"));
     let (master, slave) = (store(a.path()), store(b.path()));
     master.seal_tail().expect("sealed");
@@ -48,15 +49,10 @@ async fn a_deletion_is_acknowledged_only_when_it_is_carried_out() {
     let first = send(&master, "T");
     let deleted = BTreeMap::from([("T".to_owned(), send(&master, "T"))]);
     copy(&master, &slave, first);
-    assert!(finish_deletions(&slave, &deleted, Duration::ZERO).await.is_err());
+    delete_topics(&slave, &deleted).await.expect("nothing to do yet");
     assert_eq!(slave.deleted_topics(), []);
-    let finish = finish_deletions(&slave, &deleted, Duration::from_secs(20));
-    let arrive = async {
-        tokio::task::yield_now().await;
-        copy(&master, &slave, deleted["T"]);
-    };
-    let (finished, ()) = tokio::join!(finish, arrive);
-    finished.expect("the log has come");
+    copy(&master, &slave, deleted["T"]);
+    delete_topics(&slave, &deleted).await.expect("the log has come");
     assert_eq!(slave.deleted_topics(), [("T".to_owned(), deleted["T"])]);
     // If a topic is created again, only its messages from before the deletion go.
     let new = send(&master, "T");
@@ -70,14 +66,6 @@ async fn a_deletion_is_acknowledged_only_when_it_is_carried_out() {
     }
 }
 
-#[test]
-fn the_last_deletion_of_a_topic_counts() {
-    let mut synced = Synced { deleted: BTreeMap::from([("T".into(), 900)]), ..Synced::nothing() };
-    synced.on_named(BTreeMap::from([("U".into(), 100)]));
-    synced.on_named(BTreeMap::from([("T".into(), 800), ("U".into(), 950)]));
-    assert_eq!(synced.deleted, BTreeMap::from([("T".into(), 900), ("U".into(), 950)]));
-}
-
 /// Answers like a Java master. `topics` are its topics at each poll. Calls `between` after each answer about topics.
 async fn java_master(listener: TcpListener, topics: Vec<Vec<&'static str>>, between: impl Fn(usize)) {
     let (mut socket, _) = listener.accept().await.expect("the slave");
@@ -86,7 +74,7 @@ async fn java_master(listener: TcpListener, topics: Vec<Vec<&'static str>>, betw
         while let Some(question) = Frame::decode(&mut buffer).expect("a frame") {
             let mut answer = match question.code {
                 request::GET_ALL_TOPIC_CONFIG => {
-                    let named = |it: &&str| (it.to_string(), messaging::catalog::topics::derived(it.to_string(), 1));
+                    let named = |it: &&str| (it.to_string(), catalog::topics::derived(it.to_string(), 1));
                     let table = TopicConfigSerializeWrapper {
                         topic_config_table: topics[asked].iter().map(named).collect(),
                         data_version: DataVersion { counter: asked as i64 + 1, ..DataVersion::default() },
@@ -113,7 +101,7 @@ async fn java_master(listener: TcpListener, topics: Vec<Vec<&'static str>>, betw
 
 /// A broker that takes the tables of epoch 1. It writes its own log, so that a test can let that grow.
 async fn slave(root: &std::path::Path, stop: &CancellationToken) -> (Arc<Broker>, StoreThreads) {
-    messaging::use_small_limits();
+    catalog::use_small_limits();
     let config = crate::Config {
         broker_name: "b".into(),
         listen_port: 0,
@@ -122,17 +110,17 @@ async fn slave(root: &std::path::Path, stop: &CancellationToken) -> (Arc<Broker>
         mapped_file_size_consume_queue: 20_000,
         ..crate::Config::default()
     };
-    let (config, store, _, metadata) =
+    let (config, store, _, catalog) =
         crate::open(config.named(), None, CancellationToken::new()).await.expect("opened");
     let client = Client::new(ClientOptions::default());
     let ha = config.ha(1).expect("a configuration");
     let replication = ha::Replication::start(ha, store.clone(), client.clone(), stop.clone()).await.expect("started");
     let (address, store_host) = ("127.0.0.1:1".to_owned(), "127.0.0.1:1".parse().expect("an address"));
-    let parts = Parts { config, address, store_host, store: store.clone(), replication, metadata };
+    let parts = Parts { config, address, store_host, store: store.clone(), replication, catalog };
     let broker = Server::new(parts, AccessControl::default(), client).broker.clone();
     let mut role = broker.role.clone();
     role.wait_for(|it| it.role == Role::Master).await.expect("it writes its own log here");
-    broker.metadata.follow(1).await.expect("running");
+    broker.catalog.follow(1).await.expect("running");
     (broker, store)
 }
 
@@ -199,6 +187,15 @@ async fn timers_do_not_keep_the_log_under_a_java_master_that_has_none() {
     store.shutdown().expect("a clean end");
 }
 
+/// Polls once, and waits until the answer is dealt with.
+async fn poll(session: &mut Session<'_>) -> Result<(), SyncError> {
+    session.advance().await?;
+    while let Next::AwaitLog { .. } = session.next {
+        session.advance().await?;
+    }
+    Ok(())
+}
+
 /// Answers each poll of a slave with the same tables.
 async fn baton_master(listener: TcpListener, version: SyncVersion, body: SyncBody) {
     let (mut socket, _) = listener.accept().await.expect("the slave");
@@ -230,7 +227,7 @@ async fn a_slave_keeps_its_tables_until_its_log_from_the_time_of_fixed_roles_has
     let deleted = async |first_epoch_at: Option<Offset>| {
         let history = EpochHistory::from_entries(first_epoch_at.map(|start| EpochEntry { epoch: 1, start }));
         broker.replication.set_epochs(history.expect("one entry at most"));
-        let polled = poll(&broker, &client, &following, &mut Synced::nothing()).await;
+        let polled = poll(&mut Session::new(&broker, &client, &following)).await;
         (polled.is_ok(), broker.store.deleted_topics().len())
     };
     assert_eq!([deleted(None).await, deleted(Some(end)).await], [(false, 0); 2]);
@@ -259,12 +256,12 @@ async fn a_slave_takes_no_progress_that_is_ahead_of_its_log() {
     let master_ends =
         tokio::spawn(baton_master(listener, SyncVersion { master_epoch: 1, settings: 1, offsets: 5 }, body));
     let following = FollowedMaster { own: 2, master, epoch: 1 };
-    let mut synced = Synced::nothing();
+    let mut session = Session::new(&broker, &client, &following);
     let mut delivered = async |log_epoch| {
         let history = EpochHistory::from_entries([EpochEntry { epoch: log_epoch, start: 0 }]);
         broker.replication.set_epochs(history.expect("one entry"));
-        poll(&broker, &client, &following, &mut synced).await.expect("synced");
-        broker.metadata.offsets().delays().get(3)
+        poll(&mut session).await.expect("synced");
+        broker.catalog.delay_offset(3)
     };
     assert_eq!(delivered(1).await, 0, "the log is too short");
     send(&broker.store, "T");

@@ -5,7 +5,7 @@ use super::view::{BrokerSet, View};
 use super::{MOST_TOPICS, Topology, ask_about, check, own_queues};
 use crate::background::stopped;
 use crate::server::Server;
-use messaging::catalog::Settings;
+use catalog::Settings;
 use node::clock::monotonic_ms;
 use proto::Millis;
 use proto::body::TopicConfig;
@@ -33,10 +33,10 @@ pub async fn run(server: Arc<Server>, stop: CancellationToken) {
     let mut version = None;
     let mut own_topics = BTreeSet::new();
     while !stopped(&stop, LOOK_INTERVAL).await {
-        if broker.live().nameservers().is_empty() || !broker.metadata.is_current() {
+        if broker.live().nameservers().is_empty() || !broker.catalog.is_current() {
             continue;
         }
-        let settings = Arc::clone(&broker.metadata.settings());
+        let settings = Arc::clone(&broker.catalog.settings());
         if version.replace(settings.topics.version) != Some(settings.topics.version) {
             own_topics = may_have_groups(&settings, [&broker.config.broker_cluster_name, &broker.config.broker_name]);
         }

@@ -91,7 +91,7 @@ pub(crate) fn with_copy(
 /// A replica outside the SyncStateSet may have missed an operator's reset (S13).
 fn copy(broker: &Broker, asked: &QueryConsumerOffsetRequest) -> Option<i64> {
     let role = broker.role.borrow().clone();
-    let offset = broker.metadata.offsets().get(&asked.consumer_group, &asked.topic, asked.queue_id);
+    let offset = broker.catalog.offset(&asked.consumer_group, &asked.topic, asked.queue_id);
     offset.filter(|_| role.sync_state_set.contains(&role.broker_id))
 }
 

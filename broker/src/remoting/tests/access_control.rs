@@ -1,7 +1,7 @@
 //! Users and accounts on a real broker: who gets in, what they may do, and how operators change it.
 
 use super::*;
-use messaging::catalog::metadata::sync_protocol::{Packing, SyncBody, SyncRequest, SyncVersion, Wanted};
+use catalog::sync::{Packing, SyncBody, SyncRequest, SyncVersion, Wanted};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
@@ -342,8 +342,9 @@ async fn the_users_travel_to_a_slave_without_the_shared_secret() {
         has,
         wait: DEADLINE.as_millis() as u64,
         takes: Packing::Plain,
-        takes_delta: false,
+
         wants: Wanted::Whole,
+        ..SyncRequest::default()
     };
     let poll = Frame::request(request::BATON_METADATA_SYNC).with_header(&header);
     let credentials = Some(("inner".to_owned(), "inner-secret".to_owned()));

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::peers::sync::ask_master;
-use messaging::catalog::metadata::sync_protocol::{Packing, SyncBody, SyncRequest, SyncVersion, Wanted};
+use catalog::sync::{Packing, SyncBody, SyncRequest, SyncVersion, Wanted};
 
 fn group(name: String) -> ConsumerData {
     ConsumerData { group_name: name, ..Default::default() }
@@ -54,7 +54,7 @@ async fn a_slave_puts_together_what_does_not_fit_one_frame() {
     for (takes, wants) in
         [(Packing::Plain, Wanted::Whole), (Packing::Plain, Wanted::Beginning), (Packing::Zlib, Wanted::Beginning)]
     {
-        let request = SyncRequest { broker_id: 2, has, wait: 0, takes, takes_delta: false, wants };
+        let request = SyncRequest { broker_id: 2, has, wait: 0, takes, wants, ..SyncRequest::default() };
         let (header, body) =
             ask_master(&broker.client, &broker.as_master(), "broker-a", request).await.expect("an answer");
         assert_eq!(header.begins.is_some(), wants == Wanted::Beginning, "{takes:?}");
@@ -68,8 +68,9 @@ async fn a_slave_puts_together_what_does_not_fit_one_frame() {
         has,
         wait: 0,
         takes: Packing::Zlib,
-        takes_delta: false,
+
         wants: Wanted::Rest { answer: 99, from: 0 },
+        ..SyncRequest::default()
     };
     assert!(ask_master(&broker.client, &broker.as_master(), "broker-a", gone).await.is_err());
     broker.stop().await;

@@ -1,8 +1,8 @@
 //! Topics, groups, offsets of groups, clients, and what operators ask.
 
 use super::*;
-use messaging::catalog::metadata::sync_protocol::{Packing, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted};
-use messaging::catalog::topics::TopicFile;
+use catalog::sync::{Packing, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted};
+use catalog::topics::TopicFile;
 
 pub(crate) fn topic(name: &str, queues: i32, attributes: &str) -> CreateTopicRequest {
     CreateTopicRequest {
@@ -319,8 +319,14 @@ async fn invented_slaves_are_limited() {
     let broker = Fixture::start().await;
     let poll = async |broker_id| {
         let has = SyncVersion { master_epoch: -1, settings: 0, offsets: 0 };
-        let header =
-            SyncRequest { broker_id, has, wait: 0, takes: Packing::Plain, takes_delta: false, wants: Wanted::Whole };
+        let header = SyncRequest {
+            broker_id,
+            has,
+            wait: 0,
+            takes: Packing::Plain,
+            wants: Wanted::Whole,
+            ..SyncRequest::default()
+        };
         broker.ask(request::BATON_METADATA_SYNC, &header).await.code
     };
     for id in (2..).take(crate::server::MOST_SLAVES) {
@@ -338,8 +344,9 @@ async fn a_slaves_poll_brings_everything_first_and_then_what_changes() {
             has,
             wait: DEADLINE.as_millis() as u64,
             takes: Packing::Plain,
-            takes_delta: false,
+
             wants: Wanted::Whole,
+            ..SyncRequest::default()
         };
         broker.call(Frame::request(request::BATON_METADATA_SYNC).with_header(&header))
     };
@@ -537,8 +544,14 @@ async fn a_slave_hears_first_where_queues_go_on_and_what_was_deleted() {
     let delete = DeleteTopicRequest { topic: "Deleted".into() };
     assert_eq!(broker.ask(request::DELETE_TOPIC_IN_BROKER, &delete).await.code, response::SUCCESS);
     let has = SyncVersion { master_epoch: -1, settings: 0, offsets: 0 };
-    let poll =
-        SyncRequest { broker_id: 2, has, wait: 0, takes: Packing::Plain, takes_delta: false, wants: Wanted::Whole };
+    let poll = SyncRequest {
+        broker_id: 2,
+        has,
+        wait: 0,
+        takes: Packing::Plain,
+        wants: Wanted::Whole,
+        ..SyncRequest::default()
+    };
     let first = broker.ask(request::BATON_METADATA_SYNC, &poll).await;
     let body: SyncBody = parsed(&first);
     let ends = [("Deleted".to_owned(), [(1, 1)].into()), ("T".to_owned(), [(1, 3)].into())];

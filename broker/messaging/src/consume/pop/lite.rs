@@ -5,14 +5,15 @@
 use super::read::Popped;
 use super::{Polled, Pop};
 use crate::broker::Broker;
-use crate::catalog::attributes::LitePolicy;
 use crate::clients::LONGEST_ID;
-use crate::consume::lite_topics::{BOUND_TO, LiteClient, MOST_OF_CLIENT, TooManyLiteTopics};
+use crate::consume::lite_topics::{BOUND_TO, LiteClient, TooManyLiteTopics};
 use crate::consume::pop_check::check;
 use crate::error::OperationError;
 use crate::operation::{Caller, Outcome};
 use crate::waiting::pop::table::GroupQueue;
 use crate::waiting::pop::waiting_pops::ANY_QUEUE;
+use catalog::attributes::LitePolicy;
+use catalog::attributes::MOST_OF_CLIENT;
 use node::clock::monotonic_ms;
 use proto::body::{LiteAction, LiteOffset, LiteOffsetKind, LiteSubscription, LiteSubscriptionRequest};
 use proto::header::{NotifyUnsubscribeLiteRequest, PopLiteMessageRequest, PopMessageRequest};
@@ -74,7 +75,7 @@ fn change(broker: &Broker, subscription: LiteSubscription) -> Result<(), Operati
 }
 
 fn policy(broker: &Broker, group: &str) -> LitePolicy {
-    LitePolicy::of(broker.metadata.settings().groups.get(group).map(Arc::as_ref))
+    LitePolicy::of(broker.catalog.settings().groups.get(group).map(Arc::as_ref))
 }
 
 fn add(
@@ -150,7 +151,7 @@ fn check_id(client_id: &str) -> Result<(), OperationError> {
 
 /// Refuses a topic that has no lite topics, and a group that does not read them.
 pub fn check_bound(broker: &Broker, topic: &str, group: &str) -> Result<(), OperationError> {
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     if !settings.topics.config(topic).is_some_and(light_queue::is_parent) {
         let remark = format!("the topic [{topic}] message type not match: it has no lite topics");
         return Err(OperationError::InvalidArgument(remark));
@@ -166,7 +167,7 @@ pub fn check_bound(broker: &Broker, topic: &str, group: &str) -> Result<(), Oper
 /// Moves a group to where a client wants to begin.
 fn move_group(broker: &Broker, queue: &Arc<str>, group: &str, to: LiteOffset) {
     let Some((min, max)) = broker.store.queue_bounds(queue, light_queue::QUEUE_ID) else { return };
-    let committed = broker.metadata.offsets().get(group, queue, light_queue::QUEUE_ID);
+    let committed = broker.catalog.offset(group, queue, light_queue::QUEUE_ID);
     let offset = match (to.kind, to.value) {
         (LiteOffsetKind::Policy, 1) => Some(min),
         (LiteOffsetKind::Policy, 2) => Some(max),
@@ -188,7 +189,7 @@ fn rewind(broker: &Broker, queue: &Arc<str>, group: &str) {
 }
 
 fn reset(broker: &Broker, queue: &Arc<str>, group: &str, offset: i64) {
-    if broker.metadata.offsets().has_room(group, queue, light_queue::QUEUE_ID) {
+    if broker.catalog.has_room(group, queue, light_queue::QUEUE_ID) {
         let queue = GroupQueue { topic: queue.clone(), group: group.into(), queue_id: light_queue::QUEUE_ID };
         broker.reset_offset(&queue, offset);
     }
@@ -256,8 +257,7 @@ impl Pop {
                 return;
             }
             // A deletion removes the offsets before the messages, which would all come again.
-            if has_unfinished(broker, queue, &client.group)
-                && !broker.metadata.settings().topics.is_being_deleted(queue)
+            if has_unfinished(broker, queue, &client.group) && !broker.catalog.settings().topics.is_being_deleted(queue)
             {
                 self.read_queue(broker, queue, light_queue::QUEUE_ID, popped);
             }
@@ -272,5 +272,5 @@ impl Pop {
 fn has_unfinished(broker: &Broker, queue: &str, group: &str) -> bool {
     let Some((_, end)) = broker.store.queue_bounds(queue, light_queue::QUEUE_ID) else { return false };
     // A pop moves an offset back that is beyond the end.
-    broker.metadata.offsets().get(group, queue, light_queue::QUEUE_ID) != Some(end)
+    broker.catalog.offset(group, queue, light_queue::QUEUE_ID) != Some(end)
 }

@@ -61,7 +61,7 @@ async fn wait(broker: &Broker, from: &PoppedTopic, queue_id: i32, order: &PopOrd
 
 /// The queues from which a pop would take messages, those of the retry topics last.
 fn queues(broker: &Broker, from: &PoppedTopic, queue_id: i32) -> impl Iterator<Item = GroupQueue> + use<> {
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let own = if queue_id < 0 { 0..from.queues } else { queue_id..queue_id + 1 };
     let mut topics: Vec<(Arc<str>, Range<i32>)> = vec![(from.topic.clone(), own)];
     for retry_topic in from.retry_topics(broker) {

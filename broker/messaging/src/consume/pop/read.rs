@@ -8,6 +8,7 @@ use crate::consume::pop_check::PoppedTopic;
 use crate::consume::pull::master_authority;
 use crate::consume::pull_decision::{PullDecision, PullOutcome, decide};
 use crate::counters::statistics::QueueRead;
+use crate::waiting::hand_over::LONGEST_HELD;
 use crate::waiting::pop::pops::Pops;
 use crate::waiting::pop::queue::{PopOrder, ReadMessages};
 use crate::waiting::pop::table::{GroupQueue, Read};
@@ -33,6 +34,8 @@ pub(super) struct Popped {
     pub(super) pop_time: i64,
     pub(super) body: BytesMut,
     messages: usize,
+    /// The mastership that has handed out the first message.
+    pub(super) taken_from: Option<Arc<Pops>>,
     /// Reads that have found only unwanted messages.
     vain_reads: usize,
     /// Bytes that the filter has examined.
@@ -46,6 +49,8 @@ pub(super) struct Popped {
     pub(super) is_unfinished: bool,
     /// Whether there are messages, but no memory for the answer.
     pub(super) lacks_memory: bool,
+    /// Whether no queue was read, because the answer would fail.
+    pub(super) is_held_up: bool,
 }
 
 impl Popped {
@@ -126,6 +131,15 @@ impl Pop {
     /// Takes up to the wanted number of messages. A share of the pops begins with the retry topics
     /// (`popFromRetryProbability`), so that neither kind of message waits for the end of the other.
     pub(super) async fn read(&self, broker: &Broker) -> Popped {
+        // Messages whose answer fails stay invisible, and lose an attempt. So none is taken while that is likely.
+        if let Some(released) = broker.replication.held(LONGEST_HELD) {
+            released.await;
+        }
+        if let Some(pops) = broker.pops()
+            && !pops.tables.is_confirming().await
+        {
+            return Popped { is_held_up: true, ..Popped::default() };
+        }
         if self.lite.is_none() && broker.serves_pops() {
             self.keep_history_of_new_set(broker).await;
         }
@@ -162,7 +176,7 @@ impl Pop {
     async fn read_retries(&self, broker: &Broker, retry_topics: &[String], popped: &mut Popped) {
         for retry_topic in retry_topics {
             let known = {
-                let settings = broker.metadata.settings();
+                let settings = broker.catalog.settings();
                 settings.topics.entry(retry_topic).map(|(name, it)| (name.clone(), it.config.read_queue_nums))
             };
             if let Some((topic, queues)) = known {
@@ -226,7 +240,7 @@ impl Pop {
         let max_bytes = broker.largest_read().saturating_sub(popped.body.len());
         if max_messages == 0 || max_bytes == 0 || popped.lacks_memory {
             // Without an offset, the queue's messages would not count as unread.
-            if broker.metadata.offsets().get(&queue.group, topic, queue_id).is_none() {
+            if broker.catalog.offset(&queue.group, topic, queue_id).is_none() {
                 self.begin(broker, &queue);
             }
             return popped.leave(&queue, broker.unpopped(&queue, &self.order));
@@ -271,12 +285,13 @@ impl Pop {
     /// group gets all its messages.
     fn begin(&self, broker: &Broker, queue: &GroupQueue) -> bool {
         let GroupQueue { topic, group, queue_id } = queue;
-        let is_new = || !broker.metadata.offsets().has(group, topic);
-        let queues = match *topic == self.from.topic && !broker.metadata.offsets().is_half_full() {
-            _ if !is_new() => 0..0,
-            true => 0..self.from.queues,
-            false => *queue_id..queue_id + 1,
-        };
+        let is_new = || !broker.catalog.has_offsets(group, topic);
+        let queues =
+            match *topic == self.from.topic && !broker.catalog.read(|progress| progress.offsets().is_half_full()) {
+                _ if !is_new() => 0..0,
+                true => 0..self.from.queues,
+                false => *queue_id..queue_id + 1,
+            };
         let firsts: Vec<_> = queues.map(|id| (id, self.first_offset(broker, topic, id))).collect();
         // Another pop must not see only some of these offsets.
         let mut new_groups = broker.consumption.new_groups.lock();
@@ -297,7 +312,7 @@ impl Pop {
     /// elsewhere. One offset is enough for that, because a queue without one counts as added later.
     async fn keep_history_of_new_set(&self, broker: &Broker) {
         let PoppedTopic { topic, group, queues, .. } = &self.from;
-        let is_new = || !broker.metadata.offsets().has(group, topic);
+        let is_new = || !broker.catalog.has_offsets(group, topic);
         let has_history = || (0..*queues).map(|it| bounds(broker, topic, it)).any(|(min, max)| max - min > 1);
         let is_young = || (0..*queues).all(|it| warm_beginning(broker, topic, it).is_some());
         let skips_young = !broker.live().init_pop_offset_by_check_msg_in_mem;
@@ -370,6 +385,7 @@ impl Pop {
         let messages = found.messages.iter().zip(&found.offsets).filter(|it| offsets.binary_search(it.1).is_ok());
         messages.for_each(|(message, offset)| self.add(broker, claim, message, *offset, popped));
         popped.messages += offsets.len();
+        popped.taken_from.get_or_insert_with(|| pops.clone());
         if self.lite.is_some() {
             popped.info.add_lite_counts(&counts);
         } else {

@@ -1,12 +1,12 @@
 //! Checks whether a pull may be served, and determines its filter.
 
 use crate::broker::Broker;
-use crate::catalog::Settings;
-use crate::catalog::on_demand::group_settings;
 use crate::clients::{ClientTable, ConnectionId, Subscription};
 use crate::consume::pull_filter::{PullFilter, check_expression_type};
 use crate::error::{ForbiddenBy, OperationError, group_missing, topic_missing};
 use crate::filter::subscription::{TagFilter, is_tag};
+use crate::settings::on_demand::group_settings;
+use catalog::Settings;
 use proto::body::SubscriptionGroupConfig;
 use proto::header::{PullMessageRequest, pull_sys_flag};
 use proto::light_queue;
@@ -33,7 +33,7 @@ pub(super) fn check(
         return Err(OperationError::PullForbidden(ForbiddenBy::Broker, remark));
     }
     broker.check_log()?;
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let name = &request.consumer_group;
     let group = group_settings(broker, &settings, name).ok_or_else(|| group_missing(name))?;
     if !group.consume_enable {

@@ -2,10 +2,10 @@
 
 use super::Send;
 use crate::broker::Broker;
-use crate::catalog::attributes::has_priorities;
 use crate::error::OperationError;
 use crate::waiting::{delay, timers, transactions};
 use bytes::Bytes;
+use catalog::attributes::has_priorities;
 use node::clock::{monotonic_ms, wall_ms};
 use node::unique_key;
 use proto::body::TopicConfig;

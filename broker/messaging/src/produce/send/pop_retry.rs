@@ -19,7 +19,7 @@ pub(super) fn is_pop_retry(broker: &Broker, send: &SendMessageRequest) -> Result
     let (group, retry) = (&send.producer_group, &send.topic);
     // With retry topics of retry topics a consumer could create topics without end.
     let Some(popped) = popped_topic(group, retry).filter(|it| !it.starts_with(RETRY_PREFIX)) else { return Ok(false) };
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let is_group = |name: &str| settings.groups.get(name).is_some();
     let is_valid = validate_group(group).is_ok() && retry.len() <= MAX_RETRY_TOPIC;
     // Another group may have just the name of this topic.
@@ -57,7 +57,7 @@ pub(super) fn for_dead_letter(broker: &Broker, group: &str, given: &str) -> Resu
         )));
     }
     let had_popped = properties::get(given, properties::ORIGIN_GROUP) == Some(group);
-    let has_topic = broker.metadata.settings().topics.get(topic).is_some() && !topic.starts_with(RETRY_PREFIX);
+    let has_topic = broker.catalog.settings().topics.get(topic).is_some() && !topic.starts_with(RETRY_PREFIX);
     let is_popped = has_topic && (had_popped || is_connected_as(&Consumers::only_pop));
     Ok(retry_topics(broker, group, topic).into_iter().next().filter(|it| is_popped && it.len() <= MAX_RETRY_TOPIC))
 }

@@ -39,7 +39,7 @@ pub fn deliver(broker: &Broker, waiting: &Record<'_>) -> Result<Option<InternalA
         tracing::error!(topic, queue_id, offset, at, why, "a delayed message cannot be delivered; it is skipped");
         Ok(None)
     };
-    if crate::catalog::deletions::is_orphan(broker, waiting)? {
+    if crate::settings::deletions::is_orphan(broker, waiting)? {
         return Ok(None);
     }
     let message = match delivered(waiting) {
@@ -56,7 +56,7 @@ pub fn deliver(broker: &Broker, waiting: &Record<'_>) -> Result<Option<InternalA
 /// The message for a queue that its topic still has. A queue that only producers have counts: it keeps the message
 /// with the others of its key until consumers get it, too.
 pub fn in_present_queue(broker: &Broker, message: Message) -> Message {
-    let settings = broker.metadata.settings();
+    let settings = broker.catalog.settings();
     let queues = settings.topics.config(&message.topic).map(|it| (it.read_queue_nums, it.write_queue_nums));
     let queue_id = match queues {
         Some((read, write)) if message.queue_id >= read.max(write) => message.queue_id % read.max(1),

@@ -4,9 +4,9 @@
 //! wait in the timer topic until the invisible time is over, and then come to the revive topic. RocketMQ's broker reads
 //! them there, and copies to the retry topic what is not acknowledged.
 
-use super::progress::InFlight;
 use super::table::GroupQueue;
 use crate::limit::Limit;
+use catalog::InFlight;
 use proto::body::{PopAck, PopCheckPoint};
 use proto::properties;
 use proto::timer::TimerRank;

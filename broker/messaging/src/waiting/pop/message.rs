@@ -51,9 +51,9 @@ pub fn with_handle(record: &Record<'_>, topic: &str, handle: &str) -> Result<Vec
 
 #[cfg(test)]
 mod tests {
-    use super::super::progress::InFlight;
     use super::super::table::GroupQueue;
     use super::*;
+    use catalog::InFlight;
 
     fn record(message: &Message) -> Vec<u8> {
         let mut bytes = Vec::new();

@@ -3,8 +3,8 @@
 use super::queue::{Issuer, PopOrder};
 use super::table::{GroupQueue, PopTable};
 use super::waiting_pops::{WaitingPops, WakeFirst};
-use crate::catalog::metadata::Metadata;
-use node::clock::{monotonic_ms, wall_ms};
+use catalog::{Catalog, Leadership};
+use node::clock::wall_ms;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::Notify;
@@ -51,6 +51,7 @@ pub struct Pops {
     /// When the table was loaded: wall clock in ms.
     pub(super) began_ms: i64,
     pub(super) held: Arc<HeldPops>,
+    pub(crate) tables: Arc<Leadership>,
 }
 
 impl Pops {
@@ -80,12 +81,12 @@ impl Pops {
     /// Like [`Pops::with_table`], with the group's committed offset in a queue.
     pub fn with_offset<T>(
         &self,
-        metadata: &Metadata,
+        catalog: &Catalog,
         name: &GroupQueue,
         work: impl FnOnce(&mut PopTable, Option<i64>) -> T,
     ) -> T {
         self.with_table(|table| {
-            let committed = metadata.offsets().get(&name.group, &name.topic, name.queue_id);
+            let committed = catalog.offset(&name.group, &name.topic, name.queue_id);
             work(table, committed)
         })
     }
@@ -95,24 +96,9 @@ impl Pops {
         self.table.lock().is_blocked(name, order, wall_ms())
     }
 
-    /// Stores the progress of the groups that pop in the table of consumer offsets, from which slaves get it. A long
-    /// one may wait for a later call.
-    pub fn publish(&self, metadata: &Metadata) {
-        self.publish_due(metadata, monotonic_ms() as i64);
-    }
-
-    /// Stores what may be passed on at `until` or before.
-    pub(super) fn publish_due(&self, metadata: &Metadata, until: i64) {
-        let now = monotonic_ms() as i64;
-        self.with_table(|table| {
-            let mut offsets = metadata.offsets();
-            for name in table.take_changed(until) {
-                let committed = offsets.get(&name.group, &name.topic, name.queue_id);
-                if let Some((offset, progress)) = table.progress(&name, committed, now) {
-                    offsets.commit_popped(&name.group, &name.topic, name.queue_id, offset, progress);
-                }
-            }
-        });
+    /// Records in the catalog what has changed since the last call. All pops and receipts of a queue become one edit.
+    pub(crate) fn record(&self) {
+        let _is_replaced = self.with_table(|table| self.tables.edit(|progress| table.record(progress)));
     }
 
     /// Messages in flight of each topic and group.

@@ -16,7 +16,7 @@ mod receipts;
 
 pub use receipts::{Issuer, Receipt, ReceiptOutcome};
 
-use super::progress::{InFlight, InFlightRun, MOST_RUNS, PopProgress};
+use catalog::{InFlight, InFlightRun, PopChange, PopProgress};
 use in_flight::InFlightMessages;
 use std::collections::BTreeMap;
 
@@ -108,8 +108,10 @@ impl PopQueue {
         self.in_flight.is_empty() && self.done_ahead.is_empty() && !self.is_reading
     }
 
-    /// The state for a successor, with at most `most_runs` runs of messages. `None` if the committed offset says all.
-    pub fn progress(&self, most_runs: usize) -> Option<PopProgress> {
+    /// What a successor needs beside the committed offset, or `None`. If the caller `has_earlier` changes, this names
+    /// only the messages that were touched since the last call.
+    pub fn take_change(&mut self, has_earlier: bool) -> Option<PopChange> {
+        let touched = self.in_flight.take_touched().filter(|_| has_earlier);
         if self.in_flight.is_empty() {
             return None;
         }
@@ -117,21 +119,11 @@ impl PopQueue {
             PopOrder::Any => (false, None),
             PopOrder::InOrder { attempt_id } => (true, attempt_id.as_deref().map(Box::from)),
         };
-        let mut progress = PopProgress { next: self.next, orderly, attempt_id, in_flight: Vec::new() };
-        for next in self.in_flight.runs() {
-            let is_full = progress.in_flight.len() == most_runs.min(MOST_RUNS);
-            match progress.in_flight.last_mut() {
-                Some(run) if run.offset + run.count == next.offset && run.message == next.message => {
-                    run.count += next.count
-                }
-                _ if is_full => {
-                    progress.next = self.next.min(next.offset);
-                    break;
-                }
-                _ => progress.in_flight.push(next),
-            }
-        }
-        Some(progress)
+        let in_flight = match &touched {
+            Some(touched) => touched.iter().flat_map(|offsets| self.in_flight.runs_within(offsets.clone())).collect(),
+            None => self.in_flight.runs().collect(),
+        };
+        Some(PopChange { progress: PopProgress { next: self.next, orderly, attempt_id, in_flight }, touched })
     }
 
     // ---- pops

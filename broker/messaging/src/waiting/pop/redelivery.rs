@@ -8,11 +8,11 @@ use super::retry_topics;
 use super::table::{Due, DueMessage, GroupQueue};
 use crate::append::{Appends, InternalAppend, InternalAppendError};
 use crate::broker::Broker;
-use crate::catalog::{Change, Settings, topics};
 use crate::error::ChangeError;
 use crate::quotas::copy_budget;
 use crate::waiting::escape::append_or_send;
 use crate::waiting::runner::RETRY;
+use catalog::{Change, Settings, topics};
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
 use proto::message::Record;
@@ -140,7 +140,7 @@ async fn ensure_topic(
     created: &mut BTreeMap<String, bool>,
 ) -> Result<RetryQueue, CopyError> {
     let (group, topic) = (&due.queue.group, &due.queue.topic);
-    let Some(queues) = queues(&broker.metadata.settings(), &due.queue)? else { return Ok(None) };
+    let Some(queues) = queues(&broker.catalog.settings(), &due.queue)? else { return Ok(None) };
     let queues = if broker.live().use_separate_retry_queue { queues.max(1) } else { 1 };
     // What was popped from a retry topic stays there.
     let retry = match topic.starts_with(RETRY_PREFIX) {
@@ -152,8 +152,8 @@ async fn ensure_topic(
         return Ok(Some((retry, 0)));
     }
     let known = {
-        let settings = broker.metadata.settings();
-        settings.topics.get(&retry).map(|it| (it.config.read_queue_nums, broker.metadata.is_replicated(it.created)))
+        let settings = broker.catalog.settings();
+        settings.topics.get(&retry).map(|it| (it.config.read_queue_nums, broker.catalog.is_replicated(it.created)))
     };
     if !known.is_some_and(|(_, is_replicated)| is_replicated) {
         match created.get(&retry) {
@@ -198,7 +198,7 @@ fn copy(broker: &Broker, due: &DueMessage, retry: RetryQueue) -> Result<Option<I
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::{Stamp, groups};
+    use catalog::{Stamp, groups};
 
     #[test]
     fn messages_of_a_group_that_is_gone_are_kept_until_their_topic_is_gone_too() {

@@ -87,12 +87,11 @@ fn take_over(broker: &Broker, pops: &Arc<Pops>) -> Result<(), StoreError> {
     if is_still_master {
         put_in_flight(broker, pops, records);
         pops.with_table(|it| it.end_take_over());
-        let mut offsets = broker.metadata.offsets();
         for queue in queues.values().filter(|it| it.end > 0) {
-            offsets.commit(REVIVE_GROUP, &topic, queue.id, queue.end - 1);
+            broker.catalog.edit(|progress| progress.commit(REVIVE_GROUP, &topic, queue.id, queue.end - 1));
         }
         if timers.end > 0 {
-            offsets.commit(REVIVE_GROUP, TIMER_TOPIC, 0, timers.end);
+            broker.catalog.edit(|progress| progress.commit(REVIVE_GROUP, TIMER_TOPIC, 0, timers.end));
         }
     }
     Ok(())
@@ -110,12 +109,12 @@ fn read_late_ones(broker: &Broker, pops: &Pops) -> Result<(), StoreError> {
             }
         })?;
         put_in_flight(broker, pops, records);
-        broker.metadata.offsets().commit(REVIVE_GROUP, &topic, queue.id, queue.end - 1);
+        broker.catalog.edit(|progress| progress.commit(REVIVE_GROUP, &topic, queue.id, queue.end - 1));
     }
     // This master writes no records, so its successor need not read the timers of this time.
     let end = unread_timers(broker).end;
     if end > 0 {
-        broker.metadata.offsets().commit(REVIVE_GROUP, TIMER_TOPIC, 0, end);
+        broker.catalog.edit(|progress| progress.commit(REVIVE_GROUP, TIMER_TOPIC, 0, end));
     }
     Ok(())
 }
@@ -124,7 +123,7 @@ fn revive_queues(broker: &Broker, topic: &str) -> Vec<ReviveQueue> {
     let of_topic = broker.store.queues().into_iter().filter(|it| *it.0 == *topic);
     let queue = |(_, id): (Arc<str>, i32)| {
         let (min, end) = broker.store.queue_bounds(topic, id).unwrap_or((0, 0));
-        let last = broker.metadata.offsets().get(REVIVE_GROUP, topic, id).unwrap_or(-1);
+        let last = broker.catalog.offset(REVIVE_GROUP, topic, id).unwrap_or(-1);
         ReviveQueue { id, last: last.clamp(min - 1, (end - 1).max(min - 1)), end, last_due: i64::MIN / 2 }
     };
     of_topic.map(queue).collect()
@@ -133,7 +132,7 @@ fn revive_queues(broker: &Broker, topic: &str) -> Vec<ReviveQueue> {
 /// The part of the timer topic that may have records of a RocketMQ master.
 fn unread_timers(broker: &Broker) -> std::ops::Range<i64> {
     let (min, end) = broker.store.queue_bounds(TIMER_TOPIC, 0).unwrap_or((0, 0));
-    let read = broker.metadata.offsets().get(REVIVE_GROUP, TIMER_TOPIC, 0).unwrap_or(min).clamp(min, end);
+    let read = broker.catalog.offset(REVIVE_GROUP, TIMER_TOPIC, 0).unwrap_or(min).clamp(min, end);
     let begin = if read < end { broker.store.offset_by_time(TIMER_TOPIC, 0, wall_ms() - WINDOW_MS) } else { end };
     read.max(begin).min(end)..end
 }
@@ -181,7 +180,7 @@ fn is_late(kind: PopRecord, body: &[u8]) -> bool {
 fn put_in_flight(broker: &Broker, pops: &Pops, records: PopRecords) {
     let Unfinished { open, again_from } = records.unfinished();
     for (queue, from) in again_from {
-        let committed = broker.metadata.offsets().get(&queue.group, &queue.topic, queue.queue_id);
+        let committed = broker.catalog.offset(&queue.group, &queue.topic, queue.queue_id);
         if let Some(from) = committed.map(|it| it.min(from)) {
             tracing::warn!(
                 ?queue,
@@ -196,13 +195,13 @@ fn put_in_flight(broker: &Broker, pops: &Pops, records: PopRecords) {
     }
     tracing::info!(messages = open.len(), "taken over from a RocketMQ master: popped and not acknowledged");
     for OpenMessage { queue, offset, message } in open {
-        pops.with_offset(&broker.metadata, &queue, |table, committed| {
+        pops.with_offset(&broker.catalog, &queue, |table, committed| {
             if let Some(committed) = committed {
                 table.take_over(&queue, committed, offset, message);
             }
         });
     }
-    broker.publish_all_pops();
+    pops.record();
 }
 
 #[cfg(test)]

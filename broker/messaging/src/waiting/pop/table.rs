@@ -1,9 +1,9 @@
 //! All queues that groups pop, and when something is due in one of them. Pure.
 
-use super::progress::{InFlight, PopProgress};
 use super::queue::{Claim, Issuer, PopOrder, PopQueue, ReadMessages, Receipt, ReceiptOutcome};
 use crate::limit::Limit;
 use crate::waiting::clock_set_back::SetBackDetector;
+use catalog::{InFlight, PopProgress, Progress};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -14,9 +14,6 @@ const MOST: Limit<usize> = Limit { usual: 1_000_000, small: 40 };
 const ORDINARY: Limit<usize> = Limit { usual: 1_000, small: 20 };
 /// Beyond this no queue hands out more.
 const MOST_IN_ALL: Limit<usize> = Limit { usual: 2 * MOST.usual, small: 2 * MOST.small };
-/// Runs of messages in flight that slaves get, of all queues. A run is a row of messages that were popped together.
-/// These runs take some 7 MB in the answer to a new slave, which reads 16 MB at most.
-const MOST_RUNS_IN_ALL: Limit<usize> = Limit { usual: 100_000, small: 10 };
 
 /// Ranges of all queues that are acknowledged before this master has handed them out. They take some 4 MB. Further
 /// acknowledgements of that kind are ignored, so their messages come again.
@@ -77,10 +74,6 @@ struct Entry {
     committed: i64,
     /// When to look at this queue again, at the latest. Each queue has one place in the schedule.
     look_at: Option<i64>,
-    /// The progress may be passed on from then on: monotonic clock in ms. A long one is passed on less often.
-    publish_at: i64,
-    /// Runs of messages in flight that were passed on last.
-    published_runs: usize,
     /// Whether a pop was refused because too many messages are in flight.
     has_refused: bool,
 }
@@ -98,8 +91,6 @@ pub struct PopTable {
     in_flight: usize,
     /// The sum of [`PopQueue::ranges_done_ahead`].
     done_ahead: usize,
-    /// The sum of [`Entry::published_runs`].
-    published_runs: usize,
     clock: SetBackDetector,
     /// The times of the pops that were in flight under an earlier master.
     inherited: BTreeSet<i64>,
@@ -112,11 +103,9 @@ impl PopTable {
     pub fn restored(queues: impl IntoIterator<Item = (GroupQueue, i64, PopProgress)>) -> PopTable {
         let mut table = PopTable { acked_early: Some(BTreeSet::new()), ..PopTable::default() };
         for (name, committed, progress) in queues {
-            let published_runs = progress.in_flight.len();
             table.inherited.extend(progress.in_flight.iter().map(|run| run.message.pop_time));
-            let entry = Entry { queue: PopQueue::restored(progress), committed, published_runs, ..Entry::default() };
+            let entry = Entry { queue: PopQueue::restored(progress), committed, ..Entry::default() };
             table.in_flight += entry.queue.in_flight();
-            table.published_runs += published_runs;
             table.queues.insert(name.clone(), entry);
             table.reschedule(&name);
         }
@@ -412,42 +401,23 @@ impl PopTable {
 
     // ---- progress
 
-    /// The queues whose progress has changed and may be passed on. `now` is the monotonic clock in ms, or `i64::MAX`
-    /// for all that have changed.
-    pub fn take_changed(&mut self, now: i64) -> Vec<GroupQueue> {
-        let is_ready = |it: &GroupQueue| self.queues.get(it).is_none_or(|it| it.publish_at <= now);
-        let (ready, later): (Vec<_>, Vec<_>) = std::mem::take(&mut self.changed).into_iter().partition(is_ready);
-        self.changed = later.into_iter().collect();
-        ready
-    }
-
-    /// The group's offset and progress in a queue, as slaves get them. `committed` is the offset in the table of
-    /// consumer offsets, and `now` the monotonic clock in ms. Returns `None` if `committed` is `None`, because the
-    /// topic or the group was deleted.
-    pub fn progress(
-        &mut self,
-        name: &GroupQueue,
-        committed: Option<i64>,
-        now: i64,
-    ) -> Option<(i64, Option<PopProgress>)> {
-        let Some(committed) = committed else {
-            self.forget(name);
-            return None;
-        };
-        let runs_of_others = self.published_runs - self.queues.get(name).map_or(0, |it| it.published_runs);
-        let entry = self.entry(name, committed);
-        let progress = entry.queue.progress(MOST_RUNS_IN_ALL.get().saturating_sub(runs_of_others));
-        entry.committed = entry.queue.committed();
-        entry.published_runs = progress.as_ref().map_or(0, |it| it.in_flight.len());
-        // A long state is sent less often. All queues together send some 10,000 runs a second, but each may send 2,000.
-        let sending_ms = (runs_of_others + entry.published_runs).div_ceil(10).min(entry.published_runs / 2);
-        // A million messages in flight take 20 ms to look at.
-        entry.publish_at = now + sending_ms.max(entry.queue.in_flight() / 1_000) as i64;
-        let answer = (entry.committed, progress);
-        self.published_runs = runs_of_others + entry.published_runs;
-        self.changed.remove(name);
-        self.forget_idle(name);
-        Some(answer)
+    /// Brings `progress` up to date with the queues that have changed.
+    pub fn record(&mut self, progress: &mut Progress) {
+        while let Some(name) = self.changed.first().cloned() {
+            let GroupQueue { topic, group, queue_id } = &name;
+            match progress.offsets().get(group, topic, *queue_id) {
+                // The topic or the group was deleted.
+                None => self.forget(&name),
+                Some(committed) => {
+                    let entry = self.entry(&name, committed);
+                    let change = entry.queue.take_change(progress.offsets().is_popped(group, topic, *queue_id));
+                    entry.committed = entry.queue.committed();
+                    progress.commit_popped(group, topic, *queue_id, entry.committed, change);
+                    self.forget_idle(&name);
+                }
+            }
+            self.changed.remove(&name);
+        }
     }
 
     /// Forgets a queue if the table of consumer offsets says all about it.
@@ -462,7 +432,6 @@ impl PopTable {
         if let Some(forgotten) = self.queues.remove(name) {
             self.in_flight -= forgotten.queue.in_flight();
             self.done_ahead -= forgotten.queue.ranges_done_ahead();
-            self.published_runs -= forgotten.published_runs;
         }
     }
 

@@ -4,11 +4,11 @@ use super::schedule::RankedOffset;
 use super::{Counts, TimerError, message, publish, rank};
 use crate::append::{Appends, InternalAppendError};
 use crate::broker::Broker;
-use crate::catalog::metadata::timer_checkpoint;
 use crate::disk_space;
-use crate::json_file::FileError;
 use crate::mastership::Mastership;
 use crate::waiting::delay::{log_position, with_waiting};
+use catalog::json_file::FileError;
+use catalog::timer_checkpoint;
 use node::clock::wall_ms;
 use proto::Offset;
 use proto::body::TimerProgress;
@@ -83,9 +83,9 @@ fn pass_some(
 ) -> Result<bool, TimerError> {
     let has_all = broker.store.dispatch_behind() <= 0;
     let entries = broker.store.entries(TIMER_TOPIC, 0, *at, most)?;
-    if has_all && entries.is_empty() && !broker.metadata.offsets().delays().timers().waiting.is_empty() {
+    if has_all && entries.is_empty() && !broker.catalog.timers(|timers| timers.waiting.is_empty()) {
         // An unclean election has lost some messages.
-        broker.metadata.offsets().change_timers(|it| it.waiting.clear());
+        broker.catalog.edit(|progress| progress.change_timers(|it| it.waiting.clear()));
     }
     let (stay, mut bytes) = (Stay::now(broker), 0);
     for entry in &entries {
@@ -134,7 +134,7 @@ fn move_timer(
     moved: &mut Appends,
 ) -> Result<bool, InternalAppendError> {
     let longest_ms = if entry.offset < stay.leave_below { 0 } else { stay.longest_ms };
-    let waiting = broker.metadata.offsets().delays().timers().waiting.values().sum();
+    let waiting = broker.catalog.timers(|timers| timers.waiting.values().sum());
     let Some(stored) = broker.store.store_time(TIMER_TOPIC, 0, ranked.1) else {
         // A timer that is lost for good must not keep the log until it is due.
         return Ok(matches!(broker.store.waiting_record((TIMER_TOPIC, 0, ranked.1), entry), Ok(None)));
@@ -143,7 +143,7 @@ fn move_timer(
         return Ok(false);
     }
     let has_moved = with_waiting(broker, (TIMER_TOPIC, 0, ranked.1), entry, |timer| {
-        match broker.put(crate::catalog::deletions::marked_copy(broker, timer, message::moved(timer))?) {
+        match broker.put(crate::settings::deletions::marked_copy(broker, timer, message::moved(timer))?) {
             Ok(put) => {
                 moved.add(put);
                 Ok(true)
@@ -158,7 +158,7 @@ fn move_timer(
 
 /// The position in the log of the first timer that waits. Everything behind it has to be kept.
 pub fn first_position(broker: &Broker) -> Offset {
-    let TimerProgress { first_open, read_to, .. } = *broker.metadata.offsets().delays().timers();
+    let TimerProgress { first_open, read_to, .. } = broker.catalog.timers(TimerProgress::clone);
     // A replica that still copies has no progress yet. A RocketMQ master names no first timer: it moves old ones.
     let is_unknown = read_to == 0 && !broker.waiting.timers.has_rocketmqs_progress.load(Ordering::Relaxed);
     first_open
@@ -174,7 +174,8 @@ fn within_queue(broker: &Broker, offset: i64) -> i64 {
 /// Removes the index of timers that a RocketMQ broker has left in this store. It knows nothing of what was delivered
 /// since. Without it such a broker reads the topic's queue from the first timer on that waits.
 pub(super) async fn remove_wheel(broker: &Broker) -> Result<(), TimerError> {
-    let (root, checkpoint) = (broker.config.root(), timer_checkpoint::of(broker.metadata.offsets().delays()));
+    let (root, checkpoint) =
+        (broker.config.root(), broker.catalog.read(|progress| timer_checkpoint::of(progress.delays())));
     let removal = node::task::blocking(move || {
         let left: Vec<_> = std::fs::read_dir(&root).into_iter().flatten().flatten().map(|it| it.path()).collect();
         let left: Vec<_> = left.iter().filter(|it| is_wheel(it)).collect();

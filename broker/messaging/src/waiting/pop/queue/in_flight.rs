@@ -1,7 +1,7 @@
 //! The messages in flight of one queue. Consecutive messages that were popped together are kept as one run, so a pop
 //! costs the same for 1 message and for 32. Pure.
 
-use crate::waiting::pop::progress::{InFlight, InFlightRun};
+use catalog::{InFlight, InFlightRun};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -12,6 +12,8 @@ pub(super) struct InFlightMessages {
     /// `visible_at` and last offset of each run that is not being copied.
     due: BTreeSet<(i64, i64)>,
     len: usize,
+    /// The offsets that have changed since [`InFlightMessages::take_touched`]. `None` stands for all.
+    touched: Option<Vec<Range<i64>>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -43,11 +45,30 @@ impl InFlightMessages {
 
     /// All runs, in the order of the queue.
     pub(super) fn runs(&self) -> impl Iterator<Item = InFlightRun> {
-        self.runs.iter().map(|(last, it)| InFlightRun {
-            offset: it.first,
-            count: last - it.first + 1,
-            message: it.message,
+        self.runs_within(i64::MIN..i64::MAX)
+    }
+
+    /// The parts of the runs at these offsets.
+    pub(super) fn runs_within(&self, offsets: Range<i64>) -> impl Iterator<Item = InFlightRun> {
+        self.runs.range(offsets.start..).map_while(move |(last, run)| {
+            InFlightRun { offset: run.first, count: last - run.first + 1, message: run.message }.within(&offsets)
         })
+    }
+
+    /// The offsets that have changed since the last call, in order and without overlaps. `None` stands for all.
+    pub(super) fn take_touched(&mut self) -> Option<Vec<Range<i64>>> {
+        let mut touched = self.touched.replace(Vec::new())?;
+        touched.sort_unstable_by_key(|offsets| offsets.start);
+        touched.dedup_by(|later, earlier| join(earlier, later));
+        Some(touched)
+    }
+
+    fn touch(&mut self, offsets: Range<i64>) {
+        if let Some(touched) = &mut self.touched
+            && !touched.last_mut().is_some_and(|last| join(last, &offsets))
+        {
+            touched.push(offsets);
+        }
     }
 
     /// When the first message becomes visible, and when the last one does. Those that are being copied do not count.
@@ -63,6 +84,7 @@ impl InFlightMessages {
     pub(super) fn put(&mut self, offsets: Range<i64>, message: InFlight) {
         if !offsets.is_empty() {
             self.take_all(offsets.clone());
+            self.touch(offsets.clone());
             self.len += (offsets.end - offsets.start) as usize;
             self.insert(offsets.end - 1, Run { first: offsets.start, message, is_being_copied: false });
         }
@@ -81,6 +103,7 @@ impl InFlightMessages {
             self.insert(offset - 1, whole);
         }
         self.len -= 1;
+        self.touch(offset..offset + 1);
         Some(whole.message)
     }
 
@@ -113,6 +136,7 @@ impl InFlightMessages {
 
     /// Those that are being copied keep their time.
     pub(super) fn make_visible_earlier(&mut self, ms: i64) {
+        self.touched = None;
         self.due.clear();
         for (last, run) in self.runs.iter_mut().filter(|it| !it.1.is_being_copied) {
             run.message.visible_at = run.message.visible_at.saturating_sub(ms);
@@ -126,6 +150,15 @@ impl InFlightMessages {
         }
         self.runs.insert(last, run);
     }
+}
+
+/// Extends `earlier` by `later`, if that begins within it or at its end.
+fn join(earlier: &mut Range<i64>, later: &Range<i64>) -> bool {
+    let adjoins = (earlier.start..=earlier.end).contains(&later.start);
+    if adjoins {
+        earlier.end = earlier.end.max(later.end);
+    }
+    adjoins
 }
 
 #[cfg(test)]

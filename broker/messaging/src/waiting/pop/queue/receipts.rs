@@ -1,7 +1,7 @@
 //! What consumers say about the messages that they have popped from a queue. Pure.
 
 use super::PopQueue;
-use crate::waiting::pop::progress::InFlight;
+use catalog::InFlight;
 
 /// Ranges that may be acknowledged before this master has handed them out. Acknowledgements beyond that are ignored, so
 /// their messages come again.

@@ -44,7 +44,7 @@ fn the_committed_offset_is_the_lowest_message_that_is_not_done() {
         assert_eq!(queue.ack(receipt(offset, 1)), ReceiptOutcome::Done);
         assert_eq!(queue.committed(), committed, "after {offset}");
     }
-    assert!(queue.is_idle() && queue.progress(MOST_RUNS).is_none());
+    assert!(queue.is_idle() && whole(&queue).is_none());
     assert_eq!(queue.ack(receipt(12, 1)), ReceiptOutcome::Late, "twice");
     assert_eq!(queue.ack(receipt(15, 1)), ReceiptOutcome::Unknown);
 }
@@ -81,7 +81,7 @@ fn a_successor_knows_what_is_in_flight_and_takes_the_old_handles() {
     let mut old = PopQueue::new(10);
     pop(&mut old, &PopOrder::Any, 1, 4, 20).expect("free");
     old.ack(receipt(11, 1));
-    let progress = old.progress(MOST_RUNS).expect("three are in flight");
+    let progress = whole(&old).expect("three are in flight");
     assert_eq!((progress.next, progress.in_flight.len()), (14, 2));
     // This pop comes too late for the successor.
     pop(&mut old, &PopOrder::Any, 2, 2, 20).expect("free");
@@ -131,18 +131,22 @@ fn thousands_of_failed_messages_do_not_bring_acknowledged_ones_back() {
     let mut queue = PopQueue::new(0);
     pop(&mut queue, &PopOrder::Any, 1, 20_000, 20_000).expect("free");
     (0..20_000).filter(|it| it % 4 != 0).for_each(|it| assert_eq!(queue.ack(receipt(it, 1)), ReceiptOutcome::Done));
-    let successor = PopQueue::restored(queue.progress(usize::MAX).expect("a quarter is in flight"));
+    let successor = PopQueue::restored(whole(&queue).expect("a quarter is in flight"));
     assert_eq!((successor.next(), successor.in_flight()), (20_000, 5_000));
 }
 
 #[test]
-fn a_long_state_is_cut_where_nothing_is_lost() {
+fn a_change_names_only_the_messages_that_it_has_touched() {
     let mut queue = PopQueue::new(0);
-    let end = 3 * MOST_RUNS as i64;
-    pop(&mut queue, &PopOrder::Any, 1, end, end).expect("free");
-    (0..end).filter(|it| it % 2 == 1).for_each(|it| assert_eq!(queue.ack(receipt(it, 1)), ReceiptOutcome::Done));
-    let progress = queue.progress(MOST_RUNS).expect("half is in flight");
-    assert_eq!((progress.in_flight.len(), progress.next), (MOST_RUNS, 2 * MOST_RUNS as i64));
+    pop(&mut queue, &PopOrder::Any, 1, 1_000, 1_000).expect("free");
+    assert_eq!(queue.take_change(true).expect("in flight").touched, None, "the first change is whole");
+    [8, 500, 7, 9].into_iter().for_each(|offset| assert_eq!(queue.ack(receipt(offset, 1)), ReceiptOutcome::Done));
+    let change = queue.take_change(true).expect("in flight");
+    assert_eq!((change.touched, change.progress.in_flight.len()), (Some(vec![7..10, 500..501]), 0));
+}
+
+fn whole(queue: &PopQueue) -> Option<PopProgress> {
+    queue.clone().take_change(false).map(|change| change.progress)
 }
 
 #[test]
@@ -165,7 +169,7 @@ fn messages_that_are_popped_in_order_hold_up_those_behind_them() {
 fn a_client_that_lost_the_answer_gets_the_same_messages_at_once() {
     let mut queue = PopQueue::new(0);
     assert_eq!(pop(&mut queue, &attempt("a"), 1, 2, 9), Ok(vec![(0, 0), (1, 0)]));
-    let mut successor = PopQueue::restored(queue.progress(MOST_RUNS).expect("in flight"));
+    let mut successor = PopQueue::restored(whole(&queue).expect("in flight"));
     for queue in [&mut queue, &mut successor] {
         assert_eq!(pop(queue, &attempt("b"), 2, 2, 9), Err(Claim::Blocked));
         assert_eq!(pop(queue, &attempt("a"), 2, 2, 9), Ok(vec![(0, 0), (1, 0)]), "no further attempt");
@@ -228,16 +232,23 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 proptest! {
     /// Whatever happens, no message below the committed offset is neither acknowledged nor copied, and all messages are
-    /// delivered in the end.
+    /// delivered in the end. A slave that gets only changes knows what is in flight.
     #[test]
-    fn no_message_is_forgotten(steps in steps()) {
+    fn no_message_is_forgotten(steps in steps(), period in 1..6_usize) {
         const END: i64 = 40;
         let (mut queue, mut now, mut began) = (PopQueue::new(0), 1, 0);
         let mut done: BTreeSet<i64> = BTreeSet::new();
         let mut handles: Vec<(i64, i64)> = Vec::new();
         let last = [Step::Wait { ms: 1_000 }, Step::Copy { confirmed: true }, Step::Pop { most: END, in_order: false }];
         let finish = last.into_iter().cycle().take(9);
-        for step in steps.into_iter().chain(finish) {
+        let mut copy: Option<Box<PopProgress>> = None;
+        for (index, step) in steps.into_iter().chain(finish).enumerate() {
+            if index % period == 0 {
+                copy = queue.take_change(copy.is_some()).and_then(|change| change.applied_to(copy));
+                let slave = copy.clone().map_or(PopQueue::new(queue.committed()), |copy| PopQueue::restored(*copy));
+                let messages = |queue: &PopQueue| (queue.next, queue.in_flight.clone().take_all(0..END));
+                prop_assert_eq!(messages(&slave), messages(&queue));
+            }
             match step {
                 Step::Pop { most, in_order } => {
                     let order = if in_order { IN_ORDER } else { PopOrder::Any };
@@ -267,7 +278,7 @@ proptest! {
                 Step::Copy { .. } => {}
                 Step::FailOver { with_progress } => {
                     let committed = queue.committed();
-                    queue = match queue.progress(MOST_RUNS).filter(|_| with_progress) {
+                    queue = match whole(&queue).filter(|_| with_progress) {
                         Some(progress) => PopQueue::restored(progress),
                         None => PopQueue::new(committed),
                     };

@@ -20,6 +20,16 @@ fn ack(table: &mut PopTable, name: &GroupQueue, offset: i64) -> ReceiptOutcome {
     table.ack(name, 0, &[Receipt { offset, pop_time: 1, issuer: Issuer::ThisMaster }])[0]
 }
 
+/// The offset and the pops that the table records for a group that had the offset `committed`.
+fn record(table: &mut PopTable, name: &GroupQueue, committed: Option<i64>) -> Option<(i64, Option<PopProgress>)> {
+    let mut progress = Progress::default();
+    committed.inspect(|offset| _ = progress.commit(&name.group, &name.topic, name.queue_id, *offset));
+    table.changed.retain(|changed| changed == name);
+    table.record(&mut progress);
+    let popped = progress.offsets().popped().next().map(|(.., popped)| popped.clone());
+    Some((progress.offsets().get(&name.group, &name.topic, name.queue_id)?, popped))
+}
+
 #[test]
 fn the_longest_due_messages_of_all_queues_come_first() {
     let mut table = PopTable::default();
@@ -51,7 +61,7 @@ fn what_is_never_due_stops_other_groups_only_until_it_has_expired_or_its_group_i
     table.sweep(&expired, Some(0), 25);
     table.sweep(&reset, Some(7), 25);
     assert_eq!(table.in_flight_by_group().into_values().collect::<Vec<_>>(), [5, 30]);
-    assert_eq!(table.progress(&expired, Some(0), 0).map(|it| it.0), Some(25));
+    assert_eq!(record(&mut table, &expired, Some(0)).map(|it| it.0), Some(25));
     assert_eq!(pop(&mut table, &other, 1, 100), Read::From(0));
 }
 
@@ -123,26 +133,6 @@ fn messages_in_flight_have_a_limit_that_no_group_passes() {
 }
 
 #[test]
-fn what_is_passed_on_has_a_limit_for_all_queues() {
-    let mut table = PopTable::default();
-    let names = [queue("G", 0), queue("G", 1)];
-    let runs = |table: &mut PopTable, name| {
-        let progress = table.progress(name, Some(0), 0).and_then(|it| it.1).expect("in flight");
-        (progress.in_flight.len(), progress.next)
-    };
-    for name in &names {
-        pop(&mut table, name, 16, 100);
-        (0..16).filter(|it| it % 2 == 1).for_each(|it| assert_eq!(ack(&mut table, name, it), ReceiptOutcome::Done));
-    }
-    assert_eq!(runs(&mut table, &names[0]), (8, 16));
-    assert_eq!(runs(&mut table, &names[1]), (2, 4), "the others count as not popped");
-    assert_eq!(ack(&mut table, &names[0], 2), ReceiptOutcome::Done);
-    assert_eq!(table.take_changed(0), [], "a long state is passed on less often");
-    assert_eq!(table.take_changed(i64::MAX), std::slice::from_ref(&names[0]));
-    assert_eq!((runs(&mut table, &names[0]).0, runs(&mut table, &names[1]).0), (7, 3));
-}
-
-#[test]
 fn a_group_that_acknowledges_nothing_does_not_stop_the_others() {
     let mut table = PopTable::default();
     let (greedy, modest) = (queue("G", 0), queue("H", 0));
@@ -163,18 +153,16 @@ fn progress_is_passed_on_and_idle_queues_take_no_memory() {
     let mut table = PopTable::default();
     let name = queue("G", 0);
     pop(&mut table, &name, 3, 100);
-    assert_eq!(table.take_changed(0), std::slice::from_ref(&name));
-    let (committed, progress) = table.progress(&name, Some(0), 0).expect("known");
+    let (committed, progress) = record(&mut table, &name, Some(0)).expect("known");
     assert_eq!((committed, progress.expect("in flight").next), (0, 3));
-    assert_eq!(table.take_changed(0), [], "nothing new");
+    assert!(table.changed.is_empty(), "nothing new");
     let receipts = [0, 2, 1, 1].map(|offset| Receipt { offset, pop_time: 1, issuer: Issuer::ThisMaster });
     assert_eq!(
         table.ack(&name, 0, &receipts),
         [ReceiptOutcome::Done, ReceiptOutcome::Done, ReceiptOutcome::Done, ReceiptOutcome::Late]
     );
-    assert_eq!(table.take_changed(10), std::slice::from_ref(&name));
-    assert_eq!(table.progress(&name, Some(0), 10), Some((3, None)));
-    assert!(table.queues.is_empty() && table.in_flight == 0 && table.published_runs == 0);
+    assert_eq!(record(&mut table, &name, Some(0)), Some((3, None)));
+    assert!(table.queues.is_empty() && table.in_flight == 0);
     assert_eq!(table.claim(&name, Some(3), &PopOrder::Any, usize::MAX, 0), Read::From(3));
     table.release(&name);
     assert!(table.queues.is_empty(), "the read has found nothing");
@@ -186,10 +174,10 @@ fn an_offset_that_others_commit_wins() {
     let mut table = PopTable::default();
     let name = queue("G", 0);
     pop(&mut table, &name, 3, 100);
-    assert_eq!(table.progress(&name, Some(7), 0), Some((7, None)), "a consumer that pulls is further");
+    assert_eq!(record(&mut table, &name, Some(7)), Some((7, None)), "a consumer that pulls is further");
     pop(&mut table, &name, 3, 100);
     assert_eq!(table.claim(&name, Some(2), &PopOrder::Any, usize::MAX, 0), Read::From(2), "set back");
-    assert_eq!(table.progress(&name, None, 0), None, "deleted");
+    assert_eq!(record(&mut table, &name, None), None, "deleted");
     assert!(table.queues.is_empty() && table.schedule.is_empty());
 }
 
@@ -212,7 +200,7 @@ fn a_skip_ends_what_a_stopped_consumer_has_in_flight() {
     pop(&mut table, &queue("G", 0), 3, 100);
     table.reset(&queue("G", 0), 5);
     assert_eq!(table.due(100, 9), Due::default());
-    assert_eq!(table.take_changed(i64::MAX), [], "stored progress would end the reset for consumers that pull");
+    assert!(table.changed.is_empty(), "stored progress would end the reset for consumers that pull");
 }
 
 #[test]
@@ -235,7 +223,7 @@ fn what_a_rocketmq_master_has_popped_is_due_like_our_own() {
     table.take_over(&name, 50, 44, message);
     table.take_over(&name, 50, 45, message);
     table.end_take_over();
-    assert_eq!(table.progress(&name, Some(50), 0).map(|it| it.0), Some(44));
+    assert_eq!(record(&mut table, &name, Some(50)).map(|it| it.0), Some(44));
     assert_eq!(table.due(100, 9).messages, [DueMessage { queue: name.clone(), offset: 44, message }]);
     assert_eq!(table.claim(&name, Some(44), &PopOrder::Any, usize::MAX, 0), Read::From(50));
 }
@@ -251,7 +239,7 @@ fn a_clock_that_is_set_back_keeps_no_message_invisible() {
 
     // A successor whose clock is an hour behind.
     let message = InFlight { pop_time: 2 * HOUR, visible_at: 2 * HOUR + 100, ..InFlight::default() };
-    let in_flight = vec![crate::waiting::pop::progress::InFlightRun { offset: 0, count: 1, message }];
+    let in_flight = [catalog::InFlightRun { offset: 0, count: 1, message }].into();
     let progress = PopProgress { next: 1, in_flight, ..PopProgress::default() };
     let mut successor = PopTable::restored([(queue("G", 0), 0, progress)]);
     assert_eq!((successor.due(HOUR, 9), successor.next_due()), (Due::default(), Some(HOUR + 100)));

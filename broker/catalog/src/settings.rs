@@ -1,0 +1,173 @@
+//! Topics, groups, and users with their policies. An acknowledged change of them survives a change of the master (S13).
+//!
+//! The master applies the changes in one order and numbers them, so that a slave can name the version that it has.
+
+pub mod attributes;
+pub(crate) mod delta;
+pub mod groups;
+pub(crate) mod owner;
+pub mod topics;
+
+use auth::Directory;
+use groups::GroupTable;
+use proto::body::{DataVersion, MessageRequestMode, MessageRequestModeTable, SubscriptionGroupConfig, TopicConfig};
+use proto::topic::{group_of, is_system_topic};
+use proto::{Epoch, Offset};
+use std::sync::Arc;
+use topics::TopicTable;
+
+/// From these numbers on only operators create more. Each group has a retry topic, so there may be more topics.
+pub const MOST_GROUPS: usize = 50_000;
+pub const MOST_TOPICS: usize = 100_000;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Settings {
+    pub topics: TopicTable,
+    pub groups: GroupTable,
+    /// How groups get the messages of a topic, where an operator has set it.
+    pub modes: MessageRequestModeTable,
+    /// Users and what they may do.
+    pub directory: Arc<Directory>,
+}
+
+/// When a change happens: the master's epoch, the number of the change, and the wall clock in ms for Java's
+/// DataVersion.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stamp {
+    pub epoch: Epoch,
+    pub settings: u64,
+    pub now_ms: i64,
+}
+
+impl Stamp {
+    pub(crate) fn after(&self, version: &DataVersion) -> DataVersion {
+        DataVersion { counter: version.counter + 1, state_version: self.epoch.into(), timestamp: self.now_ms }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// Creates or replaces.
+    PutTopic(TopicConfig),
+    /// Creates the topic unless it exists. Several producers may find it missing at the same time.
+    CreateTopic(TopicConfig),
+    /// Also marks the topic, because its messages are still to be deleted. A light queue is only marked.
+    RemoveTopic(String),
+    /// Follows the removal of a light queue. It keeps its messages from this offset of the log on.
+    LimitDeletion(String, Offset),
+    /// The messages of a topic that was removed in this epoch, and with this limit, are deleted. So it may be created
+    /// again. The mark of a later removal stays.
+    EndDeletion(String, Epoch, Option<Offset>),
+    PutGroup(SubscriptionGroupConfig),
+    CreateGroup(SubscriptionGroupConfig),
+    RemoveGroup(String),
+    SetRequestMode(MessageRequestMode),
+    /// Changes users or policies. A change that is refused has no effect, so check it before.
+    Directory(auth::Change),
+    /// Raises the DataVersions, so that a new master's tables count as newer than any older master's.
+    Adopt,
+}
+
+/// Which tables changed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Touched {
+    pub topics: bool,
+    pub groups: bool,
+    /// The modes in which groups get their messages.
+    pub modes: bool,
+    /// Users and policies.
+    pub directory: bool,
+}
+
+impl Touched {
+    pub fn any(self) -> bool {
+        self.topics || self.groups || self.modes || self.directory
+    }
+
+    pub(crate) fn and(self, other: Touched) -> Touched {
+        Touched {
+            topics: self.topics || other.topics,
+            groups: self.groups || other.groups,
+            modes: self.modes || other.modes,
+            directory: self.directory || other.directory,
+        }
+    }
+}
+
+impl Settings {
+    pub fn apply(&mut self, change: Change, at: Stamp) -> Touched {
+        let mut touched = Touched::default();
+        match change {
+            Change::CreateTopic(config) if self.topics.get(&config.topic_name).is_some() => {}
+            Change::CreateTopic(config) | Change::PutTopic(config) => touched.topics = self.topics.put(config, at),
+            Change::RemoveTopic(name) => {
+                touched.modes = self.modes.message_request_mode_map.remove(&name).is_some();
+                touched.groups = self.groups.forget_topic(&name, at);
+                touched.topics = self.topics.remove(&name, at);
+            }
+            Change::LimitDeletion(name, below) => touched.topics = self.topics.limit_deletion(name, below, at),
+            Change::EndDeletion(name, epoch, end) => touched.topics = self.topics.end_deletion(&name, epoch, end, at),
+            Change::CreateGroup(config) if self.groups.get(&config.group_name).is_some() => {}
+            Change::CreateGroup(config) | Change::PutGroup(config) => touched.groups = self.groups.put(config, at),
+            Change::RemoveGroup(name) => {
+                touched.modes = self.remove_modes(&name);
+                touched.groups = self.groups.remove(&name, at);
+            }
+            Change::SetRequestMode(mode) => touched.modes = self.set_mode(mode),
+            Change::Directory(change) => touched.directory = self.change_directory(&change),
+            Change::Adopt => {
+                self.topics.version = at.after(&self.topics.version);
+                self.groups.version = at.after(&self.groups.version);
+                (touched.topics, touched.groups) = (true, true);
+            }
+        }
+        touched
+    }
+
+    /// The mode that an operator has set for a group and a topic.
+    pub fn mode(&self, topic: &str, group: &str) -> Option<&MessageRequestMode> {
+        self.modes.message_request_mode_map.get(topic)?.get(group)
+    }
+
+    fn set_mode(&mut self, mode: MessageRequestMode) -> bool {
+        let of_topic = self.modes.message_request_mode_map.entry(mode.topic.clone()).or_default();
+        of_topic.insert(mode.consumer_group.clone(), mode.clone()) != Some(mode)
+    }
+
+    fn change_directory(&mut self, change: &auth::Change) -> bool {
+        let mut next = (*self.directory).clone();
+        let has_changed = next.apply(change).is_ok() && next != *self.directory;
+        if has_changed {
+            self.directory = Arc::new(next);
+        }
+        has_changed
+    }
+
+    fn remove_modes(&mut self, group: &str) -> bool {
+        let modes = &mut self.modes.message_request_mode_map;
+        let removed = modes.values_mut().filter_map(|it| it.remove(group)).count() > 0;
+        modes.retain(|_, it| !it.is_empty());
+        removed
+    }
+}
+
+/// Whether a change that a client has caused exceeds the limits. Many of them may have been counted against the same
+/// tables before the first one was applied. A retry or dead-letter topic is left out only with its group, if
+/// `all` would create that.
+fn exceeds_limit(settings: &Settings, change: &Change, all: &[Change]) -> bool {
+    let has_all_groups = || settings.groups.count() >= MOST_GROUPS;
+    match change {
+        Change::CreateGroup(_) => has_all_groups(),
+        Change::CreateTopic(topic) => match group_of(&topic.topic_name) {
+            Some(group) => {
+                let creates_group = |it: &Change| matches!(it, Change::CreateGroup(it) if it.group_name == group);
+                has_all_groups() && settings.groups.get(group).is_none() && all.iter().any(creates_group)
+            }
+            None => settings.topics.count() >= MOST_TOPICS && !is_system_topic(&topic.topic_name),
+        },
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests;

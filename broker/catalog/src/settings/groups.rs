@@ -1,0 +1,99 @@
+//! Consumer groups and their settings.
+
+use super::Stamp;
+use super::delta::Puts;
+use proto::body::{DataVersion, SubscriptionGroupConfig, SubscriptionGroupWrapper};
+use rpds::RedBlackTreeMapSync;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GroupTable {
+    pub version: DataVersion,
+    /// Clones share their nodes, because each change clones the table.
+    groups: RedBlackTreeMapSync<String, Arc<SubscriptionGroupConfig>>,
+    /// Group → topic → bits. Baton only preserves them, because RocketMQ keeps them in the same file.
+    forbidden: BTreeMap<String, BTreeMap<String, i32>>,
+}
+
+impl GroupTable {
+    pub fn from_file(file: SubscriptionGroupWrapper) -> GroupTable {
+        let entry = |(name, mut config): (String, SubscriptionGroupConfig)| {
+            config.group_name.clone_from(&name);
+            (name, Arc::new(config))
+        };
+        let groups = file.subscription_group_table.into_iter().map(entry).collect();
+        GroupTable { version: file.data_version, groups, forbidden: file.forbidden_table }
+    }
+
+    pub fn to_file(&self) -> SubscriptionGroupWrapper {
+        self.page(0..self.groups.size())
+    }
+
+    /// The table with the groups at these places only.
+    pub fn page(&self, range: std::ops::Range<usize>) -> SubscriptionGroupWrapper {
+        let groups = self.groups.iter().skip(range.start).take(range.len());
+        SubscriptionGroupWrapper {
+            data_version: self.version,
+            forbidden_table: self.forbidden.clone(),
+            subscription_group_table: groups.map(|(name, it)| (name.clone(), (**it).clone())).collect(),
+        }
+    }
+
+    pub fn get(&self, name: &str) -> Option<&Arc<SubscriptionGroupConfig>> {
+        self.groups.get(name)
+    }
+
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.groups.keys().map(String::as_str)
+    }
+
+    pub fn count(&self) -> usize {
+        self.groups.size()
+    }
+
+    /// Applies puts from the journal or the master. False if they continue another version.
+    pub(crate) fn replay(&mut self, puts: &Puts<SubscriptionGroupConfig>) -> bool {
+        if puts.from != self.version {
+            return false;
+        }
+        for config in &puts.entries {
+            self.groups.insert_mut(config.group_name.clone(), config.clone());
+        }
+        self.version = puts.to;
+        true
+    }
+
+    pub(super) fn put(&mut self, config: SubscriptionGroupConfig, at: Stamp) -> bool {
+        if self.groups.get(&config.group_name).is_some_and(|it| **it == config) {
+            return false;
+        }
+        self.groups.insert_mut(config.group_name.clone(), Arc::new(config));
+        self.version = at.after(&self.version);
+        true
+    }
+
+    /// False if no group was forbidden this topic.
+    pub(super) fn forget_topic(&mut self, topic: &str, at: Stamp) -> bool {
+        let there = self.forbidden.values_mut().filter_map(|it| it.remove(topic)).count() > 0;
+        if there {
+            self.forbidden.retain(|_, it| !it.is_empty());
+            self.version = at.after(&self.version);
+        }
+        there
+    }
+
+    pub(super) fn remove(&mut self, name: &str, at: Stamp) -> bool {
+        let there = self.groups.remove_mut(name);
+        if there {
+            self.forbidden.remove(name);
+            self.version = at.after(&self.version);
+        }
+        there
+    }
+}
+
+/// The settings that a group gets if its first use creates it.
+pub fn auto_created(name: &str) -> SubscriptionGroupConfig {
+    SubscriptionGroupConfig { group_name: name.to_owned(), ..Default::default() }
+}

@@ -1,0 +1,119 @@
+//! Deletes topics on the master. Its slaves follow in `catalog/follower`.
+//!
+//! ```text
+//! removed from the table, marked ──required replicas know──▶ messages deleted ──▶ mark removed ──▶ slaves delete, too
+//! ```
+//! No replica deletes a message before all required replicas have the mark (S13). So a successor without the mark still
+//! has the whole topic, as all others have. One with the mark finishes the deletion.
+//!
+//! A mark may be out of date: masters in between may have had the topic, and acknowledged messages to it. So a mark
+//! names its epoch, and messages of later epochs stay. A light queue needs no table, so its producers go on. Its mark
+//! also names where the log ended, and the messages behind that stay.
+//!
+//! Messages that wait for the topic stay in their system topics. They are dropped when they are due ([`is_orphan`]).
+
+use crate::append::InternalAppendError;
+use crate::broker::Broker;
+use crate::error::ChangeError;
+use catalog::Change;
+use node::task::{self, TaskError};
+use proto::message::{Message, Record};
+use proto::{Epoch, Offset, light_queue, properties};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use store::StoreError;
+
+#[derive(Debug, thiserror::Error)]
+pub enum DeletionError {
+    #[error(transparent)]
+    Change(#[from] ChangeError),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Task(#[from] TaskError),
+}
+
+/// Deletes topics with their messages. After [`ChangeError::NotReplicated`] the deletion may go on ([`finish_all`]).
+pub async fn delete(broker: &Arc<Broker>, topics: Vec<String>) -> Result<(), DeletionError> {
+    delete_below(broker, topics, broker.store.max_offset()).await
+}
+
+/// Like [`delete`]. Light queues keep their messages from the log offset `end` on.
+pub(super) async fn delete_below(broker: &Arc<Broker>, topics: Vec<String>, end: Offset) -> Result<(), DeletionError> {
+    if topics.iter().any(|it| light_queue::is_light(it)) {
+        // After a power failure the mark would otherwise name a place among new messages.
+        broker.store.wait_flushed(end).await?;
+    }
+    let limits = topics.iter().filter(|it| light_queue::is_light(it)).map(|it| Change::LimitDeletion(it.clone(), end));
+    broker.change(topics.iter().cloned().map(Change::RemoveTopic).chain(limits).collect()).await?;
+    finish(broker, topics).await
+}
+
+/// Finishes every deletion that a request, or an earlier master, has begun. Only a master may call this.
+pub async fn finish_all(broker: &Arc<Broker>) -> Result<(), DeletionError> {
+    let marked: Vec<String> = broker.catalog.settings().topics.being_deleted().keys().cloned().collect();
+    if marked.is_empty() { Ok(()) } else { finish(broker, marked).await }
+}
+
+async fn finish(broker: &Arc<Broker>, topics: Vec<String>) -> Result<(), DeletionError> {
+    // A topic can be created again as soon as its mark is gone. So no other task may be deleting its messages then.
+    let _deleting = broker.deleting.lock().await;
+    // Look before the wait: the replicas may lack a mark that is set later.
+    let marked = marked(broker, topics);
+    // Waits until all required replicas have the marks. Fails if this replica is not the master any more.
+    let epoch = broker.change(Vec::new()).await?.version.master_epoch;
+    let mut ended = Vec::new();
+    for (topic, (removed_in, at_removal)) in marked {
+        let below = end_of_epoch(broker, removed_in).into_iter().chain(at_removal).min();
+        let (store, name) = (broker.store.clone(), topic.clone());
+        // The store may be busy for seconds. Another master may have created the topic again by then.
+        task::blocking(move || store.delete_topic_at(epoch, &name, below)).await??;
+        forget(broker, &topic);
+        ended.push(Change::EndDeletion(topic, removed_in, at_removal));
+    }
+    broker.change(ended).await?;
+    Ok(())
+}
+
+/// Forgets what only this process knows of a deleted topic. Queue locks run out by themselves: their holders rely on
+/// them until then.
+pub fn forget(broker: &Broker, topic: &str) {
+    if let Some(pops) = broker.pops() {
+        pops.with_table(|it| it.topic_was_deleted(topic));
+    }
+    broker.statistics.forget(topic);
+    broker.metrics.forget(topic, broker.catalog.settings().groups.names());
+}
+
+/// Whether the topic for which a message waits was deleted after the message was sent. Fails during a deletion, which
+/// a change of the master may still undo.
+pub fn is_orphan(broker: &Broker, waiting: &Record<'_>) -> Result<bool, InternalAppendError> {
+    let topic = properties::get(waiting.properties, properties::REAL_TOPIC).unwrap_or_default();
+    if broker.catalog.settings().topics.is_being_deleted(topic) {
+        return Err(InternalAppendError::NotNow(format!("topic {topic} is being deleted")));
+    }
+    let is_marked = properties::get(waiting.properties, properties::TOPIC_DELETED).is_some();
+    Ok(is_marked || waiting.physical_offset < broker.store.deleted_below(topic))
+}
+
+/// Marks the copy of an orphan, because its new place is behind the deletion.
+pub fn marked_copy(broker: &Broker, waiting: &Record<'_>, copy: Message) -> Result<Message, InternalAppendError> {
+    Ok(match is_orphan(broker, waiting)? {
+        true => Message { properties: properties::set(&copy.properties, properties::TOPIC_DELETED, "true"), ..copy },
+        false => copy,
+    })
+}
+
+/// Those of the topics that are marked, each with the epoch of its mark. A light queue's mark also has the log's end.
+fn marked(broker: &Broker, topics: Vec<String>) -> BTreeMap<String, (Epoch, Option<Offset>)> {
+    let settings = broker.catalog.settings();
+    let (epochs, ends) = (settings.topics.being_deleted(), settings.topics.deleted_below());
+    let mark = |topic: &String| Some((*epochs.get(topic)?, ends.get(topic).copied()));
+    topics.into_iter().filter_map(|it| mark(&it).map(|mark| (it, mark))).collect()
+}
+
+/// Where the log's later epochs begin, or the log itself if that is later. `None` if there is no later epoch.
+fn end_of_epoch(broker: &Broker, epoch: Epoch) -> Option<Offset> {
+    let next = broker.replication.epochs().into_iter().find(|it| it.epoch > epoch)?;
+    Some(next.start.max(broker.store.min_offset()))
+}

@@ -1,0 +1,75 @@
+//! Groups and topics that clients create by naming them.
+
+use crate::broker::Broker;
+use crate::error::OperationError;
+use crate::quotas::creations::{Kind, TooMany};
+use catalog::{Change, Settings, groups};
+use node::clock::monotonic_ms;
+use node::log_limiter::LogLimiter;
+use proto::body::SubscriptionGroupConfig;
+use proto::light_queue;
+use proto::topic::validate_group;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// Limits the warnings about topics and groups that were not created. A client may name any number of them.
+static NOT_CREATED: LogLimiter = LogLimiter::new();
+
+/// The change that creates a group on its first use, or `None` if the group exists or must be created by hand.
+pub fn group_to_create(broker: &Broker, from: IpAddr, group: &str) -> Result<Option<Change>, OperationError> {
+    let is_known = broker.catalog.settings().groups.get(group).is_some();
+    if is_known || !broker.is_master() || !broker.live().auto_create_subscription_group {
+        return Ok(None);
+    }
+    validate_group(group).map_err(|error| OperationError::GroupNotCreated(error.to_string()))?;
+    may_create(broker, from, Kind::Group, group).map_err(|error| OperationError::GroupNotCreated(error.to_string()))?;
+    Ok(Some(Change::CreateGroup(groups::auto_created(group))))
+}
+
+/// Lets a change that creates a group take the settings which the group has in the other broker sets of `topic`.
+/// Otherwise an ordered group would lose its order in a set that is added. Other changes stay as they are.
+pub async fn as_in_other_sets(broker: &Broker, change: Change, topic: &str) -> Change {
+    let Change::CreateGroup(group) = change else { return change };
+    let config = broker.live().clone();
+    let elsewhere = broker.peers.group_settings(&config, &group.group_name, topic).await;
+    Change::CreateGroup(strictest(elsewhere).unwrap_or(group))
+}
+
+/// Which of the settings that a group has in several sets a further set takes.
+pub fn strictest(settings: impl IntoIterator<Item = SubscriptionGroupConfig>) -> Option<SubscriptionGroupConfig> {
+    settings.into_iter().min_by_key(|group| !group.consume_message_orderly)
+}
+
+/// Whether a group may pull and commit without being created. An MQTT gateway has one for each device.
+pub fn is_light_group(broker: &Broker, name: &str) -> bool {
+    broker.config.serves_light_queues() && light_queue::is_name(name)
+}
+
+/// The settings of a group that was created, or that need not be.
+pub fn existing_group(broker: &Broker, settings: &Settings, name: &str) -> Option<Arc<SubscriptionGroupConfig>> {
+    let stored = settings.groups.get(name).cloned();
+    stored.or_else(|| is_light_group(broker, name).then(|| Arc::new(groups::auto_created(name))))
+}
+
+/// The settings of a consumer's group. `None` if consumers may not use it.
+///
+/// A slave creates no groups. While its master is down it serves new ones as if the master had created them.
+pub fn group_settings(broker: &Broker, settings: &Settings, name: &str) -> Option<Arc<SubscriptionGroupConfig>> {
+    existing_group(broker, settings, name).or_else(|| {
+        let may_be_new = broker.live().auto_create_subscription_group && broker.is_slave_without_master();
+        (may_be_new && validate_group(name).is_ok()).then(|| Arc::new(groups::auto_created(name)))
+    })
+}
+
+/// Whether this client may create one more topic or group by naming it.
+pub fn may_create(broker: &Broker, from: IpAddr, kind: Kind, name: &str) -> Result<(), TooMany> {
+    if !broker.is_master() {
+        return Ok(());
+    }
+    let settings = broker.catalog.settings();
+    let has = if kind == Kind::Group { settings.groups.count() } else { settings.topics.count() };
+    let counted = broker.quotas.creations.lock().count(monotonic_ms(), from, kind, name, has);
+    counted.inspect_err(|error| {
+        NOT_CREATED.log(|suppressed| tracing::warn!(?kind, name, %error, suppressed, "not created"));
+    })
+}
