@@ -24,9 +24,8 @@ use crate::replica::ProposalPurpose;
 use crate::replica::enrolment::{Enrolment, Input, Obstacle, Outcome, Output};
 use crate::replica::role::{BrokerSetView, ControllerAnswer};
 use crate::replica::sync_state_set::ProposalOutcome;
-use crate::role_source::{FIGURES, OtherReplicas};
+use crate::replica_addresses::{Kind, Known, OtherReplicas, resolved};
 use crate::shared::Shared;
-use crate::slave_access::{Kind, Known};
 use crate::{Acknowledgement, HaConfig, HaError, Loss, MasterAddress};
 use futures_util::future::join_all;
 use group::Group;
@@ -40,7 +39,6 @@ use proto::release::{FormatVersion, Release, format_version_in, with_format_vers
 use proto::remoting::Frame;
 use proto::{BrokerId, Epoch, Offset};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -53,6 +51,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 const ALTER_TIMEOUT: Duration = Duration::from_millis(1500);
 /// For questions that a live process answers from memory, such as who leads.
 pub(crate) const FIND_TIMEOUT: Duration = Duration::from_millis(500);
+/// Longest wait for a master's figures, where other work waits behind the question.
+const FIGURES_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the same request or the search for the leader fails before it is a warning. Controllers that have just
 /// started have a leader after a second or two.
 const ELECTION_TIME: Duration = Duration::from_secs(3);
@@ -635,7 +635,7 @@ impl Controllers {
     /// Asks a master for the offset of its oldest byte, by GET_BROKER_RUNTIME_INFO (28).
     pub(crate) async fn oldest_offset(&self, master: &MasterAddress) -> Option<Offset> {
         let question = Frame::request(request::GET_BROKER_RUNTIME_INFO);
-        let answer = self.client.call(&master.address, question, FIGURES).await.ok()?;
+        let answer = self.client.call(&master.address, question, FIGURES_TIMEOUT).await.ok()?;
         let figures: KvTable = proto::json::from_slice(&answer.body).ok()?;
         figures.table.get("commitLogMinOffset")?.parse().ok()
     }
@@ -696,13 +696,6 @@ impl Controllers {
             _ => debug!(%why, "controller request `{what}` failed, trying again"),
         }
     }
-}
-
-/// The IP addresses behind these names, as far as they can be resolved in time.
-pub(crate) async fn resolved<'a>(names: impl IntoIterator<Item = &'a String>) -> BTreeSet<IpAddr> {
-    let resolve = |name: &'a String| tokio::time::timeout(FIND_TIMEOUT, node::resolver::resolve(name));
-    let found = join_all(names.into_iter().map(resolve)).await;
-    found.into_iter().flatten().flatten().flatten().map(|it| it.ip().to_canonical()).collect()
 }
 
 async fn known_replica(replica: ReplicaIdentity) -> (BrokerId, Known) {

@@ -24,6 +24,7 @@ mod failure_warning;
 pub mod files;
 mod master_settings;
 mod registered_replicas;
+mod replica_addresses;
 mod replication;
 mod role_requests;
 mod role_source;
@@ -32,13 +33,13 @@ mod shared;
 mod slave_access;
 
 pub use links::catch_up::CatchUpProgress;
-pub use master_settings::{MasterMismatch, check_master_at_start};
-pub use registered_replicas::registered_replicas;
+pub use master_settings::MasterMismatch;
+pub use registered_replicas::{check_master_at_start, registered_replicas};
 pub use replica::maximal_set::MaximalSet;
 pub use replica::metadata_reports::MetadataState;
+pub use replica_addresses::OtherReplicas;
 pub use replication::{DetachedReplica, Replication};
 pub use role_requests::RoleRequests;
-pub use role_source::OtherReplicas;
 pub use slave_access::SlaveAccess;
 
 use proto::ha::HaProtocol;

@@ -4,9 +4,7 @@
 //! GET_BROKER_CONFIG (26), which RocketMQ's brokers answer, too.
 
 use crate::HaConfig;
-use crate::registered_replicas::registered_replicas;
 use node::remoting::{CallError, Client};
-use proto::MASTER_ID;
 use proto::acl::is_refusal;
 use proto::code::{request, response};
 use proto::remoting::Frame;
@@ -146,28 +144,6 @@ impl MasterSettings {
 
     fn get(&self, key: &str) -> Option<&str> {
         self.text.lines().find_map(|it| Some(it.strip_prefix(key)?.strip_prefix('=')?.trim()))
-    }
-}
-
-/// Fails if the nameservers name a live master that this broker must not copy. Call this before the store is opened,
-/// because a new store would keep a wrong `file_size`.
-///
-/// A replica that has an id from the controllers does not ask. Its set may need it, and its restart has to be quick.
-pub async fn check_master_at_start(config: &HaConfig, client: &Client, file_size: u64) -> Result<(), MasterMismatch> {
-    let asks = match config.fixed_role {
-        Some(role) => !role.is_master(),
-        None => !config.identity_file.exists(),
-    };
-    if !asks {
-        return Ok(());
-    }
-    let named = registered_replicas(config, client).await.remove(&MASTER_ID);
-    let Some(master) = named.filter(|it| *it != config.broker_address) else { return Ok(()) };
-    let Ok(settings) = MasterSettings::ask(client, &master, QUICK_ANSWER).await else { return Ok(()) };
-    match settings.check(&config.cluster_name, &config.broker_name, file_size) {
-        // Another broker has the address of a dead master. The controllers will name the right one.
-        Err(MasterMismatch::Name { .. }) if config.fixed_role.is_none() => Ok(()),
-        checked => checked,
     }
 }
 

@@ -1,8 +1,8 @@
 //! The replicas of a broker set, as the nameservers know them.
 
-use crate::links::slave::COMPARED_BYTES;
-use crate::master_settings::{ANSWER as SETTINGS, MasterSettings, QUICK_ANSWER};
+use crate::master_settings::{ANSWER as SETTINGS, MasterMismatch, MasterSettings, QUICK_ANSWER};
 use crate::replica::epochs::EpochHistory;
+use crate::replica::slave::COMPARED_BYTES;
 use crate::shared::Shared;
 use crate::{HaConfig, HaError};
 use futures_util::StreamExt;
@@ -41,6 +41,28 @@ async fn ask_nameserver(config: &HaConfig, client: &Client, address: &str) -> Op
     let answer = client.call(address, question, ANSWER).await.ok()?;
     let body: GetBrokerMemberGroupResponseBody = proto::json::from_slice(&answer.body).ok()?;
     Some(body.broker_member_group?.broker_addrs)
+}
+
+/// Fails if the nameservers name a live master that this broker must not copy. Call this before the store is opened,
+/// because a new store would keep a wrong `file_size`.
+///
+/// A replica that has an id from the controllers does not ask. Its set may need it, and its restart has to be quick.
+pub async fn check_master_at_start(config: &HaConfig, client: &Client, file_size: u64) -> Result<(), MasterMismatch> {
+    let asks = match config.fixed_role {
+        Some(role) => !role.is_master(),
+        None => !config.identity_file.exists(),
+    };
+    if !asks {
+        return Ok(());
+    }
+    let named = registered_replicas(config, client).await.remove(&MASTER_ID);
+    let Some(master) = named.filter(|it| *it != config.broker_address) else { return Ok(()) };
+    let Ok(settings) = MasterSettings::ask(client, &master, QUICK_ANSWER).await else { return Ok(()) };
+    match settings.check(&config.cluster_name, &config.broker_name, file_size) {
+        // Another broker has the address of a dead master. The controllers will name the right one.
+        Err(MasterMismatch::Name { .. }) if config.fixed_role.is_none() => Ok(()),
+        checked => checked,
+    }
 }
 
 /// Checks that new controllers would not make this replica the master in the place of another one. Only the messages of

@@ -4,13 +4,13 @@
 //! Nothing changes a fixed role. The nameservers tell such a replica the addresses of the others in its set. While no
 //! nameserver answers, the replica uses the last known addresses.
 
-use crate::controllers::{Controllers, FIND_TIMEOUT, resolved};
+use crate::controllers::{Controllers, FIND_TIMEOUT};
 use crate::failure_warning::FailureWarning;
 use crate::master_settings::{self, MasterMismatch, MasterSettings};
 use crate::registered_replicas::{has_controllers, registered_replicas};
 use crate::replica::role::BrokerSetView;
 use crate::replica::slave::MasterLog;
-use crate::slave_access::{Kind, Known};
+use crate::replica_addresses::{Kind, Known, OtherReplicas, resolved};
 use crate::{FixedRole, HaConfig, HaError, MasterAddress};
 use anyhow::Context;
 use futures_util::future::join_all;
@@ -27,10 +27,9 @@ use tracing::warn;
 
 /// The epoch of all fixed roles.
 const FIXED_EPOCH: Epoch = 0;
-/// Longest wait for a master's figures, where other work waits behind the question.
-pub(crate) const FIGURES: Duration = Duration::from_secs(3);
-/// The same for a slave that can copy nothing without them. RocketMQ's brokers go through their whole timer wheel for
-/// each answer, which takes seconds on a busy host. After 20 s they close the connection of a silent slave.
+/// Longest wait for a master's figures, without which a slave can copy nothing. RocketMQ's brokers go through their
+/// whole timer wheel for each answer, which takes seconds on a busy host. After 20 s they close the connection of a
+/// silent slave.
 const FIGURES_FOR_COPYING: Duration = Duration::from_secs(15);
 /// How long a slave looks for its master before it logs a warning. Both may just be starting.
 const START_TIME: Duration = Duration::from_secs(3);
@@ -41,15 +40,6 @@ const REPEAT_WARNING: Duration = Duration::from_secs(60);
 pub(crate) enum RoleSource {
     Controllers(Arc<Controllers>),
     Fixed(Arc<FixedRoles>),
-}
-
-/// The addresses of the replicas that may have what this one's disk has lost.
-#[derive(Debug, Default)]
-pub struct OtherReplicas {
-    /// The in-sync ones, or all registered ones if the roles are fixed. They may have each confirmed message.
-    pub members: Vec<String>,
-    /// The live ones outside the SyncStateSet. The damage may be the reason why they cannot catch up.
-    pub behind: Vec<String>,
 }
 
 impl RoleSource {

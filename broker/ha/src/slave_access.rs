@@ -7,7 +7,8 @@
 //! A slave with a fixed role signs if its master demands the secret. Otherwise it names no id, and must connect from an
 //! address that the nameservers know for a slave.
 
-use crate::role_source::{OtherReplicas, RoleSource};
+use crate::replica_addresses::{Kind, Known, OtherReplicas};
+use crate::role_source::RoleSource;
 use crate::shared::Shared;
 use node::access::{JavaSignature, Secret};
 use parking_lot::Mutex;
@@ -43,20 +44,6 @@ pub struct SlaveAccess {
     /// `haTrustedAddresses`: IP addresses from which slaves may connect, besides those that the controllers know. `*`
     /// allows every address.
     pub trusted: Vec<String>,
-}
-
-/// What the controllers, or the nameservers, know of a replica.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Known {
-    pub addresses: BTreeSet<IpAddr>,
-    pub kind: Kind,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Kind {
-    #[default]
-    Java,
-    Baton,
 }
 
 /// What a slave needs before it may copy the log.

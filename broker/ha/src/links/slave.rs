@@ -4,12 +4,12 @@
 //! The connection runs until a change of role aborts its task. That can only happen between two steps, so no store
 //! operation is left half done.
 
-use crate::controllers::resolved;
 use crate::failure_warning::FailureWarning;
 use crate::links::slave_session::{SlaveEnvironment, SlaveSession, Trouble};
 use crate::replica::ReplicaEvent;
 use crate::replica::epochs::EpochHistory;
-use crate::replica::slave::{FIRST_RETRY_MS, MasterLog, Peer, SlaveConfig};
+use crate::replica::slave::{COMPARED_BYTES, FIRST_RETRY_MS, MasterLog, Peer, SlaveConfig};
+use crate::replica_addresses::resolved;
 use crate::role_source::RoleSource;
 use crate::shared::Shared;
 use crate::{HaError, MasterAddress, MasterMismatch};
@@ -63,9 +63,6 @@ const OTHER_LOG: &str = "this slave copies nothing: its log is no copy of the ma
                          only one log can stay: follow `Choose the log that stays` in docs/RECOVERY.md";
 const OTHER_LOG_BEFORE_EPOCHS: &str = "this replica copies nothing: it has other messages than its master from the \
     time of fixed roles, and only one log can stay: follow `Choose the log that stays` in docs/RECOVERY.md";
-/// How many of the last bytes are compared with the master's. They contain some messages, whose timestamps and ids no
-/// other log has.
-pub(crate) const COMPARED_BYTES: usize = 4096;
 /// Longest wait for the master's signature. The master gives a slave as long for its own.
 const SIGNATURE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Bytes in one read: as many as a large packet of a Baton master has.

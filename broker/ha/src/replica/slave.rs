@@ -31,6 +31,9 @@ const JAVA_BEHIND_TRIES_BEFORE_LOSS: u32 = 1_200;
 
 /// First pause between two connections. A new master opens its HA port within milliseconds after its slaves hear of it.
 pub const FIRST_RETRY_MS: Millis = 10;
+/// How many of the last bytes are compared with the master's. They contain some messages, whose timestamps and ids no
+/// other log has.
+pub(crate) const COMPARED_BYTES: usize = 4096;
 const LAST_RETRY_MS: Millis = 500;
 /// Pause when this log cannot go on with the master's bytes. Only an operator or another master can change that.
 const OPERATOR_RETRY_MS: Millis = 30_000;
