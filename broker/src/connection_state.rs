@@ -8,7 +8,7 @@ use tokio::sync::{Notify, watch};
 
 #[derive(Default)]
 pub struct ConnectionState {
-    /// How many sends of this connection are appended and wait for their acknowledgement.
+    /// How many sends, commits and locks of this connection are executed and wait for the slaves.
     pub unacked: AtomicUsize,
     /// Notifies after each heartbeat of the client.
     pub heartbeat_received: Notify,

@@ -53,10 +53,10 @@ impl Embedded {
         let parts = messaging::Parts { config, address, store_host, store, replication, catalog };
         let server = Server::new(parts, AccessControl::default(), client.clone());
         let rpc = Arc::new(Rpc { server, access: Access::new(None, Vec::new()) });
-        for service in services(&rpc, &client, &CancellationToken::new()) {
+        for service in services(&rpc.server, &client, &CancellationToken::new()) {
             task::spawn(service);
         }
-        Ok(Embedded { grpc: FrontEnd::new(rpc.clone()), rpc, requests })
+        Ok(Embedded { grpc: FrontEnd::new(rpc.server.clone()), rpc, requests })
     }
 
     /// Answers a request as it would come from a socket.

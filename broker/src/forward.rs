@@ -45,9 +45,9 @@ pub struct OrderGuard {
     _ends: oneshot::Sender<()>,
 }
 
-/// Held by a send that was appended and waits for its acknowledgement. Later requests of its connection are not
-/// forwarded meanwhile: if the mastership ends, this send may have to go first.
-pub struct UnackedGuard(Arc<Connection>);
+/// Held by a request that was executed and waits for the slaves. Later requests of its connection are not forwarded
+/// meanwhile: if the mastership ends, this one may have to go first.
+struct UnackedGuard(Arc<Connection>);
 
 impl Drop for UnackedGuard {
     fn drop(&mut self) {
@@ -58,12 +58,13 @@ impl Drop for UnackedGuard {
 /// A request and the connection on which it came.
 pub struct ClientRequest {
     request_id: RequestId,
-    connection: Arc<Connection>,
+    pub connection: Arc<Connection>,
     pub command: Frame,
     /// Set if another replica or a proxy has passed the request on; `None` if a client sent it.
     pub forward_header: Option<ForwardHeader>,
     /// `None` if the request did not pass through the queue, so that no later request waits for it.
     order_guard: Option<OrderGuard>,
+    unacked: Option<UnackedGuard>,
     /// When this process read it.
     pub read_at: Millis,
 }
@@ -82,6 +83,7 @@ impl ClientRequest {
             command,
             forward_header,
             order_guard,
+            unacked: None,
             read_at: monotonic_ms(),
         })
     }
@@ -91,16 +93,31 @@ impl ClientRequest {
         self.order_guard.is_some()
     }
 
-    /// This request has been appended. Later requests of its connection go on.
-    pub fn appended(&mut self) -> UnackedGuard {
+    /// This request has been executed, and waits for the slaves. Later requests of its connection go on here.
+    pub fn await_confirmation(&mut self) {
         self.order_guard = None;
         ConnectionState::of(&self.connection).unacked.fetch_add(1, Ordering::AcqRel);
-        UnackedGuard(self.connection.clone())
+        self.unacked = Some(UnackedGuard(self.connection.clone()));
     }
 
     /// The address of the client that sent the message, even if another replica has forwarded it.
     pub fn born_host(&self) -> SocketAddr {
         self.forward_header.map_or(self.connection.peer, |it| it.born_host)
+    }
+}
+
+/// What the replica or proxy says that has passed a request on.
+#[derive(Clone, Copy)]
+pub struct Hop {
+    epoch: Epoch,
+    is_repeat: bool,
+}
+
+impl Hop {
+    /// `None` if a client sent the request.
+    pub fn of(connection: &Connection, frame: &Frame) -> Result<Option<Hop>, Frame> {
+        let header = forward_header(connection, frame)?;
+        Ok(header.map(|header| Hop { epoch: header.epoch, is_repeat: repeat_age(&frame.ext).is_some() }))
     }
 }
 
@@ -112,11 +129,10 @@ pub enum Route {
 }
 
 /// Decides how a request is served. If [`Forward`] has earlier requests of the connection, an append waits behind them.
-/// Fails if the request's forward header cannot be read.
 pub fn route(
     server: &Server,
     connection: &Connection,
-    command: &Frame,
+    hop: Option<Hop>,
     forwarding: Forwarding,
 ) -> Result<Route, Frame> {
     let broker = &server.broker;
@@ -129,19 +145,14 @@ pub fn route(
         broker.check_log().map_err(wire::refusal)?;
         return Ok(Route::Local);
     }
-    let forward_header = forward_header(connection, command)?;
-    let location = location(broker);
-    let here = match (location, forward_header) {
-        (MasterLocation::Local { epoch }, Some(forward_header)) => {
-            forward_header.epoch == epoch || idempotency == Idempotency::Repeatable
-        }
+    let here = match (location(broker), hop) {
+        (MasterLocation::Local { epoch }, Some(hop)) => hop.epoch == epoch || idempotency == Idempotency::Repeatable,
         (MasterLocation::Local { .. }, None) => true,
         // A draining master appends nothing, but its tables are still the newest. Its successor would miss a change.
         (MasterLocation::Draining { .. }, None) => idempotency == Idempotency::Repeatable && !is_about_progress,
         _ => false,
     };
-    let may_append_now =
-        || server.forward.is_free(connection.id) && (forward_header.is_none() || repeat_age(&command.ext).is_none());
+    let may_append_now = || server.forward.is_free(connection.id) && hop.is_none_or(|hop| !hop.is_repeat);
     match here && (idempotency == Idempotency::Repeatable || may_append_now()) {
         true => Ok(Route::Local),
         false => Ok(Route::Forwarded),
@@ -193,27 +204,11 @@ pub fn not_appended(server: &Arc<Server>, request: ClientRequest, error: Operati
     }
 }
 
-/// Answers a request that this replica has tried to serve. If it is not the master any more, the next one serves it.
-pub async fn answer_or_forward(
-    server: &Arc<Server>,
-    request: ClientRequest,
-    outcome: Result<Frame, OperationError>,
-) -> Frame {
-    match outcome {
-        Err(error @ OperationError::NotMaster(_)) if request.forward_header.is_some() => {
-            ForwardOutcome::NotAppended.write(wire::refusal(error))
-        }
-        Err(OperationError::NotMaster(_)) => answered(forward(server, request, Forwarding::REPEATABLE)).await,
-        outcome => outcome.unwrap_or_else(wire::refusal),
-    }
-}
-
 /// Answers a send that this replica appended in a mastership that is over. Its bytes are `begin..end` of `epoch`. If
 /// they survive, the result is `answer`. Otherwise the send goes to the new master.
 pub async fn deposed(
     server: &Arc<Server>,
     request: ClientRequest,
-    unacked: UnackedGuard,
     answer: Frame,
     (epoch, Range { start: begin, end }): (Epoch, Range<Offset>),
 ) -> Frame {
@@ -223,9 +218,7 @@ pub async fn deposed(
         let answer = Frame { code: response::SERVICE_NOT_AVAILABLE, remark: Some(remark.to_owned()), ..answer };
         return ForwardOutcome::Unknown { epoch, end }.write(answer);
     }
-    let reply = enqueue(server, request, Forwarding::SEND, Some(DeposedAppend { answer, epoch, begin, end }));
-    drop(unacked);
-    answered(reply).await
+    answered(enqueue(server, request, Forwarding::SEND, Some(DeposedAppend { answer, epoch, begin, end }))).await
 }
 
 fn enqueue(
@@ -234,7 +227,7 @@ fn enqueue(
     forwarding: Forwarding,
     deposed_append: Option<DeposedAppend>,
 ) -> Reply {
-    let ClientRequest { request_id, connection, mut command, forward_header, order_guard, read_at } = request;
+    let ClientRequest { request_id, connection, mut command, forward_header, order_guard, unacked, read_at } = request;
     drop(order_guard);
     let is_send = forwarding.idempotency == Idempotency::Send;
     let repeat_age = repeat_age(&command.ext).filter(|_| is_send && forward_header.is_some());
@@ -270,6 +263,7 @@ fn enqueue(
         server.metrics.forward.refused(why);
         return Reply::Now(for_requester(refusal(&server.broker, why), forward_header));
     }
+    drop(unacked);
     let server = server.clone();
     Reply::Later(Box::pin(async move {
         // A driver that stops may have sent the request already.

@@ -37,7 +37,7 @@ mod settings;
 mod status;
 mod telemetry;
 
-use crate::remoting::Rpc;
+use crate::server::Server;
 use axum::http::Uri;
 use axum::http::uri::Scheme;
 use bytes::Bytes;
@@ -63,8 +63,8 @@ pub struct FrontEnd {
 }
 
 impl FrontEnd {
-    pub fn new(rpc: Arc<Rpc>) -> Arc<FrontEnd> {
-        let sessions = Arc::new(Sessions::new(Arc::new(Cluster::new(rpc))));
+    pub fn new(server: Arc<Server>) -> Arc<FrontEnd> {
+        let sessions = Arc::new(Sessions::new(Arc::new(Cluster::new(server))));
         Arc::new(FrontEnd { sessions, isolation: Isolation::default() })
     }
 

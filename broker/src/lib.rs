@@ -5,12 +5,13 @@
 //! master.
 //!
 //! - `server` holds what only the process has: connections, forwarding, what nameservers know of it.
-//! - `remoting` admits and dispatches requests. `remoting/requests` has all facts about each; the other files handle
-//!   those of operators and replicas.
+//! - `remoting` admits requests. `remoting/requests` has all facts about each; the other files handle those of
+//!   operators and replicas.
 //! - `remoting/quirks` makes up for the faults of particular clients.
 //! - `wire` turns frames into operations, and their results and errors into frames.
 //! - `grpc` turns the calls of RocketMQ 5's SDKs into the same operations. One becomes a frame only if another process
 //!   has to execute it.
+//! - `router` decides for both whether this replica executes a request, and lets the next master repeat it.
 //! - `forward` sends clients' requests on to the master, by the rules of the crate `forwarding`.
 //! - `peers/sync` copies topics, groups, users and offsets from the master (S13).
 //! - `peers/registration` registers the broker, and the set's alias, with the nameservers.
@@ -32,6 +33,7 @@ mod grpc;
 mod observe;
 mod peers;
 mod remoting;
+mod router;
 mod server;
 mod wire;
 
@@ -223,7 +225,7 @@ impl FrontEnds {
             access.warn_if_open(listening, anybody);
         }
         let rpc = Arc::new(Rpc { server, access });
-        let grpc = grpc::FrontEnd::new(rpc.clone());
+        let grpc = grpc::FrontEnd::new(rpc.server.clone());
         Ok(FrontEnds { grpc_service: node::grpc::greeting(grpc.clone(), checks_users), rpc, grpc })
     }
 }
@@ -324,12 +326,12 @@ fn warn_about_loopback(config: &Config, ip: IpAddr) {
 
 /// The tasks behind the answers to clients and slaves: forwarding, copying tables, delivering delayed messages, and so
 /// on. They run until `stop` is cancelled.
-fn services(rpc: &Arc<Rpc>, client: &Client, stop: &CancellationToken) -> Vec<BoxFuture<'static, ()>> {
-    let (server, broker, local, passing_on) = (&rpc.server, rpc.server.broker.clone(), rpc.clone(), rpc.server.clone());
-    let local = Box::new(move |connection: &_, command, turn| local.dispatch(connection, command, Some(turn)));
+fn services(server: &Arc<Server>, client: &Client, stop: &CancellationToken) -> Vec<BoxFuture<'static, ()>> {
+    let broker = server.broker.clone();
+    let passing_on = server.clone();
     let from_master = Arc::new(move |_: &str, request: Frame| Some(pass_on(&passing_on, &request)));
     vec![
-        forward::run(server.clone(), server.client_for_forwarding(), local, stop.clone()).boxed(),
+        forward::run(server.clone(), server.client_for_forwarding(), router::dispatch, stop.clone()).boxed(),
         server.forward.pauses.clone().watch(stop.clone()).boxed(),
         silent_slaves::run(server.clone(), stop.clone()).boxed(),
         topology::follow::run(server.clone(), stop.clone()).boxed(),
@@ -375,7 +377,7 @@ async fn run(
     for other in others {
         listening.spawn(prepared(other).serve(handler.clone(), None, limits.clone(), inner.clone()));
     }
-    for task in services(&handler, &client, &inner) {
+    for task in services(&server, &client, &inner) {
         tasks.spawn(task);
     }
     listening.spawn(prepared(listener).serve(handler, Some(http), limits, inner.clone()));

@@ -18,33 +18,31 @@ mod locks;
 mod progress;
 mod queries;
 mod queues;
-mod quirks;
+pub(crate) mod quirks;
 mod relays;
 pub(crate) mod reply;
-mod requests;
+pub(crate) mod requests;
 pub(crate) mod runtime;
 mod slave_sync;
 mod statistics;
 mod topics;
 mod truncated;
 mod unserved;
-mod users;
-mod work;
+pub(crate) mod users;
+pub(crate) mod work;
 
-use crate::forward::{self, ClientRequest, OrderGuard, Route};
-use crate::peers::alias;
+use crate::router;
 use crate::server::Server;
-use crate::wire::{BROKER_SET, Handled, produce, refuse};
+use crate::wire::Handled;
 use node::access::Access;
 use node::audit::{self, Admission};
 use node::remoting::{Connection, Handler, Reply};
 use proto::code::{request, response};
 use proto::remoting::Frame;
-use quirks::{ignored_error, refused_query, waiting_pop};
+use quirks::{ignored_error, refused_query};
 use requests::{Exemption, OnClose, RequestRow};
 use std::sync::Arc;
 use std::time::Instant;
-use work::blocking;
 
 /// The broker as the listener sees it.
 pub struct Rpc {
@@ -135,58 +133,14 @@ impl Rpc {
         }
     }
 
-    /// Whether this replica would execute a client's request with this code itself.
-    pub(crate) fn executes(&self, connection: &Connection, code: i32) -> bool {
-        let route = |it| forward::route(&self.server, connection, &Frame::request(code), it);
-        requests::of(code).forwarding.is_none_or(|it| matches!(route(it), Ok(Route::Local)))
-    }
-
-    /// Serves a request for a client that the other front end has admitted.
-    pub(crate) fn serve_admitted(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
-        let row = requests::of(command.code);
-        self.route(connection, command, row).unwrap_or_else(Reply::Now)
-    }
-
-    /// Executes an admitted request here, or forwards it to the master.
     fn route(&self, connection: &Arc<Connection>, command: Frame, row: RequestRow) -> Handled {
-        let (server, broker) = (&self.server, &self.server.broker);
-        // If the set is another one, the sender's route is old, and this process has the address of that set's replica.
-        if let Some(named) = command.ext.get(BROKER_SET).filter(|_| row.has_offsets) {
-            broker.check_set(named).map_err(|why| refuse(response::SERVICE_NOT_AVAILABLE, why))?;
-        }
-        refused_query::check(connection, &command)?;
-        let forwarding = match row.forwarding {
-            Some(it) if matches!(forward::route(server, connection, &command, it)?, Route::Forwarded) => it,
-            _ => return Ok(self.dispatch(connection, command, None)),
-        };
-        if self.guards_stored_users(command.code) {
+        let server = &self.server;
+        if self.guards_stored_users(command.code)
+            && router::needed_forwarding(server, connection, &command, row)?.is_some()
+        {
             return users::forward_signed(server, command);
         }
-        users::check_forwarded(broker, &command)?;
-        alias::note_use(server, connection, &command);
-        let command = waiting_pop::with_short_wait(&broker.consumption.long_polling, command);
-        let code = command.code;
-        Ok(refused_query::with_copy(broker, ClientRequest::new(server, connection, command, None)?, |it| {
-            waiting_pop::until_stop(broker, code, forward::forward(server, it, forwarding))
-        }))
-    }
-
-    /// Executes a request on this replica, in any role.
-    pub(crate) fn dispatch(&self, connection: &Arc<Connection>, command: Frame, guard: Option<OrderGuard>) -> Reply {
-        use requests::Handler;
-        let (server, broker) = (&self.server, &self.server.broker);
-        let handler = requests::of(command.code).handler;
-        if !matches!(handler, Handler::Send) && command.code != request::END_TRANSACTION {
-            broker.store.dispatch_if_paused();
-        }
-        let handled = match handler {
-            Handler::Send => Ok(produce::send(server, connection, command, guard)),
-            Handler::Now(handle) => handle(broker, &command).map(Reply::Now),
-            Handler::Blocking(kind, handle) => blocking(broker, kind, connection, move |it| handle(it, &command)),
-            Handler::Later(handle) => handle(broker, &command),
-            Handler::Connected(handle) => handle(server, connection, command),
-        };
-        handled.unwrap_or_else(Reply::Now)
+        router::serve(server, connection, command)
     }
 }
 

@@ -43,13 +43,13 @@ pub(crate) fn header<H: PackedHeader>(command: &Frame) -> Result<H, Frame> {
 }
 
 pub(crate) fn body<T: DeserializeOwned>(command: &Frame) -> Result<T, Frame> {
-    decoded(command).map_err(refusal)
-}
-
-fn decoded<T: DeserializeOwned>(command: &Frame) -> Result<T, OperationError> {
     let read =
         if proto::audit::action(command).is_some() { proto::json::from_change } else { proto::json::from_request };
-    read(&command.body).map_err(|error| OperationError::Failed(format!("the request's body cannot be read: {error}")))
+    read(&command.body).map_err(unreadable).map_err(refusal)
+}
+
+fn unreadable(error: impl std::fmt::Display) -> OperationError {
+    OperationError::Failed(format!("the request's body cannot be read: {error}"))
 }
 
 /// Adds the two fields that clients read of every answer to a send. Clients fail without them.

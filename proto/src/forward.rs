@@ -1,7 +1,7 @@
 //! Extra fields for forwarding. With them a replica passes a client's request on to the master (S10), and the answer
 //! says what has become of the request. RocketMQ's brokers ignore these fields.
 
-use crate::header::{HeaderError, Member};
+use crate::header::{Field, HeaderError, Member};
 use crate::remoting::{Frame, PackedFields};
 use crate::{BrokerId, Epoch, Millis, Offset};
 use std::net::SocketAddr;
@@ -41,29 +41,32 @@ pub struct ForwardHeader {
     pub epoch: Epoch,
 }
 
+impl Field for SocketAddr {
+    const WANT: &'static str = "host:port";
+    fn parse(text: &str) -> Option<Self> {
+        text.parse().ok()
+    }
+    fn write(&self, text: &mut String) {
+        text.push_str(&self.to_string());
+    }
+}
+
 impl ForwardHeader {
     /// Reads the fields. `None` if the request comes from a client. Fails if a field is missing or has the wrong type.
     pub fn read(ext: &PackedFields) -> Result<Option<ForwardHeader>, HeaderError> {
         if !ext.contains_key(FORWARDED_BY) {
             return Ok(None);
         }
-        let born_host: String = Member::get(ext, HEADER, BORN_HOST)?;
-        let born_host = born_host.parse().map_err(|_| HeaderError::IllTyped {
-            header: HEADER,
-            field: BORN_HOST,
-            value: born_host,
-            want: "host:port",
-        })?;
         Ok(Some(ForwardHeader {
             by: Member::get(ext, HEADER, FORWARDED_BY)?,
-            born_host,
+            born_host: Member::get(ext, HEADER, BORN_HOST)?,
             epoch: Member::get(ext, HEADER, MASTER_EPOCH)?,
         }))
     }
 
     pub fn write(&self, ext: &mut PackedFields) {
         self.by.put(ext, FORWARDED_BY);
-        self.born_host.to_string().put(ext, BORN_HOST);
+        self.born_host.put(ext, BORN_HOST);
         self.epoch.put(ext, MASTER_EPOCH);
     }
 }
@@ -71,7 +74,7 @@ impl ForwardHeader {
 /// What an answer says about a request that was not acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ForwardOutcome {
-    /// The request was not executed, and will not be. Another replica may take it.
+    /// The request was not executed and will not be, or may be executed twice. Another replica may take it.
     NotAppended,
     /// The master of `epoch` has appended the message, which ends at `end`. But its mastership was over before the
     /// message was confirmed. The next master's log shows whether the message has survived. If it has, the other fields

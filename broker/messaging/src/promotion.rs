@@ -1,6 +1,7 @@
 //! Begins a mastership, and lets it go on where the last one has stopped (S13).
 
 use crate::broker::Broker;
+use crate::error::OperationError;
 use crate::mastership::Mastership;
 use catalog::{Clamped, Leadership, LeadershipOptions, Progress};
 use ha::Role;
@@ -32,6 +33,11 @@ impl Broker {
             }
             self.standing.mastership.compare_and_swap(&known, epoch.map(|epoch| self.begin_mastership(epoch)));
         }
+    }
+
+    /// Like [`Broker::mastership`], with the refusal of a replica that has none.
+    pub fn as_master(&self) -> Result<Arc<Mastership>, OperationError> {
+        self.mastership().ok_or_else(|| self.not_master())
     }
 
     fn begin_mastership(&self, epoch: Epoch) -> Arc<Mastership> {

@@ -31,7 +31,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 /// Executes a request on this replica, as if it had come on that connection.
-pub type Local = Box<dyn Fn(&Arc<Connection>, Frame, OrderGuard) -> Reply + Send + Sync>;
+pub type Local = fn(&Arc<Server>, &Arc<Connection>, Frame, Option<OrderGuard>) -> Reply;
 
 const BATCH: usize = 256;
 /// So many bytes of a waiting request do not count, so that one client cannot keep out the small replies of others.
@@ -398,7 +398,7 @@ impl Driver {
             note_attempt(&self.server, slot, epoch);
         }
         let (turn, mut ends) = oneshot::channel();
-        match (self.local)(&connection, command, OrderGuard { _ends: turn }) {
+        match (self.local)(&self.server, &connection, command, Some(OrderGuard { _ends: turn })) {
             Reply::Now(answer) => self.ended(request_id, attempt, Ok(answer)),
             Reply::Later(answer) => {
                 self.under_way

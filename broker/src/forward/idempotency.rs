@@ -17,6 +17,8 @@ pub struct Forwarding {
     pub fallback: Fallback,
     /// Whether the request changes how far a consumer group is, or must not overtake such a change.
     pub is_about_progress: bool,
+    /// Whether a repeat at the next master has to come before later requests of its connection, which it would undo.
+    pub keeps_order: bool,
     /// Whether the master may hold the request for seconds, until another client sends or answers.
     pub waits_for_clients: bool,
     /// Whether it is a consumer's that waits for messages. Each idle consumer has some open all the time.
@@ -39,6 +41,7 @@ impl Forwarding {
         idempotency: Idempotency::Repeatable,
         fallback: Fallback::Nobody,
         is_about_progress: false,
+        keeps_order: false,
         waits_for_clients: false,
         is_waiting_read: false,
     };

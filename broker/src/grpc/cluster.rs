@@ -5,14 +5,14 @@ use super::other_sets::OtherSets;
 use super::status::{self, internal, successful};
 use crate::forward;
 use crate::peers::topology::{BrokerSet, Freshness, NoSets, Sets, Topology};
-use crate::remoting::Rpc;
+use crate::router;
 use crate::server::Server;
 use crate::wire::BROKER_SET;
 use futures_util::future::join_all;
 use messaging::Broker;
 use messaging::settings::on_demand::strictest;
 use node::clock::monotonic_ms;
-use node::remoting::{Client, Connection};
+use node::remoting::{Client, Connection, Reply};
 use parking_lot::Mutex;
 use proto::Millis;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
@@ -40,7 +40,7 @@ pub struct Target<'a> {
 }
 
 pub struct Cluster {
-    rpc: Arc<Rpc>,
+    server: Arc<Server>,
     pub client: Client,
     other_sets: OtherSets,
     /// By broker set, until when it is in trouble.
@@ -48,20 +48,19 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    pub fn new(rpc: Arc<Rpc>) -> Cluster {
-        let server = &rpc.server;
+    pub fn new(server: Arc<Server>) -> Cluster {
         let client = server.client_for_forwarding();
         let hold_ms = server.broker.config.forward_hold_millis;
         let other_sets = OtherSets::new(client.clone(), server.forward.pauses.clone(), hold_ms);
-        Cluster { client, other_sets, rpc, troubles: Mutex::default() }
+        Cluster { client, other_sets, server, troubles: Mutex::default() }
     }
 
     pub fn server(&self) -> &Arc<Server> {
-        &self.rpc.server
+        &self.server
     }
 
     pub fn broker(&self) -> &Arc<Broker> {
-        &self.rpc.server.broker
+        &self.server.broker
     }
 
     pub fn own_set(&self) -> &str {
@@ -97,7 +96,7 @@ impl Cluster {
 
     /// Whether an operation with this code would stay in this process.
     pub fn executes(&self, connection: &Connection, target: Target<'_>, code: i32) -> bool {
-        target.set == self.own_set() && self.rpc.executes(connection, code)
+        target.set == self.own_set() && router::is_local(&self.server, connection, code)
     }
 
     /// The one of `sets` that is reached with the fewest hops.
@@ -127,7 +126,7 @@ impl Cluster {
     }
 
     pub fn ask_own_set(&self, connection: &Arc<Connection>, frame: Frame) -> impl Future<Output = Frame> {
-        crate::wire::answered(self.rpc.serve_admitted(connection, frame))
+        crate::wire::answered(router::serve(&self.server, connection, frame).unwrap_or_else(Reply::Now))
     }
 
     async fn ask_other_set(&self, target: Target<'_>, frame: Frame) -> Result<Frame, Status> {

@@ -2,7 +2,7 @@
 //! becomes a remoting frame only if it leaves the process.
 
 use super::status::{self, internal, successful};
-use crate::forward::{self, ClientRequest};
+use crate::forward::ClientRequest;
 use crate::server::Server;
 use crate::wire::{self, consume::caller};
 use bytes::Bytes;
@@ -85,20 +85,14 @@ impl Operation for Append {
         let (born_host, from) = (connection.peer, connection.source.ip());
         let epoch = self.forward_header.map(|forwarded| forwarded.epoch);
         let request = SendRequest { header, body, born_host, from, epoch, may_wait: true };
-        let mut sent = send::send(broker, request)?.wait().await?;
-        let Some(durability) = sent.durability() else { return Ok(Some(sent.response)) };
-        let answer = match wire::produce::code_of(durability.await?) {
-            Some(response::SUCCESS) => return Ok(Some(sent.response)),
-            Some(code) => Frame::response(code),
-            None => {
-                let request = ClientRequest::new(server, connection, self.encode(), None);
-                let mut request = request.map_err(|it| Failure::Refused(status::of_answer(it)))?;
-                request.read_at = read_at;
-                let (unacked, if_kept) = (request.appended(), wire::success().with_header(&sent.response));
-                Box::pin(forward::deposed(server, request, unacked, if_kept, sent.position)).await
-            }
+        let sent = send::send(broker, request)?.wait().await?;
+        let as_request = || {
+            let mut request = ClientRequest::new(server, connection, self.encode(), None)?;
+            request.read_at = read_at;
+            Ok(request)
         };
-        Self::decode(answer).map_err(Failure::Refused)
+        let outcome = wire::produce::when_durable(server.clone(), sent, as_request, |_, outcome| outcome).await;
+        outcome.map(Some).or_else(Self::decode).map_err(Failure::Refused)
     }
 
     /// Only `forward` searches the log.

@@ -5,7 +5,7 @@ use super::{
     accounts, assignment, cleaning, clients, configuration, connections, groups, ha, lite_topics, locks, progress,
     queries, queues, relays, runtime, slave_sync, statistics, topics, truncated, unserved, users,
 };
-use crate::forward::{Fallback, Forwarding, Idempotency};
+use crate::forward::{ClientRequest, Fallback, Forwarding, Idempotency};
 use crate::peers::topology;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, consume, produce};
@@ -17,7 +17,7 @@ use proto::remoting::Frame;
 use std::sync::Arc;
 
 #[derive(Clone, Copy)]
-pub(super) struct RequestRow {
+pub(crate) struct RequestRow {
     pub handler: Handler,
     /// `None` if every replica answers it itself.
     pub forwarding: Option<Forwarding>,
@@ -35,7 +35,7 @@ pub(super) struct RequestRow {
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Handler {
+pub(crate) enum Handler {
     /// Neither changes settings nor waits for anything.
     Now(fn(&Broker, &Frame) -> HandledNow),
     /// Runs on a blocking thread.
@@ -43,13 +43,15 @@ pub(super) enum Handler {
     Later(fn(&Arc<Broker>, &Frame) -> Handled),
     /// Needs the connection, or more of the process than the broker.
     Connected(fn(&Arc<Server>, &Arc<Connection>, Frame) -> Handled),
+    /// Hands the request back to the router, so that the next master can repeat it.
+    Repeatable(fn(&Arc<Server>, ClientRequest) -> Handled),
     /// Keeps the order of its connection, also across a change of the master.
     Send,
 }
 
 /// What becomes of a request whose connection closes before it is done.
 #[derive(Clone, Copy)]
-pub(super) enum OnClose {
+pub(crate) enum OnClose {
     Cancel,
     /// A sender that has waited for an answer knows that it got none.
     FinishOneWay,
@@ -58,7 +60,7 @@ pub(super) enum OnClose {
 
 /// When a request does not count for its peer's quota. One that is refused as illegal always counts.
 #[derive(Clone, Copy)]
-pub(super) enum Exemption {
+pub(crate) enum Exemption {
     Never,
     Always,
     OnSuccess,
@@ -69,17 +71,18 @@ const REPEATABLE: Forwarding = Forwarding::REPEATABLE;
 const ONCE: Forwarding = Forwarding { idempotency: Idempotency::Append, ..REPEATABLE };
 const WAITING: Forwarding = Forwarding { waits_for_clients: true, ..REPEATABLE };
 const READ: Forwarding = Forwarding { fallback: Fallback::AnySlave, ..REPEATABLE };
-const OFFSET: Forwarding = Forwarding { is_about_progress: true, ..READ };
+const OFFSET: Forwarding = Forwarding { is_about_progress: true, keeps_order: true, ..READ };
 const GROUP_STATE: Forwarding = Forwarding { fallback: Fallback::ActingSlave, ..REPEATABLE };
+const LOCK: Forwarding = Forwarding { keeps_order: true, ..GROUP_STATE };
 const RECEIPT: Forwarding = Forwarding { is_about_progress: true, ..GROUP_STATE };
 const POP: Forwarding = Forwarding { waits_for_clients: true, is_waiting_read: true, ..RECEIPT };
 
 /// Only the master has the newest consumer offsets, queue locks and ends of queues. It also knows all consumers of a
 /// group. A replica that has just started knows few of them, and a consumer that believed it would take the others'
 /// queues. Most changes by operators are not forwarded, because their tools know the master.
-pub(super) fn of(code: i32) -> RequestRow {
+pub(crate) fn of(code: i32) -> RequestRow {
     use Exemption::{Always, OnSuccess, WithMessages};
-    use Handler::{Blocking, Connected, Later, Now};
+    use Handler::{Blocking, Connected, Later, Now, Repeatable};
     use LongWork::{LogReads, Peeks, Queries, Statistics, Tables};
     use OnClose::{Finish, FinishOneWay};
     let send = RequestRow { on_close: FinishOneWay, exemption: Always, ..master(Handler::Send, Forwarding::SEND) };
@@ -102,35 +105,35 @@ pub(super) fn of(code: i32) -> RequestRow {
         }
         // Every master knows which transactions have ended, and ends none a second time. It may recall a timer twice.
         END_TRANSACTION => {
-            RequestRow { on_close: FinishOneWay, exemption: Always, ..master(Connected(produce::end), REPEATABLE) }
+            RequestRow { on_close: FinishOneWay, exemption: Always, ..master(Repeatable(produce::end), REPEATABLE) }
         }
-        RECALL_MESSAGE => master(Connected(produce::recall), REPEATABLE),
+        RECALL_MESSAGE => master(Repeatable(produce::recall), REPEATABLE),
         RESUME_CHECK_HALF_MESSAGE => any(Later(produce::resume)),
 
         PULL_MESSAGE | LITE_PULL_MESSAGE => held(RequestRow { has_offsets: true, ..any(Connected(consume::pull)) }),
         QUERY_CONSUMER_OFFSET => offset(Connected(consume::query_offset)).named("query_consumer_offset"),
-        UPDATE_CONSUMER_OFFSET => RequestRow { on_close: FinishOneWay, ..offset(Later(consume::update_offset)) }
+        UPDATE_CONSUMER_OFFSET => RequestRow { on_close: FinishOneWay, ..offset(Repeatable(consume::update_offset)) }
             .named("update_consumer_offset"),
         GET_MAX_OFFSET => master(Later(queues::max_offset), READ),
         GET_MIN_OFFSET => master(Now(queues::min_offset), READ),
         SEARCH_OFFSET_BY_TIMESTAMP => master(Now(queues::offset_by_time), READ),
         GET_CONSUMER_LIST_BY_GROUP => master(Connected(clients::consumer_list), READ),
         QUERY_ASSIGNMENT => master(Connected(assignment::query), READ),
-        LOCK_BATCH_MQ => master(Later(locks::lock), GROUP_STATE).named("lock_batch_mq"),
-        UNLOCK_BATCH_MQ => RequestRow { on_close: FinishOneWay, ..master(Later(locks::unlock), GROUP_STATE) },
+        LOCK_BATCH_MQ => master(Repeatable(locks::lock), LOCK).named("lock_batch_mq"),
+        UNLOCK_BATCH_MQ => RequestRow { on_close: FinishOneWay, ..master(Repeatable(locks::unlock), LOCK) },
 
         // A pop whose answer is lost is repeated. Its first messages come again when their time is over.
-        POP_MESSAGE => held(master(Connected(consume::pop), POP)),
-        POP_LITE_MESSAGE => held(master(Connected(consume::pop), Forwarding { fallback: Fallback::Nobody, ..POP })),
+        POP_MESSAGE => held(master(Repeatable(consume::pop), POP)),
+        POP_LITE_MESSAGE => held(master(Repeatable(consume::pop), Forwarding { fallback: Fallback::Nobody, ..POP })),
         LITE_SUBSCRIPTION_CTL => master(Now(consume::subscribe_lite), REPEATABLE),
-        ACK_MESSAGE => RequestRow { exemption: Always, ..master(Later(consume::ack), RECEIPT) },
+        ACK_MESSAGE => RequestRow { exemption: Always, ..master(Repeatable(consume::ack), RECEIPT) },
         // Its JSON takes long to read.
-        BATCH_ACK_MESSAGE => RequestRow { exemption: OnSuccess, ..master(Connected(consume::ack_batch), RECEIPT) },
+        BATCH_ACK_MESSAGE => RequestRow { exemption: OnSuccess, ..master(Repeatable(consume::ack_batch), RECEIPT) },
         CHANGE_MESSAGE_INVISIBLETIME => {
-            RequestRow { exemption: Always, ..master(Later(consume::change_invisible_time), RECEIPT) }
+            RequestRow { exemption: Always, ..master(Repeatable(consume::change_invisible_time), RECEIPT) }
         }
-        BATON_RENEW_MESSAGE => RequestRow { exemption: Always, ..master(Later(consume::renew), RECEIPT) },
-        BATON_DEAD_LETTER => RequestRow { exemption: OnSuccess, ..master(Later(consume::dead_letter), RECEIPT) },
+        BATON_RENEW_MESSAGE => RequestRow { exemption: Always, ..master(Repeatable(consume::renew), RECEIPT) },
+        BATON_DEAD_LETTER => RequestRow { exemption: OnSuccess, ..master(Repeatable(consume::dead_letter), RECEIPT) },
         NOTIFICATION => {
             let forwarding = Forwarding { waits_for_clients: true, is_waiting_read: true, ..GROUP_STATE };
             RequestRow { metric: None, ..master(Connected(consume::notification), forwarding) }

@@ -48,7 +48,7 @@ pub(crate) struct Fixture {
     root: tempfile::TempDir,
 }
 
-fn config(root: &std::path::Path) -> Config {
+pub(crate) fn config(root: &std::path::Path) -> Config {
     catalog::use_small_limits();
     Config {
         broker_name: "broker-a".into(),
@@ -64,7 +64,7 @@ fn config(root: &std::path::Path) -> Config {
 
 impl Fixture {
     /// This broker as a slave would know it.
-    fn as_master(&self) -> ha::MasterAddress {
+    pub(crate) fn as_master(&self) -> ha::MasterAddress {
         ha::MasterAddress { id: 1, address: self.address.clone(), ha_address: None, boot_id: None }
     }
 

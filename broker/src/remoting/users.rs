@@ -58,7 +58,7 @@ pub(super) fn forward_signed(server: &Server, command: Frame) -> Handled {
 
 /// Checks a change before this replica forwards it. Only super users change one another. A RocketMQ master would take
 /// the request for this replica's own, and so for a super user's.
-pub(super) fn check_forwarded(broker: &Broker, command: &Frame) -> Result<(), Frame> {
+pub(crate) fn check_forwarded(broker: &Broker, command: &Frame) -> Result<(), Frame> {
     let changes_user =
         matches!(command.code, request::AUTH_CREATE_USER | request::AUTH_UPDATE_USER | request::AUTH_DELETE_USER);
     if !changes_user {

@@ -1,9 +1,11 @@
 //! The requests of consumers: pulls, pops with their receipts, and offsets.
 
 use super::{
-    BROKER_SET, FROM_PULL, Handled, HandledNow, REPEATED, body, decoded, header, later, refusal, refuse, success,
+    BROKER_SET, FROM_PULL, Handled, HandledNow, REPEATED, body, header, later, refusal, refuse, success, unreadable,
 };
 use crate::connection_state::ConnectionState;
+use crate::forward::ClientRequest;
+use crate::router::answer_or_repeat;
 use crate::server::Server;
 use bytes::{Bytes, BytesMut};
 use messaging::Broker;
@@ -22,6 +24,7 @@ use proto::forward::repeat_age;
 use proto::header::{
     NotificationResponse, OffsetResponse, PollingInfoResponse, PopMessageResponse, PullMessageRequest, pull_sys_flag,
 };
+use proto::json::from_request;
 use proto::light_queue;
 use proto::remoting::Frame;
 use std::net::IpAddr;
@@ -67,7 +70,7 @@ pub(crate) fn caller(connection: &Arc<Connection>) -> Arc<dyn Caller> {
     Arc::new(Consumer(connection.clone()))
 }
 
-pub(crate) fn reply<T: 'static>(outcome: Outcome<T>, encode: fn(T) -> Frame) -> Handled {
+fn reply<T: 'static>(outcome: Outcome<T>, encode: fn(T) -> Frame) -> Handled {
     match outcome.map_err(refusal)? {
         operation::Eventual::Ready(value) => Ok(Reply::Now(encode(value))),
         operation::Eventual::Pending(value) => later(async move { value.await.map(encode).map_err(refusal) }),
@@ -123,14 +126,16 @@ fn remark(status: GetStatus) -> &'static str {
 }
 
 /// POP_MESSAGE (200050), POP_LITE_MESSAGE (200070).
-pub(crate) fn pop(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
-    let (broker, caller) = (&server.broker, &caller(connection));
+pub(crate) fn pop(server: &Arc<Server>, request: ClientRequest) -> Handled {
+    let frame = &request.command;
+    let caller = &caller(&request.connection);
     // The client writes this name into its receipt handles.
-    check_set(broker, command.ext.get(BROKER_SET).unwrap_or("")).map_err(refusal)?;
-    match command.code {
-        request::POP_LITE_MESSAGE => reply(lite::pop(broker, caller, header(&command)?), polled),
-        _ => reply(pop::pop(broker, caller, header(&command)?), polled),
-    }
+    check_set(&server.broker, frame.ext.get(BROKER_SET).unwrap_or("")).map_err(refusal)?;
+    let popped = match frame.code {
+        request::POP_LITE_MESSAGE => lite::pop(&server.broker, caller, header(frame)?),
+        _ => pop::pop(&server.broker, caller, header(frame)?),
+    };
+    answer_or_repeat(server, request, popped, polled)
 }
 
 /// Clients read the header of an answer without messages, too.
@@ -180,31 +185,37 @@ pub(crate) fn subscribe_lite(broker: &Broker, command: &Frame) -> HandledNow {
 }
 
 /// ACK_MESSAGE (200051).
-pub(crate) fn ack(broker: &Arc<Broker>, command: &Frame) -> Handled {
-    reply(receipts::ack(broker, header(command)?, lite_topic(command)), |()| success())
+pub(crate) fn ack(server: &Arc<Server>, request: ClientRequest) -> Handled {
+    let acknowledged = receipts::ack(&server.broker, header(&request.command)?, lite_topic(&request.command));
+    answer_or_repeat(server, request, acknowledged, |()| success())
 }
 
 /// BATCH_ACK_MESSAGE (200151).
-pub(crate) fn ack_batch(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
-    let size = command.body.len();
-    let read = move || if size == 0 { Ok(Default::default()) } else { decoded(&command) };
-    reply(receipts::ack_batch(&server.broker, connection.source.ip(), size, read), |()| success())
+pub(crate) fn ack_batch(server: &Arc<Server>, request: ClientRequest) -> Handled {
+    let body = request.command.body.clone();
+    let size = body.len();
+    let read = move || if size == 0 { Ok(Default::default()) } else { from_request(&body).map_err(unreadable) };
+    let acknowledged = receipts::ack_batch(&server.broker, request.connection.source.ip(), size, read);
+    answer_or_repeat(server, request, acknowledged, |()| success())
 }
 
 /// CHANGE_MESSAGE_INVISIBLETIME (200053).
-pub(crate) fn change_invisible_time(broker: &Arc<Broker>, command: &Frame) -> Handled {
-    let changed = receipts::change_invisible_time(broker, header(command)?, lite_topic(command));
-    reply(changed, |it| success().with_header(&it))
+pub(crate) fn change_invisible_time(server: &Arc<Server>, request: ClientRequest) -> Handled {
+    let changed =
+        receipts::change_invisible_time(&server.broker, header(&request.command)?, lite_topic(&request.command));
+    answer_or_repeat(server, request, changed, |handle| success().with_header(&handle))
 }
 
 /// BATON_RENEW_MESSAGE (31040).
-pub(crate) fn renew(broker: &Arc<Broker>, command: &Frame) -> Handled {
-    reply(receipts::renew(broker, header(command)?, lite_topic(command)), |()| success())
+pub(crate) fn renew(server: &Arc<Server>, request: ClientRequest) -> Handled {
+    let renewed = receipts::renew(&server.broker, header(&request.command)?, lite_topic(&request.command));
+    answer_or_repeat(server, request, renewed, |()| success())
 }
 
 /// BATON_DEAD_LETTER (31041).
-pub(crate) fn dead_letter(broker: &Arc<Broker>, command: &Frame) -> Handled {
-    reply(receipts::dead_letter(broker, header(command)?, lite_topic(command)), |()| success())
+pub(crate) fn dead_letter(server: &Arc<Server>, request: ClientRequest) -> Handled {
+    let copied = receipts::dead_letter(&server.broker, header(&request.command)?, lite_topic(&request.command));
+    answer_or_repeat(server, request, copied, |()| success())
 }
 
 fn lite_topic(command: &Frame) -> Option<String> {
@@ -218,11 +229,13 @@ pub(crate) fn query_offset(server: &Arc<Server>, connection: &Arc<Connection>, c
 }
 
 /// UPDATE_CONSUMER_OFFSET (15).
-pub(crate) fn update_offset(broker: &Arc<Broker>, command: &Frame) -> Handled {
+pub(crate) fn update_offset(server: &Arc<Server>, request: ClientRequest) -> Handled {
+    let command = &request.command;
     let by = match command.ext.contains_key(FROM_PULL) {
         true => CommittedBy::Pull,
         false if command.is_one_way() => CommittedBy::OneWayRequest,
         false => CommittedBy::Request,
     };
-    reply(offsets::update(broker, &header(command)?, by), |()| success())
+    let committed = offsets::update(&server.broker, &header(command)?, by);
+    answer_or_repeat(server, request, committed, |()| success())
 }

@@ -6,7 +6,9 @@
 use super::{Handled, answered, header, later, refusal, success, with_send_fields};
 use crate::forward::{self, ClientRequest, OrderGuard};
 use crate::peers::alias;
+use crate::router::refuse_or_repeat;
 use crate::server::Server;
+use futures_util::future::OptionFuture;
 use messaging::Broker;
 use messaging::error::OperationError;
 use messaging::operation::{self, Outcome};
@@ -15,7 +17,7 @@ use messaging::produce::send::{self, Durability, SendRequest, Sent};
 use messaging::produce::{recall, send_back};
 use node::remoting::{Connection, Reply};
 use proto::code::{request, response};
-use proto::header::{ConsumerSendMsgBackRequest, RecallMessageResponse, SendMessageRequest};
+use proto::header::{ConsumerSendMsgBackRequest, RecallMessageResponse, SendMessageRequest, SendMessageResponse};
 use proto::remoting::Frame;
 use std::sync::Arc;
 
@@ -60,32 +62,51 @@ fn start(server: &Server, connection: &Connection, request: &ClientRequest) -> O
 }
 
 fn acknowledge(server: &Arc<Server>, mut request: ClientRequest, sent: Result<Sent, OperationError>) -> Reply {
-    let mut sent = match sent {
-        Ok(sent) => sent,
+    let sent = match sent {
+        Ok(sent) if sent.is_awaited() => sent,
+        Ok(sent) => return Reply::Now(accepted(&server.broker, sent.response)),
         Err(error) => return forward::not_appended(server, request, error),
     };
-    let unacked = request.appended();
-    let answer = with_send_fields(&server.broker, success().with_header(&sent.response));
-    let Some(durability) = sent.durability() else { return Reply::Now(answer) };
-    let (server, position) = (server.clone(), sent.position);
-    Reply::Later(Box::pin(async move {
-        match durability.await.map(code_of) {
-            Ok(Some(code)) => Frame { code, ..answer },
-            Ok(None) => Box::pin(forward::deposed(&server, request, unacked, answer, position)).await,
-            Err(error) => with_send_fields(&server.broker, refusal(error)),
-        }
-    }))
+    request.await_confirmation();
+    let answer = |broker: &Broker, outcome: Result<_, Frame>| match outcome {
+        Ok(response) => accepted(broker, response),
+        Err(answer) => answer,
+    };
+    Reply::Later(Box::pin(when_durable(server.clone(), sent, || Ok(request), answer)))
 }
 
-/// The code of a send's answer. `None` if only the next master's log can tell.
-pub(crate) fn code_of(durability: Durability) -> Option<i32> {
-    match durability {
-        Durability::Confirmed => Some(response::SUCCESS),
-        Durability::FlushTimeout => Some(response::FLUSH_DISK_TIMEOUT),
-        Durability::CopyTimeout => Some(response::FLUSH_SLAVE_TIMEOUT),
-        Durability::NoSlave => Some(response::SLAVE_NOT_AVAILABLE),
-        Durability::Deposed => None,
+/// Waits for disk and replicas, for both front ends. `answer` gets the send's own result if they confirm it, and else a
+/// frame that says what has become of it. `request` is called only if the send may have to go to the next master.
+pub(crate) fn when_durable<T>(
+    server: Arc<Server>,
+    mut sent: Sent,
+    request: impl FnOnce() -> Result<ClientRequest, Frame>,
+    answer: impl FnOnce(&Broker, Result<SendMessageResponse, Frame>) -> T,
+) -> impl Future<Output = T> {
+    let durability = OptionFuture::from(sent.durability());
+    async move {
+        let broker = &server.broker;
+        let with_code = |code, response| Frame { code, ..accepted(broker, response) };
+        let frame = match durability.await.unwrap_or(Ok(Durability::Confirmed)) {
+            Ok(Durability::Confirmed) => return answer(broker, Ok(sent.response)),
+            Ok(Durability::FlushTimeout) => with_code(response::FLUSH_DISK_TIMEOUT, sent.response),
+            Ok(Durability::CopyTimeout) => with_code(response::FLUSH_SLAVE_TIMEOUT, sent.response),
+            Ok(Durability::NoSlave) => with_code(response::SLAVE_NOT_AVAILABLE, sent.response),
+            Ok(Durability::Deposed) => match request() {
+                Ok(request) => {
+                    let if_kept = accepted(broker, sent.response);
+                    Box::pin(forward::deposed(&server, request, if_kept, sent.position)).await
+                }
+                Err(refused) => refused,
+            },
+            Err(error) => with_send_fields(broker, refusal(error)),
+        };
+        answer(broker, Err(frame))
     }
+}
+
+fn accepted(broker: &Broker, response: SendMessageResponse) -> Frame {
+    with_send_fields(broker, success().with_header(&response))
 }
 
 /// CONSUMER_SEND_MSG_BACK (36).
@@ -96,22 +117,24 @@ pub(crate) fn send_back(broker: &Arc<Broker>, command: &Frame) -> Handled {
 }
 
 /// RECALL_MESSAGE (370).
-pub(crate) fn recall(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
-    let (server, request) = (server.clone(), ClientRequest::new(server, connection, command, None)?);
+pub(crate) fn recall(server: &Arc<Server>, request: ClientRequest) -> Handled {
+    let server = server.clone();
     later(async move {
-        let recalled = recall::recall(&server.broker, &header(&request.command)?, request.born_host()).await;
-        let encode =
-            |msg_id| with_send_fields(&server.broker, success().with_header(&RecallMessageResponse { msg_id }));
-        Ok(forward::answer_or_forward(&server, request, recalled.map(encode)).await)
+        Ok(match recall::recall(&server.broker, &header(&request.command)?, request.born_host()).await {
+            Ok(msg_id) => with_send_fields(&server.broker, success().with_header(&RecallMessageResponse { msg_id })),
+            Err(error) => answered(refuse_or_repeat(&server, request, error)).await,
+        })
     })
 }
 
 /// END_TRANSACTION (37).
-pub(crate) fn end(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
-    let (server, request) = (server.clone(), ClientRequest::new(server, connection, command, None)?);
+pub(crate) fn end(server: &Arc<Server>, request: ClientRequest) -> Handled {
+    let server = server.clone();
     later(async move {
-        let ended = end_transaction(&server.broker, &header(&request.command)?).await;
-        Ok(forward::answer_or_forward(&server, request, ended.map(|()| success())).await)
+        Ok(match end_transaction(&server.broker, &header(&request.command)?).await {
+            Ok(()) => success(),
+            Err(error) => answered(refuse_or_repeat(&server, request, error)).await,
+        })
     })
 }
 

@@ -137,7 +137,10 @@ fn when_loaded<T: Send + 'static>(
 
 async fn loaded(broker: &Broker) -> Result<Arc<Pops>, OperationError> {
     let why = "this replica does not know yet what is in flight";
-    broker.wait_for_pops().await.ok_or_else(|| OperationError::Unavailable(why.into()))
+    let mastership = broker.as_master()?;
+    broker.wait_for_pops().await.ok_or_else(|| {
+        if broker.lasts(&mastership) { OperationError::Unavailable(why.into()) } else { broker.not_master() }
+    })
 }
 
 fn ack_one(

@@ -301,6 +301,11 @@ fn not_stored(error: PutError) -> OperationError {
 }
 
 impl Sent {
+    /// Whether the producer waits for disk and replicas.
+    pub fn is_awaited(&self) -> bool {
+        self.permit.is_some()
+    }
+
     /// Waits for disk and replicas. Call it once, right after the append. `None` if the producer does not wait.
     pub fn durability(&mut self) -> Option<impl Future<Output = Result<Durability, OperationError>> + use<>> {
         let (end, is_retry, announcement) = (self.position.1.end, self.is_retry, self.announcement.take()?);

@@ -33,7 +33,7 @@ pub(crate) async fn when_released(broker: &Broker) -> Result<Arc<Mastership>, Op
         released.await;
     }
     broker.check_master()?;
-    broker.mastership().ok_or_else(|| broker.not_master())
+    broker.as_master()
 }
 
 /// Waits until the slaves have all progress, for [`LONGEST_WAIT`] at most. Call this while appends are held.
