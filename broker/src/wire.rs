@@ -1,6 +1,7 @@
 //! Translates between remoting frames and the operations of [`messaging`]. [`refusal`] has the code of each error.
 
 pub(crate) mod consume;
+pub(crate) mod headers;
 pub(crate) mod produce;
 
 use messaging::Broker;

@@ -4,14 +4,13 @@
 use super::status::{self, internal, successful};
 use crate::forward::ClientRequest;
 use crate::server::Server;
-use crate::wire::{self, consume::caller};
-use bytes::Bytes;
+use crate::wire::{self, consume::caller, headers};
 use messaging::consume::pop::{self, PollResult, Polled, lite};
 use messaging::consume::receipts;
 use messaging::error::OperationError;
-use messaging::produce::end_transaction::end_transaction;
+use messaging::produce::end_transaction::{TransactionEnd, end_transaction};
 use messaging::produce::recall::recall;
-use messaging::produce::send::{self, SendRequest};
+use messaging::produce::send::{self, Accepted, SendOrigin, SendRequest};
 use node::clock::monotonic_ms;
 use node::remoting::Connection;
 use proto::Millis;
@@ -64,8 +63,7 @@ fn header<H: PackedHeader>(answer: Frame) -> Result<H, Status> {
 }
 
 pub struct Append {
-    pub header: SendMessageRequest,
-    pub body: Bytes,
+    pub send: SendRequest,
     /// Set if a proxy takes the send to this set's next master itself.
     pub forward_header: Option<ForwardHeader>,
     /// See [`REPEAT_AGE`].
@@ -74,18 +72,16 @@ pub struct Append {
 
 impl Operation for Append {
     /// `None` if the mastership of the forward header is over.
-    type Output = Option<SendMessageResponse>;
+    type Output = Option<Accepted>;
     const CODE: i32 = request::SEND_MESSAGE_V2;
 
     async fn execute(&self, Here { server, connection }: Here<'_>) -> Result<Self::Output, Failure> {
-        let (broker, header, body) = (&server.broker, self.header.clone(), self.body.clone());
         let read_at = monotonic_ms();
-        send::admit(broker, body.len())?;
-        // The calls of a connection have no order, so each may wait.
-        let (born_host, from) = (connection.peer, connection.source.ip());
+        send::admit(&server.broker, self.send.body.len())?;
         let epoch = self.forward_header.map(|forwarded| forwarded.epoch);
-        let request = SendRequest { header, body, born_host, from, epoch, may_wait: true };
-        let sent = send::send(broker, request)?.wait().await?;
+        // The calls of a connection have no order, so each may wait.
+        let origin = SendOrigin { born_host: connection.peer, from: connection.source.ip(), epoch, may_wait: true };
+        let sent = send::send(&server.broker, self.send.clone(), origin)?.wait().await?;
         let as_request = || {
             let mut request = ClientRequest::new(server, connection, self.encode(), None)?;
             request.read_at = read_at;
@@ -101,18 +97,23 @@ impl Operation for Append {
     }
 
     fn encode(&self) -> Frame {
-        let code = if self.header.batch == Some(true) { request::SEND_BATCH_MESSAGE } else { Self::CODE };
-        let mut frame = Frame::request(code).with_header(&self.header).with_body(self.body.clone());
+        let code = if self.send.is_batch { request::SEND_BATCH_MESSAGE } else { Self::CODE };
+        let mut frame =
+            Frame::request(code).with_header(&headers::of_plain_send(&self.send)).with_body(self.send.body.clone());
         self.forward_header.iter().for_each(|forwarded| forwarded.write(&mut frame.ext));
         self.repeat_age.iter().fold(frame, |frame, age| frame.with_ext(REPEAT_AGE, age))
     }
 
     fn decode(answer: Frame) -> Result<Self::Output, Status> {
-        if ForwardOutcome::read(&answer).is_some() { Ok(None) } else { header(answer).map(Some) }
+        if ForwardOutcome::read(&answer).is_some() {
+            Ok(None)
+        } else {
+            header(answer).map(headers::read_accepted).map(Some)
+        }
     }
 }
 
-impl Operation for EndTransactionRequest {
+impl Operation for TransactionEnd {
     type Output = ();
     const CODE: i32 = request::END_TRANSACTION;
 
@@ -121,7 +122,7 @@ impl Operation for EndTransactionRequest {
     }
 
     fn encode(&self) -> Frame {
-        Frame::request(Self::CODE).with_header(self)
+        Frame::request(Self::CODE).with_header(&headers::of_end(self.clone()))
     }
 
     fn decode(answer: Frame) -> Result<(), Status> {
@@ -135,7 +136,7 @@ impl Operation for RecallMessageRequest {
     const CODE: i32 = request::RECALL_MESSAGE;
 
     async fn execute(&self, here: Here<'_>) -> Result<String, Failure> {
-        Ok(recall(&here.server.broker, self, here.connection.peer).await?)
+        Ok(recall(&here.server.broker, &self.topic, &self.recall_handle, here.connection.peer).await?)
     }
 
     fn encode(&self) -> Frame {

@@ -10,6 +10,8 @@ use crate::peers::topology::BrokerSet;
 use auth::Check;
 use messaging::Broker;
 use messaging::produce::deduplication;
+use messaging::produce::end_transaction::{CommitOrRollback, TransactionEnd};
+use messaging::produce::send::{Accepted, SendRequest};
 use node::clock::wall_ms;
 use proto::Millis;
 use proto::batch::{self, BatchMessage};
@@ -18,7 +20,7 @@ use proto::forward::{BY_OUTSIDER, ForwardHeader};
 use proto::grpc::TransactionId;
 use proto::grpc::incoming::{Bounds, Incoming};
 use proto::grpc::v2::{self, Code, MessageType, SendResultEntry, Status, TransactionResolution};
-use proto::header::{EndTransactionRequest, RecallMessageRequest, SendMessageRequest, SendMessageResponse};
+use proto::header::RecallMessageRequest;
 use proto::message::{parse_offset_message_id, sys_flag};
 use proto::timer::RecallHandle;
 use std::sync::atomic::Ordering;
@@ -98,13 +100,14 @@ async fn append<'a>(
     sets: &'a [BrokerSet],
     messages: &[Incoming],
     relayed: Relayed,
-) -> Result<(&'a str, SendMessageResponse), Status> {
+) -> Result<(&'a str, Accepted), Status> {
     let first = &messages[0];
     let places = match &first.sharding_key {
         Some(key) => Vec::from_iter(placement::of_group(sets, key)),
         None => places_without_group(session, topic, sets, &first.id, relayed),
     };
-    let mut operation = Append { repeat_age: relayed.repeat_age, ..operation(topic, messages)? };
+    let mut operation =
+        Append { send: as_one_send(topic, messages)?, forward_header: None, repeat_age: relayed.repeat_age };
     let mut first_refusal = None;
     for Place { set, queue_id } in places {
         let target = Target { set, topic };
@@ -112,7 +115,7 @@ async fn append<'a>(
             session.publishes(topic);
             session.reaches(target);
         }
-        operation.header.queue_id = queue_id;
+        operation.send.queue_id = queue_id;
         let own_epoch = relayed.epoch.filter(|_| set == session.cluster.own_set());
         operation.forward_header =
             own_epoch.map(|epoch| ForwardHeader { by: BY_OUTSIDER, born_host: session.connection.peer, epoch });
@@ -179,33 +182,31 @@ fn places_without_group<'a>(
     placement::in_turn(sets, id, chosen, |set| cluster.is_in_trouble(set) && !may_have_copy(set))
 }
 
-fn operation(topic: &str, messages: &[Incoming]) -> Result<Append, Status> {
+fn as_one_send(topic: &str, messages: &[Incoming]) -> Result<SendRequest, Status> {
     let first = &messages[0];
     let is_prepared = first.kind == MessageType::Transaction;
     let (properties, body) = match messages {
-        [only] => (Some(only.properties.clone()), only.body.clone()),
+        [only] => (only.properties.clone(), only.body.clone()),
         _ => {
             let inner =
                 |it: &Incoming| BatchMessage { flag: 0, body: it.body.clone(), properties: it.properties.clone() };
-            (None, batch::encode(&messages.iter().map(inner).collect::<Vec<_>>()).map_err(internal)?.into())
+            (String::new(), batch::encode(&messages.iter().map(inner).collect::<Vec<_>>()).map_err(internal)?.into())
         }
     };
-    let header = SendMessageRequest {
-        producer_group: topic.to_owned(),
+    Ok(SendRequest {
         topic: topic.to_owned(),
-        // As its own template, a topic that was just deleted is not created again.
-        default_topic: topic.to_owned(),
         sys_flag: if is_prepared { sys_flag::TRANSACTION_PREPARED } else { 0 },
         born_timestamp: first.born_timestamp.unwrap_or_else(wall_ms),
         properties,
-        batch: Some(messages.len() > 1),
+        body,
+        is_batch: messages.len() > 1,
         ..Default::default()
-    };
-    Ok(Append { header, body, forward_header: None, repeat_age: None })
+    })
 }
 
-fn entry(set: &str, appended: &SendMessageResponse, (message, index): (&Incoming, i64)) -> SendResultEntry {
-    let half = (message.kind == MessageType::Transaction).then(|| parse_offset_message_id(&appended.msg_id)).flatten();
+fn entry(set: &str, appended: &Accepted, (message, index): (&Incoming, i64)) -> SendResultEntry {
+    let half =
+        (message.kind == MessageType::Transaction).then(|| parse_offset_message_id(&appended.offset_ids)).flatten();
     let (offset, is_check) = (appended.queue_offset + index, false);
     let id =
         half.map(|(_, position)| TransactionId { half_offset: offset, position, is_check, broker_set: set.into() });
@@ -226,17 +227,17 @@ pub async fn end_transaction(arrival: Arrival, request: v2::EndTransactionReques
     // The master compares the message's id. After a failover another transaction may be at the same place.
     let id =
         TransactionId::parse(&request.transaction_id).filter(|_| !request.message_id.is_empty()).ok_or_else(invalid)?;
-    let end = EndTransactionRequest {
+    let end = TransactionEnd {
         topic: Some(topic.to_owned()),
         producer_group: topic.to_owned(),
-        tran_state_table_offset: id.half_offset,
-        commit_log_offset: id.position,
-        commit_or_rollback: match request.resolution() {
-            TransactionResolution::Commit => sys_flag::TRANSACTION_COMMIT,
-            TransactionResolution::Rollback => sys_flag::TRANSACTION_ROLLBACK,
-            TransactionResolution::Unspecified => 0,
+        half_offset: id.half_offset,
+        position: id.position,
+        decision: match request.resolution() {
+            TransactionResolution::Commit => Some(CommitOrRollback::Commit),
+            TransactionResolution::Rollback => Some(CommitOrRollback::Rollback),
+            TransactionResolution::Unspecified => None,
         },
-        from_transaction_check: Some(id.is_check),
+        answers_check: id.is_check,
         msg_id: request.message_id.clone(),
         transaction_id: Some(request.message_id),
     };

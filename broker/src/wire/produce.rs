@@ -3,7 +3,7 @@
 //! What this replica cannot append goes to [`forward`]. So does a send that has to wait before its append, because
 //! later sends of its connection wait there too.
 
-use super::{Handled, answered, header, later, refusal, success, with_send_fields};
+use super::{Handled, answered, header, headers, later, refusal, success, with_send_fields};
 use crate::forward::{self, ClientRequest, OrderGuard};
 use crate::peers::alias;
 use crate::router::refuse_or_repeat;
@@ -12,12 +12,12 @@ use futures_util::future::OptionFuture;
 use messaging::Broker;
 use messaging::error::OperationError;
 use messaging::operation::{self, Outcome};
-use messaging::produce::end_transaction::{end_transaction, resume_check};
-use messaging::produce::send::{self, Durability, SendRequest, Sent};
+use messaging::produce::end_transaction::end_transaction;
+use messaging::produce::send::{self, Accepted, Durability, SendOrigin, Sent};
 use messaging::produce::{recall, send_back};
 use node::remoting::{Connection, Reply};
 use proto::code::{request, response};
-use proto::header::{ConsumerSendMsgBackRequest, RecallMessageResponse, SendMessageRequest, SendMessageResponse};
+use proto::header::*;
 use proto::remoting::Frame;
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ pub(crate) fn send(
         Ok(request) => request,
         Err(refused) => return Reply::Now(with_send_fields(&server.broker, refused)),
     };
-    match start(server, connection, &request) {
+    match start(server, &request) {
         Ok(operation::Eventual::Ready(sent)) => acknowledge(server, request, Ok(sent)),
         Ok(operation::Eventual::Pending(sent)) => {
             let server = server.clone();
@@ -45,7 +45,7 @@ pub(crate) fn send(
     }
 }
 
-fn start(server: &Server, connection: &Connection, request: &ClientRequest) -> Outcome<Sent> {
+fn start(server: &Server, request: &ClientRequest) -> Outcome<Sent> {
     let command = &request.command;
     send::admit(&server.broker, command.body.len())?;
     let header = if command.code == request::SEND_MESSAGE {
@@ -56,9 +56,13 @@ fn start(server: &Server, connection: &Connection, request: &ClientRequest) -> O
     let mut header = header.map_err(|error| OperationError::Failed(error.to_string()))?;
     header.max_reconsume_times.take_if(|_| command.version < V3_4_9);
     alias::resolve(server, &mut header);
-    let (body, born_host, from) = (command.body.clone(), request.born_host(), connection.source.ip());
-    let (epoch, may_wait) = (request.forward_header.map(|it| it.epoch), request.has_order_guard());
-    send::send(&server.broker, SendRequest { header, body, born_host, from, epoch, may_wait })
+    let origin = SendOrigin {
+        born_host: request.born_host(),
+        from: request.connection.source.ip(),
+        epoch: request.forward_header.map(|forwarded| forwarded.epoch),
+        may_wait: request.has_order_guard(),
+    };
+    send::send(&server.broker, headers::read_send(header, command.body.clone()), origin)
 }
 
 fn acknowledge(server: &Arc<Server>, mut request: ClientRequest, sent: Result<Sent, OperationError>) -> Reply {
@@ -81,7 +85,7 @@ pub(crate) fn when_durable<T>(
     server: Arc<Server>,
     mut sent: Sent,
     request: impl FnOnce() -> Result<ClientRequest, Frame>,
-    answer: impl FnOnce(&Broker, Result<SendMessageResponse, Frame>) -> T,
+    answer: impl FnOnce(&Broker, Result<Accepted, Frame>) -> T,
 ) -> impl Future<Output = T> {
     let durability = OptionFuture::from(sent.durability());
     async move {
@@ -105,14 +109,18 @@ pub(crate) fn when_durable<T>(
     }
 }
 
-fn accepted(broker: &Broker, response: SendMessageResponse) -> Frame {
-    with_send_fields(broker, success().with_header(&response))
+fn accepted(broker: &Broker, response: Accepted) -> Frame {
+    with_send_fields(broker, success().with_header(&headers::of_accepted(response)))
 }
 
 /// CONSUMER_SEND_MSG_BACK (36).
 pub(crate) fn send_back(broker: &Arc<Broker>, command: &Frame) -> Handled {
-    let (broker, mut request) = (broker.clone(), header::<ConsumerSendMsgBackRequest>(command)?);
-    request.max_reconsume_times.take_if(|_| command.version < V3_4_9);
+    let ConsumerSendMsgBackRequest { offset, group, delay_level, unit_mode, max_reconsume_times, .. } =
+        header(command)?;
+    let max_attempts = max_reconsume_times.filter(|_| command.version >= V3_4_9);
+    let request =
+        send_back::FailedMessage { offset, group, delay_level, max_attempts, is_unit: unit_mode == Some(true) };
+    let broker = broker.clone();
     later(async move { send_back::send_back(&broker, &request).await.map(|()| success()).map_err(refusal) })
 }
 
@@ -120,7 +128,8 @@ pub(crate) fn send_back(broker: &Arc<Broker>, command: &Frame) -> Handled {
 pub(crate) fn recall(server: &Arc<Server>, request: ClientRequest) -> Handled {
     let server = server.clone();
     later(async move {
-        Ok(match recall::recall(&server.broker, &header(&request.command)?, request.born_host()).await {
+        let RecallMessageRequest { topic, recall_handle, .. } = header(&request.command)?;
+        Ok(match recall::recall(&server.broker, &topic, &recall_handle, request.born_host()).await {
             Ok(msg_id) => with_send_fields(&server.broker, success().with_header(&RecallMessageResponse { msg_id })),
             Err(error) => answered(refuse_or_repeat(&server, request, error)).await,
         })
@@ -131,7 +140,7 @@ pub(crate) fn recall(server: &Arc<Server>, request: ClientRequest) -> Handled {
 pub(crate) fn end(server: &Arc<Server>, request: ClientRequest) -> Handled {
     let server = server.clone();
     later(async move {
-        Ok(match end_transaction(&server.broker, &header(&request.command)?).await {
+        Ok(match end_transaction(&server.broker, &headers::read_end(&request.command)?).await {
             Ok(()) => success(),
             Err(error) => answered(refuse_or_repeat(&server, request, error)).await,
         })
@@ -140,6 +149,8 @@ pub(crate) fn end(server: &Arc<Server>, request: ClientRequest) -> Handled {
 
 /// RESUME_CHECK_HALF_MESSAGE (323).
 pub(crate) fn resume(broker: &Arc<Broker>, command: &Frame) -> Handled {
-    let (broker, request) = (broker.clone(), header(command)?);
-    later(async move { resume_check(&broker, &request).await.map(|()| success()).map_err(refusal) })
+    let id = header::<ResumeCheckHalfMessageRequest>(command)?.msg_id.unwrap_or_default();
+    let master = broker.own_mastership().ok_or_else(|| refusal(broker.not_master()))?;
+    let broker = broker.clone();
+    later(async move { master.resume_check(&broker, &id).await.map(|()| success()).map_err(refusal) })
 }

@@ -61,7 +61,7 @@
   test: remoting::tests::traffic::a_send_that_names_another_broker_set_is_stored_but_creates_no_topic
   edits:
     - file: broker/messaging/src/produce/send.rs
-      sound: 'header.broker_name.as_deref().unwrap_or_default()'
+      sound: '&self.request.broker_set'
       faulty: '""'
 
 - name: AbsenceOutlivesItsMaster

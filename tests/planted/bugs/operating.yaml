@@ -271,7 +271,7 @@
   what: a consumer with an old route takes offsets of another set, and skips messages
   test: remoting::tests::consumers::a_pull_for_another_broker_set_gets_no_messages_of_this_one
   edits:
-    - file: broker/src/remoting.rs
+    - file: broker/src/router.rs
       sound: row.has_offsets
       faulty: 'false'
 
@@ -313,7 +313,7 @@
   test: fixed_roles::a_retry_that_no_slave_confirms_fails
   edits:
     - file: broker/messaging/src/produce/send.rs
-      sound: 'self.request.header.topic.starts_with(topic::RETRY_PREFIX)'
+      sound: 'self.request.topic.starts_with(topic::RETRY_PREFIX)'
       faulty: 'false'
 
 - name: StaleSlaveStopsWaitingForItsMaster

@@ -30,16 +30,16 @@
   test: remoting::tests::transactions::a_prepared_message_that_the_disk_has_changed_is_not_committed_as_it_is
   edits:
     - file: broker/messaging/src/produce/end_transaction.rs
-      after: async fn end_transaction(
-      sound: broker.store.intact_record_at(request.commit_log_offset)
-      faulty: broker.store.record_at(request.commit_log_offset)
+      after: impl Mastership
+      sound: broker.store.intact_record_at(request.position)
+      faulty: broker.store.record_at(request.position)
 
 - name: ForgedHalfMessageEndsAnother
   what: what looks like a half message inside a body ends a transaction
   test: remoting::tests::transactions::what_looks_like_a_half_message_in_a_body_ends_nothing
   edits:
     - file: broker/messaging/src/produce/end_transaction.rs
-      sound: '!open.is_at(half_offset, request.commit_log_offset)'
+      sound: '!open.is_at(half_offset, request.position)'
       faulty: 'false'
 
 - name: MovedTimerOutlivesRecall
@@ -104,7 +104,7 @@
   test: remoting::tests::pop::a_pop_for_another_broker_set_takes_nothing
   edits:
     - file: broker/src/wire/consume.rs
-      sound: command.ext.get(BROKER_SET).unwrap_or("")
+      sound: frame.ext.get(BROKER_SET).unwrap_or("")
       faulty: '""'
 
 - name: CommitEndsReset

@@ -6,6 +6,7 @@
 use crate::append::{InternalAppend, InternalAppendError};
 use crate::broker::Broker;
 use crate::error::OperationError;
+use crate::mastership::Mastership;
 use crate::settings::deletions::is_orphan;
 use crate::waiting::delay;
 use crate::waiting::hand_over::when_released;
@@ -14,10 +15,9 @@ use crate::waiting::transactions::{self, Claim, committed, given_up_at, op_entry
 use ha::Ack;
 use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
-use proto::header::{EndTransactionRequest, ResumeCheckHalfMessageRequest};
-use proto::message::{Message, Record, parse_offset_message_id, sys_flag};
-use proto::properties;
+use proto::message::{Message, Record, parse_offset_message_id};
 use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC};
+use proto::{Offset, properties};
 use std::time::Duration;
 use store::{LogSlice, StoreError};
 
@@ -26,57 +26,105 @@ const LONGEST_DISPATCH: Duration = Duration::from_secs(1);
 
 static FORGOTTEN: LogLimiter = LogLimiter::new();
 
+/// What a producer says about a transaction.
+#[derive(Clone)]
+pub struct TransactionEnd {
+    pub topic: Option<String>,
+    pub producer_group: String,
+    /// Where the half queue has the prepared message.
+    pub half_offset: i64,
+    /// Where the log has it.
+    pub position: Offset,
+    /// `None` if the producer does not know yet. It will be asked.
+    pub decision: Option<CommitOrRollback>,
+    pub answers_check: bool,
+    pub msg_id: String,
+    pub transaction_id: Option<String>,
+}
+
 /// How a producer ends a transaction.
 #[derive(Clone, Copy)]
-enum CommitOrRollback {
+pub enum CommitOrRollback {
     Commit,
     Rollback,
 }
 
 /// Commits a prepared message, or rolls it back, also if it was given up. A transaction that has ended stays as it is.
 /// So after [`OperationError::NotMaster`] the next master can repeat this.
-pub async fn end_transaction(broker: &Broker, request: &EndTransactionRequest) -> Result<(), OperationError> {
-    if request.from_transaction_check == Some(true)
+pub async fn end_transaction(broker: &Broker, request: &TransactionEnd) -> Result<(), OperationError> {
+    if request.answers_check
         && let Some(mastership) = broker.mastership()
     {
-        mastership.transactions.end_check(&request.producer_group, request.tran_state_table_offset);
+        mastership.transactions.end_check(&request.producer_group, request.half_offset);
     }
-    let end = match request.commit_or_rollback {
-        sys_flag::TRANSACTION_COMMIT => CommitOrRollback::Commit,
-        sys_flag::TRANSACTION_ROLLBACK => CommitOrRollback::Rollback,
-        // The producer does not know yet, and will be asked.
-        0 => return Ok(()),
-        other => {
-            let remark = format!("commitOrRollback={other}: want 8 (commit), 12 (roll back) or 0 (unknown)");
-            return Err(OperationError::Failed(remark));
+    let Some(end) = request.decision else { return Ok(()) };
+    when_released(broker).await?.end_transaction(broker, request, end).await
+}
+
+impl Mastership {
+    async fn end_transaction(
+        &self,
+        broker: &Broker,
+        request: &TransactionEnd,
+        end: CommitOrRollback,
+    ) -> Result<(), OperationError> {
+        let open = &self.transactions;
+        with_half(broker, broker.store.record_at(request.position), request, |_| Ok(()))?;
+        let half_offset = request.half_offset;
+        // The queue has a message moments after its producer's answer. Most producers need not wait for that.
+        if !open.is_at(half_offset, request.position) {
+            check_queue(broker, request).await?;
         }
-    };
-    let mastership = when_released(broker).await?;
-    let open = &mastership.transactions;
-    with_half(broker, broker.store.record_at(request.commit_log_offset), request, |_| Ok(()))?;
-    let half_offset = request.tran_state_table_offset;
-    // The queue has a message moments after its producer's answer. Most producers need not wait for that.
-    if !open.is_at(half_offset, request.commit_log_offset) {
-        check_queue(broker, request).await?;
+        let (half_offsets, checks) = match open.claim_end(half_offset).await {
+            Some(Claim::Granted { half_offsets, checks }) => (half_offsets, checks),
+            Some(Claim::Ended) => {
+                // The request that has ended it may still wait for the slaves.
+                require_confirmed(broker, broker.log_confirmed().await)?;
+                return ended_before(broker, open, request, end);
+            }
+            Some(Claim::Moving) | None => return Err(unknown(broker)),
+        };
+        // A damaged body would get a new, valid checksum. The producer is asked once the message is repaired.
+        let intact = broker.store.intact_record_at(request.position);
+        let put = with_half(broker, intact, request, |half| append(broker, half, end, &half_offsets, checks))
+            .inspect_err(|why| match why {
+                OperationError::Unavailable(_) => open.release_to_ask_again(half_offset),
+                _ => open.release(half_offset),
+            })?;
+        require_confirmed(broker, broker.confirmed(put).await)
     }
-    let (half_offsets, checks) = match open.claim_end(half_offset).await {
-        Some(Claim::Granted { half_offsets, checks }) => (half_offsets, checks),
-        Some(Claim::Ended) => {
-            // The request that has ended it may still wait for the slaves.
-            require_confirmed(broker, broker.log_confirmed().await)?;
-            return ended_before(broker, open, request, end);
+
+    /// Prepares a message again that was given up. Its producers are asked as often as before.
+    pub async fn resume_check(&self, broker: &Broker, id: &str) -> Result<(), OperationError> {
+        let open = &self.transactions;
+        let failed =
+            |why: String| OperationError::Failed(format!("Put message back to {TRANS_HALF_TOPIC} failed: {why}"));
+        let missing = || failed(format!("`{id}` is no message of {TRANS_CHECK_MAX_TIME_TOPIC}"));
+        let (_, at) = parse_offset_message_id(id).ok_or_else(missing)?;
+        let (half, half_offset) = {
+            let record = broker.record_to_copy(at)?;
+            let record = record.as_deref().and_then(|it| Record::decode(it).ok());
+            let record = record.filter(|it| it.topic == TRANS_CHECK_MAX_TIME_TOPIC).ok_or_else(missing)?;
+            // A damaged body would get a new, valid checksum.
+            broker.store.intact_record_at(at).map_err(|error| failed(error.to_string()))?.ok_or_else(missing)?;
+            if is_orphan(broker, &record).map_err(|error| failed(error.to_string()))? {
+                return Err(failed("its topic was deleted since".into()));
+            }
+            (resumed(&record), given_up_at(&record))
+        };
+        let replaced = claim_replaced(open, half_offset).await.map_err(|why| failed(why.into()))?;
+        let op = (!replaced.is_empty()).then(|| op_entry(broker, &replaced));
+        let appends: Vec<Message> = [half].into_iter().chain(op).collect();
+        let put = broker.put_together(&appends).map_err(|error| {
+            replaced.last().into_iter().for_each(|it| open.release(*it));
+            failed(error.to_string())
+        })?;
+        match broker.confirmed(put).await {
+            Ack::Acknowledged | Ack::SlaveNotAvailable => Ok(()),
+            Ack::Timeout => Err(failed("the slaves do not have it yet".into())),
+            Ack::Deposed => Err(broker.not_master()),
         }
-        Some(Claim::Moving) | None => return Err(unknown(broker)),
-    };
-    // A damaged body would get a new, valid checksum. The producer is asked once the message is repaired.
-    let intact = broker.store.intact_record_at(request.commit_log_offset);
-    let put = with_half(broker, intact, request, |half| append(broker, half, end, &half_offsets, checks)).inspect_err(
-        |why| match why {
-            OperationError::Unavailable(_) => open.release_to_ask_again(half_offset),
-            _ => open.release(half_offset),
-        },
-    )?;
-    require_confirmed(broker, broker.confirmed(put).await)
+    }
 }
 
 fn require_confirmed(broker: &Broker, ack: Ack) -> Result<(), OperationError> {
@@ -94,10 +142,10 @@ fn require_confirmed(broker: &Broker, ack: Ack) -> Result<(), OperationError> {
 fn ended_before(
     broker: &Broker,
     open: &Transactions,
-    request: &EndTransactionRequest,
+    request: &TransactionEnd,
     end: CommitOrRollback,
 ) -> Result<(), OperationError> {
-    let (half_offset, position) = (request.tran_state_table_offset, request.commit_log_offset);
+    let (half_offset, position) = (request.half_offset, request.position);
     if matches!(end, CommitOrRollback::Rollback) {
         return Ok(());
     }
@@ -117,13 +165,13 @@ fn ended_before(
 
 /// Checks that the half queue has the message. The request may name a place inside another message, whose producer has
 /// written there what looks like a half message.
-async fn check_queue(broker: &Broker, request: &EndTransactionRequest) -> Result<(), OperationError> {
-    let at = request.commit_log_offset;
+async fn check_queue(broker: &Broker, request: &TransactionEnd) -> Result<(), OperationError> {
+    let at = request.position;
     // The queue has a message moments after the producer's answer, and on a new master when its queues are complete.
     if !broker.wait_dispatched(at + 1, LONGEST_DISPATCH).await {
         return Err(unknown(broker));
     }
-    let entries = broker.store.entries(TRANS_HALF_TOPIC, 0, request.tran_state_table_offset, 1)?;
+    let entries = broker.store.entries(TRANS_HALF_TOPIC, 0, request.half_offset, 1)?;
     if entries.first().is_some_and(|it| it.offset == at) {
         return Ok(());
     }
@@ -134,7 +182,7 @@ async fn check_queue(broker: &Broker, request: &EndTransactionRequest) -> Result
 fn with_half<T>(
     broker: &Broker,
     record: Result<Option<LogSlice>, StoreError>,
-    request: &EndTransactionRequest,
+    request: &TransactionEnd,
     then: impl FnOnce(&Record<'_>) -> Result<T, OperationError>,
 ) -> Result<T, OperationError> {
     let record = record?;
@@ -145,10 +193,10 @@ fn with_half<T>(
 fn find<'a>(
     broker: &Broker,
     record: Option<Record<'a>>,
-    request: &EndTransactionRequest,
+    request: &TransactionEnd,
 ) -> Result<Record<'a>, OperationError> {
     let wrong = |remark: String| OperationError::Failed(remark);
-    let at = request.commit_log_offset;
+    let at = request.position;
     let half = record
         .filter(|it| it.topic == TRANS_HALF_TOPIC)
         .ok_or_else(|| wrong(format!("Find prepared transaction message failed: there is none at {at}")))?;
@@ -162,15 +210,15 @@ fn find<'a>(
         let topic = &request.producer_group;
         return Err(OperationError::Forbidden(format!("the message at {at} is not one of topic {topic}")));
     }
-    if half.queue_offset != request.tran_state_table_offset {
-        let (given, real) = (request.tran_state_table_offset, half.queue_offset);
+    if half.queue_offset != request.half_offset {
+        let (given, real) = (request.half_offset, half.queue_offset);
         return Err(wrong(format!("The transaction state table offset wrong: {given}, not {real}")));
     }
     if names_another(request, &half) {
         let id = &request.msg_id;
         return Err(wrong(format!("Find prepared transaction message failed: the one at {at} is not {id}")));
     }
-    if request.from_transaction_check != Some(true) && transactions::is_late(broker, &half, wall_ms()) {
+    if !request.answers_check && transactions::is_late(broker, &half, wall_ms()) {
         let remark = "Message commit fail, because the immunity time is over: only the answer to a check counts";
         return Err(OperationError::IllegalOperation(remark.into()));
     }
@@ -179,10 +227,10 @@ fn find<'a>(
 
 /// Whether the request's ids belong to another message. A producer rolls back what an old master could not replicate.
 /// The new master may have prepared another message at the same place.
-fn names_another(request: &EndTransactionRequest, half: &Record<'_>) -> bool {
+fn names_another(request: &TransactionEnd, half: &Record<'_>) -> bool {
     let Some(key) = properties::get(half.properties, properties::UNIQ_KEY) else { return false };
     // An offset id names only the place.
-    let is_offset_id = parse_offset_message_id(&request.msg_id).is_some_and(|it| it.1 == request.commit_log_offset);
+    let is_offset_id = parse_offset_message_id(&request.msg_id).is_some_and(|it| it.1 == request.position);
     let ids = [Some(request.msg_id.as_str()).filter(|_| !is_offset_id), request.transaction_id.as_deref()];
     let ids: Vec<&str> = ids.into_iter().flatten().filter(|it| !it.is_empty()).collect();
     let own = [Some(key), properties::get(half.properties, properties::TRANSACTION_ID)];
@@ -231,39 +279,6 @@ fn unknown(broker: &Broker) -> OperationError {
     }
     let remark = "this new master still reads which transactions are open; the producer will be asked";
     OperationError::Unavailable(remark.into())
-}
-
-/// Prepares a message again that was given up. Its producers are asked as often as before.
-pub async fn resume_check(broker: &Broker, request: &ResumeCheckHalfMessageRequest) -> Result<(), OperationError> {
-    let mastership = broker.own_mastership().ok_or_else(|| broker.not_master())?;
-    let open = &mastership.transactions;
-    let failed = |why: String| OperationError::Failed(format!("Put message back to {TRANS_HALF_TOPIC} failed: {why}"));
-    let id = request.msg_id.as_deref().unwrap_or_default();
-    let missing = || failed(format!("`{id}` is no message of {TRANS_CHECK_MAX_TIME_TOPIC}"));
-    let (_, at) = parse_offset_message_id(id).ok_or_else(missing)?;
-    let (half, half_offset) = {
-        let record = broker.record_to_copy(at)?;
-        let record = record.as_deref().and_then(|it| Record::decode(it).ok());
-        let record = record.filter(|it| it.topic == TRANS_CHECK_MAX_TIME_TOPIC).ok_or_else(missing)?;
-        // A damaged body would get a new, valid checksum.
-        broker.store.intact_record_at(at).map_err(|error| failed(error.to_string()))?.ok_or_else(missing)?;
-        if is_orphan(broker, &record).map_err(|error| failed(error.to_string()))? {
-            return Err(failed("its topic was deleted since".into()));
-        }
-        (resumed(&record), given_up_at(&record))
-    };
-    let replaced = claim_replaced(open, half_offset).await.map_err(|why| failed(why.into()))?;
-    let op = (!replaced.is_empty()).then(|| op_entry(broker, &replaced));
-    let appends: Vec<Message> = [half].into_iter().chain(op).collect();
-    let put = broker.put_together(&appends).map_err(|error| {
-        replaced.last().into_iter().for_each(|it| open.release(*it));
-        failed(error.to_string())
-    })?;
-    match broker.confirmed(put).await {
-        Ack::Acknowledged | Ack::SlaveNotAvailable => Ok(()),
-        Ack::Timeout => Err(failed("the slaves do not have it yet".into())),
-        Ack::Deposed => Err(broker.not_master()),
-    }
 }
 
 /// Claims the transaction that a resumed one replaces, so that a late commit does not deliver the message, too. Returns

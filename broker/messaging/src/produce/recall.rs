@@ -9,7 +9,6 @@ use crate::waiting::hand_over::when_released;
 use crate::waiting::timers::{self, NotRecalled};
 use ha::Ack;
 use node::clock::wall_ms;
-use proto::header::RecallMessageRequest;
 use proto::timer::RecallHandle;
 use proto::topic::perm;
 use std::net::SocketAddr;
@@ -20,10 +19,11 @@ const SOON_MS: i64 = 60_000;
 /// Returns the id of the message. After [`OperationError::NotMaster`] the next master can repeat this.
 pub async fn recall(
     broker: &Broker,
-    request: &RecallMessageRequest,
+    topic: &str,
+    handle: &str,
     born_host: SocketAddr,
 ) -> Result<String, OperationError> {
-    let handle = check(broker, request)?;
+    let handle = check(broker, topic, handle)?;
     let mastership = when_released(broker).await?;
     let (now, key) = (wall_ms(), &timers::recalled_key(&handle.topic, &handle.unique_key));
     let latest = now.saturating_add(broker.live().longest_timer_s().saturating_mul(1000));
@@ -52,8 +52,8 @@ pub async fn recall(
 }
 
 /// Checks whether the message may be recalled.
-fn check(broker: &Broker, request: &RecallMessageRequest) -> Result<RecallHandle, OperationError> {
-    let (config, topic) = (broker.live(), &request.topic);
+fn check(broker: &Broker, topic: &str, handle: &str) -> Result<RecallHandle, OperationError> {
+    let config = broker.live();
     if !config.recall_message_enable {
         let remark = "recall failed, operation is forbidden: set `recallMessageEnable=true` on the brokers";
         return Err(OperationError::Forbidden(remark.into()));
@@ -66,9 +66,9 @@ fn check(broker: &Broker, request: &RecallMessageRequest) -> Result<RecallHandle
         return Err(topic_missing(topic));
     }
     let illegal = |remark: String| OperationError::IllegalOperation(format!("recall failed, {remark}"));
-    let handle = RecallHandle::decode(&request.recall_handle)
+    let handle = RecallHandle::decode(handle)
         .ok_or_else(|| illegal("the recall handle is not one that a broker gives with the answer to a send".into()))?;
-    if handle.topic != *topic {
+    if handle.topic != topic {
         return Err(illegal(format!("topic not match: the handle is for `{}`, not for `{topic}`", handle.topic)));
     }
     if handle.broker_name != config.broker_name {

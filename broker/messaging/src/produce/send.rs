@@ -19,7 +19,6 @@ use catalog::{Change, groups, topics};
 use ha::{Ack, Refusal, WritePermit};
 use node::clock::monotonic_ms;
 use proto::body::TopicConfig;
-use proto::header::{SendMessageRequest, SendMessageResponse};
 use proto::topic::{self, perm};
 use proto::{Epoch, Offset, properties};
 use std::net::{IpAddr, SocketAddr};
@@ -30,9 +29,41 @@ use std::sync::atomic::Ordering;
 use store::PutError;
 use stored::Stored;
 
+pub use stored::Accepted;
+
+#[derive(Clone, Default)]
 pub struct SendRequest {
-    pub header: SendMessageRequest,
+    pub topic: String,
+    /// If negative, the broker chooses the queue.
+    pub queue_id: i32,
+    pub flag: i32,
+    pub sys_flag: i32,
+    pub born_timestamp: i64,
+    pub properties: String,
     pub body: Bytes,
+    pub is_batch: bool,
+    /// How often consumers have failed at the message.
+    pub attempts: i32,
+    /// In place of the limit of their group.
+    pub max_attempts: Option<i32>,
+    /// The sender's group, or empty. It matters only in the retry topic of a pop.
+    pub group: String,
+    /// The set that the sender means, or empty.
+    pub broker_set: String,
+    /// Without one the send creates no topic.
+    pub template: Option<TopicTemplate>,
+}
+
+/// The topic whose settings a missing one inherits.
+#[derive(Clone)]
+pub struct TopicTemplate {
+    pub name: String,
+    pub queues: i32,
+    pub is_unit: bool,
+}
+
+/// How a send has reached this replica.
+pub struct SendOrigin {
     /// The address of the client that sent the message, even if another replica has forwarded it.
     pub born_host: SocketAddr,
     /// Whose quota the topics count for that this send creates.
@@ -46,7 +77,8 @@ pub struct SendRequest {
 /// A send that has passed its first checks.
 struct Send {
     request: SendRequest,
-    /// The topic that the message goes to: the header's, or a dead-letter topic.
+    origin: SendOrigin,
+    /// The topic that the message goes to: the request's, or a dead-letter topic.
     topic: String,
     dead_letter: bool,
     /// See [`pop_retry`].
@@ -55,7 +87,7 @@ struct Send {
 
 /// A send that is appended, and not confirmed yet.
 pub struct Sent {
-    pub response: SendMessageResponse,
+    pub response: Accepted,
     /// The epoch that has appended it, and its bytes in the log.
     pub position: (Epoch, Range<Offset>),
     /// `None` if the producer waits for neither disk nor replicas.
@@ -112,14 +144,14 @@ pub fn check_size(broker: &Broker, bytes: usize) -> Result<(), OperationError> {
 
 /// Appends a send that [`admit`] has let in. After [`OperationError::NotMaster`] nothing is appended, so another
 /// replica may do it.
-pub fn send(broker: &Arc<Broker>, request: SendRequest) -> Outcome<Sent> {
-    let send = Send::new(broker, request)?;
+pub fn send(broker: &Arc<Broker>, request: SendRequest, origin: SendOrigin) -> Outcome<Sent> {
+    let send = Send::new(broker, request, origin)?;
     let changes = match send.needs(broker)? {
         Prerequisite::Nothing => return send.append(broker).map(Eventual::Ready),
         // The connection's next send must not overtake it.
-        _ if !send.request.may_wait => return Err(OperationError::MustWait),
+        _ if !send.origin.may_wait => return Err(OperationError::MustWait),
         Prerequisite::Create(changes) => {
-            let allowed = may_create(broker, send.request.from, Kind::Topic, &send.topic);
+            let allowed = may_create(broker, send.origin.from, Kind::Topic, &send.topic);
             allowed.map_err(|error| OperationError::TopicNotCreated(error.to_string()))?;
             changes
         }
@@ -142,8 +174,8 @@ pub fn send(broker: &Arc<Broker>, request: SendRequest) -> Outcome<Sent> {
 
 impl Send {
     /// Makes the first checks, and decides which topic the message goes to.
-    fn new(broker: &Broker, request: SendRequest) -> Result<Send, OperationError> {
-        let send = &request.header;
+    fn new(broker: &Broker, request: SendRequest, origin: SendOrigin) -> Result<Send, OperationError> {
+        let send = &request;
         let is_order = |it: &Broker| it.catalog.settings().topics.config(&send.topic).is_some_and(|it| it.order);
         if !perm::is_writeable(broker.live().broker_permission) && is_order(broker) {
             let address = &broker.address;
@@ -160,13 +192,13 @@ impl Send {
             return Err(OperationError::Forbidden(format!("Sending message to topic[{}] is forbidden.", send.topic)));
         }
         let topic = send.topic.clone();
-        Send { request, topic, dead_letter: false, is_pop_retry }.routed(broker)
+        Send { request, origin, topic, dead_letter: false, is_pop_retry }.routed(broker)
     }
 
     /// A message that its group failed to consume too often goes to the group's dead-letter topic.
     fn routed(mut self, broker: &Broker) -> Result<Send, OperationError> {
-        let Some(group) = self.request.header.topic.strip_prefix(topic::RETRY_PREFIX) else { return Ok(self) };
-        if self.request.header.batch == Some(true) {
+        let Some(group) = self.request.topic.strip_prefix(topic::RETRY_PREFIX) else { return Ok(self) };
+        if self.request.is_batch {
             return Err(OperationError::IllegalMessage("batch request does not support retry group".into()));
         }
         if self.is_pop_retry {
@@ -178,20 +210,19 @@ impl Send {
             return Err(group_missing(group));
         }
         // A consumer asks for a delay, or counts an attempt. An operator who sends a dead letter again does neither.
-        let given = self.request.header.properties.as_deref().unwrap_or_default();
-        if self.request.header.reconsume_times.unwrap_or(0) == 0 && properties::get(given, properties::DELAY).is_none()
-        {
+        let given = &self.request.properties;
+        if self.request.attempts == 0 && properties::get(given, properties::DELAY).is_none() {
             if let Some(retry) = pop_retry::for_dead_letter(broker, group, given)? {
-                (self.request.header.producer_group, self.request.header.queue_id) = (group.to_owned(), 0);
+                (self.request.group, self.request.queue_id) = (group.to_owned(), 0);
                 (self.topic, self.is_pop_retry) = (retry, true);
             }
             return Ok(self);
         }
-        let own_limit = self.request.header.max_reconsume_times;
+        let own_limit = self.request.max_attempts;
         let limit = own_limit.unwrap_or_else(|| known.map_or(16, |it| it.retry_max_times));
         // A group that locks queues consumes in order. It sends a message back only after its last try.
         let ordered = broker.catalog.read(|progress| progress.locks().is_group_locked(monotonic_ms(), group));
-        if self.request.header.reconsume_times.unwrap_or(0) > limit || ordered {
+        if self.request.attempts > limit || ordered {
             self.topic = topic::dlq_topic(group);
             self.dead_letter = true;
         }
@@ -202,7 +233,7 @@ impl Send {
         let settings = broker.catalog.settings();
         if let Some(topic) = settings.topics.get(&self.topic) {
             return Ok(if broker.catalog.is_replicated(topic.created) {
-                let given = self.request.header.properties.as_deref().unwrap_or_default();
+                let given = &self.request.properties;
                 let awaited = deduplication::awaited_mastership(broker, &topic.config, given);
                 awaited.map_or(Prerequisite::Nothing, Prerequisite::OpenTransactions)
             } else {
@@ -210,11 +241,10 @@ impl Send {
             });
         }
         let mut changes = Vec::new();
-        let header = &self.request.header;
         // With an old route a producer of another cluster may come here, and its consumers never do. Where the topic
         // exists, the name does not count: Java's asynchronous retry keeps that of the set which it has tried first.
-        broker.check_set(header.broker_name.as_deref().unwrap_or_default()).map_err(OperationError::Unavailable)?;
-        let group = if self.is_pop_retry { Some(&*header.producer_group) } else { topic::group_of(&self.topic) };
+        broker.check_set(&self.request.broker_set).map_err(OperationError::Unavailable)?;
+        let group = if self.is_pop_retry { Some(&*self.request.group) } else { topic::group_of(&self.topic) };
         match group {
             Some(group) => {
                 let may_be_new = broker.live().auto_create_subscription_group && topic::validate_group(group).is_ok();
@@ -223,18 +253,16 @@ impl Send {
                 }
                 changes.push(Change::CreateTopic(topics::derived(self.topic.clone(), 1)));
             }
-            // The template topic may still exist from a start with another setting.
-            None if header.default_topic == topic::AUTO_CREATE_TOPIC_KEY_TOPIC
-                && !broker.live().auto_create_topic_enable =>
-            {
-                return Err(topic_missing(&self.topic));
-            }
             None => {
-                let created = settings
-                    .topics
-                    .auto_created(&self.topic, &header.default_topic, header.default_topic_queue_nums)
-                    .ok_or_else(|| topic_missing(&self.topic))?;
-                let topic_sys_flag = i32::from(header.unit_mode == Some(true));
+                // The usual template may still exist from a start with another setting.
+                let is_allowed =
+                    |name| name != topic::AUTO_CREATE_TOPIC_KEY_TOPIC || broker.live().auto_create_topic_enable;
+                let missing = || topic_missing(&self.topic);
+                let template =
+                    self.request.template.as_ref().filter(|template| is_allowed(&template.name)).ok_or_else(missing)?;
+                let created =
+                    settings.topics.auto_created(&self.topic, &template.name, template.queues).ok_or_else(missing)?;
+                let topic_sys_flag = i32::from(template.is_unit);
                 changes.push(Change::CreateTopic(TopicConfig { topic_sys_flag, ..created }));
             }
         }
@@ -249,9 +277,9 @@ impl Send {
         })?;
         // With controllers a successor might cut this message (S9). And many producers set `waitStoreMsgOK=false`
         // without knowing it: rocketmq-spring does so by default up to version 2.2.1.
-        let waits = || properties::waits_for_store(self.request.header.properties.as_deref().unwrap_or_default());
+        let waits = || properties::waits_for_store(&self.request.properties);
         let is_answered = !broker.config.has_controllers() && !waits();
-        let is_retry = self.request.header.topic.starts_with(topic::RETRY_PREFIX);
+        let is_retry = self.request.topic.starts_with(topic::RETRY_PREFIX);
         let announcement = Some(Announcement(broker.clone()));
         Ok(Sent { response, position, permit: (!is_answered).then_some(permit), is_retry, announcement })
     }
@@ -261,7 +289,7 @@ impl Send {
         let (encoded, is_stored_once) = {
             let settings = broker.catalog.settings();
             let (name, topic) = settings.topics.entry(&self.topic).ok_or_else(|| topic_missing(&self.topic))?;
-            let given = self.request.header.properties.as_deref().unwrap_or_default();
+            let given = &self.request.properties;
             if deduplication::awaited_mastership(broker, &topic.config, given).is_some() {
                 return Err(OperationError::Busy("this master still reads its open transactions; send again".into()));
             }
@@ -275,7 +303,7 @@ impl Send {
         }
         let stored = match is_stored_once {
             true => self.store_once(broker, encoded),
-            false => self.store(broker, encoded, self.request.epoch),
+            false => self.store(broker, encoded, self.origin.epoch),
         };
         Ok((stored.map_err(not_stored)?, permit))
     }

@@ -12,7 +12,6 @@ use crate::waiting::hand_over::LONGEST_HELD;
 use catalog::{Change, topics};
 use ha::Ack;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
-use proto::header::ConsumerSendMsgBackRequest;
 use proto::message::{Message, Record, RecordCheck, check, offset_message_id};
 use proto::topic::{dlq_topic, perm, retry_topic};
 use proto::{Offset, properties};
@@ -23,22 +22,29 @@ const FIRST_LEVEL: i32 = 3;
 /// `topicSysFlag` of a retry topic in unit mode.
 const UNIT_SUBSCRIPTION: i32 = 1 << 1;
 
+#[derive(Default)]
+pub struct FailedMessage {
+    pub offset: Offset,
+    pub group: String,
+    /// If negative, the message becomes a dead letter. With 0 the level follows from the number of attempts.
+    pub delay_level: i32,
+    /// In place of the group's limit.
+    pub max_attempts: Option<i32>,
+    pub is_unit: bool,
+}
+
 /// Stores the message again. A consumer that is refused sends a copy itself, so this is not left to the next master.
-pub async fn send_back(broker: &Broker, request: &ConsumerSendMsgBackRequest) -> Result<(), OperationError> {
+pub async fn send_back(broker: &Broker, request: &FailedMessage) -> Result<(), OperationError> {
     // As in RocketMQ, a group without retry queues wants no copy at all.
     store_again(broker, request, 0).await
 }
 
 /// Copies the message at `offset` to the group's dead-letter topic.
 pub(crate) async fn dead_letter(broker: &Broker, group: String, offset: Offset) -> Result<(), OperationError> {
-    store_again(broker, &ConsumerSendMsgBackRequest { offset, group, delay_level: -1, ..Default::default() }, 1).await
+    store_again(broker, &FailedMessage { offset, group, delay_level: -1, ..Default::default() }, 1).await
 }
 
-async fn store_again(
-    broker: &Broker,
-    request: &ConsumerSendMsgBackRequest,
-    least_queues: i32,
-) -> Result<(), OperationError> {
+async fn store_again(broker: &Broker, request: &FailedMessage, least_queues: i32) -> Result<(), OperationError> {
     broker.check_master()?;
     let group = broker.catalog.settings().groups.get(&request.group).cloned();
     let group = group.ok_or_else(|| group_missing(&request.group))?;
@@ -49,8 +55,7 @@ async fn store_again(
     if retry_queues == 0 {
         return Ok(());
     }
-    let unit = request.unit_mode.unwrap_or(false);
-    let sys_flag = if unit { UNIT_SUBSCRIPTION } else { 0 };
+    let sys_flag = if request.is_unit { UNIT_SUBSCRIPTION } else { 0 };
     let retry = derived(retry_topic(&group.group_name), retry_queues, sys_flag);
     ensure(broker, retry.clone()).await?;
     let attempts = attempts(broker, request.offset)?;
@@ -117,8 +122,8 @@ fn missing(offset: Offset) -> OperationError {
 }
 
 /// The delay level of a message's next delivery, after `attempts` repetitions. `None` if it is a dead letter. Pure.
-fn delay_level(attempts: i32, group: &SubscriptionGroupConfig, request: &ConsumerSendMsgBackRequest) -> Option<i32> {
-    let limit = request.max_reconsume_times.unwrap_or(group.retry_max_times);
+fn delay_level(attempts: i32, group: &SubscriptionGroupConfig, request: &FailedMessage) -> Option<i32> {
+    let limit = request.max_attempts.unwrap_or(group.retry_max_times);
     match request.delay_level {
         level if level < 0 || attempts >= limit => None,
         0 => Some(attempts.saturating_add(FIRST_LEVEL)),
@@ -200,8 +205,7 @@ mod tests {
         original.encode_into(&mut bytes, 0, 4096, 5).expect("fits");
         let record = Record::decode(&bytes).expect("a record");
         let group = SubscriptionGroupConfig { group_name: "G".into(), ..Default::default() };
-        let request =
-            ConsumerSendMsgBackRequest { delay_level: level, max_reconsume_times: limit, ..Default::default() };
+        let request = FailedMessage { delay_level: level, max_attempts: limit, ..Default::default() };
         let delay = delay_level(record.reconsume_times, &group, &request);
         let again = redelivery(address(), &record, delay);
         let properties = again.properties.replace('\u{1}', "=").replace('\u{2}', "|");

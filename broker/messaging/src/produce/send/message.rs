@@ -78,11 +78,10 @@ impl Send {
         topic: Arc<str>,
         config: &TopicConfig,
     ) -> Result<Encoded, OperationError> {
-        let header = &self.request.header;
         let queue_id = self.queue(config)?;
-        let properties = header.properties.as_deref().unwrap_or("");
-        let batch = if header.batch == Some(true) { self.inner()? } else { Vec::new() };
-        let single = batch.is_empty().then_some((header.flag, &self.request.body, properties));
+        let properties = &*self.request.properties;
+        let batch = if self.request.is_batch { self.inner()? } else { Vec::new() };
+        let single = batch.is_empty().then_some((self.request.flag, &self.request.body, properties));
         let (mut unique_key, mut new_queues) = (None, BTreeSet::new());
         let mut messages = Vec::with_capacity(batch.len().max(1));
         for (flag, body, properties) in batch.iter().map(|it| (it.flag, &it.body, &*it.properties)).chain(single) {
@@ -117,7 +116,7 @@ impl Send {
         }
         Self::admit_light_queues(broker, &new_queues.iter().map(String::as_str).collect())?;
         let recall_handle = match &*messages {
-            [message] if header.batch != Some(true) => {
+            [message] if !self.request.is_batch => {
                 timers::recall_handle(&message.topic, &message.properties, &broker.config.broker_name)
             }
             _ => None,
@@ -152,7 +151,7 @@ impl Send {
             }
             Wait::Time { now } => now,
         };
-        if self.request.header.batch == Some(true) {
+        if self.request.is_batch {
             return Err(OperationError::IllegalMessage("the messages of a batch cannot be delayed".into()));
         }
         if !broker.live().timer_wheel_enable {
@@ -168,22 +167,22 @@ impl Send {
             // The highest priority must not go to a queue that nobody reads.
             return Ok(priority.min(config.read_queue_nums.min(config.write_queue_nums) - 1).max(0));
         }
-        if self.dead_letter || (self.request.header.queue_id < 0 && queues > 0) {
+        if self.dead_letter || (self.request.queue_id < 0 && queues > 0) {
             return Ok(rand::random_range(0..config.write_queue_nums.max(1)));
         }
-        if !(0..queues).contains(&self.request.header.queue_id) {
+        if !(0..queues).contains(&self.request.queue_id) {
             let remark = format!(
                 "request queueId[{}] is illegal, topic[{}] has {queues} queues",
-                self.request.header.queue_id, self.topic
+                self.request.queue_id, self.topic
             );
             return Err(OperationError::InvalidArgument(remark));
         }
-        Ok(self.request.header.queue_id)
+        Ok(self.request.queue_id)
     }
 
     /// `None` unless both the topic and the send have one.
     fn priority(&self, config: &TopicConfig) -> Option<i32> {
-        let given = self.request.header.properties.as_deref().filter(|_| has_priorities(config))?;
+        let given = has_priorities(config).then_some(&self.request.properties)?;
         properties::get(given, properties::PRIORITY)?.parse().ok().filter(|it| *it >= 0)
     }
 
@@ -239,7 +238,7 @@ impl Send {
     /// Whether the message waits for the end of its transaction. One that a consumer sends back has been committed, and
     /// keeps the mark of a prepared one.
     fn is_prepared(&self, properties: &Pairs<'_>) -> bool {
-        transactions::is_prepared(properties) && self.request.header.reconsume_times.unwrap_or(0) <= 0
+        transactions::is_prepared(properties) && self.request.attempts <= 0
     }
 
     /// Refuses a prepared message that could not be ended, or not now.
@@ -249,7 +248,7 @@ impl Send {
             let remark = format!("the broker[{}] sending transaction message is forbidden", broker.address);
             return Err(OperationError::Forbidden(remark));
         }
-        if self.request.header.batch == Some(true) {
+        if self.request.is_batch {
             return illegal("the messages of a batch cannot be transactional");
         }
         if transactions::producer_group(given).is_none() {
@@ -331,11 +330,11 @@ impl Send {
             return self.check_prepared(broker, given);
         }
         // No queue has a place for a record with this mark, so nobody would ever see it.
-        if self.request.header.sys_flag & sys_flag::TRANSACTION_PREPARED != 0 {
+        if self.request.sys_flag & sys_flag::TRANSACTION_PREPARED != 0 {
             let remark = "the message is marked as prepared, but does not have the property TRAN_MSG=true";
             return Err(OperationError::IllegalMessage(remark.into()));
         }
-        if self.request.header.batch == Some(true) && delay::level(pairs, &broker.waiting.delay_levels).is_some() {
+        if self.request.is_batch && delay::level(pairs, &broker.waiting.delay_levels).is_some() {
             return Err(OperationError::IllegalMessage("the messages of a batch cannot be delayed".into()));
         }
         Ok(())
@@ -357,11 +356,11 @@ impl Send {
             topic,
             queue_id,
             flag,
-            sys_flag: self.request.header.sys_flag | multi_tags,
-            born_timestamp: self.request.header.born_timestamp,
-            born_host: self.request.born_host,
+            sys_flag: self.request.sys_flag | multi_tags,
+            born_timestamp: self.request.born_timestamp,
+            born_host: self.origin.born_host,
             store_host,
-            reconsume_times: self.request.header.reconsume_times.unwrap_or(0),
+            reconsume_times: self.request.attempts,
             prepared_transaction_offset: 0,
             body,
             properties,

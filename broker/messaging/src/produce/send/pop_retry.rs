@@ -4,19 +4,19 @@
 //! Its retry topic is named after a group and a topic, not after a group alone. The send names that group as its
 //! producer's.
 
+use super::SendRequest;
 use crate::broker::Broker;
 use crate::clients::Consumers;
 use crate::consume::pop::lite;
 use crate::error::{OperationError, group_missing, topic_missing};
 use crate::waiting::pop::retry_topics;
-use proto::header::SendMessageRequest;
 use proto::pop::popped_topic;
 use proto::topic::{MAX_RETRY_TOPIC, RETRY_PREFIX, group_of, retry_topic, validate_group};
 use proto::{light_queue, properties};
 
 /// Whether this send has such a message. Fails if its group could not pop it here.
-pub(super) fn is_pop_retry(broker: &Broker, send: &SendMessageRequest) -> Result<bool, OperationError> {
-    let (group, retry) = (&send.producer_group, &send.topic);
+pub(super) fn is_pop_retry(broker: &Broker, send: &SendRequest) -> Result<bool, OperationError> {
+    let (group, retry) = (&send.group, &send.topic);
     // With retry topics of retry topics a consumer could create topics without end.
     let Some(popped) = popped_topic(group, retry).filter(|it| !it.starts_with(RETRY_PREFIX)) else { return Ok(false) };
     let settings = broker.catalog.settings();

@@ -5,7 +5,6 @@ use super::message::Encoded;
 use crate::broker::Broker;
 use crate::produce::deduplication::first_copies;
 use crate::waiting::timers;
-use proto::header::SendMessageResponse;
 use proto::message::{Record, offset_message_id};
 use proto::topic::TRANS_HALF_TOPIC;
 use proto::{Epoch, Offset, properties};
@@ -13,8 +12,18 @@ use smallvec::SmallVec;
 use std::ops::Range;
 use store::{Appended, PutError};
 
+/// What a producer is told about its messages.
+pub struct Accepted {
+    /// The [`offset_message_id`] of each, separated by commas.
+    pub offset_ids: String,
+    pub queue_id: i32,
+    pub queue_offset: i64,
+    pub unique_key: Option<String>,
+    pub recall_handle: Option<String>,
+}
+
 pub(super) struct Stored {
-    pub response: SendMessageResponse,
+    pub response: Accepted,
     /// See [`super::Sent::position`].
     pub position: (Epoch, Range<Offset>),
 }
@@ -30,12 +39,11 @@ impl Send {
         // A message that waits in a system topic counts for its own topic when it is delivered, as in RocketMQ.
         broker.statistics.put(encoded.messages.first().map_or(topic, |it| &it.topic), messages, bytes);
         broker.metrics.put(topic, &encoded.messages);
-        let response = SendMessageResponse {
-            msg_id: joined(appended.offsets.iter().map(|it| offset_message_id(&broker.store_host, *it))),
+        let response = Accepted {
+            offset_ids: joined(appended.offsets.iter().map(|it| offset_message_id(&broker.store_host, *it))),
             queue_id: encoded.queue_id,
             queue_offset: appended.queue_offset,
-            transaction_id: encoded.unique_key,
-            batch_uniq_id: None,
+            unique_key: encoded.unique_key,
             recall_handle: encoded.recall_handle,
         };
         Stored { response, position: (appended.epoch, appended.offsets[0]..appended.end) }
@@ -44,7 +52,7 @@ impl Send {
     /// Like [`Send::store`], but leaves out what the log has already.
     pub(super) fn store_once(&self, broker: &Broker, mut encoded: Encoded) -> Result<Stored, PutError> {
         // Ask this first: within one epoch the log of a master is not cut.
-        let epoch = broker.store.open_epoch(self.request.epoch)?;
+        let epoch = broker.store.open_epoch(self.origin.epoch)?;
         let fingerprints: SmallVec<[_; 1]> = encoded.messages.iter().map(|it| broker.store.fingerprint(it)).collect();
         let recent = broker.store.recent_messages(broker.config.deduplication_window_messages);
         let copies = first_copies(broker, &recent, &encoded.messages, &fingerprints);
@@ -57,12 +65,11 @@ impl Send {
         broker.metrics.repeats.inc_by(copies.len() as u64);
 
         let real_queue = properties::get(first.properties, properties::REAL_QUEUE_ID).and_then(|it| it.parse().ok());
-        let mut response = SendMessageResponse {
-            msg_id: joined(copies.iter().map(Record::offset_message_id)),
+        let mut response = Accepted {
+            offset_ids: joined(copies.iter().map(Record::offset_message_id)),
             queue_id: real_queue.filter(|_| first.topic != self.topic).unwrap_or(first.queue_id),
             queue_offset: first.queue_offset,
-            transaction_id: encoded.unique_key.take(),
-            batch_uniq_id: None,
+            unique_key: encoded.unique_key.take(),
             recall_handle: timers::recall_handle(first.topic, first.properties, &broker.config.broker_name),
         };
         let mut end = copies.iter().map(|it| it.physical_offset + it.size as Offset).max().unwrap_or_default();
@@ -71,7 +78,7 @@ impl Send {
             // A batch keeps its order only within one queue.
             encoded.messages.iter_mut().for_each(|it| it.queue_id = response.queue_id);
             let rest = self.store(broker, encoded, Some(epoch))?;
-            (response.msg_id, end) = (joined([response.msg_id, rest.response.msg_id]), rest.position.1.end);
+            (response.offset_ids, end) = (joined([response.offset_ids, rest.response.offset_ids]), rest.position.1.end);
         }
         Ok(Stored { response, position: (epoch, first.physical_offset..end) })
     }
