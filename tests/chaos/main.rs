@@ -6,6 +6,7 @@ mod acting;
 mod aliases;
 mod at_random;
 mod comes_back;
+mod consumer_state;
 mod controllers_die;
 mod conversion;
 mod damaged_log;
