@@ -12,7 +12,7 @@ use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
 use proto::light_queue::is_light;
 use proto::release::JOURNAL_FORMAT;
-use proto::topic::{TIMER_TOPIC, TRACE_TOPIC, group_of, is_system_topic};
+use proto::topic::{TRACE_TOPIC, group_of, is_system_topic};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -105,8 +105,7 @@ async fn apply_role(server: &Server, state: &RoleState, stop: &CancellationToken
     }
     broker.register_soon();
     // The waiting pulls read again, because another role may answer them differently.
-    broker.consumption.long_polling.wake_all();
-    broker.held_pops.wake_all();
+    broker.wake_consumers();
 }
 
 pub async fn every_second(server: Arc<Server>, stop: CancellationToken) {
@@ -123,29 +122,10 @@ pub async fn every_second(server: Arc<Server>, stop: CancellationToken) {
         broker.statistics.sample(monotonic_ms(), jiff::Zoned::now().date());
         if second % EXPIRY_PERIOD == 0 {
             server.expire_clients();
-            broker.mastership().inspect(|mastership| mastership.expire_locks());
-            broker.consumption.lite_topics.lock().expire(monotonic_ms());
+            broker.expire_consumers();
             server.long_answers.lock().expire(monotonic_ms());
             tables.look();
             crate::disk::deleted_waiting::warn(broker);
-        }
-    }
-}
-
-/// Wakes those who wait for the queues that the store has added messages to.
-pub async fn wake_pulls(broker: Arc<Broker>, stop: CancellationToken) {
-    loop {
-        let grown = tokio::select! {
-            biased;
-            () = stop.cancelled() => return,
-            grown = broker.store.dispatched() => grown,
-        };
-        for queue in &grown {
-            if &*queue.topic == TIMER_TOPIC {
-                broker.waiting.timers.arrived.notify_one();
-            }
-            broker.consumption.long_polling.grown(queue);
-            broker.held_pops.grown(&queue.topic, queue.queue_id);
         }
     }
 }

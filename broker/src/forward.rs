@@ -173,7 +173,7 @@ fn location(broker: &Broker) -> MasterLocation {
         let role = broker.role.borrow();
         (role.master_epoch, role.role == Role::Master)
     };
-    let stopping = broker.standing.stopping.load(Ordering::Acquire);
+    let stopping = broker.is_stopping();
     match broker.replication.admit() {
         _ if !is_master => MasterLocation::Unknown { epoch },
         _ if stopping => MasterLocation::ShuttingDown { epoch },

@@ -57,7 +57,6 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use ha::{HaConfig, Replication};
 use messaging::config::address::Addressed;
-use messaging::waiting::{delay, pop, timers, transactions};
 use messaging::{Parts, config, disk_space};
 use node::access::Access;
 use node::listener::{ExtraRoutes, Limits, Listener};
@@ -330,7 +329,7 @@ fn services(server: &Arc<Server>, client: &Client, stop: &CancellationToken) -> 
     let broker = server.broker.clone();
     let passing_on = server.clone();
     let from_master = Arc::new(move |_: &str, request: Frame| Some(pass_on(&passing_on, &request)));
-    vec![
+    let mut tasks = vec![
         forward::run(server.clone(), server.client_for_forwarding(), router::dispatch, stop.clone()).boxed(),
         server.forward.pauses.clone().watch(stop.clone()).boxed(),
         silent_slaves::run(server.clone(), stop.clone()).boxed(),
@@ -343,16 +342,10 @@ fn services(server: &Arc<Server>, client: &Client, stop: &CancellationToken) -> 
         background::save_offsets(broker.clone(), stop.clone()).boxed(),
         background::save_delays(broker.clone(), stop.clone()).boxed(),
         background::finish_deletions(broker.clone(), stop.clone()).boxed(),
-        delay::run(broker.clone(), stop.clone()).boxed(),
-        transactions::run(broker.clone(), stop.clone()).boxed(),
-        pop::run(broker.clone(), stop.clone()).boxed(),
-        pop::sweep(broker.clone(), stop.clone()).boxed(),
-        pop::revive::run(broker.clone(), stop.clone()).boxed(),
-        timers::run(broker.clone(), stop.clone()).boxed(),
-        messaging::produce::deduplication::run(broker.clone(), stop.clone()).boxed(),
-        background::wake_pulls(broker.clone(), stop.clone()).boxed(),
         sync::run(broker, client.clone().with_handler(from_master), stop.clone()).boxed(),
-    ]
+    ];
+    tasks.extend(server.broker.tasks(stop));
+    tasks
 }
 
 async fn run(
@@ -411,13 +404,13 @@ async fn run(
     leaving.cancel();
     // From now on clients are told to connect again. They reach the next process on this address, or another replica.
     graceful_stop.cancel();
-    broker.consumption.long_polling.close();
-    broker.held_pops.wake_all();
+    broker.long_polling.close();
+    broker.wake_consumers();
     let gone = async { while listening.join_next().await.is_some() {} };
     if tokio::time::timeout(GRACEFUL_CLOSE, gone).await.is_err() {
         tracing::info!("some peers have not gone away");
     }
-    broker.standing.stopping.store(true, Ordering::Release);
+    broker.begin_stopping();
     registration.await.context("the registration task")?;
     broker.mastership().inspect(|mastership| _ = mastership.publish());
     broker.replication.shutdown().await;

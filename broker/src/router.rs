@@ -120,7 +120,7 @@ fn forwarding_of(request: &ClientRequest) -> Forwarding {
 fn pass_on(server: &Arc<Server>, mut request: ClientRequest, forwarding: Forwarding) -> Reply {
     let broker = &server.broker;
     let code = request.command.code;
-    request.command = waiting_pop::with_short_wait(&broker.consumption.long_polling, request.command);
+    request.command = waiting_pop::with_short_wait(&broker.long_polling, request.command);
     refused_query::with_copy(broker, request, |request| {
         waiting_pop::until_stop(broker, code, forward::forward(server, request, forwarding))
     })

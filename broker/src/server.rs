@@ -13,6 +13,7 @@ use crate::wire::BROKER_SET;
 use catalog::Settings;
 use messaging::clients::rebalances::Rebalances;
 use messaging::clients::{self, ConnectionId, Consumers};
+use messaging::consume::lite_topics::LiteClient;
 use messaging::counters::metrics::Metrics;
 use messaging::links::{ClientLinks, Question};
 use messaging::{Broker, Parts};
@@ -21,8 +22,9 @@ use node::remoting::{Client, Connection};
 use parking_lot::Mutex;
 use proto::BrokerId;
 use proto::code::request;
-use proto::header::{NotifyConsumerIdsChangedRequest, NotifyUnsubscribeLiteRequest};
+use proto::header::{CheckTransactionStateRequest, NotifyConsumerIdsChangedRequest, NotifyUnsubscribeLiteRequest};
 use proto::remoting::Frame;
+use proto::topic::TRANS_HALF_TOPIC;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -95,15 +97,29 @@ impl ClientLinks for Links {
         connection.is_trusted() || self.access_control.may_write(settings, user, topic, connection.source.ip())
     }
 
-    fn ask(&self, producer: ConnectionId, Question { header, body }: Question, broker_set: &str) -> bool {
-        let question = Frame::request(request::CHECK_TRANSACTION_STATE).with_header(&header);
+    fn ask(&self, producer: ConnectionId, question: Question, broker_set: &str) -> bool {
+        let header = CheckTransactionStateRequest {
+            topic: Some(TRANS_HALF_TOPIC.to_owned()),
+            tran_state_table_offset: question.half_offset,
+            commit_log_offset: question.position,
+            msg_id: question.unique_key.clone(),
+            transaction_id: question.unique_key,
+            offset_msg_id: Some(question.offset_id),
+        };
+        let frame = Frame::request(request::CHECK_TRANSACTION_STATE).with_header(&header);
         let connection = self.open.lock().get(&producer).cloned();
-        connection.is_some_and(|it| it.push(question.with_ext(BROKER_SET, broker_set).with_body(body)))
+        connection
+            .is_some_and(|producer| producer.push(frame.with_ext(BROKER_SET, broker_set).with_body(question.body)))
     }
 
-    fn unsubscribe(&self, consumer: ConnectionId, notice: &NotifyUnsubscribeLiteRequest) {
+    fn unsubscribe(&self, consumer: ConnectionId, client: &LiteClient, lite_topic: &str) {
+        let notice = NotifyUnsubscribeLiteRequest {
+            lite_topic: lite_topic.to_owned(),
+            consumer_group: client.group.to_string(),
+            client_id: client.id.to_string(),
+        };
         let Some(connection) = self.open.lock().get(&consumer).cloned() else { return };
-        let _has_room = connection.push(Frame::request(request::NOTIFY_UNSUBSCRIBE_LITE).with_header(notice));
+        let _has_room = connection.push(Frame::request(request::NOTIFY_UNSUBSCRIBE_LITE).with_header(&notice));
     }
 }
 

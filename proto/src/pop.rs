@@ -60,7 +60,7 @@ pub fn marked_topic(group: &str, topic: &str, mark: &str) -> Option<String> {
 }
 
 /// What a broker needs of a receipt handle. The request itself names topic, queue and offset.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReceiptHandle {
     /// When the message was popped: the broker's wall clock in ms.
     pub pop_time: i64,

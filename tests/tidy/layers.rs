@@ -85,7 +85,7 @@ fn crates_depend_only_on_the_layers_below_them() {
 /// A second front end could use an operation that knows frames only by faking them.
 #[test]
 fn messaging_knows_no_protocol() {
-    const FORBIDDEN: [&str; 4] = ["Frame", "Command", "remoting", "proto::code"];
+    const FORBIDDEN: [&str; 5] = ["Frame", "Command", "remoting", "proto::code", "proto::header"];
     let mut findings = Vec::new();
     let sources = files(&root().join("broker/messaging/src"), ".rs");
     // The steps of scripts are commands, too.

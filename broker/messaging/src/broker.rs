@@ -2,33 +2,35 @@
 
 use crate::clients::ClientTable;
 use crate::config::Config;
-use crate::consume::state::Consumption;
+use crate::consume::lite_topics::LiteSubscriptions;
+use crate::consume::long_polling::LongPolling;
+use crate::consume::new_groups::NewGroups;
 use crate::counters::metrics::Metrics;
 use crate::counters::statistics::Statistics;
 use crate::error::OperationError;
 use crate::links::{ClientLinks, Peers};
-use crate::mastership::Standing;
+use crate::mastership::Mastership;
 use crate::quotas::Quotas;
+use crate::waiting::Waiting;
 use crate::waiting::pop::pops::HeldPops;
-use crate::waiting::state::Waiting;
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use catalog::Catalog;
 use ha::{Replication, Role, RoleState};
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
 use parking_lot::Mutex;
 use proto::{BrokerId, MASTER_ID, Offset, light_queue};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use store::{LogSlice, Store, StoreError};
+use store::{DelayLevels, LogSlice, Store, StoreError};
 use tokio::sync::watch;
 
 /// How often a slave checks whether it has to act for its master.
 const ACTING_PERIOD: Duration = Duration::from_secs(1);
-/// Time between two looks whether the queues have a message.
-const DISPATCH_INTERVAL: Duration = Duration::from_millis(1);
 /// How long a reader waits until the queues have what was acknowledged before its request. Usually that takes less than
 /// a millisecond. While the disk is busy, the first message of a queue may take much longer.
 pub const LONGEST_DISPATCH: Duration = Duration::from_millis(400);
@@ -46,13 +48,21 @@ pub struct Broker {
     pub store: Arc<Store>,
     pub replication: Arc<Replication>,
     pub role: watch::Receiver<RoleState>,
-    pub standing: Standing,
+    pub(crate) mastership: ArcSwapOption<Mastership>,
+    /// Where the log ended when this process began.
+    pub(crate) opened_at: Offset,
+    is_stopping: AtomicBool,
+    registration: watch::Sender<()>,
+    topic_changes: watch::Sender<()>,
     pub catalog: Arc<Catalog>,
     /// Held while the messages of removed topics are deleted.
     pub(crate) deleting: tokio::sync::Mutex<()>,
     pub clients: Arc<Mutex<ClientTable>>,
-    pub consumption: Consumption,
+    pub(crate) new_groups: Mutex<NewGroups>,
+    pub(crate) lite_topics: Mutex<LiteSubscriptions>,
+    pub long_polling: LongPolling,
     pub held_pops: Arc<HeldPops>,
+    pub delay_levels: DelayLevels,
     pub waiting: Waiting,
     pub quotas: Quotas,
     pub statistics: Statistics,
@@ -76,9 +86,14 @@ impl Broker {
         replication.limit_copying(config.copy_limit());
         Arc::new(Broker {
             role: replication.state(),
-            standing: Standing { opened_at: store.max_offset(), ..Standing::default() },
+            mastership: ArcSwapOption::empty(),
+            opened_at: store.max_offset(),
+            is_stopping: AtomicBool::new(false),
+            registration: watch::Sender::new(()),
+            topic_changes: watch::Sender::new(()),
             statistics: Statistics::new(monotonic_ms(), wall_ms()),
-            waiting: Waiting::new(config.delay_levels()),
+            delay_levels: config.delay_levels(),
+            waiting: Waiting::default(),
             live: ArcSwap::from_pointee(config.clone()),
             config,
             address,
@@ -88,7 +103,9 @@ impl Broker {
             catalog: Arc::new(catalog),
             deleting: tokio::sync::Mutex::default(),
             clients: Arc::default(),
-            consumption: Consumption::default(),
+            new_groups: Mutex::default(),
+            lite_topics: Mutex::default(),
+            long_polling: LongPolling::default(),
             held_pops: Arc::default(),
             quotas: Quotas::default(),
             metrics,
@@ -112,10 +129,18 @@ impl Broker {
         self.role.borrow().role == Role::Master
     }
 
+    /// Another replica has taken over, or none could. The process begins no new work.
+    pub fn begin_stopping(&self) {
+        self.is_stopping.store(true, Ordering::Release);
+    }
+
+    pub fn is_stopping(&self) -> bool {
+        self.is_stopping.load(Ordering::Acquire)
+    }
+
     /// Refuses a client's append unless this replica is the master, and its process goes on.
     pub(crate) fn check_master(&self) -> Result<(), OperationError> {
-        let is_stopping = || self.standing.stopping.load(Ordering::Acquire);
-        if !self.is_master() || is_stopping() { Err(self.not_master()) } else { Ok(()) }
+        if !self.is_master() || self.is_stopping() { Err(self.not_master()) } else { Ok(()) }
     }
 
     pub fn not_master(&self) -> OperationError {
@@ -232,12 +257,29 @@ impl Broker {
     }
 
     pub fn register_soon(&self) {
-        self.standing.registration.send_modify(|it| *it += 1);
+        self.registration.send_replace(());
     }
 
     /// Like [`Broker::register_soon`], if only topics have changed.
     pub fn register_topics(&self) {
-        self.standing.topic_changes.send_replace(());
+        self.topic_changes.send_replace(());
+    }
+
+    pub fn urgent_registrations(&self) -> watch::Receiver<()> {
+        self.registration.subscribe()
+    }
+
+    pub fn topic_registrations(&self) -> watch::Receiver<()> {
+        self.topic_changes.subscribe()
+    }
+
+    /// The lite topics that each client reads. Their pops wait while the caller keeps the result.
+    pub fn lite_subscriptions(&self) -> impl Deref<Target = LiteSubscriptions> {
+        self.lite_topics.lock()
+    }
+
+    pub fn subscribed_light_queues(&self) -> BTreeSet<Arc<str>> {
+        self.lite_topics.lock().all_queues(monotonic_ms())
     }
 
     /// The log offset up to which this master's queues still lack acknowledged messages. `None` if they have all, and
@@ -249,11 +291,6 @@ impl Broker {
 
     /// Waits until the queues have the log up to `end`. Returns false if that takes longer than `limit`.
     pub async fn wait_dispatched(&self, end: Offset, limit: Duration) -> bool {
-        let dispatched = async {
-            while self.store.dispatched_offset() < end {
-                tokio::time::sleep(DISPATCH_INTERVAL).await;
-            }
-        };
-        tokio::time::timeout(limit, dispatched).await.is_ok()
+        tokio::time::timeout(limit, self.store.until_dispatched(end)).await.is_ok()
     }
 }

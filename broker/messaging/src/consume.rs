@@ -15,4 +15,3 @@ pub mod pull_decision;
 pub mod pull_filter;
 mod read_replica;
 pub mod receipts;
-pub(crate) mod state;

@@ -37,6 +37,7 @@ pub mod produce;
 mod promotion;
 pub mod quotas;
 pub mod settings;
+mod tasks;
 pub mod waiting;
 
 pub use broker::{Broker, Parts};

@@ -2,10 +2,12 @@
 
 use crate::clients::ConnectionId;
 use crate::config::Config;
+use crate::consume::lite_topics::LiteClient;
+use crate::consume::offsets::Commit;
 use catalog::Settings;
 use futures_util::future::BoxFuture;
+use proto::Offset;
 use proto::body::SubscriptionGroupConfig;
-use proto::header::{CheckTransactionStateRequest, NotifyUnsubscribeLiteRequest, UpdateConsumerOffsetRequest};
 use proto::message::Message;
 
 /// The connections of clients that have sent a heartbeat.
@@ -15,12 +17,15 @@ pub trait ClientLinks: Send + Sync {
     /// Asks a producer about a transaction. False if it has no room for the question, or has left.
     fn ask(&self, producer: ConnectionId, question: Question, broker_set: &str) -> bool;
     /// Tells a consumer that it has lost a lite topic. The notice may get lost.
-    fn unsubscribe(&self, consumer: ConnectionId, notice: &NotifyUnsubscribeLiteRequest);
+    fn unsubscribe(&self, consumer: ConnectionId, client: &LiteClient, lite_topic: &str);
 }
 
 /// A check of a transaction. Its body is the message with its real topic and queue.
 pub struct Question {
-    pub header: CheckTransactionStateRequest,
+    pub half_offset: i64,
+    pub position: Offset,
+    pub unique_key: Option<String>,
+    pub offset_id: String,
     pub body: Vec<u8>,
 }
 
@@ -29,7 +34,7 @@ pub trait Peers: Send + Sync {
     /// Whether this slave can forward requests to its master now.
     fn reaches_master(&self) -> bool;
     /// Passes a consumer offset that came with a pull on to the master.
-    fn commit(&self, config: &Config, progress: &UpdateConsumerOffsetRequest);
+    fn commit(&self, config: &Config, commit: Commit<'_>);
     /// Whether another set may have the group's progress in the topic. One that does not answer may.
     fn may_know<'a>(&'a self, config: &'a Config, group: &'a str, topic: &'a str) -> BoxFuture<'a, bool>;
     /// The settings that a group has in the other sets of a topic, as far as these answer.

@@ -9,8 +9,8 @@ use catalog::sync::SyncVersion;
 use parking_lot::Mutex;
 use proto::{Epoch, Offset};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use tokio::sync::watch;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
 
 /// One uninterrupted time as master. It may be over while somebody holds it, so `WritePermit` and the store's gate are
 /// the fence. But a late holder changes nothing of the next mastership.
@@ -24,6 +24,8 @@ pub struct Mastership {
     pub tables: Arc<Leadership>,
     /// `None` until the queues have caught up with the log.
     pub(crate) pops: ArcSwapOption<Pops>,
+    pub(crate) pops_loaded: Notify,
+    pub(crate) ended: CancellationToken,
     pub(crate) schedule: Mutex<Schedule>,
     pub transactions: Transactions,
 }
@@ -40,18 +42,4 @@ impl Mastership {
             pops.record();
         }
     }
-}
-
-/// Where this replica stands in its set.
-#[derive(Default)]
-pub struct Standing {
-    pub(crate) mastership: ArcSwapOption<Mastership>,
-    /// Where the log ended when this process began.
-    pub(crate) opened_at: Offset,
-    /// Set when another replica has taken over, or none could. The process begins no new work.
-    pub stopping: AtomicBool,
-    /// Changes when the broker should register before the next period.
-    pub registration: watch::Sender<u64>,
-    /// Like `registration`, for changes of topics. Many of them may share one registration.
-    pub topic_changes: watch::Sender<()>,
 }

@@ -10,11 +10,7 @@ use proto::Epoch;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-
-/// Time between two checks whether a new master's queues have caught up with its log.
-const CATCH_UP_PERIOD: Duration = Duration::from_millis(5);
 
 impl Broker {
     /// The present mastership, also of a slave that acts for its master. The first call after a change of role ends the
@@ -22,16 +18,17 @@ impl Broker {
     pub fn mastership(&self) -> Option<Arc<Mastership>> {
         loop {
             // Before the role, so that a late caller cannot replace a newer mastership.
-            let known = self.standing.mastership.load_full();
+            let known = self.mastership.load_full();
             let epoch = self.serving_epoch();
             if known.as_ref().map(|it| it.epoch) == epoch {
                 return known;
             }
-            if let Some(ended) = &known {
-                ended.transactions.close();
-                ended.tables.end();
+            if let Some(last) = &known {
+                last.transactions.close();
+                last.tables.end();
+                last.ended.cancel();
             }
-            self.standing.mastership.compare_and_swap(&known, epoch.map(|epoch| self.begin_mastership(epoch)));
+            self.mastership.compare_and_swap(&known, epoch.map(|epoch| self.begin_mastership(epoch)));
         }
     }
 
@@ -53,6 +50,8 @@ impl Broker {
             began_ms: wall_ms(),
             tables: Arc::new(tables),
             pops: Default::default(),
+            pops_loaded: Default::default(),
+            ended: Default::default(),
             schedule: Default::default(),
             transactions: Default::default(),
         })
@@ -152,7 +151,7 @@ impl Broker {
             true => self.replication.epochs().iter().find(|it| it.epoch == epoch)?.start,
             // A slave has appended none.
             false if !self.is_master() => return None,
-            false => self.standing.opened_at,
+            false => self.opened_at,
         };
         let (min, max) = self.store.queue_bounds(topic, queue_id)?;
         let is_new = |at: i64| {
@@ -178,14 +177,15 @@ impl Broker {
 /// Waits until the queues of a new master are complete, then moves back the offsets beyond their ends. A new master
 /// dispatches the end of its log only when its slaves have it.
 async fn catch_up(broker: Arc<Broker>, mastership: Arc<Mastership>, revision: u64, stop: CancellationToken) {
-    while broker.lasts(&mastership) {
-        if broker.store.dispatched_offset() >= mastership.log_end {
-            broker.clamp_offsets(revision);
-            broker.load_pops(&mastership);
-            return broker.consumption.long_polling.wake_all();
-        }
-        if stop.run_until_cancelled(tokio::time::sleep(CATCH_UP_PERIOD)).await.is_none() {
-            return;
-        }
+    tokio::select! {
+        biased;
+        () = stop.cancelled() => return,
+        () = mastership.ended.cancelled() => return,
+        () = broker.store.until_dispatched(mastership.log_end) => {}
+    }
+    if broker.lasts(&mastership) {
+        broker.clamp_offsets(revision);
+        broker.load_pops(&mastership);
+        broker.long_polling.wake_all();
     }
 }

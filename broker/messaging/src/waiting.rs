@@ -7,6 +7,38 @@ mod escape;
 pub mod hand_over;
 pub mod pop;
 mod runner;
-pub(crate) mod state;
 pub mod timers;
 pub mod transactions;
+
+use crate::quotas::copy_budget::CopyBudget;
+use parking_lot::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::sync::{Notify, RwLock};
+
+/// What the deliveries keep from one mastership to the next.
+#[derive(Default)]
+pub struct Waiting {
+    timer_arrived: Notify,
+    has_rocketmq: AtomicBool,
+    has_rocketmqs_progress: AtomicBool,
+    /// For the copies of popped messages whose invisible time is over.
+    redeliveries: Mutex<CopyBudget>,
+    /// Read by the deliveries that may have appended messages, and have not recorded that yet.
+    deliveries: RwLock<()>,
+}
+
+impl Waiting {
+    pub(crate) fn wake_timers(&self) {
+        self.timer_arrived.notify_one();
+    }
+
+    /// A RocketMQ broker is or was a replica of this set.
+    pub fn note_rocketmq(&self) {
+        self.has_rocketmq.store(true, Ordering::Relaxed);
+    }
+
+    /// This process has taken the progress of a RocketMQ master. One without timers has none to give.
+    pub fn note_rocketmqs_progress(&self) {
+        self.has_rocketmqs_progress.store(true, Ordering::Relaxed);
+    }
+}

@@ -12,9 +12,9 @@ use proto::remoting::Frame;
 use proto::{Epoch, Millis, Offset};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// Requests that may wait for the driver, which takes all of them at once. The configuration limits how many it keeps.
 const CAPACITY: usize = 16_384;
@@ -32,7 +32,7 @@ pub struct Forward {
     receiver: Mutex<Option<mpsc::Receiver<Entry>>>,
     waiting: Arc<Waiting>,
     /// Whether the driver has an open connection to the master.
-    reaches_master: AtomicBool,
+    reaches_master: watch::Sender<bool>,
     pub pauses: Arc<Pauses>,
 }
 
@@ -123,7 +123,7 @@ impl Default for Forward {
             sender,
             receiver: Mutex::new(Some(receiver)),
             waiting: Arc::default(),
-            reaches_master: AtomicBool::new(false),
+            reaches_master: watch::Sender::new(false),
             pauses: Arc::default(),
         }
     }
@@ -141,11 +141,15 @@ impl Forward {
 
     /// Whether this slave can forward requests to its master now.
     pub fn reaches_master(&self) -> bool {
-        self.reaches_master.load(Ordering::Acquire)
+        *self.reaches_master.borrow()
+    }
+
+    pub async fn until_master_is_unreachable(&self) {
+        let _self_has_the_sender = self.reaches_master.subscribe().wait_for(|reaches| !reaches).await.is_ok();
     }
 
     pub(super) fn set_reaches_master(&self, reaches: bool) {
-        self.reaches_master.store(reaches, Ordering::Release);
+        self.reaches_master.send_if_modified(|known| std::mem::replace(known, reaches) != reaches);
     }
 
     /// Whether no earlier request of this connection waits.

@@ -7,7 +7,7 @@ use super::operation::Operation;
 use super::renewal;
 use super::session::Session;
 use super::status::internal;
-use messaging::consume::pop::Polled;
+use messaging::consume::pop::{Polled, PopRequest};
 use proto::grpc::Receipt;
 use proto::grpc::outgoing::{Delivery, Popped};
 use proto::grpc::v2::Status;
@@ -39,17 +39,15 @@ impl Source {
     }
 
     /// A pop in another process cannot be cancelled. So a task waits for its answer, also if the call does not.
-    pub async fn pop<O>(self: &Arc<Self>, operation: O) -> Result<Batch, Status>
-    where
-        O: Operation<Output = Polled> + Send + 'static,
-    {
+    pub async fn pop(self: &Arc<Self>, operation: PopRequest) -> Result<Batch, Status> {
+        let code = operation.code();
         let source = self.clone();
         let pop = async move {
             let polled = source.session.perform(source.target(), &operation).await?;
             Ok(Batch { source, polled, is_handed_over: false })
         };
         let Session { cluster, connection, .. } = &*self.session;
-        match cluster.executes(connection, self.target(), O::CODE) {
+        match cluster.executes(connection, self.target(), code) {
             true => pop.await,
             false => node::task::spawn(pop).await.map_err(internal)?,
         }
@@ -66,8 +64,16 @@ impl Source {
 impl Batch {
     pub fn deliveries(&self) -> Vec<Delivery<'_>> {
         let Source { set, is_lite, is_renewed, .. } = &*self.source;
-        let Polled { header, messages, .. } = &self.polled;
-        Popped { broker_set: set, is_lite: *is_lite, is_renewed: *is_renewed, header, records: messages }.deliveries()
+        let Polled { handle, info, messages, .. } = &self.polled;
+        Popped {
+            broker_set: set,
+            is_lite: *is_lite,
+            is_renewed: *is_renewed,
+            handle: *handle,
+            counts: &info.counts,
+            records: messages,
+        }
+        .deliveries()
     }
 
     /// The client may get these messages from now on.

@@ -23,8 +23,6 @@ use tokio::time::Instant;
 const LONGEST: Duration = Duration::from_secs(60);
 /// The answer leaves so much before the client's deadline, or a tenth of its time.
 const MARGIN: Duration = Duration::from_millis(200);
-/// Time between two looks whether a new replica has its set's tables.
-const TABLES_INTERVAL: Duration = Duration::from_millis(5);
 
 pub struct Arrival {
     sessions: Arc<Sessions>,
@@ -80,8 +78,13 @@ impl Arrival {
             return Err(Code::ClientIdRequired.because(format!("the header {CLIENT_ID} needs 1 to {LONGEST_ID} bytes")));
         }
         // Older tables may lack a user, or the order of a group. A slave without its master gets no newer ones.
-        while !broker.catalog.is_current() && (broker.config.has_users() || !broker.is_slave_without_master()) {
-            tokio::time::sleep(TABLES_INTERVAL).await;
+        if !broker.catalog.is_current() {
+            let needs_no_tables = broker.config.is_fixed_slave() && !broker.config.has_users();
+            tokio::select! {
+                biased;
+                () = broker.catalog.current() => {}
+                () = server.forward.until_master_is_unreachable(), if needs_no_tables => {}
+            }
         }
         let mut user = String::new();
         if server.access_control.is_on() {

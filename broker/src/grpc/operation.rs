@@ -5,8 +5,8 @@ use super::status::{self, internal, successful};
 use crate::forward::ClientRequest;
 use crate::server::Server;
 use crate::wire::{self, consume::caller, headers};
-use messaging::consume::pop::{self, PollResult, Polled, lite};
-use messaging::consume::receipts;
+use messaging::consume::pop::{PollResult, Polled, PopRequest, lite};
+use messaging::consume::receipts::{PoppedMessage, TimeChange};
 use messaging::error::OperationError;
 use messaging::produce::end_transaction::{TransactionEnd, end_transaction};
 use messaging::produce::recall::recall;
@@ -19,7 +19,7 @@ use proto::code::{request, response};
 use proto::forward::{ForwardHeader, ForwardOutcome, REPEAT_AGE};
 use proto::grpc::v2::Status;
 use proto::header::*;
-use proto::light_queue::LITE_TOPIC_FIELD;
+use proto::pop::ReceiptHandle;
 use proto::remoting::Frame;
 use std::sync::Arc;
 
@@ -28,6 +28,10 @@ pub trait Operation: Sync {
     /// Its row in `remoting/requests` says who may execute the operation.
     const CODE: i32;
 
+    /// Differs from [`Self::CODE`] if the operation has a variant that other replicas may execute.
+    fn code(&self) -> i32 {
+        Self::CODE
+    }
     fn execute(&self, here: Here<'_>) -> impl Future<Output = Result<Self::Output, Failure>> + Send;
     /// Whether the master has to get it as a frame even in this process.
     fn needs_frame(&self) -> bool {
@@ -126,7 +130,7 @@ impl Operation for TransactionEnd {
     }
 
     fn decode(answer: Frame) -> Result<(), Status> {
-        done(answer)
+        successful(answer).map(drop)
     }
 }
 
@@ -148,16 +152,21 @@ impl Operation for RecallMessageRequest {
     }
 }
 
-impl Operation for PopMessageRequest {
+impl Operation for PopRequest {
     type Output = Polled;
     const CODE: i32 = request::POP_MESSAGE;
 
+    fn code(&self) -> i32 {
+        if self.lite_client.is_some() { request::POP_LITE_MESSAGE } else { Self::CODE }
+    }
+
     async fn execute(&self, here: Here<'_>) -> Result<Polled, Failure> {
-        Ok(pop::pop(&here.server.broker, &caller(here.connection), self.clone())?.wait().await?)
+        let broker = &here.server.broker;
+        Ok(broker.as_master()?.pop(broker, caller(here.connection), self.clone())?.wait().await?)
     }
 
     fn encode(&self) -> Frame {
-        Frame::request(Self::CODE).with_header(self)
+        headers::frame_of_pop(self.clone())
     }
 
     fn decode(answer: Frame) -> Result<Polled, Status> {
@@ -168,24 +177,7 @@ impl Operation for PopMessageRequest {
             response::POLLING_FULL => (PollResult::Full, Default::default()),
             _ => (PollResult::HasMessages, header(answer)?),
         };
-        Ok(Polled { result, header, messages, is_repeated })
-    }
-}
-
-impl Operation for PopLiteMessageRequest {
-    type Output = Polled;
-    const CODE: i32 = request::POP_LITE_MESSAGE;
-
-    async fn execute(&self, here: Here<'_>) -> Result<Polled, Failure> {
-        Ok(lite::pop(&here.server.broker, &caller(here.connection), self.clone())?.wait().await?)
-    }
-
-    fn encode(&self) -> Frame {
-        Frame::request(Self::CODE).with_header(self)
-    }
-
-    fn decode(answer: Frame) -> Result<Polled, Status> {
-        PopMessageRequest::decode(answer)
+        Ok(Polled { result, messages, is_repeated, ..headers::read_polled(header) })
     }
 }
 
@@ -202,7 +194,7 @@ impl Operation for LiteSubscriptionRequest {
     }
 
     fn decode(answer: Frame) -> Result<(), Status> {
-        done(answer)
+        successful(answer).map(drop)
     }
 }
 
@@ -227,40 +219,50 @@ impl Operation for Members {
     }
 }
 
-/// An operation on a popped message: its request, and the lite topic from which it was popped.
-macro_rules! of_receipt {
-    ($name:ident($request:ty) -> $output:ty, $code:ident, $execute:ident, $decode:expr) => {
-        pub struct $name(pub $request, pub Option<String>);
+/// What a consumer says about a popped message.
+pub struct Settle(pub PoppedMessage, pub Settlement);
 
-        impl Operation for $name {
-            type Output = $output;
-            const CODE: i32 = request::$code;
+#[derive(Clone, Copy)]
+pub enum Settlement {
+    Ack,
+    DeadLetter,
+    Renew(TimeChange),
+    Change(TimeChange),
+}
 
-            async fn execute(&self, here: Here<'_>) -> Result<$output, Failure> {
-                Ok(receipts::$execute(&here.server.broker, self.0.clone(), self.1.clone())?.wait().await?)
+impl Operation for Settle {
+    /// The new handle, after [`Settlement::Change`].
+    type Output = Option<ReceiptHandle>;
+    const CODE: i32 = request::ACK_MESSAGE;
+
+    async fn execute(&self, here: Here<'_>) -> Result<Self::Output, Failure> {
+        let broker = &here.server.broker;
+        let master = broker.as_master()?;
+        let message = self.0.clone();
+        let settled = match self.1 {
+            Settlement::Ack => master.ack(broker, message),
+            Settlement::DeadLetter => master.dead_letter(broker, message),
+            Settlement::Renew(time) => master.renew(broker, message, time),
+            Settlement::Change(time) => {
+                return Ok(Some(master.change_invisible_time(broker, message, time)?.wait().await?));
             }
+        };
+        Ok(settled?.wait().await.map(|()| None)?)
+    }
 
-            fn encode(&self) -> Frame {
-                let mut frame = Frame::request(Self::CODE).with_header(&self.0);
-                proto::header::Member::put(&self.1, &mut frame.ext, LITE_TOPIC_FIELD);
-                frame
-            }
-
-            fn decode(answer: Frame) -> Result<$output, Status> {
-                $decode(answer)
-            }
+    fn encode(&self) -> Frame {
+        let frame = |code, time| headers::frame_of_receipt(code, self.0.clone(), time);
+        match self.1 {
+            Settlement::Ack => frame(request::ACK_MESSAGE, None),
+            Settlement::DeadLetter => frame(request::BATON_DEAD_LETTER, None),
+            Settlement::Renew(time) => frame(request::BATON_RENEW_MESSAGE, Some(time)),
+            Settlement::Change(time) => frame(request::CHANGE_MESSAGE_INVISIBLETIME, Some(time)),
         }
-    };
-}
+    }
 
-fn done(answer: Frame) -> Result<(), Status> {
-    successful(answer).map(drop)
+    fn decode(answer: Frame) -> Result<Self::Output, Status> {
+        let Ok(changed) = successful(answer)?.header() else { return Ok(None) };
+        let ChangeInvisibleTimeResponse { pop_time, invisible_time: invisible_ms, revive_queue_id } = changed;
+        Ok(Some(ReceiptHandle { pop_time, invisible_ms, revive_queue_id }))
+    }
 }
-
-of_receipt!(Ack(AckMessageRequest) -> (), ACK_MESSAGE, ack, done);
-of_receipt!(DeadLetter(AckMessageRequest) -> (), BATON_DEAD_LETTER, dead_letter, done);
-of_receipt!(Renew(ChangeInvisibleTimeRequest) -> (), BATON_RENEW_MESSAGE, renew, done);
-of_receipt!(
-    Change(ChangeInvisibleTimeRequest) -> ChangeInvisibleTimeResponse,
-    CHANGE_MESSAGE_INVISIBLETIME, change_invisible_time, header
-);

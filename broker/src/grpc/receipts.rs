@@ -1,19 +1,17 @@
 //! What consumers say about the messages that they have received: done, later, or never.
 
 use super::call::{Arrival, group_name, topic_name};
-use super::cluster::Target;
 use super::deliveries::Held;
-use super::operation::{Ack, Change, DeadLetter, Operation};
+use super::operation::Settlement;
 use super::session::Session;
 use super::status;
 use futures_util::future::join_all;
 use messaging::config::Config;
+use messaging::consume::receipts::TimeChange;
 use node::clock::{monotonic_ms, wall_ms};
 use proto::code::request;
 use proto::grpc::v2::{self, Code, Status};
 use proto::grpc::{MOST_MESSAGES, Receipt};
-use proto::header::ChangeInvisibleTimeRequest;
-use proto::pop::ReceiptHandle;
 
 /// The invisible time that a client asks for, if it is at least `least` and at most `maxInvisibleTimeMills`.
 pub fn invisible_ms(config: &Config, duration: Option<v2::Duration>, least: u64) -> Result<i64, Status> {
@@ -34,8 +32,8 @@ pub async fn ack(arrival: Arrival, request: v2::AckMessageRequest) -> Result<v2:
         return Err(Code::BadRequest.because(format!("{} entries: want 1 to {MOST_MESSAGES}", request.entries.len())));
     }
     let ack = |v2::AckMessageEntry { message_id, receipt_handle }| async move {
-        let ack = |it: &Receipt| Ack(it.ack(group, topic), it.lite_topic.clone());
-        let status = settle(session, topic, group, &receipt_handle, ack).await.err().unwrap_or_else(Status::ok);
+        let status =
+            settle(session, topic, group, &receipt_handle, Settlement::Ack).await.err().unwrap_or_else(Status::ok);
         v2::AckMessageResultEntry { message_id, receipt_handle, status: Some(status) }
     };
     let entries = join_all(request.entries.into_iter().map(ack)).await;
@@ -48,17 +46,11 @@ pub async fn change(
 ) -> Result<v2::ChangeInvisibleDurationResponse, Status> {
     let (topic, group) = (topic_name(&request.topic)?, group_name(&request.group)?);
     let session = arrival.admit_consumer(request::CHANGE_MESSAGE_INVISIBLETIME, topic, group).await?;
-    let ms = invisible_ms(&session.cluster.broker().live(), request.invisible_duration, 0)?;
-    let suspend = request.suspend;
-    let change = |it: &Receipt| {
-        Change(ChangeInvisibleTimeRequest { suspend, ..it.change(group, topic, ms) }, it.lite_topic.clone())
-    };
+    let invisible_ms = invisible_ms(&session.cluster.broker().live(), request.invisible_duration, 0)?;
+    let is_suspended = request.suspend == Some(true);
+    let change = Settlement::Change(TimeChange { invisible_ms, is_suspended, needs_issuer: false });
     let (status, receipt_handle) = match settle(&session, topic, group, &request.receipt_handle, change).await {
-        Ok((receipt, changed)) => {
-            let handle =
-                ReceiptHandle { pop_time: changed.pop_time, invisible_ms: changed.invisible_time, ..receipt.handle };
-            (Status::ok(), Receipt { handle, is_renewed: false, ..receipt }.to_string())
-        }
+        Ok(receipt) => (Status::ok(), Receipt { is_renewed: false, ..receipt }.to_string()),
         // Java's SDK takes the handle of a refusal, too.
         Err(status) => (status, request.receipt_handle),
     };
@@ -68,18 +60,17 @@ pub async fn change(
 pub async fn dead_letter(arrival: Arrival, request: v2::ForwardMessageToDeadLetterQueueRequest) -> Result<(), Status> {
     let (topic, group) = (topic_name(&request.topic)?, group_name(&request.group)?);
     let session = arrival.admit_consumer(request::CONSUMER_SEND_MSG_BACK, topic, group).await?;
-    let dead_letter = |it: &Receipt| DeadLetter(it.ack(group, topic), it.lite_topic.clone());
-    settle(&session, topic, group, &request.receipt_handle, dead_letter).await.map(drop)
+    settle(&session, topic, group, &request.receipt_handle, Settlement::DeadLetter).await.map(drop)
 }
 
-/// Ends the renewal of a message, and performs an operation on it.
-async fn settle<O: Operation>(
+/// Ends the renewal of a message, and settles it. Returns the receipt that counts from now on.
+async fn settle(
     session: &Session,
     topic: &str,
     group: &str,
     handle: &str,
-    operation: impl FnOnce(&Receipt) -> O,
-) -> Result<(Receipt, O::Output), Status> {
+    settlement: Settlement,
+) -> Result<Receipt, Status> {
     let invalid = |why: &str| Code::InvalidReceiptHandle.because(why);
     let receipt =
         Receipt::parse(handle).ok_or_else(|| invalid("pass on the receipt handle that came with the message"))?;
@@ -91,13 +82,13 @@ async fn settle<O: Operation>(
     }
     // The master is told all the same, because its clock decides.
     let has_expired = receipt.has_expired(wall_ms());
-    let outcome = session.perform(Target { set: &receipt.broker_set, topic }, &operation(&receipt)).await;
+    let outcome = session.settle(group, topic, &receipt, settlement).await;
     if let Some(message) = renewed.filter(|_| outcome.is_ok()) {
         deliveries.lock().end_settling(&message);
     }
     match outcome {
         Ok(_) if has_expired => Err(invalid("the message's invisible time was over, so it may be delivered again")),
-        Ok(output) => Ok((receipt, output)),
+        Ok(changed) => Ok(Receipt { handle: changed.unwrap_or(receipt.handle), ..receipt }),
         // A push consumer repeats the call for ever unless it gets this code.
         Err(status) if matches!(status.code(), Code::BadRequest | Code::TopicNotFound) => Err(invalid(status.why())),
         Err(status) => Err(status),

@@ -5,7 +5,7 @@ use super::call::{Arrival, group_name, topic_name};
 use super::cluster::Target;
 use super::codec::EncodedResponse;
 use super::deliveries::{Assignment, Attempt, Held};
-use super::operation::{Ack, DeadLetter};
+use super::operation::Settlement;
 use super::receipts::invisible_ms;
 use super::route::{has_assignment_for_each_queue, set_named};
 use super::session::{Session, expression_type, tags};
@@ -18,7 +18,7 @@ use auth::Check;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use messaging::consume::lite_topics::BOUND_TO;
-use messaging::consume::pop::PollResult;
+use messaging::consume::pop::{PollResult, PopRequest};
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
 use prost::Message;
@@ -27,8 +27,7 @@ use proto::code::request;
 use proto::grpc::outgoing::Delivery;
 use proto::grpc::v2::receive_message_response::Content;
 use proto::grpc::v2::{self, Code, Encoding, Status};
-use proto::header::{PopLiteMessageRequest, PopMessageRequest};
-use proto::pop::{INIT_MODE_MAX, MOST_MESSAGES};
+use proto::pop::MOST_MESSAGES;
 use proto::remoting::MAX_FRAME;
 use proto::topic::DLQ_PREFIX;
 use proto::{printable, properties};
@@ -225,37 +224,23 @@ impl Receive<'_> {
     }
 
     async fn pop(&self, source: &Arc<Source>, poll_time: i64, is_continued: bool) -> Result<Batch, Status> {
-        let count = self.request.batch_size.clamp(1, MOST_MESSAGES);
-        let attempt_id = self.request.attempt_id.clone().filter(|id| !id.is_empty());
-        let is_continued = is_continued.then_some(true);
         if source.is_lite {
             Box::pin(lite::tell_new_master(self.session, source.target())).await;
-            let pop = PopLiteMessageRequest {
-                client_id: self.session.id.clone(),
-                consumer_group: source.group.clone(),
-                topic: source.topic.clone(),
-                max_msg_num: count,
-                invisible_time: self.invisible_time,
-                poll_time,
-                born_time: wall_ms(),
-                attempt_id,
-                is_continued,
-            };
-            return source.pop(pop).await;
         }
-        let pop = PopMessageRequest {
-            consumer_group: source.group.clone(),
+        let pop = PopRequest {
+            group: source.group.clone(),
             topic: source.topic.clone(),
             queue_id: self.queue_id.max(ANY_QUEUE),
-            max_msg_nums: count,
-            invisible_time: self.invisible_time,
+            lite_client: source.is_lite.then(|| self.session.id.clone()),
+            max_messages: self.request.batch_size.clamp(1, MOST_MESSAGES),
+            invisible_ms: self.invisible_time,
             poll_time,
             born_time: Some(wall_ms()),
-            init_mode: INIT_MODE_MAX,
+            begins_at_end: true,
             expression_type: Some(expression_type(&self.filter).to_owned()),
             expression: Some(self.filter.expression.clone()),
-            order: Some(self.settings.consume_message_orderly),
-            attempt_id,
+            in_order: self.settings.consume_message_orderly,
+            attempt_id: self.request.attempt_id.clone().filter(|id| !id.is_empty()),
             is_continued,
         };
         source.pop(pop).await
@@ -305,11 +290,8 @@ impl Receive<'_> {
 /// After a failure the message comes again, and gets here once more.
 async fn end(source: &Source, Delivery { receipt, .. }: Delivery<'_>, is_dead_letter: bool) {
     let Source { session, group, topic, .. } = source;
-    let request = receipt.ack(group, topic);
-    let ended = match is_dead_letter {
-        true => session.perform(source.target(), &DeadLetter(request, receipt.lite_topic)).await,
-        false => session.perform(source.target(), &Ack(request, receipt.lite_topic)).await,
-    };
+    let settlement = if is_dead_letter { Settlement::DeadLetter } else { Settlement::Ack };
+    let ended = session.settle(group, topic, &receipt, settlement).await;
     if let Err(Status { message: why, .. }) = ended {
         NOT_ENDED.log(|suppressed| tracing::warn!(group, topic, why, suppressed, "a message cannot be ended yet"));
     }

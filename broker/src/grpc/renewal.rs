@@ -6,16 +6,16 @@
 
 use super::cluster::Target;
 use super::deliveries::{Deliveries, Held};
-use super::operation::{Change, Members, Renew};
+use super::operation::{Members, Settlement};
 use super::session::Session;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
+use messaging::consume::receipts::TimeChange;
 use node::clock::monotonic_ms;
 use parking_lot::Mutex;
 use proto::Millis;
 use proto::grpc::Receipt;
 use proto::grpc::v2::Code;
-use proto::header::ChangeInvisibleTimeRequest;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -105,9 +105,8 @@ pub async fn release(session: &Session) {
 pub async fn give_back(session: &Session, messages: Vec<Held>) {
     let give_back = async |Held { handle, topic, group }| {
         let Some(receipt) = Receipt::parse(&handle) else { return };
-        let request = ChangeInvisibleTimeRequest { suspend: Some(true), ..receipt.change(&group, &topic, 0) };
-        let target = Target { set: &receipt.broker_set, topic: &topic };
-        let _or_it_runs_out = session.perform(target, &Change(request, receipt.lite_topic.clone())).await;
+        let at_once = TimeChange { invisible_ms: 0, is_suspended: true, needs_issuer: false };
+        let _or_it_runs_out = session.settle(&group, &topic, &receipt, Settlement::Change(at_once)).await;
     };
     stream::iter(messages).for_each_concurrent(AT_A_TIME, give_back).await;
 }
@@ -139,9 +138,8 @@ async fn renew(session: &Session, messages: Vec<Held>) {
 async fn change_time(session: &Session, message: &Held, invisible_ms: i64) -> Code {
     let Held { handle, topic, group } = message;
     let Some(receipt) = Receipt::parse(handle) else { return Code::InvalidReceiptHandle };
-    let needs_issuer = session.renewals.deliveries.lock().may_settle_elsewhere(message).then_some(true);
-    let request = ChangeInvisibleTimeRequest { needs_issuer, ..receipt.change(group, topic, invisible_ms) };
-    let operation = Renew(request, receipt.lite_topic.clone());
-    let changed = session.perform(Target { set: &receipt.broker_set, topic }, &operation).await;
-    changed.map_or_else(|refusal| refusal.code(), |()| Code::Ok)
+    let needs_issuer = session.renewals.deliveries.lock().may_settle_elsewhere(message);
+    let time = TimeChange { invisible_ms, is_suspended: false, needs_issuer };
+    let changed = session.settle(group, topic, &receipt, Settlement::Renew(time)).await;
+    changed.map_or_else(|refusal| refusal.code(), |_| Code::Ok)
 }

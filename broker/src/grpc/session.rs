@@ -4,15 +4,18 @@
 use super::cluster::{Cluster, Target};
 use super::contact::{Contact, Line};
 use super::lite::KnownSubscription;
-use super::operation::Operation;
+use super::operation::{Operation, Settle, Settlement};
 use super::renewal::Renewals;
 use super::sessions::Caller;
+use messaging::consume::receipts::PoppedMessage;
 use node::clock::monotonic_ms;
 use node::grpc::Peer;
 use node::remoting::Connection;
 use parking_lot::Mutex;
 use proto::body::SubscriptionData;
+use proto::grpc::Receipt;
 use proto::grpc::v2::{self, Status};
+use proto::pop::{ReceiptHandle, marked_topic};
 use proto::remoting::{Frame, Language};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -121,6 +124,23 @@ impl Session {
 
     pub async fn perform<O: Operation>(&self, target: Target<'_>, operation: &O) -> Result<O::Output, Status> {
         self.cluster.perform(&self.connection, target, operation).await
+    }
+
+    /// Tells the master of a popped message what becomes of it.
+    pub async fn settle(
+        &self,
+        group: &str,
+        topic: &str,
+        receipt: &Receipt,
+        settlement: Settlement,
+    ) -> Result<Option<ReceiptHandle>, Status> {
+        let Receipt { queue_id, offset, .. } = *receipt;
+        let target = Target { set: &receipt.broker_set, topic };
+        let topic = marked_topic(group, topic, receipt.mark).unwrap_or_default();
+        let handle = receipt.handle.text(offset, &topic, target.set, queue_id, offset);
+        let lite_topic = receipt.lite_topic.clone();
+        let message = PoppedMessage { group: group.to_owned(), topic, lite_topic, queue_id, offset, handle };
+        self.perform(target, &Settle(message, settlement)).await
     }
 
     pub fn add_stream(&self, stream: Stream) {

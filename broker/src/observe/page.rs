@@ -46,7 +46,7 @@ pub(crate) fn answer(server: &Server) -> (Headers, String) {
     gauges.many("rocketmq_half_messages", "Transactional messages neither committed nor rolled back", open);
     let timers = if broker.is_master() { timers(broker) } else { Vec::new() };
     gauges.many("rocketmq_timing_messages", "Messages that are to be delivered at a later time", timers);
-    gauges.one("baton_held_pulls", "Pulls that wait for a message", broker.consumption.long_polling.count() as f64);
+    gauges.one("baton_held_pulls", "Pulls that wait for a message", broker.long_polling.count() as f64);
     gauges.one("baton_held_pops", "Pops that wait for a message", broker.held_pops.waiting.count_all() as f64);
     let in_flight = broker.pops().map(|it| it.in_flight()).unwrap_or_default();
     let in_flight = in_flight.into_iter().take(MOST_IN_FLIGHT_SAMPLES).map(|(topic, group, count)| {
@@ -78,7 +78,7 @@ fn waiting(broker: &Broker) -> Vec<(Labels, f64)> {
         let left = end - broker.catalog.delay_offset(level);
         Some((vec![("level", level.to_string())], left.max(0) as f64))
     };
-    (1..=broker.waiting.delay_levels.max()).filter_map(of).collect()
+    (1..=broker.delay_levels.max()).filter_map(of).collect()
 }
 
 /// The number of waiting timers for each topic.

@@ -100,7 +100,7 @@ fn status(server: &Server) -> serde_json::Value {
         "consumers": consumers,
         // Consumer groups that are deployed wrongly.
         "consumerConflicts": consumer_conflicts,
-        "heldPulls": broker.consumption.long_polling.count(),
+        "heldPulls": broker.long_polling.count(),
         "putMessages": broker.statistics.all_sent.messages(),
         "putTps": broker.statistics.rates(node::clock::monotonic_ms()).put[0],
         "gotMessages": broker.statistics.all_fetched.messages(),

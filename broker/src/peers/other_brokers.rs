@@ -4,6 +4,7 @@ use super::routes::Routes;
 use crate::forward::inbox::Forward;
 use futures_util::future::{BoxFuture, join_all};
 use messaging::config::Config;
+use messaging::consume::offsets::Commit;
 use messaging::links::Peers;
 use node::log_limiter::LogLimiter;
 use node::remoting::Client;
@@ -56,8 +57,10 @@ impl Peers for OtherBrokers {
         self.forward.reaches_master()
     }
 
-    fn commit(&self, config: &Config, progress: &UpdateConsumerOffsetRequest) {
-        self.forward.commit(&config.broker_name, progress);
+    fn commit(&self, config: &Config, Commit { group, topic, queue_id, offset: commit_offset }: Commit<'_>) {
+        let progress =
+            UpdateConsumerOffsetRequest { consumer_group: group.into(), topic: topic.into(), queue_id, commit_offset };
+        self.forward.commit(&config.broker_name, &progress);
     }
 
     fn may_know<'a>(&'a self, config: &'a Config, group: &'a str, topic: &'a str) -> BoxFuture<'a, bool> {

@@ -86,7 +86,7 @@ pub async fn run(
             stop.cancel();
             // Another name may stand for the same nameserver, so register again after this one has unregistered.
             tasks.join_next().await;
-            server.broker.standing.registration.send_modify(|it| *it += 1);
+            server.broker.register_soon();
         }
         for name in names {
             followed.entry(name.clone()).or_insert_with(|| {

@@ -319,7 +319,7 @@ async fn apply(
     let removed_topics = broker.catalog.apply(epoch, settings, updates).await?;
     if is_reset {
         // Consumers may read from this replica.
-        broker.consumption.long_polling.wake_all();
+        broker.long_polling.wake_all();
     }
     if topics_changed {
         broker.register_topics();

@@ -15,7 +15,6 @@ use catalog::attributes::check_group;
 use messaging::Broker;
 use messaging::error::group_missing;
 use messaging::settings::on_demand::existing_group;
-use node::clock::monotonic_ms;
 use proto::body::{ConsumeStats, OffsetWrapper, SubscriptionGroupConfig, SubscriptionGroupWrapper, TopicList};
 use proto::code::response;
 use proto::header::{
@@ -223,8 +222,7 @@ pub(super) fn topics(broker: &Broker, command: &Frame) -> HandledNow {
     let request: QueryTopicsByConsumerRequest = header(command)?;
     let mut topics = broker.catalog.topics_of(&request.group);
     if command.ext.contains_key(WITHOUT_NEW) {
-        let (new, now) = (broker.consumption.new_groups.lock(), monotonic_ms());
-        topics.retain(|it| !new.is_new(now, it, &request.group));
+        topics.retain(|topic| !broker.is_new_group(topic, &request.group));
     }
     let topic_list = topics.into_iter().collect();
     Ok(json(&TopicList { broker_addr: None, topic_list }))

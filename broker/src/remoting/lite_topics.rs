@@ -34,7 +34,7 @@ pub(super) fn of_broker(broker: &Broker) -> HandledNow {
     let topics = settings.topics.names().filter_map(|it| settings.topics.config(it));
     let parents = topics.filter(|it| light_queue::is_parent(it));
     let minutes: BTreeMap<_, _> = parents.map(|it| (&it.topic_name, lite_expiration(it).unwrap_or(-1))).collect();
-    let subscriptions = broker.consumption.lite_topics.lock().count();
+    let subscriptions = broker.lite_subscriptions().count();
     Ok(json(&json!({
         "storeType": "default",
         "maxLmqNum": broker.live().max_lmq_consume_queue_num,
@@ -64,7 +64,7 @@ pub(super) fn of_topic(broker: &Broker, command: &Frame) -> HandledNow {
     let (min_offset, max_offset) = broker.store.queue_bounds(&queue, QUEUE_ID).unwrap_or_default();
     let last_update_timestamp = store_time(broker, &queue, max_offset - 1).unwrap_or(0);
     let subscribers: Vec<_> = {
-        let subscriptions = broker.consumption.lite_topics.lock();
+        let subscriptions = broker.lite_subscriptions();
         let readers = subscriptions.readers(&queue).chain(subscriptions.readers(&all)).take(MOST_LISTED);
         readers.map(|it| json!({ "clientId": *it.id, "group": *it.group })).collect()
     };
@@ -84,7 +84,7 @@ pub(super) fn of_client(broker: &Broker, command: &Frame) -> HandledNow {
     bound_to(broker, &group)?;
     lite::check_bound(broker, &parent_topic, &group).map_err(refusal)?;
     let client = LiteClient { id: client_id.into(), group: group.into(), topic: parent_topic.into() };
-    let subscriptions = broker.consumption.lite_topics.lock();
+    let subscriptions = broker.lite_subscriptions();
     let known = subscriptions.clients().get(&client);
     let queues: Vec<&str> = known.iter().flat_map(|it| &it.queues).take(length(max_count)).map(Arc::as_ref).collect();
     Ok(json(&json!({
@@ -102,7 +102,7 @@ pub(super) fn of_client(broker: &Broker, command: &Frame) -> HandledNow {
 pub(super) fn read_in_place_of(broker: &Broker, group: &str, topic: &str) -> Option<BTreeSet<String>> {
     lite::check_bound(broker, topic, group).ok()?;
     let mut queues = broker.catalog.topics_of(group);
-    let subscriptions = broker.consumption.lite_topics.lock();
+    let subscriptions = broker.lite_subscriptions();
     let clients = subscriptions.clients().iter().filter(|(client, _)| *client.group == *group);
     queues.extend(clients.flat_map(|(_, subscribed)| &subscribed.queues).map(ToString::to_string));
     drop(subscriptions);

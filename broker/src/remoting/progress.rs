@@ -162,7 +162,7 @@ fn move_group(broker: &Broker, group: &str, topic: &str, offsets: &Offsets) -> R
     }
     // Consumers that wait for new messages hear of it at once.
     for queue_id in offsets.keys().copied() {
-        broker.consumption.long_polling.wake(&topic, queue_id);
+        broker.long_polling.wake(&topic, queue_id);
         broker.held_pops.wake(&name(queue_id));
     }
     Ok(())

@@ -25,10 +25,10 @@ pub(super) fn watch_role(broker: &Arc<Broker>, command: &Frame) -> Handled {
         tokio::select! {
             biased;
             _ = role.wait_for(is_news) => {}
-            () = broker.consumption.long_polling.closed() => {}
+            () = broker.long_polling.closed() => {}
             () = tokio::time::sleep(LONGEST_ROLE_WATCH) => {}
         }
-        if broker.consumption.long_polling.is_closed() {
+        if broker.long_polling.is_closed() {
             return Err(refuse(response::GO_AWAY, "this replica is stopping"));
         }
         Ok(success().with_header(&told(&broker, &broker.role.borrow())))

@@ -79,7 +79,7 @@ fn put_store(broker: &Broker, table: &mut BTreeMap<String, String>) {
 
 /// For each delay level that has a queue: the offset up to which it is delivered, and the end of the queue.
 fn put_delays(broker: &Broker, table: &mut BTreeMap<String, String>) {
-    for level in 1..=broker.waiting.delay_levels.max() {
+    for level in 1..=broker.delay_levels.max() {
         let Some((_, end)) = broker.store.queue_bounds(SCHEDULE_TOPIC, level - 1) else { continue };
         let delivered = broker.catalog.delay_offset(level);
         put(table, &format!("scheduleMessageOffset_{level}"), format!("{delivered},{end}"));

@@ -18,7 +18,6 @@ use proto::code::response;
 use proto::remoting::{Frame, MAX_FRAME};
 use proto::timer::TimerCheckpoint;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use store::{QueueEnd, Store};
 use tokio::time::Instant;
@@ -182,7 +181,7 @@ pub(super) fn timer_metrics(broker: &Broker) -> HandledNow {
 pub(super) fn timer_check_point(server: &Arc<Server>, connection: &Arc<Connection>, _: Frame) -> Handled {
     let broker = &server.broker;
     if broker.replication.is_replica(connection.source.ip()) {
-        broker.waiting.timers.has_rocketmq.store(true, Ordering::Relaxed);
+        broker.waiting.note_rocketmq();
     }
     let known = broker.catalog.read(|progress| timer_checkpoint::of(progress.delays()));
     let now = wall_ms();

@@ -1,7 +1,8 @@
 //! The requests of consumers: pulls, pops with their receipts, and offsets.
 
 use super::{
-    BROKER_SET, FROM_PULL, Handled, HandledNow, REPEATED, body, header, later, refusal, refuse, success, unreadable,
+    BROKER_SET, FROM_PULL, Handled, HandledNow, REPEATED, body, header, headers, later, refusal, refuse, success,
+    unreadable,
 };
 use crate::connection_state::ConnectionState;
 use crate::forward::ClientRequest;
@@ -10,22 +11,21 @@ use crate::server::Server;
 use bytes::{Bytes, BytesMut};
 use messaging::Broker;
 use messaging::clients::ConnectionId;
-use messaging::consume::offsets::CommittedBy;
-use messaging::consume::pop::{self, PollResult, Polled, lite, peek};
+use messaging::consume::offsets;
+use messaging::consume::offsets::{Commit, CommittedBy};
+use messaging::consume::pop::{PollResult, Polled, PopRequest, lite, peek};
 use messaging::consume::pop_check::check_set;
 use messaging::consume::pull::{self, NO_MEMORY, PullCause, Pulled};
 use messaging::consume::pull_decision::PullOutcome;
-use messaging::consume::{offsets, receipts};
 use messaging::operation::{self, Caller, Outcome};
+use messaging::waiting::pop::table::GroupQueue;
 use node::clock::wall_ms;
 use node::remoting::{Connection, Reply};
 use proto::code::{request, response};
 use proto::forward::repeat_age;
-use proto::header::{
-    NotificationResponse, OffsetResponse, PollingInfoResponse, PopMessageResponse, PullMessageRequest, pull_sys_flag,
-};
+use proto::header::*;
 use proto::json::from_request;
-use proto::light_queue;
+use proto::pop::ReceiptHandle;
 use proto::remoting::Frame;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -85,7 +85,7 @@ pub(crate) fn pull(server: &Arc<Server>, connection: &Arc<Connection>, command: 
         request.suspend_timeout_millis = request.suspend_timeout_millis.saturating_sub(age as i64).max(0);
         request.sys_flag &= !pull_sys_flag::COMMIT_OFFSET;
     }
-    reply(pull::pull(&server.broker, &caller(connection), request), pulled)
+    reply(pull::pull(&server.broker, &caller(connection), headers::read_pull(request)), pulled)
 }
 
 fn pulled(pulled: Pulled) -> Frame {
@@ -101,7 +101,7 @@ fn pulled(pulled: Pulled) -> Frame {
         PullCause::NoMemory => NO_MEMORY,
     };
     let answer = Frame { remark: Some(remark.to_owned()), ..Frame::response(code) };
-    answer.with_header(&pulled.header).with_body(concatenated(&pulled.messages))
+    answer.with_header(&headers::of_pulled(&pulled)).with_body(concatenated(&pulled.messages))
 }
 
 /// Records one after another, as clients decode them.
@@ -128,25 +128,26 @@ fn remark(status: GetStatus) -> &'static str {
 /// POP_MESSAGE (200050), POP_LITE_MESSAGE (200070).
 pub(crate) fn pop(server: &Arc<Server>, request: ClientRequest) -> Handled {
     let frame = &request.command;
-    let caller = &caller(&request.connection);
+    let caller = caller(&request.connection);
     // The client writes this name into its receipt handles.
     check_set(&server.broker, frame.ext.get(BROKER_SET).unwrap_or("")).map_err(refusal)?;
-    let popped = match frame.code {
-        request::POP_LITE_MESSAGE => lite::pop(&server.broker, caller, header(frame)?),
-        _ => pop::pop(&server.broker, caller, header(frame)?),
+    let pop = match frame.code {
+        request::POP_LITE_MESSAGE => headers::read_lite_pop(header(frame)?),
+        _ => headers::read_pop(header(frame)?),
     };
+    let popped = server.broker.as_master().and_then(|master| master.pop(&server.broker, caller, pop));
     answer_or_repeat(server, request, popped, polled)
 }
 
 /// Clients read the header of an answer without messages, too.
-pub(crate) fn polled(Polled { result, header, messages, is_repeated }: Polled) -> Frame {
+pub(crate) fn polled(Polled { result, handle, info, rest, messages, is_repeated }: Polled) -> Frame {
     match result {
         PollResult::HasMessages if is_repeated => found(messages).with_ext(REPEATED, true),
         PollResult::HasMessages => found(messages),
         PollResult::Nothing => refuse(response::POLLING_TIMEOUT, NO_MESSAGE),
         PollResult::Full => refuse(response::POLLING_FULL, NO_MESSAGE),
     }
-    .with_header(&header)
+    .with_header(&headers::of_polled(handle, info, rest))
 }
 
 fn found(messages: Bytes) -> Frame {
@@ -155,7 +156,11 @@ fn found(messages: Bytes) -> Frame {
 
 /// NOTIFICATION (200054).
 pub(crate) fn notification(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
-    reply(peek::notification(&server.broker, connection.id, header(&command)?), notified)
+    let NotificationRequest { consumer_group: group, topic, queue_id, poll_time, born_time, order, attempt_id } =
+        header(&command)?;
+    let in_order = order == Some(true);
+    let pop = PopRequest { group, topic, queue_id, poll_time, born_time, in_order, attempt_id, ..Default::default() };
+    reply(peek::notification(&server.broker, connection.id, pop), notified)
 }
 
 pub(crate) fn notified(result: PollResult) -> Frame {
@@ -165,7 +170,9 @@ pub(crate) fn notified(result: PollResult) -> Frame {
 
 /// PEEK_MESSAGE (200052).
 pub(crate) fn peek(broker: &Broker, command: &Frame) -> HandledNow {
-    let (messages, rest_num) = peek::peek(broker, &header(command)?).map_err(refusal)?;
+    let PeekMessageRequest { consumer_group: group, topic, queue_id, max_msg_nums: max_messages } = header(command)?;
+    let pop = PopRequest { group, topic, queue_id, max_messages, ..Default::default() };
+    let (messages, rest_num) = peek::peek(broker, &pop).map_err(refusal)?;
     let answer = match messages.is_empty() {
         true => refuse(response::PULL_NOT_FOUND, NO_MESSAGE),
         false => found(concatenated(&messages)),
@@ -175,7 +182,9 @@ pub(crate) fn peek(broker: &Broker, command: &Frame) -> HandledNow {
 
 /// POLLING_INFO (200055).
 pub(crate) fn polling_info(broker: &Broker, command: &Frame) -> HandledNow {
-    let polling_num = peek::count_waiting(broker, &header(command)?).map_err(refusal)? as i32;
+    let PollingInfoRequest { consumer_group: group, topic, queue_id } = header(command)?;
+    let pop = PopRequest { group, topic, queue_id, ..Default::default() };
+    let polling_num = peek::count_waiting(broker, &pop).map_err(refusal)? as i32;
     Ok(success().with_header(&PollingInfoResponse { polling_num }))
 }
 
@@ -186,7 +195,8 @@ pub(crate) fn subscribe_lite(broker: &Broker, command: &Frame) -> HandledNow {
 
 /// ACK_MESSAGE (200051).
 pub(crate) fn ack(server: &Arc<Server>, request: ClientRequest) -> Handled {
-    let acknowledged = receipts::ack(&server.broker, header(&request.command)?, lite_topic(&request.command));
+    let message = headers::read_ack(&request.command)?;
+    let acknowledged = server.broker.as_master().and_then(|master| master.ack(&server.broker, message));
     answer_or_repeat(server, request, acknowledged, |()| success())
 }
 
@@ -195,36 +205,40 @@ pub(crate) fn ack_batch(server: &Arc<Server>, request: ClientRequest) -> Handled
     let body = request.command.body.clone();
     let size = body.len();
     let read = move || if size == 0 { Ok(Default::default()) } else { from_request(&body).map_err(unreadable) };
-    let acknowledged = receipts::ack_batch(&server.broker, request.connection.source.ip(), size, read);
+    let from = request.connection.source.ip();
+    let acknowledged = server.broker.as_master().and_then(|master| master.ack_batch(&server.broker, from, size, read));
     answer_or_repeat(server, request, acknowledged, |()| success())
 }
 
 /// CHANGE_MESSAGE_INVISIBLETIME (200053).
 pub(crate) fn change_invisible_time(server: &Arc<Server>, request: ClientRequest) -> Handled {
+    let (message, time) = headers::read_change(&request.command)?;
     let changed =
-        receipts::change_invisible_time(&server.broker, header(&request.command)?, lite_topic(&request.command));
-    answer_or_repeat(server, request, changed, |handle| success().with_header(&handle))
+        server.broker.as_master().and_then(|master| master.change_invisible_time(&server.broker, message, time));
+    answer_or_repeat(server, request, changed, |ReceiptHandle { pop_time, invisible_ms, revive_queue_id }| {
+        success().with_header(&ChangeInvisibleTimeResponse { pop_time, invisible_time: invisible_ms, revive_queue_id })
+    })
 }
 
 /// BATON_RENEW_MESSAGE (31040).
 pub(crate) fn renew(server: &Arc<Server>, request: ClientRequest) -> Handled {
-    let renewed = receipts::renew(&server.broker, header(&request.command)?, lite_topic(&request.command));
+    let (message, time) = headers::read_change(&request.command)?;
+    let renewed = server.broker.as_master().and_then(|master| master.renew(&server.broker, message, time));
     answer_or_repeat(server, request, renewed, |()| success())
 }
 
 /// BATON_DEAD_LETTER (31041).
 pub(crate) fn dead_letter(server: &Arc<Server>, request: ClientRequest) -> Handled {
-    let copied = receipts::dead_letter(&server.broker, header(&request.command)?, lite_topic(&request.command));
+    let message = headers::read_ack(&request.command)?;
+    let copied = server.broker.as_master().and_then(|master| master.dead_letter(&server.broker, message));
     answer_or_repeat(server, request, copied, |()| success())
-}
-
-fn lite_topic(command: &Frame) -> Option<String> {
-    command.ext.get(light_queue::LITE_TOPIC_FIELD).filter(|it| !it.is_empty()).map(str::to_owned)
 }
 
 /// QUERY_CONSUMER_OFFSET (14).
 pub(crate) fn query_offset(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
-    let offset = offsets::query(&server.broker, connection.source.ip(), header(&command)?);
+    let QueryConsumerOffsetRequest { consumer_group, topic, queue_id, set_zero_if_not_found } = header(&command)?;
+    let queue = GroupQueue { group: consumer_group.into(), topic: topic.into(), queue_id };
+    let offset = offsets::query(&server.broker, connection.source.ip(), queue, set_zero_if_not_found != Some(false));
     reply(offset, |offset| success().with_header(&OffsetResponse { offset }))
 }
 
@@ -236,6 +250,8 @@ pub(crate) fn update_offset(server: &Arc<Server>, request: ClientRequest) -> Han
         false if command.is_one_way() => CommittedBy::OneWayRequest,
         false => CommittedBy::Request,
     };
-    let committed = offsets::update(&server.broker, &header(command)?, by);
+    let UpdateConsumerOffsetRequest { consumer_group, topic, queue_id, commit_offset: offset } = header(command)?;
+    let committed =
+        offsets::update(&server.broker, Commit { group: &consumer_group, topic: &topic, queue_id, offset }, by);
     answer_or_repeat(server, request, committed, |()| success())
 }

@@ -3,11 +3,16 @@
 
 use super::{header, refuse};
 use bytes::Bytes;
+use messaging::consume::pop::{Polled, PopRequest};
+use messaging::consume::pull::{PullRequest, Pulled};
+use messaging::consume::receipts::{PoppedMessage, TimeChange};
 use messaging::produce::end_transaction::{CommitOrRollback, TransactionEnd};
 use messaging::produce::send::{Accepted, SendRequest, TopicTemplate};
-use proto::code::response;
+use proto::code::{request, response};
 use proto::header::*;
+use proto::light_queue::LITE_TOPIC_FIELD;
 use proto::message::sys_flag::{TRANSACTION_COMMIT, TRANSACTION_ROLLBACK};
+use proto::pop::{INIT_MODE_MAX, INIT_MODE_MIN, OffsetInfo, ReceiptHandle};
 use proto::remoting::Frame;
 
 pub fn read_send(header: SendMessageRequest, body: Bytes) -> SendRequest {
@@ -92,5 +97,160 @@ pub fn of_end(end: TransactionEnd) -> EndTransactionRequest {
         from_transaction_check: Some(end.answers_check),
         msg_id: end.msg_id,
         transaction_id: end.transaction_id,
+    }
+}
+
+pub fn read_pull(header: PullMessageRequest) -> PullRequest {
+    let has = |flag| header.sys_flag & flag != 0;
+    PullRequest {
+        group: header.consumer_group,
+        topic: header.topic,
+        queue_id: header.queue_id,
+        offset: header.queue_offset,
+        max_messages: header.max_msg_nums,
+        commit: has(pull_sys_flag::COMMIT_OFFSET).then_some(header.commit_offset),
+        wait_ms: has(pull_sys_flag::SUSPEND).then_some(header.suspend_timeout_millis),
+        expression_type: header.expression_type,
+        expression: has(pull_sys_flag::SUBSCRIPTION).then(|| header.subscription.unwrap_or_default()),
+        subscription_version: header.sub_version,
+    }
+}
+
+pub fn of_pulled(pulled: &Pulled) -> PullMessageResponse {
+    PullMessageResponse {
+        suggest_which_broker_id: pulled.next_replica,
+        next_begin_offset: pulled.next_offset,
+        min_offset: pulled.bounds.start,
+        max_offset: pulled.bounds.end,
+        topic_sys_flag: pulled.group_sys_flag.and(Some(0)),
+        group_sys_flag: pulled.group_sys_flag,
+        ..Default::default()
+    }
+}
+
+pub fn read_pop(header: PopMessageRequest) -> PopRequest {
+    PopRequest {
+        group: header.consumer_group,
+        topic: header.topic,
+        queue_id: header.queue_id,
+        lite_client: None,
+        max_messages: header.max_msg_nums,
+        invisible_ms: header.invisible_time,
+        poll_time: header.poll_time,
+        born_time: header.born_time,
+        begins_at_end: header.init_mode == INIT_MODE_MAX,
+        expression_type: header.expression_type,
+        expression: header.expression,
+        in_order: header.order == Some(true),
+        attempt_id: header.attempt_id,
+        is_continued: header.is_continued == Some(true),
+    }
+}
+
+pub fn read_lite_pop(header: PopLiteMessageRequest) -> PopRequest {
+    PopRequest {
+        group: header.consumer_group,
+        topic: header.topic,
+        lite_client: Some(header.client_id),
+        max_messages: header.max_msg_num,
+        invisible_ms: header.invisible_time,
+        poll_time: header.poll_time,
+        born_time: Some(header.born_time),
+        attempt_id: header.attempt_id,
+        is_continued: header.is_continued == Some(true),
+        ..Default::default()
+    }
+}
+
+pub fn frame_of_pop(pop: PopRequest) -> Frame {
+    match pop.lite_client {
+        Some(client_id) => Frame::request(request::POP_LITE_MESSAGE).with_header(&PopLiteMessageRequest {
+            client_id,
+            consumer_group: pop.group,
+            topic: pop.topic,
+            max_msg_num: pop.max_messages,
+            invisible_time: pop.invisible_ms,
+            poll_time: pop.poll_time,
+            born_time: pop.born_time.unwrap_or(0),
+            attempt_id: pop.attempt_id,
+            is_continued: pop.is_continued.then_some(true),
+        }),
+        None => Frame::request(request::POP_MESSAGE).with_header(&PopMessageRequest {
+            consumer_group: pop.group,
+            topic: pop.topic,
+            queue_id: pop.queue_id,
+            max_msg_nums: pop.max_messages,
+            invisible_time: pop.invisible_ms,
+            poll_time: pop.poll_time,
+            born_time: pop.born_time,
+            init_mode: if pop.begins_at_end { INIT_MODE_MAX } else { INIT_MODE_MIN },
+            expression_type: pop.expression_type,
+            expression: pop.expression,
+            order: Some(pop.in_order),
+            attempt_id: pop.attempt_id,
+            is_continued: pop.is_continued.then_some(true),
+        }),
+    }
+}
+
+pub fn read_polled(header: PopMessageResponse) -> Polled {
+    let PopMessageResponse { pop_time, invisible_time: invisible_ms, revive_queue_id, rest_num: rest, .. } = header;
+    let info = OffsetInfo {
+        start_offsets: header.start_offset_info.unwrap_or_default(),
+        offsets: header.msg_offset_info.unwrap_or_default(),
+        counts: header.order_count_info.unwrap_or_default(),
+    };
+    Polled { handle: ReceiptHandle { pop_time, invisible_ms, revive_queue_id }, info, rest, ..Default::default() }
+}
+
+pub fn of_polled(handle: ReceiptHandle, info: OffsetInfo, rest_num: i64) -> PopMessageResponse {
+    let unless_empty = |text: String| (!text.is_empty()).then_some(text);
+    PopMessageResponse {
+        pop_time: handle.pop_time,
+        invisible_time: handle.invisible_ms,
+        revive_queue_id: handle.revive_queue_id,
+        rest_num,
+        start_offset_info: unless_empty(info.start_offsets),
+        msg_offset_info: unless_empty(info.offsets),
+        order_count_info: unless_empty(info.counts),
+    }
+}
+
+pub fn read_ack(frame: &Frame) -> Result<PoppedMessage, Frame> {
+    let AckMessageRequest { consumer_group: group, topic, queue_id, extra_info: handle, offset } = header(frame)?;
+    Ok(PoppedMessage { group, topic, lite_topic: lite_topic(frame), queue_id, offset, handle })
+}
+
+pub fn read_change(frame: &Frame) -> Result<(PoppedMessage, TimeChange), Frame> {
+    let header: ChangeInvisibleTimeRequest = header(frame)?;
+    let ChangeInvisibleTimeRequest { consumer_group: group, topic, queue_id, extra_info: handle, offset, .. } = header;
+    let time = TimeChange {
+        invisible_ms: header.invisible_time,
+        is_suspended: header.suspend == Some(true),
+        needs_issuer: header.needs_issuer == Some(true),
+    };
+    Ok((PoppedMessage { group, topic, lite_topic: lite_topic(frame), queue_id, offset, handle }, time))
+}
+
+fn lite_topic(frame: &Frame) -> Option<String> {
+    frame.ext.get(LITE_TOPIC_FIELD).filter(|name| !name.is_empty()).map(str::to_owned)
+}
+
+pub fn frame_of_receipt(code: i32, message: PoppedMessage, time: Option<TimeChange>) -> Frame {
+    let PoppedMessage { group: consumer_group, topic, lite_topic, queue_id, offset, handle: extra_info } = message;
+    let mut frame = Frame::request(code);
+    lite_topic.put(&mut frame.ext, LITE_TOPIC_FIELD);
+    match time {
+        None => frame.with_header(&AckMessageRequest { consumer_group, topic, queue_id, extra_info, offset }),
+        Some(time) => frame.with_header(&ChangeInvisibleTimeRequest {
+            consumer_group,
+            topic,
+            queue_id,
+            extra_info,
+            offset,
+            invisible_time: time.invisible_ms,
+            suspend: time.is_suspended.then_some(true),
+            needs_issuer: time.needs_issuer.then_some(true),
+        }),
     }
 }

@@ -261,7 +261,7 @@ impl Store {
     fn set_positions(&self, max: Offset, flushed: Offset, confirm: Offset) {
         self.log.flushed_watch.send_replace(flushed);
         self.positions.confirm.store(confirm, Ordering::Release);
-        self.positions.dispatched.store(flushed, Ordering::Release);
+        self.set_dispatched(flushed);
         self.dispatch.lock().rewind(flushed);
         self.log.set_appended_from(max);
         self.log.publish_max(max);

@@ -53,6 +53,9 @@ pub struct Store {
     pub(crate) topics: TopicLimitsFile,
     pub(crate) grown: Mutex<BTreeMap<(Arc<str>, i32), i64>>,
     pub(crate) grown_notify: Notify,
+    /// The lowest offset for which [`Store::until_dispatched`] waits, so that dispatch notifies nobody in vain.
+    awaited_dispatch: AtomicI64,
+    dispatch_notify: Notify,
     /// What readers have found damaged in the log.
     pub(crate) damages: Damages,
     /// The queue ends that the master has told, and that were not saved because this log shows them. A log that begins
@@ -171,6 +174,8 @@ impl Store {
             topics: TopicLimitsFile::open(&root, disk.clone())?,
             grown: Mutex::default(),
             grown_notify: Notify::new(),
+            awaited_dispatch: AtomicI64::new(Offset::MAX),
+            dispatch_notify: Notify::new(),
             damages: Damages::default(),
             ends_in_log: Mutex::default(),
             positions: Positions::default(),
@@ -356,6 +361,26 @@ impl Store {
     /// offset.
     pub fn dispatched_offset(&self) -> Offset {
         self.positions.dispatched.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_dispatched(&self, offset: Offset) {
+        self.positions.dispatched.store(offset, Ordering::SeqCst);
+        if offset >= self.awaited_dispatch.load(Ordering::SeqCst) {
+            self.awaited_dispatch.store(Offset::MAX, Ordering::SeqCst);
+            self.dispatch_notify.notify_waiters();
+        }
+    }
+
+    /// Waits until the queues have the log up to `end`.
+    pub async fn until_dispatched(&self, end: Offset) {
+        loop {
+            let moved = self.dispatch_notify.notified();
+            self.awaited_dispatch.fetch_min(end, Ordering::SeqCst);
+            if self.positions.dispatched.load(Ordering::SeqCst) >= end {
+                return;
+            }
+            moved.await;
+        }
     }
 
     /// Waits until at least one queue has grown, then returns all that have since the last call. Only one task may call

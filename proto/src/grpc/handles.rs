@@ -2,8 +2,7 @@
 //! a master needs, so it works at any replica and after any failover. The broker set comes last, because its name may
 //! have blanks.
 
-use crate::header::{AckMessageRequest, ChangeInvisibleTimeRequest};
-use crate::pop::{ReceiptHandle, marked_topic};
+use crate::pop::ReceiptHandle;
 use crate::{Offset, light_queue};
 use std::fmt;
 
@@ -44,26 +43,6 @@ impl Receipt {
 
     pub fn has_expired(&self, now_ms: i64) -> bool {
         !self.is_renewed && self.handle.pop_time.saturating_add(self.handle.invisible_ms) <= now_ms
-    }
-
-    pub fn ack(&self, group: &str, topic: &str) -> AckMessageRequest {
-        let Receipt { queue_id, offset, .. } = *self;
-        let topic = marked_topic(group, topic, self.mark).unwrap_or_default();
-        let extra_info = self.handle.text(offset, &topic, &self.broker_set, queue_id, offset);
-        AckMessageRequest { consumer_group: group.to_owned(), topic, queue_id, extra_info, offset }
-    }
-
-    pub fn change(&self, group: &str, topic: &str, invisible_time: i64) -> ChangeInvisibleTimeRequest {
-        let AckMessageRequest { consumer_group, topic, queue_id, extra_info, offset } = self.ack(group, topic);
-        ChangeInvisibleTimeRequest {
-            consumer_group,
-            topic,
-            queue_id,
-            extra_info,
-            offset,
-            invisible_time,
-            ..Default::default()
-        }
     }
 }
 

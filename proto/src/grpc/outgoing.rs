@@ -3,7 +3,6 @@
 use super::handles::{Receipt, known_mark};
 use super::reserved::is_reserved;
 use super::v2::{self, DigestType, Encoding, MessageType, Timestamp};
-use crate::header::PopMessageResponse;
 use crate::message::{Record, records, sys_flag};
 use crate::pop::{self, ReceiptHandle};
 use crate::properties::{self, Pairs};
@@ -16,7 +15,9 @@ pub struct Popped<'a> {
     pub broker_set: &'a str,
     pub is_lite: bool,
     pub is_renewed: bool,
-    pub header: &'a PopMessageResponse,
+    pub handle: ReceiptHandle,
+    /// See [`pop::OffsetInfo`].
+    pub counts: &'a str,
     pub records: &'a [u8],
 }
 
@@ -38,13 +39,12 @@ impl<'a> Popped<'a> {
     }
 
     fn receipt(&self, record: &Record<'_>) -> Receipt {
-        let PopMessageResponse { pop_time, invisible_time: invisible_ms, revive_queue_id, .. } = *self.header;
         // A message from a retry topic may carry the name of the topic that was asked for, and a handle that says so.
         let retry = properties::get(record.properties, properties::POP_CK).and_then(|it| it.split(' ').nth(4));
         let light = if self.is_lite { light_queue::appearances(record) } else { Vec::new() };
         let lite = light.iter().find(|it| light_queue::is_of_parent(it.topic, record.topic));
         Receipt {
-            handle: ReceiptHandle { pop_time, invisible_ms, revive_queue_id },
+            handle: self.handle,
             mark: retry.and_then(known_mark).unwrap_or(pop::mark(record.topic)),
             queue_id: lite.unwrap_or(record).queue_id,
             offset: lite.unwrap_or(record).queue_offset,
@@ -56,7 +56,7 @@ impl<'a> Popped<'a> {
 
     /// How often a message was handed out that is popped in order. See [`pop::OffsetInfo`].
     fn repetitions(&self, index: usize, Receipt { mark, queue_id, offset, .. }: &Receipt) -> i32 {
-        let Some(mut counts) = self.header.order_count_info.as_deref().map(|it| it.split(';')) else { return 0 };
+        let mut counts = if self.counts.is_empty() { return 0 } else { self.counts.split(';') };
         let name = format!("{mark} qo{queue_id}%{offset} ");
         let count = if self.is_lite { counts.nth(index) } else { counts.find_map(|it| it.strip_prefix(&name)) };
         count.and_then(|it| it.parse().ok()).unwrap_or(0)

@@ -80,7 +80,7 @@
   test: grpc::tests::sessions::a_waiting_receive_does_not_take_over_the_batch_of_one_with_the_same_attempt_id
   edits:
     - file: broker/messaging/src/consume/pop.rs
-      sound: self.header.is_continued != Some(true)
+      sound: '!self.request.is_continued'
       faulty: 'true'
 
 - name: HungSetDelaysRenewals
@@ -113,7 +113,7 @@
   test: remoting::tests::pop::a_successor_does_not_renew_what_may_have_been_acknowledged_at_the_old_master
   edits:
     - file: broker/messaging/src/consume/receipts.rs
-      sound: request.needs_issuer == Some(true)
+      sound: time.needs_issuer
       faulty: 'false'
 
 - name: UnseenMessageUsesAnAttempt

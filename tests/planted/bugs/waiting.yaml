@@ -177,8 +177,8 @@
   edits:
     - file: broker/messaging/src/consume/pop/lite.rs
       after: no queue to keep an offset for.
-      sound: INIT_MODE_MIN
-      faulty: proto::pop::INIT_MODE_MAX
+      sound: 'false'
+      faulty: 'true'
 
 - name: FixedSlaveKnowsNoPops
   what: a slave that acts for its master hands out again all that follows one unacknowledged pop

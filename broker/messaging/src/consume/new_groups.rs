@@ -15,6 +15,7 @@ use crate::quotas::LongWork;
 use node::clock::{monotonic_ms, wall_ms};
 use proto::Millis;
 use proto::topic::group_of;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// How long before its first heartbeat a consumer may have missed a new topic or a new broker set of it. Clients look
@@ -69,7 +70,7 @@ pub async fn begin(broker: &Arc<Broker>, group: &str, topic: &str, subscribed: S
     let offsets = move || -> Vec<i64> { (0..queues).map(first).collect() };
     let Ok(offsets) = broker.quotas.computed(LongWork::Offsets, None, offsets).await else { return };
     // Another consumer of the group may have been quicker.
-    let mut new_groups = broker.consumption.new_groups.lock();
+    let mut new_groups = broker.new_groups.lock();
     if broker.catalog.has_offsets(group, topic) {
         return;
     }
@@ -102,4 +103,30 @@ fn wanted_from(broker: &Broker, topic: &str, queues: i32, connected: i64) -> i64
 pub(super) async fn may_be_known_elsewhere(broker: &Broker, group: &str, topic: &str) -> bool {
     let config = broker.live().clone();
     broker.peers.may_know(&config, group, topic).await
+}
+
+/// How long a group counts as new for other broker sets, which its consumers ask at about the same time. If this were
+/// longer than the time for which a new group looks back, the group could skip there what was sent after it began here.
+const NEW_FOR: Millis = 120_000;
+
+/// Groups that have begun here, by `topic@group`, and when, on the monotonic clock.
+#[derive(Debug, Default)]
+pub struct NewGroups(BTreeMap<(String, String), Millis>);
+
+impl NewGroups {
+    pub fn begins(&mut self, now: Millis, topic: &str, group: &str) {
+        self.0.retain(|_, begun| *begun + NEW_FOR > now);
+        self.0.insert((topic.to_owned(), group.to_owned()), now);
+    }
+
+    pub fn is_new(&self, now: Millis, topic: &str, group: &str) -> bool {
+        self.0.get(&(topic.to_owned(), group.to_owned())).is_some_and(|begun| *begun + NEW_FOR > now)
+    }
+}
+
+impl Broker {
+    /// Whether the group has only just begun to read the topic here.
+    pub fn is_new_group(&self, topic: &str, group: &str) -> bool {
+        self.new_groups.lock().is_new(monotonic_ms(), topic, group)
+    }
 }

@@ -7,7 +7,7 @@ use crate::error::{OperationError, group_missing, topic_missing};
 use crate::operation::{Eventual, Outcome};
 use crate::quotas::LongWork;
 use crate::settings::on_demand::{group_settings, is_light_group};
-use proto::header::{QueryConsumerOffsetRequest, UpdateConsumerOffsetRequest};
+use crate::waiting::pop::table::GroupQueue;
 use proto::light_queue;
 use proto::topic::is_brokers_group;
 use std::net::IpAddr;
@@ -22,41 +22,56 @@ pub enum CommittedBy {
     Request,
 }
 
-pub fn query(broker: &Arc<Broker>, from: IpAddr, request: QueryConsumerOffsetRequest) -> Outcome<i64> {
-    let known = broker.catalog.offset(&request.consumer_group, &request.topic, request.queue_id);
+/// How far a group has consumed a queue.
+#[derive(Clone, Copy)]
+pub struct Commit<'a> {
+    pub group: &'a str,
+    pub topic: &'a str,
+    pub queue_id: i32,
+    pub offset: i64,
+}
+
+/// With `may_begin` a group without an offset may be told where to start.
+pub fn query(broker: &Arc<Broker>, from: IpAddr, request: GroupQueue, may_begin: bool) -> Outcome<i64> {
+    let known = broker.catalog.offset(&request.group, &request.topic, request.queue_id);
     if let Some(offset) = known {
         return Ok(Eventual::Ready(offset));
     }
     let broker = broker.clone();
-    Eventual::later(async move { begin(&broker, from, request).await })
+    Eventual::later(async move { begin(&broker, from, request, may_begin).await })
 }
 
 /// Tells a group without an offset where to start: at the first message, if that is still there and likely in memory,
 /// or if the queue was added while the group was away. Otherwise the client decides. A new group that wants the last
 /// offset may start later ([`new_groups`]).
-async fn begin(broker: &Arc<Broker>, from: IpAddr, request: QueryConsumerOffsetRequest) -> Result<i64, OperationError> {
+async fn begin(
+    broker: &Arc<Broker>,
+    from: IpAddr,
+    request: GroupQueue,
+    may_begin: bool,
+) -> Result<i64, OperationError> {
     broker.check_tables()?;
     broker.check_log()?;
-    let QueryConsumerOffsetRequest { consumer_group: group, topic, queue_id, set_zero_if_not_found, .. } = &request;
+    let GroupQueue { group, topic, queue_id } = &request;
     let (reader, asked) = (broker.clone(), request.clone());
     // This may read old messages from the disk.
     let first = move || first_offset(&reader, &asked);
-    let first = match set_zero_if_not_found {
-        Some(false) => None,
-        _ => broker.quotas.computed(LongWork::Offsets, Some(from), first).await?,
+    let first = match may_begin {
+        false => None,
+        true => broker.quotas.computed(LongWork::Offsets, Some(from), first).await?,
     };
     let first = first.ok_or(OperationError::OffsetMissing)?;
     if let Some(at) = new_groups::subscribed_at(broker, group, topic).filter(|_| broker.is_master()) {
         new_groups::begin(broker, group, topic, at).await;
     }
     // Another consumer of the group may have committed meanwhile, or be half way through the queues.
-    let _beginning = broker.consumption.new_groups.lock();
+    let _beginning = broker.new_groups.lock();
     Ok(broker.catalog.offset(group, topic, *queue_id).unwrap_or(first))
 }
 
 /// Where a group without an offset starts in this queue. `None` if the client decides.
-fn first_offset(broker: &Broker, request: &QueryConsumerOffsetRequest) -> Option<i64> {
-    let (group, topic, queue_id) = (&request.consumer_group, &request.topic, request.queue_id);
+fn first_offset(broker: &Broker, request: &GroupQueue) -> Option<i64> {
+    let (group, topic, queue_id) = (&request.group, &request.topic, request.queue_id);
     warm_beginning(broker, topic, queue_id).or_else(|| missed(broker, group, topic, queue_id))
 }
 
@@ -72,30 +87,29 @@ fn missed(broker: &Broker, group: &str, topic: &str, queue_id: i32) -> Option<i6
     time(queue_id, min).is_some_and(|first| last_read < first).then_some(min)
 }
 
-pub fn update(broker: &Broker, request: &UpdateConsumerOffsetRequest, by: CommittedBy) -> Outcome<()> {
+pub fn update(broker: &Broker, request: Commit<'_>, by: CommittedBy) -> Outcome<()> {
+    let Commit { group, topic, queue_id, offset } = request;
     let mastership = broker.mastership();
     if mastership.is_none() && !broker.is_slave_without_master() {
         // A slave copies the master's table, so an offset that is written here would be lost silently.
         return Err(broker.not_master());
     }
     let settings = broker.catalog.settings();
-    if group_settings(broker, &settings, &request.consumer_group).is_none() {
-        return Err(group_missing(&request.consumer_group));
+    if group_settings(broker, &settings, group).is_none() {
+        return Err(group_missing(group));
     }
-    if settings.topics.get(&request.topic).is_none() && !light_queue::is_light(&request.topic) {
-        return Err(topic_missing(&request.topic));
+    if settings.topics.get(topic).is_none() && !light_queue::is_light(topic) {
+        return Err(topic_missing(topic));
     }
     // Accept only queues that exist, because each offset takes memory, here and on every slave.
-    let has_queue = broker.has_queue(&request.topic, request.queue_id) || awaits_first_message(broker, request);
-    if !has_queue || request.commit_offset < 0 {
-        let (topic, queue_id, offset) = (&request.topic, request.queue_id, request.commit_offset);
+    let has_queue = broker.has_queue(topic, queue_id) || awaits_first_message(broker, request);
+    if !has_queue || offset < 0 {
         let remark = format!("topic {topic}, queue {queue_id}, offset {offset}: there is none such");
         return Err(OperationError::Failed(remark));
     }
-    let (group, topic) = (&request.consumer_group, &request.topic);
     // Only a pull shows that the group has followed a reset. It may have stood at this offset before, and read ahead.
-    let is_ignored = by != CommittedBy::Pull && broker.catalog.is_reset(group, topic, request.queue_id);
-    if !is_ignored && !commit(broker, group, topic, request.queue_id, request.commit_offset) {
+    let is_ignored = by != CommittedBy::Pull && broker.catalog.is_reset(group, topic, queue_id);
+    if !is_ignored && !commit(broker, group, topic, queue_id, offset) {
         return Err(OperationError::Failed("the broker has no room for more consumer offsets".into()));
     }
     let confirming = mastership.filter(|_| by == CommittedBy::Request);
@@ -103,9 +117,9 @@ pub fn update(broker: &Broker, request: &UpdateConsumerOffsetRequest, by: Commit
 }
 
 /// An MQTT device may subscribe before a light queue's first message. Without an offset it may later begin at the end.
-fn awaits_first_message(broker: &Broker, request: &UpdateConsumerOffsetRequest) -> bool {
-    let is_at_beginning = request.queue_id == 0 && request.commit_offset == 0;
-    is_at_beginning && light_queue::is_light(&request.topic) && is_light_group(broker, &request.consumer_group)
+fn awaits_first_message(broker: &Broker, Commit { group, topic, queue_id, offset }: Commit<'_>) -> bool {
+    let is_at_beginning = queue_id == 0 && offset == 0;
+    is_at_beginning && light_queue::is_light(topic) && is_light_group(broker, group)
 }
 
 /// Stores a consumer's offset. False if the table has no room for it.

@@ -1,5 +1,5 @@
-//! Hands messages to a consumer, and waits while there are none. Begin with [`pop`]. `read` takes the messages from the
-//! queues, [`peek`] has the operations that take nothing, and [`lite`] those about lite topics.
+//! Hands messages to a consumer, and waits while there are none. Begin with [`Mastership::pop`]. `read` takes the
+//! messages from the queues, [`peek`] has the operations that take nothing, and [`lite`] has lite topics.
 
 pub mod lite;
 pub mod peek;
@@ -11,16 +11,17 @@ use super::pop_check::{PoppedTopic, check, filter, is_light_queue};
 use super::pull_filter::PullFilter;
 use crate::broker::Broker;
 use crate::error::OperationError;
+use crate::mastership::Mastership;
 use crate::operation::{Caller, Eventual, Outcome};
 use crate::settings::on_demand::{as_in_other_sets, group_to_create};
+use crate::waiting::pop::pops::Pops;
 use crate::waiting::pop::queue::PopOrder;
 use crate::waiting::pop::retry_topics;
 use crate::waiting::pop::table::GroupQueue;
 use crate::waiting::pop::waiting_pops::{ANY_QUEUE, WaitingLimits};
 use bytes::Bytes;
 use node::clock::wall_ms;
-use proto::header::{PopMessageRequest, PopMessageResponse};
-use proto::pop::{MOST_MESSAGES, ORDER_REVIVE_QUEUE};
+use proto::pop::{MOST_MESSAGES, ORDER_REVIVE_QUEUE, OffsetInfo, ReceiptHandle};
 use read::Popped;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,10 +41,35 @@ const ANSWER_EARLIER_MS: i64 = 50;
 /// Queues that a request looks at before others get their turn. A topic may have 65,536.
 const QUEUES_PER_TURN: usize = 64;
 
+#[derive(Clone, Default)]
+pub struct PopRequest {
+    pub group: String,
+    pub topic: String,
+    /// If negative, all queues.
+    pub queue_id: i32,
+    /// The id of the client whose lite topics are read, in place of the topic's queues.
+    pub lite_client: Option<String>,
+    pub max_messages: i32,
+    pub invisible_ms: i64,
+    /// How long the pop may wait for a message, in ms from `born_time` on the client's clock.
+    pub poll_time: i64,
+    pub born_time: Option<i64>,
+    /// Whether a group without an offset begins with the newest message.
+    pub begins_at_end: bool,
+    pub expression_type: Option<String>,
+    pub expression: Option<String>,
+    pub in_order: bool,
+    /// Tells a repeated request for the same ordered messages from a new one.
+    pub attempt_id: Option<String>,
+    /// Whether it goes on where a pop of the same call has found nothing, so that it repeats no attempt.
+    pub is_continued: bool,
+}
+
 /// A pop that passed its checks.
 struct Pop {
+    master: Arc<Mastership>,
     caller: Arc<dyn Caller>,
-    header: PopMessageRequest,
+    request: PopRequest,
     from: PoppedTopic,
     filter: PullFilter,
     order: PopOrder,
@@ -52,33 +78,43 @@ struct Pop {
     lite: Option<LiteClient>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub enum PollResult {
     HasMessages,
+    #[default]
     Nothing,
     /// Too many requests wait already.
     Full,
 }
 
 /// The answer to a pop.
+#[derive(Default)]
 pub struct Polled {
     pub result: PollResult,
-    pub header: PopMessageResponse,
+    pub handle: ReceiptHandle,
+    pub info: OffsetInfo,
+    /// Messages that are left in the queues.
+    pub rest: i64,
     /// The records, one after another.
     pub messages: Bytes,
     /// Whether an earlier pop with the same attempt id has had these messages.
     pub is_repeated: bool,
 }
 
-pub fn pop(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PopMessageRequest) -> Outcome<Polled> {
-    let Some(create) = group_to_create(broker, caller.address(), &request.consumer_group)? else {
-        return Pop::new(broker, caller, request)?.start(broker);
-    };
-    let (broker, caller) = (broker.clone(), caller.clone());
-    Eventual::later(async move {
-        broker.change(vec![as_in_other_sets(&broker, create, &request.topic).await]).await?;
-        Pop::new(&broker, &caller, request)?.answer(&broker).await
-    })
+impl Mastership {
+    pub fn pop(self: Arc<Self>, broker: &Arc<Broker>, caller: Arc<dyn Caller>, request: PopRequest) -> Outcome<Polled> {
+        if request.lite_client.is_some() {
+            return Pop::of_lite_topics(self, broker, caller, request)?.start(broker);
+        }
+        let Some(create) = group_to_create(broker, caller.address(), &request.group)? else {
+            return Pop::new(self, broker, caller, request)?.start(broker);
+        };
+        let broker = broker.clone();
+        Eventual::later(async move {
+            broker.change(vec![as_in_other_sets(&broker, create, &request.topic).await]).await?;
+            Pop::new(self, &broker, caller, request)?.answer(&broker).await
+        })
+    }
 }
 
 /// Whether a loop over queues lets other requests go on after the one at index `queue`.
@@ -106,17 +142,27 @@ fn deadline(born_time: Option<i64>, poll_time: i64) -> Instant {
 }
 
 impl Pop {
-    fn new(broker: &Broker, caller: &Arc<dyn Caller>, header: PopMessageRequest) -> Result<Pop, OperationError> {
-        let deadline = deadline(header.born_time, header.poll_time);
-        if header.max_msg_nums > MOST_MESSAGES {
+    fn new(
+        master: Arc<Mastership>,
+        broker: &Broker,
+        caller: Arc<dyn Caller>,
+        request: PopRequest,
+    ) -> Result<Pop, OperationError> {
+        let deadline = deadline(request.born_time, request.poll_time);
+        if request.max_messages > MOST_MESSAGES {
             let remark = format!("the broker[{}] pop message's num is greater than {MOST_MESSAGES}", broker.address);
             return Err(OperationError::InvalidArgument(remark));
         }
-        let from = check(broker, &header.topic, &header.consumer_group, header.queue_id)?;
-        let filter = filter(header.expression_type.as_deref(), header.expression.as_deref())?;
-        let in_order = is_light_queue(broker, &header.topic).then_some(true).or(header.order);
-        let order = order(in_order, header.attempt_id.clone());
-        Ok(Pop { caller: caller.clone(), header, from, filter, order, deadline, lite: None })
+        let from = check(broker, &request.topic, &request.group, request.queue_id)?;
+        let filter = filter(request.expression_type.as_deref(), request.expression.as_deref())?;
+        let in_order = is_light_queue(broker, &request.topic) || request.in_order;
+        let order = order(in_order, request.attempt_id.clone());
+        Ok(Pop { master, caller, request, from, filter, order, deadline, lite: None })
+    }
+
+    /// The messages in flight. `None` until the mastership has loaded them, and once it is over.
+    fn pops(&self, broker: &Broker) -> Option<Arc<Pops>> {
+        self.master.pops.load_full().filter(|_| broker.lasts(&self.master))
     }
 
     fn start(self, broker: &Arc<Broker>) -> Outcome<Polled> {
@@ -126,7 +172,7 @@ impl Pop {
 
     async fn answer(self, broker: &Broker) -> Result<Polled, OperationError> {
         // Only as a call begins: its client may give it up, and it would then take over its successor's batch.
-        let repeated = (self.header.is_continued != Some(true)).then(|| self.read_again(broker));
+        let repeated = (!self.request.is_continued).then(|| self.read_again(broker));
         if let Some(repeated) = repeated.filter(|repeated| repeated.has_messages()) {
             return Ok(Polled { is_repeated: true, ..self.found(broker, repeated).await? });
         }
@@ -134,10 +180,10 @@ impl Pop {
         if popped.has_messages() {
             return self.found(broker, popped).await;
         }
-        if Instant::now() >= self.deadline || self.header.poll_time <= 0 {
+        if Instant::now() >= self.deadline || self.request.poll_time <= 0 {
             return Ok(self.nothing(PollResult::Nothing));
         }
-        let Some(_permit) = broker.consumption.long_polling.permit(self.caller.id()) else {
+        let Some(_permit) = broker.long_polling.permit(self.caller.id()) else {
             return Ok(self.nothing(PollResult::Full));
         };
         self.wait(broker).await
@@ -154,7 +200,7 @@ impl Pop {
             };
             drop(others);
             // A deleted group would begin anew. The client's next pop gets the refusal.
-            if check(broker, &self.from.topic, &self.from.group, self.header.queue_id).is_err() {
+            if check(broker, &self.from.topic, &self.from.group, self.request.queue_id).is_err() {
                 return Ok(self.nothing(PollResult::Nothing));
             }
             let popped = self.read(broker).await;
@@ -162,8 +208,7 @@ impl Pop {
                 return self.found(broker, popped).await;
             }
             // The queues were read at the deadline once more.
-            if Instant::now() >= self.deadline || broker.consumption.long_polling.is_closed() || !broker.serves_groups()
-            {
+            if Instant::now() >= self.deadline || broker.long_polling.is_closed() || !broker.lasts(&self.master) {
                 return Ok(self.nothing(PollResult::Nothing));
             }
             if popped.is_unfinished {
@@ -183,7 +228,7 @@ impl Pop {
     fn awaits(&self, broker: &Broker) -> (GroupQueue, Vec<String>) {
         match &self.lite {
             Some(client) => (client.awaited(), lite::queues(broker, client).iter().map(ToString::to_string).collect()),
-            None => (awaited(&self.from, self.header.queue_id), self.from.retry_topics(broker)),
+            None => (awaited(&self.from, self.request.queue_id), self.from.retry_topics(broker)),
         }
     }
 
@@ -191,35 +236,27 @@ impl Pop {
     /// time is over.
     async fn found(&self, broker: &Broker, mut popped: Popped) -> Result<Polled, OperationError> {
         popped.wake_others(broker);
-        if let Some(confirmation) = popped.taken_from.and_then(|pops| pops.tables.confirmation()) {
+        if let Some(confirmation) = self.master.tables.confirmation() {
             let _counted = self.caller.reserve(popped.body.capacity());
             confirmation.await?;
         }
-        let info = popped.info;
-        let header = PopMessageResponse {
-            pop_time: popped.pop_time,
-            rest_num: popped.rest,
-            start_offset_info: Some(info.start_offsets).filter(|it| !it.is_empty()),
-            msg_offset_info: Some(info.offsets).filter(|it| !it.is_empty()),
-            order_count_info: Some(info.counts).filter(|it| !it.is_empty()),
-            ..self.response()
-        };
-        Ok(Polled { result: PollResult::HasMessages, header, messages: popped.body.freeze(), is_repeated: false })
+        let Popped { pop_time, info, rest, body, .. } = popped;
+        let handle = self.handle(pop_time);
+        Ok(Polled { result: PollResult::HasMessages, handle, info, rest, messages: body.freeze(), is_repeated: false })
     }
 
     fn nothing(&self, result: PollResult) -> Polled {
-        Polled { result, header: self.response(), messages: Bytes::new(), is_repeated: false }
+        Polled { result, handle: self.handle(wall_ms()), ..Polled::default() }
     }
 
-    fn response(&self) -> PopMessageResponse {
+    fn handle(&self, pop_time: i64) -> ReceiptHandle {
         let revive_queue_id = if self.order == PopOrder::Any { 0 } else { ORDER_REVIVE_QUEUE };
-        let invisible_time = self.header.invisible_time;
-        PopMessageResponse { pop_time: wall_ms(), invisible_time, revive_queue_id, ..Default::default() }
+        ReceiptHandle { pop_time, invisible_ms: self.request.invisible_ms, revive_queue_id }
     }
 }
 
-fn order(in_order: Option<bool>, attempt_id: Option<String>) -> PopOrder {
-    if in_order == Some(true) { PopOrder::InOrder { attempt_id } } else { PopOrder::Any }
+fn order(in_order: bool, attempt_id: Option<String>) -> PopOrder {
+    if in_order { PopOrder::InOrder { attempt_id } } else { PopOrder::Any }
 }
 
 fn awaited(from: &PoppedTopic, queue_id: i32) -> GroupQueue {

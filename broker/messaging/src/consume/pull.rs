@@ -6,6 +6,7 @@
 mod check;
 
 use super::long_polling::{self, NewestPull};
+use super::offsets::Commit;
 use super::page_cache;
 use super::pull_decision::{
     MasterCertainty, PullDecision, PullOutcome, PullWait, QueueState, ReadAuthority, decide, master_may_have,
@@ -23,8 +24,8 @@ use catalog::ReadFrom;
 use check::{Checked, check};
 use node::clock::monotonic_ms;
 use proto::body::SubscriptionGroupConfig;
-use proto::header::{PullMessageRequest, PullMessageResponse, UpdateConsumerOffsetRequest, pull_sys_flag};
-use proto::{MASTER_ID, Millis};
+use proto::{BrokerId, MASTER_ID, Millis};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use store::{GetResult, GetStatus, LogSlice};
@@ -51,10 +52,27 @@ const LEASE_WAIT: Duration = Duration::from_secs(1);
 /// No queue has a message at this offset, so a group that an operator has moved is never there.
 const NOWHERE: i64 = -1;
 
+#[derive(Clone)]
+pub struct PullRequest {
+    pub group: String,
+    pub topic: String,
+    pub queue_id: i32,
+    pub offset: i64,
+    pub max_messages: i32,
+    /// How far the group has consumed the queue.
+    pub commit: Option<i64>,
+    /// How long the pull may wait for a message.
+    pub wait_ms: Option<i64>,
+    pub expression_type: Option<String>,
+    /// Without one, the subscription in the consumer's heartbeats counts.
+    pub expression: Option<String>,
+    pub subscription_version: i64,
+}
+
 /// A pull that passed its checks.
 struct Pull {
     caller: Arc<dyn Caller>,
-    header: PullMessageRequest,
+    request: PullRequest,
     topic: Arc<str>,
     group: Arc<SubscriptionGroupConfig>,
     filter: PullFilter,
@@ -63,9 +81,9 @@ struct Pull {
 }
 
 impl Checked {
-    fn of(self, caller: &Arc<dyn Caller>, header: PullMessageRequest) -> Pull {
+    fn of(self, caller: &Arc<dyn Caller>, request: PullRequest) -> Pull {
         let Checked { topic, group, filter, subscription } = self;
-        Pull { caller: caller.clone(), header, topic, group, filter, subscription, arrived: monotonic_ms() }
+        Pull { caller: caller.clone(), request, topic, group, filter, subscription, arrived: monotonic_ms() }
     }
 }
 
@@ -75,7 +93,11 @@ pub const NO_MEMORY: &str = "no memory for the answer: peers leave too much unre
 pub struct Pulled {
     pub outcome: PullOutcome,
     pub cause: PullCause,
-    pub header: PullMessageResponse,
+    /// Where the consumer goes on, and at which replica.
+    pub next_offset: i64,
+    pub next_replica: BrokerId,
+    pub bounds: Range<i64>,
+    pub group_sys_flag: Option<i32>,
     pub messages: Vec<LogSlice>,
 }
 
@@ -110,11 +132,11 @@ impl ReadAttempt {
     }
 }
 
-pub fn pull(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PullMessageRequest) -> Outcome<Pulled> {
-    if is_light_group(broker, &request.consumer_group) {
+pub fn pull(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PullRequest) -> Outcome<Pulled> {
+    if is_light_group(broker, &request.group) {
         return serve(broker, caller, request);
     }
-    let Some(create) = group_to_create(broker, caller.address(), &request.consumer_group)? else {
+    let Some(create) = group_to_create(broker, caller.address(), &request.group)? else {
         return serve(broker, caller, request);
     };
     let (broker, caller) = (broker.clone(), caller.clone());
@@ -126,8 +148,8 @@ pub fn pull(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PullMessage
 }
 
 /// Serves a pull of a group that exists, or refuses it.
-fn serve(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PullMessageRequest) -> Outcome<Pulled> {
-    let may_wait = request.sys_flag & pull_sys_flag::SUSPEND != 0;
+fn serve(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PullRequest) -> Outcome<Pulled> {
+    let may_wait = request.wait_ms.is_some();
     match check(broker, caller.id(), &request) {
         Ok(checked) => checked.of(caller, request).start(broker),
         Err(refused) if may_wait && lacks_heartbeat(&refused) => after_heartbeat(broker, caller, request),
@@ -143,7 +165,7 @@ fn lacks_heartbeat(refused: &OperationError) -> bool {
 /// Serves a pull after its consumer's heartbeat. The pull may come first if the broker has just started, or if the
 /// subscription is new or has changed. It changes whenever a consumer gets other queues. A refused consumer would pause
 /// for seconds.
-fn after_heartbeat(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PullMessageRequest) -> Outcome<Pulled> {
+fn after_heartbeat(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PullRequest) -> Outcome<Pulled> {
     let (broker, caller, mut request) = (broker.clone(), caller.clone(), request);
     Eventual::later(async move {
         let deadline = Instant::now() + HEARTBEAT_WAIT;
@@ -168,41 +190,36 @@ fn after_heartbeat(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: Pull
 
 /// The pull of all messages, for a consumer whose newest tags the broker does not know. Java's consumer may fail to
 /// send the heartbeat with them, and sends the next one after 30 s. Consumers drop messages with other tags themselves.
-fn without_tags(request: &PullMessageRequest, refused: &OperationError) -> Option<PullMessageRequest> {
+fn without_tags(request: &PullRequest, refused: &OperationError) -> Option<PullRequest> {
     let wants_tags = request.expression_type.as_deref() == Some(TAG);
-    (matches!(refused, OperationError::SubscriptionOutdated(_)) && wants_tags).then(|| PullMessageRequest {
-        sys_flag: request.sys_flag | pull_sys_flag::SUBSCRIPTION,
-        subscription: None,
-        ..request.clone()
-    })
+    (matches!(refused, OperationError::SubscriptionOutdated(_)) && wants_tags)
+        .then(|| PullRequest { expression: Some(String::new()), ..request.clone() })
 }
 
 impl Pull {
     /// Stores how far the group has consumed the queue. A slave forwards it to the master if there is one.
     fn commit(&self, broker: &Broker, commit_offset: i64) {
-        let PullMessageRequest { consumer_group, topic, queue_id, .. } = &self.header;
+        let PullRequest { group, topic, queue_id, .. } = &self.request;
         // Each offset takes memory, here and on every slave. A pull may name any light queue.
         if !broker.has_queue(topic, *queue_id) {
             return;
         }
         if broker.is_master() || broker.is_slave_without_master() {
-            super::offsets::commit(broker, consumer_group, topic, *queue_id, commit_offset);
+            super::offsets::commit(broker, group, topic, *queue_id, commit_offset);
             return;
         }
-        let (consumer_group, topic, queue_id) = (consumer_group.clone(), topic.clone(), *queue_id);
-        let progress = UpdateConsumerOffsetRequest { consumer_group, topic, queue_id, commit_offset };
-        broker.peers.commit(&broker.config, &progress);
+        broker.peers.commit(&broker.config, Commit { group, topic, queue_id: *queue_id, offset: commit_offset });
     }
 
     fn start(self, broker: &Arc<Broker>) -> Outcome<Pulled> {
-        let header = &self.header;
+        let request = &self.request;
         // A consumer that reads ahead may commit the very offset to which it was moved. That must not end the reset.
-        let is_reset = || broker.catalog.is_reset(&header.consumer_group, &header.topic, header.queue_id);
-        if header.sys_flag & pull_sys_flag::COMMIT_OFFSET != 0 && header.commit_offset >= 0 && !is_reset() {
-            self.commit(broker, header.commit_offset);
+        let is_reset = || broker.catalog.is_reset(&request.group, &request.topic, request.queue_id);
+        if let Some(offset) = request.commit.filter(|offset| *offset >= 0 && !is_reset()) {
+            self.commit(broker, offset);
         }
-        let end = || broker.store.queue_bounds(&self.topic, header.queue_id).map_or(0, |(_, end)| end);
-        if !broker.is_master() || header.queue_offset <= end() {
+        let end = || broker.store.queue_bounds(&self.topic, request.queue_id).map_or(0, |(_, end)| end);
+        if !broker.is_master() || request.offset <= end() {
             return self.read(broker);
         }
         // The consumer may have read on at a successor, of which this master knows nothing (S5).
@@ -215,16 +232,16 @@ impl Pull {
     }
 
     fn read(self, broker: &Arc<Broker>) -> Outcome<Pulled> {
-        let header = &self.header;
-        if header.sys_flag & pull_sys_flag::SUSPEND == 0 {
+        let request = &self.request;
+        if request.wait_ms.is_none() {
             return self.read_once(broker);
         }
-        let (next, answer) = match self.try_read(broker, header.queue_offset) {
+        let (next, answer) = match self.try_read(broker, request.offset) {
             ReadAttempt::Eventual(answer) => return Ok(Eventual::Ready(answer)),
-            ReadAttempt::Postponed(answer) => (header.queue_offset, answer),
+            ReadAttempt::Postponed(answer) => (request.offset, answer),
             ReadAttempt::Nothing { next, answer, .. } => (next, answer),
         };
-        let Some(permit) = broker.consumption.long_polling.permit(self.caller.id()) else {
+        let Some(permit) = broker.long_polling.permit(self.caller.id()) else {
             return Ok(Eventual::Ready(answer));
         };
         let broker = broker.clone();
@@ -239,27 +256,27 @@ impl Pull {
     fn read_once(self, broker: &Arc<Broker>) -> Outcome<Pulled> {
         // Ask this before the read, because the queue may get the message in between.
         let undispatched = broker.undispatched();
-        let attempt = self.try_read(broker, self.header.queue_offset);
+        let attempt = self.try_read(broker, self.request.offset);
         let Some(end) = undispatched.filter(|_| matches!(attempt, ReadAttempt::Nothing { .. })) else {
             return attempt.at_once().map(Eventual::Ready);
         };
         let broker = broker.clone();
         Eventual::later(async move {
             broker.wait_dispatched(end, LONGEST_DISPATCH).await;
-            self.try_read(&broker, self.header.queue_offset).at_once()
+            self.try_read(&broker, self.request.offset).at_once()
         })
     }
 
     /// Waits until the queue has a wanted message or the time is up. Unwanted messages only move the offset on.
     async fn wait(self, broker: &Broker, mut offset: i64) -> Pulled {
         let limit = match broker.live().long_polling_enable {
-            true => long_polling::limit(self.header.suspend_timeout_millis),
+            true => long_polling::limit(self.request.wait_ms.unwrap_or(0)),
             false => Duration::from_millis(broker.live().short_polling_time_mills),
         };
         let mut newest_pull = self.replace_older_pull(broker);
         let began = Instant::now();
         let mut deadline = began + limit;
-        let wait_at = |offset| broker.consumption.long_polling.wait_at(&self.topic, self.header.queue_id, offset);
+        let wait_at = |offset| broker.long_polling.wait_at(&self.topic, self.request.queue_id, offset);
         let mut waiting_pull = wait_at(offset);
         let mut vain_reads = 0;
         loop {
@@ -281,7 +298,7 @@ impl Pull {
                 }
                 ReadAttempt::Eventual(answer) if answer.outcome != PullOutcome::Retry => return answer,
                 ReadAttempt::Eventual(filtered) => {
-                    let next = filtered.header.next_begin_offset;
+                    let next = filtered.next_offset;
                     vain_reads += 1;
                     if next > offset && vain_reads == MOST_VAIN_READS {
                         return filtered;
@@ -301,7 +318,7 @@ impl Pull {
                     answer
                 }
             };
-            if broker.consumption.long_polling.is_closed() {
+            if broker.long_polling.is_closed() {
                 return answer;
             }
             tokio::select! {
@@ -322,7 +339,7 @@ impl Pull {
     fn has_old_filter(&self, broker: &Broker) -> bool {
         let Some(own) = &self.subscription else { return false };
         let clients = broker.clients.lock();
-        let consumers = clients.consumers(&self.header.consumer_group);
+        let consumers = clients.consumers(&self.request.group);
         let present = consumers.and_then(|it| it.subscription(self.caller.id(), &self.topic));
         present.is_some_and(|it| !Arc::ptr_eq(&it.to, own))
     }
@@ -337,19 +354,19 @@ impl Pull {
     /// Registers this pull as its reader's newest, and ends the one that waits already. `None` for broadcasting groups:
     /// all their members read every queue, and behind a proxy they share a connection.
     fn replace_older_pull(&self, broker: &Broker) -> Option<NewestPull> {
-        let header = &self.header;
-        let broadcasting =
-            broker.clients.lock().consumers(&header.consumer_group).is_some_and(|it| it.is_broadcasting());
-        let (group, topic) = (header.consumer_group.clone(), self.topic.clone());
-        let reader = long_polling::PullSource { connection: self.caller.id(), group, topic, queue_id: header.queue_id };
-        (!broadcasting).then(|| broker.consumption.long_polling.replace(reader))
+        let request = &self.request;
+        let broadcasting = broker.clients.lock().consumers(&request.group).is_some_and(|it| it.is_broadcasting());
+        let (group, topic) = (request.group.clone(), self.topic.clone());
+        let reader =
+            long_polling::PullSource { connection: self.caller.id(), group, topic, queue_id: request.queue_id };
+        (!broadcasting).then(|| broker.long_polling.replace(reader))
     }
 
     /// Tells a consumer where an operator has moved its group. `None` if it may read at `offset`.
     fn moved(&self, broker: &Broker, offset: i64) -> Option<Pulled> {
-        let PullMessageRequest { consumer_group, topic, queue_id, .. } = &self.header;
-        let read_from = broker.catalog.edit(|progress| progress.read_from(consumer_group, topic, *queue_id, offset));
-        let next_begin_offset = match read_from {
+        let PullRequest { group, topic, queue_id, .. } = &self.request;
+        let read_from = broker.catalog.edit(|progress| progress.read_from(group, topic, *queue_id, offset));
+        let next_offset = match read_from {
             ReadFrom::Asked => return None,
             ReadFrom::Reset => {
                 // If this is a slave, the master learns that the reset has taken effect.
@@ -359,8 +376,15 @@ impl Pull {
             ReadFrom::Moved(to) => to,
         };
         let (min_offset, max_offset) = broker.store.queue_bounds(topic, *queue_id).unwrap_or((0, 0));
-        let header = PullMessageResponse { next_begin_offset, min_offset, max_offset, ..Default::default() };
-        Some(Pulled { outcome: PullOutcome::Moved, cause: PullCause::Reset, header, messages: Vec::new() })
+        Some(Pulled {
+            outcome: PullOutcome::Moved,
+            cause: PullCause::Reset,
+            next_offset,
+            next_replica: MASTER_ID,
+            bounds: min_offset..max_offset,
+            group_sys_flag: None,
+            messages: Vec::new(),
+        })
     }
 
     fn try_read(&self, broker: &Broker, offset: i64) -> ReadAttempt {
@@ -368,7 +392,7 @@ impl Pull {
             return ReadAttempt::Eventual(moved);
         }
         let max_messages =
-            (self.header.max_msg_nums.max(1) as usize).min(broker.live().max_transfer_count_on_message_in_memory);
+            (self.request.max_messages.max(1) as usize).min(broker.live().max_transfer_count_on_message_in_memory);
         let max_bytes = match self.caller.lacks_memory() {
             true => broker.live().max_transfer_bytes_on_message_in_memory.min(SMALL_READ),
             false => broker.largest_read(),
@@ -376,14 +400,20 @@ impl Pull {
         // Before the read: queues that are complete afterwards may have lacked the consumer's offset during it.
         let (authority, view) = standing(broker);
         let began = std::time::Instant::now();
-        let found =
-            broker.store.get_filtered(&self.topic, self.header.queue_id, offset, max_messages, max_bytes, &self.filter);
+        let found = broker.store.get_filtered(
+            &self.topic,
+            self.request.queue_id,
+            offset,
+            max_messages,
+            max_bytes,
+            &self.filter,
+        );
         let found_messages = if found.status == GetStatus::Found { found.messages.len() } else { 0 };
         let found_bytes = found.messages.iter().map(|it| it.len()).sum();
         let read = QueueRead {
             topic: &self.topic,
-            group: &self.header.consumer_group,
-            queue_id: self.header.queue_id,
+            group: &self.request.group,
+            queue_id: self.request.queue_id,
             offset,
             messages: found_messages,
             bytes: found_bytes,
@@ -409,22 +439,24 @@ impl Pull {
         found: GetResult,
     ) -> ReadAttempt {
         let PullDecision { outcome, next, wait } = decide(authority, found.status, offset, found.next_begin_offset);
-        let header = PullMessageResponse {
-            suggest_which_broker_id: self.suggested(broker, view, &found),
-            next_begin_offset: next,
-            min_offset: found.min_offset,
-            max_offset: found.max_offset,
-            topic_sys_flag: Some(0),
+        let answer = Pulled {
+            outcome,
+            cause: PullCause::Read(found.status),
+            next_offset: next,
+            next_replica: self.suggested(broker, view, &found),
+            bounds: found.min_offset..found.max_offset,
             group_sys_flag: Some(self.group.group_sys_flag),
-            ..Default::default()
+            messages: found.messages,
         };
         // Messages of megabytes are copied only for an answer that can be sent.
-        if !self.caller.admits(found.messages.iter().map(|it| it.len()).sum()) {
-            let header = PullMessageResponse { next_begin_offset: offset, ..header };
-            let (outcome, cause) = (PullOutcome::NotFound, PullCause::NoMemory);
-            return ReadAttempt::Postponed(Pulled { outcome, cause, header, messages: Vec::new() });
+        if !self.caller.admits(answer.messages.iter().map(|message| message.len()).sum()) {
+            let empty = Pulled { next_offset: offset, messages: Vec::new(), ..answer };
+            return ReadAttempt::Postponed(Pulled {
+                outcome: PullOutcome::NotFound,
+                cause: PullCause::NoMemory,
+                ..empty
+            });
         }
-        let answer = Pulled { outcome, cause: PullCause::Read(found.status), header, messages: found.messages };
         match wait {
             PullWait::No => ReadAttempt::Eventual(answer),
             PullWait::AsAsked | PullWait::Briefly => ReadAttempt::Nothing { next, answer, wait },
@@ -444,7 +476,7 @@ impl Pull {
         view.suggest(&read_replica::NextRead {
             group: &self.group,
             topic: &self.topic,
-            queue_id: self.header.queue_id,
+            queue_id: self.request.queue_id,
             cold,
             spread: broker.live().slave_read_spread,
         })

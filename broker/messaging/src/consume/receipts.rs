@@ -4,21 +4,22 @@
 use super::pop_check::{check_set, is_light_queue};
 use crate::broker::Broker;
 use crate::error::{OperationError, topic_missing};
+use crate::mastership::Mastership;
 use crate::operation::{Eventual, Outcome};
 use crate::produce::send_back;
 use crate::quotas::LongWork;
 use crate::waiting::pop::pops::Pops;
 use crate::waiting::pop::queue::{Issuer, Receipt, ReceiptOutcome};
 use crate::waiting::pop::table::GroupQueue;
-use catalog::InFlight;
+use catalog::{InFlight, NotReplicated};
 use node::clock::wall_ms;
 use proto::body::{BatchAck, BatchAckRequest};
-use proto::header::{AckMessageRequest, ChangeInvisibleTimeRequest, ChangeInvisibleTimeResponse};
 use proto::light_queue;
 use proto::pop::{ORDER_REVIVE_QUEUE, ReceiptHandle, marked_topic};
 use proto::topic::{is_brokers_group, validate_group};
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Messages that one request may acknowledge.
 const MOST_IN_BATCH: usize = 100_000;
@@ -28,137 +29,153 @@ const MOST_AT_ONCE: usize = 256;
 const SMALL_BATCH: usize = 4 * 1024;
 /// How long a message stays invisible for its copy to become a dead letter, in ms.
 const DEAD_LETTER_MS: i64 = 5_000;
+/// How long a receipt waits until a new master knows what is in flight.
+const LOADING_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// `lite_topic` names the lite topic from which the message was popped.
-pub fn ack(broker: &Arc<Broker>, request: AckMessageRequest, lite_topic: Option<String>) -> Outcome<()> {
-    when_loaded(broker, move |broker, pops| ack_one(broker, pops, &request, lite_topic.as_deref()))
+/// A message as the consumer names it that has popped it.
+#[derive(Clone)]
+pub struct PoppedMessage {
+    pub group: String,
+    /// It may be a retry topic.
+    pub topic: String,
+    pub lite_topic: Option<String>,
+    pub queue_id: i32,
+    pub offset: i64,
+    /// The text of its [`ReceiptHandle`].
+    pub handle: String,
 }
 
-/// Answers a usual batch at once. Others go to a blocking thread: they may name messages of many old queues, whose
-/// store times are on the disk.
-/// `read` decodes the request of `size` bytes, which takes long, too.
-pub fn ack_batch(
-    broker: &Arc<Broker>,
-    from: IpAddr,
-    size: usize,
-    read: impl Fn() -> Result<BatchAckRequest, OperationError> + Send + 'static,
-) -> Outcome<()> {
-    if size <= SMALL_BATCH
-        && let Some(pops) = &broker.pops()
-    {
-        let acks = check_batch(broker, read()?)?;
-        if is_quick(pops, &acks) {
-            ack_some(broker, pops, &acks);
-            return Ok(Eventual::confirmed(&pops.tables, ()));
-        }
+#[derive(Clone, Copy, Default)]
+pub struct TimeChange {
+    pub invisible_ms: i64,
+    /// Whether the next delivery does not count as an attempt.
+    pub is_suspended: bool,
+    /// Whether only the master that has issued the handle may renew it.
+    pub needs_issuer: bool,
+}
+
+impl Mastership {
+    pub fn ack(self: Arc<Self>, broker: &Arc<Broker>, message: PoppedMessage) -> Outcome<()> {
+        self.when_loaded(broker, move |broker, pops| ack_one(broker, pops, &message))
     }
-    let broker = broker.clone();
-    Eventual::later(async move {
-        let pops = loaded(&broker).await?;
-        let tables = pops.tables.clone();
-        let working = broker.clone();
-        let ack = move || check_batch(&working, read()?).map(|acks| ack_some(&working, &pops, &acks));
-        broker.quotas.computed(LongWork::Offsets, Some(from), ack).await??;
-        Eventual::confirmed(&tables, ()).wait().await
-    })
-}
 
-pub fn change_invisible_time(
-    broker: &Arc<Broker>,
-    request: ChangeInvisibleTimeRequest,
-    lite_topic: Option<String>,
-) -> Outcome<ChangeInvisibleTimeResponse> {
-    when_loaded(broker, move |broker, pops| {
-        // As in RocketMQ, a change that comes too late is no error.
-        Ok(change(broker, pops, &request, lite_topic.as_deref(), Handle::New)?.1)
-    })
-}
-
-/// Like [`change_invisible_time`], but the consumer's handle stays valid. Fails if the message is not in flight.
-pub fn renew(broker: &Arc<Broker>, request: ChangeInvisibleTimeRequest, lite_topic: Option<String>) -> Outcome<()> {
-    when_loaded(broker, move |broker, pops| {
-        let pop_time = handle(broker, &request.extra_info)?.pop_time;
-        let is_inherited = || pops.with_table(|table| table.is_inherited(pop_time));
-        if request.needs_issuer == Some(true)
-            && (pops.issuer(pop_time, || None) != Issuer::ThisMaster || is_inherited())
+    /// Answers a usual batch at once. Others go to a blocking thread: they may name messages of many old queues, whose
+    /// store times are on the disk.
+    /// `read` decodes the request of `size` bytes, which takes long, too.
+    pub fn ack_batch(
+        self: Arc<Self>,
+        broker: &Arc<Broker>,
+        from: IpAddr,
+        size: usize,
+        read: impl Fn() -> Result<BatchAckRequest, OperationError> + Send + 'static,
+    ) -> Outcome<()> {
+        if size <= SMALL_BATCH
+            && let Some(pops) = &self.pops.load_full()
         {
-            return Err(OperationError::MessageMissing("an earlier master has issued this handle".into()));
+            let acks = check_batch(broker, read()?)?;
+            if is_quick(pops, &acks) {
+                ack_some(broker, pops, &acks);
+                return Ok(Eventual::confirmed(&pops.tables, ()));
+            }
         }
-        match change(broker, pops, &request, lite_topic.as_deref(), Handle::Kept)? {
-            (ReceiptOutcome::Done, _) => Ok(()),
-            _ => Err(OperationError::MessageMissing("the message is not in flight under this handle".into())),
-        }
-    })
-}
-
-/// Copies a message to its group's dead-letter topic, and acknowledges it once the copy is confirmed (S3). One that is
-/// not in flight stays as it is, so a repeated request makes no second copy.
-pub fn dead_letter(broker: &Arc<Broker>, request: AckMessageRequest, lite_topic: Option<String>) -> Outcome<()> {
-    let broker = broker.clone();
-    Eventual::later(async move {
-        let (pops, lite_topic) = (loaded(&broker).await?, lite_topic.as_deref());
-        let AckMessageRequest { consumer_group, topic, queue_id, extra_info, offset } = request.clone();
-        let queue = popped_from(&broker, lite_topic, &topic, &consumer_group, queue_id)?;
-        let hold = ChangeInvisibleTimeRequest {
-            consumer_group,
-            topic,
-            queue_id,
-            extra_info,
-            offset,
-            invisible_time: DEAD_LETTER_MS,
-            ..Default::default()
-        };
-        if change(&broker, &pops, &hold, lite_topic, Handle::Kept)?.0 != ReceiptOutcome::Done {
-            return Eventual::confirmed(&pops.tables, ()).wait().await;
-        }
-        let entries = broker.store.entries(&queue.topic, queue.queue_id, offset, 1)?;
-        let offset =
-            entries.first().ok_or_else(|| OperationError::MessageMissing("the message has expired".into()))?.offset;
-        send_back::dead_letter(&broker, hold.consumer_group, offset).await?;
-        ack_one(&broker, &pops, &request, lite_topic)?;
-        Eventual::confirmed(&pops.tables, ()).wait().await
-    })
-}
-
-/// Acts at once, or when a new master knows what is in flight. Answers when the slaves have the result.
-fn when_loaded<T: Send + 'static>(
-    broker: &Arc<Broker>,
-    answer: impl FnOnce(&Broker, &Pops) -> Result<T, OperationError> + Send + 'static,
-) -> Outcome<T> {
-    if let Some(pops) = broker.pops() {
-        return Ok(Eventual::confirmed(&pops.tables, answer(broker, &pops)?));
+        let broker = broker.clone();
+        Eventual::later(async move {
+            let pops = self.loaded().await?;
+            let tables = pops.tables.clone();
+            let working = broker.clone();
+            let ack = move || check_batch(&working, read()?).map(|acks| ack_some(&working, &pops, &acks));
+            broker.quotas.computed(LongWork::Offsets, Some(from), ack).await??;
+            Eventual::confirmed(&tables, ()).wait().await
+        })
     }
-    let broker = broker.clone();
-    Eventual::later(async move {
-        let pops = loaded(&broker).await?;
-        Eventual::confirmed(&pops.tables, answer(&broker, &pops)?).wait().await
-    })
+
+    pub fn change_invisible_time(
+        self: Arc<Self>,
+        broker: &Arc<Broker>,
+        message: PoppedMessage,
+        time: TimeChange,
+    ) -> Outcome<ReceiptHandle> {
+        self.when_loaded(broker, move |broker, pops| {
+            // As in RocketMQ, a change that comes too late is no error.
+            Ok(change(broker, pops, &message, time, Handle::New)?.1)
+        })
+    }
+
+    /// Changes the invisible time, and keeps the consumer's handle valid. Fails if the message is not in flight.
+    pub fn renew(self: Arc<Self>, broker: &Arc<Broker>, message: PoppedMessage, time: TimeChange) -> Outcome<()> {
+        self.when_loaded(broker, move |broker, pops| {
+            let pop_time = handle(broker, &message.handle)?.pop_time;
+            let is_inherited = || pops.with_table(|table| table.is_inherited(pop_time));
+            if time.needs_issuer && (pops.issuer(pop_time, || None) != Issuer::ThisMaster || is_inherited()) {
+                return Err(OperationError::MessageMissing("an earlier master has issued this handle".into()));
+            }
+            match change(broker, pops, &message, time, Handle::Kept)? {
+                (ReceiptOutcome::Done, _) => Ok(()),
+                _ => Err(OperationError::MessageMissing("the message is not in flight under this handle".into())),
+            }
+        })
+    }
+
+    /// Copies a message to its group's dead-letter topic, and acknowledges it once the copy is confirmed (S3). One
+    /// that is not in flight stays as it is, so a repeated request makes no second copy.
+    pub fn dead_letter(self: Arc<Self>, broker: &Arc<Broker>, message: PoppedMessage) -> Outcome<()> {
+        let broker = broker.clone();
+        Eventual::later(async move {
+            let pops = self.loaded().await?;
+            let queue = popped_from(&broker, &message)?;
+            let hold = TimeChange { invisible_ms: DEAD_LETTER_MS, ..TimeChange::default() };
+            if change(&broker, &pops, &message, hold, Handle::Kept)?.0 != ReceiptOutcome::Done {
+                return Eventual::confirmed(&pops.tables, ()).wait().await;
+            }
+            let entries = broker.store.entries(&queue.topic, queue.queue_id, message.offset, 1)?;
+            let offset =
+                entries.first().ok_or_else(|| OperationError::MessageMissing("the message has expired".into()))?.offset;
+            send_back::dead_letter(&broker, message.group.clone(), offset).await?;
+            ack_one(&broker, &pops, &message)?;
+            Eventual::confirmed(&pops.tables, ()).wait().await
+        })
+    }
+
+    /// Acts at once, or when a new master knows what is in flight. Answers when the slaves have the result.
+    fn when_loaded<T: Send + 'static>(
+        self: Arc<Self>,
+        broker: &Arc<Broker>,
+        answer: impl FnOnce(&Broker, &Pops) -> Result<T, OperationError> + Send + 'static,
+    ) -> Outcome<T> {
+        if let Some(pops) = self.pops.load_full() {
+            return Ok(Eventual::confirmed(&pops.tables, answer(broker, &pops)?));
+        }
+        let broker = broker.clone();
+        Eventual::later(async move {
+            let pops = self.loaded().await?;
+            Eventual::confirmed(&pops.tables, answer(&broker, &pops)?).wait().await
+        })
+    }
+
+    async fn loaded(&self) -> Result<Arc<Pops>, OperationError> {
+        let loaded = self.pops_loaded.notified();
+        if self.pops.load().is_none() {
+            let _or_late = tokio::time::timeout(LOADING_TIMEOUT, self.ended.run_until_cancelled(loaded)).await;
+        }
+        if self.ended.is_cancelled() {
+            return Err(NotReplicated::Deposed.into());
+        }
+        let why = "this replica does not know yet what is in flight";
+        self.pops.load_full().ok_or_else(|| OperationError::Unavailable(why.into()))
+    }
 }
 
-async fn loaded(broker: &Broker) -> Result<Arc<Pops>, OperationError> {
-    let why = "this replica does not know yet what is in flight";
-    let mastership = broker.as_master()?;
-    broker.wait_for_pops().await.ok_or_else(|| {
-        if broker.lasts(&mastership) { OperationError::Unavailable(why.into()) } else { broker.not_master() }
-    })
-}
-
-fn ack_one(
-    broker: &Broker,
-    pops: &Pops,
-    request: &AckMessageRequest,
-    lite_topic: Option<&str>,
-) -> Result<(), OperationError> {
-    let handle = handle(broker, &request.extra_info)?;
-    let queue = popped_from(broker, lite_topic, &request.topic, &request.consumer_group, request.queue_id)?;
+fn ack_one(broker: &Broker, pops: &Pops, message: &PoppedMessage) -> Result<(), OperationError> {
+    let handle = handle(broker, &message.handle)?;
+    let queue = popped_from(broker, message)?;
     let (min, max) = broker.store.queue_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
-    if !(min..=max).contains(&request.offset) {
-        return Err(OperationError::MessageMissing(illegal_offset(&queue, request.offset, min, max)));
+    if !(min..=max).contains(&message.offset) {
+        return Err(OperationError::MessageMissing(illegal_offset(&queue, message.offset, min, max)));
     }
     let outcomes =
-        acknowledge(broker, pops, &queue, &[receipt(broker, pops, &queue, request.offset, &handle)], &handle);
+        acknowledge(broker, pops, &queue, &[receipt(broker, pops, &queue, message.offset, &handle)], &handle);
     if outcomes.contains(&ReceiptOutcome::Unknown) && handle.revive_queue_id == ORDER_REVIVE_QUEUE {
-        return Err(OperationError::IllegalMessage(illegal_offset(&queue, request.offset, min, max)));
+        return Err(OperationError::IllegalMessage(illegal_offset(&queue, message.offset, min, max)));
     }
     // As in RocketMQ, an acknowledgement that comes too late is no error.
     Ok(())
@@ -236,23 +253,23 @@ enum Handle {
 fn change(
     broker: &Broker,
     pops: &Pops,
-    request: &ChangeInvisibleTimeRequest,
-    lite_topic: Option<&str>,
+    message: &PoppedMessage,
+    time: TimeChange,
     afterwards: Handle,
-) -> Result<(ReceiptOutcome, ChangeInvisibleTimeResponse), OperationError> {
-    let handle = handle(broker, &request.extra_info)?;
-    let queue = popped_from(broker, lite_topic, &request.topic, &request.consumer_group, request.queue_id)?;
+) -> Result<(ReceiptOutcome, ReceiptHandle), OperationError> {
+    let handle = handle(broker, &message.handle)?;
+    let queue = popped_from(broker, message)?;
     let (min, max) = broker.store.queue_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
-    if !(min..max).contains(&request.offset) {
-        return Err(OperationError::MessageMissing(illegal_offset(&queue, request.offset, min, max)));
+    if !(min..max).contains(&message.offset) {
+        return Err(OperationError::MessageMissing(illegal_offset(&queue, message.offset, min, max)));
     }
     let now = wall_ms();
-    let visible_at = now.saturating_add(request.invisible_time.max(0));
+    let visible_at = now.saturating_add(time.invisible_ms.max(0));
     // A message that is popped in order keeps its handle.
     let in_order = handle.revive_queue_id == ORDER_REVIVE_QUEUE;
     let pop_time = if in_order || afterwards == Handle::Kept { handle.pop_time } else { now };
-    let changed = InFlight { pop_time, visible_at, attempts: 0, is_suspended: request.suspend == Some(true) };
-    let receipt = receipt(broker, pops, &queue, request.offset, &handle);
+    let changed = InFlight { pop_time, visible_at, attempts: 0, is_suspended: time.is_suspended };
+    let receipt = receipt(broker, pops, &queue, message.offset, &handle);
     let outcome = pops.with_offset(&broker.catalog, &queue, |table, committed| {
         let committed = committed?;
         if in_order {
@@ -260,12 +277,8 @@ fn change(
         }
         Some(table.change(&queue, committed, receipt, changed))
     });
-    let revive_queue_id = handle.revive_queue_id;
-    let invisible_time = visible_at.saturating_sub(pop_time);
-    Ok((
-        outcome.unwrap_or(ReceiptOutcome::Unknown),
-        ChangeInvisibleTimeResponse { pop_time, invisible_time, revive_queue_id },
-    ))
+    let invisible_ms = visible_at.saturating_sub(pop_time);
+    Ok((outcome.unwrap_or(ReceiptOutcome::Unknown), ReceiptHandle { pop_time, invisible_ms, ..handle }))
 }
 
 fn receipt(broker: &Broker, pops: &Pops, queue: &GroupQueue, offset: i64, handle: &ReceiptHandle) -> Receipt {
@@ -274,17 +287,12 @@ fn receipt(broker: &Broker, pops: &Pops, queue: &GroupQueue, offset: i64, handle
 }
 
 /// The queue from which a message was popped.
-fn popped_from(
-    broker: &Broker,
-    lite_topic: Option<&str>,
-    topic: &str,
-    group: &str,
-    queue_id: i32,
-) -> Result<GroupQueue, OperationError> {
-    let Some(name) = lite_topic else { return queue(broker, topic, group, queue_id) };
+fn popped_from(broker: &Broker, message: &PoppedMessage) -> Result<GroupQueue, OperationError> {
+    let PoppedMessage { group, topic, lite_topic, queue_id, .. } = message;
+    let Some(name) = lite_topic else { return queue(broker, topic, group, *queue_id) };
     let light = light_queue::of_lite_topic(topic, name).filter(|it| broker.has_queue(it, light_queue::QUEUE_ID));
     let light = light.ok_or_else(|| topic_missing(name))?;
-    Ok(GroupQueue { topic: light.into(), group: group.into(), queue_id: light_queue::QUEUE_ID })
+    Ok(GroupQueue { topic: light.into(), group: group.as_str().into(), queue_id: light_queue::QUEUE_ID })
 }
 
 /// The queue may be one that its topic had when the message was popped.

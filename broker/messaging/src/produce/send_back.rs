@@ -80,7 +80,7 @@ async fn store_again(broker: &Broker, request: &FailedMessage, least_queues: i32
     let queues = broker.catalog.settings().topics.config(&topic.topic_name).map_or(1, |it| it.read_queue_nums);
     let queue_id = rand::random_range(0..queues.max(1));
     let message = Message { topic: topic.topic_name.into(), queue_id, ..message };
-    put(broker, delay::scheduled(message, &broker.waiting.delay_levels)).await
+    put(broker, delay::scheduled(message, &broker.delay_levels)).await
 }
 
 fn derived(name: String, queues: i32, topic_sys_flag: i32) -> TopicConfig {

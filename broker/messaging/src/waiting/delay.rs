@@ -58,7 +58,7 @@ impl Levels {
             let queues = broker.store.queues().into_iter();
             self.highest = queues.filter(|it| &*it.0 == SCHEDULE_TOPIC).map(|it| it.1 + 1).max().or(Some(0));
         }
-        self.highest.unwrap_or(0).max(broker.waiting.delay_levels.max())
+        self.highest.unwrap_or(0).max(broker.delay_levels.max())
     }
 }
 
@@ -85,7 +85,7 @@ impl Kind for Levels {
 
     /// Delivers the due messages of every level.
     async fn round(&mut self, broker: &Arc<Broker>, _: &Arc<Mastership>) -> Duration {
-        let levels = &broker.waiting.delay_levels;
+        let levels = &broker.delay_levels;
         let mut batch = Batch::default();
         for level in 1..=self.highest(broker) {
             // Messages keep their due times if their level is no longer configured.

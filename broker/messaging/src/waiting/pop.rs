@@ -36,10 +36,6 @@ use tokio_util::sync::CancellationToken;
 
 /// Longest pause between two looks at the messages in flight. The wall clock may be set meanwhile.
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
-/// How long an acknowledgement waits until a new master knows what is in flight.
-const LONGEST_LOADING: Duration = Duration::from_secs(3);
-/// Time between two looks whether it does.
-const LOADING_INTERVAL: Duration = Duration::from_millis(5);
 /// Time between two searches for messages in flight that will never come again.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -60,6 +56,7 @@ impl Broker {
                 tables: mastership.tables.clone(),
             })));
         });
+        mastership.pops_loaded.notify_waiters();
         self.held_pops.wake_all();
         self.held_pops.earlier.notify_one();
     }
@@ -71,20 +68,6 @@ impl Broker {
 
     pub fn serves_pops(&self) -> bool {
         self.pops().is_some()
-    }
-
-    /// Waits until this replica serves pops in the present epoch. `None` if that takes too long.
-    pub(crate) async fn wait_for_pops(&self) -> Option<Arc<Pops>> {
-        let epoch = self.role.borrow().master_epoch;
-        let loaded = async {
-            loop {
-                match self.mastership().filter(|it| it.epoch == epoch).and_then(|it| it.pops.load_full()) {
-                    Some(pops) => return pops,
-                    None => tokio::time::sleep(LOADING_INTERVAL).await,
-                }
-            }
-        };
-        tokio::time::timeout(LONGEST_LOADING, loaded).await.ok()
     }
 
     /// Moves a group for an operator. It pops from its new offset on.

@@ -4,13 +4,12 @@ use super::hand_over::begin_delivery;
 use crate::broker::Broker;
 use crate::mastership::Mastership;
 use futures_util::FutureExt;
+use futures_util::future::OptionFuture;
 use proto::Offset;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Time between two looks whether a new master's queues are complete.
-const CATCH_UP_INTERVAL: Duration = Duration::from_millis(5);
 /// After a stop a round may finish what it has begun for so long. What it does not record is repeated after the
 /// restart.
 const LAST_ROUND: Duration = Duration::from_secs(1);
@@ -60,10 +59,13 @@ pub(super) async fn run<K: Kind>(broker: Arc<Broker>, stop: CancellationToken) {
                 broker.idle_pause()
             }
         };
+        let awaited_end = turn.as_ref().filter(|turn| turn.kind.is_none()).map(|turn| turn.log_end);
+        let queues_are_complete = OptionFuture::from(awaited_end.map(|end| broker.store.until_dispatched(end)));
         tokio::select! {
             biased;
             () = stop.cancelled() => return,
             changed = role.changed() => if changed.is_err() { return },
+            Some(()) = queues_are_complete => {}
             () = K::woken(&broker) => {}
             () = tokio::time::sleep(pause) => {}
         }
@@ -81,7 +83,7 @@ async fn step<K: Kind>(broker: &Arc<Broker>, turn: &mut Option<Turn<K>>) -> Dura
         _ => turn.insert(Turn { mastership, log_end: broker.log_end_for_deliveries(), kind: None }),
     };
     if K::NEEDS_COMPLETE_QUEUES && turn.kind.is_none() && broker.store.dispatched_offset() < turn.log_end {
-        return CATCH_UP_INTERVAL;
+        return broker.idle_pause();
     }
     turn.kind.get_or_insert_with(|| K::resume(broker, &turn.mastership)).round(broker, &turn.mastership).await
 }

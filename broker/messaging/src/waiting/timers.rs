@@ -101,13 +101,13 @@ impl Kind for Reading {
         if pause.is_zero() {
             // Even the shortest sleep lasts until the next millisecond.
             tokio::task::yield_now().await;
-            broker.waiting.timers.arrived.notify_one();
+            broker.waiting.wake_timers();
         }
         pause
     }
 
     async fn woken(broker: &Broker) {
-        broker.waiting.timers.arrived.notified().await;
+        broker.waiting.timer_arrived.notified().await;
     }
 }
 

@@ -15,7 +15,7 @@ const PAUSE_PER_TOPIC: Duration = Duration::from_micros(50);
 const MANY_TOPICS: usize = 500;
 
 pub(super) struct Triggers {
-    urgent: watch::Receiver<u64>,
+    urgent: watch::Receiver<()>,
     topics: watch::Receiver<()>,
     /// Whether changed topics have caused the last registration.
     was_for_topics: bool,
@@ -24,8 +24,12 @@ pub(super) struct Triggers {
 
 impl Triggers {
     pub(super) fn of(broker: &Broker) -> Triggers {
-        let (urgent, topics) = (broker.standing.registration.subscribe(), broker.standing.topic_changes.subscribe());
-        Triggers { urgent, topics, was_for_topics: false, topics_wait_until: Instant::now() }
+        Triggers {
+            urgent: broker.urgent_registrations(),
+            topics: broker.topic_registrations(),
+            was_for_topics: false,
+            topics_wait_until: Instant::now(),
+        }
     }
 
     /// Call this before reading what to register.
@@ -57,7 +61,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_a_change_of_topics_that_follows_another_one_waits() {
-        let ((role, urgent), (table, topics), began) = (watch::channel(0), watch::channel(()), Instant::now());
+        let ((role, urgent), (table, topics), began) = (watch::channel(()), watch::channel(()), Instant::now());
         let mut triggers = Triggers { urgent, topics, was_for_topics: false, topics_wait_until: began };
         let mut due_ms = async |topics| {
             table.send_replace(());
@@ -66,7 +70,7 @@ mod tests {
             began.elapsed().as_millis()
         };
         assert_eq!([due_ms(10_000).await, due_ms(499).await, due_ms(10_000).await], [0, 0, 500]);
-        role.send_replace(1);
+        role.send_replace(());
         assert_eq!(due_ms(10_000).await, 500);
     }
 }

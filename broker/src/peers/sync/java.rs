@@ -20,7 +20,6 @@ use proto::remoting::Frame;
 use proto::timer::TimerCheckpoint;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use store::{QueueEnd, Store};
 
@@ -115,7 +114,7 @@ pub(super) async fn poll_java(
         needs = log_end_of(&figures).unwrap_or(0);
         wait_for_log(&broker.store, needs, LOG_FOLLOWS).await;
     }
-    broker.waiting.timers.has_rocketmq.store(true, Ordering::Relaxed);
+    broker.waiting.note_rocketmq();
     let own = broker.catalog.read(|progress| progress.delays().to_file());
     let delays = with_timers(own, delays, timers).map(Box::new).map(Edit::Delays);
     let edits = offsets.map(Box::new).map(Edit::Snapshot).into_iter().chain(delays).collect();
@@ -143,7 +142,9 @@ pub(super) async fn poll_java(
         ..SyncBody::default()
     };
     let removed = apply(broker, following.epoch, Some(Box::new(settings)), updates).await?;
-    broker.waiting.timers.has_rocketmqs_progress.fetch_or(polled.pending.applied() > 0, Ordering::Relaxed);
+    if polled.pending.applied() > 0 {
+        broker.waiting.note_rocketmqs_progress();
+    }
     // The first answer of a process proves no deletion: it may have lost its tables.
     if polled.counted.is_some() {
         delete_topics(&broker.store, &removed.into_iter().map(|topic| (topic, before)).collect()).await?;

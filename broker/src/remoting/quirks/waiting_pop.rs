@@ -1,7 +1,6 @@
 //! Pops and notifications that a slave passes on, and that wait for messages on the master.
 
 use crate::wire::consume::{notified, polled};
-use bytes::Bytes;
 use messaging::Broker;
 use messaging::consume::long_polling::LongPolling;
 use messaging::consume::pop::{PollResult, Polled, age};
@@ -47,16 +46,11 @@ pub(crate) fn until_stop(broker: &Arc<Broker>, code: i32, reply: Reply) -> Reply
         tokio::select! {
             biased;
             answer = &mut answer => return answer,
-            () = broker.consumption.long_polling.closed() => {}
+            () = broker.long_polling.closed() => {}
         }
         tokio::time::timeout(STOP_GRACE, answer).await.unwrap_or_else(|_| match code {
             request::NOTIFICATION => notified(PollResult::Nothing),
-            _ => polled(Polled {
-                result: PollResult::Nothing,
-                header: Default::default(),
-                messages: Bytes::new(),
-                is_repeated: false,
-            }),
+            _ => polled(Polled::default()),
         })
     }))
 }

@@ -114,7 +114,7 @@ impl Store {
                 let built = self.queues.all().iter().map(|queue| queue.max_physical()).max().unwrap_or(-1);
                 let floor = if self.log.files().is_empty() { to } else { self.log.min() };
                 d.rewind(built.max(floor).min(to));
-                self.positions.dispatched.store(d.position, Ordering::Release);
+                self.set_dispatched(d.position);
             }
             self.cut_index(d.position);
             self.recent.cut(d.position);
@@ -404,7 +404,7 @@ impl Store {
         self.log.publish_max(offset);
         self.log.flushed_watch.send_replace(offset);
         self.positions.confirm.store(offset, Ordering::Release);
-        self.positions.dispatched.store(offset, Ordering::Release);
+        self.set_dispatched(offset);
         d.rewind(offset);
         self.cut_index(0);
         self.recent.cut(0);

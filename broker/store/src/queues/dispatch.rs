@@ -270,7 +270,7 @@ impl Store {
             has_grown |= self.publish_queue(queue)?;
             d.touched.pop();
         }
-        self.positions.dispatched.store(d.position, Ordering::Release);
+        self.set_dispatched(d.position);
         if has_grown {
             self.grown_notify.notify_one();
         }

@@ -137,7 +137,7 @@ impl Store {
             Ok(_) => d.position = reached,
             Err(error) => warn!(%error, "consume queues cannot be written; trying again"),
         }
-        self.positions.dispatched.store(d.position, Ordering::Release);
+        self.set_dispatched(d.position);
     }
 
     /// Whether the record's topic was deleted after the record was written.

@@ -1,24 +1,23 @@
-//! Lite topics. [`subscribe`] says which of them a client reads, and [`pop`] takes their messages.
+//! Lite topics. [`subscribe`] says which of them a client reads, and its pop takes their messages.
 //!
 //! Each lite topic is popped in order, as a queue of its own. Its messages are acknowledged like others.
 
 use super::read::Popped;
-use super::{Polled, Pop};
+use super::{Pop, PopRequest};
 use crate::broker::Broker;
 use crate::clients::LONGEST_ID;
 use crate::consume::lite_topics::{BOUND_TO, LiteClient, TooManyLiteTopics};
 use crate::consume::pop_check::check;
 use crate::error::OperationError;
-use crate::operation::{Caller, Outcome};
+use crate::mastership::Mastership;
+use crate::operation::Caller;
 use crate::waiting::pop::table::GroupQueue;
 use crate::waiting::pop::waiting_pops::ANY_QUEUE;
 use catalog::attributes::LitePolicy;
 use catalog::attributes::MOST_OF_CLIENT;
 use node::clock::monotonic_ms;
 use proto::body::{LiteAction, LiteOffset, LiteOffsetKind, LiteSubscription, LiteSubscriptionRequest};
-use proto::header::{NotifyUnsubscribeLiteRequest, PopLiteMessageRequest, PopMessageRequest};
 use proto::light_queue;
-use proto::pop::INIT_MODE_MIN;
 use proto::topic::validate_topic;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -86,7 +85,7 @@ fn add(
     offset: Option<LiteOffset>,
 ) -> Changed {
     // Held until the group has moved, so that no pop reads from the old offset.
-    let (mut subscriptions, now) = (broker.consumption.lite_topics.lock(), monotonic_ms());
+    let (mut subscriptions, now) = (broker.lite_topics.lock(), monotonic_ms());
     subscriptions.change(now, client.clone(), policy.quota, |it| it.extend(named.iter().cloned()))?;
     let losers = if policy.is_exclusive { subscriptions.rivals(now, client, named) } else { Vec::new() };
     for (queue, loser) in &losers {
@@ -104,7 +103,7 @@ fn add(
 }
 
 fn remove(broker: &Broker, client: &LiteClient, policy: LitePolicy, named: &Queues) -> Changed {
-    let (mut subscriptions, now) = (broker.consumption.lite_topics.lock(), monotonic_ms());
+    let (mut subscriptions, now) = (broker.lite_topics.lock(), monotonic_ms());
     let removed = subscriptions.change(now, client.clone(), policy.quota, |it| *it = &*it - named)?;
     if policy.resets_on_unsubscribe {
         removed.iter().for_each(|it| rewind(broker, it, &client.group));
@@ -114,7 +113,7 @@ fn remove(broker: &Broker, client: &LiteClient, policy: LitePolicy, named: &Queu
 
 /// Takes nothing from other clients. One that repeats what it has lost has missed the notice, and gets it again.
 fn replace(broker: &Broker, client: &LiteClient, policy: LitePolicy, named: &Queues) -> Changed {
-    let (mut subscriptions, now) = (broker.consumption.lite_topics.lock(), monotonic_ms());
+    let (mut subscriptions, now) = (broker.lite_topics.lock(), monotonic_ms());
     let rivals = if policy.is_exclusive { subscriptions.rivals(now, client, named) } else { Vec::new() };
     let lost: Queues = rivals.into_iter().map(|it| it.0).collect();
     subscriptions.change(now, client.clone(), policy.quota, |it| *it = named - &lost)?;
@@ -128,17 +127,15 @@ fn read_all(broker: &Broker, client: &LiteClient, policy: LitePolicy) -> Changed
 }
 
 fn tell_loser(broker: &Broker, queue: &str, loser: &LiteClient) {
-    let lite_topic = light_queue::split(queue).unwrap_or_default().1.to_owned();
-    let (consumer_group, client_id) = (loser.group.to_string(), loser.id.to_string());
-    let notice = NotifyUnsubscribeLiteRequest { lite_topic, consumer_group, client_id };
+    let lite_topic = light_queue::split(queue).unwrap_or_default().1;
     let connections = broker.clients.lock().connections_of(&loser.id);
-    connections.into_iter().for_each(|it| broker.links.unsubscribe(it, &notice));
+    connections.into_iter().for_each(|connection| broker.links.unsubscribe(connection, loser, lite_topic));
 }
 
 /// Lets the waiting pops of a group, or of one of its clients, read their lite topics again.
 pub fn wake(broker: &Broker, group: &str, client_id: Option<&str>) {
     let is_meant = |it: &&LiteClient| *it.group == *group && client_id.is_none_or(|id| *it.id == *id);
-    let clients: Vec<_> = broker.consumption.lite_topics.lock().clients().keys().filter(is_meant).cloned().collect();
+    let clients: Vec<_> = broker.lite_topics.lock().clients().keys().filter(is_meant).cloned().collect();
     clients.iter().for_each(|it| broker.held_pops.waiting.wake(&it.awaited()));
 }
 
@@ -195,13 +192,9 @@ fn reset(broker: &Broker, queue: &Arc<str>, group: &str, offset: i64) {
     }
 }
 
-pub fn pop(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PopLiteMessageRequest) -> Outcome<Polled> {
-    Pop::of_lite_topics(broker, caller, request)?.start(broker)
-}
-
 /// The light queues that a client reads.
 pub(super) fn queues(broker: &Broker, client: &LiteClient) -> Vec<Arc<str>> {
-    broker.consumption.lite_topics.lock().queues(monotonic_ms(), client)
+    broker.lite_topics.lock().queues(monotonic_ms(), client)
 }
 
 /// The same, with each light queue in place of a wildcard.
@@ -213,30 +206,20 @@ pub(super) fn readable_queues(broker: &Broker, client: &LiteClient) -> Vec<Arc<s
 }
 
 impl Pop {
-    fn of_lite_topics(
+    pub(super) fn of_lite_topics(
+        master: Arc<Mastership>,
         broker: &Broker,
-        caller: &Arc<dyn Caller>,
-        request: PopLiteMessageRequest,
+        caller: Arc<dyn Caller>,
+        mut request: PopRequest,
     ) -> Result<Pop, OperationError> {
-        let header = PopMessageRequest {
-            consumer_group: request.consumer_group,
-            topic: request.topic,
-            queue_id: ANY_QUEUE,
-            max_msg_nums: request.max_msg_num,
-            invisible_time: request.invisible_time,
-            poll_time: request.poll_time,
-            born_time: Some(request.born_time),
-            // A client may have subscribed before the first message, when there was no queue to keep an offset for.
-            init_mode: INIT_MODE_MIN,
-            order: Some(true),
-            attempt_id: request.attempt_id,
-            is_continued: request.is_continued,
-            ..PopMessageRequest::default()
-        };
-        let pop = Pop::new(broker, caller, header)?;
+        let id = request.lite_client.take().unwrap_or_default().into();
+        // A client may have subscribed before the first message, when there was no queue to keep an offset for.
+        let request =
+            PopRequest { begins_at_end: false, queue_id: ANY_QUEUE, in_order: true, expression: None, ..request };
+        let pop = Pop::new(master, broker, caller, request)?;
         check_bound(broker, &pop.from.topic, &pop.from.group)?;
         let (group, topic) = (pop.from.group.clone(), pop.from.topic.clone());
-        let (policy, client) = (policy(broker, &group), LiteClient { id: request.client_id.into(), group, topic });
+        let (policy, client) = (policy(broker, &group), LiteClient { id, group, topic });
         if policy.is_wildcard {
             check_id(&client.id)?;
             read_all(broker, &client, policy)?;
@@ -253,7 +236,7 @@ impl Pop {
         }
         for (at, queue) in queues.iter().enumerate() {
             // Another replica may have become the master in the last pause.
-            if !broker.serves_pops() {
+            if self.pops(broker).is_none() {
                 return;
             }
             // A deletion removes the offsets before the messages, which would all come again.

@@ -1,7 +1,7 @@
 //! Operations of consumers that take no message: [`notification`] waits until there is one, [`peek`] reads without
-//! taking, and [`count_waiting`] counts the pops that wait.
+//! taking, and [`count_waiting`] counts the pops that wait. Each takes the pop that it asks about.
 
-use super::{PollResult, RECHECK_INTERVAL, awaited, deadline, is_end_of_turn, limits, order};
+use super::{PollResult, PopRequest, RECHECK_INTERVAL, awaited, deadline, is_end_of_turn, limits, order};
 use crate::broker::Broker;
 use crate::clients::ConnectionId;
 use crate::consume::pop_check::{PoppedTopic, check};
@@ -9,24 +9,19 @@ use crate::error::OperationError;
 use crate::operation::{Eventual, Outcome};
 use crate::waiting::pop::queue::PopOrder;
 use crate::waiting::pop::table::GroupQueue;
-use proto::header::{NotificationRequest, PeekMessageRequest, PollingInfoRequest};
 use std::ops::Range;
 use std::sync::Arc;
 use store::LogSlice;
 use tokio::time::Instant;
 
-pub fn notification(
-    broker: &Arc<Broker>,
-    connection: ConnectionId,
-    request: NotificationRequest,
-) -> Outcome<PollResult> {
-    let from = check(broker, &request.topic, &request.consumer_group, request.queue_id)?;
+pub fn notification(broker: &Arc<Broker>, connection: ConnectionId, request: PopRequest) -> Outcome<PollResult> {
+    let from = check(broker, &request.topic, &request.group, request.queue_id)?;
     let broker = broker.clone();
     Eventual::later(async move { Ok(notified(&broker, connection, request, &from).await) })
 }
 
-async fn notified(broker: &Broker, connection: u64, request: NotificationRequest, from: &PoppedTopic) -> PollResult {
-    let order = order(request.order, request.attempt_id);
+async fn notified(broker: &Broker, connection: u64, request: PopRequest, from: &PoppedTopic) -> PollResult {
+    let order = order(request.in_order, request.attempt_id);
     if has_messages(broker, from, request.queue_id, &order).await {
         return PollResult::HasMessages;
     }
@@ -34,7 +29,7 @@ async fn notified(broker: &Broker, connection: u64, request: NotificationRequest
         return PollResult::Nothing;
     }
     let deadline = deadline(request.born_time, request.poll_time);
-    let Some(_permit) = broker.consumption.long_polling.permit(connection) else { return PollResult::Full };
+    let Some(_permit) = broker.long_polling.permit(connection) else { return PollResult::Full };
     wait(broker, from, request.queue_id, &order, deadline).await
 }
 
@@ -48,7 +43,7 @@ async fn wait(broker: &Broker, from: &PoppedTopic, queue_id: i32, order: &PopOrd
         if has_messages(broker, from, queue_id, order).await {
             return PollResult::HasMessages;
         }
-        if Instant::now() >= deadline || broker.consumption.long_polling.is_closed() || !broker.serves_groups() {
+        if Instant::now() >= deadline || broker.long_polling.is_closed() || !broker.serves_groups() {
             return PollResult::Nothing;
         }
         tokio::select! {
@@ -90,9 +85,9 @@ async fn has_messages(broker: &Broker, from: &PoppedTopic, queue_id: i32, order:
 }
 
 /// Returns the next messages, and how many are unread in all.
-pub fn peek(broker: &Broker, request: &PeekMessageRequest) -> Result<(Vec<LogSlice>, i64), OperationError> {
-    let from = check(broker, &request.topic, &request.consumer_group, request.queue_id)?;
-    let most = request.max_msg_nums.max(1) as usize;
+pub fn peek(broker: &Broker, request: &PopRequest) -> Result<(Vec<LogSlice>, i64), OperationError> {
+    let from = check(broker, &request.topic, &request.group, request.queue_id)?;
+    let most = request.max_messages.max(1) as usize;
     let max_bytes = broker.largest_read();
     let (mut messages, mut bytes, mut rest_num) = (Vec::new(), 0, 0);
     for queue in queues(broker, &from, request.queue_id) {
@@ -109,7 +104,7 @@ pub fn peek(broker: &Broker, request: &PeekMessageRequest) -> Result<(Vec<LogSli
     Ok((messages, rest_num))
 }
 
-pub fn count_waiting(broker: &Broker, request: &PollingInfoRequest) -> Result<usize, OperationError> {
-    let from = check(broker, &request.topic, &request.consumer_group, request.queue_id)?;
+pub fn count_waiting(broker: &Broker, request: &PopRequest) -> Result<usize, OperationError> {
+    let from = check(broker, &request.topic, &request.group, request.queue_id)?;
     Ok(broker.held_pops.waiting.count(&awaited(&from, request.queue_id)))
 }

@@ -16,7 +16,7 @@ use crate::waiting::pop::with_handle;
 use bytes::BytesMut;
 use node::clock::{monotonic_ms, wall_ms};
 use proto::message::Record;
-use proto::pop::{INIT_MODE_MAX, OffsetInfo, ReceiptHandle};
+use proto::pop::OffsetInfo;
 use proto::topic::RETRY_PREFIX;
 use std::cell::Cell;
 use std::sync::Arc;
@@ -34,8 +34,6 @@ pub(super) struct Popped {
     pub(super) pop_time: i64,
     pub(super) body: BytesMut,
     messages: usize,
-    /// The mastership that has handed out the first message.
-    pub(super) taken_from: Option<Arc<Pops>>,
     /// Reads that have found only unwanted messages.
     vain_reads: usize,
     /// Bytes that the filter has examined.
@@ -109,7 +107,7 @@ impl Pop {
     /// Takes the messages that are in flight under this pop's attempt id. Its client has not got the answer with them.
     pub(super) fn read_again(&self, broker: &Broker) -> Popped {
         let mut popped = Popped { pop_time: wall_ms(), ..Popped::default() };
-        let (PopOrder::InOrder { attempt_id: Some(_) }, Some(pops)) = (&self.order, broker.pops()) else {
+        let (PopOrder::InOrder { attempt_id: Some(_) }, Some(pops)) = (&self.order, self.pops(broker)) else {
             return popped;
         };
         let topics = match &self.lite {
@@ -135,16 +133,16 @@ impl Pop {
         if let Some(released) = broker.replication.held(LONGEST_HELD) {
             released.await;
         }
-        if let Some(pops) = broker.pops()
+        if let Some(pops) = self.pops(broker)
             && !pops.tables.is_confirming().await
         {
             return Popped { is_held_up: true, ..Popped::default() };
         }
-        if self.lite.is_none() && broker.serves_pops() {
+        if self.lite.is_none() && self.pops(broker).is_some() {
             self.keep_history_of_new_set(broker).await;
         }
         let mut popped = Popped { pop_time: wall_ms(), ..Popped::default() };
-        if !broker.serves_pops() {
+        if self.pops(broker).is_none() {
             return popped;
         }
         if let Some(client) = &self.lite {
@@ -161,7 +159,7 @@ impl Pop {
         if retries_first {
             self.read_retries(broker, &retries, &mut popped).await;
         }
-        match self.header.queue_id {
+        match self.request.queue_id {
             any if any < 0 && by_priority => self.read_by_priority(broker, &mut popped).await,
             any if any < 0 => self.read_all(broker, &self.from.topic, self.from.queues, &mut popped).await,
             queue_id => self.read_queue(broker, &self.from.topic, queue_id, &mut popped),
@@ -202,7 +200,7 @@ impl Pop {
     async fn read_each(&self, broker: &Broker, topic: &Arc<str>, ids: impl Iterator<Item = i32>, popped: &mut Popped) {
         for (at, queue_id) in ids.enumerate() {
             // Another replica may have become the master in the last pause.
-            if !broker.serves_pops() {
+            if self.pops(broker).is_none() {
                 return;
             }
             self.read_queue(broker, topic, queue_id, popped);
@@ -236,7 +234,7 @@ impl Pop {
     /// `claimed_as` decides whether messages in flight hold this pop up.
     fn read_up_to(&self, broker: &Broker, queue: GroupQueue, most: usize, claimed_as: &PopOrder, popped: &mut Popped) {
         let GroupQueue { ref topic, queue_id, .. } = queue;
-        let max_messages = (self.header.max_msg_nums.max(1) as usize).saturating_sub(popped.messages).min(most);
+        let max_messages = (self.request.max_messages.max(1) as usize).saturating_sub(popped.messages).min(most);
         let max_bytes = broker.largest_read().saturating_sub(popped.body.len());
         if max_messages == 0 || max_bytes == 0 || popped.lacks_memory {
             // Without an offset, the queue's messages would not count as unread.
@@ -267,7 +265,7 @@ impl Pop {
 
     /// Where to read. `None` if the queue has nothing for this pop now.
     fn claim<'a>(&self, broker: &Broker, queue: &'a GroupQueue, order: &PopOrder) -> Option<Claim<'a>> {
-        let pops = broker.pops()?;
+        let pops = self.pops(broker)?;
         for _ in 0..2 {
             match broker.claim_pop(&pops, queue, order) {
                 Read::From(from) => return Some(Claim { pops, queue, from }),
@@ -294,7 +292,7 @@ impl Pop {
             };
         let firsts: Vec<_> = queues.map(|id| (id, self.first_offset(broker, topic, id))).collect();
         // Another pop must not see only some of these offsets.
-        let mut new_groups = broker.consumption.new_groups.lock();
+        let mut new_groups = broker.new_groups.lock();
         if is_new() {
             firsts.into_iter().for_each(|(id, offset)| _ = broker.commit_first(group, topic, id, offset));
             if self.wants_last(topic) && *topic == self.from.topic && !is_new() {
@@ -305,7 +303,7 @@ impl Pop {
     }
 
     fn wants_last(&self, topic: &str) -> bool {
-        self.header.init_mode == INIT_MODE_MAX && !topic.starts_with(RETRY_PREFIX)
+        self.request.begins_at_end && !topic.starts_with(RETRY_PREFIX)
     }
 
     /// Lets a group begin at the first messages if a young topic has come to this broker set after the group began
@@ -318,9 +316,9 @@ impl Pop {
         let skips_young = !broker.live().init_pop_offset_by_check_msg_in_mem;
         let would_skip = skips_young && self.wants_last(topic) && is_new() && has_history();
         if would_skip && is_young() && may_be_known_elsewhere(broker, group, topic).await {
-            let _beginning = broker.consumption.new_groups.lock();
+            let _beginning = broker.new_groups.lock();
             // Another replica may have become the master meanwhile.
-            if is_new() && broker.serves_pops() {
+            if is_new() && self.pops(broker).is_some() {
                 let _has_room = broker.commit_first(group, topic, 0, bounds(broker, topic, 0).0);
             }
         }
@@ -375,7 +373,7 @@ impl Pop {
     fn hand_out(&self, broker: &Broker, claim: &Claim<'_>, found: &GetResult, popped: &mut Popped) -> Next {
         let Claim { ref pops, queue, from } = *claim;
         let read = ReadMessages { from, wanted: &found.offsets, next: found.next_begin_offset };
-        let visible_at = popped.pop_time.saturating_add(self.header.invisible_time.max(0));
+        let visible_at = popped.pop_time.saturating_add(self.request.invisible_ms.max(0));
         let counts = pops.with_table(|it| it.hand_out(queue, &self.order, read, popped.pop_time, visible_at));
         if counts.is_empty() {
             return Next::ReadAgain;
@@ -385,7 +383,6 @@ impl Pop {
         let messages = found.messages.iter().zip(&found.offsets).filter(|it| offsets.binary_search(it.1).is_ok());
         messages.for_each(|(message, offset)| self.add(broker, claim, message, *offset, popped));
         popped.messages += offsets.len();
-        popped.taken_from.get_or_insert_with(|| pops.clone());
         if self.lite.is_some() {
             popped.info.add_lite_counts(&counts);
         } else {
@@ -406,9 +403,7 @@ impl Pop {
             && !broker.live().pop_response_return_actual_retry_topic
             && let Ok(record) = Record::decode(message)
         {
-            let invisible_ms = self.header.invisible_time;
-            let revive_queue_id = self.response().revive_queue_id;
-            let handle = ReceiptHandle { pop_time: popped.pop_time, invisible_ms, revive_queue_id };
+            let handle = self.handle(popped.pop_time);
             let handle = handle.text(from, &queue.topic, &broker.config.broker_name, queue.queue_id, offset);
             if let Ok(message) = with_handle(&record, &self.from.topic, &handle) {
                 return popped.body.extend_from_slice(&message);

@@ -1,5 +1,6 @@
 //! Checks whether a pull may be served, and determines its filter.
 
+use super::PullRequest;
 use crate::broker::Broker;
 use crate::clients::{ClientTable, ConnectionId, Subscription};
 use crate::consume::pull_filter::{PullFilter, check_expression_type};
@@ -8,7 +9,6 @@ use crate::filter::subscription::{TagFilter, is_tag};
 use crate::settings::on_demand::group_settings;
 use catalog::Settings;
 use proto::body::SubscriptionGroupConfig;
-use proto::header::{PullMessageRequest, pull_sys_flag};
 use proto::light_queue;
 use proto::topic::{RETRY_PREFIX, perm};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub(super) struct Checked {
 pub(super) fn check(
     broker: &Broker,
     connection: ConnectionId,
-    request: &PullMessageRequest,
+    request: &PullRequest,
 ) -> Result<Checked, OperationError> {
     if !perm::is_readable(broker.live().broker_permission) {
         let remark = format!("the broker[{}] pulling message is forbidden", broker.address);
@@ -34,10 +34,10 @@ pub(super) fn check(
     }
     broker.check_log()?;
     let settings = broker.catalog.settings();
-    let name = &request.consumer_group;
+    let name = &request.group;
     let group = group_settings(broker, &settings, name).ok_or_else(|| group_missing(name))?;
     if !group.consume_enable {
-        let remark = format!("subscription group no permission, {}", request.consumer_group);
+        let remark = format!("subscription group no permission, {}", request.group);
         return Err(OperationError::PullForbidden(ForbiddenBy::Group, remark));
     }
     // Statistics and waiting pulls keep the name, and no message can have a longer one.
@@ -51,15 +51,15 @@ pub(super) fn check(
             format!("queueId[{}] is illegal, topic:[{topic}] topicConfig.readQueueNums:[{queues}]", request.queue_id);
         return Err(OperationError::InvalidArgument(remark));
     }
-    let subscription = match request.sys_flag & pull_sys_flag::SUBSCRIPTION {
-        0 => Some(subscribed(&broker.clients.lock(), connection, request, &group)?),
+    let subscription = match request.expression {
+        None => Some(subscribed(&broker.clients.lock(), connection, request, &group)?),
         _ => None,
     };
     let filter = filter(broker, connection, request, subscription.as_deref())?;
     Ok(Checked { topic, group, filter, subscription })
 }
 
-fn readable_topic(settings: &Settings, request: &PullMessageRequest) -> Result<(Arc<str>, i32), OperationError> {
+fn readable_topic(settings: &Settings, request: &PullRequest) -> Result<(Arc<str>, i32), OperationError> {
     let (name, topic) = settings.topics.entry(&request.topic).ok_or_else(|| topic_missing(&request.topic))?;
     if !perm::is_readable(topic.config.perm) {
         let remark = format!("the topic[{}] pulling message is forbidden", request.topic);
@@ -72,7 +72,7 @@ fn readable_topic(settings: &Settings, request: &PullMessageRequest) -> Result<(
 fn filter(
     broker: &Broker,
     connection: ConnectionId,
-    request: &PullMessageRequest,
+    request: &PullRequest,
     subscription: Option<&Subscription>,
 ) -> Result<PullFilter, OperationError> {
     if let Some(subscribed) = subscription {
@@ -87,7 +87,7 @@ fn filter(
             subscribed.filter.as_ref().ok_or_else(missing)?.compiled().map_err(|error| failed(error.to_string()))?;
         return Ok(retries(broker, connection, request).unwrap_or(PullFilter::Sql(sql)));
     }
-    let expression = request.subscription.as_deref().unwrap_or("");
+    let expression = request.expression.as_deref().unwrap_or("");
     if is_tag(request.expression_type.as_deref()) {
         return TagFilter::parse(expression).map(PullFilter::Tags).ok_or_else(|| no_tags(expression));
     }
@@ -100,15 +100,15 @@ fn filter(
 fn subscribed(
     clients: &ClientTable,
     connection: ConnectionId,
-    request: &PullMessageRequest,
+    request: &PullRequest,
     group: &SubscriptionGroupConfig,
 ) -> Result<Arc<Subscription>, OperationError> {
-    let Some(consumers) = clients.consumers(&request.consumer_group) else {
-        let remark = format!("the consumer's group info not exist, group: {}", request.consumer_group);
+    let Some(consumers) = clients.consumers(&request.group) else {
+        let remark = format!("the consumer's group info not exist, group: {}", request.group);
         return Err(OperationError::SubscriptionMissing(remark));
     };
     if consumers.is_broadcasting() && !group.consume_broadcast_enable {
-        let remark = format!("the consumer group[{}] can not consume by broadcast way", request.consumer_group);
+        let remark = format!("the consumer group[{}] can not consume by broadcast way", request.group);
         return Err(OperationError::PullForbidden(ForbiddenBy::Broadcasting, remark));
     }
     let Some(subscribed) = consumers.subscription(connection, &request.topic) else {
@@ -117,19 +117,19 @@ fn subscribed(
         return Err(OperationError::SubscriptionMissing(remark));
     };
     // The consumer has changed its subscription. Its next heartbeat brings the new one.
-    if subscribed.version < request.sub_version {
-        let remark = format!("the consumer's subscription not latest, group: {}", request.consumer_group);
+    if subscribed.version < request.subscription_version {
+        let remark = format!("the consumer's subscription not latest, group: {}", request.group);
         return Err(OperationError::SubscriptionOutdated(remark));
     }
     Ok(subscribed.to.clone())
 }
 
 /// With `filterSupportRetry`, the filter for a retry topic to which a group has subscribed with SQL92.
-fn retries(broker: &Broker, connection: ConnectionId, request: &PullMessageRequest) -> Option<PullFilter> {
+fn retries(broker: &Broker, connection: ConnectionId, request: &PullRequest) -> Option<PullFilter> {
     if !broker.live().filter_support_retry || !request.topic.starts_with(RETRY_PREFIX) {
         return None;
     }
-    let (clients, group) = (broker.clients.clone(), request.consumer_group.clone());
+    let (clients, group) = (broker.clients.clone(), request.group.clone());
     Some(PullFilter::Retries(Box::new(move |topic| clients.lock().consumers(&group)?.filter(connection, topic))))
 }
 

@@ -132,7 +132,7 @@ impl Send {
         if self.dead_letter {
             return Ok(Wait::Nothing);
         }
-        if delay::level(given, &broker.waiting.delay_levels).is_some() {
+        if delay::level(given, &broker.delay_levels).is_some() {
             return Ok(Wait::DelayLevel);
         }
         let now = wall_ms();
@@ -147,7 +147,7 @@ impl Send {
             Wait::Commit => return Ok(transactions::half(message)),
             Wait::DelayLevel => {
                 let properties = timers::without_time(message.properties);
-                return Ok(delay::scheduled(Message { properties, ..message }, &broker.waiting.delay_levels));
+                return Ok(delay::scheduled(Message { properties, ..message }, &broker.delay_levels));
             }
             Wait::Time { now } => now,
         };
@@ -334,7 +334,7 @@ impl Send {
             let remark = "the message is marked as prepared, but does not have the property TRAN_MSG=true";
             return Err(OperationError::IllegalMessage(remark.into()));
         }
-        if self.request.is_batch && delay::level(pairs, &broker.waiting.delay_levels).is_some() {
+        if self.request.is_batch && delay::level(pairs, &broker.delay_levels).is_some() {
             return Err(OperationError::IllegalMessage("the messages of a batch cannot be delayed".into()));
         }
         Ok(())

@@ -106,8 +106,7 @@ fn pass_some(
 impl Stay {
     fn now(broker: &Broker) -> Stay {
         let reserved = broker.live().file_reserved_time.max(1);
-        let hours =
-            if broker.waiting.timers.has_rocketmq.load(Relaxed) { reserved.min(ROCKETMQ_STAY_H) } else { reserved };
+        let hours = if broker.waiting.has_rocketmq.load(Relaxed) { reserved.min(ROCKETMQ_STAY_H) } else { reserved };
         let store = &broker.store;
         let leave_below = match disk_space::fullest(&broker.config).0.is_nearly_full(&broker.live()) {
             true => second_file(store.min_offset()..store.max_offset(), store.log_file_size()),
@@ -160,7 +159,7 @@ fn move_timer(
 pub fn first_position(broker: &Broker) -> Offset {
     let TimerProgress { first_open, read_to, .. } = broker.catalog.timers(TimerProgress::clone);
     // A replica that still copies has no progress yet. A RocketMQ master names no first timer: it moves old ones.
-    let is_unknown = read_to == 0 && !broker.waiting.timers.has_rocketmqs_progress.load(Ordering::Relaxed);
+    let is_unknown = read_to == 0 && !broker.waiting.has_rocketmqs_progress.load(Ordering::Relaxed);
     first_open
         .or(is_unknown.then_some(0))
         .map_or(Offset::MAX, |it| log_position(broker.store.entries(TIMER_TOPIC, 0, within_queue(broker, it), BATCH)))

@@ -9,7 +9,6 @@ use super::open::HalfMessage;
 use crate::append::own_message;
 use crate::links::Question;
 use crate::waiting::delay::{self, Undeliverable};
-use proto::header::CheckTransactionStateRequest;
 use proto::message::{EncodeError, Message, Record, offset_message_id, sys_flag};
 use proto::properties::{self, MAX_BYTES, Pairs};
 use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC};
@@ -150,16 +149,9 @@ pub fn question(half: &Record<'_>, checks: i32) -> Result<Question, Unaskable> {
     let message = Message { properties: with_checks(message.properties, checks), ..message };
     let mut body = Vec::with_capacity(half.size + 64);
     message.encode_into(&mut body, half.queue_offset, half.physical_offset, half.store_timestamp)?;
-    let key = properties::get(half.properties, properties::UNIQ_KEY).map(str::to_owned);
-    let header = CheckTransactionStateRequest {
-        topic: Some(half.topic.to_owned()),
-        tran_state_table_offset: half.queue_offset,
-        commit_log_offset: half.physical_offset,
-        msg_id: key.clone(),
-        transaction_id: key,
-        offset_msg_id: Some(offset_message_id(&half.store_host, half.physical_offset)),
-    };
-    Ok(Question { header, body })
+    let unique_key = properties::get(half.properties, properties::UNIQ_KEY).map(str::to_owned);
+    let offset_id = offset_message_id(&half.store_host, half.physical_offset);
+    Ok(Question { half_offset: half.queue_offset, position: half.physical_offset, unique_key, offset_id, body })
 }
 
 /// Why no producer can be asked about a half message.
@@ -252,17 +244,8 @@ mod tests {
     fn a_producer_is_asked_with_the_message_as_it_was_sent() {
         let bytes = record(&half(message(PREPARED)));
         let question = question(&Record::decode(&bytes).expect("a record"), 1).expect("askable");
-        let mut ext = proto::header::PackedFields::new();
-        proto::header::PackedHeader::pack(&question.header, &mut ext);
-        let fields: Vec<String> = ext.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        expect_test::expect![[r#"
-            commitLogOffset=4096
-            msgId=K
-            offsetMsgId=0A00000200002A9F0000000000001000
-            topic=RMQ_SYS_TRANS_HALF_TOPIC
-            tranStateTableOffset=5
-            transactionId=K"#]]
-        .assert_eq(&fields.join("\n"));
+        assert_eq!((question.half_offset, question.position, question.unique_key.as_deref()), (5, 4096, Some("K")));
+        assert_eq!(question.offset_id, "0A00000200002A9F0000000000001000");
         let asked = Record::decode(&question.body).expect("a record");
         assert_eq!((asked.topic, asked.queue_id, asked.queue_offset, asked.physical_offset), ("T", 3, 5, 4096));
         assert_eq!(properties::get(asked.properties, properties::TRANSACTION_CHECK_TIMES), Some("1"));

@@ -1,0 +1,52 @@
+//! What a broker does without being asked.
+
+use crate::broker::Broker;
+use crate::produce::deduplication;
+use crate::waiting::{delay, pop, timers, transactions};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use node::clock::monotonic_ms;
+use proto::topic::TIMER_TOPIC;
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+impl Broker {
+    /// The tasks that the process has to run. They end when `stop` is cancelled.
+    pub fn tasks(self: &Arc<Self>, stop: &CancellationToken) -> Vec<BoxFuture<'static, ()>> {
+        vec![
+            delay::run(self.clone(), stop.clone()).boxed(),
+            transactions::run(self.clone(), stop.clone()).boxed(),
+            pop::run(self.clone(), stop.clone()).boxed(),
+            pop::sweep(self.clone(), stop.clone()).boxed(),
+            pop::revive::run(self.clone(), stop.clone()).boxed(),
+            timers::run(self.clone(), stop.clone()).boxed(),
+            deduplication::run(self.clone(), stop.clone()).boxed(),
+            wake_readers(self.clone(), stop.clone()).boxed(),
+        ]
+    }
+
+    /// Lets all waiting pulls and pops read again.
+    pub fn wake_consumers(&self) {
+        self.long_polling.wake_all();
+        self.held_pops.wake_all();
+    }
+
+    /// Ends the locks and the subscriptions to lite topics that their clients have not renewed.
+    pub fn expire_consumers(&self) {
+        self.mastership().inspect(|mastership| mastership.expire_locks());
+        self.lite_topics.lock().expire(monotonic_ms());
+    }
+}
+
+/// Wakes those who wait for the queues that the store has added messages to.
+async fn wake_readers(broker: Arc<Broker>, stop: CancellationToken) {
+    while let Some(grown) = stop.run_until_cancelled(broker.store.dispatched()).await {
+        for queue in &grown {
+            if &*queue.topic == TIMER_TOPIC {
+                broker.waiting.wake_timers();
+            }
+            broker.long_polling.grown(queue);
+            broker.held_pops.grown(&queue.topic, queue.queue_id);
+        }
+    }
+}
