@@ -45,7 +45,7 @@ pub(crate) struct Fixture {
     pub(crate) address: String,
     client: Client,
     stop: CancellationToken,
-    root: tempfile::TempDir,
+    pub(crate) root: tempfile::TempDir,
 }
 
 pub(crate) fn config(root: &std::path::Path) -> Config {

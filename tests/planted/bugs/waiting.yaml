@@ -212,11 +212,11 @@
       sound: broker.catalog.offset(&queue.group, topic, queue_id).is_none()
       faulty: 'false'
     - file: broker/messaging/src/consume/pop/read.rs
-      sound: '!broker.catalog.has_offsets(group, topic)'
+      sound: 0..self.from.queues
       faulty: '*queue_id..queue_id + 1'
     - file: broker/messaging/src/consume/pop/read.rs
       after: fn begin(&self
-      sound: '!broker.catalog.offsets().has(group, topic)'
+      sound: '!broker.catalog.has_offsets(group, topic)'
       faulty: 'true'
 
 - name: MisdatedTimerKeepsTheLog

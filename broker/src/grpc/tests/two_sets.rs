@@ -132,15 +132,16 @@ async fn a_producer_behind_one_endpoint_uses_both_sets_and_one_with_its_own_rout
 
 #[tokio::test]
 async fn a_message_without_a_group_goes_to_a_set_that_takes_it() {
-    let is_full = |config: &mut Config| {
-        if config.broker_name == "broker-a" {
-            config.disk_space_warning_level_ratio = 1;
-        }
-    };
-    let (_site, a, b) = Site::start("", is_full).await;
+    let (_site, a, b) = Site::start("", |_| {}).await;
+    // The log of `a` gets no further file.
+    let log = a.root.path().join("commitlog");
+    std::fs::rename(&log, log.with_extension("moved")).unwrap();
+    std::fs::write(&log, "").unwrap();
     let client = connect(&a, "one").await;
     // By remoting, so that the front end does not know of the trouble beforehand.
-    while a.send("T", 0, "until it is full").await.code == response::SUCCESS {}
+    for size in [100_000, 1_000, 1] {
+        while a.send("T", 0, &"x".repeat(size)).await.code == response::SUCCESS {}
+    }
     send_each(&client, 16).await;
     assert_eq!(stored_in(&b).await, 16);
 }
