@@ -32,6 +32,33 @@ fn a_topic_created_just_before_the_kill_is_on_the_successor() {
 }
 
 #[test]
+fn a_successor_takes_no_message_for_a_topic_that_another_member_lacks() {
+    // The member that cannot write its topics is needed, so it stays in the SyncStateSet.
+    let cluster = Cluster::start(ClusterSpec::one_controller().broker_key("minInSyncReplicas=3"));
+    cluster.create_topic("old", 1);
+    let before = cluster.wait_whole();
+    let master = cluster.wait_master();
+    let [successor, lacking] = [1, 2].map(|step| (master + step) % 3);
+    let is_acknowledged = |broker: &Node, topic: &str| {
+        call(&broker.address, queries::send_request(topic, 0, "body"), TIMEOUT)
+            .is_ok_and(|sent| sent.code == queries::OK)
+    };
+    wait_until("the old topic has a message", TIMEOUT, || is_acknowledged(&cluster.brokers[master], "old"));
+    let obstacle = cluster.brokers[lacking].store().join("config/topics.json.bak.tmp");
+    wait_until("a slave cannot write its topics", TIMEOUT, || std::fs::create_dir(&obstacle).is_ok());
+    let created = queries::create_topic(&cluster.brokers[master].address, "new", 1);
+    assert!(!created.is_ok_and(|answer| answer.code == queries::OK));
+
+    cluster.switch_to(successor);
+    cluster.wait_master_after(before.master_epoch);
+    let successor = &cluster.brokers[successor];
+    wait_until("sends to the old topic go on", TIMEOUT, || is_acknowledged(successor, "old"));
+    assert!(!is_acknowledged(successor, "new"), "the next master could lack this topic");
+    std::fs::remove_dir(obstacle).expect("the obstacle");
+    wait_until("all members have the new topic", TIMEOUT, || is_acknowledged(successor, "new"));
+}
+
+#[test]
 fn a_topic_that_is_only_in_journals_survives_the_kill_of_all_replicas_and_a_stop_folds_them() {
     // Journals are folded at this interval.
     let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key("flushConsumerOffsetInterval=600000"));

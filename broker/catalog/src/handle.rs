@@ -17,13 +17,15 @@ use crate::sync::{SyncBody, SyncRequest, SyncVersion};
 use node::clock::monotonic_ms;
 use proto::{Epoch, Offset};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 use tokio::sync::{mpsc, oneshot, watch};
 
 pub struct Catalog {
     pub(crate) shared: Arc<Shared>,
     /// The settings version that all required replicas are known to have (S13).
     replicated: AtomicU64,
+    /// The epoch of that version.
+    replicated_epoch: AtomicI32,
     sync_flush: bool,
     jobs: mpsc::Sender<Job>,
 }
@@ -49,7 +51,16 @@ impl Catalog {
         let (jobs, queue) = mpsc::channel(QUEUE);
         let sync_flush = options.sync_flush;
         let writer = CatalogWriter::load(options, queue)?;
-        Ok((Catalog { shared: writer.shared.clone(), replicated: AtomicU64::new(0), sync_flush, jobs }, writer))
+        Ok((
+            Catalog {
+                shared: writer.shared.clone(),
+                replicated: AtomicU64::new(0),
+                replicated_epoch: AtomicI32::new(0),
+                sync_flush,
+                jobs,
+            },
+            writer,
+        ))
     }
 
     /// Whether topics, groups or offsets were damaged here and no master has replaced them yet. This replica must then
@@ -92,8 +103,14 @@ impl Catalog {
         settings <= self.replicated.load(Ordering::Acquire)
     }
 
-    pub fn set_replicated(&self, settings: u64) {
-        self.replicated.fetch_max(settings, Ordering::AcqRel);
+    /// Whether all required replicas are known to have the settings with which the mastership of `epoch` has begun.
+    pub fn is_inheritance_replicated(&self, epoch: Epoch) -> bool {
+        epoch <= self.replicated_epoch.load(Ordering::Acquire)
+    }
+
+    pub fn set_replicated(&self, version: SyncVersion) {
+        self.replicated_epoch.fetch_max(version.master_epoch, Ordering::AcqRel);
+        self.replicated.fetch_max(version.settings, Ordering::AcqRel);
     }
 
     // ---- progress
@@ -111,12 +128,7 @@ impl Catalog {
     // ---- as a master
 
     /// Makes this replica the owner of the settings that it has. Their DataVersion becomes newer than any older
-    /// master's.
-    ///
-    /// Sends do not wait until the slaves have topics that came from a file or from another master. Most slaves have
-    /// these already, and the others get them now. Sends do wait for a topic that this process created in an earlier
-    /// mastership, if the slaves have not confirmed it since. A repeated change waits too, because the first one may
-    /// have reached only this replica (S13).
+    /// master's. They get a new version, so a repeated change waits too: the first may have reached only this replica.
     pub async fn become_master(&self, epoch: Epoch) -> Result<SyncVersion, CatalogError> {
         self.ask(|done| Job::BecomeMaster { epoch, done }).await
     }

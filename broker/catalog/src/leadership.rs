@@ -89,12 +89,17 @@ impl Leadership {
         if ledger.admits(self.options.epoch) { Ok(edit(&mut ledger.progress)) } else { Err(NotReplicated::Deposed) }
     }
 
+    /// Whether answers to consumers wait for the slaves.
+    pub fn confirms_updates(&self) -> bool {
+        self.options.confirms_updates && self.catalog.has_journal()
+    }
+
     /// Ends when every possible successor has all edits from before this call. `None` if answers do not wait.
     ///
     /// An answer without an edit of its own waits too. It may rely on another's edit, and a replaced master must not
     /// refresh a lock.
     pub fn confirmation(&self) -> Option<impl Future<Output = Result<(), NotReplicated>> + Send + use<>> {
-        if !self.options.confirms_updates || !self.catalog.has_journal() {
+        if !self.confirms_updates() {
             return None;
         }
         let mut rounds = self.rounds.lock();
@@ -106,7 +111,7 @@ impl Leadership {
     }
 
     /// Whether the slaves confirm updates. After a failed round this tries another one.
-    pub async fn is_confirming(&self) -> bool {
+    pub async fn slaves_respond(&self) -> bool {
         let has_failed = self.rounds.lock().has_last_failed;
         match has_failed.then(|| self.confirmation()).flatten() {
             Some(confirmation) => confirmation.await.is_ok(),

@@ -99,6 +99,9 @@ impl Broker {
         // Fails only when the broker is stopping.
         let _ = self.catalog.become_master(epoch).await;
         node::task::spawn(catch_up(self.clone(), mastership, revision, stop.clone()));
+        // Notes when the slaves have the settings. After a failure the first send to an empty queue tries again.
+        let broker = self.clone();
+        node::task::spawn(async move { broker.change(Vec::new()).await });
     }
 
     /// When this master began to accept writes: wall clock in ms. `None` unless this replica is the master.

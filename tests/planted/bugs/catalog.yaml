@@ -71,3 +71,11 @@
     - file: broker/catalog/src/progress.rs
       sound: self.locks.refresh_all(now)
       faulty: self.locks.refresh_all(0)
+
+- name: SuccessorTrustsUnconfirmedTopic
+  what: a successor acknowledges messages to a topic that the next master lacks
+  test: metadata_follows::a_successor_takes_no_message_for_a_topic_that_another_member_lacks
+  edits:
+    - file: broker/messaging/src/settings/change.rs
+      sound: self.catalog.is_inheritance_replicated(epoch)
+      faulty: 'true'

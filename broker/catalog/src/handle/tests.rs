@@ -177,7 +177,7 @@ async fn a_new_topic_counts_as_replicated_once_the_slaves_have_it() {
     let created = |it: &Replica| it.catalog.settings().topics.get("T").map(|it| it.created);
     assert_eq!(created(&master), Some(applied.version.settings));
     assert!(!master.catalog.is_replicated(applied.version.settings));
-    master.catalog.set_replicated(applied.version.settings);
+    master.catalog.set_replicated(applied.version);
     assert!(master.catalog.is_replicated(applied.version.settings));
     let unchanged = master.catalog.change(put("T")).await.expect("nothing to do");
     assert_eq!((unchanged.touched.any(), unchanged.version), (false, applied.version));
@@ -192,13 +192,13 @@ async fn a_topic_that_nobody_confirmed_is_not_replicated_when_its_maker_is_elect
     };
     replica.catalog.become_master(1).await.expect("running");
     let confirmed = replica.catalog.change(put("Confirmed")).await.expect("changed");
-    replica.catalog.set_replicated(confirmed.version.settings);
+    replica.catalog.set_replicated(confirmed.version);
     replica.catalog.change(put("T")).await.expect("applied here, and maybe here alone");
     replica.catalog.become_master(2).await.expect("running");
     assert_eq!([is_replicated("Confirmed"), is_replicated("T")], [true, false], "nobody else is known to have T");
     let waits_for = replica.catalog.change(Vec::new()).await.expect("what a send asks for").version;
     assert_eq!(waits_for.master_epoch, 2, "who has that has T");
-    replica.catalog.set_replicated(waits_for.settings);
+    replica.catalog.set_replicated(waits_for);
     assert!(is_replicated("T"));
 
     replica.catalog.change(put("U")).await.expect("applied here, and maybe here alone");

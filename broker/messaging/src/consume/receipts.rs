@@ -106,7 +106,9 @@ impl Mastership {
         self.when_loaded(broker, move |broker, pops| {
             let pop_time = handle(broker, &message.handle)?.pop_time;
             let is_inherited = || pops.with_table(|table| table.is_inherited(pop_time));
-            if time.needs_issuer && (pops.issuer(pop_time, || None) != Issuer::ThisMaster || is_inherited()) {
+            // An earlier master may have had an acknowledgement that this one lacks, unless answers wait for the slaves.
+            let needs_issuer = time.needs_issuer && !pops.tables.confirms_updates();
+            if needs_issuer && (pops.issuer(pop_time, || None) != Issuer::ThisMaster || is_inherited()) {
                 return Err(OperationError::MessageMissing("an earlier master has issued this handle".into()));
             }
             match change(broker, pops, &message, time, Handle::Kept)? {

@@ -168,6 +168,9 @@ pub fn send(broker: &Arc<Broker>, request: SendRequest, origin: SendOrigin) -> O
     let broker = broker.clone();
     Eventual::later(async move {
         broker.change(changes).await?;
+        if let Ok(Prerequisite::OpenTransactions(mastership)) = send.needs(&broker) {
+            mastership.transactions.until_read().await;
+        }
         send.append(&broker)
     })
 }
@@ -232,7 +235,7 @@ impl Send {
     fn needs(&self, broker: &Broker) -> Result<Prerequisite, OperationError> {
         let settings = broker.catalog.settings();
         if let Some(topic) = settings.topics.get(&self.topic) {
-            return Ok(if broker.catalog.is_replicated(topic.created) {
+            return Ok(if broker.is_queue_replicated(&self.topic, self.request.queue_id, topic.created) {
                 let given = &self.request.properties;
                 let awaited = deduplication::awaited_mastership(broker, &topic.config, given);
                 awaited.map_or(Prerequisite::Nothing, Prerequisite::OpenTransactions)

@@ -92,7 +92,7 @@ async fn ensure(broker: &Broker, topic: TopicConfig) -> Result<(), OperationErro
     let name = topic.topic_name.clone();
     let known = {
         let settings = broker.catalog.settings();
-        settings.topics.get(&name).map(|it| (it.config.perm, broker.catalog.is_replicated(it.created)))
+        settings.topics.get(&name).map(|it| (it.config.perm, broker.is_queue_replicated(&name, 0, it.created)))
     };
     if known.is_some_and(|(perm, _)| !perm::is_writeable(perm)) {
         return Err(OperationError::Forbidden(format!("the topic[{name}] sending message is forbidden")));

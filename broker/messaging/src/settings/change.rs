@@ -23,11 +23,17 @@ impl Broker {
             self.replication.enough(set)?;
         }
         let mut versions = self.catalog.versions();
+        if let Some(mastership) = self.own_mastership() {
+            // The role is published a moment before this mastership owns the settings.
+            let adopted =
+                async { versions.wait_for(|version| version.master_epoch >= mastership.epoch).await.map(drop) };
+            let _is_refused_below = tokio::time::timeout(TAKEOVER, adopted).await;
+        }
         let deleted_by = tokio::time::Instant::now() + DELETION;
         let applied = loop {
             let known = versions.borrow_and_update().settings;
             match self.catalog.change(changes.clone()).await {
-                // The role is published a moment before this mastership owns the tables.
+                // This replica has become the master since.
                 Err(CatalogError::NotMaster) if self.is_master() => {
                     let adopted = tokio::time::timeout(TAKEOVER, versions.changed()).await;
                     adopted.map_err(|_| CatalogError::NotMaster)?.map_err(|_| CatalogError::Stopped)?;
@@ -50,9 +56,20 @@ impl Broker {
         // under way.
         if !self.catalog.is_replicated(applied.version.settings) || applied.touched.any() {
             mastership.tables.replicated(applied.version).await?;
-            self.catalog.set_replicated(applied.version.settings);
+            self.catalog.set_replicated(applied.version);
         }
         Ok(applied)
+    }
+
+    /// Whether every possible successor knows this queue, so that it may get a message (S13). Otherwise call
+    /// [`Broker::change`] first. `created` is the version of the settings that has made the queue.
+    ///
+    /// The last master may have passed a new topic on to this replica alone. But a queue with a message has passed this
+    /// check before, so sends to it do not wait until the slaves have a new master's settings.
+    pub(crate) fn is_queue_replicated(&self, topic: &str, queue_id: i32, created: u64) -> bool {
+        let epoch = self.role.borrow().master_epoch;
+        let has_message = || self.store.queue_bounds(topic, queue_id).is_some_and(|(min, end)| min < end);
+        self.catalog.is_replicated(created) && (self.catalog.is_inheritance_replicated(epoch) || has_message())
     }
 
     /// Neither needs the slaves nor waits for them, unlike [`Broker::change`]. It is for changes that follow from this

@@ -134,7 +134,7 @@ impl Pop {
             released.await;
         }
         if let Some(pops) = self.pops(broker)
-            && !pops.tables.is_confirming().await
+            && !pops.tables.slaves_respond().await
         {
             return Popped { is_held_up: true, ..Popped::default() };
         }

@@ -153,7 +153,10 @@ async fn ensure_topic(
     }
     let known = {
         let settings = broker.catalog.settings();
-        settings.topics.get(&retry).map(|it| (it.config.read_queue_nums, broker.catalog.is_replicated(it.created)))
+        settings
+            .topics
+            .get(&retry)
+            .map(|it| (it.config.read_queue_nums, broker.is_queue_replicated(&retry, 0, it.created)))
     };
     if !known.is_some_and(|(_, is_replicated)| is_replicated) {
         match created.get(&retry) {
