@@ -45,6 +45,9 @@ pub struct ConsumerStateArgs {
     /// How often the rates are measured, each time on new clusters
     #[arg(long, default_value_t = 3, value_name = "N")]
     pub rounds: u32,
+    /// How many consumers have 32 acknowledgements in flight each
+    #[arg(long, default_value_t = 8, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=128))]
+    pub consumers: u16,
     /// How often each cluster's master is killed
     #[arg(long, default_value_t = 5, value_name = "N")]
     pub kills: u32,

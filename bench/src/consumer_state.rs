@@ -90,7 +90,7 @@ async fn measure(
     let mut figures = Figures::default();
     for round in 1..=args.rounds {
         eprintln!("rates: round {round} of {}", args.rounds);
-        measure_rates(&variants, &mut figures).await?;
+        measure_rates(&variants, args.consumers.into(), &mut figures).await?;
         variants.reverse();
     }
     let mut clusters = start_both(&variants).await?;
@@ -108,14 +108,17 @@ async fn start_both([first, second]: &[Variant; 2]) -> anyhow::Result<[Cluster; 
     Ok([Cluster::start(first).await?, Cluster::start(second).await?])
 }
 
-async fn measure_rates(variants: &[Variant; 2], figures: &mut Figures) -> anyhow::Result<()> {
+async fn measure_rates(variants: &[Variant; 2], consumers: usize, figures: &mut Figures) -> anyhow::Result<()> {
     let clusters = start_both(variants).await?;
     let clients = [clusters[0].fill().await?, clusters[1].fill().await?];
     let mut add = |name, rates: [f64; 2]| {
         clusters.iter().zip(rates).for_each(|(cluster, rate)| figures.add(cluster.label, name, "messages/s", rate));
     };
-    add(IN_FLIGHT, compare(&clients, QUEUES as usize, |clients| Pops::new(clients, Acknowledging::InFlight)).await?);
-    add(ONE_BY_ONE, compare(&clients, 1, |clients| Pops::new(clients, Acknowledging::OneByOne)).await?);
+    add(
+        IN_FLIGHT,
+        compare(&clients, consumers, |clients| Pops::new(clients, consumers, Acknowledging::InFlight)).await?,
+    );
+    add(ONE_BY_ONE, compare(&clients, 1, |clients| Pops::new(clients, 1, Acknowledging::OneByOne)).await?);
     add(SENDS, compare(&clients, PRODUCERS_AT_WORK, |clients| Sends::plain(clients, SENT_TOPIC)).await?);
     Ok(())
 }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 pub(super) const TOPIC: &str = "consumer-state-pops";
 pub(super) const MESSAGES: u64 = 100_000;
-/// A consumer that has popped its whole queue goes on as a member of the next group.
+/// A consumer that has popped its whole queue goes on as a member of a further group.
 const GROUPS: usize = 50;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,8 +39,11 @@ pub(super) struct Pops {
 }
 
 impl Pops {
-    pub(super) fn new(clients: &Clients, acknowledging: Acknowledging) -> Arc<Pops> {
-        let consumers = (0..QUEUES).map(|_| Mutex::default()).collect();
+    pub(super) fn new(clients: &Clients, count: usize, acknowledging: Acknowledging) -> Arc<Pops> {
+        let consumers = (0..count)
+            .map(|worker| Consumer { group_number: worker / QUEUES as usize, ..Consumer::default() })
+            .map(Mutex::new)
+            .collect();
         Arc::new(Pops { clients: clients.clone(), acknowledging, consumers })
     }
 }
@@ -49,10 +52,11 @@ impl Work for Pops {
     async fn once(&self, worker: usize, _: u64) -> anyhow::Result<u64> {
         let consumer = &self.consumers[worker];
         let group = group(self.acknowledging, consumer.lock().group_number);
+        let queue_id = worker as i32 % QUEUES;
         let acks = std::mem::take(&mut consumer.lock().unsent_acks);
         let acknowledged = acks.len() as u64;
         let acks: Vec<_> = acks.into_iter().map(|ack| self.clients.succeed(worker, ack)).collect();
-        let next_pop = self.clients.call(worker, pop(&group, TOPIC, worker as i32));
+        let next_pop = self.clients.call(worker, pop(&group, TOPIC, queue_id));
         let answer = match self.acknowledging {
             Acknowledging::InFlight => tokio::try_join!(next_pop, try_join_all(acks))?.0,
             Acknowledging::OneByOne => {
@@ -63,8 +67,10 @@ impl Work for Pops {
             }
         };
         match answer.code {
-            response::SUCCESS => consumer.lock().unsent_acks = acks_of(&group, worker as i32, &answer.header()?)?,
-            response::POLLING_TIMEOUT | response::PULL_NOT_FOUND => consumer.lock().group_number += 1,
+            response::SUCCESS => consumer.lock().unsent_acks = acks_of(&group, queue_id, &answer.header()?)?,
+            response::POLLING_TIMEOUT | response::PULL_NOT_FOUND => {
+                consumer.lock().group_number += self.consumers.len().div_ceil(QUEUES as usize)
+            }
             code => bail!("a pop was answered {code}: {}", answer.remark.unwrap_or_default()),
         }
         Ok(acknowledged)

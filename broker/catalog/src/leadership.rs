@@ -120,7 +120,7 @@ impl Leadership {
     }
 
     /// Publishes updates until the caller drops this future. `collect` adds the edits that the caller gathers itself.
-    pub async fn run(&self, collect: impl Fn()) {
+    pub async fn run(&self, collect: impl Fn() + Sync) {
         let mut members = self.replication.required_replicas();
         members.mark_changed();
         let mut ticks = tokio::time::interval(PUBLISH_PERIOD);
@@ -137,12 +137,7 @@ impl Leadership {
                     let received = self.leader.lock().received_by_all();
                     self.catalog.shared.ledger.lock().forget_up_to(received);
                 }
-                () = self.round_is_due.notified() => if self.begin_round() {
-                    collect();
-                    let sequence = self.catalog.publish(|| self.store.confirm_offset());
-                    self.catalog.store_updates().await;
-                    self.step(Input::Await(sequence));
-                },
+                () = self.round_is_due.notified() => self.publish_round(&collect).await,
             }
         }
     }
@@ -208,6 +203,17 @@ impl Leadership {
         leader.check_members(version)?;
         let set = self.replication.required_replicas().borrow().clone().ok_or(NotReplicated::Deposed)?;
         self.replication.enough(&set).map_err(NotReplicated::TooFew)
+    }
+
+    async fn publish_round(&self, collect: impl Fn()) {
+        // A round costs all replicas more than dozens of requests do, so those that have arrived get into this one.
+        tokio::task::yield_now().await;
+        if self.begin_round() {
+            collect();
+            let sequence = self.catalog.publish(|| self.store.confirm_offset());
+            self.catalog.store_updates().await;
+            self.step(Input::Await(sequence));
+        }
     }
 
     /// Call this before the edits are collected: an answer that joined later would rely on edits that are left behind.

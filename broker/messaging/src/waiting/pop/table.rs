@@ -78,6 +78,14 @@ struct Entry {
     has_refused: bool,
 }
 
+impl Entry {
+    /// When something is due, if that is before the queue's place in the schedule. A place that is too early does no
+    /// harm.
+    fn earlier_place(&self) -> Option<i64> {
+        self.queue.next_due().filter(|due| self.look_at.is_none_or(|place| *due < place))
+    }
+}
+
 /// Acknowledgements that are kept until the records of a RocketMQ master are read.
 const MOST_EARLY: usize = 100_000;
 
@@ -281,7 +289,9 @@ impl PopTable {
 
     /// Acknowledges messages of one queue. Returns what became of each.
     pub fn ack(&mut self, name: &GroupQueue, committed: i64, receipts: &[Receipt]) -> Vec<ReceiptOutcome> {
-        self.entry(name, committed);
+        if self.queues.get(name).is_none_or(|entry| entry.committed != committed) {
+            self.entry(name, committed);
+        }
         let has_room = self.done_ahead < MOST_DONE_AHEAD_IN_ALL.get();
         let ack = |queue: &mut PopQueue, it: &Receipt| match it.issuer {
             Issuer::EarlierMaster if !has_room => queue.ack(Receipt { issuer: Issuer::Doubtful, ..*it }),
@@ -448,17 +458,16 @@ impl PopTable {
         if !self.changed.contains(name) {
             self.changed.insert(name.clone());
         }
-        self.reschedule(name);
+        if entry.earlier_place().is_some() {
+            self.reschedule(name);
+        }
         Some(result)
     }
 
-    /// Gives the queue an earlier place in the schedule if it needs one. A place that is too early does no harm.
+    /// Gives the queue an earlier place in the schedule if it needs one.
     fn reschedule(&mut self, name: &GroupQueue) {
         let Some(entry) = self.queues.get_mut(name) else { return };
-        let Some(at) = entry.queue.next_due() else { return };
-        if entry.look_at.is_some_and(|it| it <= at) {
-            return;
-        }
+        let Some(at) = entry.earlier_place() else { return };
         if let Some(before) = entry.look_at.replace(at) {
             self.schedule.remove(&(before, name.clone()));
         }
