@@ -5,7 +5,7 @@ use crate::connection_state::ConnectionState;
 use anyhow::Context;
 use arc_swap::ArcSwap;
 use auth::{Authorization, Caller, Edit, PlainAcl, PlainAclFiles, Received, Rules, Whitelist};
-use catalog::Settings;
+use catalog::{Catalog, Settings};
 use messaging::Broker;
 use messaging::config::Config;
 use node::atomic_file::{self, Readers};
@@ -22,6 +22,7 @@ use proto::{Offset, properties};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use store::Store;
 use tokio_util::sync::CancellationToken;
 
 /// How often the broker looks whether the files of accounts have changed.
@@ -69,7 +70,7 @@ impl AccessControl {
 
     /// Decides about a client's request. An `Err` is the refusal, which the log has, too.
     pub fn admit(&self, broker: &Broker, connection: &Connection, command: &Frame) -> Result<Admission, Frame> {
-        let topic_at = |offset| topic_at(broker, offset);
+        let topic_at = |offset| topic_at(&broker.store, offset);
         let has_topic = |topic: &str| broker.catalog.settings().topics.get(topic).is_some();
         let received = Received {
             command,
@@ -77,20 +78,19 @@ impl AccessControl {
             behind_proxy: ConnectionState::of(connection).relay.get().map(|_| connection.peer.ip()),
             topic_at: &topic_at,
             has_topic: &has_topic,
-            has_group: &|group| has_consumed(broker, group),
-            reads_v1_retries: reads_v1_retries(broker),
+            has_group: &|group| has_consumed(&broker.catalog, group),
+            reads_v1_retries: reads_v1_retries(&broker.config),
         };
-        self.check(broker, &received).inspect_err(|refusal| {
+        self.check(&broker.catalog, &received).inspect_err(|refusal| {
             let (peer, code, why) = (connection.source, command.code, refusal.remark.as_deref().unwrap_or_default());
             REFUSED.log(|suppressed| tracing::warn!(%peer, code, why, suppressed, "refused a client"));
         })
     }
 
     /// The same for a gRPC call. Ask only once this replica has its set's users.
-    pub fn admit_call(&self, broker: &Broker, call: &auth::Call<'_>) -> Result<(), String> {
+    pub fn admit_call(&self, catalog: &Catalog, call: &auth::Call<'_>) -> Result<(), String> {
         let by_account = |it: &Accounts| it.acl.load().admit_call(call).err().map(|it| it.to_string());
-        let by_user =
-            |it: &Rules| it.admit_call(&broker.catalog.settings().directory, call).err().map(|it| it.to_string());
+        let by_user = |it: &Rules| it.admit_call(&catalog.settings().directory, call).err().map(|it| it.to_string());
         let refusal = self.accounts.as_ref().and_then(by_account).or_else(|| self.rules.as_ref().and_then(by_user));
         let Some(why) = refusal else { return Ok(()) };
         REFUSED
@@ -104,7 +104,7 @@ impl AccessControl {
             && self.rules.as_ref().is_none_or(|it| it.may_write(&settings.directory, user, topic, from))
     }
 
-    fn check(&self, broker: &Broker, received: &Received<'_>) -> Result<Admission, Frame> {
+    fn check(&self, catalog: &Catalog, received: &Received<'_>) -> Result<Admission, Frame> {
         let code = received.command.code;
         let mut admission = Admission::Unsigned;
         if let Some(accounts) = &self.accounts {
@@ -118,11 +118,11 @@ impl AccessControl {
             }
         }
         let Some(rules) = &self.rules else { return Ok(admission) };
-        if !broker.catalog.is_current() {
+        if !catalog.is_current() {
             let why = "service not available now: this replica does not have its set's users yet";
             return Err(Frame::error(response::SERVICE_NOT_AVAILABLE, why));
         }
-        match rules.admit(&broker.catalog.settings().directory, received) {
+        match rules.admit(&catalog.settings().directory, received) {
             Ok(Caller::User(user)) => {
                 tracing::debug!(user = user.name, code, from = %received.from, "admitted");
                 Ok(Admission::Signed)
@@ -133,25 +133,24 @@ impl AccessControl {
     }
 }
 
-fn reads_v1_retries(broker: &Broker) -> bool {
-    !broker.config.enable_retry_topic_v2 || broker.config.retrieve_message_from_pop_retry_topic_v1
+fn reads_v1_retries(config: &Config) -> bool {
+    !config.enable_retry_topic_v2 || config.retrieve_message_from_pop_retry_topic_v1
 }
 
 /// The group whose retry topic a pop of `topic` by `group` reads too, because both have the same name.
 pub fn group_with_same_retries(broker: &Broker, group: &str, topic: &str) -> Option<String> {
-    Some(format!("{group}_{topic}")).filter(|it| reads_v1_retries(broker) && has_consumed(broker, it))
+    Some(format!("{group}_{topic}")).filter(|it| reads_v1_retries(&broker.config) && has_consumed(&broker.catalog, it))
 }
 
 /// A group without offsets does not count. Any producer can create one, and would lock out the group that pops.
-fn has_consumed(broker: &Broker, group: &str) -> bool {
-    broker.catalog.settings().groups.get(group).is_some()
-        && broker.catalog.read(|progress| progress.offsets().has_group(group))
+fn has_consumed(catalog: &Catalog, group: &str) -> bool {
+    catalog.settings().groups.get(group).is_some() && catalog.read(|progress| progress.offsets().has_group(group))
 }
 
 /// The topic of the stored message at this place, or the one that it waits for: half messages and delayed ones are in
 /// system topics.
-fn topic_at(broker: &Broker, offset: Offset) -> Option<String> {
-    let record = broker.store.message_at(offset).ok()??;
+fn topic_at(store: &Store, offset: Offset) -> Option<String> {
+    let record = store.message_at(offset).ok()??;
     let record = Record::decode(&record).ok()?;
     let real = properties::get(record.properties, properties::REAL_TOPIC).filter(|_| is_system_topic(record.topic));
     Some(real.unwrap_or(record.topic).to_owned())

@@ -233,7 +233,7 @@ fn enqueue(
     let repeat_age = repeat_age(&command.ext).filter(|_| is_send && forward_header.is_some());
     // A new key would hide the first copy of a repeat.
     if is_send && repeat_age.is_none() {
-        with_key(&server.broker, &mut command);
+        with_key(server.broker.store_host, &mut command);
     }
     if forward_header.is_none() && deposed_append.is_none() && !fits_a_frame(&command) {
         let (fields, bytes) = (command.ext.len(), command.body.len());
@@ -314,13 +314,13 @@ fn for_requester(mut answer: Frame, forward_header: Option<ForwardHeader>) -> Fr
 }
 
 /// Gives a message without a key one, as the master would. Only the key identifies the message in the log.
-fn with_key(broker: &Broker, command: &mut Frame) {
+fn with_key(store_host: SocketAddr, command: &mut Frame) {
     let Some(mut header) = recover::send_header(command).filter(|it| it.batch != Some(true)) else { return };
     let properties = header.properties.get_or_insert_default();
     if properties::get(properties, properties::UNIQ_KEY).is_some() {
         return;
     }
-    properties::push(properties, properties::UNIQ_KEY, &unique_key::next(broker.store_host.ip()));
+    properties::push(properties, properties::UNIQ_KEY, &unique_key::next(store_host.ip()));
     match command.code {
         proto::code::request::SEND_MESSAGE => header.write_v1(&mut command.ext),
         _ => header.write_v2(&mut command.ext),

@@ -25,7 +25,7 @@ use proto::{Offset, light_queue};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use store::{AgeOf, NewestTail, StoreError};
+use store::{AgeOf, NewestTail, Store, StoreError};
 use tokio_util::sync::CancellationToken;
 
 /// A clock that was set ahead by more than this may be wrong, in ms.
@@ -235,9 +235,9 @@ pub fn clean(
     let open_from = if needs_room { Offset::MAX } else { transactions::first_position(broker) };
     let waits_from = timers::first_position(broker).min(delay::first_position(broker)).min(open_from);
     let mut removed = broker.store.clean_expired_before(now_ms, needed_from.min(dispatched).min(waits_from), age)?;
-    if removed == 0 && broker.store.lacks_room() && needed_by_members >= second_file(broker) {
+    if removed == 0 && broker.store.lacks_room() && needed_by_members >= second_file(&broker.store) {
         removed = release_first_file(broker, free, waits_from)?;
-    } else if removed == 0 && broker.replication.has_full_disk() && waits_from < second_file(broker) {
+    } else if removed == 0 && broker.replication.has_full_disk() && waits_from < second_file(&broker.store) {
         static WARNINGS: LogLimiter = LogLimiter::new();
         let advice = "a lower fileReservedTime frees nothing until it is delivered: see `The disk is full now` in \
                       docs/DEPLOYMENT.md";
@@ -275,8 +275,8 @@ fn forget_expired_lite_topics(broker: &Broker) {
 }
 
 /// Where the log's second file begins.
-fn second_file(broker: &Broker) -> Offset {
-    broker.store.min_offset().saturating_add_unsigned(broker.store.log_file_size())
+fn second_file(store: &Store) -> Offset {
+    store.min_offset().saturating_add_unsigned(store.log_file_size())
 }
 
 /// Ends a deadlock on a full disk, if the operator accepts a loss. Messages that wait keep the log's first file, and
@@ -284,7 +284,7 @@ fn second_file(broker: &Broker) -> Offset {
 fn release_first_file(broker: &Broker, free: FreeSpace, waits_from: Offset) -> Result<usize, StoreError> {
     static WARNINGS: LogLimiter = LogLimiter::new();
     let store = &broker.store;
-    let second_file = second_file(broker);
+    let second_file = second_file(&broker.store);
     if waits_from >= second_file {
         return Ok(0);
     }

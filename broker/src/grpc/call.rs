@@ -90,7 +90,7 @@ impl Arrival {
         if server.access_control.is_on() {
             let signature = Signature::parse(header(AUTHORIZATION), header(DATE_TIME));
             let call = auth::Call { code, signature: &signature, from: self.peer().source.ip(), checks };
-            server.access_control.admit_call(broker, &call).map_err(|why| Code::Unauthorized.because(why))?;
+            server.access_control.admit_call(&broker.catalog, &call).map_err(|why| Code::Unauthorized.because(why))?;
             user = signature.user;
         }
         self.sessions.called(&Caller { id, user: &user, language: &|| language(header(LANGUAGE)), peer: &self.peer })

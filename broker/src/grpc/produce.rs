@@ -8,7 +8,7 @@ use super::session::Session;
 use super::status::{self, internal};
 use crate::peers::topology::BrokerSet;
 use auth::Check;
-use messaging::Broker;
+use messaging::config::Config;
 use messaging::produce::deduplication;
 use messaging::produce::end_transaction::{CommitOrRollback, TransactionEnd};
 use messaging::produce::send::{Accepted, SendRequest};
@@ -44,7 +44,8 @@ pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v
         false => cluster.sets(topic).await?,
     };
     let arrived: usize = request.messages.iter().map(|it| it.body.len()).sum();
-    let messages = checked(cluster.broker(), topic, cluster.message_type(topic, &sets).await?, request.messages)?;
+    let only_type = cluster.message_type(topic, &sets).await?;
+    let messages = checked(&cluster.broker().live(), topic, only_type, request.messages)?;
     let unpacked = messages.iter().map(|it| it.body.len()).sum::<usize>().saturating_sub(arrived);
     if !session.connection.output.admits(unpacked) {
         return Err(Code::TooManyRequests.because("the bodies of this address take too much memory; try again"));
@@ -69,12 +70,11 @@ pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v
 
 /// `maxMessageSize` bounds all bodies together, as it does for a batch of remoting.
 fn checked(
-    broker: &Broker,
+    config: &Config,
     topic: &str,
     only: Option<MessageType>,
     all: Vec<v2::Message>,
 ) -> Result<Vec<Incoming>, Status> {
-    let config = broker.live();
     let limit = i64::try_from(config.max_delay_time_mills).ok().filter(|limit| *limit > 0).unwrap_or(i64::MAX);
     let latest_delivery = wall_ms().saturating_add(config.longest_timer_s().saturating_mul(1000).min(limit));
     let mut bounds = Bounds { body_bytes: config.max_message_size, latest_delivery };
@@ -169,7 +169,7 @@ fn places_without_group<'a>(
     let cluster = &session.cluster;
     let broker = cluster.broker();
     let is_stored_once = match broker.catalog.settings().topics.config(topic) {
-        Some(config) => deduplication::applies(broker, config),
+        Some(config) => deduplication::applies(&broker.live(), config),
         None => broker.live().deduplicate_sends,
     };
     if is_stored_once {

@@ -2,6 +2,7 @@
 
 use super::lag;
 use crate::server::Server;
+use catalog::Catalog;
 use catalog::table_sizes;
 use ha::Role;
 use messaging::counters::metrics::labels;
@@ -44,7 +45,7 @@ pub(crate) fn answer(server: &Server) -> (Headers, String) {
     let open = broker.own_mastership().map(|it| it.transactions.open_by_topic()).unwrap_or_default();
     let open = open.into_iter().map(|(topic, count)| (labels(&topic), count as f64));
     gauges.many("rocketmq_half_messages", "Transactional messages neither committed nor rolled back", open);
-    let timers = if broker.is_master() { timers(broker) } else { Vec::new() };
+    let timers = if broker.is_master() { timers(&broker.catalog) } else { Vec::new() };
     gauges.many("rocketmq_timing_messages", "Messages that are to be delivered at a later time", timers);
     gauges.one("baton_held_pulls", "Pulls that wait for a message", broker.long_polling.count() as f64);
     gauges.one("baton_held_pops", "Pops that wait for a message", broker.held_pops.waiting.count_all() as f64);
@@ -82,8 +83,8 @@ fn waiting(broker: &Broker) -> Vec<(Labels, f64)> {
 }
 
 /// The number of waiting timers for each topic.
-fn timers(broker: &Broker) -> Vec<(Labels, f64)> {
-    broker.catalog.timers(|timers| timers.waiting.iter().map(|(topic, count)| (labels(topic), *count as f64)).collect())
+fn timers(catalog: &Catalog) -> Vec<(Labels, f64)> {
+    catalog.timers(|timers| timers.waiting.iter().map(|(topic, count)| (labels(topic), *count as f64)).collect())
 }
 
 fn roles(gauges: &mut Gauges, broker: &Broker) {
@@ -130,7 +131,8 @@ fn storage(gauges: &mut Gauges, broker: &Broker) {
     gauges.one("baton_confirm_behind_bytes", "Bytes that consumers may not read yet", behind(store.confirm_offset()));
     gauges.one("rocketmq_storage_size_bytes", "Bytes of messages kept", (max - min) as f64);
     gauges.one("rocketmq_storage_flush_behind_bytes", "Bytes not flushed", behind(store.flushed_offset()));
-    let kept = Some(crate::remoting::runtime::earliest(broker)).filter(|it| *it > 0).map_or(0, |it| wall_ms() - it);
+    let kept =
+        Some(crate::remoting::runtime::earliest(&broker.store)).filter(|it| *it > 0).map_or(0, |it| wall_ms() - it);
     gauges.one("rocketmq_storage_message_reserve_time_milliseconds", "Age of the oldest message", kept as f64);
     let dispatch = store.dispatch_behind() as f64;
     gauges.one("rocketmq_storage_dispatch_behind_bytes", "Bytes that are in no consume queue yet", dispatch);

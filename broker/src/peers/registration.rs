@@ -120,7 +120,7 @@ async fn keep_registered(server: Arc<Server>, client: Client, nameserver: String
                               unused ones, or spread them over more broker sets";
                 tracing::error!(size, largest = LARGEST, parts = commands.len(), advice, "registration too large");
             }
-            let registering = register(broker, &client, &nameserver, commands);
+            let registering = register(&broker.config, &client, &nameserver, commands);
             let Some(outcome) = stop.run_until_cancelled(registering).await else {
                 // The nameserver may have taken it.
                 registered = true;
@@ -239,12 +239,12 @@ async fn lost(connection: Option<&ClientConnection>) {
 
 /// Sends a registration. Also returns the connection whose end means that the nameserver may have forgotten it.
 async fn register(
-    broker: &Broker,
+    config: &Config,
     client: &Client,
     nameserver: &str,
     commands: Vec<Frame>,
 ) -> Result<(Verdict, Arc<ClientConnection>), String> {
-    let timeout = Duration::from_millis(broker.config.register_broker_timeout_mills);
+    let timeout = Duration::from_millis(config.register_broker_timeout_mills);
     let why = |error: CallError| error.to_string();
     // Take the connection before the call. If the call opens another one, the broker registers once too often, and
     // never once too rarely.

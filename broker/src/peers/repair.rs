@@ -20,7 +20,7 @@ use proto::{Millis, Offset};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use store::{Damage, DamageKind, RepairResult, StoreError};
+use store::{Damage, DamageKind, RepairResult, Store, StoreError};
 use tokio_util::sync::CancellationToken;
 
 /// Pause before the second try. It grows with each try up to the longest one.
@@ -157,9 +157,9 @@ fn is_fixed_master(broker: &Broker) -> bool {
 
 /// Whether this replica may soon have again what its disk cannot read at present. Until then another one must not take
 /// these bytes for lost.
-pub fn may_recover(broker: &Broker) -> bool {
+pub fn may_recover(store: &Store) -> bool {
     let now = monotonic_ms();
-    broker.store.damages().iter().any(|it| now.saturating_sub(it.found_ms) < UNREADABLE_MS)
+    store.damages().iter().any(|it| now.saturating_sub(it.found_ms) < UNREADABLE_MS)
 }
 
 /// Asks one replica for the damaged bytes, and puts them into the log.

@@ -7,6 +7,7 @@ use crate::server::Server;
 use crate::wire::{Handled, HandledNow, header, json, refuse, success};
 use auth::{Edit, PlainAclError};
 use messaging::Broker;
+use messaging::config::Config;
 use messaging::quotas::LongWork;
 use node::remoting::Connection;
 use proto::body::DataVersion;
@@ -41,14 +42,14 @@ fn answer(broker: &Broker, control: &AccessControl, command: &Frame) -> HandledN
             response::UPDATE_GLOBAL_WHITE_ADDRS_CONFIG_FAILED,
         ),
         request::GET_BROKER_CLUSTER_ACL_INFO => versions(broker, accounts),
-        _ => all(broker, accounts),
+        _ => all(&broker.config, accounts),
     }
 }
 
 /// Nobody sees the shared secret, which also opens controllers and nameservers.
-fn all(broker: &Broker, accounts: &Accounts) -> HandledNow {
+fn all(config: &Config, accounts: &Accounts) -> HandledNow {
     let mut all = accounts.files.lock().config().map_err(unreadable)?;
-    let secret = broker.config.access.secret(broker.config.credentials().unwrap_or_default());
+    let secret = config.access.secret(config.credentials().unwrap_or_default());
     for account in &mut all.plain_access_configs {
         if secret.iter().flat_map(|it| it.accepted()).any(|it| it == account.secret_key) {
             node::properties::HIDDEN.clone_into(&mut account.secret_key);

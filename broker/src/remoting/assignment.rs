@@ -6,7 +6,7 @@ use super::topics::only_on_master;
 use super::work::{after, long_work};
 use crate::server::Server;
 use crate::wire::{Handled, body, json, later, refuse, success};
-use catalog::Change;
+use catalog::{Catalog, Change};
 use messaging::Broker;
 use messaging::consume::assignment::{Strategy, to_pop, to_pull};
 use messaging::quotas::LongWork;
@@ -90,14 +90,14 @@ fn mode(broker: &Broker, topic: &str, group: &str) -> MessageRequestMode {
 pub(super) fn set_mode(broker: &Arc<Broker>, command: &Frame) -> Handled {
     only_on_master(broker)?;
     let mode: MessageRequestMode = body(command)?;
-    check(broker, &mode)?;
+    check(&broker.catalog, &mode)?;
     let create = super::groups::created_on_demand(broker, &mode.consumer_group)?;
     after(broker, create.into_iter().chain([Change::SetRequestMode(mode)]).collect(), success())
 }
 
-fn check(broker: &Broker, mode: &MessageRequestMode) -> Result<(), Frame> {
+fn check(catalog: &Catalog, mode: &MessageRequestMode) -> Result<(), Frame> {
     let topic = &mode.topic;
-    let settings = broker.catalog.settings();
+    let settings = catalog.settings();
     if topic.starts_with(RETRY_PREFIX) {
         return Err(refuse(response::NO_PERMISSION, "retry topic is not allowed to set mode"));
     }

@@ -231,7 +231,7 @@ struct CheckClientRequest {
 pub(super) fn check_config(broker: &Broker, command: &Frame) -> HandledNow {
     let request: CheckClientRequest = body(command)?;
     if let Some(it) = request.subscription_data.filter(|it| !is_tag(Some(&it.expression_type))) {
-        check_expression_type(broker, &it.expression_type).map_err(refusal)?;
+        check_expression_type(&broker.live(), &it.expression_type).map_err(refusal)?;
         SqlFilter::compile(&it.sub_string)
             .map_err(|error| refuse(response::SUBSCRIPTION_PARSE_FAILED, error.to_string()))?;
     }

@@ -10,8 +10,8 @@ use super::topics::{
 use super::work::after;
 use crate::peers::other_brokers::WITHOUT_NEW;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
-use catalog::Change;
 use catalog::attributes::check_group;
+use catalog::{Catalog, Change};
 use messaging::Broker;
 use messaging::error::group_missing;
 use messaging::settings::on_demand::existing_group;
@@ -34,17 +34,17 @@ const LARGEST_GROUP: usize = 64 << 10;
 const SHORTEST_ROW: usize = 110;
 
 pub(super) fn put(broker: &Arc<Broker>, command: &Frame) -> Handled {
-    let checked = only_on_master(broker).and_then(|()| body(command)).and_then(|group| change(broker, group));
+    let checked = only_on_master(broker).and_then(|()| body(command)).and_then(|group| change(&broker.catalog, group));
     after(broker, vec![checked?], success())
 }
 
-fn change(broker: &Broker, group: SubscriptionGroupConfig) -> Result<Change, Frame> {
+fn change(catalog: &Catalog, group: SubscriptionGroupConfig) -> Result<Change, Frame> {
     validate_group(&group.group_name).map_err(|error| refuse(response::INVALID_PARAMETER, error.to_string()))?;
     if group.retry_queue_nums > MOST_QUEUES {
         let remark = format!("retryQueueNums is {}: want at most {MOST_QUEUES}", group.retry_queue_nums);
         return Err(refuse(response::INVALID_PARAMETER, remark));
     }
-    let settings = broker.catalog.settings();
+    let settings = catalog.settings();
     let current = settings.groups.get(&group.group_name).map(|it| &it.attributes);
     let attributes = changed(current, &group.attributes)?;
     check_attributes(&attributes)?;
@@ -70,7 +70,7 @@ struct GroupConfigList {
 pub(super) fn put_list(broker: &Arc<Broker>, command: &Frame) -> Handled {
     only_on_master(broker)?;
     let list = body::<GroupConfigList>(command)?.group_config_list;
-    after(broker, changes_of_list(list, |it| it.group_name.clone(), |it| change(broker, it))?, success())
+    after(broker, changes_of_list(list, |it| it.group_name.clone(), |it| change(&broker.catalog, it))?, success())
 }
 
 /// Deletes a group. With `cleanOffset` its offsets are deleted too.
@@ -98,7 +98,7 @@ pub(super) fn delete(broker: &Arc<Broker>, command: &Frame) -> Handled {
 
 pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetSubscriptionGroupConfigRequest = header(command)?;
-    let group = existing_group(broker, &broker.catalog.settings(), &request.group);
+    let group = existing_group(&broker.config, &broker.catalog.settings(), &request.group);
     group.map(|it| json(&*it)).ok_or_else(|| refusal(group_missing(&request.group)))
 }
 
@@ -150,7 +150,7 @@ pub(super) fn check_asked_name(group: &str) -> Result<(), Frame> {
 pub(super) fn count_rows(broker: &Broker, topics: &BTreeSet<String>, bytes: usize) -> Result<usize, Frame> {
     let size = |topic: &String| {
         let queues = settings_of(broker, topic).map_or(0, |it| it.read_queue_nums.max(0));
-        let rows = queues as usize + queues_from(broker, topic, queues).count();
+        let rows = queues as usize + queues_from(&broker.store, topic, queues).count();
         rows * (SHORTEST_ROW + topic.len() + broker.config.broker_name.len())
     };
     let bytes = bytes + topics.iter().map(size).sum::<usize>();
@@ -203,7 +203,7 @@ pub(crate) fn progress(broker: &Broker, group: &str, topic: &str) -> Option<Vec<
         true => at.lag() > 0,
         false => *id < settings.write_queue_nums,
     };
-    let beyond = queues_from(broker, topic, settings.read_queue_nums).map(of_queue).filter(is_unread);
+    let beyond = queues_from(&broker.store, topic, settings.read_queue_nums).map(of_queue).filter(is_unread);
     Some((0..settings.read_queue_nums).map(of_queue).chain(beyond).collect())
 }
 

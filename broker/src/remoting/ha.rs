@@ -166,7 +166,9 @@ pub(super) fn read_log(broker: &Broker, command: &Frame) -> HandledNow {
     match broker.store.read_log(request.offset, size) {
         Ok(Some(bytes)) => Ok(success().with_body(bytes.to_vec())),
         Ok(None) => Err(missing(format!("the log begins at {} here", broker.store.min_offset()))),
-        Err(error) if repair::may_recover(broker) => Err(refuse(response::SERVICE_NOT_AVAILABLE, error.to_string())),
+        Err(error) if repair::may_recover(&broker.store) => {
+            Err(refuse(response::SERVICE_NOT_AVAILABLE, error.to_string()))
+        }
         Err(error) => Err(missing(error.to_string())),
     }
 }

@@ -4,8 +4,8 @@
 
 use super::groups::progress;
 use crate::wire::{HandledNow, header, json, refusal, refuse, success};
-use catalog::Settings;
 use catalog::attributes::{LitePolicy, lite_expiration};
+use catalog::{Catalog, Settings};
 use messaging::Broker;
 use messaging::consume::lite_topics::{BOUND_TO, LiteClient};
 use messaging::consume::pop::lite;
@@ -24,6 +24,7 @@ use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use store::Store;
 
 /// Most entries of a list in an answer.
 const MOST_LISTED: usize = 10_000;
@@ -47,7 +48,7 @@ pub(super) fn of_broker(broker: &Broker) -> HandledNow {
 
 pub(super) fn of_parent(broker: &Broker, command: &Frame) -> HandledNow {
     let GetParentTopicInfoRequest { topic } = header(command)?;
-    let (config, settings) = (parent(broker, &topic)?, broker.catalog.settings().clone());
+    let (config, settings) = (parent(&broker.catalog, &topic)?, broker.catalog.settings().clone());
     Ok(json(&json!({
         "topic": topic,
         "ttl": lite_expiration(&config).unwrap_or(-1),
@@ -59,10 +60,10 @@ pub(super) fn of_parent(broker: &Broker, command: &Frame) -> HandledNow {
 
 pub(super) fn of_topic(broker: &Broker, command: &Frame) -> HandledNow {
     let GetLiteTopicInfoRequest { parent_topic, lite_topic } = header(command)?;
-    parent(broker, &parent_topic)?;
+    parent(&broker.catalog, &parent_topic)?;
     let (queue, all) = (queue(&parent_topic, &lite_topic)?, wildcard(&parent_topic).into());
     let (min_offset, max_offset) = broker.store.queue_bounds(&queue, QUEUE_ID).unwrap_or_default();
-    let last_update_timestamp = store_time(broker, &queue, max_offset - 1).unwrap_or(0);
+    let last_update_timestamp = store_time(&broker.store, &queue, max_offset - 1).unwrap_or(0);
     let subscribers: Vec<_> = {
         let subscriptions = broker.lite_subscriptions();
         let readers = subscriptions.readers(&queue).chain(subscriptions.readers(&all)).take(MOST_LISTED);
@@ -80,9 +81,9 @@ pub(super) fn of_topic(broker: &Broker, command: &Frame) -> HandledNow {
 
 pub(super) fn of_client(broker: &Broker, command: &Frame) -> HandledNow {
     let GetLiteClientInfoRequest { parent_topic, group, client_id, max_count } = header(command)?;
-    parent(broker, &parent_topic)?;
-    bound_to(broker, &group)?;
-    lite::check_bound(broker, &parent_topic, &group).map_err(refusal)?;
+    parent(&broker.catalog, &parent_topic)?;
+    bound_to(&broker.catalog, &group)?;
+    lite::check_bound(&broker.catalog, &parent_topic, &group).map_err(refusal)?;
     let client = LiteClient { id: client_id.into(), group: group.into(), topic: parent_topic.into() };
     let subscriptions = broker.lite_subscriptions();
     let known = subscriptions.clients().get(&client);
@@ -100,7 +101,7 @@ pub(super) fn of_client(broker: &Broker, command: &Frame) -> HandledNow {
 /// The light queues that a group reads in place of a topic's own queues: those in which it has an offset, and those
 /// that its clients ask for. `None` unless the group is bound to this topic.
 pub(super) fn read_in_place_of(broker: &Broker, group: &str, topic: &str) -> Option<BTreeSet<String>> {
-    lite::check_bound(broker, topic, group).ok()?;
+    lite::check_bound(&broker.catalog, topic, group).ok()?;
     let mut queues = broker.catalog.topics_of(group);
     let subscriptions = broker.lite_subscriptions();
     let clients = subscriptions.clients().iter().filter(|(client, _)| *client.group == *group);
@@ -115,7 +116,7 @@ pub(super) fn read_in_place_of(broker: &Broker, group: &str, topic: &str) -> Opt
 
 /// Replaces the topic to which a group is bound by what it [reads in its place](read_in_place_of).
 pub(super) fn resolve_parent(broker: &Broker, group: &str, topics: &mut BTreeSet<String>) {
-    let Ok(parent) = bound_to(broker, group) else { return };
+    let Ok(parent) = bound_to(&broker.catalog, group) else { return };
     let is_meant = topics.contains(&parent);
     if let Some(queues) = is_meant.then(|| read_in_place_of(broker, group, &parent)).flatten() {
         topics.remove(&parent);
@@ -126,7 +127,7 @@ pub(super) fn resolve_parent(broker: &Broker, group: &str, topics: &mut BTreeSet
 /// Without a named lite topic this counts those that the group has begun to read.
 pub(super) fn of_group(broker: &Broker, command: &Frame) -> HandledNow {
     let GetLiteGroupInfoRequest { group, lite_topic, top_k } = header(command)?;
-    let (parent, named) = (bound_to(broker, &group)?, lite_topic.filter(|it| !it.is_empty()));
+    let (parent, named) = (bound_to(&broker.catalog, &group)?, lite_topic.filter(|it| !it.is_empty()));
     let named_queue = named.as_ref().map(|it| queue(&parent, it)).transpose()?;
     let mut queues = match &named_queue {
         Some(queue) => [queue.to_string()].into(),
@@ -139,7 +140,10 @@ pub(super) fn of_group(broker: &Broker, command: &Frame) -> HandledNow {
     by_time.sort_by_key(|it| it.earliest_unconsumed_timestamp);
     let offsets = named_queue.and_then(|queue| {
         let (_, at) = progress(broker, &group, &queue)?.pop()?;
-        Some(OffsetWrapper { last_timestamp: store_time(broker, &queue, at.consumer_offset - 1).unwrap_or(0), ..at })
+        Some(OffsetWrapper {
+            last_timestamp: store_time(&broker.store, &queue, at.consumer_offset - 1).unwrap_or(0),
+            ..at
+        })
     });
     Ok(json(&json!({
         "group": group,
@@ -155,7 +159,7 @@ pub(super) fn of_group(broker: &Broker, command: &Frame) -> HandledNow {
 
 pub(super) fn dispatch(broker: &Broker, command: &Frame) -> HandledNow {
     let TriggerLiteDispatchRequest { group, client_id } = header(command)?;
-    bound_to(broker, &group)?;
+    bound_to(&broker.catalog, &group)?;
     lite::wake(broker, &group, client_id.as_deref().filter(|it| !it.is_empty()));
     Ok(success())
 }
@@ -170,12 +174,12 @@ struct Lag<'a> {
 
 fn lag<'a>(broker: &Broker, group: &str, queue: &'a str) -> Option<Lag<'a>> {
     let (_, at) = progress(broker, group, queue)?.pop().filter(|it| it.1.lag() > 0)?;
-    let earliest_unconsumed_timestamp = store_time(broker, queue, at.consumer_offset).unwrap_or(-1);
+    let earliest_unconsumed_timestamp = store_time(&broker.store, queue, at.consumer_offset).unwrap_or(-1);
     Some(Lag { lite_topic: light_queue::split(queue)?.1, lag_count: at.lag(), earliest_unconsumed_timestamp })
 }
 
-fn store_time(broker: &Broker, queue: &str, offset: i64) -> Option<i64> {
-    if offset < 0 { None } else { broker.store.store_time(queue, QUEUE_ID, offset) }
+fn store_time(store: &Store, queue: &str, offset: i64) -> Option<i64> {
+    if offset < 0 { None } else { store.store_time(queue, QUEUE_ID, offset) }
 }
 
 fn length(wanted: Option<i32>) -> usize {
@@ -192,16 +196,16 @@ fn groups_by_parent(settings: &Settings) -> BTreeMap<&str, Vec<&str>> {
     all
 }
 
-fn parent(broker: &Broker, topic: &str) -> Result<TopicConfig, Frame> {
-    match broker.catalog.settings().topics.config(topic) {
+fn parent(catalog: &Catalog, topic: &str) -> Result<TopicConfig, Frame> {
+    match catalog.settings().topics.config(topic) {
         Some(config) if light_queue::is_parent(config) => Ok(config.clone()),
         Some(_) => Err(refuse(response::INVALID_PARAMETER, format!("topic {topic} lacks message.type=LITE"))),
         None => Err(refusal(topic_missing(topic))),
     }
 }
 
-fn bound_to(broker: &Broker, group: &str) -> Result<String, Frame> {
-    let settings = broker.catalog.settings();
+fn bound_to(catalog: &Catalog, group: &str) -> Result<String, Frame> {
+    let settings = catalog.settings();
     let config = settings.groups.get(group).ok_or_else(|| refusal(group_missing(group)))?;
     let unbound = || refuse(response::INVALID_PARAMETER, format!("group {group} lacks the attribute {BOUND_TO}"));
     config.attributes.get(BOUND_TO).cloned().ok_or_else(unbound)

@@ -10,7 +10,7 @@ use super::topics::{only_on_master, queue, settings_of};
 use super::work::long_work;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, header, json, later, refusal, refuse, success};
-use catalog::NotReplicated;
+use catalog::{Catalog, NotReplicated};
 use futures_util::future::join_all;
 use messaging::Broker;
 use messaging::clients::Client;
@@ -54,7 +54,7 @@ pub(super) fn reset(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -
     let request: ResetOffsetRequest = only_on_master(&server.broker).and_then(|()| header(&command))?;
     let (server, broker) = (server.clone(), server.broker.clone());
     later(async move {
-        if lite::check_bound(&broker, &request.topic, &request.group).is_ok() {
+        if lite::check_bound(&broker.catalog, &request.topic, &request.group).is_ok() {
             let moving = broker.clone();
             let table = long_work(&broker, LongWork::Offsets, move || move_lite_group(&moving, &request)).await?;
             return keep_offsets(&broker).await.map(|()| json(&table));
@@ -77,7 +77,7 @@ pub(super) fn reset(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -
             }
             // The broker does not know how far the members of a broadcasting group are.
             false if broadcasts => offsets,
-            false => not_ahead(&broker, &request, offsets)?,
+            false => not_ahead(&broker.catalog, &request, offsets)?,
         };
         // The table of a topic with many queues has megabytes.
         long_work(&broker, LongWork::Offsets, move || {
@@ -120,7 +120,7 @@ fn body(broker: &Broker, topic: &str, offsets: Offsets) -> ResetOffsetBody {
 fn wanted_offsets(broker: &Broker, request: &ResetOffsetRequest) -> Result<Offsets, Frame> {
     let ResetOffsetRequest { topic, group, timestamp, .. } = request;
     let config = settings_of(broker, topic).ok_or_else(|| refusal(topic_missing(topic)))?;
-    existing_group(broker, &broker.catalog.settings(), group).ok_or_else(|| refusal(group_missing(group)))?;
+    existing_group(&broker.config, &broker.catalog.settings(), group).ok_or_else(|| refusal(group_missing(group)))?;
     let bounds = |queue_id| broker.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
     let at_time = |queue_id| match *timestamp {
         ..0 => bounds(queue_id).1,
@@ -181,10 +181,10 @@ pub(super) async fn keep_offsets(broker: &Broker) -> Result<(), Frame> {
 }
 
 /// Without `isForce` a reset does not move a group forward.
-fn not_ahead(broker: &Broker, request: &ResetOffsetRequest, mut offsets: Offsets) -> Result<Offsets, Frame> {
+fn not_ahead(catalog: &Catalog, request: &ResetOffsetRequest, mut offsets: Offsets) -> Result<Offsets, Frame> {
     let ResetOffsetRequest { topic, group, .. } = request;
     for (queue_id, offset) in &mut offsets {
-        let committed = broker.catalog.offset(group, topic, *queue_id);
+        let committed = catalog.offset(group, topic, *queue_id);
         let never = || refuse(response::SYSTEM_ERROR, format!("THe consumer group <{group}> not exist"));
         let committed = committed.ok_or_else(never)?;
         *offset = if request.is_force == Some(true) { *offset } else { committed.min(*offset) };

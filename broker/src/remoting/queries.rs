@@ -12,8 +12,9 @@ use proto::code::response;
 use proto::header::{ConsumeMessageDirectlyRequest, QueryMessageRequest, QueryMessageResponse, ViewMessageRequest};
 use proto::message::{Record, parse_offset_message_id, replace_store_host};
 use proto::remoting::Frame;
+use std::net::SocketAddr;
 use std::sync::Arc;
-use store::LogSlice;
+use store::{LogSlice, Store};
 
 /// Most messages with one key, as RocketMQ's `maxMsgsNumBatch`.
 const MOST: usize = 64;
@@ -36,7 +37,7 @@ pub(super) fn by_key(broker: &Broker, command: &Frame) -> HandledNow {
         index_last_update_phyoffset: found.last_offset,
     };
     if !found.messages.is_empty() {
-        return Ok(success().with_header(&header).with_body(copied(broker, &found.messages)));
+        return Ok(success().with_header(&header).with_body(copied(broker.store_host, &found.messages)));
     }
     if found.unindexed_bytes > INDEX_LAG {
         let why =
@@ -56,28 +57,28 @@ pub(super) fn by_key(broker: &Broker, command: &Frame) -> HandledNow {
 
 pub(super) fn by_id(broker: &Broker, command: &Frame) -> HandledNow {
     let request: ViewMessageRequest = header(command)?;
-    Ok(success().with_body(copied(broker, &[record(broker, request.offset)?])))
+    Ok(success().with_body(copied(broker.store_host, &[record(&broker.store, request.offset)?])))
 }
 
 /// Copies messages for an answer, and names this replica as their store host. They are at the same offsets here.
 /// RocketMQ's tools ask the store host to have a message consumed again, and compare it with the master. The replica
 /// that stored the message may be gone.
-fn copied(broker: &Broker, messages: &[LogSlice]) -> Bytes {
+fn copied(store_host: SocketAddr, messages: &[LogSlice]) -> Bytes {
     let mut body = BytesMut::with_capacity(messages.iter().map(|it| it.len()).sum());
     for message in messages {
         let begin = body.len();
         body.extend_from_slice(message);
-        replace_store_host(&mut body[begin..], &broker.store_host);
+        replace_store_host(&mut body[begin..], &store_host);
     }
     body.freeze()
 }
 
 /// Only confirmed messages are found, because others may still be cut (S3).
-fn record(broker: &Broker, offset: Offset) -> Result<LogSlice, Frame> {
-    let confirmed = offset >= 0 && offset < broker.store.confirm_offset();
-    let found = broker.store.message_at(offset).map_err(refusal)?;
+fn record(store: &Store, offset: Offset) -> Result<LogSlice, Frame> {
+    let confirmed = offset >= 0 && offset < store.confirm_offset();
+    let found = store.message_at(offset).map_err(refusal)?;
     let missing = || refuse(response::SYSTEM_ERROR, format!("can not find message by offset: {offset}"));
-    let is_deleted = |it: Record<'_>| offset < broker.store.deleted_below(it.topic);
+    let is_deleted = |it: Record<'_>| offset < store.deleted_below(it.topic);
     let found = found.filter(|it| !Record::decode(it).is_ok_and(is_deleted)).ok_or_else(missing)?;
     // A new master has acknowledged messages that it confirms only when its slaves are connected again.
     let early =
@@ -96,7 +97,7 @@ fn directly(broker: &Broker, command: &Frame) -> Result<(ConsumeMessageDirectlyR
     let id = request.msg_id.as_deref().unwrap_or_default();
     let bad_id = || refuse(response::SYSTEM_ERROR, format!("msgId `{id}` names no place in a commit log"));
     let (_, offset) = parse_offset_message_id(id).ok_or_else(bad_id)?;
-    let record = record(broker, offset)?;
+    let record = record(&broker.store, offset)?;
     let settings = broker.catalog.settings();
     let topic = request.topic.as_deref().and_then(|it| settings.topics.config(it));
     request.topic_sys_flag = topic.map(|it| it.topic_sys_flag);

@@ -16,19 +16,20 @@ use proto::header::{
 use proto::queue_entry::QueueEntry;
 use proto::remoting::Frame;
 use std::sync::Arc;
+use store::Store;
 
 /// Most entries of a queue that an answer shows.
 const MOST_ENTRIES: i64 = 1_000;
 
-fn bounds(broker: &Broker, topic: &str, queue_id: i32) -> (i64, i64) {
-    broker.store.queue_bounds(topic, queue_id).unwrap_or((0, 0))
+fn bounds(store: &Store, topic: &str, queue_id: i32) -> (i64, i64) {
+    store.queue_bounds(topic, queue_id).unwrap_or((0, 0))
 }
 
 /// Answers once the queues have every message that was acknowledged before the request.
 pub(super) fn max_offset(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let request: GetMaxOffsetRequest = header(command)?;
     let answer = move |broker: &Broker| {
-        success().with_header(&OffsetResponse { offset: bounds(broker, &request.topic, request.queue_id).1 })
+        success().with_header(&OffsetResponse { offset: bounds(&broker.store, &request.topic, request.queue_id).1 })
     };
     let Some(end) = broker.undispatched() else { return Ok(Reply::Now(answer(broker))) };
     let broker = broker.clone();
@@ -40,7 +41,7 @@ pub(super) fn max_offset(broker: &Arc<Broker>, command: &Frame) -> Handled {
 
 pub(super) fn min_offset(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetMinOffsetRequest = header(command)?;
-    let (offset, _) = bounds(broker, &request.topic, request.queue_id);
+    let (offset, _) = bounds(&broker.store, &request.topic, request.queue_id);
     Ok(success().with_header(&OffsetResponse { offset }))
 }
 
@@ -61,7 +62,7 @@ pub(super) fn offset_by_time(broker: &Broker, command: &Frame) -> HandledNow {
 
 pub(super) fn earliest_time(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetMinOffsetRequest = header(command)?;
-    let (min, _) = bounds(broker, &request.topic, request.queue_id);
+    let (min, _) = bounds(&broker.store, &request.topic, request.queue_id);
     let timestamp = broker.store.store_time(&request.topic, request.queue_id, min).unwrap_or(-1);
     Ok(success().with_header(&GetEarliestMsgStoretimeResponse { timestamp }))
 }

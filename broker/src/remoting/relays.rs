@@ -6,6 +6,7 @@ use crate::server::Server;
 use crate::wire::{Handled, header, later, refuse, success};
 use ha::{Role, RoleState};
 use messaging::Broker;
+use messaging::config::Config;
 use node::remoting::{Connection, Reply};
 use proto::code::response;
 use proto::forward::LONGEST_ROLE_WATCH;
@@ -19,7 +20,7 @@ pub(super) fn watch_role(broker: &Arc<Broker>, command: &Frame) -> Handled {
     later(async move {
         let mut role = broker.role.clone();
         let is_news = |state: &RoleState| {
-            let told = told(&broker, state);
+            let told = told(&broker.config, state);
             told.epoch != known.epoch || Some(told.is_master) != known.is_master
         };
         tokio::select! {
@@ -31,13 +32,13 @@ pub(super) fn watch_role(broker: &Arc<Broker>, command: &Frame) -> Handled {
         if broker.long_polling.is_closed() {
             return Err(refuse(response::GO_AWAY, "this replica is stopping"));
         }
-        Ok(success().with_header(&told(&broker, &broker.role.borrow())))
+        Ok(success().with_header(&told(&broker.config, &broker.role.borrow())))
     })
 }
 
-fn told(broker: &Broker, state: &RoleState) -> WatchRoleResponse {
+fn told(config: &Config, state: &RoleState) -> WatchRoleResponse {
     WatchRoleResponse {
-        broker_name: broker.config.broker_name.clone(),
+        broker_name: config.broker_name.clone(),
         epoch: (state.role != Role::Unassigned).then_some(state.master_epoch),
         is_master: state.role == Role::Master,
     }

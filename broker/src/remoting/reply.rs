@@ -59,7 +59,7 @@ fn push_request(server: &Server, connection: &Arc<Connection>, command: &Frame) 
     if broker.catalog.settings().topics.get(&reply.topic).is_none() {
         return Err(refusal(topic_missing(&reply.topic)));
     }
-    check_size(broker, command.body.len()).map_err(refusal)?;
+    check_size(&broker.live(), command.body.len()).map_err(refusal)?;
     let now = wall_ms();
     let given = reply.properties.unwrap_or_default();
     let push = PushReplyMessageRequest {

@@ -12,6 +12,7 @@ use proto::remoting::Frame;
 use proto::topic::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
+use store::Store;
 
 pub(super) fn info(broker: &Broker, command: &Frame) -> HandledNow {
     let mut table = BTreeMap::new();
@@ -73,7 +74,7 @@ fn put_store(broker: &Broker, table: &mut BTreeMap<String, String>) {
     let unflushed = broker.store.max_offset() - broker.store.flushed_offset();
     put(table, "remainHowManyDataToFlush", disk_space::human(unflushed.max(0) as u64));
     put(table, "dispatchBehindBytes", broker.store.dispatch_behind());
-    put(table, "earliestMessageTimeStamp", earliest(broker));
+    put(table, "earliestMessageTimeStamp", earliest(&broker.store));
     put_delays(broker, table);
 }
 
@@ -99,8 +100,8 @@ fn put_timers(broker: &Broker, table: &mut BTreeMap<String, String>) {
 }
 
 /// Store time of the log's first record; -1 without one.
-pub(crate) fn earliest(broker: &Broker) -> i64 {
-    let first = broker.store.record_at(broker.store.min_offset());
+pub(crate) fn earliest(store: &Store) -> i64 {
+    let first = store.record_at(store.min_offset());
     first.ok().flatten().and_then(|it| proto::message::store_timestamp(&it)).unwrap_or(-1)
 }
 

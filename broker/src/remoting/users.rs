@@ -6,6 +6,7 @@ use crate::server::Server;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refuse, success};
 use auth::{Change, Refused, User, UserType};
 use messaging::Broker;
+use messaging::config::Config;
 use proto::acl::ACCESS_KEY;
 use proto::body::{AclInfo, UserInfo};
 use proto::code::{request, response};
@@ -26,7 +27,7 @@ fn caller(broker: &Broker, command: &Frame) -> Result<Option<Arc<User>>, Frame> 
 
 pub(super) fn change(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let change = requested(command)?;
-    keep_initial_users(broker, &change)?;
+    keep_initial_users(&broker.config, &change)?;
     let caller = caller(broker, command)?;
     broker.catalog.settings().directory.check(&change, caller.as_deref()).map_err(refused)?;
     after(broker, vec![catalog::Change::Directory(change)], success())
@@ -65,7 +66,7 @@ pub(crate) fn check_forwarded(broker: &Broker, command: &Frame) -> Result<(), Fr
         return Ok(());
     }
     let change = requested(command)?;
-    keep_initial_users(broker, &change)?;
+    keep_initial_users(&broker.config, &change)?;
     match caller(broker, command)? {
         Some(caller) if caller.kind != UserType::Super => {
             broker.catalog.settings().directory.check(&change, Some(&caller)).map_err(refused)
@@ -75,8 +76,8 @@ pub(crate) fn check_forwarded(broker: &Broker, command: &Frame) -> Result<(), Fr
 }
 
 /// Refuses what each start and each new master would undo, because this broker's file names the user.
-fn keep_initial_users(broker: &Broker, change: &Change) -> Result<(), Frame> {
-    let secret = broker.config.credentials().ok().flatten();
+fn keep_initial_users(config: &Config, change: &Change) -> Result<(), Frame> {
+    let secret = config.credentials().ok().flatten();
     if let (Change::CreateUser(user) | Change::UpdateUser(user), Some((name, secret))) = (change, &secret)
         && user.username.as_ref() == Some(name)
         && user.password.as_ref().is_some_and(|it| !it.is_empty() && it != secret)
@@ -85,7 +86,7 @@ fn keep_initial_users(broker: &Broker, change: &Change) -> Result<(), Frame> {
         return Err(refuse(response::NO_PERMISSION, remark));
     }
     let Change::DeleteUser(name) = change else { return Ok(()) };
-    if !broker.config.init_users().unwrap_or_default().iter().any(|it| it.0 == *name) {
+    if !config.init_users().unwrap_or_default().iter().any(|it| it.0 == *name) {
         return Ok(());
     }
     if secret.is_some_and(|it| it.0 == *name) {
@@ -137,10 +138,10 @@ fn refused(why: Refused) -> Frame {
 
 /// Only super users see passwords. A user who may ask for the cluster's figures could otherwise become any other one.
 /// Nobody sees the shared secret, which also opens controllers and nameservers.
-fn told(broker: &Broker, user: &User, caller: Option<&User>) -> UserInfo {
+fn told(config: &Config, user: &User, caller: Option<&User>) -> UserInfo {
     let info = user.info();
     let sees = caller.is_none_or(|it| it.kind == UserType::Super);
-    let secret = broker.config.access.secret(broker.config.credentials().unwrap_or_default());
+    let secret = config.access.secret(config.credentials().unwrap_or_default());
     let is_secret = |password: &str| secret.iter().flat_map(|it| it.accepted()).any(|it| it == password);
     UserInfo { password: info.password.filter(|it| sees && !is_secret(it)), ..info }
 }
@@ -149,14 +150,14 @@ fn told(broker: &Broker, user: &User, caller: Option<&User>) -> UserInfo {
 pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {
     let (name, caller) = (name_in(command)?, caller(broker, command)?);
     let settings = broker.catalog.settings();
-    Ok(settings.directory.user(&name).map_or_else(success, |it| json(&told(broker, it, caller.as_deref()))))
+    Ok(settings.directory.user(&name).map_or_else(success, |it| json(&told(&broker.config, it, caller.as_deref()))))
 }
 
 pub(super) fn list(broker: &Broker, command: &Frame) -> HandledNow {
     let request: ListUsersRequest = header(command)?;
     let (settings, caller) = (broker.catalog.settings(), caller(broker, command)?);
     let users = settings.directory.users(request.filter.as_deref().unwrap_or_default());
-    Ok(json(&users.map(|it| told(broker, it, caller.as_deref())).collect::<Vec<_>>()))
+    Ok(json(&users.map(|it| told(&broker.config, it, caller.as_deref())).collect::<Vec<_>>()))
 }
 
 pub(super) fn get_acl(broker: &Broker, command: &Frame) -> HandledNow {

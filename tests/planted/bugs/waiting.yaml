@@ -22,7 +22,7 @@
   test: remoting::tests::transactions::a_master_that_does_not_know_what_was_given_up_refuses_the_commit_and_tells_the_cure
   edits:
     - file: broker/messaging/src/produce/end_transaction.rs
-      sound: '!transactions::may_be_given_up(broker, position)'
+      sound: '!transactions::may_be_given_up(store, position)'
       faulty: 'true'
 
 - name: ChangedHalfMessageIsCommitted
@@ -296,8 +296,8 @@
   test: remoting::tests::pop::a_group_gets_all_of_a_queue_that_was_added_while_it_was_away
   edits:
     - file: broker/messaging/src/consume/pop/read.rs
-      sound: 'bounds(broker, topic, *queue_id).0'
-      faulty: 'self.first_offset(broker, topic, *queue_id)'
+      sound: 'bounds(&broker.store, topic, *queue_id).0'
+      faulty: 'self.first_offset(&broker.live(), &broker.store, topic, *queue_id)'
 
 - name: LateDeletionTakesNewLightMessages
   what: a deletion that is finished late deletes what a light queue has got since

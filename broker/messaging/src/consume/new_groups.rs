@@ -64,7 +64,7 @@ pub async fn begin(broker: &Arc<Broker>, group: &str, topic: &str, subscribed: S
     let at = if has_older && may_be_known_elsewhere(broker, group, topic).await { 0 } else { at };
     let (reader, name, lately) = (broker.clone(), topic.to_owned(), subscribed.connected - DISCOVERY.get() as i64);
     let first = move |queue_id| {
-        let is_young = warm_beginning(&reader, &name, queue_id).is_some();
+        let is_young = warm_beginning(&reader.store, &name, queue_id).is_some();
         reader.store.offset_by_time(&name, queue_id, if is_young { at } else { lately })
     };
     let offsets = move || -> Vec<i64> { (0..queues).map(first).collect() };

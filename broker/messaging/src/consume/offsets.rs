@@ -8,10 +8,12 @@ use crate::operation::{Eventual, Outcome};
 use crate::quotas::LongWork;
 use crate::settings::on_demand::{group_settings, is_light_group};
 use crate::waiting::pop::table::GroupQueue;
+use catalog::Catalog;
 use proto::light_queue;
 use proto::topic::is_brokers_group;
 use std::net::IpAddr;
 use std::sync::Arc;
+use store::Store;
 
 /// How an offset has come to the master. Only one that came with a pull ends a reset.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -55,7 +57,7 @@ async fn begin(
     let GroupQueue { group, topic, queue_id } = &request;
     let (reader, asked) = (broker.clone(), request.clone());
     // This may read old messages from the disk.
-    let first = move || first_offset(&reader, &asked);
+    let first = move || first_offset(&reader.catalog, &reader.store, &asked);
     let first = match may_begin {
         false => None,
         true => broker.quotas.computed(LongWork::Offsets, Some(from), first).await?,
@@ -70,20 +72,20 @@ async fn begin(
 }
 
 /// Where a group without an offset starts in this queue. `None` if the client decides.
-fn first_offset(broker: &Broker, request: &GroupQueue) -> Option<i64> {
+fn first_offset(catalog: &Catalog, store: &Store, request: &GroupQueue) -> Option<i64> {
     let (group, topic, queue_id) = (&request.group, &request.topic, request.queue_id);
-    warm_beginning(broker, topic, queue_id).or_else(|| missed(broker, group, topic, queue_id))
+    warm_beginning(store, topic, queue_id).or_else(|| missed(catalog, store, group, topic, queue_id))
 }
 
 /// The offset of a queue's first message, if the group has read other queues of the topic, and nothing since that
 /// message came. The client would begin at the queue's end, and skip what has arrived while the group was away.
-fn missed(broker: &Broker, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
-    let time = |queue_id, offset| broker.store.store_time(topic, queue_id, offset);
-    let mut others = broker.catalog.offsets_of(group, topic);
-    others.retain(|queue_id, offset| *offset > broker.store.queue_begin(topic, *queue_id));
+fn missed(catalog: &Catalog, store: &Store, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
+    let time = |queue_id, offset| store.store_time(topic, queue_id, offset);
+    let mut others = catalog.offsets_of(group, topic);
+    others.retain(|queue_id, offset| *offset > store.queue_begin(topic, *queue_id));
     // What has expired is older than all that is there.
     let last_read = others.iter().map(|(queue_id, offset)| time(*queue_id, offset - 1).unwrap_or(i64::MIN)).max()?;
-    let (min, _) = broker.store.queue_bounds(topic, queue_id)?;
+    let (min, _) = store.queue_bounds(topic, queue_id)?;
     time(queue_id, min).is_some_and(|first| last_read < first).then_some(min)
 }
 
@@ -119,7 +121,7 @@ pub fn update(broker: &Broker, request: Commit<'_>, by: CommittedBy) -> Outcome<
 /// An MQTT device may subscribe before a light queue's first message. Without an offset it may later begin at the end.
 fn awaits_first_message(broker: &Broker, Commit { group, topic, queue_id, offset }: Commit<'_>) -> bool {
     let is_at_beginning = queue_id == 0 && offset == 0;
-    is_at_beginning && light_queue::is_light(topic) && is_light_group(broker, group)
+    is_at_beginning && light_queue::is_light(topic) && is_light_group(&broker.config, group)
 }
 
 /// Stores a consumer's offset. False if the table has no room for it.

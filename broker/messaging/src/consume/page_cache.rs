@@ -1,9 +1,9 @@
 //! Guesses whether a message is still in this machine's page cache. As in RocketMQ, its distance from the end of the
 //! log decides.
 
-use crate::broker::Broker;
 use proto::message::AT_PHYSICAL_OFFSET;
 use std::sync::OnceLock;
+use store::Store;
 
 /// Share of memory that the newest part of the log is expected to occupy (`accessMessageInMemoryMaxRatio`), percent.
 const IN_MEMORY_PERCENT: u64 = 40;
@@ -24,15 +24,15 @@ fn total() -> u64 {
 }
 
 /// The offset of a queue's first message. `None` if that has expired, or is likely not in memory.
-pub(crate) fn warm_beginning(broker: &Broker, topic: &str, queue_id: i32) -> Option<i64> {
-    let Some((min, max)) = broker.store.queue_bounds(topic, queue_id) else { return Some(0) };
-    if min > broker.store.queue_begin(topic, queue_id) {
+pub(crate) fn warm_beginning(store: &Store, topic: &str, queue_id: i32) -> Option<i64> {
+    let Some((min, max)) = store.queue_bounds(topic, queue_id) else { return Some(0) };
+    if min > store.queue_begin(topic, queue_id) {
         return None;
     }
     if min == max {
         return Some(min);
     }
-    let first = broker.store.get(topic, queue_id, min, 1, 1, &|_| true);
+    let first = store.get(topic, queue_id, min, 1, 1, &|_| true);
     let at = first.messages.first().and_then(|it| physical_offset(it));
-    at.is_none_or(|at| !is_cold(broker.store.max_offset() - at)).then_some(min)
+    at.is_none_or(|at| !is_cold(store.max_offset() - at)).then_some(min)
 }

@@ -10,11 +10,12 @@ use super::long_polling;
 use super::pop_check::{PoppedTopic, check, filter, is_light_queue};
 use super::pull_filter::PullFilter;
 use crate::broker::Broker;
+use crate::config::Config;
 use crate::error::OperationError;
 use crate::mastership::Mastership;
 use crate::operation::{Caller, Eventual, Outcome};
 use crate::settings::on_demand::{as_in_other_sets, group_to_create};
-use crate::waiting::pop::pops::Pops;
+use crate::waiting::pop::pops::{HeldPops, Pops};
 use crate::waiting::pop::queue::PopOrder;
 use crate::waiting::pop::retry_topics;
 use crate::waiting::pop::table::GroupQueue;
@@ -155,7 +156,7 @@ impl Pop {
         }
         let from = check(broker, &request.topic, &request.group, request.queue_id)?;
         let filter = filter(request.expression_type.as_deref(), request.expression.as_deref())?;
-        let in_order = is_light_queue(broker, &request.topic) || request.in_order;
+        let in_order = is_light_queue(&broker.catalog, &broker.config, &request.topic) || request.in_order;
         let order = order(in_order, request.attempt_id.clone());
         Ok(Pop { master, caller, request, from, filter, order, deadline, lite: None })
     }
@@ -174,11 +175,11 @@ impl Pop {
         // Only as a call begins: its client may give it up, and it would then take over its successor's batch.
         let repeated = (!self.request.is_continued).then(|| self.read_again(broker));
         if let Some(repeated) = repeated.filter(|repeated| repeated.has_messages()) {
-            return Ok(Polled { is_repeated: true, ..self.found(broker, repeated).await? });
+            return Ok(Polled { is_repeated: true, ..self.found(&broker.held_pops, repeated).await? });
         }
         let popped = self.read(broker).await;
         if popped.has_messages() {
-            return self.found(broker, popped).await;
+            return self.found(&broker.held_pops, popped).await;
         }
         if Instant::now() >= self.deadline || self.request.poll_time <= 0 {
             return Ok(self.nothing(PollResult::Nothing));
@@ -195,7 +196,7 @@ impl Pop {
         loop {
             let (awaited, others) = self.awaits(broker);
             // Register before the read, so that no message in between is missed.
-            let Some(mut waiting) = broker.held_pops.waiting.wait(&awaited, &others, id, limits(broker)) else {
+            let Some(mut waiting) = broker.held_pops.waiting.wait(&awaited, &others, id, limits(&broker.live())) else {
                 return Ok(self.nothing(PollResult::Full));
             };
             drop(others);
@@ -205,7 +206,7 @@ impl Pop {
             }
             let popped = self.read(broker).await;
             if popped.has_messages() {
-                return self.found(broker, popped).await;
+                return self.found(&broker.held_pops, popped).await;
             }
             // The queues were read at the deadline once more.
             if Instant::now() >= self.deadline || broker.long_polling.is_closed() || !broker.lasts(&self.master) {
@@ -234,8 +235,8 @@ impl Pop {
 
     /// Answers when the slaves know that the messages are in flight. After an error they come again when their invisible
     /// time is over.
-    async fn found(&self, broker: &Broker, mut popped: Popped) -> Result<Polled, OperationError> {
-        popped.wake_others(broker);
+    async fn found(&self, held_pops: &HeldPops, mut popped: Popped) -> Result<Polled, OperationError> {
+        popped.wake_others(held_pops);
         if let Some(confirmation) = self.master.tables.confirmation() {
             let _counted = self.caller.reserve(popped.body.capacity());
             confirmation.await?;
@@ -263,8 +264,7 @@ fn awaited(from: &PoppedTopic, queue_id: i32) -> GroupQueue {
     GroupQueue { topic: from.topic.clone(), group: from.group.clone(), queue_id: queue_id.max(ANY_QUEUE) }
 }
 
-fn limits(broker: &Broker) -> WaitingLimits {
-    let config = broker.live();
+fn limits(config: &Config) -> WaitingLimits {
     WaitingLimits { of_queue: config.pop_polling_size, all: config.max_pop_polling_size }
 }
 

@@ -2,8 +2,10 @@
 
 use super::pull_filter::PullFilter;
 use crate::broker::Broker;
+use crate::config::Config;
 use crate::error::{OperationError, group_missing, topic_missing};
 use crate::filter::subscription::{SQL92, TagFilter, is_tag};
+use catalog::Catalog;
 use catalog::attributes::{has_priorities, priority_factor};
 use catalog::topics;
 use proto::light_queue;
@@ -21,10 +23,8 @@ pub(super) struct PoppedTopic {
 
 /// Whether a pop or a receipt names a light queue. It is popped in order, so that a message comes again from its own
 /// place. The MQTT gateway would acknowledge a copy in a retry topic under the queue's name, and end another message.
-pub(super) fn is_light_queue(broker: &Broker, topic: &str) -> bool {
-    broker.config.serves_light_queues()
-        && light_queue::is_name(topic)
-        && broker.catalog.settings().topics.get(topic).is_none()
+pub(super) fn is_light_queue(catalog: &Catalog, config: &Config, topic: &str) -> bool {
+    config.serves_light_queues() && light_queue::is_name(topic) && catalog.settings().topics.get(topic).is_none()
 }
 
 /// Makes the checks that all requests about pops have in common.
@@ -33,7 +33,8 @@ pub(super) fn check(broker: &Broker, topic: &str, group: &str, queue_id: i32) ->
     if !perm::is_readable(broker.live().broker_permission) {
         return Err(forbidden(format!("the broker[{}] pop message is forbidden", broker.address)));
     }
-    let light = is_light_queue(broker, topic).then(|| (Arc::from(topic), topics::derived(topic.to_owned(), 1)));
+    let light = is_light_queue(&broker.catalog, &broker.config, topic)
+        .then(|| (Arc::from(topic), topics::derived(topic.to_owned(), 1)));
     let settings = broker.catalog.settings();
     let (name, config) = match &light {
         Some((name, config)) => (name, config),

@@ -133,7 +133,7 @@ impl ReadAttempt {
 }
 
 pub fn pull(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: PullRequest) -> Outcome<Pulled> {
-    if is_light_group(broker, &request.group) {
+    if is_light_group(&broker.config, &request.group) {
         return serve(broker, caller, request);
     }
     let Some(create) = group_to_create(broker, caller.address(), &request.group)? else {

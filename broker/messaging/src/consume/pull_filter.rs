@@ -1,7 +1,7 @@
 //! Chooses the messages that a pull or a pop returns.
 
-use crate::broker::Broker;
 use crate::clients::beginning;
+use crate::config::Config;
 use crate::error::OperationError;
 use crate::filter::subscription::{SQL92, SqlExpression, TagFilter};
 use crate::filter::{FilterError, SqlFilter};
@@ -72,9 +72,9 @@ fn wants(filter: &SqlFilter, properties: &str, examined: &mut usize) -> bool {
 }
 
 /// Refuses every type of expression but tags, and SQL92 if it is allowed.
-pub fn check_expression_type(broker: &Broker, expression_type: &str) -> Result<(), OperationError> {
+pub fn check_expression_type(config: &Config, expression_type: &str) -> Result<(), OperationError> {
     let advice = match expression_type {
-        SQL92 if broker.live().enable_property_filter => return Ok(()),
+        SQL92 if config.enable_property_filter => return Ok(()),
         SQL92 => "set `enablePropertyFilter=true` in the brokers' configuration files to allow it",
         _ => "want TAG or SQL92",
     };

@@ -8,10 +8,10 @@ use crate::mastership::Mastership;
 use crate::operation::{Eventual, Outcome};
 use crate::produce::send_back;
 use crate::quotas::LongWork;
-use crate::waiting::pop::pops::Pops;
+use crate::waiting::pop::pops::{HeldPops, Pops};
 use crate::waiting::pop::queue::{Issuer, Receipt, ReceiptOutcome};
 use crate::waiting::pop::table::GroupQueue;
-use catalog::{InFlight, NotReplicated};
+use catalog::{Catalog, InFlight, NotReplicated};
 use node::clock::wall_ms;
 use proto::body::{BatchAck, BatchAckRequest};
 use proto::light_queue;
@@ -20,6 +20,7 @@ use proto::topic::{is_brokers_group, validate_group};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use store::Store;
 
 /// Messages that one request may acknowledge.
 const MOST_IN_BATCH: usize = 100_000;
@@ -174,8 +175,14 @@ fn ack_one(broker: &Broker, pops: &Pops, message: &PoppedMessage) -> Result<(), 
     if !(min..=max).contains(&message.offset) {
         return Err(OperationError::MessageMissing(illegal_offset(&queue, message.offset, min, max)));
     }
-    let outcomes =
-        acknowledge(broker, pops, &queue, &[receipt(broker, pops, &queue, message.offset, &handle)], &handle);
+    let outcomes = acknowledge(
+        &broker.catalog,
+        &broker.held_pops,
+        pops,
+        &queue,
+        &[receipt(&broker.store, pops, &queue, message.offset, &handle)],
+        &handle,
+    );
     if outcomes.contains(&ReceiptOutcome::Unknown) && handle.revive_queue_id == ORDER_REVIVE_QUEUE {
         return Err(OperationError::IllegalMessage(illegal_offset(&queue, message.offset, min, max)));
     }
@@ -218,29 +225,30 @@ fn ack_some(broker: &Broker, pops: &Pops, acks: &[BatchAck]) {
         let (min, max) = broker.store.queue_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
         let offsets: Vec<i64> = offsets.into_iter().filter(|it| (min..=max).contains(it)).collect();
         // All were stored before they were popped together, so one look at the log tells who has issued the handle.
-        let Some(last) = offsets.last().map(|it| receipt(broker, pops, &queue, *it, &handle)) else { continue };
+        let Some(last) = offsets.last().map(|it| receipt(&broker.store, pops, &queue, *it, &handle)) else { continue };
         for some in offsets.chunks(MOST_AT_ONCE) {
             let receipts: Vec<Receipt> = some.iter().map(|offset| Receipt { offset: *offset, ..last }).collect();
-            acknowledge(broker, pops, &queue, &receipts, &handle);
+            acknowledge(&broker.catalog, &broker.held_pops, pops, &queue, &receipts, &handle);
         }
     }
 }
 
 /// Acknowledges messages of one queue. Returns what became of each, or nothing if the group has no offset there.
 fn acknowledge(
-    broker: &Broker,
+    catalog: &Catalog,
+    held_pops: &HeldPops,
     pops: &Pops,
     queue: &GroupQueue,
     receipts: &[Receipt],
     handle: &ReceiptHandle,
 ) -> Vec<ReceiptOutcome> {
-    let outcomes = pops.with_offset(&broker.catalog, queue, |table, committed| match committed {
+    let outcomes = pops.with_offset(catalog, queue, |table, committed| match committed {
         Some(committed) => table.ack(queue, committed, receipts),
         None => Vec::new(),
     });
     if outcomes.contains(&ReceiptOutcome::Done) && handle.revive_queue_id == ORDER_REVIVE_QUEUE {
         // The next messages of the queue may be free now.
-        broker.held_pops.wake(queue);
+        held_pops.wake(queue);
     }
     outcomes
 }
@@ -271,7 +279,7 @@ fn change(
     let in_order = handle.revive_queue_id == ORDER_REVIVE_QUEUE;
     let pop_time = if in_order || afterwards == Handle::Kept { handle.pop_time } else { now };
     let changed = InFlight { pop_time, visible_at, attempts: 0, is_suspended: time.is_suspended };
-    let receipt = receipt(broker, pops, &queue, message.offset, &handle);
+    let receipt = receipt(&broker.store, pops, &queue, message.offset, &handle);
     let outcome = pops.with_offset(&broker.catalog, &queue, |table, committed| {
         let committed = committed?;
         if in_order {
@@ -283,8 +291,8 @@ fn change(
     Ok((outcome.unwrap_or(ReceiptOutcome::Unknown), ReceiptHandle { pop_time, invisible_ms, ..handle }))
 }
 
-fn receipt(broker: &Broker, pops: &Pops, queue: &GroupQueue, offset: i64, handle: &ReceiptHandle) -> Receipt {
-    let stored = || broker.store.store_time(&queue.topic, queue.queue_id, offset);
+fn receipt(store: &Store, pops: &Pops, queue: &GroupQueue, offset: i64, handle: &ReceiptHandle) -> Receipt {
+    let stored = || store.store_time(&queue.topic, queue.queue_id, offset);
     Receipt { offset, pop_time: handle.pop_time, issuer: pops.issuer(handle.pop_time, stored) }
 }
 
@@ -305,7 +313,7 @@ fn queue(broker: &Broker, topic: &str, group: &str, queue_id: i32) -> Result<Gro
     if is_brokers_group(group) {
         return Err(OperationError::Forbidden(format!("the offsets of {group} are the broker's own progress")));
     }
-    if is_light_queue(broker, topic) && broker.has_queue(topic, queue_id) {
+    if is_light_queue(&broker.catalog, &broker.config, topic) && broker.has_queue(topic, queue_id) {
         // With an `@` the group would name the offset of another queue.
         validate_group(group).map_err(|why| OperationError::InvalidArgument(why.to_string()))?;
         return Ok(GroupQueue { topic: topic.into(), group: group.into(), queue_id });

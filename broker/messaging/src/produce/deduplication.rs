@@ -3,6 +3,7 @@
 //! A repeat gets the position of the first copy, and waits for its confirmation as the first send did (S3).
 
 use crate::broker::Broker;
+use crate::config::Config;
 use crate::mastership::Mastership;
 use crate::waiting::timers;
 use catalog::attributes;
@@ -11,6 +12,7 @@ use proto::message::{Message, Record};
 use proto::properties;
 use proto::timer::RecallHandle;
 use proto::topic::{TRANS_HALF_TOPIC, group_of};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use store::{Fingerprint, LogSlice, RecentMessages};
@@ -20,8 +22,8 @@ use tokio_util::sync::CancellationToken;
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Whether repeats are recognized in this topic. Operators send the same message to a group's topics on purpose.
-pub fn applies(broker: &Broker, topic: &TopicConfig) -> bool {
-    attributes::deduplicates(topic).unwrap_or(broker.live().deduplicate_sends) && group_of(&topic.topic_name).is_none()
+pub fn applies(config: &Config, topic: &TopicConfig) -> bool {
+    attributes::deduplicates(topic).unwrap_or(config.deduplicate_sends) && group_of(&topic.topic_name).is_none()
 }
 
 /// The first copies of as many messages as repeat one, from the first on. A failover may leave only the beginning of a
@@ -35,7 +37,7 @@ pub(super) fn first_copies(
     // After a rollback or a recall an application may begin anew with the same message.
     let counts = |first: Record<'_>| match first.topic {
         TRANS_HALF_TOPIC => broker.mastership().is_some_and(|it| it.transactions.is_open(first.queue_offset)),
-        _ => recall_of(broker, &first)
+        _ => recall_of(&broker.config, broker.store_host, &first)
             .is_none_or(|it| recent.first_copy(&it, broker.store.fingerprint(&it), |_| true).is_none()),
     };
     messages
@@ -46,15 +48,17 @@ pub(super) fn first_copies(
 }
 
 /// The message that would recall this one.
-fn recall_of(broker: &Broker, timer: &Record<'_>) -> Option<Message> {
-    let handle = timers::recall_handle(timer.topic, timer.properties, &broker.config.broker_name)?;
-    Some(timers::recall(&RecallHandle::decode(&handle)?, broker.store_host, broker.store_host, 0))
+fn recall_of(config: &Config, store_host: SocketAddr, timer: &Record<'_>) -> Option<Message> {
+    let handle = timers::recall_handle(timer.topic, timer.properties, &config.broker_name)?;
+    Some(timers::recall(&RecallHandle::decode(&handle)?, store_host, store_host, 0))
 }
 
 /// The mastership that has to learn which transactions are open, before it can tell whether this send is a repeat.
 pub(super) fn awaited_mastership(broker: &Broker, topic: &TopicConfig, given: &str) -> Option<Arc<Mastership>> {
     let is_prepared = || properties::get(given, properties::TRANSACTION_PREPARED).is_some();
-    (applies(broker, topic) && is_prepared()).then(|| broker.mastership())?.filter(|it| !it.transactions.is_complete())
+    (applies(&broker.live(), topic) && is_prepared())
+        .then(|| broker.mastership())?
+        .filter(|it| !it.transactions.is_complete())
 }
 
 /// Keeps this replica ready to recognize repeats, in any role.
@@ -64,7 +68,7 @@ pub async fn run(broker: Arc<Broker>, stop: CancellationToken) {
         let settings = Arc::clone(&broker.catalog.settings());
         let version = (settings.topics.version, broker.live().deduplicate_sends);
         if checked.replace(version) != Some(version) {
-            is_wanted = settings.topics.iter().any(|it| applies(&broker, it));
+            is_wanted = settings.topics.iter().any(|it| applies(&broker.live(), it));
         }
         if is_wanted {
             // Dispatch continues only a table that has caught up, and the log grows during a long read.

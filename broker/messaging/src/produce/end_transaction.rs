@@ -5,6 +5,7 @@
 
 use crate::append::{InternalAppend, InternalAppendError};
 use crate::broker::Broker;
+use crate::config::Config;
 use crate::error::OperationError;
 use crate::mastership::Mastership;
 use crate::settings::deletions::is_orphan;
@@ -19,7 +20,7 @@ use proto::message::{Message, Record, parse_offset_message_id};
 use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC};
 use proto::{Offset, properties};
 use std::time::Duration;
-use store::{LogSlice, StoreError};
+use store::{LogSlice, Store, StoreError};
 
 /// Longest wait until the half queue has a message.
 const LONGEST_DISPATCH: Duration = Duration::from_secs(1);
@@ -69,7 +70,7 @@ impl Mastership {
         end: CommitOrRollback,
     ) -> Result<(), OperationError> {
         let open = &self.transactions;
-        with_half(broker, broker.store.record_at(request.position), request, |_| Ok(()))?;
+        with_half(&broker.live(), broker.store.record_at(request.position), request, |_| Ok(()))?;
         let half_offset = request.half_offset;
         // The queue has a message moments after its producer's answer. Most producers need not wait for that.
         if !open.is_at(half_offset, request.position) {
@@ -80,17 +81,17 @@ impl Mastership {
             Some(Claim::Ended) => {
                 // The request that has ended it may still wait for the slaves.
                 require_confirmed(broker, broker.log_confirmed().await)?;
-                return ended_before(broker, open, request, end);
+                return ended_before(&broker.live(), &broker.store, open, request, end);
             }
             Some(Claim::Moving) | None => return Err(unknown(broker)),
         };
         // A damaged body would get a new, valid checksum. The producer is asked once the message is repaired.
         let intact = broker.store.intact_record_at(request.position);
-        let put = with_half(broker, intact, request, |half| append(broker, half, end, &half_offsets, checks))
-            .inspect_err(|why| match why {
-                OperationError::Unavailable(_) => open.release_to_ask_again(half_offset),
-                _ => open.release(half_offset),
-            })?;
+        let put = with_half(&broker.live(), intact, request, |half| append(broker, half, end, &half_offsets, checks));
+        let put = put.inspect_err(|why| match why {
+            OperationError::Unavailable(_) => open.release_to_ask_again(half_offset),
+            _ => open.release(half_offset),
+        })?;
         require_confirmed(broker, broker.confirmed(put).await)
     }
 
@@ -113,7 +114,7 @@ impl Mastership {
             (resumed(&record), given_up_at(&record))
         };
         let replaced = claim_replaced(open, half_offset).await.map_err(|why| failed(why.into()))?;
-        let op = (!replaced.is_empty()).then(|| op_entry(broker, &replaced));
+        let op = (!replaced.is_empty()).then(|| op_entry(broker.store_host, &replaced));
         let appends: Vec<Message> = [half].into_iter().chain(op).collect();
         let put = broker.put_together(&appends).map_err(|error| {
             replaced.last().into_iter().for_each(|it| open.release(*it));
@@ -140,7 +141,8 @@ fn require_confirmed(broker: &Broker, ack: Ack) -> Result<(), OperationError> {
 
 /// Answers the end of a transaction that is not open. A commit fails if the broker may have given it up.
 fn ended_before(
-    broker: &Broker,
+    config: &Config,
+    store: &Store,
     open: &Transactions,
     request: &TransactionEnd,
     end: CommitOrRollback,
@@ -150,8 +152,8 @@ fn ended_before(
         return Ok(());
     }
     // A half message that the disk has lost is not open either. The repair may have given it up during the claim.
-    with_half(broker, broker.store.record_at(position), request, |_| Ok(()))?;
-    if !open.has_forgotten(half_offset) || !transactions::may_be_given_up(broker, position) {
+    with_half(config, store.record_at(position), request, |_| Ok(()))?;
+    if !open.has_forgotten(half_offset) || !transactions::may_be_given_up(store, position) {
         return Ok(());
     }
     let advice = "if TRANS_CHECK_MAX_TIME_TOPIC has the message and consumers lack it, call resumeCheckHalfMessage";
@@ -180,18 +182,18 @@ async fn check_queue(broker: &Broker, request: &TransactionEnd) -> Result<(), Op
 
 /// Passes on the record that was read, if it is the half message that the request names.
 fn with_half<T>(
-    broker: &Broker,
+    config: &Config,
     record: Result<Option<LogSlice>, StoreError>,
     request: &TransactionEnd,
     then: impl FnOnce(&Record<'_>) -> Result<T, OperationError>,
 ) -> Result<T, OperationError> {
     let record = record?;
-    then(&find(broker, record.as_deref().and_then(|it| Record::decode(it).ok()), request)?)
+    then(&find(config, record.as_deref().and_then(|it| Record::decode(it).ok()), request)?)
 }
 
 /// Checks that the request names a half message, and the one that its producer has prepared.
 fn find<'a>(
-    broker: &Broker,
+    config: &Config,
     record: Option<Record<'a>>,
     request: &TransactionEnd,
 ) -> Result<Record<'a>, OperationError> {
@@ -218,7 +220,7 @@ fn find<'a>(
         let id = &request.msg_id;
         return Err(wrong(format!("Find prepared transaction message failed: the one at {at} is not {id}")));
     }
-    if !request.answers_check && transactions::is_late(broker, &half, wall_ms()) {
+    if !request.answers_check && transactions::is_late(config, &half, wall_ms()) {
         let remark = "Message commit fail, because the immunity time is over: only the answer to a check counts";
         return Err(OperationError::IllegalOperation(remark.into()));
     }
@@ -245,7 +247,7 @@ fn append(
     half_offsets: &[i64],
     checks: i32,
 ) -> Result<InternalAppend, OperationError> {
-    let op = op_entry(broker, half_offsets);
+    let op = op_entry(broker.store_host, half_offsets);
     let topic = properties::get(half.properties, properties::REAL_TOPIC).unwrap_or_default();
     let illegal = |why: String| OperationError::IllegalMessage(format!("the message cannot be committed: {why}"));
     let not_now = |why: String| OperationError::Unavailable(format!("service not available now: {why}"));
@@ -256,7 +258,7 @@ fn append(
         }
         CommitOrRollback::Commit => {
             let message = committed(half, checks).map_err(|error| illegal(error.to_string()))?;
-            vec![delay::in_present_queue(broker, message), op]
+            vec![delay::in_present_queue(&broker.catalog, message), op]
         }
         CommitOrRollback::Rollback => vec![op],
     };

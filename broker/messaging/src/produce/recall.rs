@@ -4,9 +4,11 @@
 
 use crate::append::InternalAppendError;
 use crate::broker::Broker;
+use crate::config::Config;
 use crate::error::{OperationError, topic_missing};
 use crate::waiting::hand_over::when_released;
 use crate::waiting::timers::{self, NotRecalled};
+use catalog::Catalog;
 use ha::Ack;
 use node::clock::wall_ms;
 use proto::timer::RecallHandle;
@@ -23,7 +25,7 @@ pub async fn recall(
     handle: &str,
     born_host: SocketAddr,
 ) -> Result<String, OperationError> {
-    let handle = check(broker, topic, handle)?;
+    let handle = check(&broker.catalog, &broker.live(), topic, handle)?;
     let mastership = when_released(broker).await?;
     let (now, key) = (wall_ms(), &timers::recalled_key(&handle.topic, &handle.unique_key));
     let latest = now.saturating_add(broker.live().longest_timer_s().saturating_mul(1000));
@@ -52,8 +54,7 @@ pub async fn recall(
 }
 
 /// Checks whether the message may be recalled.
-fn check(broker: &Broker, topic: &str, handle: &str) -> Result<RecallHandle, OperationError> {
-    let config = broker.live();
+fn check(catalog: &Catalog, config: &Config, topic: &str, handle: &str) -> Result<RecallHandle, OperationError> {
     if !config.recall_message_enable {
         let remark = "recall failed, operation is forbidden: set `recallMessageEnable=true` on the brokers";
         return Err(OperationError::Forbidden(remark.into()));
@@ -62,7 +63,7 @@ fn check(broker: &Broker, topic: &str, handle: &str) -> Result<RecallHandle, Ope
         let remark = "recall failed, broker service not available: `brokerPermission` allows no writes";
         return Err(OperationError::Unavailable(remark.into()));
     }
-    if broker.catalog.settings().topics.get(topic).is_none() {
+    if catalog.settings().topics.get(topic).is_none() {
         return Err(topic_missing(topic));
     }
     let illegal = |remark: String| OperationError::IllegalOperation(format!("recall failed, {remark}"));

@@ -10,6 +10,7 @@ mod stored;
 use super::deduplication;
 use crate::append::Flushed;
 use crate::broker::Broker;
+use crate::config::Config;
 use crate::error::{OperationError, group_missing, topic_missing};
 use crate::operation::{Eventual, Outcome};
 use crate::quotas::creations::Kind;
@@ -132,12 +133,12 @@ enum Prerequisite {
 pub fn admit(broker: &Broker, body_bytes: usize) -> Result<(), OperationError> {
     // Also on a slave: with the fields of a forwarded request its frame could become too long for the master, which
     // would close the connection of all other sends.
-    check_size(broker, body_bytes)?;
+    check_size(&broker.live(), body_bytes)?;
     broker.check_master()
 }
 
-pub fn check_size(broker: &Broker, bytes: usize) -> Result<(), OperationError> {
-    let limit = broker.live().max_message_size;
+pub fn check_size(config: &Config, bytes: usize) -> Result<(), OperationError> {
+    let limit = config.max_message_size;
     let why = || format!("the message is illegal: body of {bytes} bytes, at most {limit}");
     if bytes > limit { Err(OperationError::IllegalMessage(why())) } else { Ok(()) }
 }
@@ -296,7 +297,7 @@ impl Send {
             if deduplication::awaited_mastership(broker, &topic.config, given).is_some() {
                 return Err(OperationError::Busy("this master still reads its open transactions; send again".into()));
             }
-            (self.encode(broker, name.clone(), &topic.config)?, deduplication::applies(broker, &topic.config))
+            (self.encode(broker, name.clone(), &topic.config)?, deduplication::applies(&broker.live(), &topic.config))
         };
         let permit = broker.replication.admit().map_err(not_admitted)?;
         // The broker's own appends go on: messages that wait have to move before their file can be deleted.

@@ -9,13 +9,14 @@ use crate::broker::Broker;
 use crate::error::{OperationError, group_missing};
 use crate::waiting::delay;
 use crate::waiting::hand_over::LONGEST_HELD;
-use catalog::{Change, topics};
+use catalog::{Catalog, Change, topics};
 use ha::Ack;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
 use proto::message::{Message, Record, RecordCheck, check, offset_message_id};
 use proto::topic::{dlq_topic, perm, retry_topic};
 use proto::{Offset, properties};
 use std::net::SocketAddr;
+use store::Store;
 
 /// Delay level of the first redelivery. Each later one waits one level longer.
 const FIRST_LEVEL: i32 = 3;
@@ -66,12 +67,12 @@ async fn store_again(broker: &Broker, request: &FailedMessage, least_queues: i32
     }
     until_released(broker).await?;
     // Copy the message only now, so that no copies wait in memory.
-    let mut message = copy(broker, request.offset, delay)?;
+    let mut message = copy(&broker.store, broker.store_host, request.offset, delay)?;
     if delay.is_none() && broker.in_flight_in(&group.group_name, &message.topic, message.queue_id) > 0 {
         // If an operator sends the dead letter again, it has to go where the group pops.
         message.properties = properties::set(&message.properties, properties::ORIGIN_GROUP, &group.group_name);
     }
-    let origin = origin(broker, &message).unwrap_or_default();
+    let origin = origin(&broker.catalog, &message).unwrap_or_default();
     if delay.is_none() {
         broker.metrics.dead_letter(&origin, &group.group_name);
     }
@@ -109,12 +110,12 @@ fn attempts(broker: &Broker, offset: Offset) -> Result<i32, OperationError> {
     Record::decode(&record).map(|it| it.reconsume_times).map_err(|_| missing(offset))
 }
 
-fn copy(broker: &Broker, offset: Offset, delay: Option<i32>) -> Result<Message, OperationError> {
-    let record = broker.store.message_at(offset)?;
+fn copy(store: &Store, store_host: SocketAddr, offset: Offset, delay: Option<i32>) -> Result<Message, OperationError> {
+    let record = store.message_at(offset)?;
     // A damaged body would get a new, valid checksum. The consumer sends its own copy instead.
     let intact = record.as_deref().filter(|it| matches!(check(it), RecordCheck::Valid { .. }));
     let record = intact.and_then(|it| Record::decode(it).ok()).ok_or_else(|| missing(offset))?;
-    Ok(redelivery(broker.store_host, &record, delay))
+    Ok(redelivery(store_host, &record, delay))
 }
 
 fn missing(offset: Offset) -> OperationError {
@@ -151,9 +152,9 @@ fn redelivery(store_host: SocketAddr, record: &Record<'_>, delay: Option<i32>) -
 
 /// The topic from which the message first came. `None` if there is none of that name: producers could otherwise invent
 /// metrics.
-fn origin(broker: &Broker, message: &Message) -> Option<String> {
+fn origin(catalog: &Catalog, message: &Message) -> Option<String> {
     let name = properties::get(&message.properties, properties::RETRY_TOPIC)?;
-    broker.catalog.settings().topics.get(name).map(|_| name.to_owned())
+    catalog.settings().topics.get(name).map(|_| name.to_owned())
 }
 
 /// Waits while a planned change holds appends (S10).

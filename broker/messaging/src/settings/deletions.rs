@@ -15,7 +15,7 @@
 use crate::append::InternalAppendError;
 use crate::broker::Broker;
 use crate::error::ChangeError;
-use catalog::Change;
+use catalog::{Catalog, Change};
 use node::task::{self, TaskError};
 use proto::message::{Message, Record};
 use proto::{Epoch, Offset, light_queue, properties};
@@ -59,7 +59,7 @@ async fn finish(broker: &Arc<Broker>, topics: Vec<String>) -> Result<(), Deletio
     // A topic can be created again as soon as its mark is gone. So no other task may be deleting its messages then.
     let _deleting = broker.deleting.lock().await;
     // Look before the wait: the replicas may lack a mark that is set later.
-    let marked = marked(broker, topics);
+    let marked = marked(&broker.catalog, topics);
     // Waits until all required replicas have the marks. Fails if this replica is not the master any more.
     let epoch = broker.change(Vec::new()).await?.version.master_epoch;
     let mut ended = Vec::new();
@@ -105,8 +105,8 @@ pub fn marked_copy(broker: &Broker, waiting: &Record<'_>, copy: Message) -> Resu
 }
 
 /// Those of the topics that are marked, each with the epoch of its mark. A light queue's mark also has the log's end.
-fn marked(broker: &Broker, topics: Vec<String>) -> BTreeMap<String, (Epoch, Option<Offset>)> {
-    let settings = broker.catalog.settings();
+fn marked(catalog: &Catalog, topics: Vec<String>) -> BTreeMap<String, (Epoch, Option<Offset>)> {
+    let settings = catalog.settings();
     let (epochs, ends) = (settings.topics.being_deleted(), settings.topics.deleted_below());
     let mark = |topic: &String| Some((*epochs.get(topic)?, ends.get(topic).copied()));
     topics.into_iter().filter_map(|it| mark(&it).map(|mark| (it, mark))).collect()

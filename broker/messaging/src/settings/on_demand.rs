@@ -1,6 +1,7 @@
 //! Groups and topics that clients create by naming them.
 
 use crate::broker::Broker;
+use crate::config::Config;
 use crate::error::OperationError;
 use crate::quotas::creations::{Kind, TooMany};
 use catalog::{Change, Settings, groups};
@@ -41,21 +42,21 @@ pub fn strictest(settings: impl IntoIterator<Item = SubscriptionGroupConfig>) ->
 }
 
 /// Whether a group may pull and commit without being created. An MQTT gateway has one for each device.
-pub fn is_light_group(broker: &Broker, name: &str) -> bool {
-    broker.config.serves_light_queues() && light_queue::is_name(name)
+pub fn is_light_group(config: &Config, name: &str) -> bool {
+    config.serves_light_queues() && light_queue::is_name(name)
 }
 
 /// The settings of a group that was created, or that need not be.
-pub fn existing_group(broker: &Broker, settings: &Settings, name: &str) -> Option<Arc<SubscriptionGroupConfig>> {
+pub fn existing_group(config: &Config, settings: &Settings, name: &str) -> Option<Arc<SubscriptionGroupConfig>> {
     let stored = settings.groups.get(name).cloned();
-    stored.or_else(|| is_light_group(broker, name).then(|| Arc::new(groups::auto_created(name))))
+    stored.or_else(|| is_light_group(config, name).then(|| Arc::new(groups::auto_created(name))))
 }
 
 /// The settings of a consumer's group. `None` if consumers may not use it.
 ///
 /// A slave creates no groups. While its master is down it serves new ones as if the master had created them.
 pub fn group_settings(broker: &Broker, settings: &Settings, name: &str) -> Option<Arc<SubscriptionGroupConfig>> {
-    existing_group(broker, settings, name).or_else(|| {
+    existing_group(&broker.config, settings, name).or_else(|| {
         let may_be_new = broker.live().auto_create_subscription_group && broker.is_slave_without_master();
         (may_be_new && validate_group(name).is_ok()).then(|| Arc::new(groups::auto_created(name)))
     })

@@ -197,5 +197,5 @@ fn append(
     if entry.is_pre_blank() {
         return Ok(None);
     }
-    Ok(with_waiting(broker, place, entry, |message| deliver(broker, message))?.flatten())
+    Ok(with_waiting(&broker.store, place, entry, |message| deliver(broker, message))?.flatten())
 }

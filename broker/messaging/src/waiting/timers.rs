@@ -23,6 +23,7 @@ use crate::append::InternalAppendError;
 use crate::broker::Broker;
 use crate::mastership::Mastership;
 use advance::{advance, remove_wheel};
+use catalog::Catalog;
 use catalog::json_file::FileError;
 use delivery::deliver_all;
 use node::clock::wall_ms;
@@ -134,7 +135,7 @@ impl Reading {
         let ahead = known.ahead.map(|(delivered, to)| (delivered, to.min(read_to)));
         let progress = Progress { delivered: known.delivered, read_to, first_open, ahead };
         mastership.schedule.lock().begin(progress);
-        publish(broker, mastership, &Counts::default(), &Counts::default());
+        publish(&broker.catalog, mastership, &Counts::default(), &Counts::default());
         (self.uncounted, self.has_read_all, self.has_begun, self.has_published) = (read_to, false, true, true);
     }
 }
@@ -200,7 +201,7 @@ async fn read_on(broker: &Arc<Broker>, mastership: &Mastership, reading: &mut Re
     };
     let has_new = read_part(broker, mastership, reading, next..end).await?;
     let has_old = read_part(broker, mastership, reading, again).await?;
-    publish(broker, mastership, &Counts::default(), &Counts::default());
+    publish(&broker.catalog, mastership, &Counts::default(), &Counts::default());
     Ok(has_new && has_old)
 }
 
@@ -227,7 +228,7 @@ async fn read_part(
         let mut schedule = mastership.schedule.lock();
         ranks.into_iter().zip(from..).for_each(|it| schedule.on_entry(it));
     }
-    publish(broker, mastership, &arrived, &Counts::default());
+    publish(&broker.catalog, mastership, &arrived, &Counts::default());
     Ok(to == from || to >= places.end)
 }
 
@@ -275,9 +276,9 @@ impl Counts {
 
 /// Lets the slaves know how far the timers are delivered and how many wait, if that has changed. Does nothing before
 /// the first timer.
-fn publish(broker: &Broker, mastership: &Mastership, arrived: &Counts, ended: &Counts) {
+fn publish(catalog: &Catalog, mastership: &Mastership, arrived: &Counts, ended: &Counts) {
     let Progress { delivered, read_to, first_open, ahead } = mastership.schedule.lock().progress();
-    let known = broker.catalog.timers(|timers| TimerProgress { waiting: BTreeMap::new(), ..*timers });
+    let known = catalog.timers(|timers| TimerProgress { waiting: BTreeMap::new(), ..*timers });
     let was = (known.delivered, known.read_to, known.first_open, known.ahead);
     let is_same = was == (delivered, read_to, Some(first_open), ahead);
     if (is_same && arrived.0.is_empty() && ended.0.is_empty()) || (known.read_to, read_to) == (0, 0) {
@@ -296,5 +297,5 @@ fn publish(broker: &Broker, mastership: &Mastership, arrived: &Counts, ended: &C
         }
         timers.waiting.retain(|_, count| *count > 0);
     };
-    broker.catalog.edit(|progress| progress.change_timers(change));
+    catalog.edit(|progress| progress.change_timers(change));
 }

@@ -30,6 +30,7 @@ use super::runner::{self, Kind, RETRY};
 use crate::append::InternalAppendError;
 use crate::broker::Broker;
 use crate::clients::ConnectionId;
+use crate::config::Config;
 use crate::mastership::Mastership;
 use crate::settings::deletions;
 use catalog::{Change, topics};
@@ -43,9 +44,10 @@ use proto::message::{Message, Record};
 use proto::queue_entry::QueueEntry;
 use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC, TRANSACTION_GROUP};
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use store::{LogSlice, StoreError};
+use store::{LogSlice, Store, StoreError};
 use tokio_util::sync::CancellationToken;
 
 /// Time between two scans, unless a scan leaves something to do.
@@ -63,8 +65,8 @@ static GIVEN_UP: LogLimiter = LogLimiter::new();
 
 /// The op entry that ends a transaction. `half_offsets` are all queue offsets that the half message has had, from its
 /// [`Claim`].
-pub fn op_entry(broker: &Broker, half_offsets: &[i64]) -> Message {
-    message::op_entry(half_offsets, broker.store_host, wall_ms())
+pub fn op_entry(store_host: SocketAddr, half_offsets: &[i64]) -> Message {
+    message::op_entry(half_offsets, store_host, wall_ms())
 }
 
 /// Whether a commit or rollback comes too late, because the message's immunity time is over
@@ -72,16 +74,16 @@ pub fn op_entry(broker: &Broker, half_offsets: &[i64]) -> Message {
 ///
 /// Here the time is at least `transactionTimeOut` (`EndTransactionProcessor#rejectCommitOrRollback`). For the first
 /// check it is not (`TransactionalMessageServiceImpl#getImmunityTime`).
-pub fn is_late(broker: &Broker, half: &Record<'_>, now: i64) -> bool {
+pub fn is_late(config: &Config, half: &Record<'_>, now: i64) -> bool {
     let age_ms = now.saturating_sub(half.store_timestamp);
-    message::immunity_ms(half.properties).is_some_and(|it| age_ms > it.max(policy(broker).timeout_ms))
+    message::immunity_ms(half.properties).is_some_and(|it| age_ms > it.max(policy(config).timeout_ms))
 }
 
 /// Whether a transaction that this master has forgotten may have been given up. `position` is where the log has its
 /// half message.
-pub fn may_be_given_up(broker: &Broker, position: Offset) -> bool {
-    let bounds = broker.store.queue_bounds(TRANS_CHECK_MAX_TIME_TOPIC, 0).filter(|(min, end)| min < end);
-    let last = bounds.and_then(|(_, end)| broker.store.entries(TRANS_CHECK_MAX_TIME_TOPIC, 0, end - 1, 1).ok()?.pop());
+pub fn may_be_given_up(store: &Store, position: Offset) -> bool {
+    let bounds = store.queue_bounds(TRANS_CHECK_MAX_TIME_TOPIC, 0).filter(|(min, end)| min < end);
+    let last = bounds.and_then(|(_, end)| store.entries(TRANS_CHECK_MAX_TIME_TOPIC, 0, end - 1, 1).ok()?.pop());
     last.is_some_and(|it| it.offset > position)
 }
 
@@ -120,7 +122,7 @@ impl Kind for Reading {
     }
 
     async fn round(&mut self, broker: &Arc<Broker>, mastership: &Arc<Mastership>) -> Duration {
-        let scan = Scan { broker, transactions: &mastership.transactions, policy: &policy(broker) };
+        let scan = Scan { broker, transactions: &mastership.transactions, policy: &policy(&broker.live()) };
         follow(&scan).await.unwrap_or_else(|error| {
             ERRORS.log(|_| tracing::warn!(%error, "transactions wait until the broker can go on with them"));
             RETRY
@@ -128,9 +130,8 @@ impl Kind for Reading {
     }
 }
 
-fn policy(broker: &Broker) -> CheckPolicy {
+fn policy(config: &Config) -> CheckPolicy {
     let ms = |it: u64| i64::try_from(it).unwrap_or(i64::MAX);
-    let config = broker.live();
     CheckPolicy {
         timeout_ms: ms(config.transaction_time_out),
         interval_ms: ms(config.transaction_check_interval),
@@ -220,7 +221,7 @@ enum ScanError {
 fn read_on(scan: &Scan<'_>) -> Result<bool, ScanError> {
     let Scan { broker, transactions, policy } = *scan;
     let from = transactions.open.lock().next_op();
-    let (ops, has_more) = entries(broker, TRANS_OP_HALF_TOPIC, from)?;
+    let (ops, has_more) = entries(&broker.store, TRANS_OP_HALF_TOPIC, from)?;
     for (op_offset, entry) in (from..).zip(&ops) {
         let record = broker.store.waiting_record((TRANS_OP_HALF_TOPIC, 0, op_offset), entry)?;
         let record = record.as_deref().and_then(|it| Record::decode(it).ok());
@@ -234,7 +235,7 @@ fn read_on(scan: &Scan<'_>) -> Result<bool, ScanError> {
         return Ok(false);
     }
     let from = transactions.open.lock().next_half();
-    let (halves, has_more) = entries(broker, TRANS_HALF_TOPIC, from)?;
+    let (halves, has_more) = entries(&broker.store, TRANS_HALF_TOPIC, from)?;
     let mut batch = Batch::default();
     for (half_offset, entry) in (from..).zip(&halves) {
         if batch.is_full() {
@@ -260,9 +261,9 @@ fn read_on(scan: &Scan<'_>) -> Result<bool, ScanError> {
 
 /// At most [`BATCH`] entries of a queue from `from` on, and whether it has more. There are fewer where one of its files
 /// ends.
-fn entries(broker: &Broker, topic: &str, from: i64) -> Result<(Vec<QueueEntry>, bool), StoreError> {
-    let (_, end) = broker.store.queue_bounds(topic, 0).unwrap_or_default();
-    let entries = broker.store.entries(topic, 0, from, BATCH)?;
+fn entries(store: &Store, topic: &str, from: i64) -> Result<(Vec<QueueEntry>, bool), StoreError> {
+    let (_, end) = store.queue_bounds(topic, 0).unwrap_or_default();
+    let entries = store.entries(topic, 0, from, BATCH)?;
     let has_more = !entries.is_empty() && from + (entries.len() as i64) < end;
     Ok((entries, has_more))
 }
@@ -295,7 +296,7 @@ fn end_copy(scan: &Scan<'_>, half_offset: i64) {
     }
     let claim = transactions.open.lock().claim(half_offset, ClaimedFor::End);
     if let Claim::Granted { half_offsets, .. } = claim
-        && broker.put(op_entry(broker, &half_offsets)).is_err()
+        && broker.put(op_entry(broker.store_host, &half_offsets)).is_err()
     {
         transactions.release(half_offset);
     }
@@ -412,7 +413,7 @@ async fn give_up(scan: &Scan<'_>, due: &Due, batch: &mut Batch) -> Result<(), Sc
     let claim = transactions.claim(due.half_offset, ClaimedFor::GiveUp);
     let Some(Claim::Granted { half_offsets, checks }) = claim else { return Ok(()) };
     let kept = Record::decode(&record).ok().map(|half| marked(given_up(&half, checks), due.half_offset));
-    let op = || marked(op_entry(broker, &half_offsets), due.half_offset);
+    let op = || marked(op_entry(broker.store_host, &half_offsets), due.half_offset);
     let appends: Vec<Message> = kept.into_iter().chain([op()]).collect();
     let put = match broker.put_together(&appends) {
         // The message stays in its own topic only. If this was repeated, no other transaction would be checked.

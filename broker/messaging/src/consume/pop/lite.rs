@@ -13,6 +13,7 @@ use crate::mastership::Mastership;
 use crate::operation::Caller;
 use crate::waiting::pop::table::GroupQueue;
 use crate::waiting::pop::waiting_pops::ANY_QUEUE;
+use catalog::Catalog;
 use catalog::attributes::LitePolicy;
 use catalog::attributes::MOST_OF_CLIENT;
 use node::clock::monotonic_ms;
@@ -21,6 +22,7 @@ use proto::light_queue;
 use proto::topic::validate_topic;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use store::Store;
 
 /// Subscriptions in one request. Each copies all that its client reads.
 const MOST_IN_REQUEST: usize = 1_000;
@@ -49,7 +51,7 @@ fn change(broker: &Broker, subscription: LiteSubscription) -> Result<(), Operati
     let is_added = matches!(action, LiteAction::PartialAdd | LiteAction::CompleteAdd);
     if is_added {
         check(broker, &topic, &group, ANY_QUEUE)?;
-        check_bound(broker, &topic, &group)?;
+        check_bound(&broker.catalog, &topic, &group)?;
     }
     let queue = |name: &String| {
         let queue = light_queue::of_lite_topic(&topic, name).map(Arc::<str>::from);
@@ -57,7 +59,7 @@ fn change(broker: &Broker, subscription: LiteSubscription) -> Result<(), Operati
     };
     let named: Queues = lite_topic_set.iter().map(queue).collect::<Result<_, _>>()?;
     let client = LiteClient { id: client_id.into(), group: group.as_str().into(), topic: topic.into() };
-    let policy = policy(broker, &group);
+    let policy = policy(&broker.catalog, &group);
     match action {
         LiteAction::PartialAdd if policy.is_wildcard => {
             return Err(illegal(format!("group {group} reads all lite topics already (lite.sub.wildcard)")));
@@ -73,8 +75,8 @@ fn change(broker: &Broker, subscription: LiteSubscription) -> Result<(), Operati
     Ok(())
 }
 
-fn policy(broker: &Broker, group: &str) -> LitePolicy {
-    LitePolicy::of(broker.catalog.settings().groups.get(group).map(Arc::as_ref))
+fn policy(catalog: &Catalog, group: &str) -> LitePolicy {
+    LitePolicy::of(catalog.settings().groups.get(group).map(Arc::as_ref))
 }
 
 fn add(
@@ -147,8 +149,8 @@ fn check_id(client_id: &str) -> Result<(), OperationError> {
 }
 
 /// Refuses a topic that has no lite topics, and a group that does not read them.
-pub fn check_bound(broker: &Broker, topic: &str, group: &str) -> Result<(), OperationError> {
-    let settings = broker.catalog.settings();
+pub fn check_bound(catalog: &Catalog, topic: &str, group: &str) -> Result<(), OperationError> {
+    let settings = catalog.settings();
     if !settings.topics.config(topic).is_some_and(light_queue::is_parent) {
         let remark = format!("the topic [{topic}] message type not match: it has no lite topics");
         return Err(OperationError::InvalidArgument(remark));
@@ -199,7 +201,7 @@ pub(super) fn queues(broker: &Broker, client: &LiteClient) -> Vec<Arc<str>> {
 
 /// The same, with each light queue in place of a wildcard.
 pub(super) fn readable_queues(broker: &Broker, client: &LiteClient) -> Vec<Arc<str>> {
-    match policy(broker, &client.group).is_wildcard {
+    match policy(&broker.catalog, &client.group).is_wildcard {
         true => broker.store.topics_with_messages(&light_queue::wildcard(&client.topic)),
         false => queues(broker, client),
     }
@@ -217,9 +219,9 @@ impl Pop {
         let request =
             PopRequest { begins_at_end: false, queue_id: ANY_QUEUE, in_order: true, expression: None, ..request };
         let pop = Pop::new(master, broker, caller, request)?;
-        check_bound(broker, &pop.from.topic, &pop.from.group)?;
+        check_bound(&broker.catalog, &pop.from.topic, &pop.from.group)?;
         let (group, topic) = (pop.from.group.clone(), pop.from.topic.clone());
-        let (policy, client) = (policy(broker, &group), LiteClient { id, group, topic });
+        let (policy, client) = (policy(&broker.catalog, &group), LiteClient { id, group, topic });
         if policy.is_wildcard {
             check_id(&client.id)?;
             read_all(broker, &client, policy)?;
@@ -240,11 +242,12 @@ impl Pop {
                 return;
             }
             // A deletion removes the offsets before the messages, which would all come again.
-            if has_unfinished(broker, queue, &client.group) && !broker.catalog.settings().topics.is_being_deleted(queue)
+            if has_unfinished(&broker.catalog, &broker.store, queue, &client.group)
+                && !broker.catalog.settings().topics.is_being_deleted(queue)
             {
                 self.read_queue(broker, queue, light_queue::QUEUE_ID, popped);
             }
-            if !self.goes_on(broker, at, popped).await {
+            if !self.goes_on(&broker.held_pops, at, popped).await {
                 return;
             }
         }
@@ -252,8 +255,8 @@ impl Pop {
 }
 
 /// Whether the group has not finished all messages of a light queue. This costs less than to pop it in vain.
-fn has_unfinished(broker: &Broker, queue: &str, group: &str) -> bool {
-    let Some((_, end)) = broker.store.queue_bounds(queue, light_queue::QUEUE_ID) else { return false };
+fn has_unfinished(catalog: &Catalog, store: &Store, queue: &str, group: &str) -> bool {
+    let Some((_, end)) = store.queue_bounds(queue, light_queue::QUEUE_ID) else { return false };
     // A pop moves an offset back that is beyond the end.
-    broker.catalog.offset(group, queue, light_queue::QUEUE_ID) != Some(end)
+    catalog.offset(group, queue, light_queue::QUEUE_ID) != Some(end)
 }

@@ -38,7 +38,7 @@ async fn wait(broker: &Broker, from: &PoppedTopic, queue_id: i32, order: &PopOrd
     let id = broker.held_pops.notifications.next_id();
     loop {
         // Register before the look, so that no message in between is missed.
-        let waiting = broker.held_pops.notifications.wait(&awaited, &retry_topics, id, limits(broker));
+        let waiting = broker.held_pops.notifications.wait(&awaited, &retry_topics, id, limits(&broker.live()));
         let Some(mut waiting) = waiting else { return PollResult::Full };
         if has_messages(broker, from, queue_id, order).await {
             return PollResult::HasMessages;

@@ -2,6 +2,7 @@
 
 use super::{Pop, is_end_of_turn};
 use crate::broker::Broker;
+use crate::config::Config;
 use crate::consume::new_groups::may_be_known_elsewhere;
 use crate::consume::page_cache::warm_beginning;
 use crate::consume::pop_check::PoppedTopic;
@@ -9,7 +10,7 @@ use crate::consume::pull::master_authority;
 use crate::consume::pull_decision::{PullDecision, PullOutcome, decide};
 use crate::counters::statistics::QueueRead;
 use crate::waiting::hand_over::LONGEST_HELD;
-use crate::waiting::pop::pops::Pops;
+use crate::waiting::pop::pops::{HeldPops, Pops};
 use crate::waiting::pop::queue::{PopOrder, ReadMessages};
 use crate::waiting::pop::table::{GroupQueue, Read};
 use crate::waiting::pop::with_handle;
@@ -21,7 +22,7 @@ use proto::topic::RETRY_PREFIX;
 use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Instant;
-use store::{GetResult, LogSlice, MessageFilter};
+use store::{GetResult, LogSlice, MessageFilter, Store};
 
 /// Reads of one pop that may find only unwanted messages. Then other requests get their turn.
 const MOST_VAIN_READS: usize = 16;
@@ -57,9 +58,9 @@ impl Popped {
     }
 
     /// Leaves the other messages to waiting pops. Pops that have found nothing would wake each other without end.
-    pub(super) fn wake_others(&mut self, broker: &Broker) {
+    pub(super) fn wake_others(&mut self, held_pops: &HeldPops) {
         let left = std::mem::take(&mut self.left);
-        left.iter().filter(|_| self.has_messages()).for_each(|it| broker.held_pops.wake(it));
+        left.iter().filter(|_| self.has_messages()).for_each(|it| held_pops.wake(it));
     }
 
     fn leave(&mut self, queue: &GroupQueue, messages: i64) {
@@ -204,7 +205,7 @@ impl Pop {
                 return;
             }
             self.read_queue(broker, topic, queue_id, popped);
-            if !self.goes_on(broker, at, popped).await {
+            if !self.goes_on(&broker.held_pops, at, popped).await {
                 return;
             }
         }
@@ -212,7 +213,7 @@ impl Pop {
 
     /// Call this in a loop over queues, after the one at index `queue`. It lets other requests have their turn. False
     /// if the pop has to answer with what it has, because there is no memory to keep that meanwhile.
-    pub(super) async fn goes_on(&self, broker: &Broker, queue: usize, popped: &mut Popped) -> bool {
+    pub(super) async fn goes_on(&self, held_pops: &HeldPops, queue: usize, popped: &mut Popped) -> bool {
         if !is_end_of_turn(queue) {
             return true;
         }
@@ -220,7 +221,7 @@ impl Pop {
             return false;
         }
         self.filter.shrink();
-        popped.wake_others(broker);
+        popped.wake_others(held_pops);
         let _counted = self.caller.reserve(popped.body.capacity());
         super::end_turn().await;
         true
@@ -290,7 +291,8 @@ impl Pop {
                 true => 0..self.from.queues,
                 false => *queue_id..queue_id + 1,
             };
-        let firsts: Vec<_> = queues.map(|id| (id, self.first_offset(broker, topic, id))).collect();
+        let firsts: Vec<_> =
+            queues.map(|id| (id, self.first_offset(&broker.live(), &broker.store, topic, id))).collect();
         // Another pop must not see only some of these offsets.
         let mut new_groups = broker.new_groups.lock();
         if is_new() {
@@ -299,7 +301,7 @@ impl Pop {
                 new_groups.begins(monotonic_ms(), topic, group);
             }
         }
-        broker.commit_first(group, topic, *queue_id, bounds(broker, topic, *queue_id).0)
+        broker.commit_first(group, topic, *queue_id, bounds(&broker.store, topic, *queue_id).0)
     }
 
     fn wants_last(&self, topic: &str) -> bool {
@@ -311,27 +313,26 @@ impl Pop {
     async fn keep_history_of_new_set(&self, broker: &Broker) {
         let PoppedTopic { topic, group, queues, .. } = &self.from;
         let is_new = || !broker.catalog.has_offsets(group, topic);
-        let has_history = || (0..*queues).map(|it| bounds(broker, topic, it)).any(|(min, max)| max - min > 1);
-        let is_young = || (0..*queues).all(|it| warm_beginning(broker, topic, it).is_some());
+        let has_history = || (0..*queues).map(|it| bounds(&broker.store, topic, it)).any(|(min, max)| max - min > 1);
+        let is_young = || (0..*queues).all(|it| warm_beginning(&broker.store, topic, it).is_some());
         let skips_young = !broker.live().init_pop_offset_by_check_msg_in_mem;
         let would_skip = skips_young && self.wants_last(topic) && is_new() && has_history();
         if would_skip && is_young() && may_be_known_elsewhere(broker, group, topic).await {
             let _beginning = broker.new_groups.lock();
             // Another replica may have become the master meanwhile.
             if is_new() && self.pops(broker).is_some() {
-                let _has_room = broker.commit_first(group, topic, 0, bounds(broker, topic, 0).0);
+                let _has_room = broker.commit_first(group, topic, 0, bounds(&broker.store, topic, 0).0);
             }
         }
     }
 
     /// Where a new group begins in a queue.
-    fn first_offset(&self, broker: &Broker, topic: &str, queue_id: i32) -> i64 {
-        let (min, max) = bounds(broker, topic, queue_id);
+    fn first_offset(&self, config: &Config, store: &Store, topic: &str, queue_id: i32) -> i64 {
+        let (min, max) = bounds(store, topic, queue_id);
         if !self.wants_last(topic) {
             return min;
         }
-        let young =
-            warm_beginning(broker, topic, queue_id).filter(|_| broker.live().init_pop_offset_by_check_msg_in_mem);
+        let young = warm_beginning(store, topic, queue_id).filter(|_| config.init_pop_offset_by_check_msg_in_mem);
         young.unwrap_or((max - 1).max(min))
     }
 
@@ -366,7 +367,7 @@ impl Pop {
                 false => table.release(queue),
             }
         });
-        let has_grown = found.max_offset <= from && end(broker, queue, found) > from;
+        let has_grown = found.max_offset <= from && end(&broker.store, queue, found) > from;
         if next == from && !has_grown { Next::Leave } else { Next::ReadAgain }
     }
 
@@ -391,7 +392,7 @@ impl Pop {
                 popped.info.add_counts(&queue.topic, queue.queue_id, &counts);
             }
         }
-        popped.leave(queue, end(broker, queue, found) - found.next_begin_offset);
+        popped.leave(queue, end(&broker.store, queue, found) - found.next_begin_offset);
         Next::Leave
     }
 
@@ -419,12 +420,12 @@ fn by_chance(percent: i32) -> bool {
 
 /// The end of a queue after a read of it. A message that came during the read has woken another pop in vain, because
 /// that one could not claim the queue.
-fn end(broker: &Broker, queue: &GroupQueue, found: &GetResult) -> i64 {
-    broker.store.queue_bounds(&queue.topic, queue.queue_id).map_or(found.max_offset, |it| it.1)
+fn end(store: &Store, queue: &GroupQueue, found: &GetResult) -> i64 {
+    store.queue_bounds(&queue.topic, queue.queue_id).map_or(found.max_offset, |it| it.1)
 }
 
 /// The first offset of a queue and its end, also before it has a message.
-fn bounds(broker: &Broker, topic: &str, queue_id: i32) -> (i64, i64) {
-    let bounds = broker.store.queue_bounds(topic, queue_id);
-    bounds.unwrap_or_else(|| [broker.store.queue_begin(topic, queue_id); 2].into())
+fn bounds(store: &Store, topic: &str, queue_id: i32) -> (i64, i64) {
+    let bounds = store.queue_bounds(topic, queue_id);
+    bounds.unwrap_or_else(|| [store.queue_begin(topic, queue_id); 2].into())
 }

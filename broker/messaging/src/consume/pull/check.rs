@@ -79,7 +79,7 @@ fn filter(
         if is_tag(Some(&subscribed.data.expression_type)) {
             return subscribed.tags().map(PullFilter::Tags).ok_or_else(|| no_tags(&subscribed.data.sub_string));
         }
-        check_expression_type(broker, &subscribed.data.expression_type)?;
+        check_expression_type(&broker.live(), &subscribed.data.expression_type)?;
         let failed = |why: String| OperationError::FilterMissing(why);
         let missing = || failed("the consumer's filter data not exist".to_owned());
         // The expression is compiled without the lock.
@@ -91,7 +91,7 @@ fn filter(
     if is_tag(request.expression_type.as_deref()) {
         return TagFilter::parse(expression).map(PullFilter::Tags).ok_or_else(|| no_tags(expression));
     }
-    check_expression_type(broker, request.expression_type.as_deref().unwrap_or_default())?;
+    check_expression_type(&broker.live(), request.expression_type.as_deref().unwrap_or_default())?;
     let own = PullFilter::own(expression).map_err(|it| OperationError::BadExpression(it.to_string()))?;
     Ok(retries(broker, connection, request).unwrap_or(own))
 }

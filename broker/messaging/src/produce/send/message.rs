@@ -2,6 +2,7 @@
 
 use super::Send;
 use crate::broker::Broker;
+use crate::config::Config;
 use crate::error::OperationError;
 use crate::waiting::{delay, timers, transactions};
 use bytes::Bytes;
@@ -17,6 +18,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use store::{DelayLevels, Store};
 
 /// Bytes of properties that the broker may add to a message while it waits.
 const ADDED_LATER: usize = 512;
@@ -87,15 +89,15 @@ impl Send {
         for (flag, body, properties) in batch.iter().map(|it| (it.flag, &it.body, &*it.properties)).chain(single) {
             let given = with_lite_topic(config, properties)?;
             let pairs = Pairs::of(&given);
-            self.check_light_queues(broker, &given, &mut new_queues)?;
+            self.check_light_queues(&broker.config, &broker.store, &given, &mut new_queues)?;
             self.refuse_unserved(broker, &given, &pairs)?;
             let key: Cow<'_, str> = match pairs.get(properties::UNIQ_KEY) {
                 Some(key) => key.into(),
                 None => unique_key::next(broker.store_host.ip()).into(),
             };
             let stored = self.stored(broker, &given, &pairs, &key)?;
-            self.check_room(broker, &stored)?;
-            let wait = self.wait(broker, &pairs)?;
+            self.check_room(&broker.config, &stored)?;
+            let wait = self.wait(&broker.delay_levels, &pairs)?;
             // A half message repeats its key as the id of its transaction.
             let added = ADDED_LATER + if matches!(wait, Wait::Commit) { key.len() } else { 0 };
             // The broker could not append such a message again, and it would keep the log from expiring.
@@ -125,14 +127,14 @@ impl Send {
     }
 
     /// What the message has to wait for. A delay level counts more than a time. A dead letter waits for neither.
-    fn wait(&self, broker: &Broker, given: &Pairs<'_>) -> Result<Wait, OperationError> {
+    fn wait(&self, delay_levels: &DelayLevels, given: &Pairs<'_>) -> Result<Wait, OperationError> {
         if self.is_prepared(given) {
             return Ok(Wait::Commit);
         }
         if self.dead_letter {
             return Ok(Wait::Nothing);
         }
-        if delay::level(given, &broker.delay_levels).is_some() {
+        if delay::level(given, delay_levels).is_some() {
             return Ok(Wait::DelayLevel);
         }
         let now = wall_ms();
@@ -154,11 +156,12 @@ impl Send {
         if self.request.is_batch {
             return Err(OperationError::IllegalMessage("the messages of a batch cannot be delayed".into()));
         }
-        if !broker.live().timer_wheel_enable {
+        let config = broker.live();
+        if !config.timer_wheel_enable {
             let remark = "the broker takes no messages that are to be delivered later: `timerWheelEnable` is false";
             return Err(OperationError::Failed(remark.into()));
         }
-        timers::scheduled(message, now, broker.live().longest_timer_s()).map_err(illegal_time)
+        timers::scheduled(message, now, config.longest_timer_s()).map_err(illegal_time)
     }
 
     fn queue(&self, config: &TopicConfig) -> Result<i32, OperationError> {
@@ -265,11 +268,12 @@ impl Send {
     /// right ones, too. Adds the queues that do not exist yet to `new`.
     fn check_light_queues(
         &self,
-        broker: &Broker,
+        config: &Config,
+        store: &Store,
         given: &str,
         new: &mut BTreeSet<String>,
     ) -> Result<(), OperationError> {
-        if !broker.config.serves_light_queues() {
+        if !config.serves_light_queues() {
             return Ok(());
         }
         for name in light_queue::wanted(&self.topic, given) {
@@ -284,7 +288,7 @@ impl Send {
             if light_queue::parent(name).is_some() && !light_queue::is_of_parent(name, &self.topic) {
                 return illegal("a lite topic of the message's own topic, or a name that does not begin with %LMQ%$");
             }
-            if broker.store.queue_bounds(name, light_queue::QUEUE_ID).is_none() {
+            if store.queue_bounds(name, light_queue::QUEUE_ID).is_none() {
                 new.insert(name.to_owned());
             }
         }
@@ -307,8 +311,8 @@ impl Send {
 
     /// Refuses a message whose properties leave no room for its offsets in light queues. One that waits gets them only
     /// when it is delivered, and would be lost then.
-    fn check_room(&self, broker: &Broker, stored: &str) -> Result<(), OperationError> {
-        if !broker.config.serves_light_queues() {
+    fn check_room(&self, config: &Config, stored: &str) -> Result<(), OperationError> {
+        if !config.serves_light_queues() {
             return Ok(());
         }
         let light = light_queue::wanted(&self.topic, stored).count();

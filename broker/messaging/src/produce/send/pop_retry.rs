@@ -48,7 +48,7 @@ pub(super) fn for_dead_letter(broker: &Broker, group: &str, given: &str) -> Resu
     if is_connected_as(&|it| it.topics().contains(&*retry_topic(group))) {
         return Ok(None);
     }
-    if lite::check_bound(broker, topic, group).is_ok() {
+    if lite::check_bound(&broker.catalog, topic, group).is_ok() {
         let name = light_queue::lite_topic(given).and_then(|it| light_queue::of_lite_topic(topic, it));
         return Err(OperationError::IllegalMessage(format!(
             "group {group} reads lite topics, which have no retry topic: send the message to topic {topic} anew, or \

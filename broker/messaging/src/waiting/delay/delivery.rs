@@ -4,19 +4,21 @@ use super::delivered;
 use crate::append::{InternalAppend, InternalAppendError};
 use crate::broker::Broker;
 use crate::waiting::escape::append_or_send;
+use catalog::Catalog;
 use proto::message::{Message, Record};
 use proto::queue_entry::QueueEntry;
+use store::Store;
 
 /// Calls `then` with the waiting message of this entry. `place` is its topic, queue and queue offset. Skips a message
 /// that no replica has any more, and returns `None`.
 pub fn with_waiting<T>(
-    broker: &Broker,
+    store: &Store,
     place: (&str, i32, i64),
     entry: &QueueEntry,
     then: impl FnOnce(&Record<'_>) -> Result<T, InternalAppendError>,
 ) -> Result<Option<T>, InternalAppendError> {
     // Another replica may have what this disk cannot read. If none has it, a filler soon takes its place (`repair`).
-    let found = broker.store.waiting_record(place, entry);
+    let found = store.waiting_record(place, entry);
     let (found, at) = (found.map_err(|error| InternalAppendError::NotNow(error.to_string()))?, entry.offset);
     let Some(record) = found else {
         tracing::warn!(at, "a delayed message is not in the log any more");
@@ -46,7 +48,7 @@ pub fn deliver(broker: &Broker, waiting: &Record<'_>) -> Result<Option<InternalA
         Ok(message) => message,
         Err(error) => return skip(error.to_string()),
     };
-    match append_or_send(broker, in_present_queue(broker, message), None) {
+    match append_or_send(broker, in_present_queue(&broker.catalog, message), None) {
         Ok(put) => Ok(put),
         Err(InternalAppendError::Illegal(why)) => skip(why),
         Err(not_now) => Err(not_now),
@@ -55,8 +57,8 @@ pub fn deliver(broker: &Broker, waiting: &Record<'_>) -> Result<Option<InternalA
 
 /// The message for a queue that its topic still has. A queue that only producers have counts: it keeps the message
 /// with the others of its key until consumers get it, too.
-pub fn in_present_queue(broker: &Broker, message: Message) -> Message {
-    let settings = broker.catalog.settings();
+pub fn in_present_queue(catalog: &Catalog, message: Message) -> Message {
+    let settings = catalog.settings();
     let queues = settings.topics.config(&message.topic).map(|it| (it.read_queue_nums, it.write_queue_nums));
     let queue_id = match queues {
         Some((read, write)) if message.queue_id >= read.max(write) => message.queue_id % read.max(1),

@@ -10,6 +10,7 @@ use crate::append::{Appends, InternalAppend, InternalAppendError};
 use crate::broker::Broker;
 use crate::error::ChangeError;
 use crate::quotas::copy_budget;
+use crate::waiting::Waiting;
 use crate::waiting::escape::append_or_send;
 use crate::waiting::runner::RETRY;
 use catalog::{Change, Settings, topics};
@@ -48,7 +49,7 @@ impl CopyError {
 
 /// Does what is due. Returns the pause until the next message is due.
 pub(super) async fn round(broker: &Arc<Broker>, pops: &Pops) -> Duration {
-    if !may_copy(broker) {
+    if !may_copy(&broker.waiting) {
         return Duration::from_millis(copy_budget::PERIOD);
     }
     let Due { messages, free } = pops.with_table(|it| it.due(wall_ms(), BATCH));
@@ -63,8 +64,8 @@ pub(super) async fn round(broker: &Arc<Broker>, pops: &Pops) -> Duration {
 }
 
 /// A pop of a few bytes may cause a copy of megabytes.
-fn may_copy(broker: &Broker) -> bool {
-    broker.waiting.redeliveries.lock().has_room(monotonic_ms())
+fn may_copy(waiting: &Waiting) -> bool {
+    waiting.redeliveries.lock().has_room(monotonic_ms())
 }
 
 /// The name and the queue of a retry topic. `None` if the message's topic is gone.
@@ -103,7 +104,7 @@ async fn copy_all(broker: &Arc<Broker>, pops: &Pops, messages: Vec<DueMessage>) 
 fn append_all(broker: &Broker, prepared: Vec<(DueMessage, Result<RetryQueue, CopyError>)>) -> Round {
     let mut round = Round::default();
     for (due, retry) in prepared {
-        if !may_copy(broker) {
+        if !may_copy(&broker.waiting) {
             round.failed.push((due, Duration::ZERO));
             continue;
         }

@@ -18,6 +18,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{self, Relaxed};
+use store::Store;
 
 /// Entries that a step reads, besides those just delivered. Mostly it finds a timer that waits among the first ones.
 const BATCH: i64 = 64;
@@ -63,13 +64,13 @@ pub(super) async fn advance(
         schedule.passed(to);
         schedule.forget_ended();
     }
-    publish(broker, mastership, &Counts::default(), &Counts::default());
+    publish(&broker.catalog, mastership, &Counts::default(), &Counts::default());
     ended
 }
 
 fn pass_all(broker: &Broker, mastership: &Mastership, most: i64) -> Passed {
     let first_open = mastership.schedule.lock().progress().first_open;
-    let (mut to, mut moved) = (within_queue(broker, first_open), Appends::default());
+    let (mut to, mut moved) = (within_queue(&broker.store, first_open), Appends::default());
     let ended = pass_some(broker, mastership, most, &mut to, &mut moved);
     Passed { to, moved, ended }
 }
@@ -141,7 +142,7 @@ fn move_timer(
     if !mastership.schedule.lock().has_to_move(ranked, stored, wall_ms(), longest_ms, waiting) {
         return Ok(false);
     }
-    let has_moved = with_waiting(broker, (TIMER_TOPIC, 0, ranked.1), entry, |timer| {
+    let has_moved = with_waiting(&broker.store, (TIMER_TOPIC, 0, ranked.1), entry, |timer| {
         match broker.put(crate::settings::deletions::marked_copy(broker, timer, message::moved(timer))?) {
             Ok(put) => {
                 moved.add(put);
@@ -160,14 +161,14 @@ pub fn first_position(broker: &Broker) -> Offset {
     let TimerProgress { first_open, read_to, .. } = broker.catalog.timers(TimerProgress::clone);
     // A replica that still copies has no progress yet. A RocketMQ master names no first timer: it moves old ones.
     let is_unknown = read_to == 0 && !broker.waiting.has_rocketmqs_progress.load(Ordering::Relaxed);
-    first_open
-        .or(is_unknown.then_some(0))
-        .map_or(Offset::MAX, |it| log_position(broker.store.entries(TIMER_TOPIC, 0, within_queue(broker, it), BATCH)))
+    first_open.or(is_unknown.then_some(0)).map_or(Offset::MAX, |it| {
+        log_position(broker.store.entries(TIMER_TOPIC, 0, within_queue(&broker.store, it), BATCH))
+    })
 }
 
 /// This queue offset, or the queue's first one if that is higher. A full disk may have cost the oldest timers.
-fn within_queue(broker: &Broker, offset: i64) -> i64 {
-    broker.store.queue_bounds(TIMER_TOPIC, 0).map_or(offset, |(min, _)| offset.max(min))
+fn within_queue(store: &Store, offset: i64) -> i64 {
+    store.queue_bounds(TIMER_TOPIC, 0).map_or(offset, |(min, _)| offset.max(min))
 }
 
 /// Removes the index of timers that a RocketMQ broker has left in this store. It knows nothing of what was delivered

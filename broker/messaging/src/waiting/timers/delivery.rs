@@ -47,7 +47,7 @@ pub(super) async fn deliver_all(
         ended.last().into_iter().for_each(|last| schedule.delivered(*last));
         schedule.give_back(left);
     }
-    publish(broker, mastership, &Counts::default(), &batch.counts);
+    publish(&broker.catalog, mastership, &Counts::default(), &batch.counts);
     batch.error.map_or(Ok(()), |error| Err(error.into()))
 }
 
@@ -75,7 +75,9 @@ fn append(
     let entries = broker.store.entries(TIMER_TOPIC, 0, offset, 1);
     let entry = entries.map_err(|error| InternalAppendError::NotNow(error.to_string()))?.into_iter().next();
     if let Some(entry) = entry.filter(|it| !it.is_pre_blank()) {
-        with_waiting(broker, (TIMER_TOPIC, 0, offset), &entry, |timer| end(broker, mastership, rank, timer, batch))?;
+        with_waiting(&broker.store, (TIMER_TOPIC, 0, offset), &entry, |timer| {
+            end(broker, mastership, rank, timer, batch)
+        })?;
     }
     Ok(())
 }
