@@ -6,8 +6,7 @@ use crate::server::Server;
 use catalog::table_sizes::Watched;
 use ha::{Role, RoleState};
 use messaging::Broker;
-use messaging::settings::deletions;
-use messaging::settings::lite_expiry::LiteExpiry;
+use messaging::settings::{self, LiteExpiry};
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
 use proto::light_queue::is_light;
@@ -198,7 +197,7 @@ pub async fn finish_deletions(broker: Arc<Broker>, stop: CancellationToken) {
     let mut expiry = LiteExpiry::default();
     while !stopped(&stop, SECOND).await {
         if broker.is_master()
-            && let Some(Err(error)) = stop.run_until_cancelled(deletions::finish_all(&broker)).await
+            && let Some(Err(error)) = stop.run_until_cancelled(settings::finish_deletions(&broker)).await
         {
             DELETIONS.log(|_| tracing::warn!(%error, "the messages of a deleted topic are still there; trying again"));
         }

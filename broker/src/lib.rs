@@ -56,8 +56,8 @@ use catalog::{Catalog, Clamped, Progress, missing_tables};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use ha::{HaConfig, Replication};
-use messaging::config::address::Addressed;
-use messaging::{Parts, config, disk_space};
+use messaging::config::{self, Addressed};
+use messaging::{Parts, disk_space};
 use node::access::Access;
 use node::listener::{ExtraRoutes, Limits, Listener};
 use node::remoting::{Client, ClientOptions};
@@ -143,7 +143,7 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     warn_about_loopback(&config, ip);
     let (credentials, signing) = (config.credentials()?, config.access.signing());
     let client = Client::new(ClientOptions { credentials, signing, tls: tls.client, ..ClientOptions::default() });
-    let file_size = config::file_sizes::log_file_size(&config.store()).unwrap_or(config.mapped_file_size_commit_log);
+    let file_size = config::log_file_size(&config.store()).unwrap_or(config.mapped_file_size_commit_log);
     // The connections of this check would otherwise stay open.
     let check = async {
         anyhow::Ok(ha::check_master_at_start(&config.ha(port)?, &client.with_own_connections(), file_size).await?)
@@ -267,7 +267,7 @@ async fn open(
         if let Some(from) = dledger {
             dledger_store::carry_over(&config, &from, &|| stop.is_cancelled())?;
         }
-        let (store, recovery) = Store::open(config::file_sizes::keep(files))?;
+        let (store, recovery) = Store::open(config::keep_file_sizes(files))?;
         let found = Provenance::read(&config, had_tables);
         if let Err(refused) = found.and_then(|it| it.decide(&config, store.max_offset() > 0)) {
             store.shutdown()?;

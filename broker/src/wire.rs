@@ -4,8 +4,7 @@ pub(crate) mod consume;
 pub(crate) mod headers;
 pub(crate) mod produce;
 
-use messaging::Broker;
-use messaging::error::OperationError;
+use messaging::{Broker, OperationError};
 use node::remoting::Reply;
 use proto::code::response;
 use proto::header::{MSG_REGION, Member, PackedHeader, PullMessageResponse, TRACE_ON};

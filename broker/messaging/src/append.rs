@@ -43,14 +43,14 @@ pub struct InternalAppend {
 impl InternalAppend {
     /// Whether both appends belong to one uninterrupted mastership. Only then does the confirmation of the later one
     /// cover the earlier one.
-    pub fn is_same_mastership(&self, other: &InternalAppend) -> bool {
+    pub(crate) fn is_same_mastership(&self, other: &InternalAppend) -> bool {
         self.permit.mastership_id == other.permit.mastership_id
     }
 }
 
 /// Appends that are confirmed together.
 #[derive(Debug, Default)]
-pub struct Appends {
+pub(crate) struct Appends {
     last: Option<InternalAppend>,
     /// Whether mastership was lost and won between two appends. It is then unknown whether the log keeps the earlier
     /// ones.
@@ -58,7 +58,7 @@ pub struct Appends {
 }
 
 impl Appends {
-    pub fn add(&mut self, put: InternalAppend) {
+    pub(crate) fn add(&mut self, put: InternalAppend) {
         self.torn |= self.last.is_some_and(|it| !it.is_same_mastership(&put));
         self.last = Some(put);
     }
@@ -66,7 +66,7 @@ impl Appends {
 
 impl Broker {
     /// Whether a refused append belongs to the next master. Writes end a moment before the role changes.
-    pub fn leaves_appends_to_successor(&self) -> bool {
+    pub(crate) fn leaves_appends_to_successor(&self) -> bool {
         !self.is_master() || matches!(self.replication.admit(), Err(Refusal::NotMaster(_)))
     }
 
@@ -77,7 +77,7 @@ impl Broker {
 
     /// Appends messages for any queues without a gap between them, so that replicas get them together. Does not wait
     /// for their confirmation.
-    pub fn put_together(&self, messages: &[Message]) -> Result<InternalAppend, InternalAppendError> {
+    pub(crate) fn put_together(&self, messages: &[Message]) -> Result<InternalAppend, InternalAppendError> {
         let not_now = |refusal: Refusal| InternalAppendError::NotNow(refusal.to_string());
         let permit = self.replication.admit().map_err(not_now)?;
         let messages = storable(messages);
@@ -136,7 +136,7 @@ impl Broker {
 
     /// Waits for the confirmation without a time limit, because appending the messages again would repeat them without
     /// end. Returns false if the mastership has ended.
-    pub async fn all_confirmed(&self, appends: &Appends) -> bool {
+    pub(crate) async fn all_confirmed(&self, appends: &Appends) -> bool {
         let Some(last) = appends.last.filter(|_| !appends.torn) else { return !appends.torn };
         loop {
             match self.confirmed(last).await {

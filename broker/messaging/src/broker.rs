@@ -181,24 +181,24 @@ impl Broker {
     }
 
     /// Whether this replica delivers the messages that are due. One that has lost its progress would repeat them.
-    pub fn delivers_due_messages(&self) -> bool {
+    pub(crate) fn delivers_due_messages(&self) -> bool {
         let is_in_charge = self.is_master() || (self.config.enable_remote_escape && self.is_acting_master());
         is_in_charge && self.check_tables().is_ok()
     }
 
     /// How long a replica that delivers nothing waits before it checks that again. A change of its role ends the wait.
-    pub fn idle_pause(&self) -> Duration {
+    pub(crate) fn idle_pause(&self) -> Duration {
         if self.config.acting_master_enabled() { ACTING_PERIOD } else { Duration::MAX }
     }
 
     /// Deliveries begin when the queues have the log up to here. The log of a slave may end within a record, so what
     /// its queues have is enough.
-    pub fn log_end_for_deliveries(&self) -> Offset {
+    pub(crate) fn log_end_for_deliveries(&self) -> Offset {
         if self.is_master() { self.store.max_offset() } else { self.store.dispatched_offset() }
     }
 
     /// Bytes of messages after which an answer to a consumer ends. It has to fit a frame.
-    pub fn largest_read(&self) -> usize {
+    pub(crate) fn largest_read(&self) -> usize {
         self.live().max_transfer_bytes_on_message_in_memory.min(proto::command::MAX_FRAME / 2)
     }
 

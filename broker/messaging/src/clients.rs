@@ -7,9 +7,11 @@
 mod consumers;
 mod departed;
 mod memberships;
-pub mod rebalances;
+mod rebalances;
 mod same_id;
 mod subscriptions;
+
+pub use rebalances::Rebalances;
 
 use consumers::Registration;
 use departed::Departed;
@@ -231,7 +233,7 @@ impl ClientTable {
     }
 
     /// Since when the consumers that have left a group subscribed to a topic, on the monotonic clock.
-    pub fn departed_since(&self, group: &str, topic: &str) -> Option<Millis> {
+    pub(crate) fn departed_since(&self, group: &str, topic: &str) -> Option<Millis> {
         self.departed.since(group, topic)
     }
 
@@ -293,7 +295,7 @@ impl ClientTable {
 
     /// At most `most` producers of a group with their users, from all parts of the group. `turn` tells which ones, and
     /// which comes first.
-    pub fn some_producers(&self, group: &str, most: usize, turn: usize) -> Vec<(ConnectionId, Arc<str>)> {
+    pub(crate) fn some_producers(&self, group: &str, most: usize, turn: usize) -> Vec<(ConnectionId, Arc<str>)> {
         let Some(members) = self.producers.get(group) else { return Vec::new() };
         let step = members.len().div_ceil(most).max(1);
         let some = members.iter().skip(turn % step).step_by(step);
@@ -304,7 +306,7 @@ impl ClientTable {
     }
 
     /// The newest producer of each user in a group.
-    pub fn producer_of_each_user(&self, group: &str) -> Vec<(ConnectionId, Arc<str>)> {
+    pub(crate) fn producer_of_each_user(&self, group: &str) -> Vec<(ConnectionId, Arc<str>)> {
         let (members, mut users) = (self.producers.get(group).into_iter().flatten(), BTreeSet::new());
         members.rev().filter(|it| users.insert(&it.1.user)).map(|(id, client)| (*id, client.user.clone())).collect()
     }

@@ -5,14 +5,16 @@
 //! acknowledgement is worth.
 
 mod acknowledgement;
-pub mod address;
+mod address;
 mod change;
 mod defaults;
 mod dledger;
-pub mod file_sizes;
+mod file_sizes;
 mod problem;
 
+pub use address::{Addressed, host_name};
 pub use dledger::{DLedgerGroup, DLedgerPeer};
+pub use file_sizes::{keep_file_sizes, log_file_size};
 pub use problem::ConfigProblem;
 
 use ha::{FixedRole, HaConfig};
@@ -600,7 +602,7 @@ impl Config {
     }
 
     /// How many bytes per second a replica that is far behind may copy.
-    pub fn copy_limit(&self) -> Option<u64> {
+    pub(crate) fn copy_limit(&self) -> Option<u64> {
         self.ha_flow_control_enable.then_some(self.max_ha_transfer_byte_in_second)
     }
 

@@ -1,17 +1,30 @@
-//! The operations of consumers, and what decides their answers. Begin with [`pull`] or [`pop`].
+//! The operations of consumers, and what decides their answers. Begin with `pull` or `pop`.
 
-pub mod assignment;
+mod assignment;
 mod commit;
-pub mod lite_topics;
+pub(crate) mod lite_topics;
 mod locks;
-pub mod long_polling;
+pub(crate) mod long_polling;
 pub(crate) mod new_groups;
-pub mod offsets;
+pub(crate) mod offsets;
 mod page_cache;
-pub mod pop;
-pub mod pop_check;
-pub mod pull;
-pub mod pull_decision;
-pub mod pull_filter;
+pub(crate) mod pop;
+mod pop_check;
+mod pull;
+pub(crate) mod pull_decision;
+mod pull_filter;
 mod read_replica;
-pub mod receipts;
+mod receipts;
+
+pub use assignment::{Strategy, to_pop, to_pull};
+pub use lite_topics::{BOUND_TO, LiteClient};
+pub use long_polling::LongPolling;
+pub use offsets::{Commit, CommittedBy, query_offset, update_offset};
+pub use pop::lite::{check_bound, subscribe_lite, wake_lite_pops};
+pub use pop::peek::{count_waiting, notification, peek};
+pub use pop::{PollResult, Polled, PopRequest, age};
+pub use pop_check::check_set;
+pub use pull::{NO_MEMORY, PullCause, PullRequest, Pulled, SMALL_READ, pull};
+pub use pull_decision::PullOutcome;
+pub use pull_filter::check_expression_type;
+pub use receipts::{PoppedMessage, TimeChange};

@@ -1,4 +1,8 @@
-//! Counts the traffic: [`statistics`] for RocketMQ's tools, [`metrics`] for Prometheus.
+//! Counts the traffic: `statistics` for RocketMQ's tools, `metrics` for Prometheus.
 
-pub mod metrics;
-pub mod statistics;
+pub(crate) mod metrics;
+pub(crate) mod statistics;
+
+pub use metrics::{Metrics, labels, millis};
+pub use statistics::traffic::{Traffic, Unit};
+pub use statistics::{Rates, Totals};

@@ -10,8 +10,10 @@
 mod evaluation;
 mod lexer;
 mod parser;
-pub mod subscription;
+pub(crate) mod subscription;
 mod value;
+
+pub use subscription::{TagFilter, is_tag};
 
 use evaluation::{Expression, Properties};
 use std::collections::BTreeMap;

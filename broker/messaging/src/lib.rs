@@ -1,8 +1,8 @@
-//! What a broker does with messages, apart from any protocol. Begin with [`Broker`], then [`produce::send`].
+//! What a broker does with messages, apart from any protocol. Begin with [`Broker`], then [`produce::send()`].
 //!
-//! The operations in [`produce`] and [`consume`] take typed arguments, and refuse with an [`error::OperationError`]. A
+//! The operations in [`produce`] and [`consume`] take typed arguments, and refuse with an [`OperationError`]. A
 //! front end decodes requests, calls them, and encodes the results. It also reaches clients and other brokers for this
-//! crate ([`links`]).
+//! crate ([`ClientLinks`], [`Peers`]). Only the top-level modules are public, and each lists what it offers.
 //!
 //! - `broker` is the state that operations share, and says what this replica may do in its role.
 //! - `operation`, `error` say who calls an operation, and what comes of it.
@@ -13,6 +13,7 @@
 //! - `mastership`, `promotion` own what only a master has (pops, timers, transactions), and go on where the last one
 //!   stopped (S13).
 //! - `waiting` delivers messages that wait. `hand_over` passes its progress on in a planned change (S10).
+//! - `tasks` lists what runs without a request.
 //! - `settings` changes topics, groups and users, and deletes topics. The crate `catalog` owns all tables.
 //! - `clients` knows the connected producers and consumers, and their subscriptions.
 //! - `filter` evaluates tags and SQL92 expressions.
@@ -20,25 +21,32 @@
 //! - `counters` counts the traffic for RocketMQ's tools and for Prometheus.
 //! - `config` has the keys of the broker's file.
 
+#![warn(unreachable_pub)]
+
 mod append;
-pub mod broker;
+mod broker;
 pub mod clients;
 pub mod config;
 pub mod consume;
 pub mod counters;
 pub mod disk_space;
-pub mod error;
+mod error;
 pub mod filter;
 mod limit;
-pub mod links;
+mod links;
 mod mastership;
-pub mod operation;
+mod operation;
 pub mod produce;
 mod promotion;
-pub mod quotas;
+mod quotas;
 pub mod settings;
 mod tasks;
 pub mod waiting;
 
-pub use broker::{Broker, Parts};
+pub use broker::{Broker, LONGEST_DISPATCH, Parts};
+pub use error::{OperationError, group_missing, topic_missing};
+pub use links::{ClientLinks, Peers, Question};
 pub use mastership::Mastership;
+pub use operation::{Caller, Eventual, Outcome};
+pub use quotas::LongWork;
+pub use quotas::creations::CreationKind;

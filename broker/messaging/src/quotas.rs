@@ -2,7 +2,7 @@
 
 mod coming_queues;
 pub(crate) mod copy_budget;
-pub mod creations;
+pub(crate) mod creations;
 
 use crate::error::OperationError;
 use coming_queues::ComingQueues;

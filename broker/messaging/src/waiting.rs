@@ -1,14 +1,20 @@
-//! Messages that wait before they come to their consumers: for a [`delay`] level, as [`timers`], in [`transactions`],
-//! and after a [`pop`]. Begin with `runner`, which drives all four kinds.
+//! Messages that wait before they come to their consumers: for a `delay` level, as `timers`, in `transactions`,
+//! and after a `pop`. Begin with `runner`, which drives all four kinds.
 
 mod clock_set_back;
-pub mod delay;
+pub(crate) mod delay;
 mod escape;
-pub mod hand_over;
-pub mod pop;
+pub(crate) mod hand_over;
+pub(crate) mod pop;
 mod runner;
-pub mod timers;
-pub mod transactions;
+pub(crate) mod timers;
+pub(crate) mod transactions;
+
+pub use delay::{first_delayed_position, log_position};
+pub use hand_over::pass_on_progress;
+pub use pop::table::GroupQueue;
+pub use timers::{first_timer_position, recall_handle, timers_delivered_before};
+pub use transactions::first_half_position;
 
 use crate::quotas::copy_budget::CopyBudget;
 use parking_lot::Mutex;

@@ -14,11 +14,10 @@
 use super::dledger_store;
 use crate::background::stopped;
 use ha::HaStatus;
-use messaging::Broker;
 use messaging::config::Config;
-use messaging::consume::lite_topics::BOUND_TO;
+use messaging::consume::BOUND_TO;
 use messaging::disk_space::{self, Space};
-use messaging::waiting::{delay, timers, transactions};
+use messaging::{Broker, waiting};
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
 use proto::{Offset, light_queue};
@@ -232,8 +231,8 @@ pub fn clean(
     let dispatched = broker.store.dispatched_offset();
     // A transaction whose producer is gone must not stop all sends. A full disk has no room to give it up either.
     let needs_room = free == FreeSpace::Forced || broker.store.lacks_room();
-    let open_from = if needs_room { Offset::MAX } else { transactions::first_position(broker) };
-    let waits_from = timers::first_position(broker).min(delay::first_position(broker)).min(open_from);
+    let open_from = if needs_room { Offset::MAX } else { waiting::first_half_position(broker) };
+    let waits_from = waiting::first_timer_position(broker).min(waiting::first_delayed_position(broker)).min(open_from);
     let mut removed = broker.store.clean_expired_before(now_ms, needed_from.min(dispatched).min(waits_from), age)?;
     if removed == 0 && broker.store.lacks_room() && needed_by_members >= second_file(&broker.store) {
         removed = release_first_file(broker, free, waits_from)?;

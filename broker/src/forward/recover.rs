@@ -4,7 +4,7 @@
 //! Pure: it gets positions and records, and returns results.
 
 use ha::EpochSpan;
-use messaging::waiting::timers;
+use messaging::waiting;
 use proto::code::{request, response};
 use proto::forward::ForwardOutcome;
 use proto::header::{SendMessageRequest, SendMessageResponse};
@@ -212,7 +212,7 @@ impl LogSearch {
             queue_id: record.queue_id,
             queue_offset: record.queue_offset,
             message_id: offset_message_id(&record.store_host, record.physical_offset),
-            recall_handle: timers::recall_handle(record.topic, record.properties, &self.broker_name),
+            recall_handle: waiting::recall_handle(record.topic, record.properties, &self.broker_name),
         };
         let within = |it: &WantedSend| (it.from..it.to).contains(&record.physical_offset) && is_of(record, &it.what);
         // The further messages of a batch follow its first one without a gap.

@@ -10,7 +10,7 @@ use crate::server::Server;
 use crate::wire::BROKER_SET;
 use futures_util::future::join_all;
 use messaging::Broker;
-use messaging::settings::on_demand::strictest;
+use messaging::settings::strictest;
 use node::clock::monotonic_ms;
 use node::remoting::{Client, Connection, Reply};
 use parking_lot::Mutex;

@@ -5,12 +5,9 @@ use super::status::{self, internal, successful};
 use crate::forward::ClientRequest;
 use crate::server::Server;
 use crate::wire::{self, consume::caller, headers};
-use messaging::consume::pop::{PollResult, Polled, PopRequest, lite};
-use messaging::consume::receipts::{PoppedMessage, TimeChange};
-use messaging::error::OperationError;
-use messaging::produce::end_transaction::{TransactionEnd, end_transaction};
-use messaging::produce::recall::recall;
-use messaging::produce::send::{self, Accepted, SendOrigin, SendRequest};
+use messaging::OperationError;
+use messaging::consume::{self, PollResult, Polled, PopRequest, PoppedMessage, TimeChange};
+use messaging::produce::{self, Accepted, SendOrigin, SendRequest, TransactionEnd, end_transaction, recall};
 use node::clock::monotonic_ms;
 use node::remoting::Connection;
 use proto::Millis;
@@ -81,11 +78,11 @@ impl Operation for Append {
 
     async fn execute(&self, Here { server, connection }: Here<'_>) -> Result<Self::Output, Failure> {
         let read_at = monotonic_ms();
-        send::admit(&server.broker, self.send.body.len())?;
+        produce::admit(&server.broker, self.send.body.len())?;
         let epoch = self.forward_header.map(|forwarded| forwarded.epoch);
         // The calls of a connection have no order, so each may wait.
         let origin = SendOrigin { born_host: connection.peer, from: connection.source.ip(), epoch, may_wait: true };
-        let sent = send::send(&server.broker, self.send.clone(), origin)?.wait().await?;
+        let sent = produce::send(&server.broker, self.send.clone(), origin)?.wait().await?;
         let as_request = || {
             let mut request = ClientRequest::new(server, connection, self.encode(), None)?;
             request.read_at = read_at;
@@ -186,7 +183,7 @@ impl Operation for LiteSubscriptionRequest {
     const CODE: i32 = request::LITE_SUBSCRIPTION_CTL;
 
     async fn execute(&self, here: Here<'_>) -> Result<(), Failure> {
-        Ok(lite::subscribe(&here.server.broker, self.clone())?)
+        Ok(consume::subscribe_lite(&here.server.broker, self.clone())?)
     }
 
     fn encode(&self) -> Frame {

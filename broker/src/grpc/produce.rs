@@ -9,9 +9,7 @@ use super::status::{self, internal};
 use crate::peers::topology::BrokerSet;
 use auth::Check;
 use messaging::config::Config;
-use messaging::produce::deduplication;
-use messaging::produce::end_transaction::{CommitOrRollback, TransactionEnd};
-use messaging::produce::send::{Accepted, SendRequest};
+use messaging::produce::{self, Accepted, CommitOrRollback, SendRequest, TransactionEnd};
 use node::clock::wall_ms;
 use proto::Millis;
 use proto::batch::{self, BatchMessage};
@@ -169,7 +167,7 @@ fn places_without_group<'a>(
     let cluster = &session.cluster;
     let broker = cluster.broker();
     let is_stored_once = match broker.catalog.settings().topics.config(topic) {
-        Some(config) => deduplication::applies(&broker.live(), config),
+        Some(config) => produce::deduplicates(&broker.live(), config),
         None => broker.live().deduplicate_sends,
     };
     if is_stored_once {

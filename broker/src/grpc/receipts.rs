@@ -7,7 +7,7 @@ use super::session::Session;
 use super::status;
 use futures_util::future::join_all;
 use messaging::config::Config;
-use messaging::consume::receipts::TimeChange;
+use messaging::consume::TimeChange;
 use node::clock::{monotonic_ms, wall_ms};
 use proto::code::request;
 use proto::grpc::v2::{self, Code, Status};

@@ -10,7 +10,7 @@ use super::operation::{Members, Settlement};
 use super::session::Session;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
-use messaging::consume::receipts::TimeChange;
+use messaging::consume::TimeChange;
 use node::clock::monotonic_ms;
 use parking_lot::Mutex;
 use proto::Millis;

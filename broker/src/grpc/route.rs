@@ -8,7 +8,7 @@ use super::sdk::Replicas;
 use super::session::Session;
 use crate::peers::topology::{BrokerSet, Sets};
 use auth::Check;
-use messaging::consume::lite_topics::BOUND_TO;
+use messaging::consume::BOUND_TO;
 use proto::alias;
 use proto::body::SubscriptionGroupConfig;
 use proto::code::request;

@@ -7,7 +7,7 @@ use super::lite::KnownSubscription;
 use super::operation::{Operation, Settle, Settlement};
 use super::renewal::Renewals;
 use super::sessions::Caller;
-use messaging::consume::receipts::PoppedMessage;
+use messaging::consume::PoppedMessage;
 use node::clock::monotonic_ms;
 use node::grpc::Peer;
 use node::remoting::Connection;

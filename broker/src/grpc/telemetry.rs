@@ -9,7 +9,7 @@ use auth::Check;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use messaging::consume::lite_topics::BOUND_TO;
+use messaging::consume::BOUND_TO;
 use node::grpc::RequestMemory;
 use proto::body::{LiteAction, LiteSubscription};
 use proto::code::request::{HEART_BEAT, UNREGISTER_CLIENT};

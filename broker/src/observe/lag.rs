@@ -2,7 +2,7 @@
 //! because its slaves would repeat the same samples.
 
 use messaging::Broker;
-use messaging::counters::metrics::labels;
+use messaging::counters::labels;
 use node::clock::wall_ms;
 use node::metrics::{Gauges, Labels};
 use proto::light_queue;

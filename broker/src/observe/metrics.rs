@@ -2,7 +2,7 @@
 
 use crate::forward::metrics::ForwardMetrics;
 use messaging::config::Config;
-use messaging::counters::metrics::millis;
+use messaging::counters::millis;
 use node::metrics::{Latencies, Registry, as_micros, micros};
 use parking_lot::RwLock;
 use prometheus_client::metrics::counter::Counter;

@@ -5,7 +5,7 @@ use crate::server::Server;
 use catalog::Catalog;
 use catalog::table_sizes;
 use ha::Role;
-use messaging::counters::metrics::labels;
+use messaging::counters::labels;
 use messaging::{Broker, disk_space};
 use node::clock::wall_ms;
 use node::metrics::{Gauges, Labels, page};

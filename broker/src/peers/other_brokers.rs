@@ -3,9 +3,9 @@
 use super::routes::Routes;
 use crate::forward::inbox::Forward;
 use futures_util::future::{BoxFuture, join_all};
+use messaging::Peers;
 use messaging::config::Config;
-use messaging::consume::offsets::Commit;
-use messaging::links::Peers;
+use messaging::consume::Commit;
 use node::log_limiter::LogLimiter;
 use node::remoting::Client;
 use parking_lot::Mutex;

@@ -110,8 +110,7 @@ async fn repair_all(server: &Arc<Server>, client: &Client, logged: &mut BTreeSet
     }
     let left = broker.store.damages();
     if left != before {
-        broker.long_polling.wake_all();
-        broker.held_pops.wake_all();
+        broker.wake_consumers();
     }
     left.len()
 }

@@ -324,7 +324,7 @@ async fn apply(
     if topics_changed {
         broker.register_topics();
     }
-    removed_topics.iter().for_each(|it| messaging::settings::deletions::forget(broker, it));
+    removed_topics.iter().for_each(|it| messaging::settings::forget_deleted(broker, it));
     Ok(removed_topics)
 }
 

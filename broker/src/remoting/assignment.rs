@@ -7,9 +7,8 @@ use super::work::{after, long_work};
 use crate::server::Server;
 use crate::wire::{Handled, body, json, later, refuse, success};
 use catalog::{Catalog, Change};
-use messaging::Broker;
-use messaging::consume::assignment::{Strategy, to_pop, to_pull};
-use messaging::quotas::LongWork;
+use messaging::consume::{Strategy, to_pop, to_pull};
+use messaging::{Broker, LongWork};
 use node::remoting::Connection;
 use proto::body::{
     MessageQueue, MessageQueueAssignment, MessageRequestMode, QueryAssignmentRequest, QueryAssignmentResponse,

@@ -4,8 +4,7 @@
 use super::work::long_work;
 use crate::disk::retention::{self, FreeSpace};
 use crate::wire::{Handled, HandledNow, later, refusal, success};
-use messaging::Broker;
-use messaging::quotas::LongWork;
+use messaging::{Broker, LongWork};
 use node::clock::wall_ms;
 use proto::code::request;
 use proto::remoting::Frame;

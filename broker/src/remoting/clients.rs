@@ -7,13 +7,11 @@ use crate::connection_state::ConnectionState;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
 use catalog::{Change, groups, topics};
-use messaging::Broker;
 use messaging::clients::{Client, HeartbeatForm, LONGEST_ID, MOST_GROUPS, beginning};
-use messaging::consume::pull_filter::check_expression_type;
-use messaging::filter::SqlFilter;
-use messaging::filter::subscription::is_tag;
-use messaging::quotas::creations::Kind;
-use messaging::settings::on_demand::{as_in_other_sets, may_create};
+use messaging::consume::check_expression_type;
+use messaging::filter::{SqlFilter, is_tag};
+use messaging::settings::{as_in_other_sets, may_create};
+use messaging::{Broker, CreationKind};
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
 use node::remoting::{CallError, Connection, Reply};
@@ -193,7 +191,7 @@ fn creates(broker: &Broker, connection: &Connection, consumer: &ConsumerData) ->
     let retry_queues = match settings.groups.get(name) {
         Some(group) => group.retry_queue_nums,
         None if broker.live().auto_create_subscription_group && validate_group(name).is_ok() => {
-            may_create(broker, connection.source.ip(), Kind::Group, name).ok()?;
+            may_create(broker, connection.source.ip(), CreationKind::Group, name).ok()?;
             let group = groups::auto_created(name);
             let queues = group.retry_queue_nums;
             changes.push(Change::CreateGroup(group));

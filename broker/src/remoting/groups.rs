@@ -12,9 +12,8 @@ use crate::peers::other_brokers::WITHOUT_NEW;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
 use catalog::attributes::check_group;
 use catalog::{Catalog, Change};
-use messaging::Broker;
-use messaging::error::group_missing;
-use messaging::settings::on_demand::existing_group;
+use messaging::settings::existing_group;
+use messaging::{Broker, group_missing};
 use proto::body::{ConsumeStats, OffsetWrapper, SubscriptionGroupConfig, SubscriptionGroupWrapper, TopicList};
 use proto::code::response;
 use proto::header::{

@@ -4,8 +4,7 @@
 
 use crate::peers::repair;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
-use messaging::Broker;
-use messaging::waiting::hand_over;
+use messaging::{Broker, waiting};
 use proto::body::{
     EpochEntryCache, EpochEntryInfo, HaClientRuntimeInfo, HaConnectionRuntimeInfo, HaRuntimeInfo, SyncStateSet,
 };
@@ -101,7 +100,7 @@ pub(super) fn hold_writes(broker: &Arc<Broker>, command: &Frame) -> Handled {
     later(async move {
         let held = broker.replication.hold_writes(request).await;
         let end_offset = held.map_err(|why| refuse(response::SYSTEM_ERROR, why))?;
-        hand_over::pass_on_progress(&broker).await;
+        waiting::pass_on_progress(&broker).await;
         Ok(success().with_header(&HoldWritesResponse { end_offset }))
     })
 }

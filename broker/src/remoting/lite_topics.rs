@@ -6,10 +6,8 @@ use super::groups::progress;
 use crate::wire::{HandledNow, header, json, refusal, refuse, success};
 use catalog::attributes::{LitePolicy, lite_expiration};
 use catalog::{Catalog, Settings};
-use messaging::Broker;
-use messaging::consume::lite_topics::{BOUND_TO, LiteClient};
-use messaging::consume::pop::lite;
-use messaging::error::{group_missing, topic_missing};
+use messaging::consume::{self, BOUND_TO, LiteClient};
+use messaging::{Broker, group_missing, topic_missing};
 use node::clock::{monotonic_ms, wall_ms};
 use proto::body::{OffsetWrapper, TopicConfig, TopicOffset};
 use proto::code::response;
@@ -83,7 +81,7 @@ pub(super) fn of_client(broker: &Broker, command: &Frame) -> HandledNow {
     let GetLiteClientInfoRequest { parent_topic, group, client_id, max_count } = header(command)?;
     parent(&broker.catalog, &parent_topic)?;
     bound_to(&broker.catalog, &group)?;
-    lite::check_bound(&broker.catalog, &parent_topic, &group).map_err(refusal)?;
+    consume::check_bound(&broker.catalog, &parent_topic, &group).map_err(refusal)?;
     let client = LiteClient { id: client_id.into(), group: group.into(), topic: parent_topic.into() };
     let subscriptions = broker.lite_subscriptions();
     let known = subscriptions.clients().get(&client);
@@ -101,7 +99,7 @@ pub(super) fn of_client(broker: &Broker, command: &Frame) -> HandledNow {
 /// The light queues that a group reads in place of a topic's own queues: those in which it has an offset, and those
 /// that its clients ask for. `None` unless the group is bound to this topic.
 pub(super) fn read_in_place_of(broker: &Broker, group: &str, topic: &str) -> Option<BTreeSet<String>> {
-    lite::check_bound(&broker.catalog, topic, group).ok()?;
+    consume::check_bound(&broker.catalog, topic, group).ok()?;
     let mut queues = broker.catalog.topics_of(group);
     let subscriptions = broker.lite_subscriptions();
     let clients = subscriptions.clients().iter().filter(|(client, _)| *client.group == *group);
@@ -160,7 +158,7 @@ pub(super) fn of_group(broker: &Broker, command: &Frame) -> HandledNow {
 pub(super) fn dispatch(broker: &Broker, command: &Frame) -> HandledNow {
     let TriggerLiteDispatchRequest { group, client_id } = header(command)?;
     bound_to(&broker.catalog, &group)?;
-    lite::wake(broker, &group, client_id.as_deref().filter(|it| !it.is_empty()));
+    consume::wake_lite_pops(broker, &group, client_id.as_deref().filter(|it| !it.is_empty()));
     Ok(success())
 }
 

@@ -12,13 +12,10 @@ use crate::server::Server;
 use crate::wire::{Handled, HandledNow, header, json, later, refusal, refuse, success};
 use catalog::{Catalog, NotReplicated};
 use futures_util::future::join_all;
-use messaging::Broker;
 use messaging::clients::Client;
-use messaging::consume::pop::lite;
-use messaging::error::{group_missing, topic_missing};
-use messaging::quotas::LongWork;
-use messaging::settings::on_demand::existing_group;
-use messaging::waiting::pop::table::GroupQueue;
+use messaging::settings::existing_group;
+use messaging::waiting::GroupQueue;
+use messaging::{Broker, LongWork, consume, group_missing, topic_missing};
 use node::remoting::Connection;
 use proto::body::{
     GetConsumerStatusBody, QueryCorrectionOffsetBody, QueueOffsets, ResetOffsetBody, ResetOffsetBodyForC,
@@ -54,7 +51,7 @@ pub(super) fn reset(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -
     let request: ResetOffsetRequest = only_on_master(&server.broker).and_then(|()| header(&command))?;
     let (server, broker) = (server.clone(), server.broker.clone());
     later(async move {
-        if lite::check_bound(&broker.catalog, &request.topic, &request.group).is_ok() {
+        if consume::check_bound(&broker.catalog, &request.topic, &request.group).is_ok() {
             let moving = broker.clone();
             let table = long_work(&broker, LongWork::Offsets, move || move_lite_group(&moving, &request)).await?;
             return keep_offsets(&broker).await.map(|()| json(&table));
@@ -107,7 +104,7 @@ fn move_lite_group(broker: &Broker, request: &ResetOffsetRequest) -> Result<Rese
         move_group(broker, group, &topic, &offsets)?;
         moved.offset_table.extend(body(broker, &topic, offsets).offset_table);
     }
-    lite::wake(broker, group, None);
+    consume::wake_lite_pops(broker, group, None);
     tracing::info!(group, parent, lite_topics = moved.offset_table.len(), "an operator has moved a consumer group");
     Ok(moved)
 }

@@ -3,9 +3,8 @@
 
 use super::connections::subscribed;
 use crate::wire::{Handled, HandledNow, header, json, later, refusal, refuse, success};
-use messaging::Broker;
-use messaging::broker::LONGEST_DISPATCH;
-use messaging::filter::subscription::{TagFilter, is_tag};
+use messaging::filter::{TagFilter, is_tag};
+use messaging::{Broker, LONGEST_DISPATCH};
 use node::remoting::Reply;
 use proto::body::{ConsumeQueueData, QueryConsumeQueueResponseBody, SubscriptionData};
 use proto::code::response;

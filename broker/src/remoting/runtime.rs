@@ -3,9 +3,8 @@
 
 use crate::wire::{HandledNow, json};
 use catalog::sync::DELETED_TOPICS;
-use messaging::counters::statistics::{Rates, Totals};
-use messaging::waiting::timers;
-use messaging::{Broker, disk_space};
+use messaging::counters::{Rates, Totals};
+use messaging::{Broker, disk_space, waiting};
 use node::clock::{monotonic_ms, wall_ms};
 use proto::body::KvTable;
 use proto::remoting::Frame;
@@ -90,7 +89,7 @@ fn put_delays(broker: &Broker, table: &mut BTreeMap<String, String>) {
 /// How far the delivery of timers is behind its time, in seconds, and how many timers wait.
 fn put_timers(broker: &Broker, table: &mut BTreeMap<String, String>) {
     let now = wall_ms();
-    let behind = timers::delivered_before(broker, now).map_or(0, |it| now - it);
+    let behind = waiting::timers_delivered_before(broker, now).map_or(0, |it| now - it);
     let read_to = broker.catalog.timers(|timers| timers.read_to);
     let waiting: u64 = broker.catalog.timers(|timers| timers.waiting.values().sum());
     let end = broker.store.queue_bounds(TIMER_TOPIC, 0).map_or(0, |it| it.1);

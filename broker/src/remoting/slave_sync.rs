@@ -8,9 +8,7 @@ use crate::wire::{Handled, HandledNow, header, json, later, refusal, refuse, suc
 use catalog::sync::{Long, MASTER_BOOT_ID, QueueOffsets, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted};
 use catalog::timer_checkpoint;
 use catalog::{Progress, WITH_POPS};
-use messaging::quotas::LongWork;
-use messaging::waiting::timers;
-use messaging::{Broker, Mastership};
+use messaging::{Broker, LongWork, Mastership, waiting};
 use node::clock::{monotonic_ms, wall_ms};
 use node::remoting::{Connection, Reply};
 use proto::body::{DataVersion, TimerMetrics, TimingCount};
@@ -187,7 +185,7 @@ pub(super) fn timer_check_point(server: &Arc<Server>, connection: &Arc<Connectio
     let now = wall_ms();
     // While no timer is due, none is delivered. The time moves on all the same. A slave that became master would
     // otherwise look at each second since then, or since 1970.
-    let delivered_before = timers::delivered_before(broker, now).unwrap_or(now - LONGEST_TIMER_MS);
+    let delivered_before = waiting::timers_delivered_before(broker, now).unwrap_or(now - LONGEST_TIMER_MS);
     let last_read_ms = timer_checkpoint::whole_second(delivered_before).max(known.last_read_ms);
     Ok(Reply::Now(success().with_body(TimerCheckpoint { last_read_ms, ..known }.encode().to_vec())))
 }

@@ -4,9 +4,8 @@
 use super::groups::{check_asked_name, count_rows, leave_out_unsubscribed, stats_of};
 use super::topics::{queue, settings_of};
 use crate::wire::{HandledNow, header, json, refusal, refuse};
-use messaging::Broker;
-use messaging::counters::statistics::traffic::{Traffic, Unit};
-use messaging::error::topic_missing;
+use messaging::counters::{Traffic, Unit};
+use messaging::{Broker, topic_missing};
 use node::clock::wall_ms;
 use proto::body::{BrokerStatsData, ConsumeStats, ConsumeStatsList, QueryConsumeTimeSpanBody, QueueTimeSpan};
 use proto::code::response;

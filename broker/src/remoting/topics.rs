@@ -6,9 +6,8 @@ use super::work::{after, detached};
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, body, header, json, refusal, refuse, success};
 use catalog::{Change, Settings, attributes, topics};
-use messaging::Broker;
-use messaging::error::topic_missing;
-use messaging::settings::deletions::{self, DeletionError};
+use messaging::settings::{self, DeletionError};
+use messaging::{Broker, topic_missing};
 use node::remoting::Connection;
 use proto::body::{
     DataVersion, GroupList, MessageQueue, TopicConfig, TopicConfigSerializeWrapper, TopicList, TopicOffset,
@@ -212,7 +211,7 @@ async fn remove(broker: Arc<Broker>, topic: String) -> HandledNow {
     let clears = broker.live().clear_retry_topic_when_delete_topic;
     let mut topics = if clears { pop_retry_topics(&broker.catalog.settings(), &topic) } else { Vec::new() };
     topics.push(topic);
-    match deletions::delete(&broker, topics).await {
+    match settings::delete_topic(&broker, topics).await {
         Ok(()) => Ok(success()),
         Err(DeletionError::Change(error)) => Err(refusal(error)),
         Err(error) => Err(refuse(response::SYSTEM_ERROR, error.to_string())),

@@ -3,8 +3,7 @@
 use crate::wire::{Handled, HandledNow, later, refusal, refuse};
 use catalog::Change;
 use futures_util::FutureExt;
-use messaging::Broker;
-use messaging::quotas::LongWork;
+use messaging::{Broker, LongWork};
 use node::remoting::Connection;
 use proto::code::response;
 use proto::remoting::Frame;

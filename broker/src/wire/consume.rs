@@ -9,16 +9,12 @@ use crate::forward::ClientRequest;
 use crate::router::answer_or_repeat;
 use crate::server::Server;
 use bytes::{Bytes, BytesMut};
-use messaging::Broker;
 use messaging::clients::ConnectionId;
-use messaging::consume::offsets;
-use messaging::consume::offsets::{Commit, CommittedBy};
-use messaging::consume::pop::{PollResult, Polled, PopRequest, lite, peek};
-use messaging::consume::pop_check::check_set;
-use messaging::consume::pull::{self, NO_MEMORY, PullCause, Pulled};
-use messaging::consume::pull_decision::PullOutcome;
-use messaging::operation::{self, Caller, Outcome};
-use messaging::waiting::pop::table::GroupQueue;
+use messaging::consume::{
+    self, Commit, CommittedBy, NO_MEMORY, PollResult, Polled, PopRequest, PullCause, PullOutcome, Pulled, check_set,
+};
+use messaging::waiting::GroupQueue;
+use messaging::{Broker, Caller, Eventual, Outcome};
 use node::clock::wall_ms;
 use node::remoting::{Connection, Reply};
 use proto::code::{request, response};
@@ -64,7 +60,7 @@ impl Caller for Consumer {
 }
 
 // With its header, the answer to a small read has to be one that is always sent.
-const _: () = assert!(pull::SMALL_READ <= node::remoting::SMALL / 2);
+const _: () = assert!(consume::SMALL_READ <= node::remoting::SMALL / 2);
 
 pub(crate) fn caller(connection: &Arc<Connection>) -> Arc<dyn Caller> {
     Arc::new(Consumer(connection.clone()))
@@ -72,8 +68,8 @@ pub(crate) fn caller(connection: &Arc<Connection>) -> Arc<dyn Caller> {
 
 fn reply<T: 'static>(outcome: Outcome<T>, encode: fn(T) -> Frame) -> Handled {
     match outcome.map_err(refusal)? {
-        operation::Eventual::Ready(value) => Ok(Reply::Now(encode(value))),
-        operation::Eventual::Pending(value) => later(async move { value.await.map(encode).map_err(refusal) }),
+        Eventual::Ready(value) => Ok(Reply::Now(encode(value))),
+        Eventual::Pending(value) => later(async move { value.await.map(encode).map_err(refusal) }),
     }
 }
 
@@ -85,7 +81,7 @@ pub(crate) fn pull(server: &Arc<Server>, connection: &Arc<Connection>, command: 
         request.suspend_timeout_millis = request.suspend_timeout_millis.saturating_sub(age as i64).max(0);
         request.sys_flag &= !pull_sys_flag::COMMIT_OFFSET;
     }
-    reply(pull::pull(&server.broker, &caller(connection), headers::read_pull(request)), pulled)
+    reply(consume::pull(&server.broker, &caller(connection), headers::read_pull(request)), pulled)
 }
 
 fn pulled(pulled: Pulled) -> Frame {
@@ -160,7 +156,7 @@ pub(crate) fn notification(server: &Arc<Server>, connection: &Arc<Connection>, c
         header(&command)?;
     let in_order = order == Some(true);
     let pop = PopRequest { group, topic, queue_id, poll_time, born_time, in_order, attempt_id, ..Default::default() };
-    reply(peek::notification(&server.broker, connection.id, pop), notified)
+    reply(consume::notification(&server.broker, connection.id, pop), notified)
 }
 
 pub(crate) fn notified(result: PollResult) -> Frame {
@@ -172,7 +168,7 @@ pub(crate) fn notified(result: PollResult) -> Frame {
 pub(crate) fn peek(broker: &Broker, command: &Frame) -> HandledNow {
     let PeekMessageRequest { consumer_group: group, topic, queue_id, max_msg_nums: max_messages } = header(command)?;
     let pop = PopRequest { group, topic, queue_id, max_messages, ..Default::default() };
-    let (messages, rest_num) = peek::peek(broker, &pop).map_err(refusal)?;
+    let (messages, rest_num) = consume::peek(broker, &pop).map_err(refusal)?;
     let answer = match messages.is_empty() {
         true => refuse(response::PULL_NOT_FOUND, NO_MESSAGE),
         false => found(concatenated(&messages)),
@@ -184,13 +180,13 @@ pub(crate) fn peek(broker: &Broker, command: &Frame) -> HandledNow {
 pub(crate) fn polling_info(broker: &Broker, command: &Frame) -> HandledNow {
     let PollingInfoRequest { consumer_group: group, topic, queue_id } = header(command)?;
     let pop = PopRequest { group, topic, queue_id, ..Default::default() };
-    let polling_num = peek::count_waiting(broker, &pop).map_err(refusal)? as i32;
+    let polling_num = consume::count_waiting(broker, &pop).map_err(refusal)? as i32;
     Ok(success().with_header(&PollingInfoResponse { polling_num }))
 }
 
 /// LITE_SUBSCRIPTION_CTL (200071).
 pub(crate) fn subscribe_lite(broker: &Broker, command: &Frame) -> HandledNow {
-    lite::subscribe(broker, body(command)?).map(|()| success()).map_err(refusal)
+    consume::subscribe_lite(broker, body(command)?).map(|()| success()).map_err(refusal)
 }
 
 /// ACK_MESSAGE (200051).
@@ -238,7 +234,8 @@ pub(crate) fn dead_letter(server: &Arc<Server>, request: ClientRequest) -> Handl
 pub(crate) fn query_offset(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let QueryConsumerOffsetRequest { consumer_group, topic, queue_id, set_zero_if_not_found } = header(&command)?;
     let queue = GroupQueue { group: consumer_group.into(), topic: topic.into(), queue_id };
-    let offset = offsets::query(&server.broker, connection.source.ip(), queue, set_zero_if_not_found != Some(false));
+    let offset =
+        consume::query_offset(&server.broker, connection.source.ip(), queue, set_zero_if_not_found != Some(false));
     reply(offset, |offset| success().with_header(&OffsetResponse { offset }))
 }
 
@@ -252,6 +249,6 @@ pub(crate) fn update_offset(server: &Arc<Server>, request: ClientRequest) -> Han
     };
     let UpdateConsumerOffsetRequest { consumer_group, topic, queue_id, commit_offset: offset } = header(command)?;
     let committed =
-        offsets::update(&server.broker, Commit { group: &consumer_group, topic: &topic, queue_id, offset }, by);
+        consume::update_offset(&server.broker, Commit { group: &consumer_group, topic: &topic, queue_id, offset }, by);
     answer_or_repeat(server, request, committed, |()| success())
 }

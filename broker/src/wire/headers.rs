@@ -3,11 +3,8 @@
 
 use super::{header, refuse};
 use bytes::Bytes;
-use messaging::consume::pop::{Polled, PopRequest};
-use messaging::consume::pull::{PullRequest, Pulled};
-use messaging::consume::receipts::{PoppedMessage, TimeChange};
-use messaging::produce::end_transaction::{CommitOrRollback, TransactionEnd};
-use messaging::produce::send::{Accepted, SendRequest, TopicTemplate};
+use messaging::consume::{Polled, PopRequest, PoppedMessage, PullRequest, Pulled, TimeChange};
+use messaging::produce::{Accepted, CommitOrRollback, SendRequest, TopicTemplate, TransactionEnd};
 use proto::code::{request, response};
 use proto::header::*;
 use proto::light_queue::LITE_TOPIC_FIELD;

@@ -9,12 +9,8 @@ use crate::peers::alias;
 use crate::router::refuse_or_repeat;
 use crate::server::Server;
 use futures_util::future::OptionFuture;
-use messaging::Broker;
-use messaging::error::OperationError;
-use messaging::operation::{self, Outcome};
-use messaging::produce::end_transaction::end_transaction;
-use messaging::produce::send::{self, Accepted, Durability, SendOrigin, Sent};
-use messaging::produce::{recall, send_back};
+use messaging::produce::{self, Accepted, Durability, SendOrigin, Sent, end_transaction};
+use messaging::{Broker, Eventual, OperationError, Outcome};
 use node::remoting::{Connection, Reply};
 use proto::code::{request, response};
 use proto::header::*;
@@ -36,8 +32,8 @@ pub(crate) fn send(
         Err(refused) => return Reply::Now(with_send_fields(&server.broker, refused)),
     };
     match start(server, &request) {
-        Ok(operation::Eventual::Ready(sent)) => acknowledge(server, request, Ok(sent)),
-        Ok(operation::Eventual::Pending(sent)) => {
+        Ok(Eventual::Ready(sent)) => acknowledge(server, request, Ok(sent)),
+        Ok(Eventual::Pending(sent)) => {
             let server = server.clone();
             Reply::Later(Box::pin(async move { answered(acknowledge(&server, request, sent.await)).await }))
         }
@@ -47,7 +43,7 @@ pub(crate) fn send(
 
 fn start(server: &Server, request: &ClientRequest) -> Outcome<Sent> {
     let command = &request.command;
-    send::admit(&server.broker, command.body.len())?;
+    produce::admit(&server.broker, command.body.len())?;
     let header = if command.code == request::SEND_MESSAGE {
         SendMessageRequest::read_v1(&command.ext)
     } else {
@@ -62,7 +58,7 @@ fn start(server: &Server, request: &ClientRequest) -> Outcome<Sent> {
         epoch: request.forward_header.map(|forwarded| forwarded.epoch),
         may_wait: request.has_order_guard(),
     };
-    send::send(&server.broker, headers::read_send(header, command.body.clone()), origin)
+    produce::send(&server.broker, headers::read_send(header, command.body.clone()), origin)
 }
 
 fn acknowledge(server: &Arc<Server>, mut request: ClientRequest, sent: Result<Sent, OperationError>) -> Reply {
@@ -118,10 +114,9 @@ pub(crate) fn send_back(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let ConsumerSendMsgBackRequest { offset, group, delay_level, unit_mode, max_reconsume_times, .. } =
         header(command)?;
     let max_attempts = max_reconsume_times.filter(|_| command.version >= V3_4_9);
-    let request =
-        send_back::FailedMessage { offset, group, delay_level, max_attempts, is_unit: unit_mode == Some(true) };
+    let request = produce::FailedMessage { offset, group, delay_level, max_attempts, is_unit: unit_mode == Some(true) };
     let broker = broker.clone();
-    later(async move { send_back::send_back(&broker, &request).await.map(|()| success()).map_err(refusal) })
+    later(async move { produce::send_back(&broker, &request).await.map(|()| success()).map_err(refusal) })
 }
 
 /// RECALL_MESSAGE (370).
@@ -129,7 +124,7 @@ pub(crate) fn recall(server: &Arc<Server>, request: ClientRequest) -> Handled {
     let server = server.clone();
     later(async move {
         let RecallMessageRequest { topic, recall_handle, .. } = header(&request.command)?;
-        Ok(match recall::recall(&server.broker, &topic, &recall_handle, request.born_host()).await {
+        Ok(match produce::recall(&server.broker, &topic, &recall_handle, request.born_host()).await {
             Ok(msg_id) => with_send_fields(&server.broker, success().with_header(&RecallMessageResponse { msg_id })),
             Err(error) => answered(refuse_or_repeat(&server, request, error)).await,
         })

@@ -13,7 +13,7 @@
   test: remoting::tests::transactions::a_transaction_that_was_given_up_is_delivered_by_its_first_commit
   edits:
     - file: broker/messaging/src/waiting/transactions/open.rs
-      after: pub fn claim(
+      after: fn claim(
       sound: self.claim_given_up(half_offset)
       faulty: Claim::Ended
 
@@ -63,7 +63,7 @@
   test: remoting::tests::redelivery::an_expired_file_stays_while_a_message_in_it_waits_for_its_level
   edits:
     - file: broker/src/disk/retention.rs
-      sound: delay::first_position(broker)
+      sound: waiting::first_delayed_position(broker)
       faulty: Offset::MAX
 
 - name: ShortenedLevelDeliversAtOnce
@@ -87,7 +87,7 @@
   test: waiting::pop::table::tests::what_an_earlier_master_has_handed_out_in_order_stays_in_its_queue
   edits:
     - file: broker/messaging/src/waiting/pop/queue.rs
-      after: pub fn keep_order(
+      after: fn keep_order(
       sound: '!self.is_orderly()'
       faulty: 'false'
 
@@ -401,7 +401,7 @@
   test: remoting::tests::transactions::an_expired_file_stays_while_a_transaction_in_it_is_open
   edits:
     - file: broker/src/disk/retention.rs
-      sound: 'transactions::first_position(broker)'
+      sound: 'waiting::first_half_position(broker)'
       faulty: 'Offset::MAX'
 
 - name: ProgressIsCheckedAgainstAnUncutLog
@@ -538,7 +538,7 @@
   test: waiting::timers::schedule::tests::new_timers_and_recalls_do_not_wait_while_the_queue_is_read_again
   edits:
     - file: broker/messaging/src/waiting/timers/schedule.rs
-      after: pub fn next(&self
+      after: fn next(&self
       sound: self.next.max(min)
       faulty: 'if self.again.is_empty() { self.next.max(min) } else { i64::MAX }'
 

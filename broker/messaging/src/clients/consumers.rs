@@ -72,7 +72,7 @@ impl Consumers {
     }
 
     /// Whether all members want to begin at the end of queues that the group has never read.
-    pub fn wants_last_offset(&self) -> bool {
+    pub(crate) fn wants_last_offset(&self) -> bool {
         !self.is_broadcasting() && self.members.values().all(|it| it.wants_last_offset)
     }
 
@@ -92,7 +92,7 @@ impl Consumers {
         self.members.values().flat_map(|it| &it.subscriptions)
     }
 
-    pub fn subscribes_to(&self, topic: &str) -> bool {
+    pub(crate) fn subscribes_to(&self, topic: &str) -> bool {
         self.members.values().any(|it| it.subscriptions.contains_key(topic))
     }
 
@@ -103,7 +103,7 @@ impl Consumers {
     }
 
     /// The newest subscription to each topic, as RocketMQ's tools expect it.
-    pub fn newest_subscriptions(&self) -> BTreeMap<String, SubscriptionData> {
+    pub(crate) fn newest_subscriptions(&self) -> BTreeMap<String, SubscriptionData> {
         let mut newest = Subscriptions::new();
         for (topic, it) in self.subscribed() {
             if newest.get(topic).is_none_or(|known| known.version < it.version) {
@@ -137,7 +137,7 @@ impl Consumers {
     }
 
     /// Since when the group subscribes to a topic here, on the monotonic clock.
-    pub fn subscribed_since(&self, topic: &str) -> Option<Millis> {
+    pub(crate) fn subscribed_since(&self, topic: &str) -> Option<Millis> {
         self.members.values().filter_map(|it| it.subscriptions.get(topic)).map(|it| it.since).min()
     }
 
@@ -189,7 +189,7 @@ impl Consumers {
     }
 
     /// Whether several live members have the same client id.
-    pub fn has_doubles(&self) -> bool {
+    pub(crate) fn has_doubles(&self) -> bool {
         let (mut newer, members) = (BTreeSet::new(), self.members.values());
         members.clone().any(|it| it.has_double) && members.rev().any(|it| !newer.insert(&it.client.id) && it.has_double)
     }

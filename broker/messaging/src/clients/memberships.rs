@@ -35,7 +35,7 @@ fn weight(id: &str) -> usize {
 impl Memberships {
     /// A client is in a group from now on, or has a new id there. False if its connection is in [`MOST_GROUPS`]
     /// already, or all connections are in too many.
-    pub fn enter(&mut self, connection: ConnectionId, side: Side, group: &str, id: &Arc<str>) -> bool {
+    pub(super) fn enter(&mut self, connection: ConnectionId, side: Side, group: &str, id: &Arc<str>) -> bool {
         let groups = self.of_connection.entry(connection).or_default();
         let key = (side, group.to_owned());
         let most = if self.all < MOST.get() { MOST_GROUPS } else { ORDINARY };
@@ -52,7 +52,7 @@ impl Memberships {
     }
 
     /// False if the connection was not in the group.
-    pub fn leave(&mut self, connection: ConnectionId, side: Side, group: &str) -> bool {
+    pub(super) fn leave(&mut self, connection: ConnectionId, side: Side, group: &str) -> bool {
         let Some(groups) = self.of_connection.get_mut(&connection) else { return false };
         let Some(id) = groups.remove(&(side, group.to_owned())) else { return false };
         if groups.is_empty() {
@@ -73,12 +73,12 @@ impl Memberships {
         }
     }
 
-    pub fn groups_of(&self, connection: ConnectionId) -> Vec<(Side, String)> {
+    pub(super) fn groups_of(&self, connection: ConnectionId) -> Vec<(Side, String)> {
         self.of_connection.get(&connection).map(|it| it.keys().cloned().collect()).unwrap_or_default()
     }
 
     /// At most `most` connections of a client, the newest first.
-    pub fn newest_of(&self, client_id: &str, most: usize) -> Vec<ConnectionId> {
+    pub(crate) fn newest_of(&self, client_id: &str, most: usize) -> Vec<ConnectionId> {
         let id: Arc<str> = client_id.into();
         let all = self.of_client.range((id.clone(), 0)..=(id, ConnectionId::MAX));
         all.rev().take(most).map(|((_, connection), _)| *connection).collect()

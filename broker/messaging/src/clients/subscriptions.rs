@@ -15,12 +15,12 @@ use std::sync::{Arc, LazyLock, OnceLock};
 pub(super) struct SubscribedBytes(Arc<AtomicUsize>);
 
 impl SubscribedBytes {
-    pub fn get(&self) -> usize {
+    pub(super) fn get(&self) -> usize {
         self.0.load(Ordering::Relaxed)
     }
 
     /// Whether a heartbeat may add so many bytes.
-    pub fn has_room(&self, new: usize) -> bool {
+    pub(super) fn has_room(&self, new: usize) -> bool {
         let most = if new > ORDINARY { MOST_SUBSCRIBED } else { MOST_IN_ALL };
         new == 0 || self.get() + new <= most
     }
@@ -133,7 +133,7 @@ impl Drop for Subscribed {
 }
 
 /// By topic.
-pub type Subscriptions = BTreeMap<String, Subscribed>;
+pub(super) type Subscriptions = BTreeMap<String, Subscribed>;
 
 pub(super) fn sizes(data: &ConsumerData) -> usize {
     data.subscription_data_set.iter().map(size).sum()

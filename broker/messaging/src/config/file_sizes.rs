@@ -14,7 +14,7 @@ struct MadeWith {
 }
 
 /// `config` with the sizes of the files that are there. Reads folders, changes nothing.
-pub fn keep(mut config: StoreConfig) -> StoreConfig {
+pub fn keep_file_sizes(mut config: StoreConfig) -> StoreConfig {
     let of_log = log_file_size(&config);
     adopt("mappedFileSizeCommitLog", &mut config.commit_log_file_size, of_log);
     // The store rounds up to whole entries.
@@ -105,7 +105,7 @@ mod tests {
             ..Default::default()
         };
         let sizes = || {
-            let kept = keep(config.store());
+            let kept = keep_file_sizes(config.store());
             (kept.commit_log_file_size, kept.consume_queue_file_size)
         };
         assert_eq!(sizes(), (1 << 30, 6_000_000), "a new store");

@@ -93,7 +93,7 @@ impl LiteSubscriptions {
     }
 
     /// The other clients of the group that read any of these queues.
-    pub fn rivals(
+    pub(crate) fn rivals(
         &mut self,
         now: Millis,
         client: &LiteClient,
@@ -132,7 +132,7 @@ impl LiteSubscriptions {
     }
 
     /// The light queues that any client reads.
-    pub fn all_queues(&mut self, now: Millis) -> BTreeSet<Arc<str>> {
+    pub(crate) fn all_queues(&mut self, now: Millis) -> BTreeSet<Arc<str>> {
         self.expire(now);
         self.clients.values().flat_map(|it| it.queues.iter().cloned()).collect()
     }

@@ -24,7 +24,7 @@ impl Mastership {
         Ok(Eventual::confirmed(&self.tables, ()))
     }
 
-    pub fn expire_locks(&self) {
+    pub(crate) fn expire_locks(&self) {
         let _is_replaced = self.tables.edit(|progress| progress.expire_locks(monotonic_ms()));
     }
 }

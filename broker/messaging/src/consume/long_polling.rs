@@ -53,7 +53,7 @@ struct WaitingPulls {
 }
 
 /// A waiting pull. Dropping this removes the pull from its queue.
-pub struct WaitingPull {
+pub(crate) struct WaitingPull {
     table: Arc<Mutex<WaitingPulls>>,
     queue: Queue,
     key: WaitKey,
@@ -76,7 +76,7 @@ pub struct PullPermit {
 }
 
 /// How long a pull may wait that asks for `asked_ms` milliseconds: at most 30 s.
-pub fn limit(asked_ms: i64) -> Duration {
+pub(crate) fn limit(asked_ms: i64) -> Duration {
     Duration::from_millis(asked_ms.max(0) as u64).min(LONGEST)
 }
 
@@ -102,7 +102,7 @@ impl LongPolling {
 
     /// Registers a pull that waits until the queue has passed `offset`. Read the queue again between this call and the
     /// wait, so that no growth is missed.
-    pub fn wait_at(&self, topic: &Arc<str>, queue_id: i32, offset: i64) -> WaitingPull {
+    pub(crate) fn wait_at(&self, topic: &Arc<str>, queue_id: i32, offset: i64) -> WaitingPull {
         let (wake, woken) = oneshot::channel();
         let queue = (topic.clone(), queue_id);
         let mut table = self.table.lock();
@@ -188,14 +188,14 @@ impl Drop for PullPermit {
 }
 
 impl WaitingPull {
-    pub async fn woken(&mut self) {
+    pub(crate) async fn woken(&mut self) {
         // The sender is dropped only with this pull. If it were dropped earlier, that would mean the same.
         let _ = (&mut self.woken).await;
         self.was_woken = true;
     }
 
     /// Whether growth beyond `offset` will wake this pull.
-    pub fn waits_for(&self, offset: i64) -> bool {
+    pub(crate) fn waits_for(&self, offset: i64) -> bool {
         !self.was_woken && self.key.0 == offset
     }
 }

@@ -28,7 +28,7 @@ const LOGGED: usize = 16;
 
 /// When a new group has subscribed to a topic: wall clock in ms.
 #[derive(Clone, Copy, Debug)]
-pub struct SubscribedAt {
+pub(crate) struct SubscribedAt {
     /// By its first consumer. That may have left, and an operator may have deleted the group since.
     first: i64,
     /// By the consumers that are still connected.
@@ -36,7 +36,7 @@ pub struct SubscribedAt {
 }
 
 /// `None` unless this group has no offset in the topic, and all its consumers want the last one.
-pub fn subscribed_at(broker: &Broker, group: &str, topic: &str) -> Option<SubscribedAt> {
+pub(crate) fn subscribed_at(broker: &Broker, group: &str, topic: &str) -> Option<SubscribedAt> {
     let (connected, departed) = {
         let clients = broker.clients.lock();
         let consumers = clients.consumers(group).filter(|it| it.wants_last_offset())?;
@@ -50,7 +50,7 @@ pub fn subscribed_at(broker: &Broker, group: &str, topic: &str) -> Option<Subscr
 
 /// Commits where the group begins in each queue of the topic. So it misses nothing if its consumers end before they
 /// have committed anything. A group with progress on another broker set begins at the first message of young queues.
-pub async fn begin(broker: &Arc<Broker>, group: &str, topic: &str, subscribed: SubscribedAt) {
+pub(crate) async fn begin(broker: &Arc<Broker>, group: &str, topic: &str, subscribed: SubscribedAt) {
     let queues = broker.catalog.settings().topics.config(topic).map_or(0, |it| it.read_queue_nums);
     let (reader, name) = (broker.clone(), topic.to_owned());
     // This and the search below read old messages of each queue.
@@ -111,15 +111,15 @@ const NEW_FOR: Millis = 120_000;
 
 /// Groups that have begun here, by `topic@group`, and when, on the monotonic clock.
 #[derive(Debug, Default)]
-pub struct NewGroups(BTreeMap<(String, String), Millis>);
+pub(crate) struct NewGroups(BTreeMap<(String, String), Millis>);
 
 impl NewGroups {
-    pub fn begins(&mut self, now: Millis, topic: &str, group: &str) {
+    pub(crate) fn begins(&mut self, now: Millis, topic: &str, group: &str) {
         self.0.retain(|_, begun| *begun + NEW_FOR > now);
         self.0.insert((topic.to_owned(), group.to_owned()), now);
     }
 
-    pub fn is_new(&self, now: Millis, topic: &str, group: &str) -> bool {
+    pub(crate) fn is_new(&self, now: Millis, topic: &str, group: &str) -> bool {
         self.0.get(&(topic.to_owned(), group.to_owned())).is_some_and(|begun| *begun + NEW_FOR > now)
     }
 }

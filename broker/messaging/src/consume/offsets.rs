@@ -34,7 +34,7 @@ pub struct Commit<'a> {
 }
 
 /// With `may_begin` a group without an offset may be told where to start.
-pub fn query(broker: &Arc<Broker>, from: IpAddr, request: GroupQueue, may_begin: bool) -> Outcome<i64> {
+pub fn query_offset(broker: &Arc<Broker>, from: IpAddr, request: GroupQueue, may_begin: bool) -> Outcome<i64> {
     let known = broker.catalog.offset(&request.group, &request.topic, request.queue_id);
     if let Some(offset) = known {
         return Ok(Eventual::Ready(offset));
@@ -89,7 +89,7 @@ fn missed(catalog: &Catalog, store: &Store, group: &str, topic: &str, queue_id: 
     time(queue_id, min).is_some_and(|first| last_read < first).then_some(min)
 }
 
-pub fn update(broker: &Broker, request: Commit<'_>, by: CommittedBy) -> Outcome<()> {
+pub fn update_offset(broker: &Broker, request: Commit<'_>, by: CommittedBy) -> Outcome<()> {
     let Commit { group, topic, queue_id, offset } = request;
     let mastership = broker.mastership();
     if mastership.is_none() && !broker.is_slave_without_master() {

@@ -9,11 +9,11 @@ use store::Store;
 const IN_MEMORY_PERCENT: u64 = 40;
 
 /// `distance_from_end` is in bytes.
-pub fn is_cold(distance_from_end: i64) -> bool {
+pub(crate) fn is_cold(distance_from_end: i64) -> bool {
     distance_from_end > (total() / 100 * IN_MEMORY_PERCENT) as i64
 }
 
-pub fn physical_offset(record: &[u8]) -> Option<i64> {
+pub(super) fn physical_offset(record: &[u8]) -> Option<i64> {
     record.get(AT_PHYSICAL_OFFSET..)?.first_chunk().map(|it| i64::from_be_bytes(*it))
 }
 

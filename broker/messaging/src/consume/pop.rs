@@ -1,8 +1,8 @@
 //! Hands messages to a consumer, and waits while there are none. Begin with [`Mastership::pop`]. `read` takes the
 //! messages from the queues, [`peek`] has the operations that take nothing, and [`lite`] has lite topics.
 
-pub mod lite;
-pub mod peek;
+pub(crate) mod lite;
+pub(crate) mod peek;
 mod read;
 
 use super::lite_topics::LiteClient;
@@ -233,8 +233,8 @@ impl Pop {
         }
     }
 
-    /// Answers when the slaves know that the messages are in flight. After an error they come again when their invisible
-    /// time is over.
+    /// Answers when the slaves know that the messages are in flight. After an error they come again when their
+    /// invisible time is over.
     async fn found(&self, held_pops: &HeldPops, mut popped: Popped) -> Result<Polled, OperationError> {
         popped.wake_others(held_pops);
         if let Some(confirmation) = self.master.tables.confirmation() {

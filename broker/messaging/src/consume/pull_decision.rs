@@ -13,7 +13,7 @@ use store::GetStatus;
 
 /// What a replica may tell a consumer about the end of a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReadAuthority {
+pub(crate) enum ReadAuthority {
     /// A master whose queues have every confirmed message.
     Master,
     /// A master whose queues still grow (S13), or that may have a successor. The successor may have confirmed more.
@@ -25,14 +25,14 @@ pub enum ReadAuthority {
 
 /// The consume queues of a master after its promotion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum QueueState {
+pub(crate) enum QueueState {
     /// They have everything that the log had at the promotion (S13), and all that was confirmed since.
     Complete,
     Growing,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MasterCertainty {
+pub(crate) enum MasterCertainty {
     Certain,
     /// The controllers may have made another replica master (S5, S10).
     Doubtful,
@@ -40,7 +40,7 @@ pub enum MasterCertainty {
 
 /// The replication link of a slave to its master.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LinkState {
+pub(crate) enum LinkState {
     Up,
     Down,
 }
@@ -48,17 +48,22 @@ pub enum LinkState {
 /// Bytes that a member of the SyncStateSet may be behind and still count as up to date. On the master these are bytes
 /// that the slave has not acknowledged, on a slave bytes that are not in its queues. Under full load as many arrive
 /// between two checks of a replication connection.
-pub const MAX_LAG_BYTES: i64 = 16 << 20;
+pub(crate) const MAX_LAG_BYTES: i64 = 16 << 20;
 
 impl ReadAuthority {
-    pub fn of_master(queues: QueueState, certainty: MasterCertainty) -> ReadAuthority {
+    pub(crate) fn of_master(queues: QueueState, certainty: MasterCertainty) -> ReadAuthority {
         let is_sure = queues == QueueState::Complete && certainty == MasterCertainty::Certain;
         if is_sure { ReadAuthority::Master } else { ReadAuthority::UnsureMaster }
     }
 
     /// `set` is the last SyncStateSet that the slave heard of; `queues_behind` is how many bytes of its log are not in
     /// its consume queues yet.
-    pub fn of_slave(me: BrokerId, set: &BTreeSet<BrokerId>, link: LinkState, queues_behind: i64) -> ReadAuthority {
+    pub(crate) fn of_slave(
+        me: BrokerId,
+        set: &BTreeSet<BrokerId>,
+        link: LinkState,
+        queues_behind: i64,
+    ) -> ReadAuthority {
         let keeps_up = set.contains(&me) && link == LinkState::Up && queues_behind <= MAX_LAG_BYTES;
         if keeps_up { ReadAuthority::Slave } else { ReadAuthority::LaggingSlave }
     }
@@ -76,7 +81,7 @@ pub enum PullOutcome {
 
 /// The answer to a pull, and whether the pull may wait for a better one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PullDecision {
+pub(crate) struct PullDecision {
     pub outcome: PullOutcome,
     /// The queue offset from which the consumer goes on.
     pub next: i64,
@@ -84,7 +89,7 @@ pub struct PullDecision {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PullWait {
+pub(crate) enum PullWait {
     No,
     AsAsked,
     /// The consumer should soon ask the master.
@@ -92,7 +97,7 @@ pub enum PullWait {
 }
 
 /// `next` is the queue offset from which the store would go on.
-pub fn decide(authority: ReadAuthority, status: GetStatus, offset: i64, next: i64) -> PullDecision {
+pub(crate) fn decide(authority: ReadAuthority, status: GetStatus, offset: i64, next: i64) -> PullDecision {
     let outcome = outcome(status, offset);
     let moved = outcome == PullOutcome::Moved;
     let slave = matches!(authority, ReadAuthority::Slave | ReadAuthority::LaggingSlave);
@@ -115,7 +120,7 @@ pub fn decide(authority: ReadAuthority, status: GetStatus, offset: i64, next: i6
 }
 
 /// Whether a slave has deleted the messages or cannot read them. It then sends the consumer to the master.
-pub fn master_may_have(status: GetStatus) -> bool {
+pub(crate) fn master_may_have(status: GetStatus) -> bool {
     matches!(status, GetStatus::OffsetTooSmall | GetStatus::MessageWasRemoving | GetStatus::OffsetFoundNull)
 }
 

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 /// The set as one replica sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ReadableReplicas {
+pub(super) struct ReadableReplicas {
     /// The master's id as the controllers know it. Clients call the master 0.
     pub master: BrokerId,
     /// Replicas that keep up, the master included. Empty if this replica itself does not keep up.
@@ -22,7 +22,7 @@ pub struct ReadableReplicas {
 
 /// The reader and the queue of the next read.
 #[derive(Clone, Copy, Debug)]
-pub struct NextRead<'a> {
+pub(super) struct NextRead<'a> {
     pub group: &'a SubscriptionGroupConfig,
     pub topic: &'a str,
     pub queue_id: i32,
@@ -35,7 +35,7 @@ pub struct NextRead<'a> {
 impl ReadableReplicas {
     /// The set as this replica knows it now. A slave knows only its own lag. It assumes that the other members of the
     /// SyncStateSet keep up.
-    pub fn of(broker: &Broker) -> ReadableReplicas {
+    pub(super) fn of(broker: &Broker) -> ReadableReplicas {
         let role = broker.role.borrow().clone();
         let status = broker.replication.status();
         match role.role {
@@ -57,12 +57,12 @@ impl ReadableReplicas {
     }
 
     /// Whether this replica keeps up, if it is a slave.
-    pub fn authority(&self) -> ReadAuthority {
+    pub(crate) fn authority(&self) -> ReadAuthority {
         if self.caught_up.is_empty() { ReadAuthority::LaggingSlave } else { ReadAuthority::Slave }
     }
 
     /// The id of the replica to read from, as clients know it: 0 is the master.
-    pub fn suggest(&self, reader: &NextRead<'_>) -> BrokerId {
+    pub(crate) fn suggest(&self, reader: &NextRead<'_>) -> BrokerId {
         let wanted = match reader.cold {
             true => reader.group.which_broker_when_consume_slowly,
             false => reader.group.broker_id,

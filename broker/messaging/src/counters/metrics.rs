@@ -110,7 +110,7 @@ impl Metrics {
         self.delivered.inc_by(messages as u64);
     }
 
-    pub fn timer_delivered(&self, late_ms: i64) {
+    pub(crate) fn timer_delivered(&self, late_ms: i64) {
         self.timer_lateness.observe(late_ms.max(0) as f64);
     }
 

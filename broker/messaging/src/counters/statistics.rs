@@ -1,6 +1,6 @@
 //! Counters of one broker process, and the rates that `clusterList` shows. [`traffic`] counts by topic and group.
 
-pub mod traffic;
+pub(crate) mod traffic;
 
 use jiff::civil::Date;
 use parking_lot::Mutex;

@@ -5,8 +5,8 @@ use parking_lot::Mutex;
 use proto::properties::java_hash;
 use std::sync::Arc;
 
-pub const TAG: &str = "TAG";
-pub const SQL92: &str = "SQL92";
+pub(crate) const TAG: &str = "TAG";
+pub(crate) const SQL92: &str = "SQL92";
 const ALL: &str = "*";
 
 /// The tags codes that a consumer wants. Different tags may have the same code, so the client compares the tags again.
@@ -56,12 +56,12 @@ impl SqlExpression {
         SqlExpression { expression: expression.to_owned(), compiled: Mutex::default() }
     }
 
-    pub fn compiled(&self) -> Result<Arc<SqlFilter>, FilterError> {
+    pub(crate) fn compiled(&self) -> Result<Arc<SqlFilter>, FilterError> {
         self.compiled.lock().get_or_insert_with(|| SqlFilter::compile(&self.expression).map(Arc::new)).clone()
     }
 
     /// Frees the compiled form, which may take 50 times the memory of the text. The next read compiles it again.
-    pub fn forget_compiled(&self) {
+    pub(crate) fn forget_compiled(&self) {
         *self.compiled.lock() = None;
     }
 }

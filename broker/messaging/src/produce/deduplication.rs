@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Whether repeats are recognized in this topic. Operators send the same message to a group's topics on purpose.
-pub fn applies(config: &Config, topic: &TopicConfig) -> bool {
+pub fn deduplicates(config: &Config, topic: &TopicConfig) -> bool {
     attributes::deduplicates(topic).unwrap_or(config.deduplicate_sends) && group_of(&topic.topic_name).is_none()
 }
 
@@ -56,19 +56,19 @@ fn recall_of(config: &Config, store_host: SocketAddr, timer: &Record<'_>) -> Opt
 /// The mastership that has to learn which transactions are open, before it can tell whether this send is a repeat.
 pub(super) fn awaited_mastership(broker: &Broker, topic: &TopicConfig, given: &str) -> Option<Arc<Mastership>> {
     let is_prepared = || properties::get(given, properties::TRANSACTION_PREPARED).is_some();
-    (applies(&broker.live(), topic) && is_prepared())
+    (deduplicates(&broker.live(), topic) && is_prepared())
         .then(|| broker.mastership())?
         .filter(|it| !it.transactions.is_complete())
 }
 
 /// Keeps this replica ready to recognize repeats, in any role.
-pub async fn run(broker: Arc<Broker>, stop: CancellationToken) {
+pub(crate) async fn run(broker: Arc<Broker>, stop: CancellationToken) {
     let (mut checked, mut is_wanted) = (None, false);
     loop {
         let settings = Arc::clone(&broker.catalog.settings());
         let version = (settings.topics.version, broker.live().deduplicate_sends);
         if checked.replace(version) != Some(version) {
-            is_wanted = settings.topics.iter().any(|it| applies(&broker.live(), it));
+            is_wanted = settings.topics.iter().any(|it| deduplicates(&broker.live(), it));
         }
         if is_wanted {
             // Dispatch continues only a table that has caught up, and the log grows during a long read.

@@ -13,7 +13,7 @@ use crate::broker::Broker;
 use crate::config::Config;
 use crate::error::{OperationError, group_missing, topic_missing};
 use crate::operation::{Eventual, Outcome};
-use crate::quotas::creations::Kind;
+use crate::quotas::creations::CreationKind;
 use crate::settings::on_demand::may_create;
 use bytes::Bytes;
 use catalog::{Change, groups, topics};
@@ -152,7 +152,7 @@ pub fn send(broker: &Arc<Broker>, request: SendRequest, origin: SendOrigin) -> O
         // The connection's next send must not overtake it.
         _ if !send.origin.may_wait => return Err(OperationError::MustWait),
         Prerequisite::Create(changes) => {
-            let allowed = may_create(broker, send.origin.from, Kind::Topic, &send.topic);
+            let allowed = may_create(broker, send.origin.from, CreationKind::Topic, &send.topic);
             allowed.map_err(|error| OperationError::TopicNotCreated(error.to_string()))?;
             changes
         }
@@ -297,7 +297,10 @@ impl Send {
             if deduplication::awaited_mastership(broker, &topic.config, given).is_some() {
                 return Err(OperationError::Busy("this master still reads its open transactions; send again".into()));
             }
-            (self.encode(broker, name.clone(), &topic.config)?, deduplication::applies(&broker.live(), &topic.config))
+            (
+                self.encode(broker, name.clone(), &topic.config)?,
+                deduplication::deduplicates(&broker.live(), &topic.config),
+            )
         };
         let permit = broker.replication.admit().map_err(not_admitted)?;
         // The broker's own appends go on: messages that wait have to move before their file can be deleted.

@@ -9,11 +9,17 @@ const COUNTS_MS: Millis = 3_600_000;
 
 /// The names, each with the time at which it was admitted.
 #[derive(Debug, Default)]
-pub struct ComingQueues(BTreeMap<String, Millis>);
+pub(crate) struct ComingQueues(BTreeMap<String, Millis>);
 
 impl ComingQueues {
     /// Admits all these names, or none. `room` is how many more queues the store may have than it has now.
-    pub fn admit(&mut self, now: Millis, names: &BTreeSet<&str>, room: usize, exists: impl Fn(&str) -> bool) -> bool {
+    pub(crate) fn admit(
+        &mut self,
+        now: Millis,
+        names: &BTreeSet<&str>,
+        room: usize,
+        exists: impl Fn(&str) -> bool,
+    ) -> bool {
         self.0.retain(|name, since| now < *since + COUNTS_MS && !exists(name));
         let new: Vec<_> = names.iter().filter(|it| !self.0.contains_key(**it) && !exists(it)).collect();
         let fits = new.is_empty() || self.0.len() + new.len() <= room;

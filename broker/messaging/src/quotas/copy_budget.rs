@@ -4,27 +4,27 @@
 use proto::Millis;
 
 /// Length of a period in ms. It is short, so that sends do not wait behind many large copies in a row.
-pub const PERIOD: Millis = 100;
+pub(crate) const PERIOD: Millis = 100;
 /// Bytes that may be copied in a period. The last message may exceed this.
 const PER_PERIOD: usize = 4 << 20;
 
 /// How many bytes were copied since the present period began.
 #[derive(Clone, Debug, Default)]
-pub struct CopyBudget {
+pub(crate) struct CopyBudget {
     since: Millis,
     copied: usize,
 }
 
 impl CopyBudget {
     /// Whether one more message may be read and copied now.
-    pub fn has_room(&mut self, now: Millis) -> bool {
+    pub(crate) fn has_room(&mut self, now: Millis) -> bool {
         if now >= self.since + PERIOD {
             *self = CopyBudget { since: now, copied: 0 };
         }
         self.copied < PER_PERIOD
     }
 
-    pub fn spend(&mut self, bytes: usize) {
+    pub(crate) fn spend(&mut self, bytes: usize) {
         self.copied += bytes;
     }
 }

@@ -12,16 +12,16 @@ const PER_WINDOW: usize = 500;
 const WINDOW_S: u64 = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub enum CreationKind {
     Group,
     Topic,
 }
 
-impl Kind {
+impl CreationKind {
     fn most(self) -> usize {
         match self {
-            Kind::Group => MOST_GROUPS,
-            Kind::Topic => MOST_TOPICS,
+            CreationKind::Group => MOST_GROUPS,
+            CreationKind::Topic => MOST_TOPICS,
         }
     }
 }
@@ -44,19 +44,26 @@ pub enum TooMany {
 
 /// What was created in the present window.
 #[derive(Clone, Debug, Default)]
-pub struct Creations {
+pub(crate) struct Creations {
     since: Millis,
-    by: BTreeMap<IpAddr, BTreeSet<(Kind, String)>>,
+    by: BTreeMap<IpAddr, BTreeSet<(CreationKind, String)>>,
 }
 
 impl Creations {
     /// Counts one creation, however many requests wait for it. `has` is how many of this kind the broker has.
     /// Fails if a limit is reached.
-    pub fn count(&mut self, now: Millis, address: IpAddr, kind: Kind, name: &str, has: usize) -> Result<(), TooMany> {
+    pub(crate) fn count(
+        &mut self,
+        now: Millis,
+        address: IpAddr,
+        kind: CreationKind,
+        name: &str,
+        has: usize,
+    ) -> Result<(), TooMany> {
         if has >= kind.most() {
             return Err(match kind {
-                Kind::Group => TooMany::Groups(has),
-                Kind::Topic => TooMany::Topics(has),
+                CreationKind::Group => TooMany::Groups(has),
+                CreationKind::Topic => TooMany::Topics(has),
             });
         }
         if now >= self.since + WINDOW_S * 1000 {
@@ -79,14 +86,14 @@ mod tests {
     fn an_address_creates_so_many_groups_at_once_and_a_full_broker_none() {
         let mut it = Creations::default();
         for name in (0..2 * PER_WINDOW).map(|it| (it % PER_WINDOW).to_string()) {
-            assert_eq!(it.count(50_000, [10, 0, 0, 1].into(), Kind::Group, &name, 0), Ok(()));
+            assert_eq!(it.count(50_000, [10, 0, 0, 1].into(), CreationKind::Group, &name, 0), Ok(()));
         }
-        let mut group = |now, host: u8, has| it.count(now, [10, 0, 0, host].into(), Kind::Group, "new", has);
+        let mut group = |now, host: u8, has| it.count(now, [10, 0, 0, host].into(), CreationKind::Group, "new", has);
         assert_eq!(group(59_999, 1, 0), Err(TooMany::AtOnce));
         assert_eq!(group(59_999, 2, 0), Ok(()), "others are not held up");
         assert_eq!(group(60_000, 1, 0), Ok(()));
         assert_eq!(group(70_000, 1, 50_000), Err(TooMany::Groups(50_000)));
-        assert_eq!(it.count(70_000, [10, 0, 0, 1].into(), Kind::Topic, "new", 50_000), Ok(()));
+        assert_eq!(it.count(70_000, [10, 0, 0, 1].into(), CreationKind::Topic, "new", 50_000), Ok(()));
         assert_eq!(it.by.len(), 1, "of this window only");
     }
 }

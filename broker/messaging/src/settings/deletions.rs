@@ -33,12 +33,13 @@ pub enum DeletionError {
     Task(#[from] TaskError),
 }
 
-/// Deletes topics with their messages. After [`ChangeError::NotReplicated`] the deletion may go on ([`finish_all`]).
-pub async fn delete(broker: &Arc<Broker>, topics: Vec<String>) -> Result<(), DeletionError> {
+/// Deletes topics with their messages. After [`ChangeError::NotReplicated`] the deletion may go on
+/// ([`finish_deletions`]).
+pub async fn delete_topic(broker: &Arc<Broker>, topics: Vec<String>) -> Result<(), DeletionError> {
     delete_below(broker, topics, broker.store.max_offset()).await
 }
 
-/// Like [`delete`]. Light queues keep their messages from the log offset `end` on.
+/// Like [`delete_topic`]. Light queues keep their messages from the log offset `end` on.
 pub(super) async fn delete_below(broker: &Arc<Broker>, topics: Vec<String>, end: Offset) -> Result<(), DeletionError> {
     if topics.iter().any(|it| light_queue::is_light(it)) {
         // After a power failure the mark would otherwise name a place among new messages.
@@ -50,7 +51,7 @@ pub(super) async fn delete_below(broker: &Arc<Broker>, topics: Vec<String>, end:
 }
 
 /// Finishes every deletion that a request, or an earlier master, has begun. Only a master may call this.
-pub async fn finish_all(broker: &Arc<Broker>) -> Result<(), DeletionError> {
+pub async fn finish_deletions(broker: &Arc<Broker>) -> Result<(), DeletionError> {
     let marked: Vec<String> = broker.catalog.settings().topics.being_deleted().keys().cloned().collect();
     if marked.is_empty() { Ok(()) } else { finish(broker, marked).await }
 }
@@ -68,7 +69,7 @@ async fn finish(broker: &Arc<Broker>, topics: Vec<String>) -> Result<(), Deletio
         let (store, name) = (broker.store.clone(), topic.clone());
         // The store may be busy for seconds. Another master may have created the topic again by then.
         task::blocking(move || store.delete_topic_at(epoch, &name, below)).await??;
-        forget(broker, &topic);
+        forget_deleted(broker, &topic);
         ended.push(Change::EndDeletion(topic, removed_in, at_removal));
     }
     broker.change(ended).await?;
@@ -77,7 +78,7 @@ async fn finish(broker: &Arc<Broker>, topics: Vec<String>) -> Result<(), Deletio
 
 /// Forgets what only this process knows of a deleted topic. Queue locks run out by themselves: their holders rely on
 /// them until then.
-pub fn forget(broker: &Broker, topic: &str) {
+pub fn forget_deleted(broker: &Broker, topic: &str) {
     if let Some(pops) = broker.pops() {
         pops.with_table(|it| it.topic_was_deleted(topic));
     }
@@ -87,7 +88,7 @@ pub fn forget(broker: &Broker, topic: &str) {
 
 /// Whether the topic for which a message waits was deleted after the message was sent. Fails during a deletion, which
 /// a change of the master may still undo.
-pub fn is_orphan(broker: &Broker, waiting: &Record<'_>) -> Result<bool, InternalAppendError> {
+pub(crate) fn is_orphan(broker: &Broker, waiting: &Record<'_>) -> Result<bool, InternalAppendError> {
     let topic = properties::get(waiting.properties, properties::REAL_TOPIC).unwrap_or_default();
     if broker.catalog.settings().topics.is_being_deleted(topic) {
         return Err(InternalAppendError::NotNow(format!("topic {topic} is being deleted")));
@@ -97,7 +98,11 @@ pub fn is_orphan(broker: &Broker, waiting: &Record<'_>) -> Result<bool, Internal
 }
 
 /// Marks the copy of an orphan, because its new place is behind the deletion.
-pub fn marked_copy(broker: &Broker, waiting: &Record<'_>, copy: Message) -> Result<Message, InternalAppendError> {
+pub(crate) fn marked_copy(
+    broker: &Broker,
+    waiting: &Record<'_>,
+    copy: Message,
+) -> Result<Message, InternalAppendError> {
     Ok(match is_orphan(broker, waiting)? {
         true => Message { properties: properties::set(&copy.properties, properties::TOPIC_DELETED, "true"), ..copy },
         false => copy,

@@ -3,7 +3,7 @@
 use crate::broker::Broker;
 use crate::config::Config;
 use crate::error::OperationError;
-use crate::quotas::creations::{Kind, TooMany};
+use crate::quotas::creations::{CreationKind, TooMany};
 use catalog::{Change, Settings, groups};
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
@@ -17,13 +17,14 @@ use std::sync::Arc;
 static NOT_CREATED: LogLimiter = LogLimiter::new();
 
 /// The change that creates a group on its first use, or `None` if the group exists or must be created by hand.
-pub fn group_to_create(broker: &Broker, from: IpAddr, group: &str) -> Result<Option<Change>, OperationError> {
+pub(crate) fn group_to_create(broker: &Broker, from: IpAddr, group: &str) -> Result<Option<Change>, OperationError> {
     let is_known = broker.catalog.settings().groups.get(group).is_some();
     if is_known || !broker.is_master() || !broker.live().auto_create_subscription_group {
         return Ok(None);
     }
     validate_group(group).map_err(|error| OperationError::GroupNotCreated(error.to_string()))?;
-    may_create(broker, from, Kind::Group, group).map_err(|error| OperationError::GroupNotCreated(error.to_string()))?;
+    may_create(broker, from, CreationKind::Group, group)
+        .map_err(|error| OperationError::GroupNotCreated(error.to_string()))?;
     Ok(Some(Change::CreateGroup(groups::auto_created(group))))
 }
 
@@ -42,7 +43,7 @@ pub fn strictest(settings: impl IntoIterator<Item = SubscriptionGroupConfig>) ->
 }
 
 /// Whether a group may pull and commit without being created. An MQTT gateway has one for each device.
-pub fn is_light_group(config: &Config, name: &str) -> bool {
+pub(crate) fn is_light_group(config: &Config, name: &str) -> bool {
     config.serves_light_queues() && light_queue::is_name(name)
 }
 
@@ -55,7 +56,7 @@ pub fn existing_group(config: &Config, settings: &Settings, name: &str) -> Optio
 /// The settings of a consumer's group. `None` if consumers may not use it.
 ///
 /// A slave creates no groups. While its master is down it serves new ones as if the master had created them.
-pub fn group_settings(broker: &Broker, settings: &Settings, name: &str) -> Option<Arc<SubscriptionGroupConfig>> {
+pub(crate) fn group_settings(broker: &Broker, settings: &Settings, name: &str) -> Option<Arc<SubscriptionGroupConfig>> {
     existing_group(&broker.config, settings, name).or_else(|| {
         let may_be_new = broker.live().auto_create_subscription_group && broker.is_slave_without_master();
         (may_be_new && validate_group(name).is_ok()).then(|| Arc::new(groups::auto_created(name)))
@@ -63,12 +64,12 @@ pub fn group_settings(broker: &Broker, settings: &Settings, name: &str) -> Optio
 }
 
 /// Whether this client may create one more topic or group by naming it.
-pub fn may_create(broker: &Broker, from: IpAddr, kind: Kind, name: &str) -> Result<(), TooMany> {
+pub fn may_create(broker: &Broker, from: IpAddr, kind: CreationKind, name: &str) -> Result<(), TooMany> {
     if !broker.is_master() {
         return Ok(());
     }
     let settings = broker.catalog.settings();
-    let has = if kind == Kind::Group { settings.groups.count() } else { settings.topics.count() };
+    let has = if kind == CreationKind::Group { settings.groups.count() } else { settings.topics.count() };
     let counted = broker.quotas.creations.lock().count(monotonic_ms(), from, kind, name, has);
     counted.inspect_err(|error| {
         NOT_CREATED.log(|suppressed| tracing::warn!(?kind, name, %error, suppressed, "not created"));

@@ -6,19 +6,19 @@ const EVEN_MS: i64 = 1_000;
 /// A table that keeps times of the wall clock asks this before it adds a time. If the clock was set back, the table
 /// moves the times that it has.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct SetBackDetector {
+pub(super) struct SetBackDetector {
     /// What the clock has shown last, in ms since 1970.
     last: i64,
 }
 
 impl SetBackDetector {
     /// For times that come from another process, whose clock has shown `last`.
-    pub fn since(last: i64) -> SetBackDetector {
+    pub(super) fn since(last: i64) -> SetBackDetector {
         SetBackDetector { last }
     }
 
     /// By how many ms the clock was set back since the last call. `None` if it was not.
-    pub fn set_back_by(&mut self, now: i64) -> Option<i64> {
+    pub(crate) fn set_back_by(&mut self, now: i64) -> Option<i64> {
         let set_back = std::mem::replace(&mut self.last, now).saturating_sub(now);
         (set_back > EVEN_MS).then_some(set_back)
     }

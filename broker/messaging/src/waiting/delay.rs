@@ -12,8 +12,8 @@ mod delivery;
 mod level;
 mod message;
 
-pub use delivery::{deliver, in_present_queue, with_waiting};
-pub use message::{Undeliverable, delivered, level, scheduled};
+pub(crate) use delivery::{deliver, in_present_queue, with_waiting};
+pub(crate) use message::{Undeliverable, delivered, level, scheduled};
 
 use super::runner::{self, Kind, RETRY};
 use crate::append::{Appends, InternalAppend, InternalAppendError};
@@ -75,7 +75,7 @@ struct Batch {
     failed: bool,
 }
 
-pub async fn run(broker: Arc<Broker>, stop: CancellationToken) {
+pub(crate) async fn run(broker: Arc<Broker>, stop: CancellationToken) {
     runner::run::<Levels>(broker, stop).await;
 }
 
@@ -109,7 +109,7 @@ impl Kind for Levels {
 
 /// The log offset of the first message that waits for its level. The log has to be kept from there on, because a level
 /// may be longer than `fileReservedTime`.
-pub fn first_position(broker: &Broker) -> Offset {
+pub fn first_delayed_position(broker: &Broker) -> Offset {
     let of_level = |queue_id: i32| {
         let (min, _) = broker.store.queue_bounds(SCHEDULE_TOPIC, queue_id).unwrap_or_default();
         let delivered = broker.catalog.delay_offset(queue_id + 1);

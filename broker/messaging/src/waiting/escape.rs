@@ -8,7 +8,7 @@ use proto::properties;
 
 /// Appends a message that is due. A slave that acts for its master sends it to another master, and returns `None`.
 /// `popped_by` names the group if the message is for the retry topic of a pop.
-pub fn append_or_send(
+pub(crate) fn append_or_send(
     broker: &Broker,
     message: Message,
     popped_by: Option<&str>,
@@ -20,7 +20,7 @@ pub fn append_or_send(
 }
 
 /// Sends a message to another master, and blocks the thread until that one has it.
-pub fn send_to_other_master(
+pub(crate) fn send_to_other_master(
     broker: &Broker,
     message: Message,
     popped_by: Option<&str>,

@@ -13,11 +13,11 @@ use tokio::sync::RwLockReadGuard;
 /// Longest wait for the slaves. Sends wait meanwhile, and a lost update only repeats messages.
 const LONGEST_WAIT: Duration = Duration::from_millis(100);
 /// Longest wait for a planned change that holds appends.
-pub const LONGEST_HELD: Duration = Duration::from_secs(1);
+pub(crate) const LONGEST_HELD: Duration = Duration::from_secs(1);
 
 /// Begins a delivery. Keep the result until its progress is recorded. During a planned change this waits, and returns
 /// `None`: the role may have changed.
-pub async fn begin_delivery(broker: &Broker) -> Option<RwLockReadGuard<'_, ()>> {
+pub(crate) async fn begin_delivery(broker: &Broker) -> Option<RwLockReadGuard<'_, ()>> {
     match broker.replication.held(LONGEST_HELD) {
         Some(released) => {
             released.await;

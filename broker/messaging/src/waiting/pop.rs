@@ -9,16 +9,16 @@
 //! A group's committed offset is the lowest message that is not done. Slaves get it together with what is in flight
 //! above it (S13), so a new master goes on where the last one has stopped.
 
-pub(crate) mod checkpoints;
+mod checkpoints;
 mod message;
 pub(crate) mod pops;
-pub mod queue;
+pub(crate) mod queue;
 mod redelivery;
-pub mod revive;
-pub mod table;
+pub(crate) mod revive;
+pub(crate) mod table;
 pub(crate) mod waiting_pops;
 
-pub use message::with_handle;
+pub(crate) use message::with_handle;
 
 use super::runner::{self, Kind};
 use crate::broker::Broker;
@@ -126,7 +126,7 @@ impl Broker {
 }
 
 /// The names that a group's retry topic for `topic` may have, the one for new copies first.
-pub fn retry_topics(broker: &Broker, group: &str, topic: &str) -> Vec<String> {
+pub(crate) fn retry_topics(broker: &Broker, group: &str, topic: &str) -> Vec<String> {
     let name = |version| proto::pop::retry_topic(group, topic, version);
     match (broker.config.enable_retry_topic_v2, broker.config.retrieve_message_from_pop_retry_topic_v1) {
         (false, _) => vec![name(RetryVersion::V1)],
@@ -140,7 +140,7 @@ pub fn retry_topics(broker: &Broker, group: &str, topic: &str) -> Vec<String> {
 struct Redelivery;
 
 /// Delivers again what is not acknowledged in time, while this replica is the master or acts for it.
-pub async fn run(broker: Arc<Broker>, stop: CancellationToken) {
+pub(crate) async fn run(broker: Arc<Broker>, stop: CancellationToken) {
     runner::run::<Redelivery>(broker, stop).await;
 }
 
@@ -159,7 +159,7 @@ impl Kind for Redelivery {
 }
 
 /// See [`PopTable::sweep`].
-pub async fn sweep(broker: Arc<Broker>, stop: CancellationToken) {
+pub(crate) async fn sweep(broker: Arc<Broker>, stop: CancellationToken) {
     while stop.run_until_cancelled(tokio::time::sleep(SWEEP_INTERVAL)).await.is_some() {
         let Some(pops) = broker.pops() else { continue };
         let queues = pops.table.lock().queues();

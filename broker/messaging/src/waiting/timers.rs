@@ -14,9 +14,10 @@ mod delivery;
 mod message;
 pub(crate) mod schedule;
 
-pub use advance::first_position;
-pub use message::{BadTime, due, recall, recall_handle, recalled_key, scheduled, without_time};
-pub use schedule::NotRecalled;
+pub use advance::first_timer_position;
+pub use message::recall_handle;
+pub(crate) use message::{BadTime, due, recall, recalled_key, scheduled, without_time};
+pub(crate) use schedule::NotRecalled;
 
 use super::runner::{self, Kind, RETRY};
 use crate::append::InternalAppendError;
@@ -80,7 +81,7 @@ enum TimerError {
 }
 
 /// Reads new timers and delivers those that are due, while this replica is the master.
-pub async fn run(broker: Arc<Broker>, stop: CancellationToken) {
+pub(crate) async fn run(broker: Arc<Broker>, stop: CancellationToken) {
     runner::run::<Reading>(broker, stop).await;
 }
 
@@ -113,7 +114,7 @@ impl Kind for Reading {
 }
 
 /// The time before which all timers are delivered. `None` unless this replica delivers them.
-pub fn delivered_before(broker: &Broker, now: i64) -> Option<i64> {
+pub fn timers_delivered_before(broker: &Broker, now: i64) -> Option<i64> {
     broker.mastership()?.schedule.lock().delivered_before(now)
 }
 

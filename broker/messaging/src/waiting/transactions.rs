@@ -22,8 +22,8 @@ pub(crate) mod claims;
 mod message;
 mod open;
 
-pub use message::{committed, given_up_at, half, is_prepared, producer_group, resumed};
-pub use open::{Claim, ClaimedFor};
+pub(crate) use message::{committed, given_up_at, half, is_prepared, producer_group, resumed};
+pub(crate) use open::{Claim, ClaimedFor};
 
 use super::escape::send_to_other_master;
 use super::runner::{self, Kind, RETRY};
@@ -65,7 +65,7 @@ static GIVEN_UP: LogLimiter = LogLimiter::new();
 
 /// The op entry that ends a transaction. `half_offsets` are all queue offsets that the half message has had, from its
 /// [`Claim`].
-pub fn op_entry(store_host: SocketAddr, half_offsets: &[i64]) -> Message {
+pub(crate) fn op_entry(store_host: SocketAddr, half_offsets: &[i64]) -> Message {
     message::op_entry(half_offsets, store_host, wall_ms())
 }
 
@@ -74,14 +74,14 @@ pub fn op_entry(store_host: SocketAddr, half_offsets: &[i64]) -> Message {
 ///
 /// Here the time is at least `transactionTimeOut` (`EndTransactionProcessor#rejectCommitOrRollback`). For the first
 /// check it is not (`TransactionalMessageServiceImpl#getImmunityTime`).
-pub fn is_late(config: &Config, half: &Record<'_>, now: i64) -> bool {
+pub(crate) fn is_late(config: &Config, half: &Record<'_>, now: i64) -> bool {
     let age_ms = now.saturating_sub(half.store_timestamp);
     message::immunity_ms(half.properties).is_some_and(|it| age_ms > it.max(policy(config).timeout_ms))
 }
 
 /// Whether a transaction that this master has forgotten may have been given up. `position` is where the log has its
 /// half message.
-pub fn may_be_given_up(store: &Store, position: Offset) -> bool {
+pub(crate) fn may_be_given_up(store: &Store, position: Offset) -> bool {
     let bounds = store.queue_bounds(TRANS_CHECK_MAX_TIME_TOPIC, 0).filter(|(min, end)| min < end);
     let last = bounds.and_then(|(_, end)| store.entries(TRANS_CHECK_MAX_TIME_TOPIC, 0, end - 1, 1).ok()?.pop());
     last.is_some_and(|it| it.offset > position)
@@ -89,7 +89,7 @@ pub fn may_be_given_up(store: &Store, position: Offset) -> bool {
 
 /// The position in the log of the first half message that may be open. Each replica keeps the log from there on, until
 /// the transaction is given up.
-pub fn first_position(broker: &Broker) -> Offset {
+pub fn first_half_position(broker: &Broker) -> Offset {
     let Some((min, _)) = broker.store.queue_bounds(TRANS_HALF_TOPIC, 0) else {
         return Offset::MAX;
     };
@@ -102,7 +102,7 @@ pub fn first_position(broker: &Broker) -> Offset {
 struct Reading;
 
 /// Follows the queues of transactions while this replica is the master, and asks producers.
-pub async fn run(broker: Arc<Broker>, stop: CancellationToken) {
+pub(crate) async fn run(broker: Arc<Broker>, stop: CancellationToken) {
     runner::run::<Reading>(broker, stop).await;
 }
 

@@ -6,7 +6,7 @@ use catalog::Catalog;
 use catalog::OffsetFile;
 use catalog::Progress;
 use ha::HaConfig;
-use messaging::waiting::delay::log_position;
+use messaging::waiting::log_position;
 use node::remoting::Client;
 use proto::body::{KvTable, TimerProgress};
 use proto::code::{request, response};

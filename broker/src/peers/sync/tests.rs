@@ -8,7 +8,7 @@ use crate::tests::message;
 use bytes::BytesMut;
 use catalog::sync::SyncVersion;
 use ha::replica::epochs::EpochHistory;
-use messaging::broker::Parts;
+use messaging::Parts;
 use node::remoting::ClientOptions;
 use proto::body::{DataVersion, DelayOffsetTable, SubscriptionGroupWrapper, TopicConfigSerializeWrapper};
 use proto::ha::EpochEntry;
@@ -173,14 +173,14 @@ async fn timers_do_not_keep_the_log_under_a_java_master_that_has_none() {
     while broker.store.dispatched_offset() < end {
         tokio::time::sleep(LOOK).await;
     }
-    assert_eq!(messaging::waiting::timers::first_position(&broker), 0);
+    assert_eq!(messaging::waiting::first_timer_position(&broker), 0);
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound").to_string();
     let master = MasterAddress { id: 1, address, ha_address: None, boot_id: None };
     let master_ends = tokio::spawn(java_master(listener, vec![vec![]], |_| {}));
     let following = FollowedMaster { own: 2, master, epoch: 1 };
     poll_java(&broker, &client, &following, &mut Polled::default()).await.expect("synced");
-    assert_eq!(messaging::waiting::timers::first_position(&broker), i64::MAX);
+    assert_eq!(messaging::waiting::first_timer_position(&broker), i64::MAX);
     master_ends.abort();
     broker.replication.shutdown().await;
     stop.cancel();

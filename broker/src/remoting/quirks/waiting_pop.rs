@@ -2,8 +2,7 @@
 
 use crate::wire::consume::{notified, polled};
 use messaging::Broker;
-use messaging::consume::long_polling::LongPolling;
-use messaging::consume::pop::{PollResult, Polled, age};
+use messaging::consume::{LongPolling, PollResult, Polled, age};
 use node::remoting::Reply;
 use proto::code::request;
 use proto::remoting::Frame;

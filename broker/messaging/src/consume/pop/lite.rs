@@ -1,4 +1,4 @@
-//! Lite topics. [`subscribe`] says which of them a client reads, and its pop takes their messages.
+//! Lite topics. [`subscribe_lite`] says which of them a client reads, and its pop takes their messages.
 //!
 //! Each lite topic is popped in order, as a queue of its own. Its messages are acknowledged like others.
 
@@ -30,7 +30,7 @@ const MOST_IN_REQUEST: usize = 1_000;
 type Queues = BTreeSet<Arc<str>>;
 type Changed = Result<(), TooManyLiteTopics>;
 
-pub fn subscribe(broker: &Broker, request: LiteSubscriptionRequest) -> Result<(), OperationError> {
+pub fn subscribe_lite(broker: &Broker, request: LiteSubscriptionRequest) -> Result<(), OperationError> {
     let count = request.subscription_set.len();
     if !(1..=MOST_IN_REQUEST).contains(&count) {
         let remark = format!("the request names {count} subscriptions: want 1 to {MOST_IN_REQUEST}");
@@ -135,7 +135,7 @@ fn tell_loser(broker: &Broker, queue: &str, loser: &LiteClient) {
 }
 
 /// Lets the waiting pops of a group, or of one of its clients, read their lite topics again.
-pub fn wake(broker: &Broker, group: &str, client_id: Option<&str>) {
+pub fn wake_lite_pops(broker: &Broker, group: &str, client_id: Option<&str>) {
     let is_meant = |it: &&LiteClient| *it.group == *group && client_id.is_none_or(|id| *it.id == *id);
     let clients: Vec<_> = broker.lite_topics.lock().clients().keys().filter(is_meant).cloned().collect();
     clients.iter().for_each(|it| broker.held_pops.waiting.wake(&it.awaited()));

@@ -26,7 +26,7 @@ struct Series {
 }
 
 impl Appended {
-    pub fn new(registry: &mut Registry) -> Appended {
+    pub(super) fn new(registry: &mut Registry) -> Appended {
         // RocketMQ's buckets, in KiB.
         let buckets = || Histogram::new([1.0, 4.0, 512.0, 1024.0, 2048.0, 4096.0].map(|it| it * 1024.0));
         let (messages, bytes, sizes) =
@@ -37,7 +37,7 @@ impl Appended {
         Appended { messages, bytes, sizes, series: RwLock::default() }
     }
 
-    pub fn count(&self, topic: &str, messages: &[Message], labels_of_topic: impl FnOnce() -> Labels) {
+    pub(super) fn count(&self, topic: &str, messages: &[Message], labels_of_topic: impl FnOnce() -> Labels) {
         let Some(kind) = messages.first().map(|it| message_type(&it.properties)) else { return };
         if let Some((_, known)) = self.series.read().get(topic).and_then(|it| it.iter().find(|it| it.0 == kind)) {
             return known.count(messages);
@@ -54,7 +54,7 @@ impl Appended {
         all.entry(topic.to_owned()).or_default().push((kind, new));
     }
 
-    pub fn forget(&self, topic: &str) {
+    pub(super) fn forget(&self, topic: &str) {
         let mut all = self.series.write();
         for (_, Series { labels, .. }) in all.remove(topic).unwrap_or_default() {
             self.messages.remove(&labels);

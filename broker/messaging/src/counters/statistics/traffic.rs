@@ -56,10 +56,10 @@ struct Reading {
 
 /// The windows that need a reading at this moment.
 #[derive(Debug, Default)]
-pub struct Due([Millis; 3]);
+pub(crate) struct Due([Millis; 3]);
 
 impl Due {
-    pub fn next(&mut self, now: Millis) -> [bool; 3] {
+    pub(crate) fn next(&mut self, now: Millis) -> [bool; 3] {
         std::array::from_fn(|i| {
             let is_due = now >= self.0[i];
             if is_due {

@@ -11,7 +11,7 @@ use store::Store;
 
 /// Calls `then` with the waiting message of this entry. `place` is its topic, queue and queue offset. Skips a message
 /// that no replica has any more, and returns `None`.
-pub fn with_waiting<T>(
+pub(crate) fn with_waiting<T>(
     store: &Store,
     place: (&str, i32, i64),
     entry: &QueueEntry,
@@ -35,7 +35,7 @@ pub fn with_waiting<T>(
 
 /// Appends a message that has waited to its real topic. A slave that acts for its master passes it on, and returns
 /// `None`. A message that can never be delivered, or whose topic was deleted, is skipped, which returns `None` too.
-pub fn deliver(broker: &Broker, waiting: &Record<'_>) -> Result<Option<InternalAppend>, InternalAppendError> {
+pub(crate) fn deliver(broker: &Broker, waiting: &Record<'_>) -> Result<Option<InternalAppend>, InternalAppendError> {
     let skip = |why: String| {
         let Record { topic, queue_id, queue_offset: offset, physical_offset: at, .. } = waiting;
         tracing::error!(topic, queue_id, offset, at, why, "a delayed message cannot be delivered; it is skipped");
@@ -57,7 +57,7 @@ pub fn deliver(broker: &Broker, waiting: &Record<'_>) -> Result<Option<InternalA
 
 /// The message for a queue that its topic still has. A queue that only producers have counts: it keeps the message
 /// with the others of its key until consumers get it, too.
-pub fn in_present_queue(catalog: &Catalog, message: Message) -> Message {
+pub(crate) fn in_present_queue(catalog: &Catalog, message: Message) -> Message {
     let settings = catalog.settings();
     let queues = settings.topics.config(&message.topic).map(|it| (it.read_queue_nums, it.write_queue_nums));
     let queue_id = match queues {

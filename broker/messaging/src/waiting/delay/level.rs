@@ -8,7 +8,7 @@ const CLOCK_SKEW_MS: i64 = 5_000;
 
 /// What to do with a level's queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Next {
+pub(super) enum Next {
     /// Deliver from this offset on.
     From(i64),
     /// The table's offset is too high: nothing from this offset on has been delivered. The queue ends here, or has
@@ -20,7 +20,7 @@ pub enum Next {
 
 /// `bounds` are the first and the next offset of the queue. `queues` says whether it has everything that the log had at
 /// the promotion. `unread` is the first message before `delivered` that this mastership has appended and not delivered.
-pub fn next(delivered: i64, bounds: Option<(i64, i64)>, queues: QueueState, unread: Option<i64>) -> Next {
+pub(super) fn next(delivered: i64, bounds: Option<(i64, i64)>, queues: QueueState, unread: Option<i64>) -> Next {
     let Some((min, max)) = bounds else { return Next::Nothing };
     if let Some(first) = unread {
         Next::Clamp(first)
@@ -39,7 +39,7 @@ pub fn next(delivered: i64, bounds: Option<(i64, i64)>, queues: QueueState, unre
 /// A message that is due much later than `now + delay` has one of two reasons. Its level was longer when it was sent,
 /// and it keeps its time. Or the clock was set back, so that it was `stored` in the future. If that was by more than
 /// its delay, it does not wait. So no message comes earlier or later than by the difference of the clocks.
-pub fn wait(now: i64, due: i64, delay: i64, stored: impl FnOnce() -> Option<i64>) -> Millis {
+pub(super) fn wait(now: i64, due: i64, delay: i64, stored: impl FnOnce() -> Option<i64>) -> Millis {
     let skew = CLOCK_SKEW_MS.max(delay);
     let latest = now.saturating_add(skew);
     let is_clock_set_back = due > latest.saturating_add(delay) && stored().is_none_or(|it| it > latest);

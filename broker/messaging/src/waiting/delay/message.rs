@@ -7,7 +7,7 @@ use store::DelayLevels;
 
 /// A waiting message that can never be delivered. Messages of transactions wait in the same form.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Undeliverable {
+pub(crate) enum Undeliverable {
     #[error("it does not say which topic it is for")]
     NoTopic,
     #[error("`{0}` is no queue of a topic")]
@@ -17,14 +17,14 @@ pub enum Undeliverable {
 }
 
 /// The level that a message's properties ask for, counted from 1. `None` if the message is not delayed.
-pub fn level(properties: &Pairs<'_>, levels: &DelayLevels) -> Option<i32> {
+pub(crate) fn level(properties: &Pairs<'_>, levels: &DelayLevels) -> Option<i32> {
     let wanted = properties.get(properties::DELAY)?.parse().ok()?;
     levels.clip(wanted)
 }
 
 /// The message as it is stored. A message with a delay level goes to the delay topic, and its properties keep its real
 /// topic and queue. Records of open or rolled back transactions stay as they are.
-pub fn scheduled(message: Message, levels: &DelayLevels) -> Message {
+pub(crate) fn scheduled(message: Message, levels: &DelayLevels) -> Message {
     let level = level(&Pairs::of(&message.properties), levels);
     let Some(level) = level.filter(|_| sys_flag::is_indexed(message.sys_flag)) else { return message };
     let own = [
@@ -40,7 +40,7 @@ pub fn scheduled(message: Message, levels: &DelayLevels) -> Message {
 }
 
 /// The message as it is delivered to its real topic. Consumers see the same properties as in the waiting message.
-pub fn delivered(record: &Record<'_>) -> Result<Message, Undeliverable> {
+pub(crate) fn delivered(record: &Record<'_>) -> Result<Message, Undeliverable> {
     let property = |name| properties::get(record.properties, name);
     let topic = property(properties::REAL_TOPIC).ok_or(Undeliverable::NoTopic)?;
     if [TRANS_HALF_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC].contains(&topic) || topic.len() > MAX_RETRY_TOPIC {

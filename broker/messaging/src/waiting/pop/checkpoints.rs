@@ -18,7 +18,7 @@ const MOST: Limit<usize> = Limit { usual: 1_000_000, small: 6 };
 
 /// The kinds of records, by their tags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PopRecord {
+pub(super) enum PopRecord {
     CheckPoint,
     Ack,
 }
@@ -28,13 +28,13 @@ impl PopRecord {
         [("ck", PopRecord::CheckPoint), ("ack", PopRecord::Ack), ("bAck", PopRecord::Ack)];
 
     /// `None` for a message that is no record of a pop.
-    pub fn tagged(tags: &str) -> Option<PopRecord> {
+    pub(crate) fn tagged(tags: &str) -> Option<PopRecord> {
         Self::TAGS.iter().find(|it| it.0 == tags).map(|it| it.1)
     }
 
     /// Whether a message with this tags code may be a record of a pop. In the timer topic a Baton broker writes when
     /// the message is due, which does not tell its tags.
-    pub fn may_be(tags_code: i64) -> bool {
+    pub(crate) fn may_be(tags_code: i64) -> bool {
         let is_timer = TimerRank::from_tags_code(tags_code).is_some();
         is_timer || Self::TAGS.iter().any(|it| properties::tags_code(Some(it.0)) == tags_code)
     }
@@ -54,14 +54,14 @@ type CheckPointId = (PopId, i64);
 
 /// A message that was popped from a RocketMQ master and is not acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OpenMessage {
+pub(super) struct OpenMessage {
     pub queue: GroupQueue,
     pub offset: i64,
     pub message: InFlight,
 }
 
 /// What a RocketMQ master has left to do.
-pub struct Unfinished {
+pub(super) struct Unfinished {
     pub open: Vec<OpenMessage>,
     /// Queues with too many records. Their groups have to pop everything again from these offsets on.
     pub again_from: BTreeMap<GroupQueue, i64>,
@@ -69,7 +69,7 @@ pub struct Unfinished {
 
 /// The records that were read so far, in any order.
 #[derive(Debug, Default)]
-pub struct PopRecords {
+pub(super) struct PopRecords {
     check_points: BTreeMap<CheckPointId, PopCheckPoint>,
     acks: BTreeMap<PopId, BTreeSet<i64>>,
     /// Checkpoints that the RocketMQ master has finished.
@@ -84,7 +84,7 @@ pub struct PopRecords {
 
 impl PopRecords {
     /// Adds a record. Ignores what cannot be read, as RocketMQ does.
-    pub fn add(&mut self, record: PopRecord, body: &[u8]) {
+    pub(super) fn add(&mut self, record: PopRecord, body: &[u8]) {
         match record {
             PopRecord::CheckPoint => {
                 let Some((id, point)) = check_point(body) else { return };
@@ -108,11 +108,11 @@ impl PopRecords {
     }
 
     /// The RocketMQ master has finished this checkpoint.
-    pub fn add_finished(&mut self, body: &[u8]) {
+    pub(crate) fn add_finished(&mut self, body: &[u8]) {
         self.finished.extend(check_point(body).map(|(id, point)| (id, point.invisible_time)));
     }
 
-    pub fn unfinished(self) -> Unfinished {
+    pub(super) fn unfinished(self) -> Unfinished {
         let PopRecords { check_points, acks, finished, dropped_from: mut again_from, .. } = self;
         let mut open = Vec::new();
         for ((id, _), point) in check_points.into_iter().filter(|it| !finished.contains(&it.0)) {

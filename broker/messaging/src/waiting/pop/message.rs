@@ -37,7 +37,7 @@ pub(super) fn retried(
 
 /// The record of a message from a retry topic as its consumer gets it: with the topic that the consumer has asked for,
 /// and with its receipt handle. Otherwise the client would make a handle for the wrong topic.
-pub fn with_handle(record: &Record<'_>, topic: &str, handle: &str) -> Result<Vec<u8>, EncodeError> {
+pub(crate) fn with_handle(record: &Record<'_>, topic: &str, handle: &str) -> Result<Vec<u8>, EncodeError> {
     let message = Message {
         topic: topic.into(),
         prepared_transaction_offset: record.prepared_transaction_offset,

@@ -56,7 +56,7 @@ pub struct Pops {
 
 impl Pops {
     /// Which master has issued a handle of this time. See [`Issuer::of`].
-    pub fn issuer(&self, pop_time: i64, stored: impl FnOnce() -> Option<i64>) -> Issuer {
+    pub(crate) fn issuer(&self, pop_time: i64, stored: impl FnOnce() -> Option<i64>) -> Issuer {
         Issuer::of(pop_time, self.began_ms, stored)
     }
 
@@ -79,7 +79,7 @@ impl Pops {
     }
 
     /// Like [`Pops::with_table`], with the group's committed offset in a queue.
-    pub fn with_offset<T>(
+    pub(crate) fn with_offset<T>(
         &self,
         catalog: &Catalog,
         name: &GroupQueue,
@@ -92,7 +92,7 @@ impl Pops {
     }
 
     /// Whether earlier messages hold up a pop in order.
-    pub fn is_blocked(&self, name: &GroupQueue, order: &PopOrder) -> bool {
+    pub(crate) fn is_blocked(&self, name: &GroupQueue, order: &PopOrder) -> bool {
         self.table.lock().is_blocked(name, order, wall_ms())
     }
 

@@ -14,7 +14,7 @@
 mod in_flight;
 mod receipts;
 
-pub use receipts::{Issuer, Receipt, ReceiptOutcome};
+pub(crate) use receipts::{Issuer, Receipt, ReceiptOutcome};
 
 use catalog::{InFlight, InFlightRun, PopChange, PopProgress};
 use in_flight::InFlightMessages;
@@ -34,7 +34,7 @@ pub enum PopOrder {
 
 impl PopOrder {
     /// The same order, for a read that repeats no earlier one.
-    pub fn as_new_attempt(&self) -> PopOrder {
+    pub(crate) fn as_new_attempt(&self) -> PopOrder {
         match self {
             PopOrder::Any => PopOrder::Any,
             PopOrder::InOrder { .. } => PopOrder::InOrder { attempt_id: None },
@@ -44,7 +44,7 @@ impl PopOrder {
 
 /// Whether a pop may read the queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Claim {
+pub(crate) enum Claim {
     /// Read from this offset on, then call [`PopQueue::hand_out`] or [`PopQueue::release`].
     From(i64),
     /// Another pop is reading.
@@ -55,7 +55,7 @@ pub enum Claim {
 
 /// What a pop has read, in the order of the queue.
 #[derive(Clone, Copy, Debug)]
-pub struct ReadMessages<'a> {
+pub(crate) struct ReadMessages<'a> {
     pub from: i64,
     /// Offsets of the messages that the consumer wants.
     pub wanted: &'a [i64],
@@ -64,7 +64,7 @@ pub struct ReadMessages<'a> {
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct PopQueue {
+pub(crate) struct PopQueue {
     next: i64,
     in_flight: InFlightMessages,
     /// Acknowledged ranges behind `next`, from their beginning to their end.
@@ -74,12 +74,12 @@ pub struct PopQueue {
 }
 
 impl PopQueue {
-    pub fn new(next: i64) -> PopQueue {
+    pub(crate) fn new(next: i64) -> PopQueue {
         PopQueue { next, ..PopQueue::default() }
     }
 
     /// The state in which an earlier master or process has left the queue.
-    pub fn restored(progress: PopProgress) -> PopQueue {
+    pub(crate) fn restored(progress: PopProgress) -> PopQueue {
         let PopProgress { next, orderly, attempt_id, in_flight } = progress;
         let attempt_id = attempt_id.map(String::from);
         let order = if orderly { PopOrder::InOrder { attempt_id } } else { PopOrder::Any };
@@ -91,26 +91,26 @@ impl PopQueue {
     }
 
     /// The lowest message that is not done.
-    pub fn committed(&self) -> i64 {
+    pub(crate) fn committed(&self) -> i64 {
         self.in_flight.first().map_or(self.next, |first| self.next.min(first))
     }
 
-    pub fn next(&self) -> i64 {
+    pub(crate) fn next(&self) -> i64 {
         self.next
     }
 
-    pub fn in_flight(&self) -> usize {
+    pub(crate) fn in_flight(&self) -> usize {
         self.in_flight.len()
     }
 
     /// Whether this has nothing that the committed offset does not say.
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.in_flight.is_empty() && self.done_ahead.is_empty() && !self.is_reading
     }
 
     /// What a successor needs beside the committed offset, or `None`. If the caller `has_earlier` changes, this names
     /// only the messages that were touched since the last call.
-    pub fn take_change(&mut self, has_earlier: bool) -> Option<PopChange> {
+    pub(crate) fn take_change(&mut self, has_earlier: bool) -> Option<PopChange> {
         let touched = self.in_flight.take_touched().filter(|_| has_earlier);
         if self.in_flight.is_empty() {
             return None;
@@ -128,7 +128,7 @@ impl PopQueue {
 
     // ---- pops
 
-    pub fn claim(&mut self, order: &PopOrder, now: i64) -> Claim {
+    pub(crate) fn claim(&mut self, order: &PopOrder, now: i64) -> Claim {
         if self.is_reading {
             return Claim::Busy;
         }
@@ -142,7 +142,7 @@ impl PopQueue {
     }
 
     /// The group does not want the messages in order any more. What it has popped in order goes to the retry topic.
-    pub fn end_order(&mut self) {
+    pub(crate) fn end_order(&mut self) {
         if !self.is_reading {
             self.order = PopOrder::Any;
         }
@@ -150,14 +150,14 @@ impl PopQueue {
 
     /// An earlier master has handed out messages in order. They stay in the queue, because a group that pops in order
     /// reads no retry topic.
-    pub fn keep_order(&mut self) {
+    pub(crate) fn keep_order(&mut self) {
         if !self.is_orderly() && self.in_flight.is_empty() {
             self.order = PopOrder::InOrder { attempt_id: None };
         }
     }
 
     /// Whether earlier messages hold up a pop in order.
-    pub fn is_blocked(&self, order: &PopOrder, now: i64) -> bool {
+    pub(crate) fn is_blocked(&self, order: &PopOrder, now: i64) -> bool {
         let is_invisible = self.in_flight.visible_at().is_some_and(|(_, last)| last > now);
         (is_invisible || self.in_flight.is_any_being_copied()) && !self.is_repeated(order)
     }
@@ -168,22 +168,22 @@ impl PopQueue {
     }
 
     /// When the messages in flight were popped, if that was by this attempt.
-    pub fn popped_by(&self, order: &PopOrder) -> Option<i64> {
+    pub(crate) fn popped_by(&self, order: &PopOrder) -> Option<i64> {
         self.is_repeated(order).then(|| self.in_flight.runs().map(|run| run.message.pop_time).max())?
     }
 
     /// Where a pop begins to read.
-    pub fn begin(&self, order: &PopOrder) -> i64 {
+    pub(crate) fn begin(&self, order: &PopOrder) -> i64 {
         if *order == PopOrder::Any { self.next } else { self.committed() }
     }
 
-    pub fn release(&mut self) {
+    pub(crate) fn release(&mut self) {
         self.is_reading = false;
     }
 
     /// Ends the read of a claim. Returns the messages for the consumer, each with the number of its earlier deliveries.
     /// These are none if the group's offset was set back meanwhile.
-    pub fn hand_out(
+    pub(crate) fn hand_out(
         &mut self,
         order: &PopOrder,
         read: ReadMessages<'_>,
@@ -241,12 +241,12 @@ impl PopQueue {
 
     /// An operator, or a consumer that pulls, has committed `offset` for the group. Everything from there on is
     /// delivered again.
-    pub fn moved(&mut self, offset: i64) {
+    pub(crate) fn moved(&mut self, offset: i64) {
         *self = PopQueue { next: offset, is_reading: self.is_reading, ..PopQueue::default() };
     }
 
     /// The queue has no message at `from`. The group continues at `to`, where the queue begins or ends.
-    pub fn move_into_bounds(&mut self, from: i64, to: i64) {
+    pub(crate) fn move_into_bounds(&mut self, from: i64, to: i64) {
         self.done_ahead.clear();
         if from < to {
             self.in_flight.take_all(i64::MIN..to);
@@ -258,53 +258,53 @@ impl PopQueue {
     }
 
     /// Takes the messages in flight below `first` for done, because they have expired.
-    pub fn forget_expired(&mut self, first: i64) {
+    pub(crate) fn forget_expired(&mut self, first: i64) {
         self.in_flight.take_all(i64::MIN..first);
     }
 
     /// How many ranges of messages are acknowledged that this master has not handed out yet.
-    pub fn ranges_done_ahead(&self) -> usize {
+    pub(crate) fn ranges_done_ahead(&self) -> usize {
         self.done_ahead.len()
     }
 
-    pub fn is_reading(&self) -> bool {
+    pub(crate) fn is_reading(&self) -> bool {
         self.is_reading
     }
 
     // ---- messages whose time is over
 
     /// When there is something to do next: messages have to be copied, or a queue that is popped in order becomes free.
-    pub fn next_due(&self) -> Option<i64> {
+    pub(crate) fn next_due(&self) -> Option<i64> {
         self.in_flight.visible_at().map(|(first, last)| if self.is_orderly() { last } else { first })
     }
 
-    pub fn is_orderly(&self) -> bool {
+    pub(crate) fn is_orderly(&self) -> bool {
         self.order != PopOrder::Any
     }
 
     /// At most `most` messages to copy. Call [`PopQueue::copied`] or [`PopQueue::not_copied`] for each.
-    pub fn take_due(&mut self, now: i64, most: usize) -> Vec<(i64, InFlight)> {
+    pub(crate) fn take_due(&mut self, now: i64, most: usize) -> Vec<(i64, InFlight)> {
         std::iter::from_fn(|| self.in_flight.begin_copy(now)).take(most).collect()
     }
 
-    pub fn copied(&mut self, offset: i64) {
+    pub(crate) fn copied(&mut self, offset: i64) {
         self.in_flight.end_copy(offset);
     }
 
     /// Tries again at `at`.
-    pub fn not_copied(&mut self, offset: i64, at: i64) {
+    pub(crate) fn not_copied(&mut self, offset: i64, at: i64) {
         if let Some(message) = self.in_flight.end_copy(offset) {
             self.in_flight.put(offset..offset + 1, InFlight { visible_at: at, ..message });
         }
     }
 
     /// The clock was set back by `ms`, so the messages in flight are visible again so much earlier.
-    pub fn clock_was_set_back(&mut self, ms: i64) {
+    pub(crate) fn clock_was_set_back(&mut self, ms: i64) {
         self.in_flight.make_visible_earlier(ms);
     }
 
     /// A message that a RocketMQ broker has handed out. Its group's offset may have run ahead of it.
-    pub fn take_over(&mut self, offset: i64, message: InFlight) {
+    pub(crate) fn take_over(&mut self, offset: i64, message: InFlight) {
         if self.in_flight.get(offset).is_none() {
             self.in_flight.put(offset..offset + 1, message);
             self.pass_done();

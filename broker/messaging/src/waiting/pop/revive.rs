@@ -31,7 +31,7 @@ const BATCH: i64 = 1_024;
 const MOST_FINISHED: i64 = 20_000;
 
 /// Reads the records once in each mastership, and what timers deliver later.
-pub async fn run(broker: Arc<Broker>, stop: CancellationToken) {
+pub(crate) async fn run(broker: Arc<Broker>, stop: CancellationToken) {
     let mut done = Weak::new();
     while stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await.is_some() {
         let Some(pops) = broker.pops() else { continue };

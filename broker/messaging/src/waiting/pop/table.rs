@@ -123,12 +123,12 @@ impl PopTable {
     }
 
     /// Whether an earlier master has made a pop of this time. Its clock may have been ahead, so the time does not tell.
-    pub fn is_inherited(&self, pop_time: i64) -> bool {
+    pub(crate) fn is_inherited(&self, pop_time: i64) -> bool {
         self.inherited.contains(&pop_time)
     }
 
     /// Messages in flight of each topic and group.
-    pub fn in_flight_by_group(&self) -> BTreeMap<(Arc<str>, Arc<str>), usize> {
+    pub(crate) fn in_flight_by_group(&self) -> BTreeMap<(Arc<str>, Arc<str>), usize> {
         let mut all = BTreeMap::new();
         for (name, entry) in self.queues.iter().filter(|it| it.1.queue.in_flight() > 0) {
             *all.entry((name.topic.clone(), name.group.clone())).or_default() += entry.queue.in_flight();
@@ -233,7 +233,7 @@ impl PopTable {
     }
 
     /// See [`PopQueue::hand_out`].
-    pub fn hand_out(
+    pub(crate) fn hand_out(
         &mut self,
         name: &GroupQueue,
         order: &PopOrder,
@@ -253,12 +253,12 @@ impl PopTable {
     }
 
     /// Continues a group where the queue begins or ends. See [`PopQueue::move_into_bounds`].
-    pub fn move_into_bounds(&mut self, name: &GroupQueue, from: i64, to: i64) {
+    pub(crate) fn move_into_bounds(&mut self, name: &GroupQueue, from: i64, to: i64) {
         self.update(name, |queue| queue.move_into_bounds(from, to));
     }
 
     /// The queues whose waiting pops the caller has to wake.
-    pub fn take_freed(&mut self) -> Vec<GroupQueue> {
+    pub(crate) fn take_freed(&mut self) -> Vec<GroupQueue> {
         std::mem::take(&mut self.freed)
     }
 
@@ -281,7 +281,7 @@ impl PopTable {
         topics.iter().flat_map(of_topic).filter_map(batch).collect()
     }
 
-    pub fn is_blocked(&self, name: &GroupQueue, order: &PopOrder, now: i64) -> bool {
+    pub(crate) fn is_blocked(&self, name: &GroupQueue, order: &PopOrder, now: i64) -> bool {
         self.queues.get(name).is_some_and(|it| it.queue.is_blocked(order, now))
     }
 
@@ -324,7 +324,7 @@ impl PopTable {
     }
 
     /// Takes over a message that a RocketMQ master has popped, unless it was acknowledged meanwhile.
-    pub fn take_over(&mut self, name: &GroupQueue, committed: i64, offset: i64, message: InFlight) {
+    pub(crate) fn take_over(&mut self, name: &GroupQueue, committed: i64, offset: i64, message: InFlight) {
         if self.acked_early.as_ref().is_none_or(|it| !it.contains(&(name.clone(), offset))) {
             self.entry(name, committed);
             self.update(name, |queue| queue.take_over(offset, message));
@@ -332,7 +332,7 @@ impl PopTable {
     }
 
     /// Everything that a RocketMQ master has popped is taken over. So the table forgets the early acknowledgements.
-    pub fn end_take_over(&mut self) {
+    pub(crate) fn end_take_over(&mut self) {
         self.acked_early = None;
     }
 
@@ -366,7 +366,7 @@ impl PopTable {
 
     /// If the clock was set back, messages would stay invisible for as much longer. Call this at least once a second,
     /// because it compares the clock with that of the last call.
-    pub fn follow_clock(&mut self, now: i64) {
+    pub(crate) fn follow_clock(&mut self, now: i64) {
         if let Some(set_back) = self.clock.set_back_by(now) {
             let names: Vec<GroupQueue> = self.queues.keys().cloned().collect();
             for name in &names {
@@ -381,7 +381,7 @@ impl PopTable {
     }
 
     /// There is no copy. Tries again at `at`.
-    pub fn not_copied(&mut self, due: &DueMessage, at: i64) {
+    pub(crate) fn not_copied(&mut self, due: &DueMessage, at: i64) {
         self.update(&due.queue, |queue| queue.not_copied(due.offset, at));
     }
 
@@ -398,7 +398,7 @@ impl PopTable {
 
     /// Forgets what is in flight although it has expired, or its group or topic is deleted. It may never be due, and
     /// would count against the limits of all groups. `first` is the queue's first offset.
-    pub fn sweep(&mut self, name: &GroupQueue, committed: Option<i64>, first: i64) {
+    pub(crate) fn sweep(&mut self, name: &GroupQueue, committed: Option<i64>, first: i64) {
         let Some(entry) = self.queues.get(name).filter(|it| !it.queue.is_reading()) else { return };
         match committed {
             None => self.forget(name),

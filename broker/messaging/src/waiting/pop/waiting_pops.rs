@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::oneshot;
 
 /// The queue id of pops that take messages of any queue.
-pub const ANY_QUEUE: i32 = -1;
+pub(crate) const ANY_QUEUE: i32 = -1;
 
 /// Topics for which all pops together may wait. They take some 100 MB. A pop of lite topics may name thousands.
 const MOST_TOPICS: Limit<usize> = Limit { usual: 1 << 20, small: 100 };
@@ -204,7 +204,7 @@ impl WaitQueues {
 
 impl WaitingPop {
     /// Ends when there may be a message. Look at the queues after that.
-    pub async fn woken(&mut self) {
+    pub(crate) async fn woken(&mut self) {
         // The sender is dropped only with this pop. If it were dropped earlier, that would mean the same.
         let _ = (&mut self.woken).await;
         self.has_noticed = true;

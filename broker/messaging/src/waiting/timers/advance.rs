@@ -157,7 +157,7 @@ fn move_timer(
 }
 
 /// The position in the log of the first timer that waits. Everything behind it has to be kept.
-pub fn first_position(broker: &Broker) -> Offset {
+pub fn first_timer_position(broker: &Broker) -> Offset {
     let TimerProgress { first_open, read_to, .. } = broker.catalog.timers(TimerProgress::clone);
     // A replica that still copies has no progress yet. A RocketMQ master names no first timer: it moves old ones.
     let is_unknown = read_to == 0 && !broker.waiting.has_rocketmqs_progress.load(Ordering::Relaxed);

@@ -16,7 +16,7 @@ const TIMES: [&str; 3] = [properties::TIMER_DELAY_SEC, properties::TIMER_DELAY_M
 
 /// A time that a message cannot wait for.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadTime {
+pub(crate) enum BadTime {
     #[error("{name}=`{value}` is no number")]
     NoNumber { name: &'static str, value: String },
     #[error("the message is due in {due_s} s, at most {longest_s} are allowed (`timerMaxDelaySec`)")]
@@ -26,7 +26,7 @@ pub enum BadTime {
 }
 
 /// When a message is due, in milliseconds since 1970. `None` if it is no timer, or has waited already.
-pub fn due(properties: &Pairs<'_>, now: i64) -> Result<Option<i64>, BadTime> {
+pub(crate) fn due(properties: &Pairs<'_>, now: i64) -> Result<Option<i64>, BadTime> {
     let chosen = TIMES.into_iter().find_map(|name| Some((name, properties.get(name)?)));
     let Some((name, value)) = chosen.filter(|_| properties.get(properties::TIMER_OUT_MS).is_none()) else {
         return Ok(None);
@@ -41,7 +41,7 @@ pub fn due(properties: &Pairs<'_>, now: i64) -> Result<Option<i64>, BadTime> {
 
 /// The message as it is stored. If it is due later than `now`, it waits in the timer topic, and its properties keep its
 /// real topic and queue.
-pub fn scheduled(message: Message, now: i64, longest_s: i64) -> Result<Message, BadTime> {
+pub(crate) fn scheduled(message: Message, now: i64, longest_s: i64) -> Result<Message, BadTime> {
     let due = due(&Pairs::of(&message.properties), now)?;
     let Some(due) = due else { return Ok(message) };
     let wait = due.saturating_sub(now);
@@ -68,7 +68,7 @@ fn waiting(message: Message, due: i64) -> Message {
 }
 
 /// The properties of a message with a delay level, which has no time of its own.
-pub fn without_time(properties: String) -> String {
+pub(crate) fn without_time(properties: String) -> String {
     match TIMES.iter().any(|it| properties::get(&properties, it).is_some()) {
         true => TIMES.iter().fold(properties, |all, name| properties::remove(&all, name).into_owned()),
         false => properties,
@@ -76,7 +76,7 @@ pub fn without_time(properties: String) -> String {
 }
 
 /// The copy that replaces a timer in the timer topic.
-pub fn moved(record: &Record<'_>) -> Message {
+pub(super) fn moved(record: &Record<'_>) -> Message {
     let times = properties::get(record.properties, properties::TIMER_ROLL_TIMES).and_then(|it| it.parse().ok());
     let times = times.unwrap_or(0_u32).saturating_add(1).to_string();
     let properties = properties::set(record.properties, properties::TIMER_ROLL_TIMES, &times);
@@ -99,7 +99,7 @@ pub fn recall_handle(stored_topic: &str, properties: &str, broker_name: &str) ->
 }
 
 /// The message that recalls a timer. It waits until the timer is due.
-pub fn recall(handle: &RecallHandle, born_host: SocketAddr, store_host: SocketAddr, now: i64) -> Message {
+pub(crate) fn recall(handle: &RecallHandle, born_host: SocketAddr, store_host: SocketAddr, now: i64) -> Message {
     let time = handle.due.saturating_add(1).to_string();
     let properties = properties::build([
         (properties::TAGS, RECALL_TAG),
@@ -113,7 +113,7 @@ pub fn recall(handle: &RecallHandle, born_host: SocketAddr, store_host: SocketAd
 
 /// The key by which a recall in the timer topic finds its timer. RocketMQ 5.5 names the unique key alone. So who may
 /// write one topic could recall the timers of all others.
-pub fn recalled_key(topic: &str, recalled: &str) -> String {
+pub(crate) fn recalled_key(topic: &str, recalled: &str) -> String {
     let of_topic = format!("{topic}+");
     if recalled.starts_with(&of_topic) { recalled.to_owned() } else { of_topic + recalled }
 }

@@ -15,7 +15,7 @@
 
 mod ended;
 
-pub use ended::{SentProperties, TimerId};
+pub(crate) use ended::{SentProperties, TimerId};
 
 use crate::limit::Limit;
 use ended::Ended;
@@ -40,11 +40,11 @@ const SHORTEST_STAY_MS: Limit<i64> = Limit { usual: 3_600_000, small: 100 };
 const MISDATED_MS: i64 = 3_600_000;
 
 /// A timer's rank, and its offset in the queue of the timer topic. It sorts timers by the order of their delivery.
-pub type RankedOffset = (TimerRank, i64);
+pub(crate) type RankedOffset = (TimerRank, i64);
 
 /// Which part of the queue is delivered. [`proto::body::TimerProgress`] explains the fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Progress {
+pub(crate) struct Progress {
     pub delivered: RankedOffset,
     pub read_to: i64,
     pub first_open: i64,
@@ -60,7 +60,7 @@ impl Progress {
 
 /// Why a timer is delivered although its producer asks to recall it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NotRecalled {
+pub(crate) enum NotRecalled {
     /// It may have been delivered.
     TooLate,
     /// So many others are recalled at present that there is no room for it.
@@ -69,7 +69,7 @@ pub enum NotRecalled {
 
 /// The timers of one mastership.
 #[derive(Debug)]
-pub struct Schedule {
+pub(crate) struct Schedule {
     progress: Progress,
     /// The first place of the queue that no master has read.
     next: i64,
@@ -99,7 +99,7 @@ impl Default for Schedule {
 
 impl Schedule {
     /// Begins to read a queue of which this is delivered.
-    pub fn new(progress: Progress) -> Schedule {
+    pub(crate) fn new(progress: Progress) -> Schedule {
         let needed_from = progress.delivered.0.due() - PRECISION_MS + 1;
         Schedule {
             progress,
@@ -116,7 +116,7 @@ impl Schedule {
     }
 
     /// Begins anew from the published progress. Recalls that producers have just sent stay.
-    pub fn begin(&mut self, progress: Progress) {
+    pub(crate) fn begin(&mut self, progress: Progress) {
         let ended = std::mem::take(&mut self.ended).only_recalls();
         *self = Schedule { ended, ..Schedule::new(progress) };
     }
@@ -124,12 +124,12 @@ impl Schedule {
     // ---- reading the queue
 
     /// The first place of the queue that no master has read. `min` is the queue's first one.
-    pub fn next(&self, min: i64) -> i64 {
+    pub(crate) fn next(&self, min: i64) -> i64 {
         self.next.max(min)
     }
 
     /// The places that are to be read again, for timers that are not in memory. `min` is the queue's first one.
-    pub fn again(&mut self, min: i64) -> Range<i64> {
+    pub(crate) fn again(&mut self, min: i64) -> Range<i64> {
         if let Some(horizon) = self.horizon
             && self.again.is_empty()
             && self.near.len() < MOST.get() / 4
@@ -142,7 +142,7 @@ impl Schedule {
     }
 
     /// Takes the timer at [`Schedule::next`], or at the first place of [`Schedule::again`].
-    pub fn on_entry(&mut self, ranked: RankedOffset) {
+    pub(crate) fn on_entry(&mut self, ranked: RankedOffset) {
         let (rank, offset) = ranked;
         let was_read = offset < self.next;
         let cursor = if was_read { &mut self.again.start } else { &mut self.next };
@@ -177,7 +177,7 @@ impl Schedule {
 
     /// Takes at most `most` timers that are due, in the order of delivery. Then call [`Schedule::delivered`] and
     /// [`Schedule::give_back`].
-    pub fn take_due(&mut self, now: i64, most: usize) -> Vec<RankedOffset> {
+    pub(crate) fn take_due(&mut self, now: i64, most: usize) -> Vec<RankedOffset> {
         self.follow_clock(now);
         let (limit, mut due) = (self.complete_to(), Vec::new());
         while due.len() < most
@@ -205,25 +205,25 @@ impl Schedule {
     }
 
     /// Everything that was taken, up to `last`, is delivered and confirmed.
-    pub fn delivered(&mut self, last: RankedOffset) {
+    pub(crate) fn delivered(&mut self, last: RankedOffset) {
         self.progress.delivered = last.max(self.progress.delivered);
         self.under_way = None;
     }
 
     /// These timers were taken, and not delivered.
-    pub fn give_back(&mut self, timers: &[RankedOffset]) {
+    pub(crate) fn give_back(&mut self, timers: &[RankedOffset]) {
         self.near.extend(timers.iter().copied().map(Reverse));
         self.under_way = None;
     }
 
     /// When the next timer is due, in milliseconds since 1970. It is 0 if the queue has to be read first.
-    pub fn next_due(&self) -> Option<i64> {
+    pub(crate) fn next_due(&self) -> Option<i64> {
         let unread = self.horizon.map(|_| 0);
         self.near.peek().map(|it| it.0.0.due()).or(unread)
     }
 
     /// The time before which every timer is delivered, at most `now`. `None` if the queue is not read yet.
-    pub fn delivered_before(&self, now: i64) -> Option<i64> {
+    pub(crate) fn delivered_before(&self, now: i64) -> Option<i64> {
         (self.again.end < i64::MAX).then(|| self.first_waiting_due().map_or(now, |it| it.min(now)))
     }
 
@@ -236,7 +236,7 @@ impl Schedule {
     // ---- timers that end without being due
 
     /// Recalls a timer at once. The key comes from [`super::recalled_key`].
-    pub fn recall(&mut self, key: &str, due: i64) -> Result<(), NotRecalled> {
+    pub(crate) fn recall(&mut self, key: &str, due: i64) -> Result<(), NotRecalled> {
         if due <= self.begun.0.due() {
             return Err(NotRecalled::TooLate);
         }
@@ -248,14 +248,14 @@ impl Schedule {
     }
 
     /// Forgets the timers that were due some time ago.
-    pub fn forget_ended(&mut self) {
+    pub(crate) fn forget_ended(&mut self) {
         self.ended.forget_before(self.progress.delivered.0.due().saturating_sub(PRECISION_MS));
     }
 
     // ---- progress
 
     /// Where a successor has to read on.
-    pub fn progress(&mut self) -> Progress {
+    pub(crate) fn progress(&mut self) -> Progress {
         // A timer that comes when later ones are delivered already does not count as read before it is delivered.
         // Such timers may also be behind the horizon.
         let delivered = self.progress.delivered;
@@ -269,7 +269,7 @@ impl Schedule {
 
     /// Whether a successor can do without the timer at this place. It needs a recall as long as the recalled timer may
     /// wait, because that may have been moved behind its recall.
-    pub fn is_done(&self, ranked: RankedOffset) -> bool {
+    pub(crate) fn is_done(&self, ranked: RankedOffset) -> bool {
         let recalls = |due| ranked.0.kind() == TimerKind::Recall && due < ranked.0.due().saturating_add(PRECISION_MS);
         self.is_delivered(ranked) && !self.first_waiting_due().is_some_and(recalls)
     }
@@ -279,7 +279,7 @@ impl Schedule {
     }
 
     /// Every timer below this queue offset is delivered, or a copy of it is in the queue.
-    pub fn passed(&mut self, first_open: i64) {
+    pub(crate) fn passed(&mut self, first_open: i64) {
         self.progress.first_open = first_open.max(self.progress.first_open);
         // Recalls need this also when all of these timers are passed.
         let delivered = self.progress.delivered;
@@ -288,7 +288,14 @@ impl Schedule {
 
     /// Whether a waiting timer has to be appended again: the log would soon lose its message, or a successor would have
     /// to read too much. `stored` is when its message was stored, and `waiting` the number of waiting timers.
-    pub fn has_to_move(&self, ranked: RankedOffset, stored: i64, now: i64, reserved_ms: i64, waiting: u64) -> bool {
+    pub(crate) fn has_to_move(
+        &self,
+        ranked: RankedOffset,
+        stored: i64,
+        now: i64,
+        reserved_ms: i64,
+        waiting: u64,
+    ) -> bool {
         let longest = LONGEST_SPAN.get().max(i64::try_from(waiting).unwrap_or(i64::MAX).saturating_mul(4));
         // A timer that a wrong clock has stored would not age, and would keep the whole log behind it.
         let is_misdated = stored > now.saturating_add(MISDATED_MS);

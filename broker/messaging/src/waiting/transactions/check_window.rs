@@ -20,11 +20,11 @@ struct Check {
 
 /// The unanswered checks, by producer group and connection.
 #[derive(Debug, Default)]
-pub struct CheckWindow(BTreeMap<Arc<str>, BTreeMap<ConnectionId, VecDeque<Check>>>);
+pub(super) struct CheckWindow(BTreeMap<Arc<str>, BTreeMap<ConnectionId, VecDeque<Check>>>);
 
 impl CheckWindow {
     /// Notes a check that is about to be sent. Returns false if the producer has too many.
-    pub fn admit(&mut self, group: &Arc<str>, producer: ConnectionId, half_offset: i64, now: Millis) -> bool {
+    pub(super) fn admit(&mut self, group: &Arc<str>, producer: ConnectionId, half_offset: i64, now: Millis) -> bool {
         let checks = self.0.entry(group.clone()).or_default().entry(producer).or_default();
         let has_room = checks.len() < WINDOW.get();
         checks.extend(has_room.then_some(Check { half_offset, sent: now }));
@@ -32,13 +32,13 @@ impl CheckWindow {
     }
 
     /// Ends a check. Its answer may come on another connection, such as that of a slave.
-    pub fn end(&mut self, group: &str, half_offset: i64) {
+    pub(super) fn end(&mut self, group: &str, half_offset: i64) {
         let mut producers = self.0.get_mut(group).into_iter().flat_map(BTreeMap::values_mut);
         producers.find_map(|checks| checks.remove(checks.iter().position(|it| it.half_offset == half_offset)?));
     }
 
     /// Forgets the checks that were sent before `time`. Their producer may have ended, and some never answer "unknown".
-    pub fn expire(&mut self, time: Millis) {
+    pub(super) fn expire(&mut self, time: Millis) {
         self.0.retain(|_, producers| {
             producers.retain(|_, checks| {
                 checks.drain(..checks.partition_point(|it| it.sent < time));

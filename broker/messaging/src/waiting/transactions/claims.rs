@@ -31,7 +31,7 @@ enum Phase {
 
 impl Transactions {
     /// A check was not sent, or a producer has answered it, perhaps with "unknown".
-    pub fn end_check(&self, producer_group: &str, half_offset: i64) {
+    pub(crate) fn end_check(&self, producer_group: &str, half_offset: i64) {
         self.unanswered.lock().end(producer_group, half_offset);
     }
 
@@ -65,14 +65,14 @@ impl Transactions {
     }
 
     /// Waits until this mastership knows what is open, or is over, but not for ever.
-    pub async fn until_read(&self) {
+    pub(crate) async fn until_read(&self) {
         let mut phase = self.phase.subscribe();
         let _late = tokio::time::timeout(LONGEST_READING, phase.wait_for(|it| *it != Phase::Reading)).await;
     }
 
     /// Claims the end of a transaction, so that nobody else appends it. Waits until this mastership knows what is open.
     /// `None` if that takes too long. Call [`Transactions::release`] if nothing is appended.
-    pub async fn claim_end(&self, half_offset: i64) -> Option<Claim> {
+    pub(crate) async fn claim_end(&self, half_offset: i64) -> Option<Claim> {
         // Nearly all claims need no timer and no subscription.
         if let Some(claim) = self.claim(half_offset, ClaimedFor::End).filter(|it| !matches!(it, Claim::Moving)) {
             return Some(claim);
@@ -116,7 +116,7 @@ impl Transactions {
     }
 
     /// See [`OpenTransactions::has_forgotten`].
-    pub fn has_forgotten(&self, half_offset: i64) -> bool {
+    pub(crate) fn has_forgotten(&self, half_offset: i64) -> bool {
         self.open.lock().has_forgotten(half_offset)
     }
 
@@ -125,7 +125,7 @@ impl Transactions {
     }
 
     /// The producer has decided, and the broker cannot store that at present. So the checks so far do not count.
-    pub fn release_to_ask_again(&self, half_offset: i64) {
+    pub(crate) fn release_to_ask_again(&self, half_offset: i64) {
         let mut open = self.open.lock();
         open.release(half_offset);
         open.forget_checks(half_offset);

@@ -30,17 +30,17 @@ const OWN: [&str; 3] =
 const OF_HALF: [&str; 3] = [properties::TRANSACTION_ID, properties::REAL_TOPIC, properties::REAL_QUEUE_ID];
 
 /// Whether a producer's message waits for the end of its transaction.
-pub fn is_prepared(properties: &Pairs<'_>) -> bool {
+pub(crate) fn is_prepared(properties: &Pairs<'_>) -> bool {
     properties.get(properties::TRANSACTION_PREPARED).is_some_and(|it| it.eq_ignore_ascii_case("true"))
 }
 
 /// The group whose producers know the state of the transaction. `None` if the message names none that could exist.
-pub fn producer_group(properties: &str) -> Option<&str> {
+pub(crate) fn producer_group(properties: &str) -> Option<&str> {
     properties::get(properties, properties::PRODUCER_GROUP).filter(|it| it.len() <= MOST_GROUP_BYTES)
 }
 
 /// The form in which a prepared message waits. Its properties keep its real topic and queue.
-pub fn half(message: Message) -> Message {
+pub(crate) fn half(message: Message) -> Message {
     let (given, queue_id) = (&message.properties, message.queue_id.to_string());
     let id = [properties::UNIQ_KEY, properties::TRANSACTION_ID].iter().find_map(|it| properties::get(given, it));
     let mut properties = without(given, DELAYS.iter().chain(&OWN).chain(&OF_HALF));
@@ -55,7 +55,7 @@ pub fn half(message: Message) -> Message {
 }
 
 /// What the checks need to know of a half message.
-pub fn read_half(record: &Record<'_>) -> HalfMessage {
+pub(crate) fn read_half(record: &Record<'_>) -> HalfMessage {
     let property = |name| properties::get(record.properties, name);
     let number = |name| property(name).and_then(|it| it.parse::<i64>().ok());
     let original = number(properties::TRANSACTION_PREPARED_QUEUE_OFFSET);
@@ -73,13 +73,13 @@ pub fn read_half(record: &Record<'_>) -> HalfMessage {
 }
 
 /// How long the producer is not asked, in ms. `None` if the message has no usable time of its own.
-pub fn immunity_ms(properties: &str) -> Option<i64> {
+pub(crate) fn immunity_ms(properties: &str) -> Option<i64> {
     let seconds: i64 = properties::get(properties, properties::CHECK_IMMUNITY_TIME)?.parse().ok()?;
     (seconds >= 0).then(|| seconds.saturating_mul(1000))
 }
 
 /// The message as consumers get it.
-pub fn committed(half: &Record<'_>, checks: i32) -> Result<Message, Undeliverable> {
+pub(crate) fn committed(half: &Record<'_>, checks: i32) -> Result<Message, Undeliverable> {
     let message = delay::delivered(half)?;
     let waiting = [properties::REAL_TOPIC, properties::REAL_QUEUE_ID, properties::TRANSACTION_PREPARED_QUEUE_OFFSET];
     let properties = without(&message.properties, waiting.iter().chain(&DELAYS));
@@ -93,30 +93,30 @@ pub fn committed(half: &Record<'_>, checks: i32) -> Result<Message, Undeliverabl
 
 /// The op entry that ends the transaction of a half message, which has been at `half_offsets` of its queue. It has no
 /// unique key, because nobody would ask the index for it.
-pub fn op_entry(half_offsets: &[i64], host: SocketAddr, now: i64) -> Message {
+pub(crate) fn op_entry(half_offsets: &[i64], host: SocketAddr, now: i64) -> Message {
     let body = half_offsets.iter().map(|it| format!("{it},")).collect::<String>().into();
     Message { body, ..own_message(TRANS_OP_HALF_TOPIC, properties::build([(properties::TAGS, ENDED_TAG)]), host, now) }
 }
 
 /// Marks the copy or the op entry of a transaction that is given up, if there is room for it.
-pub fn marked(message: Message, half_offset: i64) -> Message {
+pub(super) fn marked(message: Message, half_offset: i64) -> Message {
     let properties = properties::set(&message.properties, GIVEN_UP_AT, &half_offset.to_string());
     if properties.len() > MAX_BYTES { message } else { Message { properties, ..message } }
 }
 
 /// The half offset with which a record is [`marked`].
-pub fn given_up_at(record: &Record<'_>) -> Option<i64> {
+pub(crate) fn given_up_at(record: &Record<'_>) -> Option<i64> {
     properties::get(record.properties, GIVEN_UP_AT)?.parse().ok()
 }
 
 /// The half offsets that an op entry names. RocketMQ writes many into one entry, and 4.x one without a comma.
-pub fn named_by(op_body: &[u8]) -> Vec<i64> {
+pub(crate) fn named_by(op_body: &[u8]) -> Vec<i64> {
     let numbers = op_body.split(|it| *it == b',').filter_map(|it| std::str::from_utf8(it).ok());
     numbers.filter_map(|it| it.trim().parse().ok()).collect()
 }
 
 /// The message as its producer has sent it, for another master.
-pub fn prepared(half: &Record<'_>) -> Result<Message, Undeliverable> {
+pub(super) fn prepared(half: &Record<'_>) -> Result<Message, Undeliverable> {
     let message = delay::delivered(half)?;
     let waiting = [properties::REAL_TOPIC, properties::REAL_QUEUE_ID];
     Ok(Message {
@@ -127,24 +127,24 @@ pub fn prepared(half: &Record<'_>) -> Result<Message, Undeliverable> {
 }
 
 /// The copy for the topic of messages whose producers were asked too often.
-pub fn given_up(half: &Record<'_>, checks: i32) -> Message {
+pub(super) fn given_up(half: &Record<'_>, checks: i32) -> Message {
     copy(half, TRANS_CHECK_MAX_TIME_TOPIC, with_checks(half.properties.to_owned(), checks))
 }
 
 /// The copy that replaces a half message. `original` is the place of the first one.
-pub fn moved(half: &Record<'_>, original: i64, checks: i32) -> Message {
+pub(super) fn moved(half: &Record<'_>, original: i64, checks: i32) -> Message {
     let name = properties::TRANSACTION_PREPARED_QUEUE_OFFSET;
     let properties = properties::set(half.properties, name, &original.to_string());
     copy(half, TRANS_HALF_TOPIC, with_checks(properties, checks))
 }
 
 /// The half message of a given up one. Its producers are asked again, as often as for a new one.
-pub fn resumed(given_up: &Record<'_>) -> Message {
+pub(crate) fn resumed(given_up: &Record<'_>) -> Message {
     copy(given_up, TRANS_HALF_TOPIC, without(given_up.properties, OWN.iter()))
 }
 
 /// What a producer is asked about a transaction.
-pub fn question(half: &Record<'_>, checks: i32) -> Result<Question, Unaskable> {
+pub(super) fn question(half: &Record<'_>, checks: i32) -> Result<Question, Unaskable> {
     let message = delay::delivered(half)?;
     let message = Message { properties: with_checks(message.properties, checks), ..message };
     let mut body = Vec::with_capacity(half.size + 64);
@@ -156,7 +156,7 @@ pub fn question(half: &Record<'_>, checks: i32) -> Result<Question, Unaskable> {
 
 /// Why no producer can be asked about a half message.
 #[derive(Debug, thiserror::Error)]
-pub enum Unaskable {
+pub(super) enum Unaskable {
     #[error(transparent)]
     Undeliverable(#[from] Undeliverable),
     #[error(transparent)]

@@ -41,7 +41,7 @@ const MOST_UNREAD: usize = 100_000;
 
 /// When producers are asked about their transactions. All times are in ms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CheckPolicy {
+pub(super) struct CheckPolicy {
     /// Time until the first check, unless the message has an immunity time (`transactionTimeOut`).
     pub timeout_ms: i64,
     /// Time between two checks (`transactionCheckInterval`).
@@ -54,7 +54,7 @@ pub struct CheckPolicy {
 
 /// What the checks need to know of a half message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HalfMessage {
+pub(super) struct HalfMessage {
     pub position: Offset,
     /// The topic that the message is for.
     pub topic: Arc<str>,
@@ -90,7 +90,7 @@ struct OpenTransaction {
 
 /// What this master has appended, or is about to, and has not read from the queues yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClaimedFor {
+pub(crate) enum ClaimedFor {
     /// An op entry.
     End,
     /// A copy that replaces the half message.
@@ -115,7 +115,7 @@ pub enum Claim {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
+pub(super) enum Step {
     Check,
     /// The producer was asked too often, or the message is too old.
     GiveUp,
@@ -123,7 +123,7 @@ pub enum Step {
 
 /// A transaction for which something is to be done now.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Due {
+pub(super) struct Due {
     pub half_offset: i64,
     pub position: Offset,
     /// The topic that the message is for.
@@ -136,7 +136,7 @@ pub struct Due {
 
 /// What a half message turned out to be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HalfRead {
+pub(super) enum HalfRead {
     Open,
     /// It is a copy of a half message whose transaction has ended. No op entry names the copy.
     EndedBefore,
@@ -144,7 +144,7 @@ pub enum HalfRead {
 
 /// The transactions of one mastership.
 #[derive(Debug, Default)]
-pub struct OpenTransactions {
+pub(super) struct OpenTransactions {
     next_half: i64,
     next_op: i64,
     /// By the place in the half queue.
@@ -170,32 +170,32 @@ pub struct OpenTransactions {
 
 impl OpenTransactions {
     /// Begins to read at these offsets of the half queue and the op queue.
-    pub fn new(next_half: i64, next_op: i64) -> OpenTransactions {
+    pub(super) fn new(next_half: i64, next_op: i64) -> OpenTransactions {
         OpenTransactions { next_half, next_op, given_up: GivenUp::new(next_half), ..OpenTransactions::default() }
     }
 
-    pub fn next_half(&self) -> i64 {
+    pub(crate) fn next_half(&self) -> i64 {
         self.next_half
     }
 
-    pub fn next_op(&self) -> i64 {
+    pub(crate) fn next_op(&self) -> i64 {
         self.next_op
     }
 
-    pub fn is_full(&self, topic: &str) -> bool {
+    pub(super) fn is_full(&self, topic: &str) -> bool {
         let of_topic = || self.topics.get(topic).is_some_and(|it| *it >= ORDINARY.get());
         self.open.len() >= MOST_IN_ALL.get() || (self.open.len() >= MOST.get() && of_topic())
     }
 
     /// The number of open transactions of each topic that has had any.
-    pub fn by_topic(&self) -> impl Iterator<Item = (&str, usize)> {
+    pub(super) fn by_topic(&self) -> impl Iterator<Item = (&str, usize)> {
         self.topics.iter().map(|(topic, count)| (&**topic, *count))
     }
 
     // ---- reading the queues
 
     /// Takes the op entry at `op_offset`, which names half messages. Pass the entries in the order of their queue.
-    pub fn on_op(&mut self, op_offset: i64, named: &[i64]) {
+    pub(crate) fn on_op(&mut self, op_offset: i64, named: &[i64]) {
         self.next_op = op_offset + 1;
         self.needed_ops.extend(named.iter().max().map(|highest| (op_offset, *highest)));
         for half_offset in named {
@@ -208,27 +208,27 @@ impl OpenTransactions {
     }
 
     /// As [`OpenTransactions::on_op`], for an op entry with which a master has given a transaction up.
-    pub fn on_given_up(&mut self, op_offset: i64, named: &[i64]) {
+    pub(crate) fn on_given_up(&mut self, op_offset: i64, named: &[i64]) {
         self.on_op(op_offset, named);
         self.given_up.add(named);
     }
 
     /// Whether the half message at the next offset has to be read. Otherwise its transaction has ended, and this passes
     /// it.
-    pub fn wants_next_half(&mut self) -> bool {
+    pub(crate) fn wants_next_half(&mut self) -> bool {
         let is_open = !self.ended.contains(&self.next_half);
         self.next_half += i64::from(!is_open);
         is_open
     }
 
     /// Passes a place of the half queue whose message cannot be read.
-    pub fn skip_half(&mut self) {
+    pub(crate) fn skip_half(&mut self) {
         self.ending.remove(&self.next_half);
         self.next_half += 1;
     }
 
     /// Takes the half message at the next offset.
-    pub fn on_half(&mut self, half: HalfMessage, policy: &CheckPolicy, now: i64) -> HalfRead {
+    pub(crate) fn on_half(&mut self, half: HalfMessage, policy: &CheckPolicy, now: i64) -> HalfRead {
         self.follow_clock(now);
         let half_offset = self.next_half;
         self.next_half += 1;
@@ -264,7 +264,7 @@ impl OpenTransactions {
     }
 
     /// Both queues have been read to their ends.
-    pub fn caught_up(&mut self) {
+    pub(super) fn caught_up(&mut self) {
         // An op entry follows its half messages in the log, so no half message to come has ended.
         self.ended = self.ended.split_off(&self.next_half);
         self.unread = self.unread.split_off(&self.next_half);
@@ -274,7 +274,7 @@ impl OpenTransactions {
     }
 
     /// The offsets of the half queue and the op queue from which a successor has to read.
-    pub fn progress(&mut self) -> (i64, i64) {
+    pub(super) fn progress(&mut self) -> (i64, i64) {
         let first_open = self.open.first_key_value().map_or(self.next_half, |it| *it.0);
         while self.needed_ops.front().is_some_and(|(_, highest)| *highest < first_open) {
             self.needed_ops.pop_front();
@@ -285,7 +285,7 @@ impl OpenTransactions {
     // ---- ending and moving transactions
 
     /// This master has appended a half message.
-    pub fn appended(&mut self, half_offset: i64, position: Offset) {
+    pub(super) fn appended(&mut self, half_offset: i64, position: Offset) {
         if self.unread.len() < MOST_UNREAD {
             self.unread.insert(half_offset, position);
         }
@@ -293,14 +293,14 @@ impl OpenTransactions {
 
     /// Whether the half message at `half_offset` is known to be at this position of the log. If this is false, only the
     /// queue tells.
-    pub fn is_at(&self, half_offset: i64, position: Offset) -> bool {
+    pub(super) fn is_at(&self, half_offset: i64, position: Offset) -> bool {
         let read = self.open.get(&half_offset).map(|it| it.position);
         read.or_else(|| self.unread.get(&half_offset).copied()) == Some(position)
     }
 
     /// Claims a transaction for the caller, who then appends its end or a copy of its half message. `half_offset` may
     /// be a former place.
-    pub fn claim(&mut self, half_offset: i64, what: ClaimedFor) -> Claim {
+    pub(super) fn claim(&mut self, half_offset: i64, what: ClaimedFor) -> Claim {
         let half_offset = self.present(half_offset);
         if half_offset >= self.next_half {
             let is_open = !self.ended.contains(&half_offset) && self.ending.insert(half_offset);
@@ -320,19 +320,19 @@ impl OpenTransactions {
     }
 
     /// Whether its end is appended, or is being appended.
-    pub fn has_ended(&self, half_offset: i64) -> bool {
+    pub(super) fn has_ended(&self, half_offset: i64) -> bool {
         match self.present(half_offset) {
             unread if unread >= self.next_half => self.ended.contains(&unread) || self.ending.contains(&unread),
             read => self.open.get(&read).is_none_or(|it| it.claim == Some(ClaimedFor::End)),
         }
     }
 
-    pub fn is_open(&self, half_offset: i64) -> bool {
+    pub(super) fn is_open(&self, half_offset: i64) -> bool {
         self.open.contains_key(&half_offset)
     }
 
     /// Claims the end of a transaction, but only if it was given up.
-    pub fn claim_given_up(&mut self, half_offset: i64) -> Claim {
+    pub(super) fn claim_given_up(&mut self, half_offset: i64) -> Claim {
         match self.given_up.places(half_offset) {
             Some(all @ [.., last]) if self.ending.insert(*last) => {
                 Claim::Granted { half_offsets: all.to_vec(), checks: 0 }
@@ -342,12 +342,12 @@ impl OpenTransactions {
     }
 
     /// Whether [`Claim::Ended`] may hide that the transaction was given up: before this mastership, or long ago.
-    pub fn has_forgotten(&self, half_offset: i64) -> bool {
+    pub(crate) fn has_forgotten(&self, half_offset: i64) -> bool {
         !self.given_up.covers(self.present(half_offset)) && self.given_up.places(half_offset).is_none()
     }
 
     /// Nothing was appended for a claim.
-    pub fn release(&mut self, half_offset: i64) {
+    pub(super) fn release(&mut self, half_offset: i64) {
         let given_up = self.given_up.places(half_offset).and_then(|it| it.last().copied());
         let half_offset = given_up.unwrap_or_else(|| self.present(half_offset));
         self.ending.remove(&half_offset);
@@ -358,7 +358,7 @@ impl OpenTransactions {
     }
 
     /// Forgets a transaction whose half message is not in the log any more. Returns whether it was open.
-    pub fn close(&mut self, half_offset: i64) -> bool {
+    pub(super) fn close(&mut self, half_offset: i64) -> bool {
         let closed = self.take(half_offset);
         for former in closed.iter().flat_map(|it| &it.former) {
             self.moved.remove(former);
@@ -381,14 +381,14 @@ impl OpenTransactions {
     }
 
     /// At most `most` half messages that have to be moved, each with its position in the log.
-    pub fn to_move(&self, most: usize) -> Vec<(i64, Offset)> {
+    pub(crate) fn to_move(&self, most: usize) -> Vec<(i64, Offset)> {
         let longest = LONGEST_SPAN.get().max(4 * self.open.len() as i64);
         let far = self.open.iter().take_while(|(half_offset, _)| self.next_half - **half_offset > longest);
         far.filter(|it| it.1.claim.is_none() && it.1.is_movable).take(most).map(|it| (*it.0, it.1.position)).collect()
     }
 
     /// The store takes no copy of this half message.
-    pub fn keep_in_place(&mut self, half_offset: i64) {
+    pub(crate) fn keep_in_place(&mut self, half_offset: i64) {
         self.open.entry(half_offset).and_modify(|it| it.is_movable = false);
     }
 
@@ -406,7 +406,7 @@ impl OpenTransactions {
     }
 
     /// At most `most` transactions for which something is to be done, the longest due first.
-    pub fn due(&mut self, policy: &CheckPolicy, now: i64, most: usize) -> Vec<Due> {
+    pub(super) fn due(&mut self, policy: &CheckPolicy, now: i64, most: usize) -> Vec<Due> {
         self.follow_clock(now);
         let due = self.schedule.iter().take_while(|(next_try, _)| *next_try <= now).take(most);
         due.filter_map(|(_, half_offset)| {
@@ -425,7 +425,7 @@ impl OpenTransactions {
     }
 
     /// A producer was asked.
-    pub fn checked(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
+    pub(super) fn checked(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
         self.follow_clock(now);
         self.reschedule(half_offset, |it| {
             it.checks += 1;
@@ -435,7 +435,7 @@ impl OpenTransactions {
     }
 
     /// No producer of the group could be asked. It counts as a check when the time for it is over, as in RocketMQ.
-    pub fn not_checked(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
+    pub(super) fn not_checked(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
         self.follow_clock(now);
         self.reschedule(half_offset, |it| {
             if now >= it.due.saturating_add(policy.interval_ms) {
@@ -447,13 +447,13 @@ impl OpenTransactions {
     }
 
     /// The producer is busy with other checks. This wait never counts as a check.
-    pub fn postpone(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
+    pub(super) fn postpone(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
         self.follow_clock(now);
         let later = now.saturating_add(ABSENT_RETRY_MS.min(policy.interval_ms));
         self.reschedule(half_offset, |it| (it.due, it.next_try) = (later, later));
     }
 
-    pub fn forget_checks(&mut self, half_offset: i64) {
+    pub(super) fn forget_checks(&mut self, half_offset: i64) {
         self.reschedule(self.present(half_offset), |it| it.checks = 0);
     }
 

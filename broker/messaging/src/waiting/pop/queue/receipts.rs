@@ -47,7 +47,7 @@ pub enum ReceiptOutcome {
 }
 
 impl PopQueue {
-    pub fn ack(&mut self, receipt: Receipt) -> ReceiptOutcome {
+    pub(crate) fn ack(&mut self, receipt: Receipt) -> ReceiptOutcome {
         match self.check_receipt(receipt) {
             ReceiptOutcome::Done => drop(self.in_flight.take(receipt.offset)),
             ReceiptOutcome::Unknown if receipt.issuer == Issuer::EarlierMaster => {
@@ -60,7 +60,7 @@ impl PopQueue {
     }
 
     /// Makes a message visible at another time. `pop_time` is that of its new receipt handle.
-    pub fn change(&mut self, receipt: Receipt, changed: InFlight) -> ReceiptOutcome {
+    pub(crate) fn change(&mut self, receipt: Receipt, changed: InFlight) -> ReceiptOutcome {
         let outcome = match self.check_receipt(receipt) {
             ReceiptOutcome::Unknown if receipt.issuer == Issuer::EarlierMaster => ReceiptOutcome::Done,
             outcome => outcome,

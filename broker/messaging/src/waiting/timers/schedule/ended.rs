@@ -16,7 +16,7 @@ const MOST_AT_ONCE: Limit<usize> = Limit { usual: MOST.usual / 2, small: MOST.sm
 /// What a timer and its copies have in common. A producer may send a message again, to several topics, or with other
 /// content, all with the same unique key.
 #[derive(Clone, Copy, Debug, Hash)]
-pub struct TimerId<'a> {
+pub(crate) struct TimerId<'a> {
     pub topic: &'a str,
     pub queue_id: &'a str,
     pub unique_key: &'a str,
@@ -31,7 +31,7 @@ pub struct TimerId<'a> {
 
 /// A timer's properties. Its copies have the same hash: brokers change only the order, and those about timers.
 #[derive(Clone, Copy, Debug)]
-pub struct SentProperties<'a>(pub &'a str);
+pub(crate) struct SentProperties<'a>(pub &'a str);
 
 impl Hash for SentProperties<'_> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
@@ -43,42 +43,42 @@ impl Hash for SentProperties<'_> {
 
 /// Marks of timers, each with the time at which the timer is due.
 #[derive(Debug, Default)]
-pub struct Ended {
+pub(crate) struct Ended {
     recalls: BTreeSet<(u128, i64)>,
     copies: BTreeSet<(u128, i64)>,
 }
 
 impl Ended {
     /// Recalls the timers that are due at `due`, or less than a second later. The key comes from [`recalled_key`].
-    pub fn recall(&mut self, key: &str, due: i64) {
+    pub(crate) fn recall(&mut self, key: &str, due: i64) {
         if !self.is_full() {
             self.recalls.insert((hash(key), due));
         }
     }
 
     /// Whether a recall that a producer asks for now would count.
-    pub fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         self.marks() < MOST_AT_ONCE.get()
     }
 
     /// Whether no further recall counts.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.marks() >= MOST.get()
     }
 
     /// The recall was not appended.
-    pub fn take_back(&mut self, key: &str, due: i64) {
+    pub(crate) fn take_back(&mut self, key: &str, due: i64) {
         self.recalls.remove(&(hash(key), due));
     }
 
-    pub fn copy_delivered(&mut self, timer: &TimerId<'_>) {
+    pub(crate) fn copy_delivered(&mut self, timer: &TimerId<'_>) {
         if self.has_room() {
             self.copies.insert((hash(timer), timer.due));
         }
     }
 
     /// Forgets the delivered copies. Another master may have had their deliveries cut from the log.
-    pub fn only_recalls(self) -> Ended {
+    pub(crate) fn only_recalls(self) -> Ended {
         Ended { copies: BTreeSet::new(), ..self }
     }
 
@@ -87,7 +87,7 @@ impl Ended {
     }
 
     /// Why a timer is not to be delivered: it was recalled, or a copy was delivered. `None` if it is to be.
-    pub fn why(&self, timer: &TimerId<'_>) -> Option<TimerKind> {
+    pub(crate) fn why(&self, timer: &TimerId<'_>) -> Option<TimerKind> {
         if self.marks() == 0 {
             return None;
         }
@@ -100,7 +100,7 @@ impl Ended {
     }
 
     /// Forgets the timers that are due before `due`.
-    pub fn forget_before(&mut self, due: i64) {
+    pub(crate) fn forget_before(&mut self, due: i64) {
         self.recalls.retain(|it| it.1 >= due);
         self.copies.retain(|it| it.1 >= due);
     }

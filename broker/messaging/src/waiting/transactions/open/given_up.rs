@@ -9,7 +9,7 @@ const MOST: Limit<usize> = Limit { usual: 100_000, small: 4 };
 
 /// Transactions that were given up, and that nobody has ended or resumed since.
 #[derive(Debug, Default)]
-pub struct GivenUp {
+pub(super) struct GivenUp {
     /// From each place that a half message has had to all of them, the last one at the end.
     places: BTreeMap<i64, Arc<[i64]>>,
     /// Below this place of the half queue, a transaction may have been given up without being in `places`.
@@ -17,11 +17,11 @@ pub struct GivenUp {
 }
 
 impl GivenUp {
-    pub fn new(known_from: i64) -> GivenUp {
+    pub(super) fn new(known_from: i64) -> GivenUp {
         GivenUp { known_from, ..GivenUp::default() }
     }
 
-    pub fn add(&mut self, half_offsets: &[i64]) {
+    pub(super) fn add(&mut self, half_offsets: &[i64]) {
         let all: Arc<[i64]> = half_offsets.into();
         self.places.extend(half_offsets.iter().map(|it| (*it, all.clone())));
         while self.places.len() > MOST.get()
@@ -32,19 +32,19 @@ impl GivenUp {
         }
     }
 
-    pub fn remove(&mut self, half_offset: i64) {
+    pub(super) fn remove(&mut self, half_offset: i64) {
         if let Some(all) = self.places.remove(&half_offset) {
             all.iter().for_each(|it| _ = self.places.remove(it));
         }
     }
 
     /// All places of a half message, if its transaction was given up.
-    pub fn places(&self, half_offset: i64) -> Option<&[i64]> {
+    pub(super) fn places(&self, half_offset: i64) -> Option<&[i64]> {
         self.places.get(&half_offset).map(|it| &**it)
     }
 
     /// Whether this would know if the transaction had been given up.
-    pub fn covers(&self, half_offset: i64) -> bool {
+    pub(super) fn covers(&self, half_offset: i64) -> bool {
         half_offset >= self.known_from
     }
 }
