@@ -50,7 +50,7 @@ const UNREGISTER_TIMEOUT: Duration = Duration::from_secs(1);
 const FAILOVER: Duration = Duration::from_secs(10);
 
 /// What a nameserver has made of a registration.
-enum Verdict {
+enum NameserverDecision {
     Registered,
     /// A master with a newer epoch has the place. The text names both addresses.
     Superseded(String),
@@ -131,7 +131,7 @@ async fn keep_registered(server: Arc<Server>, client: Client, nameserver: String
                 false => server.presence.reached_nameservers.lock().remove(&nameserver),
             };
             match outcome {
-                Ok((Verdict::Superseded(why), carrier)) => {
+                Ok((NameserverDecision::Superseded(why), carrier)) => {
                     let since = *superseded_since.get_or_insert_with(Instant::now);
                     if registered && since.elapsed() < FAILOVER {
                         tracing::info!(nameserver, why, "not registered; this is normal after a failover");
@@ -141,7 +141,7 @@ async fn keep_registered(server: Arc<Server>, client: Client, nameserver: String
                     // No quick retry: a deposed master must not hurry to take the place of a successor that has died.
                     (failing, connection) = (false, Some(carrier));
                 }
-                Ok((Verdict::Registered, carrier)) => {
+                Ok((NameserverDecision::Registered, carrier)) => {
                     if superseded_since.take().is_some() || !registered || failing {
                         tracing::info!(nameserver, "registered: clients find this broker");
                     }
@@ -243,7 +243,7 @@ async fn register(
     client: &Client,
     nameserver: &str,
     commands: Vec<Frame>,
-) -> Result<(Verdict, Arc<ClientConnection>), String> {
+) -> Result<(NameserverDecision, Arc<ClientConnection>), String> {
     let timeout = Duration::from_millis(config.register_broker_timeout_mills);
     let why = |error: CallError| error.to_string();
     // Take the connection before the call. If the call opens another one, the broker registers once too often, and
@@ -256,7 +256,7 @@ async fn register(
                 // Only Baton's nameserver has this field.
                 if let Ok(RegisterBrokerResponse { superseded_by: Some(holder), .. }) = answer.header() {
                     let why = answer.remark.unwrap_or(holder);
-                    return Ok((Verdict::Superseded(why), connection));
+                    return Ok((NameserverDecision::Superseded(why), connection));
                 }
             }
             response::REQUEST_CODE_NOT_SUPPORTED => {
@@ -265,7 +265,7 @@ async fn register(
             code => return Err(format!("code {code}: {}", answer.remark.unwrap_or_default())),
         }
     }
-    Ok((Verdict::Registered, connection))
+    Ok((NameserverDecision::Registered, connection))
 }
 
 /// The requests that register this replica; `None` without a role, and for a slave with another broker's address.

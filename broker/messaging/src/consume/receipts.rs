@@ -107,7 +107,7 @@ impl Mastership {
         self.when_loaded(broker, move |broker, pops| {
             let pop_time = handle(broker, &message.handle)?.pop_time;
             let is_inherited = || pops.with_table(|table| table.is_inherited(pop_time));
-            // An earlier master may have had an acknowledgement that this one lacks, unless answers wait for the slaves.
+            // An earlier master may have had an acknowledgement that this one lacks, unless answers wait for slaves.
             let needs_issuer = time.needs_issuer && !pops.tables.confirms_updates();
             if needs_issuer && (pops.issuer(pop_time, || None) != Issuer::ThisMaster || is_inherited()) {
                 return Err(OperationError::MessageMissing("an earlier master has issued this handle".into()));
