@@ -174,6 +174,9 @@ impl Broker {
         let (events, results) = mpsc::channel(EVENTS);
         let replica =
             DetachedReplica { published: published.clone(), events, boot_id: boot_id.clone(), promised: promise.epoch };
+        if ctx.is(Mutant::LosesJournal) {
+            memory::lose_journal(self.disk.folder());
+        }
         let service = Service::start(config, &self.disk, recovery, replica, results, self.now(ctx));
         self.process = Some(Process {
             boot_id,
@@ -246,6 +249,7 @@ impl Broker {
             slave_timeout: profile.slave_timeout_ms,
             message_delay_level: clients::DELAYS.to_owned(),
             sync_flush_timeout: profile.slave_timeout_ms,
+            wait_for_consumer_state: !ctx.is(Mutant::AnswersConsumersAlone),
             recall_message_enable: true,
             deduplicate_sends: profile.deduplicates && !ctx.is(Mutant::StoresRepeats),
             deduplication_window_messages: 20_000,

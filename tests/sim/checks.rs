@@ -24,19 +24,24 @@
 //! S11, S12  verify_flush, verify_confirm       what counts is on disk, consumers see whole messages
 //! S12       readers::on_readable               no queue offset is given twice
 //! S13       readers::serves, offset_told       a new master has the acknowledged topics and offsets
+//!           commits, locks, pops, ordered_pops and knows what consumers were told
 //! S14       world/end.rs: verify_healing       a set has a master in time, and is whole in time
 //! proxy     acknowledged_through_proxy         what a proxy repeats is stored in its order
 //! the end   verify_the_end,                    every acknowledged message is there, and was consumed
 //!           readers::verify_delivery
 //! ```
 
+mod answerer;
 mod bytes;
+mod commits;
 mod disks;
 mod end;
 mod failsafe;
 mod history;
 mod java;
+mod locks;
 mod moves;
+mod ordered_pops;
 mod pops;
 mod proof;
 mod proxied;
@@ -45,13 +50,16 @@ mod readers;
 mod uses;
 mod waiting;
 
+pub use answerer::Answerer;
+pub use commits::Commit;
+pub use ordered_pops::ORDERED_INVISIBLE_MS;
 pub use pops::HandOut;
 pub use uses::Uses;
 
 use crate::broker::Broker;
 use crate::faults::Profile;
 use crate::packet::SetId;
-use crate::records::Records;
+use crate::records::{QUEUES, Records};
 use bytes::Agreement;
 use controller::replicas::BrokerSet;
 use proto::{BrokerId, Epoch, Offset};
@@ -80,9 +88,8 @@ pub struct Committed {
 
 /// A check that runs after the event has been handled.
 enum PendingCheck {
-    /// A master has answered a pop with this message, at `now`.
+    /// A master has answered a pop with this message.
     HandsOut {
-        now: u64,
         message: u32,
         by: pops::HandOut,
     },
@@ -146,6 +153,9 @@ pub struct GroundTruth {
     queues: queues::Queues,
     waiting: waiting::Waiting,
     pops: pops::Pops,
+    ordered_queues: [ordered_pops::OrderedQueue; QUEUES],
+    commits: commits::Commits,
+    locks: locks::Locks,
     proxied: proxied::Proxied,
     pub uses: Uses,
     /// By broker: up to which offset its log has been compared with `confirmed`.
@@ -198,6 +208,9 @@ impl GroundTruth {
             queues: queues::Queues::default(),
             waiting: waiting::Waiting::default(),
             pops: pops::Pops::default(),
+            ordered_queues: Default::default(),
+            commits: commits::Commits::default(),
+            locks: locks::Locks::default(),
             proxied: proxied::Proxied::default(),
             uses: Uses::default(),
             compared: vec![0; brokers],
@@ -260,7 +273,6 @@ impl GroundTruth {
         }
         self.acts(broker, epoch, "leads");
         self.java_is_followed(epoch);
-        self.takes_over_pops(broker);
         if self.planned.contains(&epoch) {
             self.claims.push(PendingCheck::TakesOver { broker, after: epoch - 1 });
         }
@@ -420,7 +432,7 @@ impl GroundTruth {
                         self.top = Some((epoch, broker, before.max(end)));
                     }
                 }
-                PendingCheck::HandsOut { now, message, by } => self.verify_hand_out(now, message, by),
+                PendingCheck::HandsOut { message, by } => self.verify_hand_out(message, by),
                 PendingCheck::Died { id, boot_id } => self.verify_death(brokers, id, boot_id.as_deref()),
                 PendingCheck::JavaLeads { broker, epoch } => self.verify_java(brokers, broker, epoch),
                 PendingCheck::Compared { slave, master, epoch } => {

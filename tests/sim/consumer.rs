@@ -1,8 +1,9 @@
 //! A consumer of a set's queues, which it reads in turn: from the master, and now and then from a slave. It commits its
 //! offsets and sometimes starts again from there. Now and then it creates a topic, as an operator would. It pops
-//! another topic.
+//! another topic, and its host also runs the orderly consumers.
 
 use crate::ctx::{NodeId, SimContext, Timer};
+use crate::orderly::OrderlyConsumers;
 use crate::packet::{Packet, SetId};
 use crate::popper::Popper;
 use crate::records::QUEUES;
@@ -35,12 +36,14 @@ pub struct Consumer {
     create_at: u64,
     topics: u32,
     popper: Popper,
+    orderly: OrderlyConsumers,
 }
 
 impl Consumer {
     pub fn new(node: NodeId, set: SetId) -> Consumer {
         let (queues, popper) = (Default::default(), Popper::new(node, set));
-        Consumer { node, set, guess: 0, queues, turn: 0, asked: None, create_at: 0, topics: 0, popper }
+        let orderly = OrderlyConsumers::new(node, set);
+        Consumer { node, set, guess: 0, queues, turn: 0, asked: None, create_at: 0, topics: 0, popper, orderly }
     }
 
     pub fn on_timer(&mut self, ctx: &mut SimContext) {
@@ -54,6 +57,7 @@ impl Consumer {
         let brokers = ctx.profile.brokers_of(self.set);
         let master = ctx.broker(brokers.start + self.guess % brokers.len());
         self.popper.work(ctx, master);
+        self.orderly.work(ctx, master);
         let pause = ctx.profile.client_pause_us;
         let after = ctx.rng.between(pause, pause * 4);
         ctx.timer(self.node, after, Timer::Client);
@@ -103,6 +107,7 @@ impl Consumer {
             Packet::Committed { master, .. } => master,
             Packet::Popped(messages) => return self.popper.popped(ctx, from, messages),
             Packet::Kept(popped) => return self.popper.kept(ctx, from, popped),
+            Packet::OrderlyAnswer(answer) => return self.orderly.on_answer(ctx, from, answer),
             _ => return,
         };
         let asked_master = self.asked.take().is_some_and(|it| it.1);

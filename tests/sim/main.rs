@@ -30,6 +30,7 @@ mod faults;
 mod java;
 mod mutants;
 mod net;
+mod orderly;
 mod packet;
 mod popper;
 mod producer;

@@ -82,6 +82,11 @@ pub enum Mutant {
     RoutesChangeWithRestarts,
     HidesLostAnswers,
     ProxyMarksNoRepeat,
+    AnswersConsumersAlone,
+    LosesJournal,
+    AcknowledgesUnappliedUpdates,
+    PassesNoLocksOn,
+    JoinsWithoutUpdates,
 }
 
 impl Mutant {
@@ -178,6 +183,11 @@ pub const ALL: &[Planted] = &[
     planted(Mutant::ForgetsWhatIsPopped, "pop", "a new master takes what was popped for acknowledged"),
     planted(Mutant::ForgetsAcknowledgedPops, "pop", "a new master does not know what was acknowledged"),
     planted(Mutant::ShowsPoppedTooSoon, "pop", "a popped message is hidden for a quarter of its time"),
+    planted(Mutant::AnswersConsumersAlone, "S13", "answers to consumers do not wait for the slaves"),
+    planted(Mutant::LosesJournal, "S13", "a restart loses the journal of the consumers' progress"),
+    planted(Mutant::AcknowledgesUnappliedUpdates, "S13", "a slave acknowledges updates that it has not applied"),
+    planted(Mutant::PassesNoLocksOn, "S13", "slaves do not hear of queue locks"),
+    planted(Mutant::JoinsWithoutUpdates, "S13", "a slave joins without the updates that it has missed"),
     planted(Mutant::TakesJavaSlavesForWhole, "S3", "a slave of RocketMQ's has everything as soon as it connects"),
     planted(Mutant::PromisesNothingToJava, "S2", "a slave does not keep its promise to a master of RocketMQ's on disk"),
 ];

@@ -1,5 +1,6 @@
 //! The messages between simulated processes: requests of RocketMQ and of Baton, decoded.
 
+use crate::orderly::{OrderlyAnswer, OrderlyRequest};
 use crate::records::{Entry, Topic};
 use crate::sdk::GrpcFrame;
 use controller::liveness::Heartbeat;
@@ -106,6 +107,8 @@ pub enum Packet {
     },
     /// The message is kept, under this receipt.
     Kept(Popped),
+    OrderlyRequest(OrderlyRequest),
+    OrderlyAnswer(OrderlyAnswer),
     /// A consumer asks for messages from the queue offset `at` on.
     Pull {
         queue: usize,

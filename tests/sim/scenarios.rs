@@ -338,3 +338,27 @@ fn what_is_rare_is_seen_where_it_is_told() {
         assert!(acknowledged > 100, "{trace}: network {seed}: {acknowledged} messages are acknowledged");
     }
 }
+
+/// S13. Each planted bug comes with its faults.
+#[test]
+fn a_successor_knows_what_consumers_were_told() {
+    let failover = "5000 ms: kill a.master for 500 ms";
+    let rejoining =
+        "2500 ms: kill a.slave for 3000 ms; 2600 ms: kill a.slave for 2900 ms; 6500 ms: kill a.master for 500 ms";
+    let bugs = [
+        (Mutant::AnswersConsumersAlone, "5000 ms: cut a.master <> servers for 4000 ms"),
+        (Mutant::LosesJournal, "4500 ms: kill a for 500 ms"),
+        (Mutant::AcknowledgesUnappliedUpdates, failover),
+        (Mutant::PassesNoLocksOn, failover),
+        (Mutant::JoinsWithoutUpdates, rejoining),
+    ];
+    for (mutant, faults) in bugs {
+        let (with, without) = compare_under(2, &format!("calm at 9000 ms; {faults}"), mutant);
+        for Report { uses, .. } in with {
+            assert!(uses.offsets.min(uses.locks).min(uses.popped_in_order) > 2, "{faults}: {uses}");
+        }
+        let rules = broken(&without);
+        println!("{mutant:?}: {rules:?}");
+        assert!(rules.iter().any(|rule| ["commit", "lock", "fifo"].contains(rule)), "{mutant:?}: {rules:?}");
+    }
+}

@@ -1,14 +1,17 @@
 //! Turns what simulated clients ask into RocketMQ's requests, and the broker's answers into what clients learn. The
 //! answers are the broker's own. A planted bug is an effect that is wrong.
 
+mod orderly;
 mod pops;
 mod producers;
 
 use super::Broker;
 use super::service::Requester;
+use crate::checks::{Answerer, Commit};
 use crate::ctx::{NodeId, SimContext};
 use crate::mutants::Mutant;
-use crate::packet::{HalfMessage, Packet, Popped, Sending, Sent, Settling, TransactionState};
+use crate::orderly::OrderlyRequest;
+use crate::packet::{HalfMessage, Packet, Popped, Sending, Sent, SetId, Settling, TransactionState};
 use crate::records::{QUEUES, Topic, Written, queue_of};
 use proto::code::{request, response};
 use proto::header::{
@@ -36,7 +39,9 @@ pub const LEVELS: u64 = 3;
 pub(super) enum Asked {
     Send(Sending),
     Pull { queue: usize, at: i64 },
-    Commit { queue: usize, offset: i64 },
+    Commit(Commit),
+    CheckOffset { queue: usize },
+    Orderly { request: OrderlyRequest, asked_at: u64 },
     Query { queue: usize },
     Create(u32),
     Delete,
@@ -55,6 +60,7 @@ pub fn topic_name(topic: u32) -> String {
 struct Asking {
     client: NodeId,
     broker: NodeId,
+    set: SetId,
     master: bool,
 }
 
@@ -98,12 +104,12 @@ impl Asked {
                 subscription: Some("*".to_owned()),
                 ..PullMessageRequest::default()
             }),
-            Asked::Commit { queue, offset: commit_offset } => {
+            Asked::Commit(Commit { queue, offset: commit_offset, .. }) => {
                 let queue_id = queue as i32;
                 let header = UpdateConsumerOffsetRequest { consumer_group, topic, queue_id, commit_offset };
                 Frame::request(request::UPDATE_CONSUMER_OFFSET).with_header(&header)
             }
-            Asked::Query { queue } => {
+            Asked::Query { queue } | Asked::CheckOffset { queue } => {
                 let header = QueryConsumerOffsetRequest {
                     consumer_group,
                     topic,
@@ -126,6 +132,7 @@ impl Asked {
             Asked::Heartbeat => producers::heartbeat(asking.client),
             Asked::End { half, state, answers } => producers::end(asking.client, half, state, answers),
             Asked::Recall { ref handle, .. } => producers::recall(asking.client, handle),
+            Asked::Orderly { request, .. } => orderly::frame(asking.set, request),
             Asked::Pop => pops::pop(ctx.is(Mutant::ShowsPoppedTooSoon)),
             Asked::Settle { ref popped, how } => pops::settle(popped, how),
         }
@@ -138,7 +145,8 @@ impl Broker {
         let asked = match *packet {
             Packet::Send(sending) => Asked::Send(sending),
             Packet::Pull { queue, at } => Asked::Pull { queue, at },
-            Packet::Commit { queue, offset } => Asked::Commit { queue, offset },
+            Packet::Commit { queue, offset } => Asked::Commit(Commit { asked_at: ctx.now, queue, offset }),
+            Packet::OrderlyRequest(request) => Asked::Orderly { request, asked_at: ctx.now },
             Packet::Query { queue } => Asked::Query { queue },
             Packet::Create { topic } => Asked::Create(topic),
             Packet::Delete => Asked::Delete,
@@ -160,8 +168,26 @@ impl Broker {
             ctx.truth(self.set).topic_acknowledged(*topic, epoch);
         }
         let Some(asked) = self.mistaken(ctx, asked) else { return };
+        if let Asked::Commit(commit) = asked {
+            ctx.truth(self.set).commit_arrives(commit);
+            // This commit would hide that the one before is lost.
+            if self.leads().is_some() {
+                self.ask_service(ctx, client, Asked::CheckOffset { queue: commit.queue });
+            }
+        }
+        self.ask_service(ctx, client, asked);
+    }
+
+    /// This broker as the master of `epoch` that answers a consumer now.
+    fn answerer(&self, ctx: &SimContext, epoch: Epoch) -> Answerer {
+        let minimum = ctx.profile.min_in_sync;
+        let has_minimum = self.members_to_wait_for(minimum).is_some() && !ctx.truths[self.set.0].is_below(minimum);
+        Answerer { epoch, binds_successors: has_minimum && ctx.profile.copies == 0 && ctx.profile.java.is_empty() }
+    }
+
+    fn ask_service(&mut self, ctx: &mut SimContext, client: NodeId, asked: Asked) {
         let epoch = self.leads();
-        let asking = Asking { client, broker: self.node, master: epoch.is_some() };
+        let asking = Asking { client, broker: self.node, set: self.set, master: epoch.is_some() };
         let command = asked.command(ctx, &asking);
         if let Some(it) = &mut self.process {
             it.service.ask(client, asked, epoch, command);
@@ -280,7 +306,21 @@ impl Broker {
             }
             Asked::Pop => Some(Packet::Popped(self.popped(ctx, epoch, answer))),
             Asked::Settle { popped, how } => self.settled(ctx, popped, how, epoch, answer),
-            Asked::Commit { .. } | Asked::Heartbeat | Asked::End { .. } => None,
+            Asked::Orderly { request, asked_at } => {
+                let answerer = epoch.map(|epoch| self.answerer(ctx, epoch));
+                self.orderly_answer(ctx, request, asked_at, answerer, answer).map(Packet::OrderlyAnswer)
+            }
+            Asked::Commit(commit) if answer.code == response::SUCCESS => {
+                let answerer = self.answerer(ctx, epoch?);
+                ctx.truth(self.set).answers_commit(answerer, commit);
+                None
+            }
+            Asked::CheckOffset { queue } if matches!(answer.code, response::SUCCESS | response::QUERY_NOT_FOUND) => {
+                let offset = answer.header::<OffsetResponse>().map_or(0, |header| header.offset);
+                ctx.truth(self.set).verify_offset(epoch?, queue, offset);
+                None
+            }
+            Asked::Commit(_) | Asked::CheckOffset { .. } | Asked::Heartbeat | Asked::End { .. } => None,
         }
     }
 

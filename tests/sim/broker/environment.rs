@@ -204,6 +204,10 @@ impl ReplicaEnvironment for SimulatedEnvironment<'_> {
         }
         ctx.say(broker.node, format_args!("is master of epoch {epoch}, which starts at {}", broker.disk.end()));
         broker.accept_slaves(epoch);
+        if let Some(last_master) = ctx.truth(broker.set).last_master() {
+            let behind_ms = ctx.wall(ctx.broker(last_master)) - ctx.wall(broker.node);
+            ctx.truth(broker.set).successor_is_behind(behind_ms.max(0));
+        }
         ctx.truth(broker.set).leads(broker.index, epoch);
         ctx.reaches(Point::Epoch, broker.node);
         if ctx.is(Mutant::NeedsNoLease) {

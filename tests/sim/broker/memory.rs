@@ -4,7 +4,12 @@ use super::{Broker, clients};
 use crate::ctx::SimContext;
 use crate::mutants::Mutant;
 use crate::records::{POP_GROUP, QUEUES, Topic};
+use broker::SyncBody;
+use catalog::Edit;
+use proto::remoting::Frame;
 use proto::topic::TRANSACTION_GROUP;
+use std::path::Path;
+use std::sync::Arc;
 
 impl Broker {
     /// Changes the tables if such a bug is planted.
@@ -39,4 +44,31 @@ impl Broker {
             _ => {}
         });
     }
+}
+
+pub(super) fn lose_journal(store: &Path) {
+    for file in std::fs::read_dir(store.join("config")).into_iter().flatten().flatten() {
+        if file.file_name().to_string_lossy().starts_with("consumerOffset.json.journal") {
+            std::fs::remove_file(file.path()).expect("no process has it");
+        }
+    }
+}
+
+/// Takes edits out of a master's answer to its slave if such a bug is planted.
+pub(super) fn withhold_edits(ctx: &SimContext, answer: &mut Frame) {
+    let passes: fn(&mut Edit) -> bool = match ctx.mutant {
+        Some(Mutant::AcknowledgesUnappliedUpdates) => |edit| !matches!(edit, Edit::Offset { .. }),
+        Some(Mutant::JoinsWithoutUpdates) => |edit| !matches!(edit, Edit::Snapshot(_)),
+        Some(Mutant::PassesNoLocksOn) => |edit| {
+            if let Edit::Snapshot(tables) = edit {
+                tables.lock_table.clear();
+            }
+            !matches!(edit, Edit::Lock { .. })
+        },
+        _ => return,
+    };
+    let Ok(mut body) = proto::json::from_slice::<SyncBody>(&answer.body) else { return };
+    let Some(updates) = &mut body.updates else { return };
+    updates.iter_mut().for_each(|update| Arc::make_mut(update).edits.retain_mut(passes));
+    answer.body = proto::json::to_vec(&body).into();
 }

@@ -2,7 +2,7 @@
 //! tables, forwards writes, delivers delayed messages and asks the controllers. This file only carries bytes.
 
 use super::clients::Asked;
-use super::{Broker, grpc};
+use super::{Broker, grpc, memory};
 use crate::ctx::{NodeId, SimContext};
 use crate::disk::StoreDisk;
 use crate::mutants::Mutant;
@@ -299,6 +299,7 @@ impl Broker {
             if ctx.is(Mutant::HidesQueueEnds) {
                 hide_queue_ends(&mut command);
             }
+            memory::withhold_edits(ctx, &mut command);
             return end.answer(command);
         }
         if command.is_response() {

@@ -1,25 +1,23 @@
 //! Messages that are popped. Each comes again until a consumer has acknowledged it, and not before its invisible time
-//! is over. A new master may not know the last pops of the one before, so it may hand these messages out again.
+//! is over. That holds across masters, unless the set was below its minimum when the consumer got its answer.
 //!
 //! A message whose time is over comes again as a copy, which is popped in its turn.
 
-use super::{GroundTruth, PendingCheck};
+use super::ordered_pops::OrderedQueue;
+use super::{Answerer, GroundTruth, PendingCheck};
 use crate::records::{Topic, Written};
 use proto::{Epoch, Offset};
 use std::collections::BTreeMap;
 
-/// After so many microseconds without a fault, every slave knows what is popped. A slave that has lost its connection
-/// asks again for it after a second.
-const KNOWN_US: u64 = 3_000_000;
-/// The same for a master without others in its set, which writes it to its disk every 5 s.
-const KNOWN_ALONE_US: u64 = 7_000_000;
+/// Stands for the master of an answer that no master has to know.
+const NOBODY: Answerer = Answerer { epoch: 0, binds_successors: false };
 
 /// When a message, or a copy of it, was last handed to a consumer.
 #[derive(Clone, Copy, Debug)]
 pub struct HandOut {
     /// Its offset in the log.
     pub at: Offset,
-    pub epoch: Epoch,
+    pub master: Answerer,
     /// The time in its receipt handle: wall clock in ms.
     pub pop_time: i64,
     /// From then on others may get it: wall clock in ms.
@@ -28,19 +26,17 @@ pub struct HandOut {
 
 struct Hidden {
     by: HandOut,
-    /// In microseconds.
-    since: u64,
-    /// The same moment by the master's wall clock, in ms.
+    /// By the master's wall clock, in ms.
     since_wall: i64,
-    /// Whether every possible successor knows of it.
-    is_known: bool,
+    /// By how many ms the clocks of later masters were behind.
+    set_back: i64,
 }
 
 impl Hidden {
     /// Whether the master of this epoch has to know that the message is hidden at this time. An earlier master, which
     /// is cut off and has not heard of its successor, cannot.
     fn binds(&self, epoch: Epoch, wall: i64) -> bool {
-        wall < self.by.visible_at && (self.by.epoch == epoch || (self.is_known && self.by.epoch < epoch))
+        wall + self.set_back < self.by.visible_at && self.by.master.binds(epoch)
     }
 }
 
@@ -56,8 +52,6 @@ struct Message {
 #[derive(Default)]
 pub struct Pops {
     messages: BTreeMap<u32, Message>,
-    /// When the process of a broker has ended that may not have heard from a master since, in microseconds.
-    stopped: BTreeMap<usize, u64>,
 }
 
 impl Pops {
@@ -105,11 +99,11 @@ impl GroundTruth {
     }
 
     /// A master answers a pop with this message. It may have confirmed it in the same event, so this is judged later.
-    pub fn hands_out(&mut self, now: u64, message: u32, by: HandOut) {
-        self.claims.push(PendingCheck::HandsOut { now, message, by });
+    pub fn hands_out(&mut self, message: u32, by: HandOut) {
+        self.claims.push(PendingCheck::HandsOut { message, by });
     }
 
-    pub(super) fn verify_hand_out(&mut self, now: u64, message: u32, by: HandOut) {
+    pub(super) fn verify_hand_out(&mut self, message: u32, by: HandOut) {
         if !self.readers_are_promised() {
             return;
         }
@@ -120,11 +114,13 @@ impl GroundTruth {
         self.uses.popped += 1;
         self.uses.popped_again += u64::from(!it.hidden.is_empty());
         let before = it.hidden.iter().position(|it| it.by.at == at).map(|before| it.hidden.swap_remove(before));
-        it.hidden.push(Hidden { by, since: now, since_wall: by.pop_time, is_known: false });
-        if let Some(before) = before.filter(|it| it.binds(by.epoch, by.pop_time)) {
-            let (left, earlier) = (before.by.visible_at - by.pop_time, before.by.epoch);
-            let why =
-                format!("epoch {} pops message {message}, which epoch {earlier} hides for {left} ms more", by.epoch);
+        it.hidden.push(Hidden { by, since_wall: by.pop_time, set_back: 0 });
+        if let Some(before) = before.filter(|it| it.binds(by.master.epoch, by.pop_time)) {
+            let (left, earlier) = (before.by.visible_at - by.pop_time, before.by.master.epoch);
+            let why = format!(
+                "epoch {} pops message {message}, which epoch {earlier} hides for {left} ms more",
+                by.master.epoch
+            );
             self.fail("once", why);
         }
     }
@@ -138,41 +134,30 @@ impl GroundTruth {
 
     /// A master has answered at `wall` that a message is acknowledged, or hidden as `by` says. `pop_time` is in the
     /// receipt handle.
-    pub fn acks_or_keeps(&mut self, now: u64, message: u32, pop_time: i64, wall: i64, by: HandOut) {
+    pub fn acks_or_keeps(&mut self, message: u32, pop_time: i64, wall: i64, by: HandOut) {
         let hidden = self.pops.messages.get_mut(&message).into_iter().flat_map(|it| &mut it.hidden);
         // Other answers have come too late, and have no effect.
         for it in hidden.filter(|it| (it.by.at, it.by.pop_time) == (by.at, pop_time) && wall < it.by.visible_at) {
             // A master that need not know the handle may have copied the message already.
-            let epoch = if it.binds(by.epoch, wall) { by.epoch } else { 0 };
-            *it = Hidden { by: HandOut { epoch, ..by }, since: now, since_wall: wall, is_known: false };
+            let master = if it.binds(by.master.epoch, wall) { by.master } else { NOBODY };
+            *it = Hidden { by: HandOut { master, ..by }, since_wall: wall, set_back: 0 };
         }
     }
 
-    /// Nothing has disturbed the set of this master since `since`, so its slaves know what it has handed out.
-    pub fn pops_are_known(&mut self, now: u64, since: u64, epoch: Epoch) {
-        let is_alone = self.newest.as_ref().is_none_or(|it| it.set.len() < 2);
-        let known_us = if is_alone { KNOWN_ALONE_US } else { KNOWN_US };
-        if now >= since + known_us {
-            let known = self.pops.hidden().filter(|it| it.by.epoch == epoch && it.since + known_us <= now);
-            known.for_each(|it| it.is_known = true);
-            self.pops.stopped.clear();
-        }
+    /// The broker that has led the newest epoch.
+    pub fn last_master(&self) -> Option<usize> {
+        self.led.values().next_back().map(|(broker, _)| *broker)
     }
 
-    /// The process of a broker ends. The next one knows only the pops that are on its disk.
-    pub fn forgets_pops(&mut self, now: u64, broker: usize) {
-        self.pops.stopped.entry(broker).or_insert(now);
-    }
-
-    /// A broker becomes master. If it has just been restarted, it need not know what it had not written.
-    pub(super) fn takes_over_pops(&mut self, broker: usize) {
-        let Some(stopped) = self.pops.stopped.remove(&broker) else { return };
-        let unwritten = self.pops.hidden().filter(|it| it.since + KNOWN_US + KNOWN_ALONE_US > stopped);
-        unwritten.for_each(|it| it.is_known = false);
+    /// A new master's clock is so many ms behind that of the last one, so it shows less when an invisible time ends.
+    pub fn successor_is_behind(&mut self, ms: i64) {
+        self.pops.hidden().for_each(|hidden| hidden.set_back += ms);
+        self.ordered_queues.iter_mut().for_each(|queue| queue.set_back += ms);
     }
 
     /// The clock of a broker is set. What it has hidden may be visible earlier than it said.
     pub fn clock_is_set(&mut self) {
-        self.pops.hidden().for_each(|it| (it.by.epoch, it.by.visible_at, it.is_known) = (0, 0, false));
+        self.pops.hidden().for_each(|hidden| hidden.by = HandOut { master: NOBODY, visible_at: 0, ..hidden.by });
+        self.ordered_queues.iter_mut().for_each(OrderedQueue::clock_is_set);
     }
 }

@@ -14,6 +14,10 @@ pub struct Uses {
     pub popped: u64,
     /// Those of them that an earlier pop had handed out.
     pub popped_again: u64,
+    pub popped_in_order: u64,
+    /// Commits of consumers that every later master has to know.
+    pub offsets: u64,
+    pub locks: u64,
     pub renewed: u64,
     pub dead_letters: u64,
     /// Sends that were acknowledged after a proxy had repeated them.
@@ -33,6 +37,9 @@ impl Add for Uses {
             recalled: self.recalled + it.recalled,
             popped: self.popped + it.popped,
             popped_again: self.popped_again + it.popped_again,
+            popped_in_order: self.popped_in_order + it.popped_in_order,
+            offsets: self.offsets + it.offsets,
+            locks: self.locks + it.locks,
             renewed: self.renewed + it.renewed,
             dead_letters: self.dead_letters + it.dead_letters,
             repeated_by_proxy: self.repeated_by_proxy + it.repeated_by_proxy,
@@ -50,6 +57,9 @@ impl Display for Uses {
             recalled,
             popped,
             popped_again,
+            popped_in_order,
+            offsets,
+            locks,
             renewed,
             dead_letters,
             repeated_by_proxy,
@@ -59,6 +69,7 @@ impl Display for Uses {
             f,
             "{committed} transactions committed and {rolled_back} rolled back, {timers} timers delivered and \
              {recalled} recalled, {popped} messages popped, {popped_again} of them again, {renewed} renewed, \
+             {popped_in_order} popped in order, {offsets} offsets committed, {locks} locks granted, \
              {dead_letters} dead letters, {repeated_by_proxy} sends repeated by a proxy, \
              {refused_promises} promises refused by disks"
         )

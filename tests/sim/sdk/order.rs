@@ -5,24 +5,17 @@
 //!   first has arrived, and no broker has failed and no master changed since, that holds for as long as the
 //!   work takes.
 //! - No queue with acknowledged messages stands.
-//!
-//! A master that fails or hands over takes its last pops with it, and a whole set those that it has not saved. Such a
-//! batch and its second delivery are excused from the second rule.
 
 use super::INVISIBLE_MS;
 use crate::ctx::{NodeId, SimContext};
 use crate::packet::SetId;
 use proto::Epoch;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 /// The numbers of these messages are above those of all other producers.
 pub const FIRST_NUMBER: u32 = 1 << 30;
-/// Pops reach the slaves within 100 ms (S13). A replaced master serves until it hears of that.
-const FORGOTTEN_US: u64 = 200_000;
+/// A replaced master may take so long to hear of that.
 const DEPOSED_US: u64 = 1_000_000;
-/// They reach the disks within `flushConsumerOffsetInterval`.
-const UNSAVED_US: u64 = 5_200_000;
 /// How long an answer, or the receive behind it, may be under way.
 const UNDER_WAY_US: u64 = 100_000;
 /// A lost answer mostly costs a receive's deadline or an invisible time, but eleven of these if no broker sees a sign
@@ -61,7 +54,6 @@ struct Held {
     received_at: u64,
     /// Whether the consumer's next receive may have failed, so that no broker has learned of the arrival.
     is_unconfirmed: bool,
-    is_excused: bool,
 }
 
 /// What a run has come across, so that a test can tell that it has tried something.
@@ -71,8 +63,6 @@ pub struct Tally {
     pub batches: usize,
     /// Batches that were kept beyond their invisible time.
     pub renewed: usize,
-    /// Batches that two consumers had within the invisible time, because the master had changed.
-    pub excused: usize,
 }
 
 #[derive(Default)]
@@ -88,8 +78,6 @@ pub struct Order {
     held: BTreeMap<usize, Held>,
     /// When a consumer last worked on each queue.
     worked_at: BTreeMap<Queue, u64>,
-    /// When the pops of a set may have been forgotten.
-    failovers: Vec<(SetId, Range<u64>)>,
     /// Renewals of what was received before this time may have ended.
     brokers_troubled_until: u64,
     /// The newest epoch that a master of each set has had.
@@ -112,10 +100,9 @@ impl Order {
         self.verify_first_deliveries(ctx, group);
     }
 
-    /// A broker dies or stands still for so many microseconds. `leads` names its set if it is the master.
-    pub fn broker_fails(&mut self, now: u64, lasts: u64, leads: Option<SetId>) {
+    /// A broker dies or stands still for so many microseconds.
+    pub fn broker_fails(&mut self, now: u64, lasts: u64) {
         self.brokers_troubled_until = self.brokers_troubled_until.max(now + lasts + DEPOSED_US);
-        self.failovers.extend(leads.map(|set| (set, now.saturating_sub(FORGOTTEN_US)..now + lasts + DEPOSED_US)));
     }
 
     pub fn master_has(&mut self, now: u64, set: SetId, epoch: Epoch) {
@@ -123,13 +110,7 @@ impl Order {
         if epoch > *newest {
             *newest = epoch;
             self.brokers_troubled_until = self.brokers_troubled_until.max(now);
-            self.failovers.push((set, now.saturating_sub(FORGOTTEN_US)..now));
         }
-    }
-
-    /// The last process of a set has died.
-    pub fn set_fails(&mut self, now: u64, set: SetId) {
-        self.failovers.push((set, now.saturating_sub(UNSAVED_US)..now));
     }
 
     pub fn link_was_troubled(&mut self, consumer: usize, at: u64) {
@@ -143,9 +124,7 @@ impl Order {
         let Received { consumer, queue, messages, is_unconfirmed } = received;
         let first = messages[0] - FIRST_NUMBER;
         ctx.say(host(ctx), format_args!("consumer-{consumer} gets {} from {queue:?}, first {first}", messages.len()));
-        let excused_before = self.tally.excused;
         self.verify_that_nobody_else_holds(ctx, consumer, queue);
-        let is_excused = self.tally.excused > excused_before;
         for number in messages {
             let group = self.groups[(number - FIRST_NUMBER) as usize];
             let before = self.queues.insert(group, queue).unwrap_or(queue);
@@ -160,7 +139,7 @@ impl Order {
             }
         }
         self.tally.batches += 1;
-        let held = Held { consumer, queue, received_at: ctx.now, is_unconfirmed, is_excused };
+        let held = Held { consumer, queue, received_at: ctx.now, is_unconfirmed };
         self.held.insert(self.tally.batches, held);
         self.tally.batches
     }
@@ -184,18 +163,11 @@ impl Order {
         }
     }
 
-    fn verify_that_nobody_else_holds(&mut self, ctx: &mut SimContext, consumer: usize, queue: Queue) {
-        let in_failover =
-            |time: u64| self.failovers.iter().any(|(set, span)| *set == queue.set && span.contains(&time));
-        for held in self.held.values_mut().filter(|held| held.queue == queue && !held.is_excused) {
+    fn verify_that_nobody_else_holds(&self, ctx: &mut SimContext, consumer: usize, queue: Queue) {
+        for held in self.held.values().filter(|held| held.queue == queue) {
             let has_run_out = ctx.now + UNDER_WAY_US + skew_us(ctx) >= held.received_at + 1_000 * INVISIBLE_MS;
             let may_be_unrenewed = held.is_unconfirmed || self.brokers_troubled_until > held.received_at;
             if has_run_out && may_be_unrenewed {
-                continue;
-            }
-            if in_failover(held.received_at) || in_failover(ctx.now) {
-                self.tally.excused += 1;
-                held.is_excused = true;
                 continue;
             }
             let (holder, age_ms) = (held.consumer, (ctx.now - held.received_at) / 1_000);

@@ -56,9 +56,8 @@ fn no_seed_breaks_the_order_of_message_groups() {
     let renewed = sum(|report| report.groups.renewed);
     println!(
         "{count} seeds of message groups: {acknowledged} acknowledged messages in {} batches, of which {renewed} were \
-         kept beyond their invisible time, and {} given twice after a change of master",
+         kept beyond their invisible time",
         sum(|report| report.groups.batches),
-        sum(|report| report.groups.excused),
     );
     let repeated: u64 = reports.iter().map(|report| report.uses.repeated_by_proxy).sum();
     println!("{repeated} sends were acknowledged after a proxy had repeated them");

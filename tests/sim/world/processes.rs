@@ -35,9 +35,9 @@ impl World {
 
     /// Tells the checks of message groups that a process dies, or stands still for so many microseconds.
     pub(super) fn fails(&mut self, node: NodeId, lasts: u64) {
-        let broker = self.broker_index(node).map(|index| &self.brokers[index]);
-        if let (Some(applications), Some(broker)) = (&mut self.applications, broker) {
-            applications.order.broker_fails(self.ctx.now, lasts, broker.leads().map(|_| broker.set));
+        let is_broker = self.broker_index(node).is_some();
+        if let Some(applications) = self.applications.as_mut().filter(|_| is_broker) {
+            applications.order.broker_fails(self.ctx.now, lasts);
         }
     }
 
@@ -52,13 +52,6 @@ impl World {
             Some(index) => {
                 self.brokers[index].stop();
                 self.ctx.truth(self.brokers[index].set).process_is(index, None);
-                let now = self.ctx.now;
-                let set = self.brokers[index].set;
-                self.ctx.truth(set).forgets_pops(now, index);
-                let is_down = self.replicas(set).iter().all(|replica| replica.process.is_none());
-                if let Some(applications) = self.applications.as_mut().filter(|_| is_down) {
-                    applications.order.set_fails(now, set);
-                }
             }
             None => self.controllers[node.0].process = None,
         }

@@ -22,9 +22,6 @@ impl World {
                 continue;
             }
             let since = *since.get_or_insert(now);
-            if let Some(epoch) = steady.and_then(|it| self.brokers[it].leads()) {
-                self.ctx.truth(set).pops_are_known(now, since, epoch);
-            }
             // A relaxed master may have to wait longer: for a lease, or for copies on members that it has lost.
             if self.ctx.profile.copies == 0 {
                 self.ctx.truth(set).goes_on(now, since, PAUSE_US, "all its replicas are connected");

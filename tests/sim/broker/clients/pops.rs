@@ -88,9 +88,14 @@ impl Broker {
             };
             body = &body[size..];
             if let Some(epoch) = epoch {
-                let (now, pop_time) = (ctx.now, header.pop_time);
-                let by = HandOut { at: popped.position, epoch, pop_time, visible_at: pop_time + INVISIBLE_MS };
-                ctx.truth(self.set).hands_out(now, popped.message, by);
+                let pop_time = header.pop_time;
+                let by = HandOut {
+                    at: popped.position,
+                    master: self.answerer(ctx, epoch),
+                    pop_time,
+                    visible_at: pop_time + INVISIBLE_MS,
+                };
+                ctx.truth(self.set).hands_out(popped.message, by);
             }
             all.push(popped);
         }
@@ -110,7 +115,7 @@ impl Broker {
             return None;
         }
         let pop_time = ReceiptHandle::parse(&popped.handle)?.pop_time;
-        let (now, wall, message) = (ctx.now, ctx.wall(self.node), popped.message);
+        let (wall, message) = (ctx.wall(self.node), popped.message);
         let it = match how {
             Settling::Ack => ChangeInvisibleTimeResponse { invisible_time: i64::MAX, ..Default::default() },
             Settling::Change => answer.header().ok()?,
@@ -123,8 +128,9 @@ impl Broker {
         // Another master's clock may differ, so nothing is known of what it has done.
         if let Some(epoch) = epoch {
             let visible_at = it.pop_time + it.invisible_time;
-            let by = HandOut { at: popped.position, epoch, pop_time: it.pop_time, visible_at };
-            ctx.truth(self.set).acks_or_keeps(now, message, pop_time, wall, by);
+            let by =
+                HandOut { at: popped.position, master: self.answerer(ctx, epoch), pop_time: it.pop_time, visible_at };
+            ctx.truth(self.set).acks_or_keeps(message, pop_time, wall, by);
         }
         let receipt = ReceiptHandle {
             pop_time: it.pop_time,
