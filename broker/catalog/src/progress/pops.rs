@@ -55,6 +55,9 @@ pub struct InFlight {
     /// When it is delivered again.
     #[serde(rename = "v")]
     pub visible_at: i64,
+    /// By how much the clock of `visible_at` is behind that of `pop_time`, which cannot move.
+    #[serde(rename = "b", skip_serializing_if = "is_zero")]
+    pub set_back: i64,
     /// How often it was delivered before. Only for messages that are popped in order: those of others are counted in
     /// the copies in the retry topic.
     #[serde(rename = "a", skip_serializing_if = "is_zero")]
@@ -64,8 +67,8 @@ pub struct InFlight {
     pub is_suspended: bool,
 }
 
-fn is_zero(number: &i32) -> bool {
-    *number == 0
+fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
+    *number == T::default()
 }
 
 impl PopChange {

@@ -278,7 +278,7 @@ fn change(
     // A message that is popped in order keeps its handle.
     let in_order = handle.revive_queue_id == ORDER_REVIVE_QUEUE;
     let pop_time = if in_order || afterwards == Handle::Kept { handle.pop_time } else { now };
-    let changed = InFlight { pop_time, visible_at, attempts: 0, is_suspended: time.is_suspended };
+    let changed = InFlight { pop_time, visible_at, is_suspended: time.is_suspended, ..InFlight::default() };
     let receipt = receipt(&broker.store, pops, &queue, message.offset, &handle);
     let outcome = pops.with_offset(&broker.catalog, &queue, |table, committed| {
         let committed = committed?;

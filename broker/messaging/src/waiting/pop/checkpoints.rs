@@ -120,6 +120,7 @@ impl PopRecords {
             let message = InFlight {
                 pop_time: point.pop_time,
                 visible_at: point.pop_time.saturating_add(point.invisible_time),
+                set_back: 0,
                 attempts: 0,
                 is_suspended: point.suspend,
             };

@@ -211,7 +211,7 @@ impl PopQueue {
         }
         for run in handed_out.chunk_by(|one, next| (one.0 + 1, one.1) == *next) {
             let (first, attempts) = run[0];
-            let message = InFlight { pop_time, visible_at, attempts, is_suspended: false };
+            let message = InFlight { pop_time, visible_at, attempts, ..InFlight::default() };
             self.in_flight.put(first..first + run.len() as i64, message);
         }
         self.order = short(order);

@@ -110,7 +110,11 @@ pub struct PopTable {
 impl PopTable {
     pub fn restored(queues: impl IntoIterator<Item = (GroupQueue, i64, PopProgress)>) -> PopTable {
         let mut table = PopTable { acked_early: Some(BTreeSet::new()), ..PopTable::default() };
+        let mut last_pop = 0;
         for (name, committed, progress) in queues {
+            let pop_times =
+                progress.in_flight.iter().map(|run| run.message.pop_time.saturating_sub(run.message.set_back));
+            last_pop = pop_times.fold(last_pop, i64::max);
             table.inherited.extend(progress.in_flight.iter().map(|run| run.message.pop_time));
             let entry = Entry { queue: PopQueue::restored(progress), committed, ..Entry::default() };
             table.in_flight += entry.queue.in_flight();
@@ -118,7 +122,7 @@ impl PopTable {
             table.reschedule(&name);
         }
         // The clock of the last master may have been ahead of this one.
-        table.clock = SetBackDetector::since(table.inherited.last().copied().unwrap_or(0));
+        table.clock = SetBackDetector::since(last_pop);
         table
     }
 

@@ -140,6 +140,7 @@ impl InFlightMessages {
         self.due.clear();
         for (last, run) in self.runs.iter_mut().filter(|it| !it.1.is_being_copied) {
             run.message.visible_at = run.message.visible_at.saturating_sub(ms);
+            run.message.set_back = run.message.set_back.saturating_add(ms);
             self.due.insert((run.message.visible_at, *last));
         }
     }

@@ -66,8 +66,9 @@ impl PopQueue {
             outcome => outcome,
         };
         if outcome == ReceiptOutcome::Done {
-            let attempts = self.in_flight.take(receipt.offset).map_or(0, |it| it.attempts);
-            self.in_flight.put(receipt.offset..receipt.offset + 1, InFlight { attempts, ..changed });
+            let InFlight { pop_time, set_back, attempts, .. } = self.in_flight.take(receipt.offset).unwrap_or_default();
+            let set_back = if pop_time == changed.pop_time { set_back } else { 0 };
+            self.in_flight.put(receipt.offset..receipt.offset + 1, InFlight { attempts, set_back, ..changed });
             self.pass_done();
         }
         outcome

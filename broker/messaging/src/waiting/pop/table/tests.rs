@@ -244,3 +244,14 @@ fn a_clock_that_is_set_back_keeps_no_message_invisible() {
     let mut successor = PopTable::restored([(queue("G", 0), 0, progress)]);
     assert_eq!((successor.due(HOUR, 9), successor.next_due()), (Due::default(), Some(HOUR + 100)));
 }
+
+#[test]
+fn a_second_successor_does_not_shorten_invisible_times_for_the_same_clock_again() {
+    const HOUR: i64 = 3_600_000;
+    let mut first = PopQueue::new(0);
+    first.take_over(0, InFlight { pop_time: 2 * HOUR, visible_at: 2 * HOUR + 100, ..InFlight::default() });
+    first.clock_was_set_back(HOUR);
+    let progress = first.take_change(false).expect("a message is in flight").progress;
+    let mut second = PopTable::restored([(queue("G", 0), 0, progress)]);
+    assert_eq!((second.due(HOUR + 10, 9), second.next_due()), (Due::default(), Some(HOUR + 100)));
+}
