@@ -107,7 +107,9 @@ fn no_timeout_delays_the_successor_of_a_dead_host_or_a_killed_leader() {
 #[test]
 fn a_master_that_hands_over_and_does_not_learn_that_it_has_acknowledges_nothing_alone() {
     let trace = "2000 ms: at the next drained master, after 0 ms: cut controllers > it for 1975 ms; 2000 ms: switch a";
-    let (_, without) = compare(&format!("relaxed; {trace}"), Mutant::TrustsLeaseWhileDraining);
+    // Only under some networks does a send reach it between the end of its drain and that of its lease.
+    let (_, without) =
+        compare_under(16, &format!("relaxed; calm at 5000 ms; {trace}"), Mutant::TrustsLeaseWhileDraining);
     assert!(!broken(&without).is_empty());
     assert!(play_quiet(trace, 1, None).violation.is_none(), "a strict one moves no consumer back");
 }
@@ -117,7 +119,9 @@ fn a_master_that_hands_over_and_does_not_learn_that_it_has_acknowledges_nothing_
 fn a_leader_that_has_handed_over_answers_no_heartbeat_as_leader() {
     let mut without = Vec::new();
     for leader in ["C1", "C2", "C3"] {
-        let trace = format!("2000 ms: cut {leader} > leader for 1400 ms; 2962 ms: transfer {leader}");
+        // The heartbeat after that one arrives just after the transfer.
+        let transfer = format!("2100 ms: at the next heartbeat, after 490 ms: transfer {leader}");
+        let trace = format!("2000 ms: cut {leader} > leader for 1400 ms; {transfer}");
         without.extend(compare(&trace, Mutant::GrantsLeasesWithoutRaftLease).1);
     }
     assert!(broken(&without).contains(&"S5"), "{:?}", broken(&without));
@@ -343,14 +347,12 @@ fn what_is_rare_is_seen_where_it_is_told() {
 #[test]
 fn a_successor_knows_what_consumers_were_told() {
     let failover = "5000 ms: kill a.master for 500 ms";
-    let rejoining =
-        "2500 ms: kill a.slave for 3000 ms; 2600 ms: kill a.slave for 2900 ms; 6500 ms: kill a.master for 500 ms";
     let bugs = [
         (Mutant::AnswersConsumersAlone, "5000 ms: cut a.master <> servers for 4000 ms"),
         (Mutant::LosesJournal, "4500 ms: kill a for 500 ms"),
         (Mutant::AcknowledgesUnappliedUpdates, failover),
         (Mutant::PassesNoLocksOn, failover),
-        (Mutant::JoinsWithoutUpdates, rejoining),
+        (Mutant::JoinsWithoutUpdates, "2000 ms: kill B1 for 4000 ms; 6500 ms: designate B1"),
     ];
     for (mutant, faults) in bugs {
         let (with, without) = compare_under(2, &format!("calm at 9000 ms; {faults}"), mutant);
@@ -358,7 +360,6 @@ fn a_successor_knows_what_consumers_were_told() {
             assert!(uses.offsets.min(uses.locks).min(uses.popped_in_order) > 2, "{faults}: {uses}");
         }
         let rules = broken(&without);
-        println!("{mutant:?}: {rules:?}");
         assert!(rules.iter().any(|rule| ["commit", "lock", "fifo"].contains(rule)), "{mutant:?}: {rules:?}");
     }
 }

@@ -34,7 +34,7 @@ impl Broker {
             Some(Mutant::KeepsIdentityOfLostDisk) => &["uncleanShutdown", "lostFlushed", "earlierBootIds"],
             Some(Mutant::HidesOlderStore) => &["earlierBootIds"],
             Some(Mutant::HidesThatItCannotLead) => &["withdrawnEpoch", "diskProbeAgeMills"],
-            Some(Mutant::BeginsLostSetsAnew) => &["promisedEpoch"],
+            Some(Mutant::BeginsLostSetsAnew) if request.ext.get("promisedEpoch") != Some("0") => &["promisedEpoch"],
             _ => &[],
         };
         hidden.iter().for_each(|it| drop(request.ext.remove(it)));
