@@ -9,6 +9,8 @@ use crate::records::{Topic, Written};
 use proto::{Epoch, Offset};
 use std::collections::BTreeMap;
 
+/// An answer waits for the round under way and for its own, each for 3 s at most.
+const LONGEST_WAIT_US: u64 = 6_000_000;
 /// Stands for the master of an answer that no master has to know.
 const NOBODY: Answerer = Answerer { epoch: 0, binds_successors: false };
 
@@ -22,6 +24,12 @@ pub struct HandOut {
     pub pop_time: i64,
     /// From then on others may get it: wall clock in ms.
     pub visible_at: i64,
+}
+
+impl HandOut {
+    fn by_former_clock(self) -> HandOut {
+        HandOut { master: NOBODY, visible_at: 0, ..self }
+    }
 }
 
 struct Hidden {
@@ -52,6 +60,8 @@ struct Message {
 #[derive(Default)]
 pub struct Pops {
     messages: BTreeMap<u32, Message>,
+    /// When the clock of a broker was last set, in microseconds.
+    clock_set_at: Option<u64>,
 }
 
 impl Pops {
@@ -99,7 +109,8 @@ impl GroundTruth {
     }
 
     /// A master answers a pop with this message. It may have confirmed it in the same event, so this is judged later.
-    pub fn hands_out(&mut self, message: u32, by: HandOut) {
+    pub fn hands_out(&mut self, now: u64, message: u32, by: HandOut) {
+        let by = if self.is_clock_set_since(now.saturating_sub(LONGEST_WAIT_US)) { by.by_former_clock() } else { by };
         self.claims.push(PendingCheck::HandsOut { message, by });
     }
 
@@ -155,9 +166,15 @@ impl GroundTruth {
         self.ordered_queues.iter_mut().for_each(|queue| queue.set_back += ms);
     }
 
+    /// Whether a pop from this time on may have read a clock that is set by now.
+    pub fn is_clock_set_since(&self, time: u64) -> bool {
+        self.pops.clock_set_at >= Some(time)
+    }
+
     /// The clock of a broker is set. What it has hidden may be visible earlier than it said.
-    pub fn clock_is_set(&mut self) {
-        self.pops.hidden().for_each(|hidden| hidden.by = HandOut { master: NOBODY, visible_at: 0, ..hidden.by });
+    pub fn clock_is_set(&mut self, now: u64) {
+        self.pops.clock_set_at = Some(now);
+        self.pops.hidden().for_each(|hidden| hidden.by = hidden.by.by_former_clock());
         self.ordered_queues.iter_mut().for_each(OrderedQueue::clock_is_set);
     }
 }

@@ -186,7 +186,8 @@ impl World {
         self.ctx.clocks[node.0].wall_ahead_ms += by_ms;
         self.ctx.say(node, format_args!("its wall clock jumps by {by_ms} ms"));
         if let Some(index) = self.broker_index(node) {
-            self.ctx.truth(self.brokers[index].set).clock_is_set();
+            let now = self.ctx.now;
+            self.ctx.truth(self.brokers[index].set).clock_is_set(now);
         }
     }
 

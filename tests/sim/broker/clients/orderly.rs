@@ -83,7 +83,7 @@ impl Broker {
             OrderlyRequest::Pop { queue } => {
                 let PopMessageResponse { pop_time, .. } = answer.header().ok()?;
                 let receipt = Receipt { queue, offset: Record::decode(&answer.body).ok()?.queue_offset, pop_time };
-                if let Some(master) = master {
+                if let Some(master) = master.filter(|_| !ctx.truth(self.set).is_clock_set_since(asked_at)) {
                     let (queue_begin, _) = self.disk.store().queue_bounds(Topic::Read.name(), queue as i32)?;
                     ctx.truth(self.set).hands_out_in_order(master, receipt, queue_begin);
                 }

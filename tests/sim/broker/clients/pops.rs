@@ -95,7 +95,8 @@ impl Broker {
                     pop_time,
                     visible_at: pop_time + INVISIBLE_MS,
                 };
-                ctx.truth(self.set).hands_out(popped.message, by);
+                let now = ctx.now;
+                ctx.truth(self.set).hands_out(now, popped.message, by);
             }
             all.push(popped);
         }
