@@ -106,10 +106,9 @@ fn no_timeout_delays_the_successor_of_a_dead_host_or_a_killed_leader() {
 /// The controllers may elect another master in spite of this one's lease, and the new one confirms more.
 #[test]
 fn a_master_that_hands_over_and_does_not_learn_that_it_has_acknowledges_nothing_alone() {
-    let trace = "2000 ms: at the next drained master, after 0 ms: cut controllers > it for 1975 ms; 2000 ms: switch a";
-    // Only under some networks does a send reach it between the end of its drain and that of its lease.
-    let (_, without) =
-        compare_under(16, &format!("relaxed; calm at 5000 ms; {trace}"), Mutant::TrustsLeaseWhileDraining);
+    let trace = "5000 ms: at the next drained master, after 0 ms: cut controllers > it for 1975 ms; 5000 ms: switch a";
+    // Producers begin with B1, and as a slave it would pass their sends on to the new master.
+    let (_, without) = compare(&format!("relaxed; 1500 ms: designate B1; {trace}"), Mutant::TrustsLeaseWhileDraining);
     assert!(!broken(&without).is_empty());
     assert!(play_quiet(trace, 1, None).violation.is_none(), "a strict one moves no consumer back");
 }
@@ -307,7 +306,7 @@ const RARE: [(Mutant, &str, &str); 17] = [
     (
         Mutant::DesignatesAtOnce,
         "S5",
-        "relaxed; 3000 ms: designate a.slave; 3000 ms: cut servers > a.master for 4000 ms",
+        "relaxed; 1500 ms: designate B1; 5000 ms: designate a.slave; 5000 ms: cut servers > a.master for 4000 ms",
     ),
     // RocketMQ's broker finds its master within half a minute.
     (
