@@ -34,7 +34,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("baton-elections", &["proto", "controller", "ha"]),
     ("baton-preload", &[]),
     ("xtask", &[]),
-    ("baton-sim", &["proto", "node", "controller", "store", "ha", "forwarding", "broker"]),
+    ("baton-sim", &["catalog", "proto", "node", "controller", "store", "ha", "forwarding", "broker"]),
     ("baton-fuzz", &["proto", "node", "namesrv", "store", "ha", "broker"]),
 ];
 

@@ -192,7 +192,10 @@ mod tests {
                     }
                     _ => {
                         all.make_visible_earlier(count);
-                        model.values_mut().filter(|it| !it.1).for_each(|it| it.0.visible_at -= count);
+                        for (message, _) in model.values_mut().filter(|(_, is_being_copied)| !is_being_copied) {
+                            message.visible_at -= count;
+                            message.set_back += count;
+                        }
                     }
                 }
                 let has = (0..32).filter_map(|at| all.get(at).map(|it| (at, (it.message, it.is_being_copied))));
