@@ -5,8 +5,8 @@
 //! ```text
 //! answer ─▶ wait a moment for the log ─▶ delete topics ─▶ apply ─▶ save ─▶ delete the other topics ─▶ poll
 //! ```
-//! Updates and deletions each name a position in the log, and wait until the log is there. Settings need no log, because
-//! a new replica has none, and sends to new queues wait for them.
+//! Updates and deletions each name a position in the log, and wait until the log is there. Settings need no log,
+//! because a new replica has none, and sends to new queues wait for them.
 //!
 //! The caller carries out the outputs of a step in their order. If one fails, it begins again with a new follower.
 

@@ -127,7 +127,7 @@ impl Progress {
             offset_table: self.offsets.all(),
             pop_table: self.offsets.collect(|committed| committed.popped.as_deref().cloned()),
             reset_queues: self.offsets.resets().clone(),
-            lock_table: self.locks.holders(),
+            lock_table: self.locks.all(),
             ..OffsetFile::default()
         }
     }

@@ -59,7 +59,7 @@ impl LockTable {
         self.table.get(queue).map(|lock| &*lock.holder)
     }
 
-    pub(super) fn holders(&self) -> Vec<(LockedQueue, String)> {
+    pub(super) fn all(&self) -> Vec<(LockedQueue, String)> {
         self.table.iter().map(|(queue, lock)| (queue.clone(), lock.holder.clone())).collect()
     }
 
