@@ -208,7 +208,7 @@ pub async fn finish_deletions(broker: Arc<Broker>, stop: CancellationToken) {
 }
 
 /// Whether the disk has the log as it is when this is first polled.
-async fn flushed(store: &Store) -> bool {
+pub async fn flushed(store: &Store) -> bool {
     store.wait_flushed(store.max_offset()).await.is_ok()
 }
 

@@ -59,7 +59,7 @@ pub enum Output {
     RaiseQueueEnds(Option<QueueOffsets>),
     /// The same for topics that were deleted and created again.
     KeepQueueEnds(QueueOffsets),
-    /// Write the progress to its files. A successor whose disk lacks a group would let it begin at the queues' ends.
+    /// Bring the progress to the disk. A successor that lacks a group would let it begin at the queues' ends.
     SaveProgress,
     KeepQueueBegins(QueueOffsets),
 }

@@ -261,6 +261,11 @@ impl Catalog {
         }
     }
 
+    /// Like [`Catalog::save_offsets`], at a cost that does not grow with the table. False without a working journal.
+    pub async fn save_journal(&self, flushed: impl Future<Output = bool>) -> bool {
+        self.shared.journal.save().await && flushed.await
+    }
+
     /// Folds the journals into their tables, and gives the `.bak` files of topics, groups and users their last change.
     /// A damaged file then loses nothing.
     pub async fn renew_backups(&self) {

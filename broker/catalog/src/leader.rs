@@ -3,19 +3,21 @@
 //! **A master confirms a change only when every replica that could succeed it has that change.** It is the rule of the
 //! commit log (S3), and it holds in five steps:
 //!
-//! 1. The master numbers the changes of its settings, and the updates of its progress. A slave polls for both, and
-//!    names the numbers that it has stored. It applies an update only when its log has what the update needs
-//!    ([`crate::follower`]), and takes nothing from a master that it has replaced ([`crate::ledger`]).
-//! 2. An answer waits until every possible member of the SyncStateSet has named its number. A successor is such a
-//!    member, so it knows all that was answered, and a replaced master can answer nothing more.
+//! 1. The master numbers the changes of its *settings* (topics, groups, users), and the *updates* of its progress
+//!    (offsets, pops, locks). A slave polls for both, and names the numbers that it has stored: settings on disk, and
+//!    updates in a journal that is flushed as the log is. It applies an update only when its log has what the update
+//!    needs ([`crate::follower`]), and takes nothing from a master that it has replaced ([`crate::ledger`]).
+//! 2. An answer waits until every member of the SyncStateSet has named its number, and every slave that is proposed as
+//!    one. A successor is among these, so it knows all that was answered, and a replaced master can answer no more.
 //! 3. A slave may join the SyncStateSet only while it has all that is confirmed. Under load it would never have that,
 //!    so answers also wait a moment for a *candidate*: a slave outside the set that keeps up.
-//! 4. Replication may propose a slave until it hears that this slave lacks something. So after each report the master
-//!    reads the members again, before it confirms anything.
+//! 4. The crate `ha` may propose a slave until it hears that this slave lacks something. So after each report the
+//!    master reads the members again, before it confirms anything.
 //! 5. A member that keeps answers waiting has to leave the set, as one that takes no log does.
 //!
 //! RocketMQ's slaves copy the tables at their own pace, and are not waited for. Settings also need a set that is large
-//! enough for sends. Updates do not, because consumers have to drain a set that takes no sends.
+//! enough for sends. Updates do not, because consumers have to drain a set that takes no sends. Answers to consumers
+//! wait only in a strict set with controllers, from format 4 on.
 
 use crate::error::NotReplicated;
 use crate::sync::SyncVersion;
@@ -29,6 +31,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) const CONFIRMATION_TIMEOUT_MS: Millis = 3_000;
 /// How long answers wait for a candidate. The log allows a joining slave the same round trip.
 const CANDIDATE_TIMEOUT_MS: Millis = 500;
+/// How long a slave is no candidate after it was too slow as one. It would otherwise delay every answer.
+const CANDIDATE_PAUSE_MS: Millis = 5_000;
 /// A slave that has not polled for this long gets no updates. The master holds a poll for 5 s at most.
 const POLL_TIMEOUT_MS: Millis = 10_000;
 
@@ -52,7 +56,7 @@ pub(crate) enum Input {
 pub(crate) enum Output {
     /// Give the answers that wait for the awaited update, or refuse them.
     Answer(Result<(), NotReplicated>),
-    /// Tell replication what a slave has, and then step with [`Input::Members`].
+    /// Tell `ha` what a slave has, and then step with [`Input::Members`].
     Report(BrokerId, MetadataState),
 }
 
@@ -96,6 +100,7 @@ struct Slave {
     owes: Option<Awaited>,
     /// How long answers wait for it outside the set. `None` unless it is a candidate.
     patience: Option<Millis>,
+    no_candidate_until: Millis,
     reported: Option<MetadataState>,
 }
 
@@ -157,7 +162,9 @@ impl Leader {
         slave.position = if is_of_this_mastership { position } else { SlavePosition::default() };
         slave.polled_at = Some(now);
         slave.is_saving = false;
-        slave.patience = (keeps_up && !position.is_learner).then_some(CANDIDATE_TIMEOUT_MS);
+        // With all updates it may join at any moment, so it has to be waited for.
+        let may_try = now >= slave.no_candidate_until || position.applied >= wanted;
+        slave.patience = (keeps_up && may_try && !position.is_learner).then_some(CANDIDATE_TIMEOUT_MS);
     }
 
     fn on_members(&mut self, set: Option<MaximalSet>) {
@@ -185,7 +192,9 @@ impl Leader {
             slave.owes = slave.owes.into_iter().chain(self.awaited).find(|awaited| applied < awaited.sequence);
             let owes = slave.owes;
             let is_overdue = |timeout| owes.is_some_and(|awaited| now >= awaited.since + timeout);
-            slave.patience.take_if(|patience| is_overdue(*patience));
+            if slave.patience.take_if(|patience| is_overdue(*patience)) == Some(CANDIDATE_TIMEOUT_MS) {
+                slave.no_candidate_until = now + CANDIDATE_PAUSE_MS;
+            }
             let lacks_settings = has.settings < self.newest.settings;
             let is_silent = slave.polled_at.is_some_and(|at| now >= at + POLL_TIMEOUT_MS);
             let time_for_files = if lacks_settings || slave.is_saving { METADATA_STALL_MS } else { 0 };

@@ -37,6 +37,7 @@ pub struct Leadership {
     replication: Arc<Replication>,
     store: Arc<Store>,
     leader: Mutex<Leader>,
+    clock: Mutex<RunningTime>,
     rounds: Mutex<Rounds>,
     /// Notified when the next round can begin.
     round_is_due: Notify,
@@ -51,6 +52,23 @@ struct Rounds {
     next: Option<Round>,
     has_last_failed: bool,
     are_over: bool,
+}
+
+/// A clock that stands still with this master. One that gets no processor must not blame its slaves for polls that it
+/// has not read.
+#[derive(Default)]
+struct RunningTime {
+    read_at: Millis,
+    now: Millis,
+}
+
+impl RunningTime {
+    fn at(&mut self, monotonic: Millis) -> Millis {
+        const LONGEST_STEP: Millis = 4 * PUBLISH_PERIOD.as_millis() as Millis;
+        self.now += monotonic.saturating_sub(self.read_at).min(LONGEST_STEP);
+        self.read_at = monotonic;
+        self.now
+    }
 }
 
 impl Leadership {
@@ -68,6 +86,7 @@ impl Leadership {
             replication,
             store,
             leader: Mutex::new(Leader::new(options.epoch, options.member_timeout)),
+            clock: Mutex::default(),
             rounds: Mutex::default(),
             round_is_due: Notify::new(),
             slave_has_polled: Notify::new(),
@@ -249,7 +268,8 @@ impl Leadership {
     /// The leader stays locked until replication has the reports, so that they reach it in order.
     fn carry_out(&self, leader: &mut Leader, input: Input) {
         let mut outputs = Vec::new();
-        leader.step(monotonic_ms(), input, &mut outputs);
+        let now = self.clock.lock().at(monotonic_ms());
+        leader.step(now, input, &mut outputs);
         for output in &outputs {
             match *output {
                 Output::Answer(outcome) => self.end_round(outcome),
@@ -259,5 +279,16 @@ impl Leadership {
         if matches!(outputs.last(), Some(Output::Report(..))) {
             self.step_with_members(leader);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_masters_own_pause_does_not_use_up_the_time_of_its_slaves() {
+        let mut clock = RunningTime::default();
+        assert_eq!([50, 100, 9_000, 9_050].map(|monotonic| clock.at(monotonic)), [50, 100, 300, 350]);
     }
 }

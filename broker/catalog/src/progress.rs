@@ -128,7 +128,8 @@ impl Progress {
             pop_table: self.offsets.collect(|committed| committed.popped.as_deref().cloned()),
             reset_queues: self.offsets.resets().clone(),
             lock_table: self.locks.all(),
-            ..OffsetFile::default()
+            journal_line: None,
+            lmq_offset_table: Default::default(),
         }
     }
 

@@ -252,6 +252,11 @@ impl<'a> Session<'a> {
                 in_store(store, |store| store.keep_queue_begins(from_table(begins))).await
             }
             Output::SaveProgress => {
+                // All consumers wait for a member, whose files have the set's earlier progress.
+                let is_member = broker.role.borrow().sync_state_set.contains(&following.own);
+                if is_member && broker.catalog.save_journal(background::flushed(store)).await {
+                    return Ok(());
+                }
                 background::save_offsets_now(broker).await.then_some(()).ok_or(SyncError::OffsetsNotWritten)?;
                 background::save_delays_now(broker).await;
                 Ok(())

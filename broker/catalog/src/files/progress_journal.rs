@@ -103,9 +103,18 @@ impl ProgressJournal {
     /// Waits until the disk has what was appended. Only one task may call this at a time.
     pub(crate) async fn flush(&self) {
         let Some(file) = self.unflushed.lock().take() else { return };
-        if let Ok(Err(error)) = node::task::blocking(move || file.sync_data()).await {
-            self.log_failure(&error);
-        }
+        self.sync(file).await;
+    }
+
+    /// Like [`ProgressJournal::flush`], for any task. Returns whether the journal works, and is on disk.
+    pub(crate) async fn save(&self) -> bool {
+        let Some(file) = self.file.lock().clone() else { return false };
+        self.sync(file).await
+    }
+
+    async fn sync(&self, file: Arc<File>) -> bool {
+        let synced = node::task::blocking(move || file.sync_data()).await;
+        synced.is_ok_and(|synced| synced.inspect_err(|error| self.log_failure(error)).is_ok())
     }
 
     /// Begins a new journal, unless the last retired one is still needed. Returns whether it has.

@@ -175,6 +175,8 @@ impl CatalogWriter {
             Job::Follow { epoch } => self.owned.follow(epoch),
             Job::Apply { epoch, settings, updates, done } => {
                 let applied = self.apply(epoch, &settings, &updates);
+                // Here, because a snapshot takes long to encode.
+                self.shared.write_journal();
                 let _ = done.send(applied.inspect(|_| _ = self.shared.is_current.set(())));
             }
             Job::RenewBackups { done } => {

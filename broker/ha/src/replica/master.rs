@@ -168,8 +168,8 @@ pub struct Master {
     synced_metadata: BTreeSet<BrokerId>,
     /// The other Baton slaves, with the version that each has, and since when.
     metadata_behind: BTreeMap<BrokerId, (u64, Millis)>,
-    /// See [`MetadataState::Stalled`].
-    stalled: BTreeSet<BrokerId>,
+    /// The members that keep answers to consumers waiting, and when that was reported.
+    stalled: BTreeMap<BrokerId, Millis>,
     started: Millis,
     own_end: Offset,
     confirm: Offset,
@@ -220,7 +220,7 @@ impl Master {
             members_version: 0,
             synced_metadata: BTreeSet::new(),
             metadata_behind: BTreeMap::new(),
-            stalled: BTreeSet::new(),
+            stalled: BTreeMap::new(),
             started: now,
             own_end,
             confirm: confirm.min(own_end),
@@ -382,11 +382,11 @@ impl Master {
     }
 
     fn on_metadata(&mut self, now: Millis, slave: BrokerId, state: MetadataState) {
-        self.stalled.remove(&slave);
+        let stalled_since = self.stalled.remove(&slave);
         match state {
             MetadataState::Stalled => {
                 self.synced_metadata.remove(&slave);
-                self.stalled.insert(slave);
+                self.stalled.insert(slave, stalled_since.unwrap_or(now));
             }
             MetadataState::LacksUpdates => {
                 self.synced_metadata.remove(&slave);
@@ -567,15 +567,17 @@ impl Master {
     fn must_leave(&self, now: Millis, id: BrokerId) -> bool {
         // A member may come back as a learner. It cannot be elected then, so it must not count as a copy.
         let is_learner = self.slaves.get(&id).is_some_and(|it| it.kind == SlaveKind::Learner);
-        let is_stalled = self.stalled.contains(&id);
-        is_learner || is_stalled || self.is_lost(now, id) || self.lacks_metadata(now, id) && self.enough_stay(now)
+        // Consumers have to drain the set, even at the price of its sends. But a short delay is not worth that price.
+        let stops_consumers = self.stalled.get(&id).is_some_and(|since| now >= since + METADATA_STALL_MS);
+        is_learner || stops_consumers || self.is_lost(now, id) || self.lacks_metadata(now, id) && self.enough_stay(now)
     }
 
     /// Whether a Baton slave makes no progress with the metadata. Its disk may refuse files, or it may not reach the
     /// master's listen port.
     fn lacks_metadata(&self, now: Millis, id: BrokerId) -> bool {
-        self.slaves.get(&id).is_some_and(|it| it.kind == SlaveKind::Baton)
-            && self.metadata_behind.get(&id).is_some_and(|it| now >= it.1 + METADATA_STALL_MS)
+        let is_batons = self.slaves.get(&id).is_some_and(|slave| slave.kind == SlaveKind::Baton);
+        let lacks_settings = self.metadata_behind.get(&id).is_some_and(|it| now >= it.1 + METADATA_STALL_MS);
+        is_batons && (lacks_settings || self.stalled.contains_key(&id))
     }
 
     /// Whether enough members stay if those that lack metadata leave. Otherwise their removal would help no change of

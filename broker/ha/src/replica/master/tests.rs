@@ -61,6 +61,8 @@ enum Step {
         #[arg(key, optional)]
         behind: Option<u64>,
     },
+    /// The slave keeps answers to consumers waiting.
+    Stalled(i64),
     /// The slave has not answered the call that began at this time.
     Unanswered {
         slave: i64,
@@ -144,6 +146,7 @@ impl goldenscript::Runner for Stage {
                 let state = behind.map_or(MetadataState::Complete, MetadataState::Behind);
                 self.input(Input::Metadata { slave: *slave, state })?
             }
+            Step::Stalled(slave) => self.input(Input::Metadata { slave: *slave, state: MetadataState::Stalled })?,
             Step::Unanswered { slave, began } => {
                 self.input(Input::Unanswered(SlaveProbe { epoch: 5, slave: *slave, began: *began, wait: 0 }))?
             }
