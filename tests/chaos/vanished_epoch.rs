@@ -56,6 +56,12 @@ fn a_send_to_a_master_whose_epoch_vanished_is_acknowledged_only_if_it_is_stored(
     let first = cluster.wait_master();
     let others: Vec<&Node> = (1..3).map(|it| &cluster.brokers[(first + it) % 3]).collect();
     let (first, between) = (&cluster.brokers[first], others[0]);
+    // A new master fills an empty queue only when all members have its topics.
+    let earlier = send(first, b"earlier", 1).receive(TIMEOUT).expect("an answer");
+    assert_eq!(earlier.code, queries::OK);
+    wait_until("the queue has a message", TIMEOUT, || {
+        queries::read_queue(&between.address, "orders", 0).is_some_and(|read| !read.is_empty())
+    });
 
     network.part(&[&first.name], &[&others[0].name, &others[1].name]);
     // The first master's log has to be longer than that of the master in between.
