@@ -88,10 +88,12 @@ pub fn answer_or_repeat<T: Send + 'static>(
     }
     let server = server.clone();
     later(async move {
-        Ok(match pending.await {
-            Ok(value) => encode(value),
-            Err(error) => answered(refuse_or_repeat(&server, request, error)).await,
-        })
+        let repeated = match pending.await {
+            Ok(value) => return Ok(encode(value)),
+            // The box keeps the future of every other request small.
+            Err(error) => Box::pin(answered(refuse_or_repeat(&server, request, error))),
+        };
+        Ok(repeated.await)
     })
 }
 

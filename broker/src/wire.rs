@@ -4,6 +4,7 @@ pub(crate) mod consume;
 pub(crate) mod headers;
 pub(crate) mod produce;
 
+use futures_util::TryFutureExt;
 use messaging::{Broker, OperationError};
 use node::remoting::Reply;
 use proto::code::response;
@@ -109,5 +110,6 @@ pub(crate) fn refusal(error: impl Into<OperationError>) -> Frame {
 }
 
 pub(crate) fn later(answer: impl Future<Output = HandledNow> + Send + 'static) -> Handled {
-    Ok(Reply::Later(Box::pin(async move { answer.await.unwrap_or_else(|refused| refused) })))
+    // An `async` block would have room for `answer` twice.
+    Ok(Reply::Later(Box::pin(answer.unwrap_or_else(|refused| refused))))
 }

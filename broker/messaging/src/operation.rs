@@ -3,6 +3,7 @@
 use crate::clients::ConnectionId;
 use crate::error::OperationError;
 use catalog::Leadership;
+use futures_util::TryFutureExt;
 use futures_util::future::BoxFuture;
 use std::net::IpAddr;
 use tokio::sync::Notify;
@@ -41,7 +42,7 @@ impl<T> Eventual<T> {
     {
         match tables.confirmation() {
             None => Eventual::Ready(value),
-            Some(confirmation) => Eventual::Pending(Box::pin(async move { Ok(confirmation.await.map(|()| value)?) })),
+            Some(confirmation) => Eventual::Pending(Box::pin(confirmation.map_ok(|()| value).err_into())),
         }
     }
 
