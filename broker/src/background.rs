@@ -10,7 +10,7 @@ use messaging::settings::{self, LiteExpiry};
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
 use proto::light_queue::is_light;
-use proto::release::JOURNAL_FORMAT;
+use proto::release::{FormatVersion, JOURNAL_FORMAT};
 use proto::topic::{TRACE_TOPIC, group_of, is_system_topic};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -136,12 +136,14 @@ pub async fn replicate_progress(broker: Arc<Broker>, stop: CancellationToken) {
 /// Begins the journal of the progress as soon as the cluster's format allows one, and flushes it.
 pub async fn keep_journal(broker: Arc<Broker>, stop: CancellationToken) {
     let mut format = broker.replication.format_version();
+    let mut marked = 0;
     loop {
-        if !broker.catalog.has_journal() && *format.borrow_and_update() >= JOURNAL_FORMAT {
-            begin_journal(&broker).await;
+        let version = *format.borrow_and_update();
+        if version > marked && version >= JOURNAL_FORMAT && adopt_format(&broker, version).await {
+            marked = version;
         }
         if !broker.serves_groups() {
-            broker.catalog.seal_locally(broker.store.max_offset());
+            broker.catalog.seal_locally(broker.store.confirmed_records_end());
         }
         broker.catalog.flush_journal().await;
         tokio::select! {
@@ -153,13 +155,16 @@ pub async fn keep_journal(broker: Arc<Broker>, stop: CancellationToken) {
     }
 }
 
-async fn begin_journal(broker: &Broker) {
+/// Returns whether the store has the mark of `version`. That comes first, because an older release would misread what
+/// is written in this format.
+async fn adopt_format(broker: &Broker, version: FormatVersion) -> bool {
     let root = broker.config.root();
-    // First, because an older release would ignore the journal. After a failure the caller tries again.
-    if let Ok(Ok(())) = node::task::blocking(move || store_format::raise(&root, JOURNAL_FORMAT)).await {
+    let is_marked = matches!(node::task::blocking(move || store_format::raise(&root, version)).await, Ok(Ok(())));
+    if is_marked && !broker.catalog.has_journal() {
         broker.catalog.begin_journal().await;
         save_offsets_now(broker).await;
     }
+    is_marked
 }
 
 pub async fn notify_consumers(server: Arc<Server>, stop: CancellationToken) {

@@ -16,8 +16,9 @@
 //! 5. A member that keeps answers waiting has to leave the set, as one that takes no log does.
 //!
 //! RocketMQ's slaves copy the tables at their own pace, and are not waited for. Settings also need a set that is large
-//! enough for sends. Updates do not, because consumers have to drain a set that takes no sends. Answers to consumers
-//! wait only in a strict set with controllers, from format 4 on.
+//! enough for sends. Updates do not, because consumers have to drain a set that takes no sends. A former member that is
+//! elected in such a set may therefore lack some. Answers to consumers wait only in a strict set with controllers, from
+//! format 4 on.
 
 use crate::error::NotReplicated;
 use crate::sync::SyncVersion;
@@ -157,6 +158,7 @@ impl Leader {
     fn on_polled(&mut self, now: Millis, id: BrokerId, position: SlavePosition) {
         let is_of_this_mastership = position.has.master_epoch == self.newest.master_epoch;
         let wanted = self.awaited.map_or(self.confirmed, |awaited| awaited.sequence);
+        // It has applied what answers wait for, or at least all that it was sent.
         let keeps_up = is_of_this_mastership && position.applied >= wanted.min(position.has.offsets.max(1));
         let slave = self.slaves.entry(id).or_default();
         slave.position = if is_of_this_mastership { position } else { SlavePosition::default() };

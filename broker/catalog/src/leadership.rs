@@ -79,7 +79,8 @@ impl Leadership {
         store: Arc<Store>,
         options: LeadershipOptions,
     ) -> Leadership {
-        catalog.lead(options.epoch, options.confirms_updates && catalog.has_journal(), || store.confirm_offset());
+        catalog
+            .lead(options.epoch, options.confirms_updates && catalog.has_journal(), || store.confirmed_records_end());
         Leadership {
             options,
             catalog,
@@ -155,6 +156,8 @@ impl Leadership {
                     self.step(Input::Tick);
                     let received = self.leader.lock().received_by_all();
                     self.catalog.shared.ledger.lock().forget_up_to(received);
+                    // With a slow disk the next tick would always be due, and no round would begin.
+                    ticks.reset();
                 }
                 () = self.round_is_due.notified() => self.publish_round(&collect).await,
             }
@@ -165,7 +168,7 @@ impl Leadership {
     /// the version with these changes.
     pub fn publish(&self) -> SyncVersion {
         if self.catalog.read(Progress::has_edits) {
-            self.catalog.publish(|| self.store.confirm_offset());
+            self.catalog.publish(|| self.store.confirmed_records_end());
         }
         let version = self.catalog.version();
         self.step(Input::Published(version));
@@ -208,7 +211,7 @@ impl Leadership {
 
     /// What a slave lacks of the tables. `None` if nothing, and until this mastership owns the settings.
     pub fn lacking(&self, request: &SyncRequest) -> Option<(SyncVersion, SyncBody)> {
-        let lacking = self.catalog.lacking(request, || self.store.confirm_offset());
+        let lacking = self.catalog.lacking(request, || self.store.confirmed_records_end());
         let (version, body) = lacking.filter(|(version, _)| version.master_epoch == self.options.epoch)?;
         if body.updates.iter().flatten().any(|update| update.must_be_saved()) {
             self.step(Input::Saving(request.broker_id));
@@ -229,7 +232,7 @@ impl Leadership {
         tokio::task::yield_now().await;
         if self.begin_round() {
             collect();
-            let sequence = self.catalog.publish(|| self.store.confirm_offset());
+            let sequence = self.catalog.publish(|| self.store.confirmed_records_end());
             self.catalog.store_updates().await;
             self.step(Input::Await(sequence));
         }

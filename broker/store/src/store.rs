@@ -348,6 +348,16 @@ impl Store {
         if self.config.replicated { self.positions.confirm.load(Ordering::Acquire).min(max) } else { max }
     }
 
+    /// The end of the last confirmed record. The confirm offset may lie inside the next one, which a start would cut.
+    pub fn confirmed_records_end(&self) -> Offset {
+        /// If dispatch is further behind, the walk would take too long.
+        const LONGEST_WALK: Offset = 16 << 20;
+        let dispatched = self.dispatched_offset();
+        let confirm = self.confirm_offset();
+        let is_near = confirm - dispatched <= LONGEST_WALK && !self.may_be_on_disk_only(dispatched);
+        if is_near { self.walk(dispatched, confirm, &mut |_| {}).min(confirm) } else { confirm }
+    }
+
     /// Sets the confirm offset, at most to the log's end. Only replication calls this. A lower offset hides nothing
     /// that is already dispatched.
     pub fn set_confirm_offset(&self, offset: Offset) {

@@ -478,3 +478,15 @@ fn the_disk_probe_is_young() {
     assert_eq!(store.disk_probe_age_ms(), u64::MAX);
     assert!(matches!(store.append(&[message("T", 0, "x")]), Err(PutError::NotWritable(why)) if why == "disk gone"));
 }
+
+#[test]
+fn the_confirmed_records_end_before_a_record_that_is_confirmed_in_part() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = master_by_hand(replicated(dir.path()), Arc::new(NoObserver));
+    let first = store.append(&[message("T", 0, "first")]).unwrap();
+    let second = store.append(&[message("T", 0, "second")]).unwrap();
+    for (confirm, records_end) in [(first.end, first.end), (second.end - 1, first.end), (second.end, second.end)] {
+        store.set_confirm_offset(confirm);
+        assert_eq!(store.confirmed_records_end(), records_end);
+    }
+}
