@@ -3,7 +3,7 @@
 
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Cluster, ClusterSpec, Node};
 use baton_tests::wire::Connection;
-use baton_tests::{TIMEOUT, queries, wait_for, wait_until};
+use baton_tests::{TIMEOUT, http, queries, wait_for, wait_until};
 
 const BODY: &str = "sent in between";
 
@@ -59,8 +59,9 @@ fn a_send_to_a_master_whose_epoch_vanished_is_acknowledged_only_if_it_is_stored(
     // A new master fills an empty queue only when all members have its topics.
     let earlier = send(first, b"earlier", 1).receive(TIMEOUT).expect("an answer");
     assert_eq!(earlier.code, queries::OK);
-    wait_until("the queue has a message", TIMEOUT, || {
-        queries::read_queue(&between.address, "orders", 0).is_some_and(|read| !read.is_empty())
+    wait_until("the slave's queue has the message", TIMEOUT, || {
+        let lags = ["baton_confirm_behind_bytes", "rocketmq_storage_dispatch_behind_bytes"];
+        lags.iter().all(|name| http::metric(&between.address, name) == Some(0.0))
     });
 
     network.part(&[&first.name], &[&others[0].name, &others[1].name]);
