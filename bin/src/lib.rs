@@ -15,7 +15,8 @@ pub mod notify;
 mod offline;
 pub mod programs;
 mod proxy_file;
-pub mod supervise;
+pub mod restore;
+mod supervise;
 
 pub use command_line::{BrokerArgs, ServerArgs, parse};
 pub use ignored_keys::Program;

@@ -158,6 +158,10 @@ pub async fn keep_journal(broker: Arc<Broker>, stop: CancellationToken) {
 /// Returns whether the store has the mark of `version`. That comes first, because an older release would misread what
 /// is written in this format.
 async fn adopt_format(broker: &Broker, version: FormatVersion) -> bool {
+    // Before any wait, because a message without a checksum ends the check of all older ones.
+    if broker.config.enabled_append_prop_crc.is_none() {
+        broker.store.append_checksums();
+    }
     let root = broker.config.root();
     let is_marked = matches!(node::task::blocking(move || store_format::raise(&root, version)).await, Ok(Ok(())));
     if is_marked && !broker.catalog.has_journal() {

@@ -5,10 +5,12 @@ use crate::access_control::AccessControl;
 use crate::disk::provenance::loss;
 use crate::disk::retention::{self, FreeSpace};
 use crate::grpc::FrontEnd;
+use crate::peers::repair;
 use crate::remoting::Rpc;
 use crate::server::Server;
-use crate::services;
+use crate::{backup, services};
 use anyhow::Context;
+use archive::Bucket;
 use catalog::Catalog;
 use ha::{DetachedReplica, HaConfig, Replication, RoleRequests};
 use messaging::config::Config;
@@ -29,6 +31,8 @@ pub struct Parts {
     pub recovery: Recovery,
     pub replica: DetachedReplica,
     pub connector: Connector,
+    /// Takes the place of the one that `config` names.
+    pub bucket: Option<Arc<dyn Bucket>>,
 }
 
 pub struct Embedded {
@@ -42,7 +46,7 @@ impl Embedded {
     /// Loads the tables and starts the tasks. Needs a simulated executor ([`node::task::simulate`]) and a tokio
     /// runtime, whose clock the caller drives.
     pub fn start(parts: Parts) -> anyhow::Result<Embedded> {
-        let Parts { config, store, recovery, replica, connector } = parts;
+        let Parts { config, store, recovery, replica, connector, bucket } = parts;
         let address = config.address(config.listen_port)?;
         let store_host: SocketAddr = address.parse().context("brokerIP1 is an IP address in a simulation")?;
         let (catalog, writer) = Catalog::load(config.catalog(store.max_offset())?)?;
@@ -53,8 +57,13 @@ impl Embedded {
         let parts = messaging::Parts { config, address, store_host, store, replication, catalog };
         let server = Server::new(parts, AccessControl::default(), client.clone());
         let rpc = Arc::new(Rpc { server, access: Access::new(None, Vec::new()) });
-        for service in services(&rpc.server, &client, &CancellationToken::new()) {
+        let never = CancellationToken::new();
+        for service in services(&rpc.server, &client, &never) {
             task::spawn(service);
+        }
+        task::spawn(repair::run(rpc.server.clone(), client, never.clone()));
+        if let Some(bucket) = bucket {
+            task::spawn(backup::run(rpc.server.broker.clone(), Arc::new(move || Ok(bucket.clone())), never));
         }
         Ok(Embedded { grpc: FrontEnd::new(rpc.server.clone()), rpc, requests })
     }
@@ -80,8 +89,9 @@ impl Embedded {
     /// Deletes the files that have expired at `now_ms`, in milliseconds since 1970. A slave does not ask its master
     /// first, as if its disk were almost full.
     pub fn clean(&self, now_ms: i64, free: FreeSpace) -> Result<usize, StoreError> {
-        let needed_from = retention::copied_to(&self.replication().status());
-        retention::clean(&self.rpc.server.broker, now_ms, free, AgeOf::File, needed_from)
+        let broker = &self.rpc.server.broker;
+        let needed_from = retention::copied_to(&self.replication().status()).min(backup::needed_from(broker));
+        retention::clean(broker, now_ms, free, AgeOf::File, needed_from)
     }
 
     /// Whether every message that the log had when this replica became master is confirmed and in its queue.

@@ -18,13 +18,15 @@
 //! - `peers/repair` replaces what this disk has lost or changed of the log with the bytes of another replica.
 //! - `peers/silent_slaves` calls a slave whose acknowledgement is overdue.
 //! - `peers/acting` lets a slave with a fixed role act for its master while that is away.
-//! - `disk` deletes the log's oldest files (`retention`), and checks whose store this is (`provenance`), and of which
-//!   format.
+//! - `disk` deletes the log's oldest files (`retention`), verifies the others (`scrubber`), and checks whose store this
+//!   is (`provenance`), and of which format.
+//! - `backup` keeps the archive up to date, and `backup/restore` makes a store from it.
 //! - `observe` serves health checks, `/status.json` and `/metrics`.
 //! - `background` follows the role, and saves offsets.
 
 mod access_control;
 mod background;
+mod backup;
 mod connection_state;
 mod disk;
 mod embedded;
@@ -37,15 +39,18 @@ mod router;
 mod server;
 mod wire;
 
+pub use backup::restore;
 pub use catalog::sync::SyncBody;
 pub use disk::retention::FreeSpace;
 pub use embedded::{Embedded, Parts as EmbeddedParts};
 pub use ha::{Role, RoleState};
-pub use messaging::config::{BrokerRole, Config, ConfigProblem, DLedgerGroup, DLedgerPeer, FlushDiskType};
+pub use messaging::config::{
+    BrokerRole, Config, ConfigProblem, DLedgerGroup, DLedgerPeer, FlushDiskType, TieredStorageLevel,
+};
 
 use crate::access_control::AccessControl;
 use crate::disk::provenance::{self, Provenance, loss};
-use crate::disk::{dledger_store, retention, store_format};
+use crate::disk::{dledger_store, retention, scrubber, store_format};
 use crate::observe::status;
 use crate::peers::{acting, address_check, alias, registration, repair, silent_slaves, sync, topology};
 use crate::remoting::Rpc;
@@ -121,6 +126,9 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     missing_tables::check(&config.root())?;
     let access_control = AccessControl::open(&config)?;
     let tls = node::tls::Tls::new(&config.tls)?;
+    if let Some((server, replicas)) = tls.server.as_ref().zip(config.replica_tls()?) {
+        server.admit_replicas(replicas.tls);
+    }
     // Bind before the store is opened, so that a second broker fails before it touches a file.
     let listener = Listener::bind(&config.listen_address(config.listen_port))
         .await
@@ -269,7 +277,8 @@ async fn open(
         }
         let (store, recovery) = Store::open(config::keep_file_sizes(files))?;
         let found = Provenance::read(&config, had_tables);
-        if let Err(refused) = found.and_then(|it| it.decide(&config, store.max_offset() > 0)) {
+        let accepted = found.and_then(|it| it.decide(&config, store.max_offset() > 0));
+        if let Err(refused) = accepted.and_then(|()| restore::take_over(&config.root())) {
             store.shutdown()?;
             return Err(refused);
         }
@@ -330,7 +339,13 @@ fn services(server: &Arc<Server>, client: &Client, stop: &CancellationToken) -> 
     let passing_on = server.clone();
     let from_master = Arc::new(move |_: &str, request: Frame| Some(pass_on(&passing_on, &request)));
     let mut tasks = vec![
-        forward::run(server.clone(), server.client_for_forwarding(), router::dispatch, stop.clone()).boxed(),
+        forward::run(
+            server.clone(),
+            server.for_replicas(server.client_for_forwarding()),
+            router::dispatch,
+            stop.clone(),
+        )
+        .boxed(),
         server.forward.pauses.clone().watch(stop.clone()).boxed(),
         silent_slaves::run(server.clone(), stop.clone()).boxed(),
         topology::follow::run(server.clone(), stop.clone()).boxed(),
@@ -342,7 +357,7 @@ fn services(server: &Arc<Server>, client: &Client, stop: &CancellationToken) -> 
         background::save_offsets(broker.clone(), stop.clone()).boxed(),
         background::save_delays(broker.clone(), stop.clone()).boxed(),
         background::finish_deletions(broker.clone(), stop.clone()).boxed(),
-        sync::run(broker, client.clone().with_handler(from_master), stop.clone()).boxed(),
+        sync::run(broker, server.for_replicas(client.clone()).with_handler(from_master), stop.clone()).boxed(),
     ];
     tasks.extend(server.broker.tasks(stop));
     tasks
@@ -377,7 +392,12 @@ async fn run(
     tasks.spawn(grpc.watch_isolation(inner.clone()));
     tasks.spawn(background::every_second(server.clone(), inner.clone()));
     tasks.spawn(retention::clean_up(broker.clone(), inner.clone()));
-    tasks.spawn(repair::run(server.clone(), client.clone(), inner.clone()));
+    tasks.spawn(repair::run(server.clone(), server.for_replicas(client.clone()), inner.clone()));
+    tasks.spawn(scrubber::run(server.clone(), inner.clone()));
+    if broker.config.has_archive() {
+        let location = backup::location(&broker.config);
+        tasks.spawn(backup::run(broker.clone(), Arc::new(move || location.open()), inner.clone()));
+    }
     tasks.spawn(provenance::claim_when_proved(broker.clone(), inner.clone()));
     tasks.spawn(acting::run(broker.clone(), inner.clone()));
     tasks.spawn(address_check::run(server.clone(), client.clone(), inner.clone()));

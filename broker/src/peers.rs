@@ -6,6 +6,7 @@ pub(crate) mod alias;
 pub(crate) mod copies;
 pub(crate) mod long_answers;
 pub(crate) mod other_brokers;
+pub(crate) mod queue_tables;
 pub(crate) mod registration;
 pub(crate) mod repair;
 pub(crate) mod routes;

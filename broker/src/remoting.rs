@@ -7,6 +7,8 @@
 mod access_check;
 mod accounts;
 mod assignment;
+mod backlog;
+mod care;
 mod cleaning;
 mod clients;
 mod configuration;

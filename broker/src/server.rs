@@ -2,6 +2,7 @@
 //! and operators know of it.
 
 use crate::access_control::AccessControl;
+use crate::disk::scrubber::Scrubber;
 use crate::forward::inbox::Forward;
 use crate::observe::metrics::ServerMetrics;
 use crate::peers::copies::OtherCopies;
@@ -47,6 +48,7 @@ pub struct Server {
     slaves: Mutex<BTreeMap<BrokerId, Arc<Connection>>>,
     pub long_answers: Mutex<LongAnswers>,
     pub copies: OtherCopies,
+    pub scrubber: Scrubber,
     pub metrics: ServerMetrics,
     pub presence: Presence,
     /// Held while an operator changes the configuration.
@@ -131,6 +133,7 @@ impl Server {
         let broker = Broker::new(parts, Metrics::new(&mut metrics.registry), links.clone(), Box::new(peers));
         Arc::new(Server {
             copies: OtherCopies::new(&broker.config),
+            scrubber: Scrubber::new(),
             namesrv_addr: watch::Sender::new(broker.config.namesrv_addr.clone()),
             broker,
             access_control,
@@ -154,6 +157,14 @@ impl Server {
     /// For the requests of clients. A replica that has checked a client's rights vouches for its request.
     pub fn client_for_forwarding(&self) -> Client {
         if self.access_control.is_on() { self.client.with_own_connections() } else { self.client.unsigned() }
+    }
+
+    /// `client`, for requests to other replicas of this set. They may have messages and users' passwords.
+    pub fn for_replicas(&self, client: Client) -> Client {
+        match self.broker.replication.enforced_tls().filter(|_| !self.broker.config.tls.enable) {
+            Some(tls) => client.with_tls(tls.clone().into()),
+            None => client,
+        }
     }
 
     pub fn send_answered(&self, took: std::time::Duration) {

@@ -31,7 +31,7 @@ pub use config::Config;
 pub use monitor::indirect_check::{question_to_slave, slave_hears};
 pub use monitor::notify::notification;
 pub use monitor::task::settings as liveness_settings;
-pub use rpc::{BrokerRequests, decode_heartbeat};
+pub use rpc::{BrokerRequests, decode_heartbeat, replicas_info};
 
 use crate::leader::Leader;
 use crate::leader::process::Process;

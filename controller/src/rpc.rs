@@ -6,6 +6,7 @@
 
 pub(crate) use access::{ControllerAccess, Readers};
 pub use broker::{BrokerRequests, decode_heartbeat};
+pub use query::replicas_info;
 mod access;
 mod admin;
 mod broker;

@@ -234,6 +234,7 @@ each_header!(
     ResetOffsetRequest,
     ResumeCheckHalfMessageRequest,
     RetireRequest,
+    ScrubRequest,
     SearchOffsetRequest,
     SendMessageRequest,
     SendMessageResponse,

@@ -5,14 +5,18 @@
 
 mod client;
 mod files;
+mod secret;
 mod server;
 mod settings;
 pub(crate) mod transport;
 
 pub use client::ClientTls;
+pub use secret::SecretTls;
 pub(crate) use server::Grpc;
 pub use server::ServerTls;
 pub use settings::{ClientAuth, Mode, Settings};
+
+pub use tokio_rustls::TlsStream;
 
 use std::sync::Arc;
 use tokio_rustls::rustls;

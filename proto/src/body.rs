@@ -3,6 +3,7 @@
 
 mod auth;
 mod broker;
+mod care;
 mod controller;
 mod history;
 mod message_queue;
@@ -17,6 +18,7 @@ mod timer;
 pub use crate::data_version::DataVersion;
 pub use auth::*;
 pub use broker::*;
+pub use care::*;
 pub use controller::*;
 pub use history::HistoryLine;
 pub use message_queue::MessageQueue;

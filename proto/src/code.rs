@@ -198,6 +198,14 @@ pub mod request {
     pub const BATON_CONTROLLERS: i32 = 31020;
     /// Baton, operator to broker: list what was cut from the log, or return messages of it.
     pub const BATON_TRUNCATED_MESSAGES: i32 = 31021;
+    /// Baton, operator to broker: say how far the verification of the log is, or begin one.
+    pub const BATON_SCRUB: i32 = 31022;
+    /// Baton, operator to master: list what has not been consumed yet.
+    pub const BATON_BACKLOG: i32 = 31023;
+    /// Baton, operator to master: say what the archive can restore.
+    pub const BATON_ARCHIVE_STATUS: i32 = 31024;
+    /// Baton, operator to master: begin to read and verify the whole archive.
+    pub const BATON_VERIFY_ARCHIVE: i32 = 31025;
     /// Baton, to every process on a new connection: return what [`crate::signature`] needs to sign for the connection.
     pub const BATON_CHALLENGE: i32 = 31030;
     /// Baton, replica to master: keep a popped message invisible for another time, under the same receipt handle.

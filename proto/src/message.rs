@@ -19,6 +19,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 use std::sync::Arc;
 
+pub mod checksum;
 mod record;
 pub use record::{Record, RecordCheck, RecordError, TextRanges, check, end_of_body, records, size_by_lengths};
 
@@ -31,6 +32,8 @@ pub const BLANK_SIZE: usize = 8;
 /// Bytes of a record without body, topic and properties: V1, both hosts IPv4.
 pub const MIN_SIZE: usize = 91;
 
+/// The place of the queue id in a record.
+pub const QUEUE_ID: Range<usize> = 12..16;
 /// The place of the queue offset in a record.
 pub const QUEUE_OFFSET: Range<usize> = 20..28;
 /// Where a record has its own offset in the log, as 8 bytes.

@@ -195,17 +195,17 @@ pub fn remove<'a>(properties: &'a str, name: &str) -> Cow<'a, str> {
 }
 
 /// The properties of a producer's message that are stored. `WAIT` and transient ones are left out, because only this
-/// broker needs them. A receipt handle belongs to another message, which the producer has popped.
+/// broker needs them. A receipt handle or a checksum belongs to another message, which the producer has consumed.
 pub fn stored(properties: &str) -> Cow<'_, str> {
     // The store asks this of each message, and mostly finds nothing.
-    if ![WAIT, POP_CK, TRANSIENT_PREFIX].iter().any(|it| properties.contains(it)) {
+    if ![WAIT, POP_CK, CRC32, TRANSIENT_PREFIX].iter().any(|it| properties.contains(it)) {
         return Cow::Borrowed(properties);
     }
     retain(properties, is_stored)
 }
 
 fn is_stored(name: &str) -> bool {
-    name != WAIT && name != POP_CK && !name.starts_with(TRANSIENT_PREFIX)
+    ![WAIT, POP_CK, CRC32].contains(&name) && !name.starts_with(TRANSIENT_PREFIX)
 }
 
 /// Whether the producer waits for the flush and for replicas. It does not if `WAIT` is `false`.

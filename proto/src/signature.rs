@@ -47,6 +47,9 @@ pub enum SignaturePurpose {
     Master,
     /// A controller that opens a stream to another one.
     Raft,
+    /// A replica that opens a TLS connection to another one, and the one that accepts it.
+    TlsClient,
+    TlsServer,
 }
 
 impl SignaturePurpose {
@@ -56,6 +59,8 @@ impl SignaturePurpose {
             SignaturePurpose::Replication => b"baton 1 replication",
             SignaturePurpose::Master => b"baton 1 master",
             SignaturePurpose::Raft => b"baton 1 raft",
+            SignaturePurpose::TlsClient => b"baton 1 tls client",
+            SignaturePurpose::TlsServer => b"baton 1 tls server",
         }
     }
 }

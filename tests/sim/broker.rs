@@ -21,7 +21,8 @@ use crate::net::{ConnId, Incoming, Port};
 use crate::packet::{Packet, SetId};
 use crate::records::Authors;
 use crate::sdk;
-use broker::{FlushDiskType, FreeSpace};
+use archive::Bucket;
+use broker::{FlushDiskType, FreeSpace, TieredStorageLevel};
 use follow::Following;
 use ha::replica::master::Master;
 use ha::replica::published::Published;
@@ -42,6 +43,8 @@ use tokio::sync::mpsc;
 const FLUSH_TICKS: u64 = 25;
 /// Ticks after which a new master that has caught up has corrected its consumer offsets. Its task looks every 5 ms.
 const CORRECTED_TICKS: u64 = 2;
+/// So many ticks are between two uploads to the archive.
+pub const UPLOAD_TICKS: u64 = 50;
 /// Events from the tasks that may wait for the replica.
 const EVENTS: usize = 64;
 pub const CLUSTER: &str = "c";
@@ -177,7 +180,8 @@ impl Broker {
         if ctx.is(Mutant::LosesJournal) {
             memory::lose_journal(self.disk.folder());
         }
-        let service = Service::start(config, &self.disk, recovery, replica, results, self.now(ctx));
+        let bucket = ctx.buckets.get(self.set.0).map(|bucket| bucket.clone() as Arc<dyn Bucket>);
+        let service = Service::start(config, &self.disk, recovery, replica, results, bucket, self.now(ctx));
         self.process = Some(Process {
             boot_id,
             replica: Some(Box::new(Replica::new(replica_config(ctx, self.node), published.clone(), promise))),
@@ -250,6 +254,12 @@ impl Broker {
             message_delay_level: clients::DELAYS.to_owned(),
             sync_flush_timeout: profile.slave_timeout_ms,
             wait_for_consumer_state: !ctx.is(Mutant::AnswersConsumersAlone),
+            enabled_append_prop_crc: ctx.is(Mutant::WritesNoChecksums).then_some(false),
+            tiered_storage_level: match profile.has_archive {
+                true => TieredStorageLevel::NotInDisk,
+                false => TieredStorageLevel::Disable,
+            },
+            tiered_store_group_commit_timeout: UPLOAD_TICKS * profile.tick_us / 1_000,
             recall_message_enable: true,
             deduplicate_sends: profile.deduplicates && !ctx.is(Mutant::StoresRepeats),
             deduplication_window_messages: 20_000,

@@ -27,11 +27,14 @@
 //!           commits, locks, pops, ordered_pops and knows what consumers were told
 //! S14       world/end.rs: verify_healing       a set has a master in time, and is whole in time
 //! proxy     acknowledged_through_proxy         what a proxy repeats is stored in its order
+//! damage    world/damage.rs                    a changed bit reaches no reader, and is repaired
+//! archive   archived                           each point can be restored, and has the confirmed log
 //! the end   verify_the_end,                    every acknowledged message is there, and was consumed
 //!           readers::verify_delivery
 //! ```
 
 mod answerer;
+mod archived;
 mod bytes;
 mod commits;
 mod disks;
@@ -157,6 +160,7 @@ pub struct GroundTruth {
     commits: commits::Commits,
     locks: locks::Locks,
     proxied: proxied::Proxied,
+    archived: archived::Archived,
     pub uses: Uses,
     /// By broker: up to which offset its log has been compared with `confirmed`.
     compared: Vec<Offset>,
@@ -212,6 +216,7 @@ impl GroundTruth {
             commits: commits::Commits::default(),
             locks: locks::Locks::default(),
             proxied: proxied::Proxied::default(),
+            archived: archived::Archived::default(),
             uses: Uses::default(),
             compared: vec![0; brokers],
             agreement: Agreement::new(brokers),

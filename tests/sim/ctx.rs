@@ -1,6 +1,7 @@
 //! What every simulated process uses: time, random numbers, the network, and the checks.
 
 use crate::broker::Broker;
+use crate::bucket::SimulatedBucket;
 use crate::checks::{GroundTruth, Violation};
 use crate::event_queue::EventQueue;
 use crate::faults::{Fault, Profile};
@@ -11,6 +12,7 @@ use crate::rng::Rng;
 use crate::schedule::Act;
 use node::clock::{self, Virtual};
 use proto::Millis;
+use std::sync::Arc;
 
 /// The beginning of each broker's IP address.
 const BROKERS: &str = "10.0.0.";
@@ -95,6 +97,8 @@ pub struct SimContext {
     pub mutant: Option<Mutant>,
     /// One for each broker set.
     pub truths: Vec<GroundTruth>,
+    /// One for each broker set, or none.
+    pub buckets: Vec<Arc<SimulatedBucket>>,
     /// A broken rule that concerns no broker set but the controllers themselves.
     pub broken: Option<Violation>,
     /// The directories of controllers whose whole group was replaced.

@@ -12,6 +12,7 @@ use proto::{BrokerId, Epoch, Millis, Offset};
 use raft::eraftpb::HardState;
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -28,7 +29,7 @@ use tempfile::TempDir;
 pub const LOG_FILE: u64 = 64 * 1024;
 pub const QUEUE_FILE: u64 = 20 * 1_000;
 /// How many of the log's last bytes are read again when a process starts.
-const READ_ANEW: Offset = 16 * 1024;
+pub const READ_ANEW: Offset = 16 * 1024;
 /// Time between two probes of a disk. A real broker probes each second, and its disk counts as stalled after two. The
 /// probes write files, so here both times are three times as long.
 const PROBE_MS: Millis = 3_000;
@@ -349,6 +350,32 @@ impl StoreDisk {
             let file = std::fs::OpenOptions::new().write(true).open(path);
             file.and_then(|it| it.set_modified(SystemTime::UNIX_EPOCH)).expect("the log has the file");
         }
+    }
+
+    // ---- damage
+
+    fn log_file_with(&mut self, at: Offset) -> io::Result<File> {
+        let path = self.folder().join("commitlog").join(format!("{:020}", at - at % LOG_FILE as Offset));
+        File::options().read(true).write(true).open(path)
+    }
+
+    /// Returns a byte of the log as the disk has it, unless its file is gone.
+    pub fn byte_at(&mut self, at: Offset) -> Option<u8> {
+        let mut byte = [0];
+        self.log_file_with(at).and_then(|file| file.read_exact_at(&mut byte, at as u64 % LOG_FILE)).ok()?;
+        Some(byte[0])
+    }
+
+    pub fn overwrite(&mut self, at: Offset, byte: u8) {
+        if let Ok(file) = self.log_file_with(at) {
+            file.write_all_at(&[byte], at as u64 % LOG_FILE).expect("its blocks are there");
+        }
+    }
+
+    /// Makes a whole pass, as the broker's scrubber does in steps.
+    pub fn scrub(&self) {
+        self.store().begin_scrub();
+        while self.store().scrub(Offset::MAX, LOG_FILE as usize).is_some() {}
     }
 
     // ---- readers

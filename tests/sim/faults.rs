@@ -13,6 +13,9 @@ use std::ops::Range;
 const LONG: u64 = 200;
 /// How many of 1,000 strict runs have brokers of RocketMQ's.
 const MIXED: u64 = 140;
+/// How many of 1,000 other runs have an archive, and how many of the strict ones have disks that change bits.
+const ARCHIVED: u64 = 330;
+const ROTTING: u64 = 500;
 
 #[derive(Clone, Debug)]
 pub struct Profile {
@@ -70,7 +73,10 @@ pub struct Profile {
     pub deduplicates: bool,
     /// Whether there are a nameserver, and applications with gRPC SDKs.
     pub has_sdks: bool,
+    pub has_archive: bool,
     // faults
+    /// Whether disks change bits of the log.
+    pub has_bit_rot: bool,
     pub drift_ppm: i64,
     pub faults_until: u64,
     pub gap_us: u64,
@@ -179,6 +185,10 @@ pub enum Fault {
     Calm,
     /// Check that a set acknowledges messages if nothing disturbs it.
     Watch,
+    /// Verify the archives.
+    Restore,
+    /// A disk changes a bit, or the last such bit is looked after.
+    Rot,
     /// Check whether the current step of the run's end is over.
     Look,
 }
@@ -257,6 +267,8 @@ impl Profile {
             popped: 0,
             deduplicates: false,
             has_sdks: false,
+            has_archive: false,
+            has_bit_rot: false,
             drift_ppm: rng.pick(&[0, 200, 20_000]),
             faults_until: rng.between(15, 30) * 1_000_000,
             gap_us: rng.pick(&[300_000, 800_000, 2_000_000]),
@@ -278,6 +290,8 @@ impl Profile {
             popped: rng.pick(&[0, 0, 80]),
             // A clock that jumps, or a long pause, would end the window in which a repeat is known.
             deduplicates: self.copies == 0 && !self.fixed_times && self.weights.contains(&(Kind::Jump, 0)),
+            has_archive: rng.chance(ARCHIVED),
+            has_bit_rot: self.copies == 0 && rng.chance(ROTTING),
             ..self
         }
     }
@@ -379,6 +393,8 @@ impl Profile {
             popped: 0,
             deduplicates: false,
             has_sdks: false,
+            has_archive: false,
+            has_bit_rot: false,
             drift_ppm: 0,
             faults_until: 12_000_000,
             gap_us: 800_000,

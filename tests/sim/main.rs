@@ -19,6 +19,7 @@
 //! Bugs of the store are in `storage/flaws.rs`.
 
 mod broker;
+mod bucket;
 mod checks;
 mod consumer;
 mod controller;

@@ -87,6 +87,8 @@ pub enum Mutant {
     AcknowledgesUnappliedUpdates,
     PassesNoLocksOn,
     JoinsWithoutUpdates,
+    HidesFailedPuts,
+    WritesNoChecksums,
 }
 
 impl Mutant {
@@ -188,6 +190,8 @@ pub const ALL: &[Planted] = &[
     planted(Mutant::AcknowledgesUnappliedUpdates, "S13", "a slave acknowledges updates that it has not applied"),
     planted(Mutant::PassesNoLocksOn, "S13", "slaves do not hear of queue locks"),
     planted(Mutant::JoinsWithoutUpdates, "S13", "a slave joins without the updates that it has missed"),
+    planted(Mutant::HidesFailedPuts, "archive", "an upload that has failed counts as done"),
+    planted(Mutant::WritesNoChecksums, "damage", "only the body of a record has a checksum"),
     planted(Mutant::TakesJavaSlavesForWhole, "S3", "a slave of RocketMQ's has everything as soon as it connects"),
     planted(Mutant::PromisesNothingToJava, "S2", "a slave does not keep its promise to a master of RocketMQ's on disk"),
 ];

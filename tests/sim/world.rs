@@ -3,7 +3,9 @@
 //! `strikes` carries out the acts of a schedule, `processes` starts and stops processes, and `end` finishes the run.
 
 mod alone;
+mod archives;
 mod clients;
+mod damage;
 mod end;
 mod operator;
 mod processes;
@@ -12,6 +14,7 @@ mod strikes;
 mod watch;
 
 use crate::broker::Broker;
+use crate::bucket::SimulatedBucket;
 use crate::checks::{GroundTruth, Uses, Violation};
 use crate::consumer::Consumer;
 use crate::controller::Controller;
@@ -30,8 +33,11 @@ use crate::sdk::{self, Applications, Tally};
 use alone::Alone;
 use clients::Client;
 use controller::raft::MembershipRequest;
+use damage::ChangedBit;
 use operator::Operator;
+use proto::Offset;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 const JAVA_STARTS_US: u64 = 4_000_000;
 
@@ -101,6 +107,10 @@ struct World {
     stranded: bool,
     /// By set: since when no fault disturbs it.
     steady_since: Vec<Option<u64>>,
+    /// By set: how much of the log its archive has to have before the end goes on.
+    to_archive: Vec<Offset>,
+    /// By set, until it is repaired.
+    changed_bits: Vec<Option<ChangedBit>>,
 }
 
 /// Whether a run keeps the text of its events.
@@ -171,6 +181,9 @@ impl World {
         let clocks = clocks.collect();
         let sets = (0..profile.sets).map(SetId);
         let truths: Vec<GroundTruth> = sets.map(|it| GroundTruth::new(&profile, it)).collect();
+        let hides_failed_puts = mutant == Some(Mutant::HidesFailedPuts);
+        let bucket = |_| Arc::new(SimulatedBucket::new(Rng::new(rng.next()), hides_failed_puts));
+        let buckets = truths.iter().filter(|_| profile.has_archive).map(bucket).collect();
         let ctx = SimContext {
             now: 0,
             rng,
@@ -181,6 +194,7 @@ impl World {
             profile,
             mutant,
             truths,
+            buckets,
             broken: None,
             trace: EventTrace { told: telling == TraceMode::Full, lines: Vec::new(), hash: 0xCBF2_9CE4_8422_2325 },
             ambush: None,
@@ -206,6 +220,8 @@ impl World {
             inboxes: (0..nodes).map(|_| VecDeque::new()).collect(),
             fuses: vec![None; nodes],
             steady_since: vec![None; ctx.profile.sets],
+            to_archive: vec![0; ctx.profile.sets],
+            changed_bits: vec![None; ctx.profile.sets],
             acknowledged_since: vec![false; ctx.profile.sets],
             cut_postponed_until: vec![0; ctx.profile.sets],
             ctx,
@@ -245,6 +261,12 @@ impl World {
             self.applications = Some(Applications::start(&mut self.ctx, host));
         }
         self.ctx.event_queue.put(2_000_000, Event::Fault(Fault::Watch));
+        if self.ctx.profile.has_archive {
+            self.restore_regularly();
+        }
+        if self.ctx.profile.has_bit_rot {
+            self.rot();
+        }
         self.ctx.event_queue.put(self.ctx.profile.faults_until, Event::Fault(Fault::Calm));
     }
 

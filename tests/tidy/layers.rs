@@ -18,10 +18,11 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("store", &["proto", "node"]),
     ("ha", &["proto", "node", "store"]),
     ("catalog", &["proto", "auth", "node", "store", "ha"]),
+    ("archive", &["proto", "node", "ha"]),
     ("messaging", &["proto", "auth", "node", "store", "ha", "catalog"]),
     ("forwarding", &["proto", "node"]),
     ("proxy", &["proto", "node", "forwarding"]),
-    ("broker", &["proto", "auth", "node", "store", "ha", "catalog", "messaging", "forwarding"]),
+    ("broker", &["proto", "auth", "node", "store", "ha", "catalog", "archive", "messaging", "forwarding"]),
     ("client", &["proto", "node"]),
     ("admin", &["proto", "node", "client"]),
     (
@@ -34,7 +35,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("baton-elections", &["proto", "controller", "ha"]),
     ("baton-preload", &[]),
     ("xtask", &[]),
-    ("baton-sim", &["catalog", "proto", "node", "controller", "store", "ha", "forwarding", "broker"]),
+    ("baton-sim", &["archive", "catalog", "proto", "node", "controller", "store", "ha", "forwarding", "broker"]),
     ("baton-fuzz", &["proto", "node", "namesrv", "store", "ha", "broker"]),
 ];
 

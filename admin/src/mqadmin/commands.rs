@@ -1,6 +1,7 @@
 //! The list of all commands by theme. The modules below describe and run them.
 
 mod absent;
+mod archive_status;
 mod broker_epoch;
 mod brokers;
 mod clients;
@@ -36,6 +37,8 @@ mod print_messages;
 mod queue_reader;
 mod replicas;
 pub(crate) mod reset_offset;
+mod retire_set;
+mod scrub;
 mod send_message;
 mod send_times;
 mod settings;
@@ -135,6 +138,8 @@ pub(crate) const THEMES: &[(&str, &[Command])] = &[
             brokers::CLEAN_LOG,
             brokers::CLEAN_TOPICS,
             brokers::RESET_FLUSH_OFFSET,
+            scrub::SCRUB,
+            archive_status::STATUS,
         ],
     ),
     (
@@ -153,6 +158,7 @@ pub(crate) const THEMES: &[(&str, &[Command])] = &[
             controllers::ELECT,
             replicas::ADD,
             replicas::REMOVE,
+            retire_set::RETIRE,
             controllers::CLEAN,
         ],
     ),

@@ -3,19 +3,42 @@
 
 use crate::dledger::{self, EmbeddedController};
 use crate::{BrokerArgs, Program, finish, parse, print_config, print_unmissed, report, serve, serving, supervise};
-use crate::{ignored_keys, local_proxy};
+use crate::{ServerArgs, ignored_keys, local_proxy, restore};
 use node::properties::{Loaded, Mistakes, UnknownKey, with_origins};
 use std::process::ExitCode;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
+const ABOUT: &str = "Stores messages and serves them; one replica of a broker set. \
+                     `mqbroker restore` makes its store from the archive.";
+
 pub fn main() -> ExitCode {
-    let args: BrokerArgs = parse("mqbroker", "Stores messages and serves them; one replica of a broker set.");
+    if restore::is_wanted() {
+        return restore(parse("mqbroker", ABOUT));
+    }
+    let args: BrokerArgs = parse("mqbroker", ABOUT);
     node::telemetry::init();
     if args.supervised && args.server.prints().is_none() {
         return supervised(&args);
     }
     run("mqbroker", args, None)
+}
+
+fn restore(restore::Tools { tool: restore::Tool::Restore(command) }: restore::Tools) -> ExitCode {
+    node::telemetry::init_at(tracing::level_filters::LevelFilter::ERROR);
+    let server = ServerArgs {
+        config_file: command.config_file.clone(),
+        settings: command.settings.clone(),
+        print_config: false,
+        print_given: false,
+        namesrv: None,
+    };
+    let args = BrokerArgs { server, supervised: false, enable_proxy: false, proxy_config: None };
+    serve("mqbroker", 2, async |stop| {
+        let config = Configuration::read(&args)?.checked()?.broker.config.addressed().config;
+        node::ownership::check(&config.root())?;
+        command.run(&config, &stop).await
+    })
 }
 
 /// `second_line` follows the line that reports the start.
@@ -106,6 +129,7 @@ impl Configuration {
         broker.config = broker.config.named();
         broker.remarks.extend(broker.config.remarks());
         broker.remarks.extend(broker.config.beyond_limits());
+        broker.remarks.extend(broker.config.unused_archive());
         broker.config = broker.config.within_limits();
         let proxy = local_proxy::read(&sources, &mut broker);
         let root = broker.config.root();

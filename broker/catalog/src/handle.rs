@@ -201,6 +201,17 @@ impl Catalog {
         Some((SyncVersion { offsets: ledger.sequence(), ..version }, body))
     }
 
+    /// All settings, as a slave without any would get them.
+    pub fn whole_settings(&self) -> SyncBody {
+        SyncBody::with_settings(&self.settings())
+    }
+
+    /// The same for the progress.
+    pub fn whole_progress(&self, confirm_offset: impl Fn() -> Offset) -> Update {
+        let ledger = self.shared.ledger.lock();
+        Update { needs: confirm_offset(), edits: ledger.progress.snapshot() }
+    }
+
     // ---- as a slave
 
     pub async fn follow(&self, epoch: Epoch) -> Result<(), CatalogError> {

@@ -29,6 +29,7 @@ pub struct Progress {
     offsets: OffsetTable,
     locks: LockTable,
     delays: DelayTable,
+    archive_history: Option<String>,
     revision: u64,
     /// This replica's own edits that are in no update yet.
     edits: Vec<Edit>,
@@ -71,6 +72,7 @@ impl Progress {
             Edit::Resets(queues) => self.offsets.set_resets(queues.clone()),
             Edit::Remove(keys) => keys.iter().for_each(|key| self.offsets.remove(key)),
             Edit::Lock { queue, holder } => self.locks.set(queue, holder.as_deref()),
+            Edit::ArchiveHistory(id) => self.archive_history.clone_from(id),
             Edit::Delays(file) => self.delays.replace(file),
         }
     }
@@ -128,6 +130,7 @@ impl Progress {
             pop_table: self.offsets.collect(|committed| committed.popped.as_deref().cloned()),
             reset_queues: self.offsets.resets().clone(),
             lock_table: self.locks.all(),
+            archive_history: self.archive_history.clone(),
             journal_line: None,
             lmq_offset_table: Default::default(),
         }
@@ -153,8 +156,19 @@ impl Progress {
             }
         }
         self.offsets.set_resets(file.reset_queues.clone());
+        self.archive_history.clone_from(&file.archive_history);
         self.locks = LockTable::default();
         file.lock_table.iter().for_each(|(queue, holder)| self.locks.set(queue, Some(holder)));
+    }
+
+    // ---- the archive
+
+    pub fn archive_history(&self) -> Option<&str> {
+        self.archive_history.as_deref()
+    }
+
+    pub fn begin_archive_history(&mut self, id: String) {
+        self.record(Edit::ArchiveHistory(Some(id)));
     }
 
     // ---- offsets

@@ -22,9 +22,14 @@ use proto::ha::EpochEntry;
 /// controllers know that it has a past, and compare its log with those of the others.
 pub fn create_for_existing_log(config: &HaConfig, epochs: Vec<EpochEntry>) -> Result<(), HaError> {
     let history = EpochHistory::from_entries(epochs).map_err(|e| durable_file::failed(&config.epoch_file, &e))?;
-    durable_file::replace(&config.epoch_file, epoch_file::encode(&history).as_bytes())?;
+    save_epochs(config, &history)?;
     let identity = IdentityFile::new(config.identity_file.clone(), &config.cluster_name, &config.broker_name);
     config.preferred_id.map_or(Ok(()), |id| identity.granted(id).map(drop))
+}
+
+/// Writes the history of a replica that does not run.
+pub fn save_epochs(config: &HaConfig, history: &EpochHistory) -> Result<(), HaError> {
+    durable_file::replace(&config.epoch_file, epoch_file::encode(history).as_bytes())
 }
 
 /// Decodes `epochPromise`. Returns the newest intact promise, if there is one.

@@ -33,6 +33,7 @@ mod shared;
 mod slave_access;
 
 pub use links::catch_up::CatchUpProgress;
+pub use links::stream::ReplicaTls;
 pub use master_settings::MasterMismatch;
 pub use registered_replicas::{check_master_at_start, registered_replicas};
 pub use replica::maximal_set::MaximalSet;
@@ -108,6 +109,8 @@ pub struct HaConfig {
     /// The rack or data centre of this replica. Elections use it to choose among equal replicas.
     pub zone: Option<String>,
     pub slaves: SlaveAccess,
+    /// `None` if replication is plain text.
+    pub tls: Option<ReplicaTls>,
     /// Where the keys of the configuration were given. Refusals name these lines.
     pub origins: node::properties::Origins,
 }

@@ -86,10 +86,19 @@ impl MasterSettings {
         if self.is_forbidden { Err(MasterMismatch::NoPermission { master: self.address.clone() }) } else { Ok(()) }
     }
 
-    /// Whether the master is Baton's and demands the shared secret. RocketMQ's also lists the keys of its file that it
-    /// does not know, so its threads tell it apart.
+    /// Whether the master is Baton's and demands the shared secret.
     pub(crate) fn signs(&self) -> bool {
-        self.get("controllerAclEnable") == Some("true") && self.get("sendMessageThreadPoolNums").is_none()
+        self.get("controllerAclEnable") == Some("true") && !self.is_rocketmqs()
+    }
+
+    /// Whether the master accepts TLS for replication. RocketMQ's would take a handshake for an acknowledgement.
+    pub(crate) fn offers_tls(&self) -> bool {
+        matches!(self.get("haTlsMode"), Some("permissive" | "enforcing")) && !self.is_rocketmqs()
+    }
+
+    /// RocketMQ's broker also lists the keys of its file that it does not know, so its threads tell it apart.
+    fn is_rocketmqs(&self) -> bool {
+        self.get("sendMessageThreadPoolNums").is_some()
     }
 
     /// `None` if the master has refused to tell. The brokers of a DLedger group have their controllers with them.

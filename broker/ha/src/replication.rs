@@ -249,7 +249,7 @@ impl Replication {
         }
         match &self.known_replicas {
             Some(known_replicas) => known_replicas.other_replicas().await,
-            None => Some(OtherReplicas::default()),
+            None => self.controllers.as_ref()?.other_replicas(self.shared.published.heartbeats.id()).await,
         }
     }
 
@@ -432,6 +432,11 @@ impl Replication {
         let entries = history.entries();
         let ends = entries.iter().skip(1).map(|it| it.start).chain(std::iter::once(i64::MAX));
         entries.iter().zip(ends).map(|(it, end)| EpochSpan { epoch: it.epoch, start: it.start, end }).collect()
+    }
+
+    /// What requests to other replicas have to use, with `haTlsMode=enforcing`.
+    pub fn enforced_tls(&self) -> Option<&node::tls::SecretTls> {
+        self.shared.config.tls.as_ref().filter(|replicas| replicas.is_enforced).map(|replicas| &replicas.tls)
     }
 
     /// The last epoch in this replica's log. If it equals the epoch of the role, this log is the same as the master's

@@ -84,6 +84,9 @@ impl Broker {
     pub fn new(parts: Parts, metrics: Metrics, links: Arc<dyn ClientLinks>, peers: Box<dyn Peers>) -> Arc<Broker> {
         let Parts { config, address, store_host, store, replication, catalog } = parts;
         replication.limit_copying(config.copy_limit());
+        if config.enabled_append_prop_crc.unwrap_or(catalog.has_journal()) {
+            store.append_checksums();
+        }
         Arc::new(Broker {
             role: replication.state(),
             mastership: ArcSwapOption::empty(),

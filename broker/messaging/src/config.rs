@@ -6,6 +6,7 @@
 
 mod acknowledgement;
 mod address;
+mod archive;
 mod change;
 mod defaults;
 mod dledger;
@@ -13,12 +14,14 @@ mod file_sizes;
 mod problem;
 
 pub use address::{Addressed, host_name};
+pub use archive::TieredStorageLevel;
 pub use dledger::{DLedgerGroup, DLedgerPeer};
 pub use file_sizes::{keep_file_sizes, log_file_size};
 pub use problem::ConfigProblem;
 
 use ha::{FixedRole, HaConfig};
 use node::properties::list;
+use node::tls::{Mode, SecretTls};
 use proto::body::RequestMode;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -170,6 +173,9 @@ pub struct Config {
     /// A new replica copies only the last file of the master's log. As master it lacks the older messages. Needs
     /// controllers.
     pub sync_from_last_file: bool,
+    /// With `permissive` replicas [encrypt replication](SECURITY.md#tls-between-replicas) if both have this key and the
+    /// shared secret. With `enforcing` they refuse plain text, and also encrypt their requests to each other.
+    pub ha_tls_mode: Mode,
     /// Master and slave send a heartbeat on an idle replication connection at this interval. Unit: ms.
     pub ha_send_heartbeat_interval: u64,
     /// A replication connection is closed when nothing has arrived on it for this long. Unit: ms.
@@ -210,6 +216,15 @@ pub struct Config {
     /// parts that fit. Below `diskSpaceCleanForciblyRatio` it also keeps the newest part if that is too large, and all
     /// parts until it is in sync. Unit: bytes.
     pub max_truncated_bytes: u64,
+    /// Each new message gets a [checksum over all its bytes](INTEGRITY.md), the property `__CRC32#`. Set it alike on
+    /// all replicas. Default: `true` with controllers from format version 4 on, else `false`.
+    #[serde(rename = "enabledAppendPropCRC")]
+    pub enabled_append_prop_crc: Option<bool>,
+    /// The broker verifies its whole log and its queues at this interval, first an hour after its start. With 0 it does
+    /// so only for `mqadmin scrub`. Unit: hours.
+    pub scrub_interval_hours: u64,
+    /// The broker verifies at most this much of its log in a second. Unit: bytes.
+    pub scrub_bytes_per_second: u64,
     /// The size of a commit log file. An existing store keeps its size. Unit: bytes.
     pub mapped_file_size_commit_log: u64,
     /// The size of a consume queue file, rounded up to a multiple of 20. An existing store keeps its size. Unit: bytes.
@@ -227,6 +242,33 @@ pub struct Config {
     pub store_path_epoch_file: Option<String>,
     /// In controller mode this file holds the replica's id. Default: `storePathRootDir/brokerIdentity`.
     pub store_path_broker_identity: Option<String>,
+
+    // # Archive
+    /// With `NOT_IN_DISK` the master keeps a [backup](BACKUP.md) of the set in a folder or a bucket. `NOT_IN_MEM` and
+    /// `FORCE` count as that. Needs controllers and format version 4. RocketMQ: consumers also read from there.
+    pub tiered_storage_level: TieredStorageLevel,
+    /// The archive is in this folder, which all replicas share. Default: none.
+    pub tiered_store_file_path: String,
+    /// The archive is in a bucket of this S3 service, such as `https://s3.eu-central-1.amazonaws.com`. Default: none.
+    pub object_store_endpoint: String,
+    /// The name of that bucket, which has to exist. Default: none.
+    pub object_store_bucket: String,
+    /// The region for which requests are signed.
+    pub object_store_region: String,
+    /// The key with which the broker reads, lists, writes and deletes there. Default: none.
+    pub object_store_access_key: String,
+    /// The secret of that key. Default: none.
+    pub object_store_secret_key: String,
+    /// The bucket's name goes into the host's name instead of the path, as Alibaba's OSS demands.
+    pub object_store_virtual_hosted: bool,
+    /// The service's certificate must have been issued by one in this PEM file. Default: the system's authorities.
+    pub object_store_trust_cert_path: String,
+    /// Each moment of this time can be restored. Unit: hours.
+    pub tiered_store_file_reserved_time: u64,
+    /// The master uploads at this interval, so a restore lacks about as much. Unit: ms.
+    pub tiered_store_group_commit_timeout: u64,
+    /// The master deletes the objects that have expired. With `false` it needs no right to delete.
+    pub tiered_store_delete_file_enable: bool,
 
     // # Topics and sending
     /// A topic is created when a producer first sends to it.
@@ -601,6 +643,16 @@ impl Config {
         self.path_or(&self.store_path_broker_identity, "brokerIdentity")
     }
 
+    /// `None` if replication is plain text.
+    pub fn replica_tls(&self) -> Result<Option<ha::ReplicaTls>, ConfigProblem> {
+        if self.ha_tls_mode == Mode::Disabled {
+            return Ok(None);
+        }
+        let secret = self.access.secret(self.credentials()?).ok_or(ConfigProblem::HaTlsWithoutSecret)?;
+        let tls = SecretTls::new(secret).map_err(|error| ConfigProblem::HaTls(error.to_string()))?;
+        Ok(Some(ha::ReplicaTls { tls, is_enforced: self.ha_tls_mode == Mode::Enforcing }))
+    }
+
     /// How many bytes per second a replica that is far behind may copy.
     pub(crate) fn copy_limit(&self) -> Option<u64> {
         self.ha_flow_control_enable.then_some(self.max_ha_transfer_byte_in_second)
@@ -655,6 +707,7 @@ impl Config {
             preferred_id: self.dledger_group().map(|it| it.own.broker_id),
             zone: self.broker_zone.clone(),
             origins: self.origins.clone(),
+            tls: self.replica_tls()?,
             slaves: ha::SlaveAccess {
                 own: self.access.secret(self.credentials()?),
                 checks_master: self.access.controller_acl_enable,

@@ -7,9 +7,10 @@ use arc_swap::ArcSwapOption;
 use catalog::Leadership;
 use catalog::sync::SyncVersion;
 use parking_lot::Mutex;
+use proto::body::ArchiveStatus;
 use proto::{Epoch, Offset};
 use std::sync::Arc;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 /// One uninterrupted time as master. It may be over while somebody holds it, so `WritePermit` and the store's gate are
@@ -28,6 +29,8 @@ pub struct Mastership {
     pub(crate) ended: CancellationToken,
     pub(crate) schedule: Mutex<Schedule>,
     pub transactions: Transactions,
+    /// What this master knows of the set's archive.
+    pub archive: watch::Sender<ArchiveStatus>,
 }
 
 impl Mastership {
@@ -35,6 +38,11 @@ impl Mastership {
     pub fn publish(&self) -> SyncVersion {
         self.record_pops();
         self.tables.publish()
+    }
+
+    /// Gives `work` up when this mastership ends.
+    pub async fn while_it_lasts<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        self.ended.run_until_cancelled(work).await
     }
 
     pub(crate) fn record_pops(&self) {

@@ -54,6 +54,7 @@ impl Broker {
             ended: Default::default(),
             schedule: Default::default(),
             transactions: Default::default(),
+            archive: Default::default(),
         })
     }
 

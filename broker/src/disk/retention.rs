@@ -2,7 +2,7 @@
 //!
 //! | the fullest disk | a file is deleted | unless |
 //! |---|---|---|
-//! | has room | when it has expired, at `deleteWhen` | another replica needs it, or a message in it waits |
+//! | has room | when it has expired, at `deleteWhen` | a replica or the archive needs it, or a message in it waits |
 //! | is nearly full | when it has expired | the same |
 //! | is almost full | when it has expired, or with `cleanFileForciblyEnable` | a message in it waits |
 //! | has refused a file | the same | a message in it waits, and `cleanFileForciblyEnable` is off |
@@ -193,12 +193,12 @@ pub enum FreeSpace {
 
 /// From where on the set needs this replica's log.
 ///
-/// A master keeps what its connected slaves have to copy. A new slave could otherwise not finish its copy. A replica
-/// that may succeed the master keeps what the master has, whatever its own clock and `fileReservedTime` say. Otherwise
-/// consumers would skip their backlog after a failover.
+/// A master keeps what the archive lacks, and what its connected slaves have to copy. A new slave could otherwise not
+/// finish its copy. A replica that may succeed the master keeps what the master has, whatever its own clock and
+/// `fileReservedTime` say. Otherwise consumers would skip their backlog after a failover.
 pub async fn needed_by_others(broker: &Broker) -> Offset {
     if broker.is_master() || !broker.config.has_controllers() || broker.config.async_learner {
-        return copied_to(&broker.replication.status());
+        return copied_to(&broker.replication.status()).min(crate::backup::needed_from(broker));
     }
     static WARNINGS: LogLimiter = LogLimiter::new();
     let min_offset = broker.replication.min_offset_of_master().await;

@@ -23,6 +23,7 @@ pub(crate) fn answer(server: &Server) -> (Headers, String) {
     let mut gauges = Gauges::new(&server.metrics.constant);
     roles(&mut gauges, broker);
     storage(&mut gauges, broker);
+    care(&mut gauges, server);
     let settings = broker.catalog.settings();
     let ((producers, consumers), conflicts) = {
         let clients = broker.clients.lock();
@@ -144,4 +145,22 @@ fn storage(gauges: &mut Gauges, broker: &Broker) {
     gauges.many("baton_damaged_places", "Places where the disk has lost or changed the commit log", places);
     let used = disk_space::fullest(&broker.config).0.used_ratio();
     gauges.one("baton_disk_used_ratio", "Of the store's fullest disk", used);
+}
+
+fn care(gauges: &mut Gauges, server: &Server) {
+    let store = &server.broker.store;
+    let age = server.scrubber.age_ms() as f64 / 1000.0;
+    gauges.one("baton_scrub_age_seconds", "Since the whole log was last verified, or since the start", age);
+    let scrub = server.scrubber.status(store);
+    let left = (scrub.total_bytes - scrub.verified_bytes) as f64;
+    gauges.one("baton_scrub_remaining_bytes", "Bytes that the pass under way has yet to verify", left);
+    let help = "Bytes of the log in which only the messages' bodies have checksums";
+    gauges.one("baton_log_without_checksums_bytes", help, scrub.bytes_without_checksums as f64);
+    let help = "Entries of the queues that the disk had changed, and that were written again";
+    gauges.one("baton_corrected_queue_entries", help, scrub.corrected_entries as f64);
+    let archive = crate::backup::status(&server.broker);
+    let seconds = archive.iter().map(|status| (Labels::new(), status.behind_ms as f64 / 1000.0));
+    gauges.many("baton_archive_behind_seconds", "Age of the newest moment that the archive can restore", seconds);
+    let bytes = archive.iter().map(|status| (Labels::new(), status.behind_bytes as f64));
+    gauges.many("baton_archive_behind_bytes", "Confirmed bytes of the log that the archive lacks", bytes);
 }

@@ -93,6 +93,8 @@ fn status(server: &Server) -> serde_json::Value {
         "diskProbeAgeMs": store.disk_probe_age_ms(),
         // Places where the disk has lost or changed the commit log, as long as no replica has repaired them.
         "damage": store.damages().iter().map(ToString::to_string).collect::<Vec<_>>(),
+        // Only the master of a set with an archive has this.
+        "archive": crate::backup::status(broker),
         "slaves": replication.slaves.iter().map(|it| Slave::of(&replication, it)).collect::<Vec<_>>(),
         "topics": settings.topics.count(),
         "groups": settings.groups.count(),

@@ -9,12 +9,11 @@ mod returning_master;
 pub(crate) use returning_master::take_over_progress;
 
 use crate::background;
+use crate::peers::queue_tables::from_table;
 use bytes::{Bytes, BytesMut};
 use catalog::Update;
 use catalog::follower::{Follower, Input, Log, Next, Output};
-use catalog::sync::{
-    Long, MASTER_BOOT_ID, MAX_UNPACKED, Packing, QueueOffsets, SyncBody, SyncRequest, SyncResponse, Wanted,
-};
+use catalog::sync::{Long, MASTER_BOOT_ID, MAX_UNPACKED, Packing, SyncBody, SyncRequest, SyncResponse, Wanted};
 use ha::{MasterAddress, Role};
 use java::{ask_queue_ends, follow_java};
 use messaging::Broker;
@@ -335,7 +334,7 @@ async fn apply(
 
 /// Deletes the messages of deleted topics, once this log reaches the place where the master's log ended at the
 /// deletion.
-async fn delete_topics(store: &Arc<Store>, deleted: &BTreeMap<String, Offset>) -> Result<(), SyncError> {
+pub(crate) async fn delete_topics(store: &Arc<Store>, deleted: &BTreeMap<String, Offset>) -> Result<(), SyncError> {
     if deleted.is_empty() {
         return Ok(());
     }
@@ -365,13 +364,6 @@ fn log_undone_deletions(store: &Store, masters: &SyncBody) {
             tracing::error!(topic, advice, "the master serves messages that this replica has deleted with their topic");
         }
     }
-}
-
-fn from_table(ends: QueueOffsets) -> Vec<QueueEnd> {
-    let of_topic = |(topic, queues): (String, BTreeMap<i32, i64>)| {
-        queues.into_iter().map(move |(queue_id, end)| QueueEnd { topic: topic.clone(), queue_id, end })
-    };
-    ends.into_iter().flat_map(of_topic).collect()
 }
 
 async fn raise_queue_ends(broker: &Arc<Broker>, ends: Vec<QueueEnd>) -> Result<(), SyncError> {

@@ -2,8 +2,8 @@
 //! Begin with [`of`].
 
 use super::{
-    accounts, assignment, cleaning, clients, configuration, connections, groups, ha, lite_topics, locks, progress,
-    queries, queues, relays, runtime, slave_sync, statistics, topics, truncated, unserved, users,
+    accounts, assignment, backlog, care, cleaning, clients, configuration, connections, groups, ha, lite_topics, locks,
+    progress, queries, queues, relays, runtime, slave_sync, statistics, topics, truncated, unserved, users,
 };
 use crate::forward::{ClientRequest, Fallback, Forwarding, Idempotency};
 use crate::peers::topology;
@@ -215,6 +215,10 @@ pub(crate) fn of(code: i32) -> RequestRow {
         QUERY_CONSUME_QUEUE => any(Blocking(Queries, queues::entries)),
         GET_EARLIEST_MSG_STORETIME => any(Now(queues::earliest_time)),
         BATON_TRUNCATED_MESSAGES => any(Blocking(Queries, truncated::messages)),
+        BATON_SCRUB => any(Connected(care::scrub)),
+        BATON_BACKLOG => any(Blocking(Statistics, backlog::list)),
+        BATON_ARCHIVE_STATUS => any(Now(care::archive_status)),
+        BATON_VERIFY_ARCHIVE => any(Now(care::verify_archive)),
         VIEW_BROKER_STATS_DATA => any(Now(statistics::view)),
         GET_BROKER_CONSUME_STATS => any(Blocking(Statistics, statistics::consumption)),
         QUERY_CONSUME_TIME_SPAN => any(Blocking(Statistics, statistics::time_span)),

@@ -111,6 +111,10 @@ fn put_broker(broker: &Broker, table: &mut BTreeMap<String, String>) {
     put(table, "brokerVersion", proto::VERSION);
     put(table, "batonBuild", proto::release::Release::own().build);
     put(table, "batonClock", wall_ms());
+    if let Some(archive) = crate::backup::status(broker) {
+        put(table, "batonArchiveBehindMs", archive.behind_ms);
+        archive.error.into_iter().for_each(|error| put(table, "batonArchiveError", error));
+    }
     put(table, "batonFileLimit", node::listener::file_limit());
     put(table, "startAcceptSendRequestTimeStamp", 0);
     let midnights = statistics.midnights();

@@ -3,9 +3,10 @@
 //! GET_TIMER_METRICS (61) and GET_TIMER_CHECK_POINT (60). It also sends 21 and 201, which `topics` and `groups` handle.
 
 use crate::peers::long_answers::PART;
+use crate::peers::queue_tables::describe_store;
 use crate::server::{MOST_SLAVES, Server};
 use crate::wire::{Handled, HandledNow, header, json, later, refusal, refuse, success};
-use catalog::sync::{Long, MASTER_BOOT_ID, QueueOffsets, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted};
+use catalog::sync::{Long, MASTER_BOOT_ID, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted};
 use catalog::timer_checkpoint;
 use catalog::{Progress, WITH_POPS};
 use messaging::{Broker, LongWork, Mastership, waiting};
@@ -17,7 +18,6 @@ use proto::remoting::{Frame, MAX_FRAME};
 use proto::timer::TimerCheckpoint;
 use std::sync::Arc;
 use std::time::Duration;
-use store::{QueueEnd, Store};
 use tokio::time::Instant;
 
 /// Longest time that a poll may wait, so that a dead connection is noticed.
@@ -98,18 +98,6 @@ async fn answer(server: Arc<Server>, mastership: &Arc<Mastership>, request: Sync
     }
 }
 
-/// Adds what belongs to the settings, and what a slave cannot read from its own log.
-fn describe_store(store: &Store, is_first_answer: bool, body: &mut SyncBody) {
-    body.log_file_size = Some(store.log_file_size());
-    body.deleted_topics = store.deleted_topics().into_iter().collect();
-    body.log_begin = Some(store.min_offset());
-    // Later the slave may have forgotten the numbers of a deleted topic that is created again.
-    let ends = if is_first_answer { store.queue_ends() } else { store.ends_at_deletion() };
-    let needed =
-        |all| by_topic(all).into_iter().filter(|(topic, _)| is_first_answer || body.has_topic(topic)).collect();
-    (body.queue_ends, body.queue_begins) = (needed(ends), needed(store.queue_begins()));
-}
-
 /// Encodes an answer. One that is longer than [`PART`] is sent in parts. A slave that does not know parts gets an error
 /// if the answer does not fit one frame. Otherwise the slave would close the connection.
 fn packed(server: &Server, body: &SyncBody, version: SyncVersion, request: &SyncRequest) -> Frame {
@@ -135,14 +123,6 @@ fn packed(server: &Server, body: &SyncBody, version: SyncVersion, request: &Sync
         return refuse(response::SYSTEM_ERROR, remark);
     }
     success().with_body(body).with_header(&SyncResponse { version, packing, begins: None })
-}
-
-fn by_topic(all: Vec<QueueEnd>) -> QueueOffsets {
-    let mut ends = QueueOffsets::new();
-    for QueueEnd { topic, queue_id, end } in all {
-        ends.entry(topic).or_default().insert(queue_id, end);
-    }
-    ends
 }
 
 pub(super) fn consumer_offsets(broker: &Broker, command: &Frame) -> HandledNow {

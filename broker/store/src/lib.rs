@@ -4,7 +4,8 @@
 //! readers use the mapped files. Replication may read everything below [`Store::max_offset`]. Consumers see only
 //! dispatched messages, and nothing above [`Store::confirm_offset`] is dispatched (S3).
 //!
-//! - `log` appends, flushes, cuts and expires the commit log. `log/damage` repairs what the disk has lost or changed.
+//! - `log` appends, flushes, cuts and expires the commit log. `log/damage` repairs what the disk has lost or changed,
+//!   `log/checksummed` says where each byte can be verified, and `log/scrub` does so before anybody reads them.
 //! - `queues` builds the consume queues from the log, reads them, and deletes topics.
 //! - `index` finds messages by their keys.
 //! - `recent` finds the first copy of a repeated send.
@@ -213,7 +214,7 @@ pub struct GetResult {
     pub max_offset: i64,
     /// One slice per message, in queue order.
     pub messages: Vec<LogSlice>,
-    /// The place of each of these messages in the queue. No checksum covers the one that a record names itself.
+    /// The place of each of these messages in the queue. Without a checksum, the one that a record names may be wrong.
     pub offsets: Vec<i64>,
     /// Store time of the last message read, in milliseconds since 1970.
     pub last_store_timestamp: i64,

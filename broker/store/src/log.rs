@@ -5,6 +5,7 @@
 
 mod allocator;
 pub(crate) mod append;
+pub(crate) mod checksummed;
 pub(crate) mod damage;
 pub(crate) mod disk_reader;
 pub(crate) mod filler;
@@ -14,6 +15,7 @@ pub(crate) mod mapped_file;
 mod readable;
 mod retention;
 pub(crate) mod scan;
+mod scrub;
 pub(crate) mod truncate;
 
 use crate::disk::blank::has_data_after;

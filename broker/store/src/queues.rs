@@ -1,6 +1,7 @@
 //! All consume queues of the store, by topic and queue id.
 
 pub(crate) mod consume_queue;
+pub(crate) mod correction;
 pub(crate) mod delay_levels;
 pub(crate) mod dispatch;
 pub(crate) mod offsets;

@@ -84,6 +84,7 @@ impl Store {
         let saved = self.checkpoint.saved();
         let log_start = self.load_log_start()?;
         self.log.set_log_start(log_start);
+        *self.checksummed.lock() = saved.checksummed;
         let Some(last) = self.log.files().last().cloned() else {
             let lost_flushed = self.detect_losses(&saved, log_start, &known)? || self.detect_lost_store(&saved)?;
             let entries = self.recover_queues_without_log(log_start)?;
@@ -259,6 +260,7 @@ impl Store {
 
     /// `flushed` is where recovery began to verify. Everything below it counts as on disk, and as dispatched.
     fn set_positions(&self, max: Offset, flushed: Offset, confirm: Offset) {
+        self.cut_checksummed(max);
         self.log.flushed_watch.send_replace(flushed);
         self.positions.confirm.store(confirm, Ordering::Release);
         self.set_dispatched(flushed);
@@ -360,7 +362,8 @@ impl Store {
                         from behind it");
                     d.rewind(begin);
                 }
-                Round::Stuck(_) => return Ok(()),
+                // The dispatch thread has it repaired.
+                Round::Stuck(_) | Round::Changed => return Ok(()),
             }
         }
     }

@@ -10,9 +10,11 @@ use crate::disk::{At, Disk};
 use crate::index::{Index, Trust};
 use crate::log::CommitLog;
 use crate::log::append::{AppendGate, AppendState};
+use crate::log::checksummed::ChecksummedPart;
 use crate::log::damage::Damages;
 use crate::log::flush::CheckpointLock;
 use crate::queues::QueueTable;
+use crate::queues::correction::Corrections;
 use crate::queues::dispatch::{Dispatcher, Next};
 use crate::queues::offsets::QueueOffsets;
 use crate::queues::queues_at_stop::{self, QueuesAtStop, StoppedAt};
@@ -58,6 +60,10 @@ pub struct Store {
     dispatch_notify: Notify,
     /// What readers have found damaged in the log.
     pub(crate) damages: Damages,
+    pub(crate) corrections: Corrections,
+    pub(crate) appends_checksums: AtomicBool,
+    /// It changes only under the dispatch lock. Take no lock while holding this one.
+    pub(crate) checksummed: Mutex<ChecksummedPart>,
     /// The queue ends that the master has told, and that were not saved because this log shows them. A log that begins
     /// anew saves them. Take no lock but those of queues while holding this.
     pub(crate) ends_in_log: Mutex<Vec<QueueEnd>>,
@@ -83,6 +89,8 @@ pub(crate) struct Positions {
     lost_until: AtomicI64,
     /// The highest offset whose flush a caller waits for.
     pub flush_wanted: AtomicI64,
+    /// Where [`Store::scrub`] goes on. A record begins there, unless it is below the log's beginning.
+    pub scrubbed: AtomicI64,
 }
 
 /// Whether the store works, and keeps up.
@@ -177,6 +185,9 @@ impl Store {
             awaited_dispatch: AtomicI64::new(Offset::MAX),
             dispatch_notify: Notify::new(),
             damages: Damages::default(),
+            corrections: Corrections::default(),
+            appends_checksums: AtomicBool::default(),
+            checksummed: Mutex::default(),
             ends_in_log: Mutex::default(),
             positions: Positions::default(),
             health: Health::default(),
@@ -317,6 +328,17 @@ impl Store {
     /// The offset of the log's first byte, or −1 if the log has no file.
     pub fn min_offset(&self) -> Offset {
         self.log.min()
+    }
+
+    pub(crate) fn checksummed(&self) -> ChecksummedPart {
+        *self.checksummed.lock()
+    }
+
+    /// Bytes at the log's beginning in which a change shows only if it hits a message's body.
+    pub fn bytes_without_checksums(&self) -> Offset {
+        let part = self.checksummed();
+        let begin = if part.begin < part.end { part.begin } else { self.dispatched_offset() };
+        (begin - self.log.min().max(0)).max(0)
     }
 
     pub fn flushed_offset(&self) -> Offset {

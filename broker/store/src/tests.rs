@@ -2,6 +2,7 @@
 //! against a model.
 
 mod appending;
+mod checksums;
 mod damaged;
 mod deleting;
 mod descriptors;

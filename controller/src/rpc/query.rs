@@ -92,7 +92,8 @@ pub(super) fn success(staleness: Option<Millis>) -> Frame {
     }
 }
 
-fn replicas_info(set: &BrokerSet, alive: &BTreeSet<BrokerId>) -> ReplicasInfo {
+/// The set as CONTROLLER_GET_SYNC_STATE_DATA describes it.
+pub fn replicas_info(set: &BrokerSet, alive: &BTreeSet<BrokerId>) -> ReplicasInfo {
     let identities = set.replicas.iter().map(|(id, it)| ReplicaIdentity {
         alive: alive.contains(id),
         broker_address: it.address.clone(),

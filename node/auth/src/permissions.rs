@@ -263,6 +263,8 @@ pub fn only_reads(code: i32) -> bool {
             | GET_KVLIST_BY_NAMESPACE
             | GET_BROKER_CLUSTER_INFO
             | BATON_PROXIES
+            | BATON_BACKLOG
+            | BATON_ARCHIVE_STATUS
             | GET_ALL_TOPIC_LIST_FROM_NAMESERVER
             | GET_TOPICS_BY_CLUSTER
             | GET_SYSTEM_TOPIC_LIST_FROM_NS

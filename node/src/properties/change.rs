@@ -105,7 +105,9 @@ pub fn saved_for_restart(settings: &[(String, String)], is_read_anew: impl Fn(&s
 
 fn is_black_listed(key: &str, added: &str) -> bool {
     let is_for_access = || print::fields(&access::Settings::default()).iter().any(|it| it.0 == key);
-    BLACK_LIST.contains(&key) || key.starts_with("tls.") || list(added).any(|it| it == key) || is_for_access()
+    // With these a request could switch encryption off, or send the whole log elsewhere.
+    let is_for_secrecy = ["tls.", "haTlsMode", "objectStore", "tieredStor"].iter().any(|start| key.starts_with(start));
+    BLACK_LIST.contains(&key) || is_for_secrecy || list(added).any(|it| it == key) || is_for_access()
 }
 
 /// The settings of a request, as its text has them.

@@ -130,6 +130,12 @@ impl Client {
         Client { pool: Arc::new(self.pool.without_connections()) }
     }
 
+    /// As [`Client::with_own_connections`], which all use `tls`.
+    pub fn with_tls(&self, tls: ClientTls) -> Client {
+        let options = ClientOptions { tls: Some(tls), ..self.pool.options.clone() };
+        Client { pool: Arc::new(Pool { options, ..self.pool.without_connections() }) }
+    }
+
     /// Begins each connection with a PROXY header that names a proxy's client, and the address that it has reached.
     pub fn on_behalf_of(self, client: SocketAddr, reached: SocketAddr) -> Client {
         let proxy_header = Some(ProxyHeader { client, reached });

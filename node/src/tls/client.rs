@@ -2,7 +2,7 @@
 
 use super::files::{ConfiguredFile, identity};
 use super::transport::transport;
-use super::{Settings, TlsError, provider};
+use super::{SecretTls, Settings, TlsError, provider};
 use crate::log_limiter::LogLimiter;
 use crate::socket::{Rewound, Socket};
 use bytes::BytesMut;
@@ -24,7 +24,17 @@ static UNFIT: LogLimiter = LogLimiter::new();
 
 /// How to open TLS connections. Cheap to clone. Renewed certificates count for the next connection.
 #[derive(Clone, Debug)]
-pub struct ClientTls {
+pub struct ClientTls(Proof);
+
+/// How a server proves who it is.
+#[derive(Clone, Debug)]
+enum Proof {
+    Certificate(Certificates),
+    Secret(SecretTls),
+}
+
+#[derive(Clone, Debug)]
+struct Certificates {
     settings: Arc<Settings>,
     /// The certificates in use, and when their files were changed.
     used: Arc<Mutex<(Stamps, Arc<ClientConfig>)>>,
@@ -50,7 +60,10 @@ impl ClientTls {
 
     /// False if every server's certificate is accepted.
     pub fn checks_servers(&self) -> bool {
-        !self.settings.client_trust.is_empty()
+        match &self.0 {
+            Proof::Certificate(certificates) => !certificates.settings.client_trust.is_empty(),
+            Proof::Secret(_) => true,
+        }
     }
 
     /// `None` unless `tls.enable` is set. Fails if a file cannot be used or is missing.
@@ -59,9 +72,32 @@ impl ClientTls {
             return Ok(None);
         }
         let used = (stamps(settings), config(settings)?);
-        Ok(Some(ClientTls { settings: Arc::new(settings.clone()), used: Arc::new(Mutex::new(used)) }))
+        let certificates = Certificates { settings: Arc::new(settings.clone()), used: Arc::new(Mutex::new(used)) };
+        Ok(Some(ClientTls(Proof::Certificate(certificates))))
     }
 
+    /// Does the TLS handshake. If certificates are checked, the server's must name the host of `address`.
+    pub async fn connect(&self, stream: TcpStream, address: &str) -> io::Result<Socket> {
+        let stream = transport(Rewound { input: BytesMut::new(), stream });
+        let stream = match &self.0 {
+            Proof::Certificate(certificates) => {
+                let host = address.rsplit_once(':').map_or(address, |it| it.0).trim_matches(['[', ']']);
+                let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+                TlsStream::Client(TlsConnector::from(certificates.config()).connect(name, stream).await?)
+            }
+            Proof::Secret(tls) => Box::pin(tls.connect(stream)).await?,
+        };
+        Ok(Socket::Tls(Box::new(stream)))
+    }
+}
+
+impl From<SecretTls> for ClientTls {
+    fn from(tls: SecretTls) -> ClientTls {
+        ClientTls(Proof::Secret(tls))
+    }
+}
+
+impl Certificates {
     /// The certificates for a new connection. Certificate and key are replaced one after the other, and until they fit
     /// each other again the old pair is used.
     fn config(&self) -> Arc<ClientConfig> {
@@ -75,15 +111,6 @@ impl ClientTls {
             }
         }
         Arc::clone(&used.1)
-    }
-
-    /// Does the TLS handshake. If certificates are checked, the server's must name the host of `address`.
-    pub async fn connect(&self, stream: TcpStream, address: &str) -> io::Result<Socket> {
-        let host = address.rsplit_once(':').map_or(address, |it| it.0).trim_matches(['[', ']']);
-        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        let stream = transport(Rewound { input: BytesMut::new(), stream });
-        let stream = TlsConnector::from(self.config()).connect(name, stream).await?;
-        Ok(Socket::Tls(Box::new(TlsStream::Client(stream))))
     }
 }
 
@@ -125,7 +152,7 @@ fn config(settings: &Settings) -> Result<Arc<ClientConfig>, TlsError> {
 /// Accepts every certificate, as RocketMQ's client does unless `tls.client.authServer` is set. Signatures are still
 /// checked, so the peer has the key that belongs to its certificate.
 #[derive(Debug)]
-struct AcceptAnyCertificate(Arc<CryptoProvider>);
+pub(super) struct AcceptAnyCertificate(pub Arc<CryptoProvider>);
 
 impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(

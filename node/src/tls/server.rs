@@ -2,7 +2,7 @@
 
 use super::files::{ConfiguredFile, Identity, identity};
 use super::transport::{Transport, transport};
-use super::{ClientAuth, Mode, Settings, TlsError, provider};
+use super::{ClientAuth, Mode, SecretTls, Settings, TlsError, provider};
 use crate::socket::Rewound;
 use arc_swap::ArcSwapOption;
 use std::io;
@@ -13,7 +13,7 @@ use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::{self, ServerConfig};
-use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor, TlsStream};
+use tokio_rustls::{LazyConfigAcceptor, TlsStream};
 use tracing::{info, warn};
 
 /// How often the files are checked for a renewed certificate.
@@ -27,6 +27,7 @@ pub struct ServerTls {
     config: ArcSwapOption<ServerConfig>,
     /// For gRPC clients while there is no certificate.
     self_signed: OnceLock<Option<Arc<ServerConfig>>>,
+    replicas: OnceLock<SecretTls>,
 }
 
 /// Whether a port serves the gRPC calls of clients.
@@ -62,7 +63,15 @@ impl ServerTls {
             settings: settings.clone(),
             config: ArcSwapOption::new(config),
             self_signed: OnceLock::new(),
+            replicas: OnceLock::new(),
         }))
+    }
+
+    /// Also serves clients that ask for [`SecretTls`], unless each client has to show a certificate.
+    pub fn admit_replicas(&self, tls: SecretTls) {
+        if self.settings.need_client_auth != ClientAuth::Require {
+            self.replicas.get_or_init(|| tls);
+        }
     }
 
     pub(crate) fn admits_plain(&self) -> bool {
@@ -78,14 +87,20 @@ impl ServerTls {
             }
             config
         };
-        if let Some(config) = self.config.load_full() {
-            return Ok(TlsStream::Server(TlsAcceptor::from(for_port(config)).accept(transport(stream)).await?));
-        }
         let missing = || io::Error::other("TLS without `tls.server.certPath` and `tls.server.keyPath`");
-        if grpc == Grpc::NotServed {
+        let configured = self.config.load_full();
+        if configured.is_none() && grpc == Grpc::NotServed {
             return Err(missing());
         }
-        let begun = LazyConfigAcceptor::new(Default::default(), transport(stream)).await.map_err(|_| missing())?;
+        let begun = LazyConfigAcceptor::new(Default::default(), transport(stream)).await;
+        let begun = begun.map_err(|error| if configured.is_some() { error } else { missing() })?;
+        if SecretTls::is_wanted(&begun.client_hello()) {
+            let refused = || io::Error::other("a replica with `haTlsMode=enforcing`, but this one has no `haTlsMode`");
+            return self.replicas.get().ok_or_else(refused)?.go_on(begun).await;
+        }
+        if let Some(config) = configured {
+            return Ok(TlsStream::Server(begun.into_stream(for_port(config)).await?));
+        }
         let wants_grpc = begun.client_hello().alpn().is_some_and(|mut offered| offered.any(|it| it == b"h2"));
         let make = || config(&Settings { test_mode: true, ..self.settings.clone() }).ok().flatten();
         let config = wants_grpc.then(|| self.self_signed.get_or_init(make).clone()).flatten().ok_or_else(missing)?;
@@ -181,7 +196,7 @@ fn client_verifier(settings: &Settings) -> Result<Option<Arc<dyn ClientCertVerif
     builder.build().map(Some).map_err(|e| TlsError::Refused(format!("`tls.server.trustCertPath`: {e}")))
 }
 
-fn self_signed() -> Result<Identity, TlsError> {
+pub(super) fn self_signed() -> Result<Identity, TlsError> {
     let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned(), "127.0.0.1".to_owned()]);
     let made = made.map_err(|e| TlsError::Refused(format!("cannot make a certificate: {e}")))?;
     let key = PrivateKeyDer::try_from(made.signing_key.serialize_der());

@@ -202,6 +202,11 @@ header! {
         /// Where to go on reading. Absent at the end of the part.
         next_offset: Option<i64> = "nextOffset",
     }
+    /// BATON_SCRUB (31022). The answer is [`crate::body::ScrubStatus`].
+    pub struct ScrubRequest {
+        /// Whether to begin a new pass now.
+        begin: bool = "begin",
+    }
     /// RESET_MASTER_FLUSH_OFFSET (908).
     pub struct ResetMasterFlushOffsetRequest {
         master_flush_offset: i64 = "masterFlushOffset",

@@ -1,7 +1,8 @@
 //! Decodes records. [`Record`] borrows everything from the buffer. [`check`] tells whether bytes are an intact record.
 
 use super::{
-    AT_BORN_HOST, BLANK_MAGIC, BLANK_SIZE, MAGIC_V1, MAGIC_V2, MIN_SIZE, Message, QUEUE_OFFSET, body_crc, sys_flag,
+    AT_BORN_HOST, BLANK_MAGIC, BLANK_SIZE, MAGIC_V1, MAGIC_V2, MIN_SIZE, Message, QUEUE_OFFSET, body_crc, checksum,
+    sys_flag,
 };
 use crate::Offset;
 use bytes::Bytes;
@@ -28,6 +29,7 @@ pub struct Record<'a> {
     pub body: &'a [u8],
     pub topic: &'a str,
     /// The properties, up to the first byte that is not UTF-8. One wrong byte must not make the message unreadable.
+    /// The [`checksum`] is not among them, because it belongs to this record and not to copies of the message.
     pub properties: &'a str,
 }
 
@@ -204,7 +206,7 @@ impl<'a> Record<'a> {
             prepared_transaction_offset,
             body,
             topic,
-            properties: valid_prefix(properties),
+            properties: valid_prefix(checksum::strip(properties)),
         };
         Ok((record, [topic_range, properties_range]))
     }

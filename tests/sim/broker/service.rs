@@ -11,6 +11,7 @@ use crate::packet::Packet;
 use crate::records::Topic;
 use crate::sdk::GrpcFrame;
 use crate::tasks::Tasks;
+use archive::Bucket;
 use broker::{Embedded, EmbeddedParts, SyncBody};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -100,11 +101,12 @@ impl Service {
         recovery: Recovery,
         replica: DetachedReplica,
         events: mpsc::Receiver<ReplicaEvent>,
+        bucket: Option<Arc<dyn Bucket>>,
         now: Millis,
     ) -> Service {
         let (tasks, wanted) = (Tasks::new(now), Arc::<Mutex<Wanted>>::default());
         let connector = Connector(Arc::new(Network(wanted.clone())));
-        let parts = EmbeddedParts { config, store: disk.store().clone(), recovery, replica, connector };
+        let parts = EmbeddedParts { config, store: disk.store().clone(), recovery, replica, connector, bucket };
         let embedded = tasks.enter(|| Embedded::start(parts)).expect("the tables can be read");
         Service {
             tasks,

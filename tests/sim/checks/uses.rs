@@ -24,6 +24,9 @@ pub struct Uses {
     pub repeated_by_proxy: u64,
     /// Writes of a promise that a disk has refused.
     pub refused_promises: u64,
+    pub repaired_bits: u64,
+    /// Points of archives that were restored.
+    pub archive_points: u64,
 }
 
 impl Add for Uses {
@@ -44,6 +47,8 @@ impl Add for Uses {
             dead_letters: self.dead_letters + it.dead_letters,
             repeated_by_proxy: self.repeated_by_proxy + it.repeated_by_proxy,
             refused_promises: self.refused_promises + it.refused_promises,
+            repaired_bits: self.repaired_bits + it.repaired_bits,
+            archive_points: self.archive_points + it.archive_points,
         }
     }
 }
@@ -64,6 +69,8 @@ impl Display for Uses {
             dead_letters,
             repeated_by_proxy,
             refused_promises,
+            repaired_bits,
+            archive_points,
         } = self;
         write!(
             f,
@@ -71,7 +78,8 @@ impl Display for Uses {
              {recalled} recalled, {popped} messages popped, {popped_again} of them again, {renewed} renewed, \
              {popped_in_order} popped in order, {offsets} offsets committed, {locks} locks granted, \
              {dead_letters} dead letters, {repeated_by_proxy} sends repeated by a proxy, \
-             {refused_promises} promises refused by disks"
+             {refused_promises} promises refused by disks, {repaired_bits} changed bits repaired, \
+             {archive_points} points of archives read"
         )
     }
 }

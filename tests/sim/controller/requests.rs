@@ -14,10 +14,10 @@ use controller::liveness::{Heartbeat, Input, RaftLease};
 use controller::monitor::{AlterRequest, ElectionRequest};
 use controller::raft::RaftError;
 use controller::replicas::{ApplyBrokerId, CleanLiving, ElectMode, Outcome, Refusal, Replicas, UncleanElection};
-use controller::{BrokerRequests, decode_heartbeat, liveness_settings};
+use controller::{BrokerRequests, decode_heartbeat, liveness_settings, replicas_info};
 use ha::replica::role::BrokerSetView;
 use node::clock::wall_ms;
-use proto::body::SyncStateSet;
+use proto::body::{BrokerReplicasInfo, SyncStateSet};
 use proto::code::{request, response};
 use proto::header::{
     AlterSyncStateSetRequest, BrokerHeartbeatResponse, GetMetadataInfoResponse, RegisterBrokerToControllerRequest,
@@ -133,9 +133,15 @@ impl Controller {
             skip_comparison(command, it.raft.applied());
         }
         let (env, node, config) = (it.tasks.environment(), self.node, it.config.clone());
+        let has_bit_rot = ctx.profile.has_bit_rot;
         env.clone().spawn(async move {
             let leader = Leader::new(env.clone());
             let answer = match asked {
+                Asked::Remoting(command) if command.code == request::CONTROLLER_GET_SYNC_STATE_DATA && has_bit_rot => {
+                    let answer = describe_set(&leader, &command).await;
+                    let answer = answer.unwrap_or(Frame::response(response::CONTROLLER_NOT_LEADER));
+                    Packet::Remoting(Box::new(answer.answering(command.opaque)))
+                }
                 Asked::Remoting(command) => {
                     let answer = BrokerRequests { leader: &leader, config: &config }.answer(&command).await;
                     Packet::Remoting(Box::new(answer.answering(command.opaque)))
@@ -164,6 +170,14 @@ impl Controller {
             env.send(move |ctx| ctx.say(node, format_args!("answers the operator of set {}: {reply:?}", set.name())));
         });
     }
+}
+
+/// Tells a broker whom to ask for a damaged message. The members count as alive.
+async fn describe_set(leader: &Leader<SimulatedProcess>, command: &Frame) -> Option<Frame> {
+    let [name]: [String; 1] = proto::json::from_slice(&command.body).ok()?;
+    let set = leader.set(name.clone()).await.ok()??;
+    let body = BrokerReplicasInfo { replicas_info_table: [(name, replicas_info(&set, &set.sync_state_set))].into() };
+    Some(Frame::response(response::SUCCESS).with_body(proto::json::to_vec(&body)))
 }
 
 /// For a planted bug: lets a proposal name the epochs that the controllers have.

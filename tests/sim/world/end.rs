@@ -36,6 +36,7 @@ impl World {
         self.calm_since = Some(self.ctx.now);
         self.ctx.say(NodeId(0), format_args!("faults are over"));
         self.fuses.fill(None);
+        self.expect_archives();
         let profile = &mut self.ctx.profile;
         (profile.slow_packets, profile.loss, profile.duplicates) = (0, 0, 0);
         for from in (0..self.ctx.profile.nodes()).map(NodeId) {
@@ -70,6 +71,7 @@ impl World {
             // The loss of the masters would free a queue that stands.
             && self.applications.as_ref().is_none_or(|applications| applications.order.is_drained())
             && self.ctx.sets().all(|it| self.acknowledged_since[it.0] && self.is_whole(it))
+            && self.ctx.sets().all(|set| !self.is_archive_behind(set) && self.changed_bits[set.0].is_none())
         {
             match self.last_blow {
                 None if self.alone == Alone::NotYet => self.take_controllers_away(),
@@ -112,6 +114,8 @@ impl World {
 
     fn verify_the_end(&mut self) {
         let clients = self.clients.len() as u32;
+        self.ctx.truths.iter_mut().for_each(GroundTruth::forget_archive);
+        self.verify_archives();
         for set in self.ctx.sets() {
             let Some(master) = self.master(set) else {
                 self.ctx.truth(set).fail("S14", "nobody is master in the end".to_owned());
@@ -149,12 +153,17 @@ impl World {
         } else if passed_us >= times * HEALED_WITHIN_US && !self.is_whole(set) {
             let why = format!("set {name} is not whole {passed} s after the faults");
             self.ctx.truth(set).fail("S14", why);
+        } else if passed_us >= HEALED_WITHIN_US && self.is_archive_behind(set) {
+            self.ctx.truth(set).fail("archive", format!("that of set {name} is behind {passed} s after the faults"));
+        } else if let Some(bit) = self.changed_bits[set.0].filter(|_| passed_us >= HEALED_WITHIN_US) {
+            self.ctx.truth(set).fail("damage", format!("{bit:?} is not repaired {passed} s after the faults"));
         }
     }
 
     /// Kills or hangs the masters for good. Other replicas have to take over in time.
     fn strike_masters(&mut self) {
         self.last_blow = Some(self.ctx.now);
+        self.expect_archives();
         for set in self.ctx.sets() {
             self.strike_master(set);
         }

@@ -11,7 +11,8 @@ impl World {
     /// Whether the rules promise something after this broker has lost its store.
     pub(super) fn may_lose_store(&self, index: usize) -> bool {
         let it = &self.brokers[index];
-        it.make == Implementation::Baton && self.ctx.truths[it.set.0].may_lose_disk(&self.brokers, index)
+        let is_intact = self.changed_bits[it.set.0].is_none();
+        it.make == Implementation::Baton && is_intact && self.ctx.truths[it.set.0].may_lose_disk(&self.brokers, index)
     }
 
     /// Gives a stopped broker an empty disk.

@@ -28,6 +28,8 @@ impl World {
             Fault::Calm => self.calm_down(),
             Fault::Look => self.look(),
             Fault::Watch => self.watch(),
+            Fault::Restore => self.restore_regularly(),
+            Fault::Rot => self.rot(),
         }
     }
 

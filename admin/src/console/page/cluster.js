@@ -6,6 +6,8 @@ import { bytes, percent, rate, span, time } from "./format.js";
 
 /** By default a broker refuses sends at 90 %. */
 const DISK_NEARLY_FULL = 0.85;
+/** As the alert `BatonArchiveBehind`. */
+const ARCHIVE_BEHIND_MS = 300_000;
 
 export const charts = {
   sent: new Chart("Messages in per second", rate, "good"),
@@ -120,6 +122,8 @@ function problems(set, master) {
     some("Disk stalled", it => it.diskStalledMs != null),
     some("Disk nearly full", it => it.server?.status?.diskUsedRatio > DISK_NEARLY_FULL),
     some("Log damaged", it => it.server?.status?.damage?.length),
+    (master?.archive?.error || master?.archive?.behindMs > ARCHIVE_BEHIND_MS)
+      && `The archive is ${span(master.archive.behindMs)} behind: ${master.archive.error ?? "uploads are slow."}`,
     some("Drained by an operator", it => set.drained?.includes(it.brokerId)),
     ...set.replicas.map(it => it.frozenUntilMs && `Replica ${it.brokerId} is frozen until ${time(it.frozenUntilMs)}.`),
     some(`Out of the console's reach (${unreached[0]?.server.error})`, it => unreached.includes(it)),

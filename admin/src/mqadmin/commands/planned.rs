@@ -169,6 +169,10 @@ async fn paused(context: &Context, given: &Given, for_mills: i64) -> anyhow::Res
 
 /// Reads a time such as `90s`, `10m` or `2h`.
 fn duration(text: &str) -> Result<Duration, UsageError> {
+    duration_in("f", text)
+}
+
+pub(super) fn duration_in(option: &'static str, text: &str) -> Result<Duration, UsageError> {
     let seconds = || {
         let unit = match text.chars().last()? {
             's' => 1,
@@ -180,7 +184,7 @@ fn duration(text: &str) -> Result<Duration, UsageError> {
         number.checked_mul(unit).filter(|it| (1..=30 * 86_400).contains(it))
     };
     let want = "a number with s, m or h, e.g. 10m; at most 30 days (720h)";
-    let ill_typed = || UsageError::IllTyped { option: "f", value: text.to_owned(), want };
+    let ill_typed = || UsageError::IllTyped { option, value: text.to_owned(), want };
     seconds().map(Duration::from_secs).ok_or_else(ill_typed)
 }
 

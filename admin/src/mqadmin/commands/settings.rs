@@ -240,7 +240,7 @@ async fn wipe_write_perm(context: &Context, given: &Given) -> anyhow::Result<()>
     Ok(())
 }
 
-async fn write_perm(context: &Context, given: &Given, code: i32, verb: &str) -> anyhow::Result<()> {
+pub(super) async fn write_perm(context: &Context, given: &Given, code: i32, verb: &str) -> anyhow::Result<()> {
     let set = given.required("b");
     let request = Request::request(code).with_header(&WritePermOfBrokerRequest { broker_name: set.to_owned() });
     let change = async |Server { address, .. }: &Server| {

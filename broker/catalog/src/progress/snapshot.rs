@@ -30,6 +30,9 @@ pub struct OffsetFile {
     /// Each locked queue with its holder. From format 4 on.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lock_table: Vec<(LockedQueue, String)>,
+    /// See [`super::update::Edit::ArchiveHistory`]. From format 4 on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub archive_history: Option<String>,
     /// The last line of the journal that this file contains. From format 4 on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub journal_line: Option<u64>,

@@ -42,6 +42,8 @@ pub enum Edit {
     Remove(Vec<String>),
     /// Which client may consume a queue in order.
     Lock { queue: LockedQueue, holder: Option<String> },
+    /// The folder of the archive to which this life of the set is written.
+    ArchiveHistory(Option<String>),
     /// How far delay levels and timers are delivered.
     Delays(Box<DelayOffsetTable>),
 }

@@ -1,8 +1,8 @@
 //! The HA listener, and one connection for each slave, which sends the log and reads acknowledgements.
 //!
-//! New bytes go from the map to the socket, and old ones with `sendfile`. The store wakes the connection when the log
-//! has grown. While this replica is not the master, it closes connections on arrival, so that a slave tries again
-//! within milliseconds.
+//! New bytes go from the map to the socket, and old ones with `sendfile`, unless they are encrypted. The store wakes
+//! the connection when the log has grown. While this replica is not the master, it closes connections on arrival, so
+//! that a slave tries again within milliseconds.
 //!
 //! Anybody can connect, so the listener and the handshakes have a thread of their own. Only admitted slaves reach the
 //! replication thread, for which every send waits.
@@ -11,6 +11,7 @@ mod admit;
 mod handshakes;
 
 use crate::links::catch_up::{CongestionWindow, FAR_BEHIND, RateLimiter, packet_size};
+use crate::links::stream::{self, Reader, Stream, Writer};
 use crate::links::transfer::{Next, Transfer};
 use crate::replica::ReplicaEvent;
 use crate::replica::epochs::EpochHistory;
@@ -31,11 +32,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use store::{LogSlice, Store};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, Interest};
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Interest};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
+use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, info, warn};
@@ -172,8 +173,7 @@ struct SlaveLink {
 /// A connection whose slave has proved that it belongs to this set.
 struct Admitted {
     slave: SlaveHandshake,
-    /// It belongs to no runtime.
-    stream: std::net::TcpStream,
+    stream: Stream,
     /// What has arrived behind the handshake.
     buf: BytesMut,
 }
@@ -201,14 +201,18 @@ impl SlaveLink {
     async fn admit_in_time(&self, stream: TcpStream) -> anyhow::Result<Admitted> {
         stream.set_nodelay(true)?;
         let silence = Duration::from_millis(self.shared.config.ha_housekeeping_interval_ms);
-        let mut socket = Socket { stream, buf: BytesMut::new(), silence };
         let longest = match self.protocol() {
             HaProtocol::WithEpochs => HANDSHAKE,
             HaProtocol::WithoutEpochs => silence,
         };
-        let admitted = tokio::time::timeout(longest, self.admit(&mut socket)).await;
-        let slave = admitted.with_context(|| format!("no handshake within {longest:?}"))??;
-        Ok(Admitted { slave, stream: socket.stream.into_std()?, buf: socket.buf })
+        let admitting = async {
+            let accepted = stream::accept(stream, self.shared.config.tls.as_ref()).await.map_err(anyhow::Error::from);
+            let stream = accepted.inspect_err(|why| self.log_refused(why))?.context("closed by the peer")?;
+            let mut socket = Socket { stream, buf: BytesMut::new(), silence };
+            let slave = self.admit(&mut socket).await?;
+            Ok(Admitted { slave, stream: socket.stream, buf: socket.buf })
+        };
+        tokio::time::timeout(longest, admitting).await.with_context(|| format!("no handshake within {longest:?}"))?
     }
 
     async fn run(self, admitted: Admitted) {
@@ -225,14 +229,15 @@ impl SlaveLink {
     }
 
     async fn serve(&self, Admitted { slave, stream, buf }: Admitted) -> anyhow::Result<std::convert::Infallible> {
-        let (reader, mut writer) = TcpStream::from_std(stream)?.into_split();
-        info!(peer = %self.peer, slave = slave.slave, "slave connected");
+        let tls = matches!(stream, Either::Right(_));
+        let (reader, mut writer) = stream::take_over(stream)?;
+        info!(peer = %self.peer, slave = slave.slave, tls, "slave connected");
         let up = ReplicaEvent::LinkUp { epoch: self.set.epoch, link: self.id, slave: slave.slave, kind: slave.kind };
         let _stopping = self.events.send(up).await;
         if self.protocol() == HaProtocol::WithEpochs {
             let mut handshake = Vec::new();
             self.set.history.handshake(self.shared.store.max_offset()).encode(&mut handshake);
-            writer.write_all(&handshake).await?;
+            send_packet(&mut writer, &handshake, &[]).await?;
         }
         let silence = Duration::from_millis(self.shared.config.ha_housekeeping_interval_ms);
         let (first_ack, request) = oneshot::channel();
@@ -255,7 +260,7 @@ impl SlaveLink {
     async fn read_acks(
         &self,
         slave: BrokerId,
-        mut socket: Socket<OwnedReadHalf>,
+        mut socket: Socket<Reader>,
         first: oneshot::Sender<Offset>,
     ) -> anyhow::Result<std::convert::Infallible> {
         let mut first = Some(first);
@@ -288,7 +293,7 @@ impl SlaveLink {
 
     async fn send(
         &self,
-        mut writer: OwnedWriteHalf,
+        mut writer: Writer,
         request: oneshot::Receiver<Offset>,
         slave: &SlaveHandshake,
     ) -> anyhow::Result<std::convert::Infallible> {
@@ -321,7 +326,7 @@ impl SlaveLink {
                     let writing = async {
                         match is_final {
                             true => write_from_file(&mut writer, &header, &body).await,
-                            false => writer.write_all_buf(&mut Buf::chain(&header[..], &body[..])).await,
+                            false => send_packet(&mut writer, &header, &body).await,
                         }
                     };
                     let (checked, written) = tokio::join!(ahead.check(store, transfer.offset(), most), writing);
@@ -336,10 +341,10 @@ impl SlaveLink {
                         }
                     }
                 }
-                Next::Heartbeat(header) => writer.write_all(&protocol.encode_transfer(&header)).await?,
+                Next::Heartbeat(header) => send_packet(&mut writer, &protocol.encode_transfer(&header), &[]).await?,
                 Next::Refuse(header, why) => {
                     if let Some(it) = header {
-                        writer.write_all(&protocol.encode_transfer(&it)).await?;
+                        send_packet(&mut writer, &protocol.encode_transfer(&it), &[]).await?;
                     }
                     anyhow::bail!(why);
                 }
@@ -397,7 +402,7 @@ impl SlaveLink {
 }
 
 /// A slave's socket, and what has arrived on it.
-struct Socket<S = TcpStream> {
+struct Socket<S = Stream> {
     stream: S,
     buf: BytesMut,
     /// A read fails if the slave sends nothing for so long (`haHousekeepingInterval`).
@@ -452,8 +457,14 @@ impl ReadAhead {
     }
 }
 
-/// Writes a packet whose body the kernel does not copy.
-async fn write_from_file(writer: &mut OwnedWriteHalf, header: &[u8], body: &LogSlice) -> std::io::Result<()> {
+async fn send_packet(writer: &mut (impl AsyncWrite + Unpin), header: &[u8], body: &[u8]) -> std::io::Result<()> {
+    writer.write_all_buf(&mut Buf::chain(header, body)).await?;
+    writer.flush().await
+}
+
+/// Writes a packet whose body the kernel does not copy, if it is plain text.
+async fn write_from_file(writer: &mut Writer, header: &[u8], body: &LogSlice) -> std::io::Result<()> {
+    let Either::Left(writer) = writer else { return send_packet(writer, header, body).await };
     writer.write_all(header).await?;
     let (socket, mut sent): (&TcpStream, _) = (writer.as_ref(), 0);
     while sent < body.len()

@@ -6,6 +6,7 @@
 
 use crate::failure_warning::FailureWarning;
 use crate::links::slave_session::{SlaveEnvironment, SlaveSession, Trouble};
+use crate::links::stream::{self, Stream};
 use crate::replica::ReplicaEvent;
 use crate::replica::epochs::EpochHistory;
 use crate::replica::slave::{COMPARED_BYTES, FIRST_RETRY_MS, MasterLog, Peer, SlaveConfig};
@@ -19,6 +20,7 @@ use futures_util::future::{Fuse, FusedFuture, FutureExt};
 use node::access::Secret;
 use node::properties::with_origins;
 use node::time_slice::BatchScheduling;
+use node::tls::SecretTls;
 use proto::ha::{
     CHALLENGE_PACKET_SIZE, Challenge, SIGNATURE_PACKET_SIZE, SIGNING_PREFACE, SignedHandshake, decode_challenge,
     decode_signature, encode_challenge, encode_signature,
@@ -36,6 +38,7 @@ use store::{Store, StoreError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc;
+use tokio_util::either::Either;
 use tracing::{error, info, warn};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -183,8 +186,23 @@ impl MasterLink {
         Ok(checked.err().or_else(|| settings.check_permission().err().filter(|_| may_join_without_topics)))
     }
 
-    async fn connect(&mut self) -> anyhow::Result<TcpStream> {
+    /// With what to encrypt the next connection. Fails if it has to be encrypted, and the master cannot.
+    async fn tls(&self) -> anyhow::Result<Option<SecretTls>> {
+        let Some(replicas) = &self.shared.config.tls else { return Ok(None) };
+        // Baton's master closes the connection if it does not know TLS. So a failover need not wait for its settings.
+        if replicas.is_enforced && self.config().peer == Peer::Baton {
+            return Ok(Some(replicas.tls.clone()));
+        }
+        let (roles, master) = (self.roles.clone(), self.master.clone());
+        let settings = self.runtime.spawn(async move { roles.master_settings(&master).await }).await?;
+        let is_offered = settings.is_ok_and(|settings| settings.offers_tls());
+        anyhow::ensure!(is_offered || !replicas.is_enforced, "`haTlsMode=enforcing`, and the master offers no TLS");
+        Ok(is_offered.then(|| replicas.tls.clone()))
+    }
+
+    async fn connect(&mut self) -> anyhow::Result<Stream> {
         self.wait_for_equal_settings().await?;
+        let tls = self.tls().await?;
         // If the master is away, another broker may come up at its address.
         self.is_known_to_fit = false;
         let address = match &self.master.ha_address {
@@ -206,6 +224,16 @@ impl MasterLink {
             connected.context("timeout").and_then(|it| Ok(it?)).with_context(|| format!("connecting to {address}"))?;
         stream.set_nodelay(true)?;
         self.is_known_to_fit = true;
+        let stream = match tls {
+            None => Either::Left(stream),
+            Some(tls) => {
+                let encrypted = tokio::time::timeout(SIGNATURE_TIMEOUT, stream::connect(stream, &tls)).await;
+                encrypted
+                    .context("timeout")
+                    .and_then(|done| Ok(done?))
+                    .with_context(|| format!("TLS with {address}"))?
+            }
+        };
         self.shared.matches_master.store(false, Ordering::Release);
         self.shared.copying_from.store(Some(Arc::new(address)));
         Ok(stream)
@@ -232,7 +260,7 @@ impl MasterLink {
     }
 
     /// Copies the log until the connection ends, which is always an error.
-    async fn copy(&self, slave: &mut SlaveSession, stream: TcpStream) -> anyhow::Result<std::convert::Infallible> {
+    async fn copy(&self, slave: &mut SlaveSession, stream: Stream) -> anyhow::Result<std::convert::Infallible> {
         let mut buf = BytesMut::with_capacity(READ_BUFFER);
         let mut flushed = self.shared.store.watch_flushed();
         let mut tick = tokio::time::interval(Duration::from_millis(100));
@@ -265,7 +293,7 @@ impl MasterLink {
             // No producer waits for this replica yet, but some may wait for another broker on this host.
             batch.set(slave.is_far_behind());
             tokio::select! {
-                read = connection.stream.read_buf(&mut buf) => {
+                read = stream::read_arrived(&mut connection.stream, &mut buf) => {
                     anyhow::ensure!(read? > 0, "closed by the master");
                     let taken = slave.on_bytes(&mut connection, &mut buf);
                     connection.deliver(taken).await?;
@@ -332,7 +360,7 @@ async fn connect_to(own: Option<IpAddr>, target: SocketAddr) -> io::Result<TcpSt
 /// One connection, and what it sends after the current step.
 struct Connection<'a> {
     link: &'a MasterLink,
-    stream: TcpStream,
+    stream: Stream,
     unsent: Vec<u8>,
     /// Whether to ask the controllers who is master.
     wants_poll: bool,
@@ -361,7 +389,7 @@ impl Connection<'_> {
         if std::mem::take(&mut self.wants_poll) {
             let _stopping = self.link.events.send(ReplicaEvent::PollNow).await;
         }
-        let sent = self.stream.write_all(&self.unsent).await;
+        let sent = self.stream.write_all(&self.unsent).await.and(self.stream.flush().await);
         self.unsent.clear();
         step.and(sent.map_err(Into::into))
     }

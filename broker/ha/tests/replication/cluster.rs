@@ -194,6 +194,7 @@ fn ha_config(controllers: Vec<String>, root: &Path) -> HaConfig {
         sync_broker_metadata_period_ms: 100,
         election_priority: i32::MAX,
         zone: None,
+        tls: None,
         slaves: SlaveAccess { trusted: vec!["*".into()], ..SlaveAccess::default() },
     }
 }

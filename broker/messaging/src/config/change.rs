@@ -17,6 +17,8 @@ const READ_ANEW: &[&str] = &[
     "diskSpaceWarningLevelRatio",
     "cleanFileForciblyEnable",
     "maxTruncatedBytes",
+    "scrubIntervalHours",
+    "scrubBytesPerSecond",
     "flushConsumerOffsetInterval",
     "flushDelayOffsetInterval",
     // Topics and sending.

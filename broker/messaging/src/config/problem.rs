@@ -3,6 +3,7 @@
 use super::{Config, address};
 use ha::{Acknowledgement, FixedRole};
 use node::properties::{Origins, list, path_problem};
+use node::tls::Mode;
 use std::net::IpAddr;
 
 /// The largest body, in bytes, that fits into one frame together with the topic, the properties and the header.
@@ -122,6 +123,15 @@ pub enum ConfigProblem {
          the same name and secret into both, or remove `innerClientAuthenticationCredentials`"
     )]
     TwoSecrets { key: &'static str, other: &'static str },
+    #[error(
+        "`haTlsMode` needs the shared secret, with which replicas prove who they are: give each the same \
+         controllerAccessKey and controllerSecretKey"
+    )]
+    HaTlsWithoutSecret,
+    #[error("the archive: {0} (docs/BACKUP.md)")]
+    Archive(String),
+    #[error("`haTlsMode`: {0}")]
+    HaTls(String),
     #[error("`deleteWhen={0}`: want hours from 00 to 23, several separated by `;`")]
     DeleteWhen(String),
     #[error("`messageDelayLevel={value}`: {why}")]
@@ -245,6 +255,8 @@ impl Config {
             self.check_delays(),
             self.check_controllers(),
             self.check_role(),
+            self.check_replica_tls(),
+            self.check_archive(),
             self.check_acknowledgement(),
         ];
         all.extend(checks.into_iter().filter_map(Result::err));
@@ -342,6 +354,15 @@ impl Config {
         Ok(())
     }
 
+    fn check_replica_tls(&self) -> Result<(), ConfigProblem> {
+        if self.replica_tls()?.is_some() && self.tls.server_mode == Mode::Disabled {
+            return Err(ConfigProblem::HaTls(
+                "replicas call each other with TLS: remove `tls.server.mode=disabled`".into(),
+            ));
+        }
+        Ok(())
+    }
+
     fn check_delays(&self) -> Result<(), ConfigProblem> {
         let levels = store::DelayLevels::parse(&self.message_delay_level);
         levels.map(drop).map_err(|why| ConfigProblem::DelayLevels { value: self.message_delay_level.clone(), why })
@@ -408,6 +429,14 @@ impl Config {
             ("defaultInvisibleTimeMills", self.default_invisible_time_mills as i64, 1000, "at least 1000"),
             ("popInflightMessageThreshold", self.pop_inflight_message_threshold as i64, 1, "at least 1"),
             ("cleanResourceInterval", self.clean_resource_interval as i64, 1, "milliseconds, at least 1"),
+            ("tieredStoreFileReservedTime", self.tiered_store_file_reserved_time as i64, 1, "hours, at least 1"),
+            (
+                "tieredStoreGroupCommitTimeout",
+                self.tiered_store_group_commit_timeout as i64,
+                100,
+                "milliseconds, at least 100",
+            ),
+            ("scrubBytesPerSecond", self.scrub_bytes_per_second as i64, 65_536, "bytes, at least 65536"),
             // One record and its end-of-file blank must fit, whatever its topic and properties.
             ("mappedFileSizeCommitLog", self.mapped_file_size_commit_log as i64, 65_536, "bytes, at least 65536"),
             (

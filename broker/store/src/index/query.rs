@@ -128,6 +128,7 @@ impl Store {
                     && !self.is_deleted(&record)
             })
         };
-        Ok(self.record_at(offset)?.filter(is_asked_for))
+        let found = self.record_at(offset)?.filter(is_asked_for);
+        found.map(|message| self.check_unchanged(&message, offset).map(|()| message)).transpose()
     }
 }

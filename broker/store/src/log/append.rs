@@ -7,7 +7,7 @@ use crate::disk::{At, lacks_descriptor};
 use crate::log::mapped_file::{MappedFile, WriteBy};
 use crate::queues::offsets::QueueOffsets;
 use crate::{Appended, PutError, Store, StoreConfig, StoreError};
-use proto::message::{BLANK_SIZE, Message, patch, sys_flag};
+use proto::message::{BLANK_SIZE, Message, checksum, patch, sys_flag};
 use proto::{Epoch, Offset, light_queue, properties};
 use smallvec::SmallVec;
 use std::borrow::Cow;
@@ -60,16 +60,17 @@ struct EncodedRecord {
     size: usize,
     /// Whether it takes a queue offset.
     is_indexed: bool,
+    has_checksum: bool,
     /// The light queues in which it also appears.
     light: Vec<String>,
 }
 
-fn encode(config: &StoreConfig, messages: &[Message]) -> Result<Encoded, PutError> {
+fn encode(config: &StoreConfig, messages: &[Message], with_checksums: bool) -> Result<Encoded, PutError> {
     let illegal = |why: String| Err(PutError::Illegal(why));
     if messages.is_empty() {
         return illegal("no message".into());
     }
-    let bytes = Vec::with_capacity(messages.iter().map(Message::encoded_size).sum());
+    let bytes = Vec::with_capacity(messages.iter().map(|message| message.encoded_size() + checksum::MOST_ADDED).sum());
     let mut encoded = Encoded { bytes, records: SmallVec::with_capacity(messages.len()) };
     for message in messages {
         if message.topic.is_empty() || message.topic.len() > MAX_TOPIC {
@@ -92,16 +93,19 @@ fn encode(config: &StoreConfig, messages: &[Message]) -> Result<Encoded, PutErro
         {
             stored = cleaned.into();
         }
-        let size = match stored {
-            Cow::Borrowed(_) => message.encode_into(&mut encoded.bytes, 0, 0, 0),
-            Cow::Owned(properties) => {
-                Message { properties, ..message.clone() }.encode_into(&mut encoded.bytes, 0, 0, 0)
-            }
+        let message = match stored {
+            Cow::Borrowed(_) => message,
+            Cow::Owned(properties) => &Message { properties, ..message.clone() },
         };
-        match size {
-            Ok(size) => encoded.records.push(EncodedRecord { size, is_indexed, light }),
-            Err(error) => return illegal(error.to_string()),
+        let begin = encoded.bytes.len();
+        if let Err(error) = message.encode_into(&mut encoded.bytes, 0, 0, 0) {
+            return illegal(error.to_string());
         }
+        let has_checksum = with_checksums && checksum::has_room(&message.properties);
+        if has_checksum {
+            checksum::reserve(&mut encoded.bytes, begin, &message.properties);
+        }
+        encoded.records.push(EncodedRecord { size: encoded.bytes.len() - begin, is_indexed, has_checksum, light });
     }
     if encoded.bytes.len() as u64 + BLANK_SIZE as u64 > config.commit_log_file_size {
         return illegal(format!("{} bytes do not fit one commit log file", encoded.bytes.len()));
@@ -114,6 +118,11 @@ impl Store {
     /// checked topics and queues. This waits neither for the flush nor for other replicas.
     pub fn append(&self, messages: &[Message]) -> Result<Appended, PutError> {
         self.append_unannounced(messages, None).inspect(|_| self.announce())
+    }
+
+    /// From now on each record gets a checksum over all its bytes, unless its properties leave no room.
+    pub fn append_checksums(&self) {
+        self.appends_checksums.store(true, Ordering::Release);
     }
 
     /// The epoch at which [`Store::append_unannounced`] would append now.
@@ -151,7 +160,8 @@ impl Store {
     /// flush. With `only`, fails with [`PutError::Closed`] if the store does not take appends of that epoch.
     pub fn append_unannounced(&self, messages: &[Message], only: Option<Epoch>) -> Result<Appended, PutError> {
         let size = messages.iter().map(|it| it.body.len()).sum();
-        let mut encoded = node::task::copying(size, || encode(&self.config, messages))?;
+        let with_checksums = self.appends_checksums.load(Ordering::Acquire);
+        let mut encoded = node::task::copying(size, || encode(&self.config, messages, with_checksums))?;
         let mut writer = self.writer.lock();
         let epoch = writer.gate.epoch(only)?;
         if let Some(why) = self.health.failed.get() {
@@ -168,15 +178,19 @@ impl Store {
             let (topic, queue_id) = (&*run[0].topic, run[0].queue_id);
             let begun = writer.next.get(topic, queue_id);
             let mut next = begun;
-            for EncodedRecord { size, is_indexed, light } in records.by_ref().take(run.len()) {
+            for EncodedRecord { size, is_indexed, has_checksum, light } in records.by_ref().take(run.len()) {
                 let (offset, queue_offset) = (begin + at as Offset, if *is_indexed { next } else { 0 });
                 let record = &mut encoded.bytes[at..at + size];
                 patch(record, queue_offset, offset, store_timestamp);
                 // A queue that the message names twice has it once, so all offsets are read before one moves on.
                 let light_offsets: Vec<_> = light.iter().map(|it| writer.next.get(it, light_queue::QUEUE_ID)).collect();
+                let before_checksum = if *has_checksum { size - checksum::SIZE } else { *size };
                 for (index, (name, light_offset)) in light.iter().zip(light_offsets).enumerate() {
-                    light_queue::write_offset(record, index, light.len(), light_offset);
+                    light_queue::write_offset(&mut record[..before_checksum], index, light.len(), light_offset);
                     writer.next.set(name, light_queue::QUEUE_ID, light_offset + 1);
+                }
+                if *has_checksum {
+                    checksum::write(record);
                 }
                 first_queue_offset.get_or_insert(queue_offset);
                 offsets.push(offset);

@@ -12,7 +12,7 @@ use crate::log::scan::{Step, Verify, record_size};
 use crate::{Store, StoreError};
 use node::clock::monotonic_ms;
 use parking_lot::Mutex;
-use proto::message::{BLANK_SIZE, MIN_SIZE, QUEUE_OFFSET, Record, RecordCheck, check, store_timestamp};
+use proto::message::{BLANK_SIZE, MIN_SIZE, QUEUE_ID, QUEUE_OFFSET, Record, RecordCheck, check, store_timestamp};
 use proto::{Millis, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -126,6 +126,11 @@ impl Damages {
         self.open.lock().get(&damage.offset) == Some(damage)
     }
 
+    /// When the damage at this offset was found, if it waits for a repair.
+    pub fn found_ms(&self, at: Offset) -> Option<Millis> {
+        self.open.lock().get(&at).map(|damage| damage.found_ms)
+    }
+
     /// Forgets the damage in a part of the log. Call this when the part is repaired, or before it is cut.
     pub fn remove(&self, part: Range<Offset>) {
         self.open.lock().retain(|at, _| !part.contains(at));
@@ -201,10 +206,11 @@ impl Store {
             self.damages.remove(part);
             return Ok(RepairResult::Done);
         };
-        let size = match repaired_size(damage, bytes, file.size() - damage.position) {
-            Ok(size) => size,
-            Err(why) => return Ok(why),
-        };
+        let size =
+            match repaired_size(damage, bytes, file.size() - damage.position, self.verification_at(damage.offset)) {
+                Ok(size) => size,
+                Err(why) => return Ok(why),
+            };
         if damage.kind == DamageKind::Changed {
             // A page that the disk cannot read can only be written as a whole, so it is repaired before this message.
             self.check_readable(&file, damage.position..damage.position + size)?;
@@ -231,7 +237,7 @@ impl Store {
         self.damages.remove(part);
         if was_intact {
             // Both replicas have the same whole message. Each reader would otherwise report it again.
-            self.damages.note_wrong_entry(damage);
+            self.blame_entry(damage);
             return Ok(RepairResult::Done);
         }
         self.damages.repaired.fetch_add(1, Ordering::Relaxed);
@@ -256,7 +262,7 @@ impl Store {
                 let is_entry_wrong = damage.kind == DamageKind::Changed && !self.restore_header(&file, damage)?;
                 self.damages.remove(wanted);
                 if is_entry_wrong {
-                    self.damages.note_wrong_entry(damage);
+                    self.blame_entry(damage);
                 }
                 Ok(SkipResult::Intact)
             }
@@ -266,7 +272,9 @@ impl Store {
                     return Ok(SkipResult::Unreadable);
                 }
                 // The search is slow on a disk that fails, and the disk may have recovered meanwhile.
-                if DiskReader::default().is_intact(&file, part.start, file.end()) {
+                let again =
+                    DiskReader::default().step(&file, part.start, file.size(), self.verification_at(part.start));
+                if matches!(again, Step::Record(_)) {
                     return Ok(SkipResult::Unreadable);
                 }
                 self.replace_with_filler(&file, from_message(part, damage), &damage.to_string())?;
@@ -276,15 +284,23 @@ impl Store {
         }
     }
 
-    /// Gives a record the queue id or the queue offset at which the queues have it. No checksum covers these fields,
-    /// and a new replica would number a whole queue by them. Returns whether one was wrong.
+    /// Notes that the log is intact where damage was reported. Dispatch follows no queue entry, but every reader does.
+    fn blame_entry(&self, damage: &Damage) {
+        if damage.size > 0 || damage.offset != self.dispatched_offset() {
+            self.damages.note_wrong_entry(damage);
+        }
+    }
+
+    /// Gives a record without a checksum of these fields the queue id or the queue offset at which the queues have it.
+    /// A new replica would number a whole queue by them. Returns whether one was wrong.
     fn restore_header(&self, file: &MappedFile, damage: &Damage) -> Result<bool, StoreError> {
-        /// Where a record has its queue id.
-        const QUEUE_ID: usize = 12;
+        if self.checksummed().covers(damage.offset) {
+            return Ok(false);
+        }
         let step = DiskReader::default().step(file, damage.offset, file.size(), Verify::Checksum);
         let Step::Record(record) = step else { return Ok(false) };
         let written = if let Some(id) = self.real_queue_id(&record) {
-            file.replace(damage.position + QUEUE_ID, &id.to_be_bytes())
+            file.replace(damage.position + QUEUE_ID.start, &id.to_be_bytes())
         } else if let Some(index) = self.real_queue_offset(&record)? {
             file.replace(damage.position + QUEUE_OFFSET.start, &index.to_be_bytes())
         } else {
@@ -324,7 +340,7 @@ impl Store {
         let mut reader = DiskReader::default();
         let mut at = file.start.max(self.log.min());
         while at < wanted.end.min(until) {
-            match reader.step(file, at, file.size(), Verify::Checksum) {
+            match reader.step(file, at, file.size(), self.verification_at(at)) {
                 Step::Record(record) => {
                     at += record.size as Offset;
                     continue;
@@ -422,13 +438,13 @@ enum DamagedPart {
 
 /// How many of these bytes replace the damage. `room` is what the file has from its place on. An `Err` says what is
 /// wrong with the bytes.
-fn repaired_size(damage: &Damage, bytes: &[u8], room: usize) -> Result<usize, RepairResult> {
+fn repaired_size(damage: &Damage, bytes: &[u8], room: usize, verify: Verify) -> Result<usize, RepairResult> {
     if damage.kind == DamageKind::Unreadable {
         return Ok(damage.size);
     }
     let fits = |size: usize| size <= room && [0, size].contains(&damage.size);
     match check(bytes) {
-        RecordCheck::Valid { size } if fits(size) && is_whole(&bytes[..size], damage.offset) => Ok(size),
+        RecordCheck::Valid { size } if fits(size) && is_whole(&bytes[..size], damage.offset, verify) => Ok(size),
         RecordCheck::Blank { size } if damage.size == 0 && size == room => Ok(BLANK_SIZE),
         RecordCheck::NeedMore => match record_size(bytes).filter(|size| (bytes.len() + 1..=room).contains(size)) {
             Some(size) => Err(RepairResult::NeedsBytes(size)),

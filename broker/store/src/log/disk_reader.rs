@@ -3,11 +3,10 @@
 
 use crate::disk::blank::is_blank;
 use crate::log::mapped_file::{MappedFile, PAGE};
-use crate::log::scan::{Step, Verify, has_magic, record_size};
+use crate::log::scan::{Step, Verify, has_magic, record_size, step};
 use proto::Offset;
-use proto::message::{
-    AT_PHYSICAL_OFFSET, BLANK_SIZE, MIN_SIZE, Record, RecordCheck, check, end_of_body, size_by_lengths,
-};
+use proto::message::checksum::Checksum;
+use proto::message::{AT_PHYSICAL_OFFSET, BLANK_SIZE, MIN_SIZE, Record, end_of_body, size_by_lengths};
 use std::ops::Range;
 
 /// Most bytes in one question to the kernel. One question for each record would cost more than the record's checksum.
@@ -54,6 +53,15 @@ impl DiskReader {
         let has_header = file.end() - at >= BLANK_SIZE as Offset && self.can_read(file, at, BLANK_SIZE);
         let position = file.position(at);
         if has_header { record_size(file.bytes(position..position + BLANK_SIZE)) } else { None }
+    }
+
+    /// What the end of the record at `at` says about it, if its size field is right.
+    pub fn checksum(&mut self, file: &MappedFile, at: Offset) -> Checksum {
+        let size = self.record_size(file, at).filter(|size| *size as Offset <= file.end() - at);
+        match size.filter(|size| self.can_read(file, at, *size)) {
+            Some(size) => Checksum::of(file.bytes(file.position(at)..file.position(at) + size)),
+            None => Checksum::Absent,
+        }
     }
 
     /// The size of the record at `at` by its other lengths, which a changed size field does not affect. `None` if there
@@ -179,9 +187,8 @@ impl DiskReader {
 }
 
 /// Whether these bytes are one whole record with the right checksum that belongs at `offset`.
-pub(crate) fn is_whole(record: &[u8], offset: Offset) -> bool {
-    matches!(check(record), RecordCheck::Valid { size } if size == record.len())
-        && Record::decode(record).is_ok_and(|it| it.physical_offset == offset)
+pub(crate) fn is_whole(record: &[u8], offset: Offset, verify: Verify) -> bool {
+    matches!(step(record, 0, record.len(), offset, verify), Step::Record(found) if found.size == record.len())
 }
 
 #[cfg(test)]

@@ -246,6 +246,7 @@ impl Store {
             checkpoint.master_flushed_offset = self.log.flushed();
             checkpoint.confirm_offset = self.confirm_offset();
             checkpoint.verified = Some(verified);
+            checkpoint.checksummed = self.checksummed().below(checkpoint.master_flushed_offset);
         })
     }
 

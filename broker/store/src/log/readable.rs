@@ -3,7 +3,7 @@
 //! The log is mapped into memory. If the disk cannot read a page, access to it ends the process with SIGBUS
 //! (`bus_error`). So the store asks the kernel first (`MADV_POPULATE_READ`), and then compares the checksum of the
 //! message. It does neither for messages that this process has appended lately. They are in memory, and the question
-//! would cost each read a system call.
+//! would cost each read a system call. A checksum over the whole record is compared at every read.
 //!
 //! The process still ends if the disk loses a page between the question and the access. On Linux before 5.14 the kernel
 //! cannot answer, and every bad page ends the process.
@@ -37,11 +37,11 @@ pub(crate) struct Aging {
 /// For each queue id and topic, the entries that were read last, and the index of the first. A walk through the log
 /// would otherwise need a system call for each record.
 #[derive(Default)]
-struct EntryCache<'a>(BTreeMap<(i32, &'a str), (i64, Vec<QueueEntry>)>);
+pub(super) struct EntryCache<'a>(BTreeMap<(i32, &'a str), (i64, Vec<QueueEntry>)>);
 
 impl<'a> EntryCache<'a> {
-    /// Whether the queue that the record names has it, at the place that it names.
-    fn has(&mut self, queues: &QueueTable, record: &Record<'a>) -> bool {
+    /// The entry at the place that the record names.
+    pub fn get(&mut self, queues: &QueueTable, record: &Record<'a>) -> Option<QueueEntry> {
         let (first, entries) = self.0.entry((record.queue_id, record.topic)).or_default();
         let index = record.queue_offset;
         if !(*first..*first + entries.len() as i64).contains(&index) {
@@ -50,9 +50,12 @@ impl<'a> EntryCache<'a> {
             let read = queues.get(record.topic, record.queue_id).and_then(|it| it.entries(index, count).ok());
             (*first, *entries) = (index, read.unwrap_or_default());
         }
-        entries
-            .get((index - *first) as usize)
-            .is_some_and(|it| !it.is_pre_blank() && it.offset == record.physical_offset)
+        entries.get((index - *first) as usize).copied()
+    }
+
+    /// Whether the queue that the record names has it, at the place that it names.
+    pub fn has(&mut self, queues: &QueueTable, record: &Record<'a>) -> bool {
+        self.get(queues, record).is_some_and(|entry| !entry.is_pre_blank() && entry.offset == record.physical_offset)
     }
 }
 
@@ -112,7 +115,9 @@ impl Store {
         let (mut reader, mut numbers) = (DiskReader::for_slave(part), QueueOffsets::default());
         let mut entries = EntryCache::default();
         while at < to {
-            at = match reader.step(file, at, file.size(), Verify::Checksum) {
+            let verify = self.verification_at(at);
+            at = match reader.step(file, at, file.size(), verify) {
+                Step::Record(record) if verify == Verify::EveryByte => at + record.size as Offset,
                 Step::Record(record) if at < from || entries.has(&self.queues, &record) => at + record.size as Offset,
                 Step::Record(record) if self.is_misnumbered(&record, &mut numbers) => return Err(at),
                 Step::Record(record) => at + record.size as Offset,
@@ -141,7 +146,7 @@ impl Store {
     /// Whether the queue that the record names has it at another place, or has passed it. No checksum covers its queue
     /// and its queue offset, and a slave would build its queues by them. `numbers` spares the search for records
     /// that their queue lacks in a row, such as those of a deleted topic.
-    fn is_misnumbered(&self, record: &Record<'_>, numbers: &mut QueueOffsets) -> bool {
+    pub(super) fn is_misnumbered(&self, record: &Record<'_>, numbers: &mut QueueOffsets) -> bool {
         let (topic, id, at) = (record.topic, record.queue_id, record.physical_offset);
         let expected = numbers.replace(topic, id, record.queue_offset.saturating_add(1));
         let follows = record.queue_offset > 0 && expected == Some(record.queue_offset);
@@ -209,6 +214,17 @@ impl Store {
             && different.all(|(at, (_, it))| *it == 0 && properties.iter().any(|it| it.contains(&at)))
     }
 
+    /// How to verify the stored record at `at`.
+    pub(crate) fn verification_at(&self, at: Offset) -> Verify {
+        if self.checksummed().covers(at) { Verify::EveryByte } else { Verify::Checksum }
+    }
+
+    /// Fails if the checksum over the whole record shows that the disk has changed this message.
+    pub(crate) fn check_unchanged(&self, message: &LogSlice, offset: Offset) -> Result<(), StoreError> {
+        let is_changed = self.checksummed().covers(offset) && !is_whole(message, offset, Verify::EveryByte);
+        if is_changed { Err(self.report_changed(offset, message.len)) } else { Ok(()) }
+    }
+
     /// Whether the log's bytes at `offset` may have to be read from the disk, which may take long.
     pub fn may_be_on_disk_only(&self, offset: Offset) -> bool {
         offset < self.log.appended_from().max(self.log.max() - IN_MEMORY)
@@ -262,18 +278,19 @@ impl Store {
     /// cannot read it or has changed it: another replica may have it. `read` is from [`Store::read_together`].
     pub(crate) fn record_of(&self, entry: &QueueEntry, read: Range<Offset>) -> Result<Option<LogSlice>, StoreError> {
         let (offset, size) = (entry.offset, entry.size.max(0) as usize);
-        let was_on_disk = self.may_be_on_disk_only(offset);
+        let verify = self.verification_at(offset);
+        let is_verified = verify == Verify::EveryByte || self.may_be_on_disk_only(offset);
         let is_read = read.contains(&offset) && offset + size as Offset <= read.end;
         let found = if is_read { self.log.slice(offset, size) } else { self.read_log(offset, size)? };
         let found = found.filter(|slice| slice.len == size && !filler::covers(slice));
         let Some(record) = found.filter(|_| size >= MIN_SIZE) else { return Ok(None) };
-        let is_intact = if was_on_disk { is_whole(&record, offset) } else { has_size(&record, size) };
+        let is_intact = if is_verified { is_whole(&record, offset, verify) } else { has_size(&record, size) };
         if is_intact {
             return Ok(Some(record));
         }
         // A truncation or a deletion may be under way.
         let is_there = offset >= self.log.min() && offset + size as Offset <= self.log.max();
-        let is_damaged = was_on_disk && is_there && !self.damages.is_wrong_entry(offset, size);
+        let is_damaged = is_verified && is_there && !self.damages.is_wrong_entry(offset, size);
         if is_damaged { Err(self.report_changed(offset, size)) } else { Ok(None) }
     }
 
@@ -302,14 +319,14 @@ impl Store {
             let entries = self.entries(record.topic, record.queue_id, record.queue_offset, 1)?;
             entries.first().is_some_and(|it| it.offset == offset)
         };
-        Ok(is_message.then_some(found))
+        is_message.then(|| self.check_unchanged(&found, offset).map(|()| found)).transpose()
     }
 
     /// Like [`Store::record_at`], but also compares the checksum. `None` only where the log has no bytes, or where a
     /// message is lost. If it has something else than a whole record, the disk has changed a message. That fails like a
     /// page that cannot be read.
     pub fn intact_record_at(&self, offset: Offset) -> Result<Option<LogSlice>, StoreError> {
-        let found = self.record_at(offset)?.filter(|it| is_whole(it, offset));
+        let found = self.record_at(offset)?.filter(|it| is_whole(it, offset, self.verification_at(offset)));
         if found.is_some() || !(self.log.min()..self.log.max()).contains(&offset) {
             return Ok(found);
         }

@@ -3,7 +3,9 @@
 //! Dispatch, recovery and sealing all use [`step`]. So they agree on where a record ends, which bytes are the unused
 //! rest of a file, and where the records end.
 
+use crate::log::checksummed::is_exempt;
 use proto::Offset;
+use proto::message::checksum::Checksum;
 use proto::message::{BLANK_MAGIC, BLANK_SIZE, MAGIC_V1, MAGIC_V2, QUEUE_OFFSET, Record, TextRanges, body_crc};
 use std::ops::Range;
 
@@ -19,6 +21,8 @@ pub(crate) enum Verify {
     Checksum,
     /// Also the parts that the checksum does not cover, for bytes that may not have been on disk.
     Whole,
+    /// The checksum over the whole record, which it must have ([`super::checksummed`]).
+    EveryByte,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +68,16 @@ pub(crate) fn step(file: &[u8], position: usize, readable: usize, at: Offset, ve
              replicas?"
         ));
     }
-    match Record::decode_with_text(buf) {
+    let decoded = Record::decode_with_text(buf);
+    let verify = match &decoded {
+        Ok((record, _)) if verify == Verify::EveryByte => match Checksum::of(&buf[..record.size]) {
+            Checksum::Right => Verify::Layout,
+            _ if is_exempt(record) => Verify::Checksum,
+            _ => return Step::Invalid(format!("record of {} bytes does not match its `__CRC32#`", record.size)),
+        },
+        _ => verify,
+    };
+    match decoded {
         Ok((it, _)) if verify != Verify::Layout && body_crc(it.body) != it.body_crc => Step::Invalid(format!(
             "record of {} bytes, crc {:08x}, stored {:08x}",
             it.size,

@@ -8,7 +8,7 @@
 use crate::disk::{At, lacks_descriptor, unless_missing};
 use crate::log::append::AppendGate;
 use crate::log::disk_reader::DiskReader;
-use crate::log::scan::{Step, Verify};
+use crate::log::scan::Step;
 use crate::log::{CutError, INTENT};
 use crate::queues::dispatch::Dispatcher;
 use crate::queues::offsets::QueueOffsets;
@@ -190,6 +190,7 @@ impl Store {
     fn cut_log(&self, to: Offset) -> Result<(), StoreError> {
         let _flush = self.log.flush_lock.lock();
         let cut_to = self.note_start_of_empty(to)?;
+        self.cut_checksummed(to);
         self.positions.confirm.fetch_min(to, Ordering::AcqRel);
         self.positions.copied_to.fetch_min(to, Ordering::AcqRel);
         self.log.publish_max(to);
@@ -198,6 +199,16 @@ impl Store {
         self.log.flushed_watch.send_replace(flushed);
         self.positions.flush_wanted.fetch_min(to, Ordering::AcqRel);
         self.cut_files(cut_to)
+    }
+
+    /// Forgets what was verified from `to` on.
+    pub(crate) fn cut_checksummed(&self, to: Offset) {
+        let rest = self.checksummed().below(to);
+        *self.checksummed.lock() = rest;
+        // No record need begin at `to`.
+        if self.positions.scrubbed.load(Ordering::Acquire) > to {
+            self.begin_scrub();
+        }
     }
 
     /// Cuts the files of the log. If that is begun and cannot be finished, the store fails, because the disk may bring
@@ -309,9 +320,10 @@ impl Store {
         while end < max {
             self.health.counted_ms.store(monotonic_ms(), Ordering::Relaxed);
             let Some(file) = self.log.find(end) else { break };
+            let verify = self.verification_at(end);
             let step = match self.may_be_on_disk_only(end) {
-                true => reader.step(&file, end, (max - end) as usize, Verify::Checksum),
-                false => file.step(end, (max - end) as usize, Verify::Checksum),
+                true => reader.step(&file, end, (max - end) as usize, verify),
+                false => file.step(end, (max - end) as usize, verify),
             };
             match step {
                 Step::Record(record) => {
@@ -392,6 +404,7 @@ impl Store {
         }
         // If this process dies half way, the checkpoint of the old log must not look like a loss.
         self.lower_checkpoint(offset, offset)?;
+        self.cut_checksummed(0);
         let flush = self.log.flush_lock.lock();
         self.save_log_start(offset)?;
         self.cut_files(0)?;

@@ -535,6 +535,17 @@ impl ConsumeQueue {
         Ok(())
     }
 
+    /// Replaces a visible entry.
+    pub fn overwrite(&self, index: i64, entry: QueueEntry) -> Result<(), StoreError> {
+        let mut writer = self.writer.lock();
+        let Some(file) = self.find(index) else { return Ok(()) };
+        let opened = file.open().at(&file.path, "open")?;
+        let at = ((index - file.start) as usize * SIZE) as u64;
+        self.disk.write_at(&opened, &file.path, &entry.encode(), at).at(&file.path, "write consume queue")?;
+        writer.mark_dirty(file.start, index, Arc::downgrade(&opened));
+        Ok(())
+    }
+
     fn add_file(&self, writer: &mut DispatchState, start: i64) -> Result<Arc<QueueFile>, StoreError> {
         let path = self.dir.join(file_name(start * SIZE as i64));
         std::fs::create_dir_all(&self.dir).at(&self.dir, "create consume queue directory")?;

@@ -2,6 +2,7 @@
 //! whole records below the confirm offset are added (S3).
 
 use crate::disk::lacks_descriptor;
+use crate::log::checksummed::{ChecksummedPart, Finding};
 use crate::log::damage::DamageKind;
 use crate::log::disk_reader::DiskReader;
 use crate::log::filler::is_filler;
@@ -11,12 +12,14 @@ use crate::queues::consume_queue::{ConsumeQueue, Staged};
 use crate::queues::offsets::has_queue_offset;
 use crate::queues::pace::Pace;
 use crate::{DelayLevels, Store, StoreError};
+use node::clock::monotonic_ms;
 use node::time_slice::BatchScheduling;
+use proto::message::checksum::Checksum;
 use proto::message::{MIN_SIZE, Record, sys_flag};
 use proto::queue_entry::QueueEntry;
 use proto::timer::TimerRank;
 use proto::topic::{SCHEDULE_TOPIC, TIMER_TOPIC};
-use proto::{Offset, light_queue, properties};
+use proto::{Millis, Offset, light_queue, properties};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -31,6 +34,8 @@ const RETRY: Duration = Duration::from_millis(200);
 const IDLE: Duration = Duration::from_secs(1);
 /// How far to look for the next record of a queue, in bytes, if a queue offset is in doubt.
 const LOOK_AHEAD: Offset = 16 << 20;
+/// How long a new record with a wrong checksum waits for its repair. RocketMQ may have written it so.
+const SUSPICION_MS: Millis = 2_000;
 
 /// What the dispatch lock guards.
 pub(crate) struct Dispatcher {
@@ -55,6 +60,8 @@ pub(crate) enum Round {
     Idle,
     /// The bytes at the position are no record, so nothing behind them can be dispatched.
     Stuck(String),
+    /// The record at the position has to be repaired first ([`Finding::ChangedElsewhere`]).
+    Changed,
     /// A record's queue offset is beyond its queue's end (only when looking for gaps).
     Gap,
 }
@@ -110,6 +117,7 @@ impl Store {
         let (mut outcome, mut reader) = (Round::Progress, DiskReader::default());
         let mut current: Option<Arc<MappedFile>> = None;
         let (recent_from, mut recent) = (self.recent.wanted_from(at).unwrap_or(Offset::MAX), Vec::new());
+        let mut checksummed = self.checksummed();
         while at < limit && at - begin < ROUND_BYTES {
             current = current.filter(|it| at < it.end()).or_else(|| self.log.find(at));
             let Some(file) = &current else { break };
@@ -120,6 +128,13 @@ impl Store {
             };
             match step {
                 Step::Record(record) => {
+                    let bytes = file.bytes(file.position(at)..file.position(at) + record.size);
+                    let finding = checksummed.examine(&record, Checksum::of(bytes));
+                    if finding == Finding::ChangedElsewhere {
+                        outcome = Round::Changed;
+                        break;
+                    }
+                    checksummed = checksummed.after(at, at + record.size as Offset, finding);
                     if self.index_everywhere(d, &record, on_gap)? == Indexed::Gap {
                         outcome = Round::Gap;
                         break;
@@ -131,7 +146,10 @@ impl Store {
                     d.position = at;
                     d.last_store_timestamp = record.store_timestamp;
                 }
-                Step::NextFile(next) => at = next,
+                Step::NextFile(next) => {
+                    checksummed = checksummed.after(at, next, Finding::Exempt);
+                    at = next;
+                }
                 Step::Partial => break,
                 Step::Unwritten => {
                     outcome = Round::Stuck("zeroes where a record should begin".into());
@@ -147,6 +165,7 @@ impl Store {
             outcome = Round::Idle;
         }
         d.position = at;
+        *self.checksummed.lock() = checksummed;
         self.publish(d)?;
         if at > recent_from {
             self.add_recent(recent_from..at, recent);
@@ -297,7 +316,7 @@ impl Store {
             } else if self.dispatch_behind() < ROUND_BYTES / 4 {
                 let (is_slave, is_read) = (self.copies_log(), self.wakes.is_read.swap(false, Ordering::Relaxed));
                 let queues = self.dispatch.lock().written;
-                let pause = pace.pause_after_round(node::clock::monotonic_ms(), is_slave, is_read, queues);
+                let pause = pace.pause_after_round(monotonic_ms(), is_slave, is_read, queues);
                 self.wakes.is_dispatch_paused.store(pause > 0 && !is_slave, Ordering::Release);
                 // Not `park_timeout`: the next message would end it.
                 std::thread::sleep(Duration::from_millis(pause));
@@ -332,18 +351,24 @@ impl Store {
         let noted = if self.config.replicated { self.checkpoint.note_confirm(self.confirm_offset()) } else { Ok(()) };
         let round = round.and_then(|round| noted.map(|()| round));
         let position = d.position;
-        let first_time =
-            matches!(round, Err(_) | Ok(Round::Stuck(_))) && std::mem::replace(&mut d.reported, position) != position;
+        let first_time = matches!(round, Err(_) | Ok(Round::Stuck(_) | Round::Changed))
+            && std::mem::replace(&mut d.reported, position) != position;
         let fails = matches!(&round, Err(StoreError::Io { source, .. }) if !lacks_descriptor(source));
         self.health.dispatch_fails.store(fails, Ordering::Release);
+        let is_suspicion_over = matches!(round, Ok(Round::Changed)) && !first_time && self.drop_suspicion(position);
         drop(d);
         match round {
             Ok(Round::Progress) => Next::GoOn,
+            Ok(Round::Changed) if is_suspicion_over => Next::GoOn,
+            Ok(Round::Changed) => {
+                self.report_no_record(position);
+                Next::Pause
+            }
             // The limit is inside a record: only a new limit helps.
             Ok(Round::Idle | Round::Gap) if self.confirm_offset() == limit => Next::Pause,
             Ok(Round::Idle | Round::Gap) => Next::GoOn,
             Ok(Round::Stuck(why)) => {
-                self.report_stuck(position);
+                self.report_no_record(position);
                 if first_time {
                     error!(offset = position, %why, "no record in the commit log where one should begin; consumers \
                         see nothing behind it");
@@ -360,8 +385,21 @@ impl Store {
         }
     }
 
-    /// Has the place repaired at which dispatch is stuck. It may have come from the master as it is.
-    fn report_stuck(&self, position: Offset) {
+    /// Takes a new record with a wrong checksum as one without, if no replica has repaired it. Returns whether it has.
+    fn drop_suspicion(&self, at: Offset) -> bool {
+        let may_be_repaired = self.damages.found_ms(at).is_some_and(|found| monotonic_ms() < found + SUSPICION_MS);
+        if may_be_repaired || self.checksummed().covers(at) {
+            return false;
+        }
+        let advice = "this is harmless if RocketMQ's broker has become the master. Otherwise look into disk and memory";
+        warn!(offset = at, advice, "a message does not match its `__CRC32#`, and is taken as it is");
+        self.damages.remove(at..at + 1);
+        *self.checksummed.lock() = ChecksummedPart::default();
+        true
+    }
+
+    /// Has a place repaired at which an intact record should begin. It may have come from the master as it is.
+    pub(crate) fn report_no_record(&self, position: Offset) {
         // If the disk cannot read it, this read notes the damage.
         let is_readable = self.read_log(position, MIN_SIZE).is_ok();
         if let Some(file) = self.log.find(position).filter(|_| is_readable) {

@@ -68,7 +68,7 @@ impl QueueOffsets {
 
 /// Whether a record has an offset in a consume queue. Prepared and rolled back transaction messages have none.
 ///
-/// A record with a damaged header has none either. No checksum covers the header, but its topic may be one that no
+/// A record with a damaged header has none either. No checksum may cover the header, but its topic may be one that no
 /// broker accepts, or its queue offset one that no queue reaches.
 pub(crate) fn has_queue_offset(record: &Record<'_>) -> bool {
     sys_flag::is_indexed(record.sys_flag)

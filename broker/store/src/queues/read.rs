@@ -120,7 +120,8 @@ impl Store {
                 }
                 let size = entry.size.max(0) as usize;
                 examined += if entry.has_address() { size } else { 0 };
-                if entry.is_pre_blank() || !filter.wants_tags(self.with_tags_code(entry).tags_code) {
+                let is_unwanted = entry.is_pre_blank() || !filter.wants_tags(self.with_tags_code(entry).tags_code);
+                if is_unwanted && (entry.is_pre_blank() || !self.doubts_tags_code(&queue, &entry)) {
                     result.next_begin_offset += 1;
                     continue;
                 }
@@ -134,15 +135,19 @@ impl Store {
                     }
                     break 'scan;
                 };
+                let index = result.next_begin_offset;
+                let is_wanted_after_all =
+                    |record| filter.wants_tags(self.settle_tags_code(&queue, index, &entry, record));
                 result.next_begin_offset += 1;
                 match record {
+                    Some(ref record) if is_unwanted && !is_wanted_after_all(record) => examined += size,
                     Some(record) if self.is_of_deleted_parent(topic, &record) => examined += size,
                     Some(record) if !filter.wants_record(&record, &mut examined) => examined += size,
                     Some(record) => {
                         result.last_store_timestamp = store_timestamp(&record).unwrap_or(0);
                         result.status = GetStatus::Found;
                         result.messages.push(record);
-                        result.offsets.push(result.next_begin_offset - 1);
+                        result.offsets.push(index);
                         bytes += size;
                     }
                     None if result.messages.is_empty() => result.status = GetStatus::MessageWasRemoving,
@@ -173,9 +178,11 @@ impl Store {
         if entry.is_pre_blank() {
             return Ok(None);
         }
-        match (self.intact_record_at(entry.offset)?, self.queues.get(topic, queue_id)) {
-            (None, Some(queue)) => self.search_record(&queue, index, entry),
-            (found, _) => Ok(found),
+        let found = self.intact_record_at(entry.offset)?;
+        let Some(queue) = self.queues.get(topic, queue_id) else { return Ok(found) };
+        match found.filter(|record| !self.belongs_elsewhere(record, entry, &queue, index)) {
+            None => self.search_record(&queue, index, entry),
+            found => Ok(found),
         }
     }
 
@@ -187,14 +194,22 @@ impl Store {
         entry: &QueueEntry,
         read: std::ops::Range<Offset>,
     ) -> Result<Option<LogSlice>, StoreError> {
-        // The disk may have put a sector of another queue here. A single wrong field is the record's own damage.
-        let is_foreign = |it: Record<'_>| (it.topic, it.queue_id) != (&*queue.topic, queue.id);
-        let is_checked = self.may_be_on_disk_only(entry.offset) && !light_queue::is_light(&queue.topic);
-        let is_in_doubt = |it: &LogSlice| is_checked && it[proto::message::QUEUE_OFFSET] != index.to_be_bytes();
-        match self.record_of(entry, read)?.filter(|it| !(is_in_doubt(it) && Record::decode(it).is_ok_and(is_foreign))) {
+        match self.record_of(entry, read)?.filter(|record| !self.belongs_elsewhere(record, entry, queue, index)) {
             None => self.search_record(queue, index, entry),
             found => Ok(found),
         }
+    }
+
+    /// Whether the entry at `index` leads to an intact record that is not its own.
+    fn belongs_elsewhere(&self, record: &[u8], entry: &QueueEntry, queue: &ConsumeQueue, index: i64) -> bool {
+        if self.checksummed().covers(entry.offset) {
+            return !Record::decode(record).is_ok_and(|record| self.is_at(&record, queue, index));
+        }
+        // The disk may have put a sector of another queue here. A single wrong field is the record's own damage.
+        let is_foreign = |record: Record<'_>| (record.topic, record.queue_id) != (&*queue.topic, queue.id);
+        let is_checked = self.may_be_on_disk_only(entry.offset) && !light_queue::is_light(&queue.topic);
+        let is_in_doubt = is_checked && record[proto::message::QUEUE_OFFSET] != index.to_be_bytes();
+        is_in_doubt && Record::decode(record).is_ok_and(is_foreign)
     }
 
     /// Looks for the message of a queue whose entry leads nowhere. The disk may have changed the entry, and the log has
@@ -213,6 +228,7 @@ impl Store {
             // If the entry is right after all, the message is damaged.
             self.damages.forget_wrong_entry(found.offset, found.size as usize);
             if let Some(record) = self.record_of(&found, 0..0)? {
+                self.correct_entry(queue, index, found.offset);
                 return Ok(Some(record));
             }
         }

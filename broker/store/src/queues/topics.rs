@@ -133,7 +133,7 @@ impl Store {
         }
         match round {
             // The dispatcher has the place repaired, and goes on from there.
-            Ok(Round::Stuck(_)) => {}
+            Ok(Round::Stuck(_) | Round::Changed) => {}
             Ok(_) => d.position = reached,
             Err(error) => warn!(%error, "consume queues cannot be written; trying again"),
         }

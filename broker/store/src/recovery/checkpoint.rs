@@ -6,15 +6,19 @@
 //! offset  40     48          56       64                                                               (Baton)
 //!         magic  dispatched  entries  crc
 //!         i64    i64         i64      u32 over bytes 0..32 and 40..64
+//! offset  68                 76               84                                                       (format 4)
+//!         checksummed_begin  checksummed_end  crc
+//!         i64                i64              u32 over bytes 0..32, 40..64 and 68..84
 //! ```
 //! Below `dispatched`, where a record begins, log and consume queues are complete and on disk. `entries` is the
 //! [`weighted_sum`] of the queues' ends.
 //!
 //! RocketMQ rewrites only its own positions. So a wrong checksum shows that RocketMQ has run since, and recovery goes
-//! by RocketMQ's timestamps.
+//! by RocketMQ's timestamps. The second checksum shows the same of an earlier release of Baton.
 
 use crate::StoreError;
 use crate::disk::{At, Disk, open_or_create};
+use crate::log::checksummed::ChecksummedPart;
 use crate::queues::consume_queue::ConsumeQueue;
 use parking_lot::Mutex;
 use proto::Offset;
@@ -28,7 +32,9 @@ const FILE_SIZE: u64 = 4096;
 const AT_CONFIRM: usize = 32;
 const AT_OURS: usize = 40;
 const AT_CRC: usize = 64;
-const USED: usize = 68;
+const AT_CHECKSUMMED: usize = 68;
+const AT_SECOND_CRC: usize = 84;
+const USED: usize = 88;
 const MAGIC: i64 = 0x4241_544f_4e43_4b31;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,6 +47,7 @@ pub(crate) struct Checkpoint {
     pub master_flushed_offset: Offset,
     pub confirm_offset: Offset,
     pub verified: Option<Verified>,
+    pub checksummed: ChecksummedPart,
 }
 
 /// What the next start need not verify.
@@ -96,6 +103,7 @@ impl Checkpoint {
     pub fn lower(&mut self, end: Offset, confirm: Offset) {
         self.confirm_offset = self.confirm_offset.min(confirm);
         self.master_flushed_offset = self.master_flushed_offset.min(end);
+        self.checksummed = self.checksummed.below(end);
         self.verified = self.verified.map(|it| if it.dispatched <= end { it } else { Verified::NOTHING });
     }
 
@@ -116,15 +124,23 @@ impl Checkpoint {
             {
                 slot.copy_from_slice(&value.to_be_bytes());
             }
-            let crc = crc(&out);
-            out[AT_CRC..].copy_from_slice(&crc.to_be_bytes());
+            let crc = crc(&out, AT_CHECKSUMMED);
+            out[AT_CRC..AT_CHECKSUMMED].copy_from_slice(&crc);
+        }
+        if self.checksummed != ChecksummedPart::default() {
+            out[AT_CHECKSUMMED..][..8].copy_from_slice(&self.checksummed.begin.to_be_bytes());
+            out[AT_CHECKSUMMED + 8..][..8].copy_from_slice(&self.checksummed.end.to_be_bytes());
+            let crc = crc(&out, AT_SECOND_CRC);
+            out[AT_SECOND_CRC..].copy_from_slice(&crc);
         }
         out
     }
 
     fn decode(buf: &[u8; USED]) -> Checkpoint {
         let long = |at: usize| i64::from_be_bytes(std::array::from_fn(|i| buf[at + i]));
-        let ours = long(AT_OURS) == MAGIC && buf[AT_CRC..] == crc(buf).to_be_bytes();
+        let ours = long(AT_OURS) == MAGIC && buf[AT_CRC..AT_CHECKSUMMED] == crc(buf, AT_CHECKSUMMED);
+        let checksummed = ChecksummedPart { begin: long(AT_CHECKSUMMED), end: long(AT_CHECKSUMMED + 8) };
+        let is_current = buf[AT_SECOND_CRC..] == crc(buf, AT_SECOND_CRC);
         Checkpoint {
             physic_timestamp: long(0),
             logics_timestamp: long(8),
@@ -132,15 +148,18 @@ impl Checkpoint {
             master_flushed_offset: long(24),
             confirm_offset: long(AT_CONFIRM),
             verified: ours.then(|| Verified { dispatched: long(48), entries: long(56) }),
+            checksummed: if is_current { checksummed } else { ChecksummedPart::default() },
         }
     }
 }
 
-fn crc(buf: &[u8; USED]) -> u32 {
+/// The checksum of the fields before `end`. The confirm offset is left out, because it is also written alone.
+fn crc(buf: &[u8; USED], end: usize) -> [u8; 4] {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&buf[..AT_CONFIRM]);
     hasher.update(&buf[AT_OURS..AT_CRC]);
-    hasher.finalize()
+    hasher.update(&buf[AT_CHECKSUMMED..end]);
+    hasher.finalize().to_be_bytes()
 }
 
 /// Reads a checkpoint without creating the file. If the file is missing or too short, all positions are 0.
@@ -230,6 +249,7 @@ mod tests {
             master_flushed_offset: 4,
             confirm_offset: 5,
             verified,
+            checksummed: ChecksummedPart::default(),
         };
         let hex: String = checkpoint.encode().iter().map(|b| format!("{b:02x}")).collect();
         expect_test::expect!["00000000000000010000000000000002000000000000000300000000000000040000000000000005"]
@@ -246,12 +266,27 @@ mod tests {
         assert_eq!(Checkpoint::decode(&buf).verified, None);
     }
 
+    #[test]
+    fn a_release_that_writes_no_checksums_leaves_no_part_that_must_have_them() {
+        let at =
+            |dispatched| Checkpoint { verified: Some(Verified { dispatched, entries: 7 }), ..Checkpoint::default() };
+        let mut buf = Checkpoint { checksummed: ChecksummedPart { begin: 0, end: 6 }, ..at(6) }.encode();
+        buf[..AT_CHECKSUMMED].copy_from_slice(&at(9).encode()[..AT_CHECKSUMMED]);
+        assert_eq!(Checkpoint::decode(&buf), at(9));
+    }
+
     proptest! {
         #[test]
-        fn what_is_encoded_is_decoded(long: [i64; 5], ours in proptest::option::of(any::<(i64, i64)>())) {
+        fn what_is_encoded_is_decoded(
+            long: [i64; 5], begin: i64, end: i64, ours in proptest::option::of(any::<(i64, i64)>())
+        ) {
             let [physic_timestamp, logics_timestamp, index_timestamp, master_flushed_offset, confirm_offset] = long;
             let verified = ours.map(|(dispatched, entries)| Verified { dispatched, entries });
-            let checkpoint = Checkpoint { physic_timestamp, logics_timestamp, index_timestamp, master_flushed_offset, confirm_offset, verified };
+            let checksummed = ChecksummedPart { begin, end };
+            let checkpoint = Checkpoint {
+                physic_timestamp, logics_timestamp, index_timestamp, master_flushed_offset, confirm_offset, verified,
+                checksummed,
+            };
             prop_assert_eq!(Checkpoint::decode(&checkpoint.encode()), checkpoint);
         }
     }

@@ -10,6 +10,7 @@ use crate::recovery::host_boot;
 use crate::{Recovery, Store, StoreError};
 use proto::Offset;
 use proto::message::Record;
+use proto::message::checksum::Checksum;
 use tracing::warn;
 
 /// Bytes that one append writes at most with the default `maxMessageSize`, with room to spare.
@@ -66,11 +67,17 @@ impl Store {
         let flushed_times = 1..self.checkpoint.saved().flushed_before_ms();
         let is_old = |step: Step| matches!(step, Step::Record(it) if flushed_times.contains(&it.store_timestamp));
         let (mut reader, mut stored) = (DiskReader::default(), 0);
+        let checksummed = self.checksummed();
+        let mut follows_checksum = checksummed.ends_at(begin);
         loop {
             let Some(file) = self.log.find(at) else { return Ok(LogEnd { at, why: None, not_before: stored }) };
             let size = reader.record_size(&file, at).unwrap_or(0);
+            // Dispatch had not seen the records behind the checksummed part.
+            let checksum = (!checksummed.covers(at)).then(|| reader.checksum(&file, at));
             let verify = match at + size as Offset {
                 end if size > 0 && end <= repairable => Verify::Layout,
+                _ if checksum == Some(Checksum::Right) => Verify::Layout,
+                _ if checksum.is_none_or(|found| found == Checksum::Wrong && follows_checksum) => Verify::EveryByte,
                 end if end <= flushed => Verify::Checksum,
                 _ if !flushed_times.is_empty() && is_old(reader.step(&file, at, file.size(), Verify::Layout)) => {
                     Verify::Checksum
@@ -93,6 +100,7 @@ impl Store {
                     }
                     // What was on disk belongs to the log, even if the clock was set back meanwhile.
                     stored = if end <= flushed { 0 } else { record.store_timestamp.max(stored) };
+                    follows_checksum = checksum.is_none_or(|found| found == Checksum::Right);
                     at = end;
                     continue;
                 }

@@ -17,7 +17,7 @@ const FEWEST_MAPS: u64 = 65_530;
 const MORE_FILES: &str = "raise the hard limit: LimitNOFILE in a unit, --ulimit nofile in Docker, else limits.conf";
 
 /// Clients would notice a failover if replicas differed in these.
-const EQUAL_IN_A_SET: [&str; 21] = [
+const EQUAL_IN_A_SET: [&str; 23] = [
     "aclEnable",
     "authenticationEnabled",
     "authorizationEnabled",
@@ -30,7 +30,9 @@ const EQUAL_IN_A_SET: [&str; 21] = [
     "enableMultiDispatch",
     "enablePropertyFilter",
     "enableRetryTopicV2",
+    "enabledAppendPropCRC",
     "fileReservedTime",
+    "haTlsMode",
     "maxMessageSize",
     "messageDelayLevel",
     "messageIndexEnable",
@@ -40,6 +42,9 @@ const EQUAL_IN_A_SET: [&str; 21] = [
     "timerWheelEnable",
     "transactionCheckMax",
 ];
+const WHERE_ARCHIVED: [&str; 4] =
+    ["tieredStorageLevel", "tieredStoreFilePath", "objectStoreEndpoint", "objectStoreBucket"];
+const ARCHIVE_BEHIND_S: i64 = 300;
 /// These matter only on a master, so slaves with a fixed role may differ.
 const EQUAL_IF_ELECTED: [&str; 3] = ["flushDiskType", "minInSyncReplicas", "inSyncReplicas"];
 
@@ -61,6 +66,7 @@ pub(super) fn diagnose(facts: &Facts) -> Vec<Finding> {
     facts.controllers.iter().for_each(|it| found.controllers(it, facts));
     for (name, replicas) in &facts.sets {
         found.set(name, replicas);
+        found.archive(name, replicas);
         replicas.iter().for_each(|it| found.replica(name, it));
     }
     found.consumers(facts);
@@ -108,6 +114,23 @@ impl Findings {
             return self.add("not-examined", subject, "not examined, because this user may not ask", cure);
         }
         self.add(check, subject, format!("no answer: {why}"), cure);
+    }
+
+    fn archive(&mut self, set: &str, replicas: &[Replica]) {
+        let subject = &format!("broker set {set}");
+        if let Some(values) = WHERE_ARCHIVED.iter().find_map(|key| Some((key, differing(replicas.iter(), key)?))) {
+            let problem = format!("the archive stops or moves at a failover, because `{}` is {}", values.0, values.1);
+            self.add("archive-differs", subject, problem, "give all replicas the same keys (BACKUP.md)");
+        }
+        for values in replicas.iter().filter_map(Replica::values) {
+            let behind_s = values.0.get("batonArchiveBehindMs").and_then(|ms| ms.parse().ok()).unwrap_or(0_i64) / 1000;
+            let problem = match values.0.get("batonArchiveError") {
+                Some(error) => format!("the archive is {behind_s} s behind: {error}"),
+                None if behind_s > ARCHIVE_BEHIND_S => format!("the archive is {behind_s} s behind"),
+                None => continue,
+            };
+            self.add("archive-behind", subject, problem, "see `When the archive is behind` in BACKUP.md");
+        }
     }
 
     fn nameservers(&mut self, facts: &Facts) {

@@ -1,6 +1,6 @@
 //! The beginning of a slave's connection: its handshake, and the proof that it belongs to this set.
 
-use super::{SlaveLink, Socket};
+use super::{SlaveLink, Socket, send_packet};
 use crate::slave_access::{MOST_IDS, Needs};
 use anyhow::Context;
 use bytes::Buf;
@@ -14,7 +14,6 @@ use proto::signature::SignaturePurpose;
 use proto::{BrokerId, Offset};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use tokio::io::AsyncWriteExt;
 use tracing::warn;
 
 /// Beyond so many ids, a trusted address has to name a registered one.
@@ -140,7 +139,7 @@ impl SlaveLink {
         Err(why)
     }
 
-    fn log_refused(&self, why: &anyhow::Error) {
+    pub(super) fn log_refused(&self, why: &anyhow::Error) {
         let peer = self.peer;
         REFUSED.log(|suppressed| warn!(%peer, %why, suppressed, "refused a slave"));
     }
@@ -157,7 +156,7 @@ impl SlaveLink {
             secret.context("it asks for the shared secret: set controllerAccessKey and controllerSecretKey")?;
         let slaves_secret = self.ask_signature(secret, handshake, socket).await?;
         let signature = self.to_sign(SignaturePurpose::Master, handshake, challenge).sign(slaves_secret);
-        Ok(socket.stream.write_all(&encode_signature(&signature)).await?)
+        Ok(send_packet(&mut socket.stream, &encode_signature(&signature), &[]).await?)
     }
 
     fn to_sign(
@@ -178,7 +177,7 @@ impl SlaveLink {
         socket: &mut Socket,
     ) -> anyhow::Result<&'a str> {
         let asked = self.to_sign(SignaturePurpose::Replication, handshake, rand::random());
-        socket.stream.write_all(&encode_challenge(&asked.challenge)).await?;
+        send_packet(&mut socket.stream, &encode_challenge(&asked.challenge), &[]).await?;
         let signature = socket.packet(decode_signature).await??;
         let keys = "controllerSecretKey, or innerClientAuthenticationCredentials";
         let refusal = || format!("replica {} does not know the secret: give it the same {keys}", handshake.slave);

@@ -16,7 +16,8 @@ use crate::waiting::pop::table::{GroupQueue, Read};
 use crate::waiting::pop::with_handle;
 use bytes::BytesMut;
 use node::clock::{monotonic_ms, wall_ms};
-use proto::message::Record;
+use proto::light_queue;
+use proto::message::{QUEUE_ID, QUEUE_OFFSET, Record};
 use proto::pop::OffsetInfo;
 use proto::topic::RETRY_PREFIX;
 use std::cell::Cell;
@@ -406,11 +407,19 @@ impl Pop {
         {
             let handle = self.handle(popped.pop_time);
             let handle = handle.text(from, &queue.topic, &broker.config.broker_name, queue.queue_id, offset);
+            let record = Record { queue_id: queue.queue_id, queue_offset: offset, ..record };
             if let Ok(message) = with_handle(&record, &self.from.topic, &handle) {
                 return popped.body.extend_from_slice(&message);
             }
         }
+        let begin = popped.body.len();
         popped.body.extend_from_slice(message);
+        // Receipt handles are made of these fields. With a changed one, a consumer would acknowledge another message.
+        if !light_queue::is_light(&queue.topic) {
+            let record = &mut popped.body[begin..];
+            record[QUEUE_ID].copy_from_slice(&queue.queue_id.to_be_bytes());
+            record[QUEUE_OFFSET].copy_from_slice(&offset.to_be_bytes());
+        }
     }
 }
 

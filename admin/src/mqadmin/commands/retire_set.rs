@@ -1,0 +1,173 @@
+//! `retireSet`: leads producers away from a broker set, and waits until all that it holds has been consumed.
+//!
+//! ```text
+//! routes lose the write permission ─▶ wait until nothing is left ─▶ the brokers refuse sends ─▶ look once more
+//! ```
+//! The brokers go on taking sends until then. So no send with an old route fails, and consumers can retry.
+
+use super::planned::duration_in;
+use super::settings::write_perm;
+use crate::mqadmin::command::{Action, Command};
+use crate::mqadmin::options::{Given, Opt};
+use crate::mqadmin::servers::{Found, Replicas};
+use crate::mqadmin::table::{Layout, cells};
+use crate::mqadmin::{Context, note, print};
+use anyhow::{Context as _, bail, ensure};
+use proto::Command as Request;
+use proto::body::{Backlog, BacklogKind, BacklogPart, BrokerData, ClusterInfo};
+use proto::code::request;
+use proto::topic::{group_of, is_system_topic, perm};
+use proto::{MASTER_ID, Offset};
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+const LOOK_AGAIN: Duration = Duration::from_millis(500);
+const PROGRESS_PERIOD: Duration = Duration::from_secs(10);
+
+pub(super) const RETIRE: Command = Command {
+    name: "retireSet",
+    about: "Baton: take a broker set out of service, when all that it holds has been consumed.",
+    options: &[
+        Opt::value("b", "brokerName", "the broker set").required(),
+        Opt::value("w", "within", "give up after so long, e.g. 90s, 10m, 2h").or("10m"),
+        Opt::value("r", "routeAge", "how long producers keep a route; RocketMQ's read it every 30 s").or("35s"),
+        Opt::flag("u", "ignoreUnread", "do not wait for topics in which no group has an offset, such as dead letters"),
+    ],
+    action: Action::of(
+        &[
+            request::GET_BROKER_CLUSTER_INFO,
+            request::GET_ALL_TOPIC_CONFIG,
+            request::BATON_BACKLOG,
+            request::WIPE_WRITE_PERM_OF_BROKER,
+            request::UPDATE_BROKER_CONFIG,
+        ],
+        &retire,
+    ),
+};
+
+const PARTS: Layout = Layout::new(&["#Held By", "#Topic", "#Group", "#Messages"], "%-18s  %-40s  %-32s  %s");
+
+async fn retire(context: &Context, given: &Given) -> anyhow::Result<()> {
+    let name = given.required("b");
+    let within = duration_in("w", given.required("w"))?;
+    let route_age = duration_in("r", given.required("r"))?;
+    let cluster = context.admin.cluster_info().await?;
+    let set = set_in(&cluster, name)?;
+    let orphans = topics_without_other_sets(context, &cluster, set).await?;
+    ensure!(
+        orphans.is_empty(),
+        "no other set takes messages of {}: create these topics there with `mqadmin updateTopic`, or delete them. \
+         Nothing is changed",
+        orphans.join(", ")
+    );
+    // RocketMQ's broker does not know this request. Find that out before anything is changed.
+    backlog(context, given).await?;
+    write_perm(context, given, request::WIPE_WRITE_PERM_OF_BROKER, "wipe").await?;
+    let began = Instant::now();
+    let deadline = began + within.max(route_age);
+    wait_until_empty(context, given, began + route_age, deadline).await?;
+    // The last send that an old route brings has to be found, too.
+    set_permission(context, name, perm::READ).await?;
+    if let Err(error) = wait_until_empty(context, given, began, deadline).await {
+        set_permission(context, name, perm::READ | perm::WRITE).await?;
+        return Err(error);
+    }
+    print(&format!("broker set {name} is retired: it takes no sends, and holds nothing. Its brokers can be stopped\n"))
+}
+
+fn set_in<'a>(cluster: &'a ClusterInfo, name: &str) -> anyhow::Result<&'a BrokerData> {
+    let unknown = || format!("broker set {name} is not known to the nameserver; see `mqadmin clusterList`");
+    cluster.broker_addr_table.get(name).with_context(unknown)
+}
+
+fn master_of(set: &BrokerData) -> anyhow::Result<&str> {
+    let master = set.broker_addrs.get(&MASTER_ID);
+    master.map(String::as_str).with_context(|| format!("broker set {} has no master now", set.broker_name))
+}
+
+/// The topics to which nobody could send without this set.
+async fn topics_without_other_sets(
+    context: &Context,
+    cluster: &ClusterInfo,
+    set: &BrokerData,
+) -> anyhow::Result<Vec<String>> {
+    let table = context.admin.all_topic_config(master_of(set)?).await?.topic_config_table;
+    let is_users = |topic: &String| {
+        let is_the_sets = *topic == set.broker_name || cluster.cluster_addr_table.contains_key(topic);
+        !is_the_sets && !is_system_topic(topic) && group_of(topic).is_none()
+    };
+    let writable = table.into_iter().filter(|(_, config)| perm::is_writeable(config.perm));
+    let topics: BTreeSet<String> = writable.map(|(topic, _)| topic).filter(is_users).collect();
+    let mut orphans = Vec::new();
+    for topic in topics {
+        let mut others = context.admin.topic_route(&topic).await?.queue_datas;
+        others.retain(|queues| queues.broker_name != set.broker_name && queues.write_queue_nums > 0);
+        orphans.extend((!others.iter().any(|queues| perm::is_writeable(queues.perm))).then_some(topic));
+    }
+    Ok(orphans)
+}
+
+async fn backlog(context: &Context, given: &Given) -> anyhow::Result<Backlog> {
+    let cluster = context.admin.cluster_info().await?;
+    let master = master_of(set_in(&cluster, given.required("b"))?)?;
+    let mut backlog: Backlog = context.admin.body(master, Request::request(request::BATON_BACKLOG)).await?;
+    backlog.parts.retain(|part| part.kind != BacklogKind::Unread || !given.has("u"));
+    Ok(backlog)
+}
+
+/// Waits for two empty backlogs with the same log, the second one not before `earliest`. A failover does not end it.
+async fn wait_until_empty(
+    context: &Context,
+    given: &Given,
+    earliest: Instant,
+    deadline: Instant,
+) -> anyhow::Result<()> {
+    let mut empty_at: Option<Offset> = None;
+    let mut noted_at = Instant::now();
+    loop {
+        let asked_at = Instant::now();
+        let answer = backlog(context, given).await;
+        let empty = answer.as_ref().ok().filter(|backlog| backlog.is_complete && backlog.parts.is_empty());
+        let before = std::mem::replace(&mut empty_at, empty.map(|backlog| backlog.log_end));
+        if empty_at.is_some() && empty_at == before && asked_at >= earliest {
+            return Ok(());
+        }
+        let needs_second_look = empty_at.is_some() && before.is_none();
+        if asked_at >= deadline && !needs_second_look {
+            return give_up(context, given.required("b"), &answer?.parts);
+        }
+        if noted_at.elapsed() >= PROGRESS_PERIOD {
+            note(&match answer {
+                Ok(backlog) if backlog.parts.is_empty() => "waiting for producers to read their routes".to_owned(),
+                Ok(backlog) => {
+                    format!("{} messages are left", backlog.parts.iter().map(|part| part.messages).sum::<i64>())
+                }
+                Err(error) => format!("{error:#}"),
+            });
+            noted_at = Instant::now();
+        }
+        tokio::time::sleep(LOOK_AGAIN).await;
+    }
+}
+
+fn give_up(context: &Context, name: &str, parts: &[BacklogPart]) -> anyhow::Result<()> {
+    let next = format!("Run this again to go on waiting, or `mqadmin addWritePerm -b {name}` to keep the set");
+    ensure!(!parts.is_empty(), "broker set {name} still gets messages from producers that use no nameserver. {next}");
+    let held_by = |kind| match kind {
+        BacklogKind::Lag => "a group's lag",
+        BacklogKind::Unread => "no group",
+        BacklogKind::Delayed => "delays and retries",
+        BacklogKind::Timers => "timers",
+        BacklogKind::Transactions => "open transactions",
+    };
+    context
+        .show(PARTS.page(parts.iter().map(|part| cells![held_by(part.kind), part.topic, part.group, part.messages])))?;
+    bail!("broker set {name} still holds these messages. {next}")
+}
+
+/// On all replicas, because any of them may become the master.
+async fn set_permission(context: &Context, name: &str, permission: i32) -> anyhow::Result<()> {
+    let cluster = context.admin.cluster_info().await?;
+    let request = Request::request(request::UPDATE_BROKER_CONFIG).with_body(format!("brokerPermission={permission}\n"));
+    Found::of([set_in(&cluster, name)?], Replicas::All).send(context, request).await?.result()
+}

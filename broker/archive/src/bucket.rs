@@ -1,0 +1,45 @@
+//! All that the archive needs of a store of objects. The simulation has its own.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use proto::Offset;
+
+/// The parts of a name are separated by `/`.
+#[async_trait]
+pub trait Bucket: Send + Sync {
+    /// The object is there whole or not at all. After an error it may still arrive.
+    async fn put(&self, name: &str, content: Bytes) -> Result<(), ArchiveError>;
+
+    async fn get(&self, name: &str) -> Result<Bytes, ArchiveError>;
+
+    /// The first `most` names within `folder` that come after `after`, in order and without the folder.
+    async fn list(&self, folder: &str, after: &str, most: usize) -> Result<Vec<String>, ArchiveError>;
+
+    /// The folders directly within `folder`, in order.
+    async fn folders(&self, folder: &str) -> Result<Vec<String>, ArchiveError>;
+
+    /// Succeeds if the object is missing.
+    async fn delete(&self, name: &str) -> Result<(), ArchiveError>;
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ArchiveError {
+    #[error(
+        "the bucket refuses these credentials: check `objectStoreAccessKey`, `objectStoreSecretKey`, \
+         `objectStoreRegion`, the bucket's policy and this host's clock ({0})"
+    )]
+    Denied(String),
+    #[error("there is no such bucket: create it, or correct `objectStoreBucket` ({0})")]
+    NoBucket(String),
+    /// The text names the cause.
+    #[error("{0}")]
+    Unavailable(String),
+    #[error("the object {0} is missing")]
+    Missing(String),
+    #[error("the object {name} is damaged: {why}")]
+    Damaged { name: String, why: String },
+    #[error("the object {name} has format {format}, which only a later release of Baton reads")]
+    NewerFormat { name: String, format: u8 },
+    #[error("an object is missing in {folder}: none has the log from offset {from} on")]
+    Gap { folder: String, from: Offset },
+}

@@ -1,0 +1,205 @@
+//! Reads and writes the objects of one history.
+
+use crate::bucket::{ArchiveError, Bucket};
+use crate::envelope;
+use crate::names::{self, ChunkName, PointName};
+use crate::plan::{self, LONGEST_CHUNK, Piece};
+use crate::users::StoredUsers;
+use ha::replica::epochs::EpochHistory;
+use proto::ha::EpochEntry;
+use proto::{Epoch, Offset};
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
+use std::sync::Arc;
+
+pub(crate) const LOG: &str = "log";
+pub(crate) const POINTS: &str = "points";
+pub(crate) const SETTINGS: &str = "settings";
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct History {
+    bucket: Arc<dyn Bucket>,
+    /// `<cluster>/<set>/<history>`
+    folder: Arc<str>,
+}
+
+/// A moment to which a set can be restored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Point {
+    pub name: PointName,
+    /// The tables need the log up to here.
+    pub log_end: Offset,
+    pub log_file_size: u64,
+    pub epochs: EpochHistory,
+    /// For [`History::settings`].
+    pub settings: String,
+    pub progress: Vec<u8>,
+}
+
+/// The first line of a point. The progress follows it.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct PointHead {
+    log_end: Offset,
+    log_file_size: u64,
+    /// Each with the offset at which it begins.
+    epochs: Vec<(Epoch, Offset)>,
+    settings: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Settings {
+    /// One line.
+    pub tables: Vec<u8>,
+    pub users: StoredUsers,
+}
+
+impl History {
+    pub fn new(bucket: Arc<dyn Bucket>, cluster: &str, broker_set: &str, id: &str) -> History {
+        History { bucket, folder: format!("{cluster}/{broker_set}/{id}").into() }
+    }
+
+    /// An id that begins with `time`, so that operators can tell their histories apart.
+    pub fn new_id(time: &str) -> String {
+        format!("{time}-{:08x}", rand::random::<u32>())
+    }
+
+    /// The histories of a set that have a point.
+    pub async fn all(bucket: &Arc<dyn Bucket>, cluster: &str, broker_set: &str) -> Result<Vec<History>, ArchiveError> {
+        let mut all = Vec::new();
+        for id in bucket.folders(&format!("{cluster}/{broker_set}")).await? {
+            let history = History::new(bucket.clone(), cluster, broker_set, &id);
+            if history.newest_point().await?.is_some() {
+                all.push(history);
+            }
+        }
+        Ok(all)
+    }
+
+    pub fn id(&self) -> &str {
+        self.folder.rsplit('/').next().unwrap_or_default()
+    }
+
+    pub async fn newest_point(&self) -> Result<Option<PointName>, ArchiveError> {
+        /// Other programs leave files such as `.DS_Store`.
+        const FIRST_FEW: usize = 16;
+        Ok(self.list(POINTS, "", FIRST_FEW).await?.iter().find_map(|name| PointName::parse(name)))
+    }
+
+    /// Oldest first.
+    pub async fn points(&self) -> Result<Vec<PointName>, ArchiveError> {
+        Ok(self.list(POINTS, "", usize::MAX).await?.iter().rev().filter_map(|name| PointName::parse(name)).collect())
+    }
+
+    pub async fn point(&self, name: PointName) -> Result<Point, ArchiveError> {
+        let object = format!("{POINTS}/{name}");
+        let content = self.get(&object).await?;
+        let (head, progress) = first_line(&content);
+        let head: PointHead = serde_json::from_slice(head).map_err(|error| self.damaged(&object, error))?;
+        let entries = head.epochs.into_iter().map(|(epoch, start)| EpochEntry { epoch, start });
+        Ok(Point {
+            name,
+            log_end: head.log_end,
+            log_file_size: head.log_file_size,
+            epochs: EpochHistory::from_entries(entries).map_err(|error| self.damaged(&object, error))?,
+            settings: head.settings,
+            progress: progress.to_vec(),
+        })
+    }
+
+    pub async fn settings(&self, name: &str) -> Result<Settings, ArchiveError> {
+        let content = self.get(&format!("{SETTINGS}/{name}")).await?;
+        let (tables, users) = first_line(&content);
+        Ok(Settings { tables: tables.to_vec(), users: StoredUsers(users.to_vec()) })
+    }
+
+    /// The log of a point from `from` on, and all that its master has uploaded behind it. Fails if a part is missing
+    /// that the point needs.
+    pub async fn log_of(&self, point: &Point, from: Offset) -> Result<Vec<Piece>, ArchiveError> {
+        let pieces = plan::pieces(&self.chunks_from(from).await?, &point.epochs, from..Offset::MAX);
+        self.check_whole(&pieces, from..point.log_end).map(|()| pieces)
+    }
+
+    pub async fn read(&self, piece: Piece) -> Result<Vec<u8>, ArchiveError> {
+        let mut bytes = self.get(&format!("{LOG}/{}", piece.chunk)).await?;
+        // The unused rest of a log file is not stored.
+        bytes.resize((piece.to - piece.chunk.from) as usize, 0);
+        bytes.drain(..(piece.from - piece.chunk.from) as usize);
+        Ok(bytes)
+    }
+
+    pub(crate) fn check_whole(&self, pieces: &[Piece], wanted: Range<Offset>) -> Result<(), ArchiveError> {
+        let end = pieces.last().map_or(wanted.start, |piece| piece.to);
+        if end < wanted.end { Err(ArchiveError::Gap { folder: self.full_name(LOG), from: end }) } else { Ok(()) }
+    }
+
+    /// The chunks that may have bytes at `from` or later, in order.
+    pub(crate) async fn chunks_from(&self, from: Offset) -> Result<Vec<ChunkName>, ArchiveError> {
+        let after = ChunkName { from: (from - LONGEST_CHUNK).max(0), to: 0, epoch: 0 };
+        Ok(self
+            .list(LOG, &after.to_string(), usize::MAX)
+            .await?
+            .iter()
+            .filter_map(|name| ChunkName::parse(name))
+            .collect())
+    }
+
+    /// Oldest first.
+    pub(crate) async fn all_settings(&self) -> Result<Vec<String>, ArchiveError> {
+        Ok(self.list(SETTINGS, "", usize::MAX).await?.into_iter().filter(|name| names::is_settings(name)).collect())
+    }
+
+    pub(crate) async fn put_point(&self, point: Point) -> Result<(), ArchiveError> {
+        let Point { name, log_end, log_file_size, epochs, settings, progress } = point;
+        let epochs = epochs.entries().iter().map(|entry| (entry.epoch, entry.start)).collect();
+        let head = proto::json::to_vec(&PointHead { log_end, log_file_size, epochs, settings });
+        self.put(format!("{POINTS}/{name}"), [head, progress].join(&b'\n')).await
+    }
+
+    pub(crate) async fn put_settings(&self, name: &str, settings: Settings) -> Result<(), ArchiveError> {
+        self.put(format!("{SETTINGS}/{name}"), [settings.tables, settings.users.0].join(&b'\n')).await
+    }
+
+    pub(crate) async fn put(&self, name: String, content: Vec<u8>) -> Result<(), ArchiveError> {
+        let full_name = self.full_name(&name);
+        let object = computing(move || envelope::wrap(&name, &content)).await?;
+        self.bucket.put(&full_name, object).await
+    }
+
+    pub(crate) async fn get(&self, name: &str) -> Result<Vec<u8>, ArchiveError> {
+        let full_name = self.full_name(name);
+        let object = self.bucket.get(&full_name).await?;
+        let name = name.to_owned();
+        computing(move || envelope::unwrap(&name, &full_name, &object)).await
+    }
+
+    pub(crate) async fn delete(&self, name: String) -> Result<(), ArchiveError> {
+        self.bucket.delete(&self.full_name(&name)).await
+    }
+
+    async fn list(&self, kind: &str, after: &str, most: usize) -> Result<Vec<String>, ArchiveError> {
+        self.bucket.list(&self.full_name(kind), after, most).await
+    }
+
+    pub(crate) fn full_name(&self, name: &str) -> String {
+        format!("{}/{name}", self.folder)
+    }
+
+    fn damaged(&self, name: &str, why: impl ToString) -> ArchiveError {
+        ArchiveError::Damaged { name: self.full_name(name), why: why.to_string() }
+    }
+}
+
+/// Runs on a thread that gives way to those of clients.
+pub(crate) async fn computing<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, ArchiveError> + Send + 'static,
+) -> Result<T, ArchiveError> {
+    node::task::computing(work).await.map_err(|error| ArchiveError::Unavailable(error.to_string()))?
+}
+
+/// The bytes before the first line feed, and those after it.
+fn first_line(content: &[u8]) -> (&[u8], &[u8]) {
+    let end = content.iter().position(|byte| *byte == b'\n').unwrap_or(content.len());
+    (&content[..end], content.get(end + 1..).unwrap_or_default())
+}

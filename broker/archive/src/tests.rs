@@ -1,0 +1,125 @@
+//! Masters upload to a folder, and the result is read again. The simulation adds the faults of a bucket.
+
+use crate::*;
+use ha::replica::epochs::EpochHistory;
+use proto::ha::EpochEntry;
+use proto::{Epoch, Offset};
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+
+/// Each byte is a record, and a file has four.
+struct Text(&'static str);
+
+impl Log for Text {
+    fn records(&self, part: Range<Offset>) -> Result<Records, String> {
+        let end = part.end.min((part.start / 4 + 1) * 4);
+        Ok(Records { bytes: self.0[part.start as usize..end as usize].into(), end })
+    }
+}
+
+struct Folder {
+    dir: tempfile::TempDir,
+    history: History,
+}
+
+impl Folder {
+    fn new() -> Folder {
+        let dir = tempfile::tempdir().unwrap();
+        let history = History::new(Location::Folder(dir.path().into()).open().unwrap(), "c", "a", "h");
+        Folder { dir, history }
+    }
+
+    async fn master(&self, log: &'static str, epochs: &[(Epoch, Offset)]) -> Result<Uploader, ArchiveError> {
+        let epochs = EpochHistory::from_entries(epochs.iter().map(|&(epoch, start)| EpochEntry { epoch, start }));
+        Uploader::resume(self.history.clone(), Arc::new(Text(log)), epochs.unwrap(), 0..log.len() as Offset).await
+    }
+
+    fn files(&self, kind: &str) -> Vec<PathBuf> {
+        let entries = std::fs::read_dir(self.dir.path().join("c/a/h").join(kind)).unwrap();
+        let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+        files.sort();
+        files
+    }
+
+    async fn restored(&self, name: PointName) -> Result<String, ArchiveError> {
+        let point = self.history.point(name).await?;
+        self.history.settings(&point.settings).await?;
+        let mut log = Vec::new();
+        for piece in self.history.log_of(&point, name.log_begin).await? {
+            log.extend(self.history.read(piece).await?);
+        }
+        Ok(String::from_utf8(log).unwrap())
+    }
+
+    async fn newest(&self) -> Result<String, ArchiveError> {
+        self.restored(self.history.newest_point().await?.unwrap()).await
+    }
+
+    async fn problems(&self) -> Vec<String> {
+        let last = Mutex::default();
+        self.history.verify(|verification| *last.lock().unwrap() = verification.clone()).await;
+        last.into_inner().unwrap().problems
+    }
+}
+
+async fn upload(master: &mut Uploader, time_ms: i64, log: Range<Offset>) {
+    let settings = Some(Settings { tables: b"{}".into(), users: StoredUsers::new(Vec::new(), None) });
+    let snapshot = Snapshot { time_ms, log, log_file_size: 4, settings, progress: Vec::new() };
+    master.upload(snapshot, |_| {}).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_successor_goes_on_where_its_master_has_stopped_and_a_late_upload_does_no_harm() {
+    let folder = Folder::new();
+    let mut old = folder.master("abcdefg", &[(1, 0)]).await.unwrap();
+    upload(&mut old, 1, 0..5).await;
+    let mut new = folder.master("abcdefgHIJ", &[(1, 0), (2, 7)]).await.unwrap();
+    upload(&mut new, 2, 0..10).await;
+    assert_eq!(folder.files("log").len(), 2 + 3, "nothing is uploaded twice");
+    upload(&mut old, 3, 0..6).await;
+    assert_eq!(folder.newest().await.unwrap(), "abcdefgHIJ");
+    assert_eq!(folder.problems().await, [""; 0]);
+    assert!(folder.master("abcdefg", &[(1, 0)]).await.is_err());
+}
+
+#[tokio::test]
+async fn after_an_unclean_election_both_logs_can_be_restored() {
+    let folder = Folder::new();
+    upload(&mut folder.master("abcdefg", &[(1, 0)]).await.unwrap(), 1, 0..7).await;
+    upload(&mut folder.master("abXYZ", &[(1, 0), (2, 2)]).await.unwrap(), 2, 0..5).await;
+    assert_eq!(folder.newest().await.unwrap(), "abXYZ");
+    assert_eq!(folder.restored(folder.history.points().await.unwrap()[0]).await.unwrap(), "abcdefg");
+}
+
+#[tokio::test]
+async fn what_is_left_after_expiry_can_be_restored() {
+    let folder = Folder::new();
+    let mut master = folder.master("abcdefghijklmnop", &[(1, 0)]).await.unwrap();
+    for (time_ms, log) in [(10, 0..3), (20, 0..9), (30, 4..12), (40, 8..16)] {
+        upload(&mut master, time_ms, log).await;
+    }
+    assert_eq!(folder.history.expire(35).await, Ok(Some(30)));
+    assert_eq!(["points", "settings", "log"].map(|kind| folder.files(kind).len()), [2, 2, 4]);
+    assert_eq!(folder.restored(folder.history.points().await.unwrap()[0]).await.unwrap(), "efghijklmnop");
+    assert_eq!(folder.problems().await, [""; 0]);
+}
+
+#[tokio::test]
+async fn verification_and_restore_name_each_object_that_is_missing_or_damaged() {
+    for kind in ["log", "settings", "points"] {
+        let folder = Folder::new();
+        upload(&mut folder.master("abcdefg", &[(1, 0)]).await.unwrap(), 1, 0..7).await;
+        let file = &folder.files(kind)[0];
+        std::fs::write(file, "BATON").unwrap();
+        let error = folder.newest().await.unwrap_err().to_string();
+        assert!(error.contains(&format!("{kind}/{} is damaged", file.file_name().unwrap().display())), "{error}");
+        assert_eq!(folder.problems().await, [error]);
+        if kind != "points" {
+            std::fs::remove_file(file).unwrap();
+            let error = folder.newest().await.unwrap_err().to_string();
+            assert!(error.contains("is missing") && error.contains(kind), "{error}");
+            assert_eq!(folder.problems().await, [error]);
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! Adds to a history what a master has confirmed, in *rounds*: first the log that the tables need, then the settings if
+//! they have changed, then the point.
+//!
+//! Nothing is queued. The log waits on the master's disk, and each round has whole tables. So an uploader that is days
+//! behind takes no more memory than one that keeps up.
+
+use crate::bucket::ArchiveError;
+use crate::history::{History, LOG, Point, Settings, computing};
+use crate::names::{ChunkName, PointName};
+use crate::plan;
+use futures_util::future::try_join_all;
+use ha::replica::epochs::EpochHistory;
+use proto::Offset;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// A chunk ends with the record that reaches this size.
+const CHUNK_BYTES: Offset = 4 << 20;
+/// Chunks that are under way at a time. One connection to a distant bucket is slower than a busy set.
+const PARALLEL_CHUNKS: usize = 4;
+
+/// The master's commit log.
+pub trait Log: Send + Sync {
+    /// The verified records that begin in `part`, as far as they are in one file. A record begins at its start. Fails
+    /// if there is none, or if this replica is not the master any more. It may wait for the disk.
+    fn records(&self, part: Range<Offset>) -> Result<Records, String>;
+}
+
+pub struct Records {
+    /// Without the unused rest of a file.
+    pub bytes: Vec<u8>,
+    pub end: Offset,
+}
+
+/// A master's state at one moment.
+pub struct Snapshot {
+    pub time_ms: i64,
+    /// The confirmed records. The tables need no more.
+    pub log: Range<Offset>,
+    pub log_file_size: u64,
+    /// `None` if those of the last successful round still hold.
+    pub settings: Option<Settings>,
+    pub progress: Vec<u8>,
+}
+
+/// Serves one mastership.
+pub struct Uploader {
+    history: History,
+    log: Arc<dyn Log>,
+    /// The last one is this master's.
+    epochs: EpochHistory,
+    /// The part of this master's log that the history has without a gap.
+    archived: Range<Offset>,
+    last_number: i64,
+    settings: String,
+}
+
+impl Uploader {
+    /// Finds out what earlier masters have uploaded of `confirmed`. Only the bucket is believed, because it may be a
+    /// new one.
+    pub async fn resume(
+        history: History,
+        log: Arc<dyn Log>,
+        epochs: EpochHistory,
+        confirmed: Range<Offset>,
+    ) -> Result<Uploader, ArchiveError> {
+        let newest = history.newest_point().await?;
+        let point = match newest {
+            Some(name) if name.epoch > epochs.last_epoch() => {
+                return Err(ArchiveError::Unavailable(format!(
+                    "a master of the later epoch {} has written there",
+                    name.epoch
+                )));
+            }
+            Some(name) => match history.point(name).await {
+                Err(ArchiveError::Damaged { .. }) => None,
+                read => Some(read?),
+            },
+            None => None,
+        };
+        let shared = point.and_then(|point| {
+            Some(point.name.log_begin..epochs.common_point(confirmed.end, &point.epochs, point.log_end)?.at)
+        });
+        let mut archived = plan::continued(shared.unwrap_or(confirmed.start..confirmed.start), confirmed.clone());
+        // The last master may have died before it wrote the point for these.
+        let further = plan::pieces(&history.chunks_from(archived.end).await?, &epochs, archived.end..confirmed.end);
+        archived.end = further.last().map_or(archived.end, |piece| piece.to);
+        let last_number = newest.map_or(0, |name| name.number);
+        Ok(Uploader { history, log, epochs, archived, last_number, settings: String::new() })
+    }
+
+    /// Makes a point of the snapshot. Calls `has_log_to` whenever the history has more of the log. After an error the
+    /// next round goes on from there.
+    pub async fn upload(&mut self, snapshot: Snapshot, has_log_to: impl Fn(Offset)) -> Result<(), ArchiveError> {
+        let Snapshot { time_ms, log, log_file_size, settings, progress } = snapshot;
+        self.archived = plan::continued(self.archived.clone(), log.clone());
+        has_log_to(self.archived.end);
+        while self.archived.end < log.end {
+            self.archived.end = self.upload_chunks(self.archived.end..log.end).await?;
+            has_log_to(self.archived.end);
+        }
+        // A put that has failed may still arrive, so its number is used up.
+        self.last_number += 1;
+        let epoch = self.epochs.last_epoch();
+        let name = PointName { epoch, number: self.last_number, time_ms, log_begin: self.archived.start };
+        if let Some(settings) = settings {
+            self.history.put_settings(&name.of_settings(), settings).await?;
+            self.settings = name.of_settings();
+        }
+        let (epochs, settings) = (self.epochs.clone(), self.settings.clone());
+        self.history.put_point(Point { name, log_end: log.end, log_file_size, epochs, settings, progress }).await
+    }
+
+    /// Uploads the first few chunks of `lacking`, and returns where they end.
+    async fn upload_chunks(&self, lacking: Range<Offset>) -> Result<Offset, ArchiveError> {
+        let mut uploads = Vec::new();
+        let mut from = lacking.start;
+        while from < lacking.end && uploads.len() < PARALLEL_CHUNKS {
+            let (epoch, epoch_end) = plan::epoch_at(&self.epochs, from);
+            let part = from..lacking.end.min(epoch_end).min(from + CHUNK_BYTES);
+            let log = self.log.clone();
+            let records = computing(move || log.records(part).map_err(ArchiveError::Unavailable)).await?;
+            let name = ChunkName { from, to: records.end, epoch };
+            uploads.push(self.history.put(format!("{LOG}/{name}"), records.bytes));
+            from = name.to;
+        }
+        try_join_all(uploads).await.map(|_| from)
+    }
+}

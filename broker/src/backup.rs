@@ -1,0 +1,286 @@
+//! Keeps the set's archive up to date while this replica is the master. The crate `archive` has the format and its
+//! rules.
+//!
+//! No send waits for any of this. A bucket that is down only keeps expired files on the master's disk
+//! (`disk/retention`).
+
+pub mod restore;
+mod tables;
+mod target;
+
+use anyhow::{Context, ensure};
+use archive::{Bucket, History, Location, Records, S3Bucket, Uploader};
+use ha::replica::epochs::EpochHistory;
+use messaging::config::Config;
+use messaging::{Broker, Mastership};
+use node::clock::wall_ms;
+use node::log_limiter::LogLimiter;
+use proto::Offset;
+use proto::body::{ArchiveStatus, ArchiveVerification};
+use proto::ha::EpochEntry;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+use tables::Versions;
+use tokio::sync::SetOnce;
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
+
+/// A set in which nothing changes still writes a point at this interval, which shows whether the bucket works.
+const IDLE_PERIOD: Duration = Duration::from_secs(60);
+const EXPIRY_PERIOD: Duration = Duration::from_secs(600);
+/// A change of the settings begins the next round early, but not before this time, nor before ten times as long as the
+/// last round took. So a topic can be restored although it is deleted within seconds.
+const SHORTEST_PERIOD: Duration = Duration::from_millis(200);
+const HOUR_MS: i64 = 3_600_000;
+
+/// Opens the bucket. It is tried again after a failure, because a folder may be mounted later.
+pub type OpenBucket = Arc<dyn Fn() -> Result<Arc<dyn Bucket>, archive::ArchiveError> + Send + Sync>;
+
+/// [`Config::check_archive_location`] has refused keys that name none.
+pub fn location(config: &Config) -> Location {
+    if !config.tiered_store_file_path.is_empty() {
+        return Location::Folder(config.tiered_store_file_path.clone().into());
+    }
+    Location::S3(S3Bucket {
+        endpoint: config.object_store_endpoint.trim_end_matches('/').to_owned(),
+        bucket: config.object_store_bucket.clone(),
+        region: config.object_store_region.clone(),
+        access_key: config.object_store_access_key.clone(),
+        secret_key: config.object_store_secret_key.clone(),
+        is_virtual_hosted: config.object_store_virtual_hosted,
+        trust_path: config.object_store_trust_cert_path.clone(),
+    })
+}
+
+/// `None` unless this replica is the master of a set with an archive.
+pub fn status(broker: &Broker) -> Option<ArchiveStatus> {
+    let mastership = broker.own_mastership().filter(|_| broker.config.has_archive())?;
+    let known = mastership.archive.borrow().clone();
+    Some(ArchiveStatus {
+        location: location(&broker.config).to_string(),
+        behind_bytes: (broker.store.confirm_offset() - known.archived_to.max(broker.store.min_offset())).max(0),
+        behind_ms: (wall_ms() - known.newest_ms.or(broker.promoted_ms())?).max(0),
+        ..known
+    })
+}
+
+/// From where on the archive needs this replica's log.
+pub fn needed_from(broker: &Broker) -> Offset {
+    status(broker).map_or(Offset::MAX, |status| status.archived_to)
+}
+
+/// Does nothing while a verification is under way.
+pub fn begin_verification(mastership: &Mastership) {
+    mastership.archive.send_modify(|status| {
+        status.verification.take_if(|last| last.is_complete);
+        status.verification.get_or_insert_default();
+    });
+}
+
+pub async fn run(broker: Arc<Broker>, open: OpenBucket, stop: CancellationToken) {
+    let mut role = broker.role.clone();
+    let serve = async {
+        loop {
+            role.mark_unchanged();
+            match broker.own_mastership() {
+                Some(mastership) => {
+                    let master = Master { broker: broker.clone(), mastership };
+                    master.mastership.while_it_lasts(master.serve(&open)).await;
+                }
+                None if role.changed().await.is_err() => return,
+                None => {}
+            }
+        }
+    };
+    stop.run_until_cancelled(serve).await;
+}
+
+#[derive(Clone)]
+struct Master {
+    broker: Arc<Broker>,
+    mastership: Arc<Mastership>,
+}
+
+/// What the last successful round has uploaded.
+#[derive(Clone, Copy)]
+struct Uploaded {
+    versions: Versions,
+    at: Instant,
+}
+
+impl Master {
+    /// Never ends.
+    async fn serve(&self, open: &OpenBucket) {
+        let with_point = SetOnce::new();
+        let keeping_up = async {
+            let (history, uploader) = loop {
+                match self.resume(open).await {
+                    Ok(resumed) => break resumed,
+                    Err(error) => self.note_failure(&error),
+                }
+                sleep(self.period()).await;
+            };
+            self.upload_rounds(uploader, || _ = with_point.set(history.clone())).await;
+        };
+        tokio::join!(biased; keeping_up, self.look_after(&with_point));
+    }
+
+    fn period(&self) -> Duration {
+        Duration::from_millis(self.broker.config.tiered_store_group_commit_timeout)
+    }
+
+    async fn resume(&self, open: &OpenBucket) -> anyhow::Result<(History, Uploader)> {
+        let Broker { config, store, catalog, replication, .. } = &*self.broker;
+        // The tables of earlier masters may need all the log that this one has begun with.
+        let inherited = replication.epochs().last().map_or(0, |epoch| epoch.start);
+        let caught_up = tokio::time::timeout(self.period(), store.until_dispatched(inherited)).await;
+        caught_up.ok().context("this master's log is not confirmed yet")?;
+        let mut format = replication.format_version();
+        let is_raised = catalog.has_journal() || *format.borrow_and_update() >= proto::release::JOURNAL_FORMAT;
+        ensure!(is_raised, "the archive needs format version 4: run `mqadmin raiseFormatVersion`");
+        let open = open.clone();
+        let bucket = node::task::blocking(move || open()).await??;
+        let id = self.history_id().await?;
+        self.mastership.archive.send_modify(|status| status.history.clone_from(&id));
+        let history = History::new(bucket, &config.broker_cluster_name, &config.broker_name, &id);
+        let epochs = replication.epochs().into_iter().map(|span| EpochEntry { epoch: span.epoch, start: span.start });
+        let epochs = EpochHistory::from_entries(epochs)?;
+        let confirmed = tables::log_begin(store)..store.confirmed_records_end();
+        self.check_lasts()?;
+        let uploader = Uploader::resume(history.clone(), Arc::new(self.clone()), epochs, confirmed).await?;
+        Ok((history, uploader))
+    }
+
+    /// The first master with an archive chooses it.
+    async fn history_id(&self) -> anyhow::Result<String> {
+        if let Some(id) = self.broker.catalog.read(|progress| progress.archive_history().map(str::to_owned)) {
+            return Ok(id);
+        }
+        let id = History::new_id(&jiff::Timestamp::from_millisecond(wall_ms())?.strftime("%Y%m%d-%H%M%S").to_string());
+        self.mastership.tables.edit(|progress| progress.begin_archive_history(id.clone()))?;
+        // A successor without it would begin a second history.
+        self.mastership.tables.replicated(self.mastership.publish()).await?;
+        Ok(id)
+    }
+
+    /// Call this after reading from the store or the catalog. A replaced master may have read its successor's state.
+    fn check_lasts(&self) -> anyhow::Result<()> {
+        ensure!(self.broker.lasts(&self.mastership), "this replica is not the master any more");
+        Ok(())
+    }
+
+    async fn upload_rounds(&self, mut uploader: Uploader, has_point: impl Fn()) {
+        let mut versions = self.broker.catalog.versions();
+        let mut uploaded = None;
+        loop {
+            let began = Instant::now();
+            let settings = versions.borrow().settings;
+            match self.round(&mut uploader, uploaded).await {
+                Ok(now) => {
+                    uploaded = Some(now);
+                    has_point();
+                }
+                Err(error) => {
+                    // The round may have replaced the settings to which the uploader refers.
+                    uploaded = None;
+                    self.note_failure(&error);
+                }
+            }
+            let earliest = began + (10 * began.elapsed()).max(SHORTEST_PERIOD);
+            // The version changes with each answer to a consumer, so this does not wait for that.
+            let has_new_settings = async {
+                sleep_until(earliest).await;
+                while uploaded.is_none() || versions.borrow_and_update().settings == settings {
+                    sleep(SHORTEST_PERIOD).await;
+                }
+            };
+            let _is_due = tokio::time::timeout_at(began + self.period(), has_new_settings).await;
+        }
+    }
+
+    async fn round(&self, uploader: &mut Uploader, last: Option<Uploaded>) -> anyhow::Result<Uploaded> {
+        let time_ms = wall_ms();
+        let versions = Versions::of(&self.broker);
+        let still_true = last.filter(|last| last.versions == versions && last.at.elapsed() < IDLE_PERIOD);
+        if still_true.is_none() {
+            let broker = self.broker.clone();
+            let has_settings = last.is_some_and(|last| last.versions.has_settings_of(&versions));
+            let snapshot = node::task::computing(move || tables::snapshot(&broker, !has_settings)).await??;
+            self.check_lasts()?;
+            let archive = &self.mastership.archive;
+            uploader.upload(snapshot, |end| archive.send_modify(|status| status.archived_to = end)).await?;
+        }
+        self.mastership.archive.send_modify(|status| {
+            if status.error.take().is_some() || status.newest_ms.is_none() {
+                tracing::info!(history = status.history, "the archive is up to date");
+            }
+            status.newest_ms = Some(time_ms);
+        });
+        Ok(still_true.unwrap_or(Uploaded { versions, at: Instant::now() }))
+    }
+
+    fn note_failure(&self, error: &anyhow::Error) {
+        static WARNINGS: LogLimiter = LogLimiter::new();
+        let why = format!("{error:#}");
+        let archive = location(&self.broker.config);
+        WARNINGS
+            .log(|suppressed| tracing::warn!(%archive, why, suppressed, "the archive is not written; trying again"));
+        self.mastership.archive.send_modify(|status| status.error = Some(why));
+    }
+
+    /// Expires and verifies the history, never both at once.
+    async fn look_after(&self, with_point: &SetOnce<History>) {
+        let archive = &self.mastership.archive;
+        let mut status = archive.subscribe();
+        let mut expires_at = Instant::now();
+        loop {
+            let is_asked = |status: &ArchiveStatus| status.verification.as_ref().is_some_and(|last| !last.is_complete);
+            let is_due = async {
+                let history = with_point.wait().await;
+                sleep_until(expires_at).await;
+                history
+            };
+            tokio::select! {
+                biased;
+                () = async { _ = status.wait_for(is_asked).await } => self.verify(with_point.get()).await,
+                history = is_due => {
+                    self.expire(history).await;
+                    expires_at = Instant::now() + EXPIRY_PERIOD;
+                }
+            }
+        }
+    }
+
+    async fn expire(&self, history: &History) {
+        let config = &self.broker.config;
+        let kept_ms = (config.tiered_store_file_reserved_time as i64).saturating_mul(HOUR_MS);
+        let cutoff_ms = if config.tiered_store_delete_file_enable { wall_ms().saturating_sub(kept_ms) } else { 0 };
+        match history.expire(cutoff_ms).await {
+            Ok(oldest_ms) => self.mastership.archive.send_modify(|status| status.oldest_ms = oldest_ms),
+            Err(error) => tracing::warn!(%error, "expired objects of the archive are not deleted"),
+        }
+    }
+
+    async fn verify(&self, history: Option<&History>) {
+        let report = |verification: &ArchiveVerification| {
+            self.mastership.archive.send_modify(|status| status.verification = Some(verification.clone()));
+        };
+        match history {
+            Some(history) => history.verify(report).await,
+            None => {
+                let problems = vec!["this master has not completed an upload yet".to_owned()];
+                report(&ArchiveVerification { is_complete: true, problems, ..ArchiveVerification::default() });
+            }
+        }
+    }
+}
+
+impl archive::Log for Master {
+    fn records(&self, part: Range<Offset>) -> Result<Records, String> {
+        let (slice, end) = self.broker.store.verified_records(part).map_err(|error| error.to_string())?;
+        let bytes = slice.to_vec();
+        self.check_lasts().map_err(|error| error.to_string())?;
+        Ok(Records { bytes, end })
+    }
+}

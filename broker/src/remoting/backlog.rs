@@ -1,0 +1,68 @@
+//! Handles BATON_BACKLOG (31023): lists all messages that would never be consumed if this set were stopped now.
+
+use crate::wire::{HandledNow, json, refusal};
+use messaging::{Broker, Mastership};
+use proto::body::{Backlog, BacklogKind, BacklogPart};
+use proto::remoting::Frame;
+use proto::topic::{SCHEDULE_TOPIC, TIMER_TOPIC, is_system_topic, split_key};
+use std::collections::BTreeMap;
+
+pub(super) fn list(broker: &Broker, _: &Frame) -> HandledNow {
+    let mastership = broker.own_mastership().ok_or_else(|| refusal(broker.not_master()))?;
+    let log_end = broker.store.max_offset();
+    let is_complete = broker.serves_pops() && broker.store.dispatched_offset() >= log_end;
+    let mut parts = unconsumed(broker);
+    parts.extend(waiting(broker, &mastership));
+    parts.retain(|part| part.messages > 0);
+    Ok(json(&Backlog { log_end, is_complete, parts }))
+}
+
+fn part(kind: BacklogKind, topic: &str, messages: i64) -> BacklogPart {
+    BacklogPart { kind, topic: topic.to_owned(), group: String::new(), messages }
+}
+
+fn unconsumed(broker: &Broker) -> Vec<BacklogPart> {
+    let offsets = broker.catalog.read(|progress| progress.offsets().all());
+    let mut readers = BTreeMap::<&str, Vec<&str>>::new();
+    for (topic, group) in offsets.keys().filter_map(|key| split_key(key)) {
+        readers.entry(topic).or_default().push(group);
+    }
+    let mut parts = Vec::new();
+    for topic in broker.store.topics_with_messages("").iter().filter(|topic| !is_system_topic(topic)) {
+        let queues = broker.store.queues_with_messages(topic);
+        // A group without an offset in a queue begins at its first message.
+        let behind = |committed: &BTreeMap<i32, i64>| {
+            let in_queue = |id: &i32| {
+                let (first, end) = broker.store.queue_bounds(topic, *id)?;
+                Some(end - committed.get(id).map_or(first, |offset| first.max(*offset)).min(end))
+            };
+            queues.iter().filter_map(in_queue).sum()
+        };
+        match readers.get(&**topic) {
+            None => parts.push(part(BacklogKind::Unread, topic, behind(&BTreeMap::new()))),
+            Some(groups) => parts.extend(groups.iter().map(|group| BacklogPart {
+                group: (*group).to_owned(),
+                ..part(BacklogKind::Lag, topic, behind(&broker.catalog.offsets_of(group, topic)))
+            })),
+        }
+    }
+    parts
+}
+
+fn waiting(broker: &Broker, mastership: &Mastership) -> Vec<BacklogPart> {
+    let behind = |topic, queue_id, offset: i64| {
+        broker.store.queue_bounds(topic, queue_id).map_or(0, |(first, end)| (end - offset.max(first)).max(0))
+    };
+    let levels = broker.store.queues_with_messages(SCHEDULE_TOPIC).into_iter();
+    let delayed = levels.map(|id| behind(SCHEDULE_TOPIC, id, broker.catalog.delay_offset(id + 1))).sum();
+    let timers = broker.catalog.timers(Clone::clone);
+    let mut parts = vec![
+        part(BacklogKind::Delayed, "", delayed),
+        // These are not counted by topic yet.
+        part(BacklogKind::Timers, "", behind(TIMER_TOPIC, 0, timers.read_to)),
+    ];
+    parts.extend(timers.waiting.iter().map(|(topic, count)| part(BacklogKind::Timers, topic, *count as i64)));
+    let open = mastership.transactions.open_by_topic();
+    parts.extend(open.iter().map(|(topic, count)| part(BacklogKind::Transactions, topic, *count as i64)));
+    parts
+}
