@@ -24,6 +24,8 @@ pub enum Command {
     /// Measure what it costs that answers to consumers wait for three strict replicas: pops, sends and failover beside
     /// a baseline; exit status 1 if an acknowledged message was lost
     ConsumerState(ConsumerStateArgs),
+    /// Measure what checksums, TLS between replicas and the archive cost in sends to three strict replicas
+    Protection(ProtectionArgs),
     /// Measure what an operation costs at a usual size and at ten times that, and what the smallest deployments take
     Scale(ScaleArgs),
     /// Measure how fast a new replica copies a log, how soon a killed broker serves, and what the forms of deployment
@@ -54,6 +56,18 @@ pub struct ConsumerStateArgs {
     /// Add this line to each broker's file, in both clusters; may be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     pub broker_key: Vec<String>,
+}
+
+#[derive(Debug, Clone, ClapArgs)]
+pub struct ProtectionArgs {
+    #[command(flatten)]
+    pub programs: Programs,
+    /// How often each is measured, each time on new clusters
+    #[arg(long, default_value_t = 3, value_name = "N")]
+    pub rounds: u32,
+    /// Only these; may be repeated [default: all]
+    #[arg(long, value_name = "PROTECTION")]
+    pub only: Vec<super::protection::Protection>,
 }
 
 #[derive(Debug, Clone, ClapArgs)]

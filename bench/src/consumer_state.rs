@@ -5,20 +5,17 @@ mod pops;
 
 use crate::args::ConsumerStateArgs;
 use crate::features::broker::Clients;
-use crate::features::requests::{create_groups, create_topics};
-use crate::features::sending::{PRODUCERS_AT_WORK, QUEUES, Sends};
-use crate::figures::{self, FIRST_WRITE, LONGEST_GAP, LOST, Round, Scenario};
+use crate::features::requests::create_groups;
+use crate::features::sending::{PRODUCERS_AT_WORK, Sends};
+use crate::figures::{FIRST_WRITE, LONGEST_GAP, LOST, Round, Scenario};
+use crate::pair::{Cluster, Variant, start_both};
 use crate::rate::{self, Work};
 use crate::table::Figures;
 use admin::mqbench::demo;
-use admin::mqbench::quick_start::{Form, Lifetime, Ports, Process, QuickStart};
 use anyhow::{Context, bail};
-use node::remoting::ClientOptions;
 use pops::{Acknowledging, Pops};
-use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
-use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 
 const BASELINE: &str = "baseline";
@@ -28,40 +25,12 @@ const ONE_BY_ONE: &str = "one consumer that acknowledges one by one";
 const SENDS: &str = "sends";
 const SENT_TOPIC: &str = "consumer-state-sends";
 
-/// One side of the comparison.
-struct Variant {
-    label: &'static str,
-    programs: PathBuf,
-    broker_keys: Vec<String>,
-}
-
-/// The processes end when this is dropped.
-struct Cluster {
-    label: &'static str,
-    processes: Vec<Process>,
-    files: QuickStart,
-    /// It is dropped last, because the processes write into it.
-    _folder: TempDir,
-}
-
-impl Cluster {
-    async fn start(variant: &Variant) -> anyhow::Result<Cluster> {
-        let folder = tempfile::Builder::new().prefix("baton-bench-").tempdir().context("cannot make a folder")?;
-        let files = QuickStart::lay_out(folder.path(), &variant.programs, Ports::free()?, Form::Controllers)?;
-        figures::add_broker_keys(&files, &variant.broker_keys)?;
-        let processes = demo::start(&files, Lifetime::WithUs).await?;
-        Ok(Cluster { label: variant.label, processes, files, _folder: folder })
-    }
-
-    /// Creates topics and groups, and sends the messages to pop. Returns clients of the master.
-    async fn fill(&self) -> anyhow::Result<Clients> {
-        let master = figures::admin(&self.files).master_address(self.files.form.broker_set()).await?;
-        let clients = Clients::new(&master.context("the set has no master")?, &ClientOptions::default());
-        clients.succeed(0, create_topics([pops::TOPIC, SENT_TOPIC].map(str::to_owned).into_iter(), QUEUES)).await?;
-        clients.succeed(0, create_groups(pops::groups())).await?;
-        rate::repeat(Sends::plain(&clients, pops::TOPIC), PRODUCERS_AT_WORK, pops::MESSAGES).await?;
-        Ok(clients)
-    }
+/// Creates topics and groups, and sends the messages to pop. Returns clients of the master.
+async fn fill(cluster: &Cluster) -> anyhow::Result<Clients> {
+    let clients = cluster.master_with_topics(&[pops::TOPIC, SENT_TOPIC]).await?;
+    clients.succeed(0, create_groups(pops::groups())).await?;
+    rate::repeat(Sends::plain(&clients, pops::TOPIC), PRODUCERS_AT_WORK, pops::MESSAGES).await?;
+    Ok(clients)
 }
 
 pub async fn run(args: ConsumerStateArgs) -> anyhow::Result<ExitCode> {
@@ -104,13 +73,9 @@ async fn measure(
     Ok(figures)
 }
 
-async fn start_both([first, second]: &[Variant; 2]) -> anyhow::Result<[Cluster; 2]> {
-    Ok([Cluster::start(first).await?, Cluster::start(second).await?])
-}
-
 async fn measure_rates(variants: &[Variant; 2], consumers: usize, figures: &mut Figures) -> anyhow::Result<()> {
     let clusters = start_both(variants).await?;
-    let clients = [clusters[0].fill().await?, clusters[1].fill().await?];
+    let clients = [fill(&clusters[0]).await?, fill(&clusters[1]).await?];
     let mut add = |name, rates: [f64; 2]| {
         clusters.iter().zip(rates).for_each(|(cluster, rate)| figures.add(cluster.label, name, "messages/s", rate));
     };

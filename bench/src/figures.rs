@@ -209,9 +209,15 @@ async fn start(cluster: &QuickStart, figures: &mut Figures) -> anyhow::Result<()
 }
 
 pub fn resident_mib(pid: u32) -> anyhow::Result<f64> {
+    status_mib(pid, "VmRSS:")
+}
+
+/// Reads the line of a process's status that begins with `label`.
+pub fn status_mib(pid: u32, label: &str) -> anyhow::Result<f64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status.lines().find_map(|it| it.strip_prefix("VmRSS:")).context("/proc has no VmRSS")?;
-    let kib: f64 = line.trim().trim_end_matches("kB").trim().parse().context("VmRSS is no number")?;
+    let line = status.lines().find_map(|it| it.strip_prefix(label)).with_context(|| format!("/proc has no {label}"))?;
+    let kib: f64 =
+        line.trim().trim_end_matches("kB").trim().parse().with_context(|| format!("{label} is no number"))?;
     Ok(kib / 1024.0)
 }
 

@@ -9,6 +9,8 @@ mod deployments;
 mod features;
 mod figures;
 mod hosts;
+mod pair;
+mod protection;
 mod rate;
 mod rounds;
 mod scale;
@@ -27,6 +29,7 @@ async fn main() -> anyhow::Result<ExitCode> {
         Command::Stability(args) => stability::run(args).await,
         Command::Features(args) => features::run(args).await,
         Command::ConsumerState(args) => consumer_state::run(args).await,
+        Command::Protection(args) => protection::run(args).await,
         Command::Scale(args) => scale::run(args).await,
         Command::Deployments(args) => deployments::run(args).await,
         Command::Attack(args) => attack::run(args).await,

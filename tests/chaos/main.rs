@@ -4,6 +4,7 @@
 
 mod acting;
 mod aliases;
+mod archive;
 mod at_random;
 mod comes_back;
 mod consumer_state;
@@ -20,6 +21,7 @@ mod forms;
 mod forwarding;
 mod freeze;
 mod grpc;
+mod integrity;
 mod left_behind;
 mod lost_metadata;
 mod master_dies;
@@ -33,7 +35,9 @@ mod planned_change;
 mod preferred;
 mod proxy;
 mod recovery;
+mod replica_tls;
 mod restored_store;
+mod retire;
 mod role_switch;
 mod scenarios;
 mod signed;

@@ -173,6 +173,9 @@ tests:
       - {series: 'baton_slave_copies_nothing{instance="a"}', values: '0x9 1x250'}
       - {series: 'baton_disk_probe_age_seconds{instance="a"}', values: '5x9 6x250'}
       - {series: 'baton_damaged_places{instance="a", state="lost"}', values: '0x9 1x250'}
+      - {series: 'baton_corrected_queue_entries{instance="a"}', values: '0x9 1x250'}
+      - {series: 'baton_scrub_age_seconds{instance="a"}', values: '259200x9 259201x250'}
+      - {series: 'baton_archive_behind_seconds{instance="a"}', values: '300x9 301x250'}
       - {series: 'baton_disk_used_ratio{instance="a"}', values: '0.85x9 0.86x250'}
       - {series: 'rocketmq_consumer_lag_latency_milliseconds{instance="a", is_system="false"}', values: '600000x9 600001x250'}
       - {series: 'baton_groups_with_same_client_ids{instance="a"}', values: '0x9 1x250'}
@@ -189,6 +192,9 @@ tests:
       - {expr: 'count(ALERTS{alertname="BatonSlaveCopiesNothing", alertstate="firing"})', eval_time: 15m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="BatonDiskHangs", alertstate="firing"})', eval_time: 11m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="BatonLogDamaged", alertstate="firing"})', eval_time: 10m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonQueuesCorrected", alertstate="firing"})', eval_time: 10m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonScrubOverdue", alertstate="firing"})', eval_time: 10m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonArchiveBehind", alertstate="firing"})', eval_time: 10m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="BatonDiskFull", alertstate="firing"})', eval_time: 25m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="BatonConsumerBehind", alertstate="firing"})', eval_time: 15m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="BatonConsumersDisagree", alertstate="firing"})', eval_time: 25m, exp_samples: [{value: 1}]}

@@ -146,6 +146,8 @@ impl Scene {
             format!("getBrokerConfig {at}"),
             format!("getBrokerConfig {on}"),
             format!("updateBrokerConfig {at} -k fileReservedTime -v 72"),
+            format!("scrub {at}"),
+            format!("scrub {at} -s"),
             format!("cleanExpiredCQ {on}"),
             format!("cleanUnusedTopic {on}"),
             format!("deleteExpiredCommitLog {on}"),

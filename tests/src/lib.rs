@@ -28,6 +28,7 @@ pub mod readers;
 pub mod record;
 pub mod recovery;
 pub mod relay;
+pub mod s3;
 pub mod sdk;
 pub mod small_disk;
 pub mod supervised;

@@ -30,6 +30,13 @@ impl Cluster {
         said.into_owned()
     }
 
+    /// Runs a line of mqadmin with the nameserver's address. Returns its output, as an error if it fails.
+    pub fn mqadmin_line(&self, line: &str) -> Result<String, String> {
+        let output = self.mqadmin_by_nameserver(&line.split(' ').collect::<Vec<_>>());
+        let said = crate::java::text(&output);
+        if output.status.success() { Ok(said) } else { Err(said) }
+    }
+
     /// Some commands write files into the current folder.
     fn run(&self, arguments: &[&str], at: [&str; 2], home: Option<&Path>) -> Output {
         let mut command = Command::new(binary("mqadmin"));

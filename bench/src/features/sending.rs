@@ -19,6 +19,8 @@ use std::sync::Arc;
 const TOPIC: &str = "features-sends";
 pub const QUEUES: i32 = 8;
 const SIZE: usize = 1024;
+/// More than a chunk of the archive holds, so none repeats within it.
+const VARIED_BODIES: usize = 8192;
 /// The number of sends under way.
 pub const PRODUCERS_AT_WORK: usize = 256;
 
@@ -34,7 +36,8 @@ pub struct Sends {
     clients: Clients,
     topic: &'static str,
     kind: Kind,
-    body: Bytes,
+    /// The messages take these in turn.
+    bodies: Vec<Bytes>,
 }
 
 impl Sends {
@@ -42,21 +45,37 @@ impl Sends {
         Sends::new(clients, topic, Kind::Plain)
     }
 
-    fn new(clients: &Clients, topic: &'static str, kind: Kind) -> Arc<Sends> {
-        Arc::new(Sends { clients: clients.clone(), topic, kind, body: vec![b'x'; SIZE].into() })
+    /// With bodies that compress about as well as those of applications.
+    pub fn varied(clients: &Clients, topic: &'static str) -> Arc<Sends> {
+        let bodies = std::iter::repeat_with(order_lines).take(VARIED_BODIES).collect();
+        Arc::new(Sends { clients: clients.clone(), topic, kind: Kind::Plain, bodies })
     }
+
+    fn new(clients: &Clients, topic: &'static str, kind: Kind) -> Arc<Sends> {
+        Arc::new(Sends { clients: clients.clone(), topic, kind, bodies: vec![vec![b'x'; SIZE].into()] })
+    }
+}
+
+/// A body of JSON with random numbers.
+fn order_lines() -> Bytes {
+    let line = || {
+        let (article, cents) = (rand::random::<u64>(), rand::random::<u16>());
+        format!(r#"{{"article":"{article:016x}","cents":{cents},"currency":"EUR","state":"paid"}},"#).into_bytes()
+    };
+    std::iter::repeat_with(line).flatten().take(SIZE).collect()
 }
 
 impl Work for Sends {
     async fn once(&self, worker: usize, number: u64) -> anyhow::Result<u64> {
         let queue_id = (number % QUEUES as u64) as i32;
         let keys = format!("UNIQ_KEY\u{1}{number:016X}\u{2}KEYS\u{1}order-{number}\u{2}");
+        let body = self.bodies[number as usize % self.bodies.len()].clone();
         if self.kind == Kind::Plain {
-            self.clients.succeed(worker, send(self.topic, queue_id, &keys, self.body.clone())).await?;
+            self.clients.succeed(worker, send(self.topic, queue_id, &keys, body)).await?;
             return Ok(1);
         }
         let properties = format!("TRAN_MSG\u{1}true\u{2}PGROUP\u{1}{PRODUCERS}\u{2}{keys}");
-        let prepared = send(self.topic, queue_id, &properties, self.body.clone());
+        let prepared = send(self.topic, queue_id, &properties, body);
         let stored: SendMessageResponse = self.clients.succeed(worker, prepared).await?.header()?;
         let (_, position) = parse_offset_message_id(&stored.msg_id).context("an answer without a message id")?;
         let commit = EndTransactionRequest {

@@ -1,0 +1,81 @@
+//! A real S3 server on loopback: SeaweedFS, with one bucket and static keys.
+
+use crate::cluster::free_port;
+use crate::process::Process;
+use crate::{TIMEOUT, http, skipped, wait_until};
+use std::fs::File;
+use std::io::Write;
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use tempfile::TempDir;
+
+const VERSION: &str = "4.18";
+const BUCKET: &str = "backup";
+const ACCESS_KEY: &str = "archivist";
+const SECRET_KEY: &str = "a/secret+key";
+
+pub struct S3Server {
+    pub process: Process,
+    address: String,
+    // This is the last field, so the folder is removed after the process has ended.
+    _folder: TempDir,
+}
+
+impl S3Server {
+    /// `None`, after a warning, if this machine cannot have the server.
+    pub fn start() -> Option<S3Server> {
+        let program = install()?;
+        let folder = tempfile::Builder::new().prefix("baton-s3-").tempdir().expect("temporary folder");
+        let credentials = serde_json::json!([{ "accessKey": ACCESS_KEY, "secretKey": SECRET_KEY }]);
+        let identity = serde_json::json!({ "name": ACCESS_KEY, "credentials": credentials, "actions": ["Admin"] });
+        let identities = serde_json::json!({ "identities": [identity] });
+        std::fs::write(folder.path().join("s3.json"), identities.to_string()).expect("the folder is ours");
+        let [master, volume, filer, s3] = [(); 4].map(|()| free_port());
+        let mut command = Command::new(program);
+        command.args(["server", "-s3", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir=.", "-master.telemetry=false"]);
+        command.args(["-s3.config=s3.json", "-s3.port.iceberg=0", "-master.volumeSizeLimitMB=256", "-volume.max=64"]);
+        command.args(["-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock", "-volume.minFreeSpace=0"]);
+        for (service, port) in [("master", master), ("volume", volume), ("filer", filer), ("s3", s3)] {
+            command.args([format!("-{service}.port={port}"), format!("-{service}.port.grpc={}", free_port())]);
+        }
+        command.current_dir(folder.path()).env_clear().env("HOME", folder.path()).env("TMPDIR", folder.path());
+        let process = Process::start("SeaweedFS", command, &folder.path().join("output.log"));
+        let address = format!("127.0.0.1:{s3}");
+        wait_until("the S3 server answers", TIMEOUT, || http::status(&address, "/status") == 200);
+        create_bucket(filer);
+        Some(S3Server { process, address, _folder: folder })
+    }
+
+    /// The lines of a broker's file that name the bucket.
+    pub fn broker_keys(&self) -> Vec<String> {
+        vec![
+            format!("objectStoreEndpoint=http://{}", self.address),
+            format!("objectStoreBucket={BUCKET}"),
+            format!("objectStoreAccessKey={ACCESS_KEY}"),
+            format!("objectStoreSecretKey={SECRET_KEY}"),
+        ]
+    }
+}
+
+fn install() -> Option<PathBuf> {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/tool.sh");
+    // Tests begin side by side, and only one may install.
+    let lock = File::open(&script).expect("the script");
+    lock.lock().expect("the script can be locked");
+    let found = Command::new("sh").arg(&script).args(["weed", VERSION, "seaweedfs"]).output().expect("sh runs");
+    if !found.status.success() {
+        skipped("no archive was written to S3, because there is neither SeaweedFS nor micromamba");
+        return None;
+    }
+    Some(String::from_utf8_lossy(&found.stdout).trim().into())
+}
+
+/// For SeaweedFS a bucket is a folder of its filer.
+fn create_bucket(filer: u16) {
+    let request = format!("POST /buckets/{BUCKET}/ HTTP/1.0\r\nContent-Length: 0\r\n\r\n");
+    let mut stream = TcpStream::connect(("127.0.0.1", filer)).expect("the filer listens");
+    stream.write_all(request.as_bytes()).expect("the filer reads");
+    let answer = std::io::read_to_string(stream).expect("the filer answers");
+    assert!(answer.contains(" 201 "), "{answer}");
+}
