@@ -182,6 +182,27 @@ groups:
           summary: "The disk of {{ $labels.instance }} has lost or changed messages since the start."
           action: The log of this broker names file and offset, and tells whether another replica had them. Replace the disk.
 
+      - alert: BatonQueuesCorrected
+        expr: baton_corrected_queue_entries > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has changed entries of consume queues since the start."
+          action: The broker has written them again from its log. Replace the disk.
+
+      - alert: BatonScrubOverdue
+        expr: baton_scrub_age_seconds > 3 * 86400
+        labels: {severity: ticket}
+        annotations:
+          summary: "The log of {{ $labels.instance }} has not been verified for three days."
+          action: "`mqadmin scrub -b BROKER -s` shows how far the pass is. Raise scrubBytesPerSecond, or lower scrubIntervalHours."
+
+      - alert: BatonArchiveBehind
+        expr: baton_archive_behind_seconds > 300
+        labels: {severity: page}
+        annotations:
+          summary: "A restore of the set of {{ $labels.instance }} would lack more than five minutes."
+          action: "`mqadmin archiveStatus -b BROKER` says why. Until the archive has caught up, the master keeps its expired files."
+
       - alert: BatonDiskFull
         expr: baton_disk_used_ratio > 0.85
         for: 15m

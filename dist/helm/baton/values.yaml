@@ -27,6 +27,13 @@ tls:
   existingSecret: ""
   # `permissive` also serves clients without TLS.
   mode: enforcing
+archive:
+  # The S3 service that keeps a backup of each broker set, such as https://s3.eu-central-1.amazonaws.com.
+  endpoint: ""
+  bucket: ""
+  region: us-east-1
+  # A Secret with accessKey and secretKey for that bucket.
+  existingSecret: ""
 serviceMonitor:
   enabled: false
   interval: 15s

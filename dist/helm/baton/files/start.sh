@@ -1,5 +1,5 @@
 #!/bin/sh
-# start.sh ROLE [KEY=VALUE]...: adds the secret to the server's file, so that it is in no ConfigMap or command line.
+# start.sh ROLE [KEY=VALUE]...: adds the secrets to the server's file, so that they are in no ConfigMap or command line.
 set -eu
 
 role=$1
@@ -7,6 +7,14 @@ shift
 mkdir -p "$ROCKETMQ_HOME/conf"
 cd "$ROCKETMQ_HOME/conf"
 cat /etc/baton/config/server.conf >server.conf
+
+archive=/etc/baton/archive
+if [ -d $archive ]; then
+    cat >>server.conf <<EOF
+objectStoreAccessKey=$(sed 's/\\/&&/g' $archive/accessKey)
+objectStoreSecretKey=$(sed 's/\\/&&/g' $archive/secretKey)
+EOF
+fi
 
 auth=/etc/baton/auth
 if [ -d $auth ]; then

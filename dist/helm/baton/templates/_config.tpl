@@ -19,6 +19,12 @@ controllerAddr={{ include "baton.addresses" (dict "root" .root "role" "controlle
 {{- if regexMatch "(?m)^controllerAddr=.*\nenableFailoverAlias=true$" $present }}
 enableFailoverAlias=true
 {{- end }}
+{{- with $values.archive }}{{ if .endpoint }}
+tieredStorageLevel=NOT_IN_DISK
+objectStoreEndpoint={{ .endpoint }}
+objectStoreBucket={{ required "archive.endpoint needs archive.bucket" .bucket }}
+objectStoreRegion={{ .region }}
+{{- end }}{{ end }}
 {{- else -}}
 rocketMQClusterName={{ $values.clusterName }}
 remotingAccessAddr={{ include "baton.accessAddresses" .root }}

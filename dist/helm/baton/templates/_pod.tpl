@@ -4,6 +4,10 @@
 {{- $image := mergeOverwrite (deepCopy $values.image) (.server.image | default dict) }}
 {{- $tls := $values.tls.existingSecret }}
 {{- $auth := and (ne .role "proxy") $values.auth.existingSecret }}
+{{- $archive := "" }}
+{{- if and (eq .role "broker") ($values.archive).endpoint }}
+{{- $archive = required "archive.endpoint needs archive.existingSecret" $values.archive.existingSecret }}
+{{- end }}
 {{- $scheme := ternary "http" "https" (empty $tls) -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
@@ -102,6 +106,9 @@ containers:
       {{- if $auth }}
       - {name: auth, mountPath: /etc/baton/auth, readOnly: true}
       {{- end }}
+      {{- if $archive }}
+      - {name: archive, mountPath: /etc/baton/archive, readOnly: true}
+      {{- end }}
       {{- if $tls }}
       - {name: tls, mountPath: /etc/baton/tls, readOnly: true}
       {{- end }}
@@ -113,6 +120,9 @@ volumes:
   - {name: config, configMap: {name: {{ .name }}}}
   {{- with $auth }}
   - {name: auth, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
+  {{- end }}
+  {{- with $archive }}
+  - {name: archive, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
   {{- end }}
   {{- with $tls }}
   - {name: tls, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
