@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 /// A set in which nothing changes still writes a point at this interval, which shows whether the bucket works.
 const IDLE_PERIOD: Duration = Duration::from_secs(60);
+/// How often the master deletes what has expired, and looks whether the bucket still has all else.
 const EXPIRY_PERIOD: Duration = Duration::from_secs(600);
 /// A change of the settings begins the next round early, but not before this time, nor before ten times as long as the
 /// last round took. So a topic can be restored although it is deleted within seconds.
@@ -113,9 +114,10 @@ impl Master {
     /// Never ends.
     async fn serve(&self, open: &OpenBucket) {
         let with_point = SetOnce::new();
+        let has_history = self.history_id().is_some();
         let keeping_up = async {
             let (history, uploader) = loop {
-                match self.resume(open).await {
+                match self.resume(open, has_history).await {
                     Ok(resumed) => break resumed,
                     Err(error) => self.note_failure(&error),
                 }
@@ -130,7 +132,7 @@ impl Master {
         Duration::from_millis(self.broker.config.tiered_store_group_commit_timeout)
     }
 
-    async fn resume(&self, open: &OpenBucket) -> anyhow::Result<(History, Uploader)> {
+    async fn resume(&self, open: &OpenBucket, has_history: bool) -> anyhow::Result<(History, Uploader)> {
         let Broker { config, store, catalog, replication, .. } = &*self.broker;
         // The tables of earlier masters may need all the log that this one has begun with.
         let inherited = replication.epochs().last().map_or(0, |epoch| epoch.start);
@@ -141,7 +143,10 @@ impl Master {
         ensure!(is_raised, "the archive needs format version 4: run `mqadmin raiseFormatVersion`");
         let open = open.clone();
         let bucket = node::task::blocking(move || open()).await??;
-        let id = self.history_id().await?;
+        if !has_history {
+            self.begin_history().await?;
+        }
+        let id = self.history_id().context("the tables name no history")?;
         self.mastership.archive.send_modify(|status| status.history.clone_from(&id));
         let history = History::new(bucket, &config.broker_cluster_name, &config.broker_name, &id);
         let epochs = replication.epochs().into_iter().map(|span| EpochEntry { epoch: span.epoch, start: span.start });
@@ -152,16 +157,20 @@ impl Master {
         Ok((history, uploader))
     }
 
-    /// The first master with an archive chooses it.
-    async fn history_id(&self) -> anyhow::Result<String> {
-        if let Some(id) = self.broker.catalog.read(|progress| progress.archive_history().map(str::to_owned)) {
-            return Ok(id);
+    fn history_id(&self) -> Option<String> {
+        self.broker.catalog.read(|progress| progress.archive_history().map(str::to_owned))
+    }
+
+    /// The first master with an archive does this.
+    async fn begin_history(&self) -> anyhow::Result<()> {
+        if self.history_id().is_none() {
+            let time = jiff::Timestamp::from_millisecond(wall_ms())?.strftime("%Y%m%d-%H%M%S");
+            let id = History::new_id(&time.to_string());
+            self.mastership.tables.edit(|progress| progress.begin_archive_history(id))?;
         }
-        let id = History::new_id(&jiff::Timestamp::from_millisecond(wall_ms())?.strftime("%Y%m%d-%H%M%S").to_string());
-        self.mastership.tables.edit(|progress| progress.begin_archive_history(id.clone()))?;
-        // A successor without it would begin a second history.
-        self.mastership.tables.replicated(self.mastership.publish()).await?;
-        Ok(id)
+        // A successor without the id would begin a second history.
+        self.broker.replication.required_replicas().wait_for(Option::is_some).await.map(drop)?;
+        Ok(self.mastership.tables.replicated(self.mastership.publish()).await?)
     }
 
     /// Call this after reading from the store or the catalog. A replaced master may have read its successor's state.
@@ -173,8 +182,15 @@ impl Master {
     async fn upload_rounds(&self, mut uploader: Uploader, has_point: impl Fn()) {
         let mut versions = self.broker.catalog.versions();
         let mut uploaded = None;
+        let mut trusted_until = Instant::now();
         loop {
             let began = Instant::now();
+            // A bucket that has failed may be back empty, and a failed round may have replaced the settings.
+            if uploaded.is_none() || began >= trusted_until {
+                uploader.doubt_bucket();
+                uploaded = None;
+                trusted_until = began + EXPIRY_PERIOD;
+            }
             let settings = versions.borrow().settings;
             match self.round(&mut uploader, uploaded).await {
                 Ok(now) => {
@@ -182,7 +198,6 @@ impl Master {
                     has_point();
                 }
                 Err(error) => {
-                    // The round may have replaced the settings to which the uploader refers.
                     uploaded = None;
                     self.note_failure(&error);
                 }

@@ -159,12 +159,8 @@ impl Server {
         if self.access_control.is_on() { self.client.with_own_connections() } else { self.client.unsigned() }
     }
 
-    /// `client`, for requests to other replicas of this set. They may have messages and users' passwords.
     pub fn for_replicas(&self, client: Client) -> Client {
-        match self.broker.replication.enforced_tls().filter(|_| !self.broker.config.tls.enable) {
-            Some(tls) => client.with_tls(tls.clone().into()),
-            None => client,
-        }
+        self.broker.replication.for_replicas(client)
     }
 
     pub fn send_answered(&self, took: std::time::Duration) {

@@ -1,7 +1,7 @@
 //! A site is lost with all its disks, and its broker set comes back from the archive (docs/BACKUP.md).
 
 mod refusals;
-mod site;
+pub(super) mod site;
 
 use baton_tests::cluster::CLUSTER_NAME;
 use baton_tests::process::Process;
@@ -119,7 +119,8 @@ fn a_restore_to_the_moment_before_a_deletion_has_the_topic_and_leaves_the_origin
     assert!(refusal.contains("choose one of the set's histories") && refusal.contains(&own_history), "{refusal}");
     let newest = restored(&spec, &["--history", &own_history]);
     assert!(!queries::knows_topic(master_address(&newest), "orders"));
-    assert_eq!(queries::queue_end(master_address(&newest), "orders", 0).unwrap_or(0), 0);
+    newest.create_topic("orders", 1);
+    assert_eq!(queries::read_queue(master_address(&newest), "orders", 0), Some(Vec::new()));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! A DLedger group with the files of `conf/dledger`: three brokers, and no controllers to start.
 
-use baton_tests::cluster::{BROKER_SET, FIXED_HEARTBEATS, Node, free_broker_port, free_port};
+use super::archive::site::{restore, wait_archived};
+use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, FIXED_HEARTBEATS, Node, free_broker_port, free_port};
 use baton_tests::process::binary;
 use baton_tests::queries::{self, OK, Replicas};
 use baton_tests::recovery::Rest;
@@ -22,9 +23,13 @@ struct Group {
 impl Group {
     fn start() -> Group {
         let mut group = Group::prepare();
-        group.cluster.brokers.iter_mut().for_each(Node::launch);
-        group.cluster.brokers.iter_mut().for_each(Node::wait_booted);
+        group.launch();
         group
+    }
+
+    fn launch(&mut self) {
+        self.cluster.brokers.iter_mut().for_each(Node::launch);
+        self.cluster.brokers.iter_mut().for_each(Node::wait_booted);
     }
 
     /// Starts only the nameserver.
@@ -340,6 +345,30 @@ fn a_broker_that_is_behind_and_an_empty_one_wait_for_the_third() {
     let has_master = || group.replicas().is_some_and(|it| !it.in_sync.is_empty());
     assert!(!holds_within(7 * SECOND, has_master), "other controllers elect after 5 s");
     group.cluster.brokers[2].start();
+    group.wait_whole();
+    history.check(group.cluster.nameserver());
+}
+
+#[test]
+fn a_lost_group_comes_back_from_its_archive() {
+    let folder = tempfile::tempdir().expect("temporary folder");
+    let place = format!("tieredStoreFilePath={}", folder.path().display());
+    let cluster_name = format!("brokerClusterName={CLUSTER_NAME}");
+    let prepare = || {
+        let group = Group::prepare();
+        let keys = [&place, &cluster_name, "tieredStorageLevel=NOT_IN_DISK", "tieredStoreGroupCommitTimeout=300"];
+        group.cluster.brokers.iter().for_each(|broker| broker.set_keys(&keys));
+        group
+    };
+    let mut lost = prepare();
+    lost.launch();
+    let history = lost.load(&lost.wait_whole().master_address).stop();
+    wait_archived(&lost.cluster);
+    drop(lost);
+
+    let mut group = prepare();
+    restore(&group.cluster.brokers[1], &[]).unwrap();
+    group.launch();
     group.wait_whole();
     history.check(group.cluster.nameserver());
 }

@@ -93,6 +93,20 @@ async fn after_an_unclean_election_both_logs_can_be_restored() {
 }
 
 #[tokio::test]
+async fn what_the_bucket_has_lost_is_uploaded_again_by_this_master_and_by_the_next() {
+    let folder = Folder::new();
+    let mut master = folder.master("abcdefghij", &[(1, 0)]).await.unwrap();
+    upload(&mut master, 1, 0..9).await;
+    std::fs::remove_dir_all(folder.dir.path().join("c")).unwrap();
+    master.doubt_bucket();
+    upload(&mut master, 2, 0..10).await;
+    assert_eq!(folder.newest().await.unwrap(), "abcdefghij");
+    std::fs::remove_file(&folder.files("log")[0]).unwrap();
+    upload(&mut folder.master("abcdefghijK", &[(1, 0), (2, 10)]).await.unwrap(), 3, 0..11).await;
+    assert_eq!(folder.newest().await.unwrap(), "abcdefghijK");
+}
+
+#[tokio::test]
 async fn what_is_left_after_expiry_can_be_restored() {
     let folder = Folder::new();
     let mut master = folder.master("abcdefghijklmnop", &[(1, 0)]).await.unwrap();

@@ -51,6 +51,8 @@ pub struct Uploader {
     epochs: EpochHistory,
     /// The part of this master's log that the history has without a gap.
     archived: Range<Offset>,
+    /// Whether the next round first asks the bucket which part that is.
+    is_in_doubt: bool,
     last_number: i64,
     settings: String,
 }
@@ -81,12 +83,14 @@ impl Uploader {
         let shared = point.and_then(|point| {
             Some(point.name.log_begin..epochs.common_point(confirmed.end, &point.epochs, point.log_end)?.at)
         });
-        let mut archived = plan::continued(shared.unwrap_or(confirmed.start..confirmed.start), confirmed.clone());
-        // The last master may have died before it wrote the point for these.
-        let further = plan::pieces(&history.chunks_from(archived.end).await?, &epochs, archived.end..confirmed.end);
-        archived.end = further.last().map_or(archived.end, |piece| piece.to);
+        let archived = plan::continued(shared.unwrap_or(confirmed.start..confirmed.start), confirmed);
         let last_number = newest.map_or(0, |name| name.number);
-        Ok(Uploader { history, log, epochs, archived, last_number, settings: String::new() })
+        Ok(Uploader { history, log, epochs, archived, is_in_doubt: true, last_number, settings: String::new() })
+    }
+
+    /// Lets the next round upload again what the bucket has lost of the log. Give that round the settings.
+    pub fn doubt_bucket(&mut self) {
+        self.is_in_doubt = true;
     }
 
     /// Makes a point of the snapshot. Calls `has_log_to` whenever the history has more of the log. After an error the
@@ -94,6 +98,13 @@ impl Uploader {
     pub async fn upload(&mut self, snapshot: Snapshot, has_log_to: impl Fn(Offset)) -> Result<(), ArchiveError> {
         let Snapshot { time_ms, log, log_file_size, settings, progress } = snapshot;
         self.archived = plan::continued(self.archived.clone(), log.clone());
+        if self.is_in_doubt {
+            // It may also have more: the last master may have died before it wrote the point for its chunks.
+            let begin = self.archived.start;
+            let present = plan::pieces(&self.history.chunks_from(begin).await?, &self.epochs, begin..log.end);
+            self.archived.end = present.last().map_or(begin, |piece| piece.to);
+            self.is_in_doubt = false;
+        }
         has_log_to(self.archived.end);
         while self.archived.end < log.end {
             self.archived.end = self.upload_chunks(self.archived.end..log.end).await?;

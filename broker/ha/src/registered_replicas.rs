@@ -194,6 +194,6 @@ async fn last_bytes_differ(shared: &Shared, client: &Client, master: &str) -> Op
     let broker_name = shared.config.broker_name.clone();
     let header = ReadLogRequest { broker_name, offset, size: own.len() as i32, epoch: -1, epoch_start: 0 };
     let question = Frame::request(request::BATON_READ_LOG).with_header(&header);
-    let answer = client.call(master, question, SETTINGS).await.ok()?;
+    let answer = shared.config.for_replicas(client.clone()).call(master, question, SETTINGS).await.ok()?;
     Some(answer.code == response::SUCCESS && answer.body != own)
 }

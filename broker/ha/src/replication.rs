@@ -434,9 +434,9 @@ impl Replication {
         entries.iter().zip(ends).map(|(it, end)| EpochSpan { epoch: it.epoch, start: it.start, end }).collect()
     }
 
-    /// What requests to other replicas have to use, with `haTlsMode=enforcing`.
-    pub fn enforced_tls(&self) -> Option<&node::tls::SecretTls> {
-        self.shared.config.tls.as_ref().filter(|replicas| replicas.is_enforced).map(|replicas| &replicas.tls)
+    /// See [`HaConfig::for_replicas`].
+    pub fn for_replicas(&self, client: Client) -> Client {
+        self.shared.config.for_replicas(client)
     }
 
     /// The last epoch in this replica's log. If it equals the epoch of the role, this log is the same as the master's

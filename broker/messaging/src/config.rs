@@ -280,6 +280,8 @@ pub struct Config {
     pub max_message_size: usize,
     /// Which requests of clients the broker serves. Producers stop only when they refresh their routes.
     pub broker_permission: i32,
+    /// The broker refuses all sends, also those with an old route. `mqadmin retireSet` sets this.
+    pub retired: bool,
     /// While a broker set has no master, its replicas hold a client's write for this long, then refuse it. Clients give
     /// up after 3000 ms. Unit: ms.
     pub forward_hold_millis: u64,
@@ -650,7 +652,8 @@ impl Config {
         }
         let secret = self.access.secret(self.credentials()?).ok_or(ConfigProblem::HaTlsWithoutSecret)?;
         let tls = SecretTls::new(secret).map_err(|error| ConfigProblem::HaTls(error.to_string()))?;
-        Ok(Some(ha::ReplicaTls { tls, is_enforced: self.ha_tls_mode == Mode::Enforcing }))
+        let has_certificates = self.tls.enable && !self.tls.client_trust.is_empty();
+        Ok(Some(ha::ReplicaTls { tls, is_enforced: self.ha_tls_mode == Mode::Enforcing, has_certificates }))
     }
 
     /// How many bytes per second a replica that is far behind may copy.

@@ -10,7 +10,7 @@ use crate::disk::store_format;
 use crate::peers::queue_tables::from_table;
 use crate::peers::sync::delete_topics;
 use anyhow::{Context, bail, ensure};
-use archive::{History, Piece, Point, PointName};
+use archive::{ArchiveError, History, Piece, Point, PointName};
 use catalog::sync::SyncBody;
 use catalog::{Catalog, Update};
 use futures_util::{StreamExt, stream};
@@ -61,19 +61,26 @@ pub async fn list(config: &Config) -> anyhow::Result<Vec<String>> {
 
 pub async fn restore(config: &Config, options: &Options, say: Say<'_>, stop: &CancellationToken) -> anyhow::Result<()> {
     ensure!(config.has_controllers(), "a restored set needs controllers: give the file of one of its brokers");
-    let mark = Mark::read(&config.root()).filter(|_| options.until_ms.is_none());
+    let mark = Mark::read(&config.root()).filter(|mark| mark.until_ms == options.until_ms);
     let empty = mark.is_none().then(|| EmptyTarget::check(config)).transpose()?;
     let history = choose_history(config, options, mark.as_ref()).await?;
     let source = Source { config, options, history, say };
-    let first = async {
-        let tables = source.tables(choose_point(&source.history, options.until_ms).await?).await?;
-        let mut replica = Replica::open(&source, &tables.point, mark.is_none()).await?;
-        let time_ms = replica.advance(&source, tables).await?;
-        Mark { history: source.history.id().to_owned(), is_complete: true }.write(&config.root())?;
-        anyhow::Ok((replica, time_ms))
+    let reading = async { source.tables(choose_point(&source.history, options.until_ms).await?).await };
+    let tables = stop.run_until_cancelled(reading).await.context("interrupted")??;
+    let mut replica = Replica::open(&source, &tables.point, mark.is_none()).await?;
+    let mut time_ms = match stop.run_until_cancelled(replica.advance(&source, tables)).await {
+        Some(Ok(time_ms)) => time_ms,
+        None => bail!("interrupted: run it again to go on"),
+        Some(Err(error)) if matches!(error.downcast_ref(), Some(ArchiveError::Unavailable(_))) => {
+            return Err(error.context("the archive has stopped answering: run this again to go on"));
+        }
+        Some(Err(error)) => {
+            drop(replica);
+            empty.iter().for_each(EmptyTarget::clear);
+            return Err(error);
+        }
     };
-    let done = stop.run_until_cancelled(first).await.context("interrupted").flatten();
-    let (mut replica, mut time_ms) = done.inspect_err(|_| empty.iter().for_each(EmptyTarget::clear))?;
+    Mark { is_complete: true, ..source.mark() }.write(&config.root())?;
     if options.follows {
         say(&format!("standby at {}: stop it, and start the broker to take over", time(time_ms)));
         time_ms = replica.follow(&source, time_ms, stop).await;
@@ -149,6 +156,10 @@ struct Tables {
 }
 
 impl Source<'_> {
+    fn mark(&self) -> Mark {
+        Mark { history: self.history.id().to_owned(), until_ms: self.options.until_ms, is_complete: false }
+    }
+
     async fn tables(&self, name: PointName) -> anyhow::Result<Tables> {
         let point = self.history.point(name).await?;
         let stored = self.history.settings(&point.settings).await?;
@@ -169,13 +180,13 @@ struct Replica {
 impl Replica {
     async fn open(source: &Source<'_>, point: &Point, is_new: bool) -> anyhow::Result<Replica> {
         let config = source.config.clone();
-        if is_new {
-            Mark { history: source.history.id().to_owned(), is_complete: false }.write(&config.root())?;
-        }
+        let mark = is_new.then(|| source.mark());
         let files = StoreConfig { commit_log_file_size: point.log_file_size, ..config.store() };
         node::task::blocking(move || {
             store_format::check(&files.root)?;
             let (store, _) = Store::open(messaging::config::keep_file_sizes(files))?;
+            // Not before the store is locked: another process may have come first.
+            mark.iter().try_for_each(|mark| mark.write(&config.root()))?;
             store_format::raise(&config.root(), JOURNAL_FORMAT)?;
             let catalog = Catalog::open(config.catalog(store.max_offset())?)?;
             Ok(Replica { store, catalog, point: None, settings: String::new() })
@@ -246,7 +257,7 @@ impl Replica {
             // A damaged chunk behind the point ends the log, as a missing one does.
             let is_needed = self.store.max_offset() < point.log_end;
             let (piece, mut bytes) = match download {
-                Err(error @ archive::ArchiveError::Damaged { .. }) if !is_needed => {
+                Err(error @ ArchiveError::Damaged { .. }) if !is_needed => {
                     (source.say)(&format!("the newest messages are left out: {error}"));
                     break;
                 }

@@ -1,4 +1,5 @@
-//! The folders into which a set is restored. They have to be empty, and are empty again after a failure.
+//! The folders into which a set is restored. They have to be empty, and are empty again if the archive is
+//! unusable.
 //!
 //! The file `restored` marks a store on which no broker has run yet. Only such a store is continued by a later restore,
 //! and no broker starts on it before it is complete.
@@ -16,6 +17,8 @@ const MARK: &str = "restored";
 #[serde(rename_all = "camelCase")]
 pub(super) struct Mark {
     pub history: String,
+    /// Only a restore up to the same time goes on.
+    pub until_ms: Option<i64>,
     pub is_complete: bool,
 }
 

@@ -9,6 +9,7 @@ use crate::router;
 use crate::server::Server;
 use crate::wire::BROKER_SET;
 use futures_util::future::join_all;
+use ha::Role;
 use messaging::Broker;
 use messaging::settings::strictest;
 use node::clock::monotonic_ms;
@@ -41,7 +42,7 @@ pub struct Target<'a> {
 
 pub struct Cluster {
     server: Arc<Server>,
-    pub client: Client,
+    client: Client,
     other_sets: OtherSets,
     /// By broker set, until when it is in trouble.
     troubles: Mutex<BTreeMap<String, Millis>>,
@@ -61,6 +62,12 @@ impl Cluster {
 
     pub fn broker(&self) -> &Arc<Broker> {
         &self.server.broker
+    }
+
+    /// For a connection to the master of this or another set.
+    pub fn client_for(&self, address: &str) -> Client {
+        let is_own = matches!(&self.broker().role.borrow().role, Role::Slave { master } if master.address == address);
+        if is_own { self.server.for_replicas(self.client.clone()) } else { self.client.clone() }
     }
 
     pub fn own_set(&self) -> &str {

@@ -7,7 +7,7 @@
 use super::session::Session;
 use futures_util::future::join_all;
 use ha::Role;
-use node::remoting::{Client, ClientConnection};
+use node::remoting::ClientConnection;
 use proto::acl::ACCESS_KEY;
 use proto::body::{ConsumerData, HeartbeatData, ProducerData};
 use proto::code::request;
@@ -130,7 +130,7 @@ async fn connect(session: &Session, master: &str) -> Option<Arc<ClientConnection
         node::task::spawn(async move { client.call(request, CLIENTS_ANSWER).await.map(|it| link.answer(opaque, it)) });
         None
     };
-    let link = Client::clone(&session.cluster.client).with_handler(Arc::new(handler)).connection(master).await.ok()?;
+    let link = session.cluster.client_for(master).with_handler(Arc::new(handler)).connection(master).await.ok()?;
     way_back.get_or_init(|| Arc::downgrade(&link));
     Some(link)
 }

@@ -4,13 +4,14 @@ use crate::wire::{HandledNow, json, refusal};
 use messaging::{Broker, Mastership};
 use proto::body::{Backlog, BacklogKind, BacklogPart};
 use proto::remoting::Frame;
-use proto::topic::{SCHEDULE_TOPIC, TIMER_TOPIC, is_system_topic, split_key};
+use proto::topic::{RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, is_system_topic, split_key};
 use std::collections::BTreeMap;
 
 pub(super) fn list(broker: &Broker, _: &Frame) -> HandledNow {
     let mastership = broker.own_mastership().ok_or_else(|| refusal(broker.not_master()))?;
     let log_end = broker.store.max_offset();
-    let is_complete = broker.serves_pops() && broker.store.dispatched_offset() >= log_end;
+    let has_read_log = broker.store.dispatched_offset() >= log_end && mastership.transactions.is_complete();
+    let is_complete = broker.serves_pops() && has_read_log;
     let mut parts = unconsumed(broker);
     parts.extend(waiting(broker, &mastership));
     parts.retain(|part| part.messages > 0);
@@ -39,6 +40,10 @@ fn unconsumed(broker: &Broker) -> Vec<BacklogPart> {
             queues.iter().filter_map(in_queue).sum()
         };
         match readers.get(&**topic) {
+            // Its group has no offset there before it has read the first retry.
+            None if topic.starts_with(RETRY_PREFIX) => {
+                parts.push(part(BacklogKind::Lag, topic, behind(&BTreeMap::new())));
+            }
             None => parts.push(part(BacklogKind::Unread, topic, behind(&BTreeMap::new()))),
             Some(groups) => parts.extend(groups.iter().map(|group| BacklogPart {
                 group: (*group).to_owned(),

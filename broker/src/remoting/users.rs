@@ -47,7 +47,7 @@ pub(super) fn forward_signed(server: &Server, command: Frame) -> Handled {
     if command.ext.contains_key(PASSED_ON) {
         return Err(changing());
     }
-    let (role, peers) = (server.broker.role.clone(), server.client.clone());
+    let (role, peers) = (server.broker.role.clone(), server.for_replicas(server.client.clone()));
     later(async move {
         match call_master(role, &peers, command.with_ext(PASSED_ON, true), ANSWER).await {
             Some(Ok(answer)) if answer.code != response::GO_AWAY => Ok(answer),

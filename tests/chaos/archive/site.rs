@@ -27,7 +27,7 @@ pub fn now_ms() -> i64 {
 
 /// The master's `archiveStatus`, also if the archive has a problem.
 pub fn status(cluster: &Cluster) -> Value {
-    let output = cluster.mqadmin_by_nameserver(&["archiveStatus", "-c", CLUSTER_NAME, "--json"]);
+    let output = cluster.mqadmin_by_nameserver(&["archiveStatus", "-c", CLUSTER_NAME, "-o", "json"]);
     let printed: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     printed.get(0).unwrap_or(&printed).clone()
 }

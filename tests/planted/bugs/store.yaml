@@ -228,7 +228,7 @@
   test: tests::damaged::a_waiting_message_is_found_although_its_entry_points_outside_the_log
   edits:
     - file: broker/store/src/queues/read.rs
-      after: '(None, Some(queue)) => '
+      after: 'self.belongs_elsewhere(record, entry, &queue, index)) {'
       sound: 'self.search_record(&queue, index, entry)'
       faulty: 'Ok(None)'
 

@@ -4,7 +4,8 @@ use super::GroundTruth;
 use crate::broker::CLUSTER;
 use crate::packet::SetId;
 use crate::records::{Authors, Entry};
-use archive::{Bucket, History, PointName};
+use anyhow::ensure;
+use archive::{Bucket, History, Piece, Point, PointName};
 use proto::Offset;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,10 +45,6 @@ impl GroundTruth {
         self.archived.verified.values().any(|verified| verified.log_end >= end)
     }
 
-    pub fn confirmed_end(&self) -> Offset {
-        self.confirmed.end()
-    }
-
     async fn verify_history(&mut self, history: &History, authors: &Authors) -> anyhow::Result<()> {
         let known = self.archived.verified.get(history.id()).copied();
         let newest = history.newest_point().await?;
@@ -57,11 +54,30 @@ impl GroundTruth {
         let unread = known.map_or(0, |known| known.log_end);
         for piece in history.log_of(&point, name.log_begin).await?.into_iter().filter(|piece| piece.to > unread) {
             let restored = Entry::all_of(&history.read(piece).await?, authors);
-            let confirmed = self.confirmed.between(piece.from, piece.to).iter().filter(|entry| entry.written.is_some());
-            anyhow::ensure!(confirmed.eq(&restored), "the chunk {} is not what was confirmed", piece.chunk);
+            // What a relaxed master has confirmed may be cut later, so there is no one log to compare with.
+            match self.strict {
+                true => self.compare_with_confirmed(piece, &restored)?,
+                false => compare_with_epochs(&point, &restored, authors)?,
+            }
         }
         self.archived.verified.insert(history.id().to_owned(), Verified { point: name, log_end: point.log_end });
         self.uses.archive_points += 1;
         Ok(())
     }
+
+    fn compare_with_confirmed(&self, piece: Piece, restored: &[Entry]) -> anyhow::Result<()> {
+        let confirmed = self.confirmed.between(piece.from, piece.to).iter().filter(|entry| entry.written.is_some());
+        ensure!(confirmed.eq(restored), "the chunk {} is not what was confirmed", piece.chunk);
+        Ok(())
+    }
+}
+
+/// Each record is by the master that the point names for its offset.
+fn compare_with_epochs(point: &Point, restored: &[Entry], authors: &Authors) -> anyhow::Result<()> {
+    for entry in restored {
+        let wrote = point.epochs.entries().iter().rfind(|epoch| epoch.start <= entry.from);
+        let fits = wrote.is_none_or(|wrote| authors.include(wrote.epoch, entry));
+        ensure!(fits, "the point {} has {entry:?} in the place of a record of {wrote:?}", point.name);
+    }
+    Ok(())
 }

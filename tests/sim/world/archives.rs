@@ -26,7 +26,8 @@ impl World {
     /// From now on the end waits until the archives have all that is confirmed so far.
     pub(super) fn expect_archives(&mut self) {
         self.ctx.buckets.iter().for_each(|bucket| bucket.calm_down());
-        self.to_archive = self.ctx.truths.iter().map(|truth| truth.confirmed_end()).collect();
+        let confirmed = |set| self.replicas(set).iter().map(|replica| replica.disk.confirm).max().unwrap_or(0);
+        self.to_archive = self.ctx.sets().map(confirmed).collect();
     }
 
     pub(super) fn is_archive_behind(&self, set: SetId) -> bool {

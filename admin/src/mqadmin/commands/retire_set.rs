@@ -67,9 +67,9 @@ async fn retire(context: &Context, given: &Given) -> anyhow::Result<()> {
     let deadline = began + within.max(route_age);
     wait_until_empty(context, given, began + route_age, deadline).await?;
     // The last send that an old route brings has to be found, too.
-    set_permission(context, name, perm::READ).await?;
+    set_retired(context, name, true).await?;
     if let Err(error) = wait_until_empty(context, given, began, deadline).await {
-        set_permission(context, name, perm::READ | perm::WRITE).await?;
+        set_retired(context, name, false).await?;
         return Err(error);
     }
     print(&format!("broker set {name} is retired: it takes no sends, and holds nothing. Its brokers can be stopped\n"))
@@ -166,8 +166,10 @@ fn give_up(context: &Context, name: &str, parts: &[BacklogPart]) -> anyhow::Resu
 }
 
 /// On all replicas, because any of them may become the master.
-async fn set_permission(context: &Context, name: &str, permission: i32) -> anyhow::Result<()> {
+async fn set_retired(context: &Context, name: &str, is_retired: bool) -> anyhow::Result<()> {
+    let permission = if is_retired { perm::READ } else { perm::READ | perm::WRITE };
+    let keys = format!("retired={is_retired}\nbrokerPermission={permission}\n");
     let cluster = context.admin.cluster_info().await?;
-    let request = Request::request(request::UPDATE_BROKER_CONFIG).with_body(format!("brokerPermission={permission}\n"));
+    let request = Request::request(request::UPDATE_BROKER_CONFIG).with_body(keys);
     Found::of([set_in(&cluster, name)?], Replicas::All).send(context, request).await?.result()
 }

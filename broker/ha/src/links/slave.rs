@@ -195,7 +195,12 @@ impl MasterLink {
         }
         let (roles, master) = (self.roles.clone(), self.master.clone());
         let settings = self.runtime.spawn(async move { roles.master_settings(&master).await }).await?;
-        let is_offered = settings.is_ok_and(|settings| settings.offers_tls());
+        let is_offered = match settings {
+            Ok(settings) => settings.offers_tls(),
+            // The connection would stay plain text for as long as it lasts.
+            Err(error) if self.config().peer == Peer::Baton => return Err(error.into()),
+            Err(_) => false,
+        };
         anyhow::ensure!(is_offered || !replicas.is_enforced, "`haTlsMode=enforcing`, and the master offers no TLS");
         Ok(is_offered.then(|| replicas.tls.clone()))
     }

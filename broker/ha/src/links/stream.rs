@@ -1,7 +1,9 @@
 //! An HA connection, in plain text or inside TLS (`haTlsMode`). The packets are the same in both.
 
+use crate::HaConfig;
 use bytes::BytesMut;
 use futures_util::FutureExt;
+use node::remoting::Client;
 use node::tls::{SecretTls, TlsStream};
 use std::io;
 use std::os::fd::AsFd;
@@ -28,6 +30,18 @@ pub struct ReplicaTls {
     pub tls: SecretTls,
     /// Whether plain text is refused.
     pub is_enforced: bool,
+    /// Whether all connections of this process have TLS already, and check the server's certificate.
+    pub has_certificates: bool,
+}
+
+impl HaConfig {
+    /// `client`, for requests to other replicas of this set. They may have messages and users' passwords.
+    pub fn for_replicas(&self, client: Client) -> Client {
+        match self.tls.as_ref().filter(|replicas| replicas.is_enforced && !replicas.has_certificates) {
+            Some(replicas) => client.with_tls(replicas.tls.clone().into()),
+            None => client,
+        }
+    }
 }
 
 /// Why a slave's connection is not served.

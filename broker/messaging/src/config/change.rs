@@ -25,6 +25,7 @@ const READ_ANEW: &[&str] = &[
     "autoCreateTopicEnable",
     "maxMessageSize",
     "brokerPermission",
+    "retired",
     "traceOn",
     "storeReplyMessageEnable",
     "deduplicateSends",

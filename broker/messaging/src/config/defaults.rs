@@ -88,6 +88,7 @@ impl Default for Config {
             default_topic_queue_nums: 8,
             max_message_size: 4 << 20,
             broker_permission: 6,
+            retired: false,
             forward_hold_millis: 2_500,
             forward_hold_count: 10_000,
             forward_hold_bytes: 64 << 20,

@@ -181,7 +181,8 @@ impl Send {
     fn new(broker: &Broker, request: SendRequest, origin: SendOrigin) -> Result<Send, OperationError> {
         let send = &request;
         let is_order = |it: &Broker| it.catalog.settings().topics.config(&send.topic).is_some_and(|it| it.order);
-        if !perm::is_writeable(broker.live().broker_permission) && is_order(broker) {
+        let live = broker.live();
+        if live.retired || (!perm::is_writeable(live.broker_permission) && is_order(broker)) {
             let address = &broker.address;
             return Err(OperationError::Forbidden(format!("the broker[{address}] sending message is forbidden")));
         }

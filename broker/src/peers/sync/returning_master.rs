@@ -29,7 +29,7 @@ const COMPARED_BYTES: Offset = 4096;
 pub async fn take_over_progress(config: &HaConfig, store: &Store, catalog: &Catalog, client: &Client) {
     let slaves = ha::registered_replicas(config, client).await.into_iter().filter(|it| it.0 != MASTER_ID);
     for (slave, address) in slaves {
-        match ask(config, store, client, &address).await {
+        match ask(config, store, &config.for_replicas(client.clone()), &address).await {
             Ok((log, progress)) => {
                 let begin = log.start;
                 if begin > store.min_offset() {

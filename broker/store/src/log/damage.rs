@@ -12,6 +12,7 @@ use crate::log::scan::{Step, Verify, record_size};
 use crate::{Store, StoreError};
 use node::clock::monotonic_ms;
 use parking_lot::Mutex;
+use proto::message::checksum::Checksum;
 use proto::message::{BLANK_SIZE, MIN_SIZE, QUEUE_ID, QUEUE_OFFSET, Record, RecordCheck, check, store_timestamp};
 use proto::{Millis, Offset};
 use std::collections::{BTreeMap, BTreeSet};
@@ -227,6 +228,11 @@ impl Store {
         }
         // These bytes are written all the same. After a failed repair only the page cache may have them.
         let was_intact = damage.kind == DamageKind::Changed && self.log.holds(damage.offset, &bytes[..known]);
+        // The change may have come with the bytes of this replica. A third one may have the original.
+        let is_suspected = self.checksummed().ends_at(damage.offset) && damage.size == 0;
+        if was_intact && is_suspected && Checksum::of(&bytes[..known]) == Checksum::Wrong {
+            return Ok(RepairResult::NoCopy);
+        }
         let mut content = bytes[..known].to_vec();
         content.resize(size, 0);
         file.replace(damage.position, &content).at(&file.path, "repair")?;

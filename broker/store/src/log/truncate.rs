@@ -8,7 +8,7 @@
 use crate::disk::{At, lacks_descriptor, unless_missing};
 use crate::log::append::AppendGate;
 use crate::log::disk_reader::DiskReader;
-use crate::log::scan::Step;
+use crate::log::scan::{Step, Verify};
 use crate::log::{CutError, INTENT};
 use crate::queues::dispatch::Dispatcher;
 use crate::queues::offsets::QueueOffsets;
@@ -320,7 +320,8 @@ impl Store {
         while end < max {
             self.health.counted_ms.store(monotonic_ms(), Ordering::Relaxed);
             let Some(file) = self.log.find(end) else { break };
-            let verify = self.verification_at(end);
+            // Without controllers no other replica can lead, and this one repairs its log only once it runs.
+            let verify = if self.config.replicated { self.verification_at(end) } else { Verify::Checksum };
             let step = match self.may_be_on_disk_only(end) {
                 true => reader.step(&file, end, (max - end) as usize, verify),
                 false => file.step(end, (max - end) as usize, verify),

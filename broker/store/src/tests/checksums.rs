@@ -157,6 +157,7 @@ fn queues_that_are_built_again_wait_for_the_repair_of_a_header() {
         let store = stopped.open();
         store.run_task(BackgroundTask::Dispatch);
         assert_eq!(store.dispatched_offset(), stopped.offsets[CHANGED]);
+        assert_eq!(store.seal_tail().unwrap(), stopped.offsets[COUNT], "a master with a fixed role starts");
         assert_eq!(stopped.consume(&store), stopped.log);
         assert_eq!(store.queues().len(), 1);
     }
@@ -192,6 +193,9 @@ fn a_slave_has_a_record_repaired_that_was_changed_on_its_way() {
     let dir = tempfile::tempdir().unwrap();
     let slave = slave_with(dir.path(), &arrived);
     assert_eq!(slave.dispatched_offset(), stopped.offsets[CHANGED]);
+    let [damage] = &slave.damages()[..] else { panic!("one place") };
+    let of_sender = &arrived[damage.offset as usize..];
+    assert_eq!(slave.repair(damage, of_sender).unwrap(), RepairResult::NoCopy);
     assert_eq!(stopped.consume(&slave), stopped.log);
     assert_eq!(slave.bytes_without_checksums(), 0);
 }
