@@ -24,8 +24,11 @@ impl Broker {
     /// Stores how far a group has consumed a queue. An offset beyond the queue's end is lowered, because the group
     /// would skip the next messages. False if the table is full.
     pub(super) fn commit(&self, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
-        // The consumer may have read from a replica whose queues have messages that are not dispatched here yet.
-        let coming = self.store.dispatch_behind() / MIN_SIZE as i64;
+        // The consumer may have read messages elsewhere that are not dispatched here yet. A new master does not even
+        // know how much of its log the last one has confirmed.
+        let inherited = self.own_mastership().map_or(0, |mastership| mastership.log_end);
+        let undispatched = self.store.dispatch_behind().max(inherited - self.store.dispatched_offset());
+        let coming = undispatched / MIN_SIZE as i64;
         let (_, end) = self.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
         let kept = match self.store.corrected(topic, queue_id) {
             // The queue has been numbered from 0 again since.
