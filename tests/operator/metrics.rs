@@ -66,7 +66,10 @@ fn commit(broker: &str, topic: &str, offset: i64) {
 
 #[test]
 fn what_is_printed_is_documented_and_what_is_documented_is_printed() {
-    let mut cluster = Cluster::start(ClusterSpec::default());
+    let archive = tempfile::tempdir().expect("temporary folder");
+    let place = format!("tieredStoreFilePath={}", archive.path().display());
+    let mut cluster =
+        Cluster::start(ClusterSpec::default().broker_key("tieredStorageLevel=NOT_IN_DISK").broker_key(&place));
     cluster.create_topic("orders", 2);
     let before = cluster.wait_whole();
     let load = Load::start(cluster.nameserver(), "orders", 2);

@@ -36,7 +36,8 @@ fn broken(of: &[Report]) -> Vec<&'static str> {
 
 #[test]
 fn split_brain_the_old_master_acknowledges_nothing_more() {
-    let (with, without) = compare("3000 ms: cut a.master <> servers for 6000 ms", Mutant::ForgetsDisconnectedMembers);
+    let trace = "2998 ms: break a.master and a; 3000 ms: cut a.master <> servers for 6000 ms";
+    let (with, without) = compare(trace, Mutant::ForgetsDisconnectedMembers);
     assert!(with.iter().all(|it| it.elections >= 2), "another master is elected meanwhile");
     assert!(broken(&without).contains(&"S3"), "{:?}", broken(&without));
 }

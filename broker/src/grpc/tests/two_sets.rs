@@ -316,18 +316,18 @@ async fn a_producer_is_asked_about_its_transactions_in_all_sets_wherever_its_str
     };
     let (_site, a, b) = Site::start("", check_soon).await;
     let sending = connect(&a, "one").await;
-    let mut open: BTreeSet<_> = (0..16).map(|number| format!("open-{number}")).collect();
-    for body in &open {
-        send(&sending, [message(body, |system| system.set_message_type(v2::MessageType::Transaction))]).await;
-    }
     let listening = connect(&b, "one").await;
     let mut stream = open_telemetry(&listening, producer_of("T")).await;
-    while !open.is_empty() {
-        let Telemetry::RecoverTransaction(check) = next_command(&mut stream).await else { continue };
-        let message_id = system(&check.message.expect("a message")).message_id.clone();
-        open.remove(&message_id);
-        let transaction_id = check.transaction_id;
-        let commit = v2::EndTransactionRequest { topic: named("T"), message_id, transaction_id, resolution: 1 };
+    // One for each queue, and one at a time, because these brokers allow only three open transactions.
+    for body in (0..8).map(|number| format!("open-{number}")) {
+        send(&sending, [message(&body, |system| system.set_message_type(v2::MessageType::Transaction))]).await;
+        let transaction_id = loop {
+            let Telemetry::RecoverTransaction(check) = next_command(&mut stream).await else { continue };
+            if system(&check.message.expect("a message")).message_id == body {
+                break check.transaction_id;
+            }
+        };
+        let commit = v2::EndTransactionRequest { topic: named("T"), message_id: body, transaction_id, resolution: 1 };
         assert_eq!(status(&sending, "EndTransaction", &commit).await, Status::ok());
     }
 }
