@@ -10,6 +10,7 @@ mod target;
 
 use anyhow::{Context, ensure};
 use archive::{Bucket, History, Location, Records, S3Bucket, Uploader};
+use catalog::sync::SyncVersion;
 use ha::replica::epochs::EpochHistory;
 use messaging::config::Config;
 use messaging::{Broker, Mastership};
@@ -168,6 +169,10 @@ impl Master {
             let id = History::new_id(&time.to_string());
             self.mastership.tables.edit(|progress| progress.begin_archive_history(id))?;
         }
+        // A mastership owns the tables a moment after it has begun.
+        let epoch = self.broker.role.borrow().master_epoch;
+        let is_owned = |version: &SyncVersion| version.master_epoch == epoch;
+        self.broker.catalog.versions().wait_for(is_owned).await.map(drop)?;
         // A successor without the id would begin a second history.
         self.broker.replication.required_replicas().wait_for(Option::is_some).await.map(drop)?;
         Ok(self.mastership.tables.replicated(self.mastership.publish()).await?)

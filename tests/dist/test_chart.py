@@ -29,6 +29,7 @@ class Values(Test):
             "proxy.service.type=LoadBalancer": "proxy.service.address",
             "proxy.service.type=NodePort,proxy.service.address=mq.example": "nodePort",
             "tls.enabled=true": "enabled",
+            "archive.endpoint=https://s3.example": "archive.bucket",
             "broker.sets[0].name=Broker_A": "Broker_A",
             "broker.sets[0].name=a,broker.sets[1].name=a": "the name a is taken",
             f"broker.sets[0].name={'a' * 50}": "shorten",
@@ -41,6 +42,11 @@ class Values(Test):
         pods = run("helm", "template", CHART, "--set", ",".join(f"podSecurityContext.{it}=null" for it in ids))
         self.assertIn('"runAsNonRoot":true', pods)
         self.assertNotRegex(pods, rf"\b({'|'.join(ids)})\b")
+
+    def test_only_brokers_get_the_archive_and_its_secret(self) -> None:
+        values = "archive.endpoint=https://s3.example,archive.bucket=orders,archive.existingSecret=keys"
+        chart = run("helm", "template", CHART, "--set", values)
+        self.assertEqual([chart.count(text) for text in ("objectStoreBucket=orders", 'secretName: "keys"')], [1, 1])
 
     def test_a_mesh_learns_every_port_of_the_pods(self) -> None:
         chart = run("helm", "template", CHART, "--set", "proxy.replicaCount=1")

@@ -98,17 +98,21 @@ impl Uploader {
     pub async fn upload(&mut self, snapshot: Snapshot, has_log_to: impl Fn(Offset)) -> Result<(), ArchiveError> {
         let Snapshot { time_ms, log, log_file_size, settings, progress } = snapshot;
         self.archived = plan::continued(self.archived.clone(), log.clone());
+        let mut present = Vec::new();
         if self.is_in_doubt {
             // It may also have more: the last master may have died before it wrote the point for its chunks.
-            let begin = self.archived.start;
-            let present = plan::pieces(&self.history.chunks_from(begin).await?, &self.epochs, begin..log.end);
-            self.archived.end = present.last().map_or(begin, |piece| piece.to);
+            present = self.history.chunks_from(self.archived.start).await?;
+            self.archived.end = self.archived.start;
             self.is_in_doubt = false;
         }
-        has_log_to(self.archived.end);
-        while self.archived.end < log.end {
-            self.archived.end = self.upload_chunks(self.archived.end..log.end).await?;
+        loop {
+            let further = plan::pieces(&present, &self.epochs, self.archived.end..log.end);
+            self.archived.end = further.last().map_or(self.archived.end, |piece| piece.to);
             has_log_to(self.archived.end);
+            if self.archived.end >= log.end {
+                break;
+            }
+            self.archived.end = self.upload_chunks(self.archived.end..log.end).await?;
         }
         // A put that has failed may still arrive, so its number is used up.
         self.last_number += 1;

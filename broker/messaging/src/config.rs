@@ -652,8 +652,7 @@ impl Config {
         }
         let secret = self.access.secret(self.credentials()?).ok_or(ConfigProblem::HaTlsWithoutSecret)?;
         let tls = SecretTls::new(secret).map_err(|error| ConfigProblem::HaTls(error.to_string()))?;
-        let has_certificates = self.tls.enable && !self.tls.client_trust.is_empty();
-        Ok(Some(ha::ReplicaTls { tls, is_enforced: self.ha_tls_mode == Mode::Enforcing, has_certificates }))
+        Ok(Some(ha::ReplicaTls { tls, is_enforced: self.ha_tls_mode == Mode::Enforcing }))
     }
 
     /// How many bytes per second a replica that is far behind may copy.

@@ -41,7 +41,7 @@ fn unconsumed(broker: &Broker) -> Vec<BacklogPart> {
         };
         match readers.get(&**topic) {
             // Its group has no offset there before it has read the first retry.
-            None if topic.starts_with(RETRY_PREFIX) => {
+            None if is_retried_by_a_group(broker, topic) => {
                 parts.push(part(BacklogKind::Lag, topic, behind(&BTreeMap::new())));
             }
             None => parts.push(part(BacklogKind::Unread, topic, behind(&BTreeMap::new()))),
@@ -52,6 +52,14 @@ fn unconsumed(broker: &Broker) -> Vec<BacklogPart> {
         }
     }
     parts
+}
+
+/// The group's name follows the prefix. In the retry topic of a pop, a separator and the topic follow that.
+fn is_retried_by_a_group(broker: &Broker, topic: &str) -> bool {
+    let Some(name) = topic.strip_prefix(RETRY_PREFIX) else { return false };
+    let settings = broker.catalog.settings();
+    let mut ends = name.match_indices(['_', '+']).map(|(at, _)| at).chain([name.len()]);
+    ends.any(|end| settings.groups.get(&name[..end]).is_some())
 }
 
 fn waiting(broker: &Broker, mastership: &Mastership) -> Vec<BacklogPart> {

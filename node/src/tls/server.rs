@@ -67,11 +67,9 @@ impl ServerTls {
         }))
     }
 
-    /// Also serves clients that ask for [`SecretTls`], unless each client has to show a certificate.
+    /// Also serves clients that ask for [`SecretTls`]. The secret takes the place of a client's certificate.
     pub fn admit_replicas(&self, tls: SecretTls) {
-        if self.settings.need_client_auth != ClientAuth::Require {
-            self.replicas.get_or_init(|| tls);
-        }
+        self.replicas.get_or_init(|| tls);
     }
 
     pub(crate) fn admits_plain(&self) -> bool {

@@ -30,14 +30,12 @@ pub struct ReplicaTls {
     pub tls: SecretTls,
     /// Whether plain text is refused.
     pub is_enforced: bool,
-    /// Whether all connections of this process have TLS already, and check the server's certificate.
-    pub has_certificates: bool,
 }
 
 impl HaConfig {
     /// `client`, for requests to other replicas of this set. They may have messages and users' passwords.
     pub fn for_replicas(&self, client: Client) -> Client {
-        match self.tls.as_ref().filter(|replicas| replicas.is_enforced && !replicas.has_certificates) {
+        match self.tls.as_ref().filter(|replicas| replicas.is_enforced) {
             Some(replicas) => client.with_tls(replicas.tls.clone().into()),
             None => client,
         }
