@@ -9,7 +9,7 @@ pub struct Announced {
 }
 
 /// What a process logs about a full or dead disk, and nothing else.
-const ABOUT_DISKS: [&str; 9] = [
+const ABOUT_DISKS: [&str; 10] = [
     "disk probe failed",
     "store failed; no appends until a restart",
     "cannot flush the commit log",
@@ -17,6 +17,7 @@ const ABOUT_DISKS: [&str; 9] = [
     "this replica cannot take its role",
     "topics and groups are not written",
     "consumer offsets are not written",
+    "the journal of consumers is not written",
     "delivered delays are not written",
     "the raft thread ended",
 ];
