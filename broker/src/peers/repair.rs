@@ -77,6 +77,7 @@ async fn repair(server: &Arc<Server>, client: &Client) {
             continue;
         }
         tokio::select! {
+            biased;
             () = server.broker.store.damage_found() => pause = FIRST_PAUSE,
             () = tokio::time::sleep(pause) => pause = (pause * 2).min(LONGEST_PAUSE),
         }

@@ -133,11 +133,10 @@ impl Controller {
             skip_comparison(command, it.raft.applied());
         }
         let (env, node, config) = (it.tasks.environment(), self.node, it.config.clone());
-        let has_bit_rot = ctx.profile.has_bit_rot;
         env.clone().spawn(async move {
             let leader = Leader::new(env.clone());
             let answer = match asked {
-                Asked::Remoting(command) if command.code == request::CONTROLLER_GET_SYNC_STATE_DATA && has_bit_rot => {
+                Asked::Remoting(command) if command.code == request::CONTROLLER_GET_SYNC_STATE_DATA => {
                     let answer = describe_set(&leader, &command).await;
                     let answer = answer.unwrap_or(Frame::response(response::CONTROLLER_NOT_LEADER));
                     Packet::Remoting(Box::new(answer.answering(command.opaque)))

@@ -29,7 +29,7 @@ impl Broker {
         let inherited = self.own_mastership().map_or(0, |mastership| mastership.log_end);
         let undispatched = self.store.dispatch_behind().max(inherited - self.store.dispatched_offset());
         let coming = undispatched / MIN_SIZE as i64;
-        let (_, end) = self.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
+        let end = self.store.known_queue_end(topic, queue_id);
         let kept = match self.store.corrected(topic, queue_id) {
             // The queue has been numbered from 0 again since.
             first if first < end && offset > end + coming => first,

@@ -79,7 +79,7 @@ async fn store_again(broker: &Broker, request: &FailedMessage, least_queues: i32
     broker.statistics.sent_back.add(&origin, &group.group_name, 1, message.body.len());
     // The topic may be older than the group's number of queues.
     let queues = broker.catalog.settings().topics.config(&topic.topic_name).map_or(1, |it| it.read_queue_nums);
-    let queue_id = rand::random_range(0..queues.max(1));
+    let queue_id = fastrand::i32(0..queues.max(1));
     let message = Message { topic: topic.topic_name.into(), queue_id, ..message };
     put(broker, delay::scheduled(message, &broker.delay_levels)).await
 }

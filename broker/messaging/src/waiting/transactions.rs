@@ -336,7 +336,7 @@ fn move_half(scan: &Scan<'_>, half_offset: i64, record: Option<LogSlice>) -> Res
 fn producer(broker: &Broker, group: &str, topic: &str) -> Option<ConnectionId> {
     /// Producers to look at, so that a large group of strangers takes no time.
     const TRIES: usize = 16;
-    let some = broker.clients.lock().some_producers(group, TRIES, rand::random_range(0..usize::MAX));
+    let some = broker.clients.lock().some_producers(group, TRIES, fastrand::usize(..usize::MAX));
     // One user's thousands of connections must not hide the real producers.
     let others = std::iter::once_with(|| broker.clients.lock().producer_of_each_user(group)).flatten();
     let settings = broker.catalog.settings();

@@ -302,13 +302,16 @@ impl Store {
         if !complete || own.is_some_and(|(min, max)| min < max) {
             return own;
         }
-        let (limits, next) = (self.topics.get(), own.map_or(0, |(_, max)| max));
-        // Consumers must not be moved beyond the offset of the next append.
-        let end = if limits.is_renumbered(topic, queue_id, next) {
-            next
-        } else {
-            limits.queue_end(topic, queue_id).max(next)
-        };
+        let end = self.known_queue_end(topic, queue_id);
         if end > 0 { Some((end, end)) } else { own }
+    }
+
+    /// How far a queue is known to reach, from its entries or from the master that this log was copied from. Before
+    /// all copied records are in the queues, that may be beyond what consumers see.
+    pub fn known_queue_end(&self, topic: &str, queue_id: i32) -> i64 {
+        let next = self.queues.get(topic, queue_id).map_or(0, |queue| queue.bounds().1);
+        let limits = self.topics.get();
+        // Consumers must not be moved beyond the offset of the next append.
+        if limits.is_renumbered(topic, queue_id, next) { next } else { limits.queue_end(topic, queue_id).max(next) }
     }
 }

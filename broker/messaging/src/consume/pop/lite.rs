@@ -233,7 +233,7 @@ impl Pop {
     pub(super) async fn read_lite_topics(&self, broker: &Broker, client: &LiteClient, popped: &mut Popped) {
         let mut queues = readable_queues(broker, client);
         if !queues.is_empty() {
-            let first = rand::random_range(0..queues.len());
+            let first = fastrand::usize(0..queues.len());
             queues.rotate_left(first);
         }
         for (at, queue) in queues.iter().enumerate() {

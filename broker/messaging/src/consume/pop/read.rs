@@ -187,7 +187,7 @@ impl Pop {
 
     /// Begins with a random queue, so that no queue is always the last.
     async fn read_all(&self, broker: &Broker, topic: &Arc<str>, queues: i32, popped: &mut Popped) {
-        let first = rand::random_range(0..queues.max(1));
+        let first = fastrand::i32(0..queues.max(1));
         self.read_each(broker, topic, (first..queues).chain(0..first), popped).await;
     }
 
@@ -424,7 +424,7 @@ impl Pop {
 }
 
 fn by_chance(percent: i32) -> bool {
-    rand::random_range(0..100) < percent
+    fastrand::i32(0..100) < percent
 }
 
 /// The end of a queue after a read of it. A message that came during the read has woken another pop in vain, because

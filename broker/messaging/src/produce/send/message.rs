@@ -171,7 +171,7 @@ impl Send {
             return Ok(priority.min(config.read_queue_nums.min(config.write_queue_nums) - 1).max(0));
         }
         if self.dead_letter || (self.request.queue_id < 0 && queues > 0) {
-            return Ok(rand::random_range(0..config.write_queue_nums.max(1)));
+            return Ok(fastrand::i32(0..config.write_queue_nums.max(1)));
         }
         if !(0..queues).contains(&self.request.queue_id) {
             let remark = format!(
