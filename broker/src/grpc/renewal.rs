@@ -63,21 +63,21 @@ pub async fn round(session: &Session, until: Millis) -> Duration {
         true => renew(session, messages).await,
         false => is_missed.store(true, Ordering::Relaxed),
     };
-    side_by_side(session, due, renew_if_claimed).await;
+    side_by_side(renewals.period(), due, renew_if_claimed).await;
     // The client may be on its way between two replicas, so the masters are soon asked again.
     if is_missed.into_inner() { renewals.period() / ROUNDS as u32 } else { renewals.period() }
 }
 
 /// Does `work` on the messages of each group in each broker set, for one period at most. So a set that hangs delays
 /// nothing in the others.
-async fn side_by_side<F: Future<Output = ()>>(session: &Session, messages: Vec<Held>, work: impl Fn(Vec<Held>) -> F) {
+async fn side_by_side<F: Future<Output = ()>>(period: Duration, messages: Vec<Held>, work: impl Fn(Vec<Held>) -> F) {
     let mut parts = BTreeMap::<_, Vec<Held>>::new();
     for message in messages {
         let Some(receipt) = Receipt::parse(&message.handle) else { continue };
         parts.entry((receipt.broker_set, message.group.clone())).or_default().push(message);
     }
     let working = join_all(parts.into_values().map(work));
-    let _or_the_rest_waits = tokio::time::timeout(session.renewals.period(), working).await;
+    let _or_the_rest_waits = tokio::time::timeout(period, working).await;
 }
 
 /// Whether the client may get more messages. It may have acknowledged at other replicas, which only the master knows.
@@ -86,7 +86,7 @@ pub async fn has_room(session: &Session) -> bool {
     if renewals.is_full() && monotonic_ms() >= renewals.next_look.load(Ordering::Relaxed) {
         let mut oldest = renewals.deliveries.lock().due(monotonic_ms(), Millis::MAX, true);
         oldest.truncate(LOOKED_AT);
-        Box::pin(side_by_side(session, oldest, |messages| renew(session, messages))).await;
+        Box::pin(side_by_side(renewals.period(), oldest, |messages| renew(session, messages))).await;
         if renewals.is_full() {
             renewals.next_look.store(monotonic_ms() + LOOK_AGAIN_AFTER, Ordering::Relaxed);
         }
@@ -142,4 +142,23 @@ async fn change_time(session: &Session, message: &Held, invisible_ms: i64) -> Co
     let time = TimeChange { invisible_ms, is_suspended: false, needs_issuer };
     let changed = session.settle(group, topic, &receipt, Settlement::Renew(time)).await;
     changed.map_or_else(|refusal| refusal.code(), |_| Code::Ok)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::time::Instant;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_set_that_hangs_delays_neither_the_renewals_in_another_set_nor_the_next_round() {
+        let held = |set| Held { handle: format!("1 4000 0 0 0 0 true  {set}"), topic: "T".into(), group: "G".into() };
+        let (period, began, renewed_after) = (Duration::from_secs(1), Instant::now(), Mutex::new(Vec::new()));
+        let renew = async |messages: Vec<Held>| match messages[0].handle.ends_with("hung") {
+            true => std::future::pending().await,
+            false => renewed_after.lock().push(began.elapsed()),
+        };
+        side_by_side(period, ["hung", "working"].map(held).into(), renew).await;
+        assert_eq!(*renewed_after.lock(), [Duration::ZERO]);
+        assert_eq!(began.elapsed(), period);
+    }
 }

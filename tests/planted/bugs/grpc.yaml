@@ -85,11 +85,11 @@
 
 - name: HungSetDelaysRenewals
   what: a set that hangs lets the messages of another set run out
-  test: grpc::tests::two_sets::a_set_that_hangs_delays_no_renewal_in_another_set
+  test: grpc::renewal::tests::a_set_that_hangs_delays_neither_the_renewals_in_another_set_nor_the_next_round
   edits:
     - file: broker/src/grpc/renewal.rs
-      sound: session.renewals.period()
-      faulty: Duration::from_secs(60)
+      sound: tokio::time::timeout(period, working)
+      faulty: tokio::time::timeout(60 * period, working)
 
 - name: RepeatLeavesItsSet
   what: a send that is to be stored once goes to another set when its own fails

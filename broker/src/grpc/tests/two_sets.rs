@@ -288,25 +288,6 @@ async fn a_client_that_moves_to_another_broker_keeps_its_messages() {
     assert_eq!(receive_one(&other, &pushed(0, "other")).await.body, "grouped");
 }
 
-#[tokio::test]
-async fn a_set_that_hangs_delays_no_renewal_in_another_set() {
-    let (site, a, b) = Site::start("", |config| config.default_invisible_time_mills = 4_000).await;
-    create_ordered_group(&a).await;
-    create_ordered_group(&b).await;
-    let client = connect(&a, "one").await;
-    send(&client, [in_queue_of_eight(4)]).await;
-    send(&client, [in_queue_of_eight(0)]).await;
-    for set in ["broker-b", "broker-a"] {
-        receive_one(&client, &at(set, pushed(0, "first"))).await;
-        assert_eq!(receive(&client, &briefly(at(set, pushed(0, "more")), 0)).await, []);
-    }
-    // The kernel accepts connections for this socket, and nobody answers.
-    let hanging = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    site.nameserver.route.lock().broker_datas[1].broker_addrs = [(0, hanging.local_addr().unwrap().to_string())].into();
-    let other = connect(&a, "other").await;
-    assert_eq!(receive(&other, &briefly(pushed(0, "other"), 10_000)).await, []);
-}
-
 /// A balancer has led its sends to one broker, and its stream to the other.
 #[tokio::test]
 async fn a_producer_is_asked_about_its_transactions_in_all_sets_wherever_its_stream_is() {
