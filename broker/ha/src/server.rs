@@ -141,6 +141,7 @@ impl ReplicaEnvironment for Server {
 
     fn confirm(&mut self, offset: Offset) {
         self.shared.store.set_confirm_offset(offset);
+        self.shared.confirm_moved.notify_waiters();
     }
 
     fn open_writes(&mut self, epoch: Epoch) {

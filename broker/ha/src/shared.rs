@@ -11,6 +11,7 @@ use proto::Offset;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use store::Store;
+use tokio::sync::Notify;
 
 pub(crate) struct Shared {
     pub config: HaConfig,
@@ -18,6 +19,8 @@ pub(crate) struct Shared {
     pub epochs: EpochFile,
     pub published: Arc<Published>,
     pub status: ArcSwap<HaStatus>,
+    /// Notified when this master has moved the confirm offset.
+    pub confirm_moved: Notify,
     /// The HA address that this replica copies from. `None` on a master.
     pub copying_from: ArcSwapOption<String>,
     /// Why this replica copies nothing from its master, and the cure.
@@ -54,6 +57,7 @@ impl Shared {
             epochs,
             published,
             status: ArcSwap::default(),
+            confirm_moved: Notify::new(),
             copying_from: ArcSwapOption::empty(),
             trouble: ArcSwapOption::empty(),
             matches_master: AtomicBool::new(false),

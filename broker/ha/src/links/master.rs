@@ -317,6 +317,7 @@ impl SlaveLink {
                 false => behind,
             };
             ahead.check(store, transfer.offset(), most).await?;
+            let confirm_moved = self.shared.confirm_moved.notified();
             match transfer.next(monotonic_ms(), store, most)? {
                 Next::Bytes(header, body) => {
                     // The socket reads the pages of `sendfile` later, so no cut should zero them. Only an unclean
@@ -354,6 +355,7 @@ impl SlaveLink {
                     tokio::select! {
                         biased;
                         changed = max.changed() => changed?,
+                        () = confirm_moved => {}
                         () = &mut timer => {}
                     }
                 }

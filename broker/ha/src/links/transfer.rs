@@ -7,8 +7,9 @@ use proto::{Millis, Offset};
 use std::sync::Arc;
 use store::{LogSlice, Store, StoreError};
 
-/// How many milliseconds pass before slaves are told of a confirm offset that has moved without new bytes.
-pub const CONFIRM_DELAY_MS: Millis = 50;
+/// A slave's consumers wait until it hears of the confirm offset. While packets follow each other within this time, the
+/// next one tells it. Otherwise a heartbeat does: at once if the last packet came after such a pause, else after one.
+const PAUSE_MS: Millis = 5;
 
 /// What the master sends to one slave, from the slave's first acknowledgement on.
 pub struct Transfer {
@@ -19,13 +20,16 @@ pub struct Transfer {
     next: Offset,
     told: Offset,
     sent_at: Millis,
+    bytes_sent_at: Millis,
+    /// When a confirm offset that the slave lacks is worth a heartbeat.
+    tells_at: Millis,
 }
 
 pub enum Next {
     /// The bytes follow the header.
     Bytes(TransferHeader, LogSlice),
     Heartbeat(TransferHeader),
-    /// Nothing is due until the log grows, or until this time.
+    /// Nothing is due until the log grows or the confirm offset moves, or until this time.
     Wait(Millis),
     /// The master has deleted the bytes that the slave needs next. A Baton slave is told so with this header, and
     /// begins anew (`slave::Output::LeftBehind`). Then the master closes the connection.
@@ -47,7 +51,16 @@ impl Transfer {
             _ if slave.sync_from_last_file => last_file(store),
             _ => store.min_offset().max(0),
         };
-        Transfer { history, kind: slave.kind, heartbeat_ms, next, told: -1, sent_at: now }
+        Transfer {
+            history,
+            kind: slave.kind,
+            heartbeat_ms,
+            next,
+            told: -1,
+            sent_at: now,
+            bytes_sent_at: now,
+            tells_at: now,
+        }
     }
 
     /// The offset of the next byte to send.
@@ -60,6 +73,8 @@ impl Transfer {
         let confirm_offset = store.confirm_offset();
         if let Some((header, body)) = self.chunk(store, most, confirm_offset)? {
             self.next += body.len() as Offset;
+            self.tells_at = if now >= self.bytes_sent_at + PAUSE_MS { now } else { now + PAUSE_MS };
+            self.bytes_sent_at = now;
             (self.told, self.sent_at) = (confirm_offset, now);
             return Ok(Next::Bytes(header, body));
         }
@@ -69,15 +84,13 @@ impl Transfer {
             let why = format!("its log ends at {}, the oldest byte here is {oldest}", self.next);
             return Ok(Next::Refuse(tells.then(|| self.heartbeat(oldest, confirm_offset)), why));
         }
-        let idle = now.saturating_sub(self.sent_at);
-        if idle >= self.heartbeat_ms || (self.told != confirm_offset && idle >= CONFIRM_DELAY_MS) {
-            (self.told, self.sent_at) = (confirm_offset, now);
-            return Ok(Next::Heartbeat(self.heartbeat(self.next, confirm_offset)));
+        let heartbeat_at = self.sent_at + self.heartbeat_ms;
+        let due = if self.told == confirm_offset { heartbeat_at } else { heartbeat_at.min(self.tells_at) };
+        if now < due {
+            return Ok(Next::Wait(due));
         }
-        // Until the log grows, the confirm offset can only rise to its end.
-        let knows_all = self.told == confirm_offset && confirm_offset >= self.next;
-        let due = if knows_all { self.heartbeat_ms } else { self.heartbeat_ms.min(CONFIRM_DELAY_MS) };
-        Ok(Next::Wait((self.sent_at + due).max(now + 1)))
+        (self.told, self.sent_at, self.tells_at) = (confirm_offset, now, now + PAUSE_MS);
+        Ok(Next::Heartbeat(self.heartbeat(self.next, confirm_offset)))
     }
 
     /// The next packet with bytes, which all belong to one epoch and one file. `None` if there are no bytes to send.

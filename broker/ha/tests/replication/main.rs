@@ -6,6 +6,7 @@ mod fixed_roles;
 mod heartbeats;
 mod identity;
 mod slave_session;
+mod transfer;
 
 use cluster::*;
 use ha::{Ack, MaximalSet};
