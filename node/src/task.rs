@@ -81,8 +81,16 @@ pub fn computing<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
 /// Runs work that copies so many bytes. Megabytes take milliseconds, so another thread takes over the other tasks.
 pub fn copying<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
     const LARGE: usize = 1 << 20;
-    let has_threads = || Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread);
     if bytes >= LARGE && has_threads() { tokio::task::block_in_place(|| preemptible(work)) } else { work() }
+}
+
+/// Runs work that may wait for the disk. Another thread takes over the other tasks.
+pub fn waiting<T>(work: impl FnOnce() -> T) -> T {
+    if has_threads() { tokio::task::block_in_place(work) } else { work() }
+}
+
+fn has_threads() -> bool {
+    Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread)
 }
 
 pub(crate) fn simulated() -> Option<Rc<dyn Executor>> {

@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use proto::Offset;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use tracing::{info, warn};
 
 pub(crate) struct Index {
@@ -39,6 +39,8 @@ pub(crate) struct Index {
     cut_to: AtomicI64,
     /// Whether the index thread is to pause before its next round.
     is_deferred: AtomicBool,
+    /// Whether a query waits for its next round.
+    is_awaited: AtomicBool,
 }
 
 /// The state of the index thread.
@@ -63,8 +65,13 @@ impl Index {
     /// Reads no file yet.
     pub fn new(dir: PathBuf, size: IndexSize, disk: Disk, trust: Trust) -> Index {
         let builder = Mutex::new(Builder { position: None, trust, fails: false });
-        let (cut_to, is_deferred) = (AtomicI64::new(Offset::MAX), AtomicBool::new(false));
-        Index { dir, size, disk, files: ArcSwap::default(), builder, cut_to, is_deferred }
+        let (files, is_deferred, is_awaited) = Default::default();
+        Index { dir, size, disk, files, builder, cut_to: AtomicI64::new(Offset::MAX), is_deferred, is_awaited }
+    }
+
+    /// Whether the log was cut since the index thread has last looked.
+    fn is_cut(&self) -> bool {
+        self.cut_to.load(Ordering::Acquire) != Offset::MAX
     }
 
     fn newest(&self) -> Option<Arc<IndexFile>> {

@@ -6,6 +6,7 @@
 mod allocator;
 pub(crate) mod append;
 pub(crate) mod checksummed;
+pub(crate) mod cold;
 pub(crate) mod damage;
 pub(crate) mod disk_reader;
 pub(crate) mod filler;

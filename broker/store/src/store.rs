@@ -11,6 +11,7 @@ use crate::index::{Index, Trust};
 use crate::log::CommitLog;
 use crate::log::append::{AppendGate, AppendState};
 use crate::log::checksummed::ChecksummedPart;
+use crate::log::cold::Demand;
 use crate::log::damage::Damages;
 use crate::log::flush::CheckpointLock;
 use crate::queues::QueueTable;
@@ -61,6 +62,7 @@ pub struct Store {
     /// What readers have found damaged in the log.
     pub(crate) damages: Damages,
     pub(crate) corrections: Corrections,
+    pub(crate) demand: Mutex<Demand>,
     pub(crate) appends_checksums: AtomicBool,
     /// It changes only under the dispatch lock. Take no lock while holding this one.
     pub(crate) checksummed: Mutex<ChecksummedPart>,
@@ -82,6 +84,8 @@ pub(crate) struct Positions {
     pub confirm: AtomicI64,
     /// Copy of the dispatcher's position that is read without its lock.
     pub dispatched: AtomicI64,
+    /// How many records this process has dispatched.
+    pub dispatched_records: AtomicU64,
     /// The log's end after the last bytes that this replica has copied from a master, or at its promotion. Below it a
     /// queue may still get entries with lower queue offsets than its next message.
     pub copied_to: AtomicI64,
@@ -186,6 +190,7 @@ impl Store {
             dispatch_notify: Notify::new(),
             damages: Damages::default(),
             corrections: Corrections::default(),
+            demand: Mutex::default(),
             appends_checksums: AtomicBool::default(),
             checksummed: Mutex::default(),
             ends_in_log: Mutex::default(),
@@ -251,6 +256,7 @@ impl Store {
         self.save_checkpoint()?;
         self.sync_queues(&self.queues.all())?;
         self.note_queues();
+        self.complete_index();
         self.index.as_ref().map_or(Ok(()), Index::close)?;
         host_boot::on_clean_stop(&self.config.root, &self.disk)?;
         let abort = self.config.root.join("abort");
@@ -393,6 +399,11 @@ impl Store {
     /// offset.
     pub fn dispatched_offset(&self) -> Offset {
         self.positions.dispatched.load(Ordering::Acquire)
+    }
+
+    /// How many records this process has added to the queues. Unlike the sends, every replica knows that.
+    pub fn dispatched_records(&self) -> u64 {
+        self.positions.dispatched_records.load(Ordering::Relaxed)
     }
 
     pub(crate) fn set_dispatched(&self, offset: Offset) {

@@ -15,12 +15,18 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tracing::warn;
 
-/// Log bytes in one round. This limits the memory for their keys.
-const ROUND_BYTES: usize = 1 << 20;
-/// How long the thread sleeps when there is nothing to add. A query wakes it, so that appends need not.
+/// Log bytes that are read at once.
+const READ_BYTES: usize = 1 << 20;
+/// Scattered keys, such as UUIDs, cost two system calls each, unless there are so many that their slots are neighbours.
+/// So a round waits for this much of the log or for this time, unless a query needs it sooner.
+const ROUND_BYTES: Offset = 32 << 20;
+const ROUND_INTERVAL: Duration = Duration::from_secs(2);
+/// This limits the memory for the keys of a round.
+const ROUND_KEYS: usize = 100_000;
+/// How often the thread looks whether a round is due. A query wakes it, so that appends need not.
 const IDLE: Duration = Duration::from_millis(100);
 /// How long a query waits at most for the keys of new messages, and how often it looks for them.
-const QUERY_WAIT: Duration = Duration::from_millis(100);
+const QUERY_WAIT: Duration = Duration::from_millis(500);
 const QUERY_POLL: Duration = Duration::from_millis(1);
 /// Pause after an error, such as a full disk.
 const RETRY: Duration = Duration::from_secs(1);
@@ -67,8 +73,29 @@ impl Store {
                     std::thread::park_timeout(began.elapsed());
                 }
                 Ok(Next::GoOn) => {}
-                Ok(Next::Pause) => std::thread::park_timeout(IDLE),
+                Ok(Next::Pause) => self.wait_for_round(index),
                 Err(()) => std::thread::park_timeout(RETRY),
+            }
+        }
+    }
+
+    /// Adds the newest keys at a clean stop. RocketMQ's broker would not, if it took the store over.
+    pub(crate) fn complete_index(&self) {
+        if let Some(index) = &self.index
+            && !self.may_be_on_disk_only(self.indexed_offset(index))
+        {
+            while self.index_once(index) == Ok(Next::GoOn) {}
+        }
+    }
+
+    fn wait_for_round(&self, index: &Index) {
+        let (indexed, deadline) = (self.indexed_offset(index), Instant::now() + ROUND_INTERVAL);
+        loop {
+            std::thread::park_timeout(IDLE);
+            let is_needed = index.is_awaited.swap(false, Ordering::AcqRel) || index.is_cut();
+            let is_worthwhile = self.dispatched_offset() - indexed >= ROUND_BYTES || Instant::now() >= deadline;
+            if is_needed || is_worthwhile || self.is_stopped() {
+                return;
             }
         }
     }
@@ -79,9 +106,10 @@ impl Store {
         let (end, deadline) = (self.confirm_offset(), Instant::now() + QUERY_WAIT);
         while self.wakes.index.has_thread() && Instant::now() < deadline {
             let position = index.builder.try_lock_until(deadline).and_then(|it| it.position);
-            if position.is_none_or(|it| it >= end || self.may_be_on_disk_only(it)) {
+            if position.is_none_or(|it| (it >= end && !index.is_cut()) || self.may_be_on_disk_only(it)) {
                 return;
             }
+            index.is_awaited.store(true, Ordering::Release);
             self.wakes.index.wake();
             std::thread::sleep(QUERY_POLL);
         }
@@ -124,7 +152,7 @@ impl Store {
             builder.position = Some(from.max(0));
             return Ok(Next::Pause);
         }
-        let batch = self.collect_keys(index, from, limit);
+        let batch = self.collect_round(index, from, limit);
         if let Some(last) = batch.last {
             self.put_keys(index, builder, &batch.keys, last)?;
         }
@@ -133,13 +161,27 @@ impl Store {
         Ok(if batch.end > from && batch.end < limit { Next::GoOn } else { Next::Pause })
     }
 
+    fn collect_round(&self, index: &Index, from: Offset, limit: Offset) -> Batch {
+        let mut round = Batch { keys: Vec::new(), last: None, end: from };
+        while round.end < limit.min(from + ROUND_BYTES) && round.keys.len() < ROUND_KEYS {
+            let Batch { keys, last, end } = self.collect_keys(index, round.end, limit);
+            if end == round.end {
+                break;
+            }
+            round.keys.extend(keys);
+            round.last = last.or(round.last);
+            round.end = end;
+        }
+        round
+    }
+
     /// Reads the keys of whole records. This skips what is no record, or what the disk cannot read: no query could
     /// return it.
     fn collect_keys(&self, index: &Index, from: Offset, limit: Offset) -> Batch {
         // More keys of one record would not fit into a file.
         let most = (index.size.entries - FIRST) as usize;
         let mut batch = Batch { keys: Vec::new(), last: None, end: from };
-        let mut bytes = ROUND_BYTES;
+        let mut bytes = READ_BYTES;
         loop {
             let Some(slice) = self.log.slice(from, bytes) else { return batch };
             let until = (from + slice.len as Offset).min(limit);

@@ -20,12 +20,28 @@ use std::path::{Path, PathBuf};
 const STRETCH: i32 = 4096;
 /// Slots that are at most so many bytes apart are read and written together. A system call costs more than the bytes
 /// between them. The unique keys that a producer makes in one millisecond have neighbouring slots.
-const NEAR: u64 = 2048;
+const NEAR: u64 = 4096;
+/// Slots that are read together lie in one piece of this size, which limits their memory.
+const PIECE: u64 = 64 << 10;
+
+/// A new entry, and where its slot is in the file.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Link {
+    slot: u64,
+    entry: i32,
+}
 
 /// Neighbouring slots.
+#[derive(Default)]
 struct Slots {
     at: u64,
     bytes: Vec<u8>,
+}
+
+impl Slots {
+    fn of(&mut self, link: &Link) -> &mut [u8; SLOT_SIZE] {
+        &mut self.bytes.as_chunks_mut().0[(link.slot - self.at) as usize / SLOT_SIZE]
+    }
 }
 
 pub(crate) struct IndexFile {
@@ -81,44 +97,47 @@ impl IndexFile {
         assert!(keys.len() <= self.room(), "{} keys in {}, room for {}", keys.len(), self.path.display(), self.room());
         let mut header = self.header();
         let first = header.next;
-        let (previous, slots) = self.link(keys, first)?;
+        let link = |(key, entry): (&Key, i32)| Link { slot: self.size.at_slot(key.hash), entry };
+        let mut links: Vec<Link> = keys.iter().zip(first..).map(link).collect();
+        links.sort_unstable();
         let mut entries = Vec::with_capacity(keys.len() * ENTRY_SIZE);
-        for (key, previous) in keys.iter().zip(previous) {
+        for (key, previous) in keys.iter().zip(self.predecessors(&links, first)?) {
             entries.extend_from_slice(&header.add(key, previous).encode());
         }
         header.follow(last.0, last.1);
         if !entries.is_empty() {
             self.write(&entries, self.size.at_entry(first))?;
         }
-        for near in slots {
-            self.write(&near.bytes, near.at)?;
+        // The slots are read a second time, because those of a large round would take 20 MB.
+        let mut slots = Slots::default();
+        for near in neighbours(&links) {
+            self.read_slots(near, &mut slots)?;
+            near.iter().for_each(|link| *slots.of(link) = link.entry.to_be_bytes());
+            self.write(&slots.bytes, slots.at)?;
         }
         self.set_header(header)
     }
 
-    /// Returns the entry before each of these keys in its chain, and the slots as they are to be written. The keys get
-    /// the entries from `first` on.
-    fn link(&self, keys: &[Key], first: i32) -> io::Result<(Vec<i32>, Vec<Slots>)> {
-        let slot_of = |(key, entry): (&Key, i32)| (self.size.at_slot(key.hash), entry);
-        let mut by_slot: Vec<(u64, i32)> = keys.iter().zip(first..).map(slot_of).collect();
-        by_slot.sort_unstable();
-        let (mut previous, mut slots) = (vec![0; keys.len()], Vec::new());
-        for near in by_slot.chunk_by(|a, b| b.0 - a.0 <= NEAR) {
-            let (at, last) = (near[0].0, near[near.len() - 1].0);
-            let mut bytes = vec![0; (last - at) as usize + SLOT_SIZE];
-            self.file.read_exact_at(&mut bytes, at)?;
-            for same in near.chunk_by(|a, b| a.0 == b.0) {
-                let slot = &mut bytes[(same[0].0 - at) as usize..][..SLOT_SIZE];
-                let mut newest = self.below(i32::from_be_bytes([slot[0], slot[1], slot[2], slot[3]]), first)?;
-                for (_, entry) in same {
-                    previous[(entry - first) as usize] = newest;
-                    newest = *entry;
+    /// The entry before each new one in its chain. The new ones begin with `first`, and `links` is sorted.
+    fn predecessors(&self, links: &[Link], first: i32) -> io::Result<Vec<i32>> {
+        let (mut previous, mut slots) = (vec![0; links.len()], Slots::default());
+        for near in neighbours(links) {
+            self.read_slots(near, &mut slots)?;
+            for chain in near.chunk_by(|one, next| one.slot == next.slot) {
+                let mut newest = self.below(i32::from_be_bytes(*slots.of(&chain[0])), first)?;
+                for link in chain {
+                    previous[(link.entry - first) as usize] = newest;
+                    newest = link.entry;
                 }
-                slot.copy_from_slice(&newest.to_be_bytes());
             }
-            slots.push(Slots { at, bytes });
         }
-        Ok((previous, slots))
+        Ok(previous)
+    }
+
+    fn read_slots(&self, near: &[Link], slots: &mut Slots) -> io::Result<()> {
+        slots.at = near[0].slot;
+        slots.bytes.resize((near[near.len() - 1].slot - slots.at) as usize + SLOT_SIZE, 0);
+        self.file.read_exact_at(&mut slots.bytes, slots.at)
     }
 
     /// Calls `each` for the entries with this hash, from the newest to the oldest, until it breaks. `steps` limits how
@@ -252,6 +271,10 @@ impl IndexFile {
     fn write(&self, bytes: &[u8], at: u64) -> io::Result<()> {
         self.disk.write_at(&self.file, &self.path, bytes, at)
     }
+}
+
+fn neighbours(sorted: &[Link]) -> impl Iterator<Item = &[Link]> {
+    sorted.chunk_by(|one, next| next.slot - one.slot <= NEAR && one.slot / PIECE == next.slot / PIECE)
 }
 
 /// The entry before this one in its chain, or 0. A chain never leads to newer entries, so that each has an end.

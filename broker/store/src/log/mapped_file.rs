@@ -177,6 +177,22 @@ impl MappedFile {
         if is_unreadable(&self.map, range) { Err(Errno::IO.into()) } else { Ok(()) }
     }
 
+    /// Has the kernel begin to read this range, and nothing around it.
+    pub fn request(&self, range: Range<usize>) {
+        let _only_advice = self.map.advise_range(Advice::WillNeed, range.start, range.len());
+    }
+
+    /// Whether all pages of this range are in memory. True if the kernel does not tell.
+    pub fn is_resident(&self, range: Range<usize>) -> bool {
+        // SAFETY: it only reads a constant.
+        let page_size = unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as usize;
+        let pages = self.bytes(range.start - range.start % page_size..range.end);
+        let mut states = vec![0_u8; pages.len().div_ceil(page_size)];
+        // SAFETY: the pages are in the map, which begins at a page. The kernel writes one byte for each.
+        let error = unsafe { libc::mincore(pages.as_ptr().cast_mut().cast(), pages.len(), states.as_mut_ptr().cast()) };
+        error != 0 || states.iter().all(|state| state & 1 == 1)
+    }
+
     /// See [`crate::LogSlice::send_to`].
     #[cfg(target_os = "linux")]
     pub fn send_to(&self, socket: BorrowedFd<'_>, range: Range<usize>) -> io::Result<usize> {

@@ -118,6 +118,7 @@ impl Store {
         let mut current: Option<Arc<MappedFile>> = None;
         let (recent_from, mut recent) = (self.recent.wanted_from(at).unwrap_or(Offset::MAX), Vec::new());
         let mut checksummed = self.checksummed();
+        let mut records = 0;
         while at < limit && at - begin < ROUND_BYTES {
             current = current.filter(|it| at < it.end()).or_else(|| self.log.find(at));
             let Some(file) = &current else { break };
@@ -143,6 +144,7 @@ impl Store {
                         recent.push(self.recent.entry(&record));
                     }
                     at += record.size as i64;
+                    records += 1;
                     d.position = at;
                     d.last_store_timestamp = record.store_timestamp;
                 }
@@ -167,6 +169,7 @@ impl Store {
         d.position = at;
         *self.checksummed.lock() = checksummed;
         self.publish(d)?;
+        self.positions.dispatched_records.fetch_add(records, Ordering::Relaxed);
         if at > recent_from {
             self.add_recent(recent_from..at, recent);
         }
@@ -329,8 +332,7 @@ impl Store {
     /// that no answer shows the pause.
     pub fn dispatch_if_paused(&self) {
         if self.wakes.is_dispatch_paused.load(Ordering::Acquire) && self.has_to_dispatch() {
-            // It may wait for the disk, so another thread takes over the other tasks.
-            node::task::copying(usize::MAX, || self.dispatch_once());
+            node::task::waiting(|| self.dispatch_once());
         }
     }
 

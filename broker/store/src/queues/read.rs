@@ -113,6 +113,8 @@ impl Store {
             }
             // A filter that skips most messages must not have the disk read them.
             let is_wanted = |it: &QueueEntry| filter.wants_tags(it.tags_code);
+            let wanted = entries.iter().copied().filter(|entry| !entry.is_pre_blank() && is_wanted(entry));
+            self.load_if_cold(&queue, within(wanted, max_bytes.saturating_sub(bytes)));
             let read = if entries.iter().all(is_wanted) { self.read_together(&entries, max_bytes) } else { 0..0 };
             for entry in entries {
                 if examined >= MOST_EXAMINED_BYTES {
@@ -382,4 +384,13 @@ impl Store {
             (bounds, _) => bounds.map_or(0, |(_, max)| max),
         }
     }
+}
+
+/// The first entries, until their messages have so many bytes.
+fn within(entries: impl Iterator<Item = QueueEntry> + Clone, bytes: usize) -> impl Iterator<Item = QueueEntry> + Clone {
+    entries.scan(bytes, |room, entry| {
+        let fits = *room > 0;
+        *room = room.saturating_sub(entry.size.max(0) as usize);
+        fits.then_some(entry)
+    })
 }
