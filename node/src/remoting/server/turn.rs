@@ -34,6 +34,8 @@ const CHEAP_TURN: Duration = Duration::from_micros(250);
 const FIRST_TURNS: u8 = 4;
 /// A connection that waits longer for its hard limit is closed. So a flood leaves no endless backlog.
 const LONGEST_HARD_WAIT: Duration = Duration::from_secs(15);
+/// See [`Turn::credit`].
+const MOST_CREDIT: u32 = 256;
 
 /// What the connections of one address may use together: turns, processor time and memory.
 #[derive(Clone, Debug)]
@@ -184,6 +186,15 @@ struct Handled {
     exempt: u32,
 }
 
+/// What measures the cost of a turn.
+#[derive(Clone, Copy)]
+enum Stopwatch {
+    /// The thread's processor time when the turn began.
+    Thread(Duration),
+    /// For a turn that will most likely be exempt. This clock needs no system call, and never shows less.
+    Elapsed,
+}
+
 /// The turns of a connection.
 pub(crate) struct Turn {
     address: AddressShare,
@@ -195,14 +206,17 @@ pub(crate) struct Turn {
     repeats: bool,
     began: Instant,
     length: Duration,
-    /// The thread's processor time when the turn began, if the quota applies.
-    thread_time: Option<Duration>,
+    /// `None` unless the quota applies.
+    stopwatch: Option<Stopwatch>,
     usage: Usage,
     handled: Handled,
     /// Bytes that the socket has taken so far.
     taken: usize,
-    /// Whether at least half was exempt in the last turn that handled anything.
+    /// Whether the last turn that handled anything was at least half exempt, or has had the credit for the rest.
     is_exempt: bool,
+    /// By how many requests earlier turns were more than half exempt. A consumer that keeps up sends its next pull in
+    /// a turn of its own, for which the messages of its last pull have to pay.
+    credit: u32,
     /// Ends when the quota allows the next turn.
     delay: Option<BoxFuture<'static, Result<QuotaPermit, CloseReason>>>,
     quota_permit: Option<QuotaPermit>,
@@ -219,11 +233,12 @@ impl Turn {
             repeats: false,
             began: Instant::now(),
             length: LONGEST,
-            thread_time: None,
+            stopwatch: None,
             usage: Usage::default(),
             handled: Handled::default(),
             taken: 0,
             is_exempt: false,
+            credit: 0,
             delay: None,
             quota_permit: None,
         }
@@ -248,14 +263,15 @@ impl Turn {
             true => SHORTEST,
             false => (LONGEST / self.address.0.waiting.load(Ordering::Relaxed).max(1)).max(SHORTEST),
         };
-        self.thread_time = self.address.quota().applies().then(thread_time);
+        let start = || if self.credit > 0 { Stopwatch::Elapsed } else { Stopwatch::Thread(thread_time()) };
+        self.stopwatch = self.address.quota().applies().then(start);
         Poll::Ready(Ok(()))
     }
 
     /// Begins a turn of a peer that has the secret. Strangers with the same address do not delay it.
     pub(super) fn begin_at_once(&mut self) {
         self.delay = None;
-        (self.permit, self.thread_time, self.began, self.length) = (None, None, Instant::now(), LONGEST);
+        (self.permit, self.stopwatch, self.began, self.length) = (None, None, Instant::now(), LONGEST);
     }
 
     fn poll_quota(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), CloseReason>> {
@@ -312,11 +328,16 @@ impl Turn {
     pub(crate) fn end(&mut self) {
         let Handled { all, exempt } = std::mem::take(&mut self.handled);
         if all > 0 {
-            self.is_exempt = 2 * exempt >= all;
+            let left = (self.credit + 2 * exempt).checked_sub(all);
+            self.is_exempt = left.is_some();
+            self.credit = left.unwrap_or(0).min(MOST_CREDIT);
         }
         let mut cost = Duration::ZERO;
-        if let Some(began) = self.thread_time.filter(|_| !self.is_exempt) {
-            cost = thread_time().saturating_sub(began);
+        if let Some(stopwatch) = self.stopwatch.filter(|_| !self.is_exempt) {
+            cost = match stopwatch {
+                Stopwatch::Thread(began) => thread_time().saturating_sub(began),
+                Stopwatch::Elapsed => self.began.elapsed(),
+            };
             self.address.charge(self.usage, cost);
         }
         self.usage = Usage { turns: self.usage.turns.saturating_add(1), average: (self.usage.average + cost) / 2 };
@@ -457,6 +478,22 @@ mod tests {
             turn.is_exempt
         };
         assert_eq!([100_000, 900_000, 900_000, 4 << 20, 4 << 20].map(is_exempt), [true, false, true, false, true]);
+    }
+
+    #[tokio::test]
+    async fn messages_pay_for_the_next_pull_but_not_for_a_flood() {
+        let mut turn = Turn::new(AddressShare::new(&Arc::new(AtomicUsize::new(2)), 1, usize::MAX));
+        let mut exempt_pulls_after = |answers: usize| {
+            (0..answers).for_each(|_| turn.count_answer(true, 1024));
+            turn.end();
+            let pull = |_: &u32| {
+                turn.count_against(1);
+                turn.end();
+                turn.is_exempt
+            };
+            (0..).take_while(pull).count()
+        };
+        assert_eq!([0, 1, 10_000].map(&mut exempt_pulls_after), [0, 2, MOST_CREDIT as usize]);
     }
 
     const LARGE: usize = 8 << 20;
