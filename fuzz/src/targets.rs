@@ -60,7 +60,7 @@ pub fn grpc(data: &[u8]) {
             topic: "T",
             properties: &taken.properties,
         };
-        let got = outgoing::message(&record, &v2::Resource::named("T"), 0);
+        let got = outgoing::message(&record, &v2::Resource::named("T"), outgoing::BodyDigest::Md5, 0);
         sent.user_properties.retain(|_, value| !value.is_empty());
         assert_eq!(got.user_properties, sent.user_properties);
         let (got, sent) = (got.system_properties.unwrap_or_default(), sent.system_properties.unwrap_or_default());

@@ -44,7 +44,9 @@ pub fn encoded(command: Telemetry) -> Vec<u8> {
 
 fn command(session: &Session, stream: &Stream, request: &Frame) -> Option<Telemetry> {
     let nonce = request.opaque.to_string();
-    let message = |it: &Record<'_>| Some(Box::new(outgoing::message(it, &Resource::named(it.topic), MAX_FRAME)));
+    let message = |it: &Record<'_>| {
+        Some(Box::new(outgoing::message(it, &Resource::named(it.topic), outgoing::BodyDigest::Md5, MAX_FRAME)))
+    };
     Some(match request.code {
         request::CHECK_TRANSACTION_STATE => {
             let half = Record::decode(&request.body).ok().filter(|it| may_write(session, stream, it.topic))?;

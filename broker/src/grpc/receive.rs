@@ -23,7 +23,7 @@ use node::log_limiter::LogLimiter;
 use prost::Message;
 use proto::body::SubscriptionGroupConfig;
 use proto::code::request;
-use proto::grpc::outgoing::Delivery;
+use proto::grpc::outgoing::{BodyDigest, Delivery};
 use proto::grpc::v2::receive_message_response::Content;
 use proto::grpc::v2::{self, Code, Encoding, Status};
 use proto::pop::MOST_MESSAGES;
@@ -64,6 +64,7 @@ struct Receive<'a> {
     filter: v2::FilterExpression,
     queue_id: i32,
     invisible_time: i64,
+    digest: BodyDigest,
 }
 
 pub async fn receive(arrival: Arrival, mut request: v2::ReceiveMessageRequest) -> Result<EncodedResponse, Status> {
@@ -130,7 +131,8 @@ pub async fn receive(arrival: Arrival, mut request: v2::ReceiveMessageRequest) -
     };
     let sources = sets_to_read.into_iter().map(source).map(Arc::new).collect();
     let resource = queue.topic.clone().unwrap_or_default();
-    let receive = Receive { session, request: &request, resource, settings, filter, queue_id, invisible_time };
+    let digest = abilities.digest;
+    let receive = Receive { session, request: &request, resource, settings, filter, queue_id, invisible_time, digest };
     let messages = receive.until_the_end(&arrival, sources).await?;
 
     let renewed = messages.iter().filter(|_| request.auto_renew).flat_map(|message| &message.system_properties);
@@ -274,7 +276,7 @@ impl Receive<'_> {
         let mut messages = Vec::with_capacity(deliveries.len());
         let mut room = MAX_FRAME;
         for delivery in deliveries {
-            let message = delivery.message(&self.resource, room);
+            let message = delivery.message(&self.resource, self.digest, room);
             let is_packed = message.system_properties.iter().any(|system| system.body_encoding() == Encoding::Gzip);
             if is_packed && !messages.is_empty() {
                 break;

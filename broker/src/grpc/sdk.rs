@@ -4,6 +4,7 @@
 
 use super::address_list::Syntax;
 use proto::Millis;
+use proto::grpc::outgoing::BodyDigest;
 use proto::grpc::v2::MessageType;
 
 /// What a call says about the library that makes it.
@@ -26,6 +27,7 @@ pub struct Abilities {
     pub repeats_receive_after: Millis,
     /// Whether its push consumer keeps a receive open for all its assignments at once, so that each may read one queue.
     pub receives_side_by_side: bool,
+    pub digest: BodyDigest,
 }
 
 /// How a route names the replicas of a set to a client that can reach them.
@@ -61,6 +63,7 @@ impl Abilities {
             pauses: Pauses::AsTheGroupHasThem,
             repeats_receive_after: 0,
             receives_side_by_side: false,
+            digest: BodyDigest::Md5,
         };
         let known = Abilities {
             message_types: &MessageType::ALL,
@@ -69,7 +72,7 @@ impl Abilities {
             receives_side_by_side: true,
             ..unknown
         };
-        let java = Abilities { replicas: Replicas::List(Syntax::Plain), ..known };
+        let java = Abilities { replicas: Replicas::List(Syntax::Plain), digest: BodyDigest::Crc32, ..known };
         let go = Abilities { keeps_batch_in_order: false, repeats_receive_after: 18, ..known };
         let node = Abilities { pauses: Pauses::ExponentialInMilliseconds, ..known };
         let version = numbers(sdk.version);
@@ -79,7 +82,7 @@ impl Abilities {
             ("JAVA", _) if version < [5, 1, 0] => Abilities { message_types: BEFORE_LITE, ..java },
             ("JAVA", [5, 1, _]) => Abilities { message_types: BEFORE_PRIORITY, ..java },
             ("JAVA", _) => java,
-            ("GO", [5, 1, 4]) => Abilities { replicas: Replicas::List(Syntax::Go), ..go },
+            ("GO", [5, 1, 4]) => Abilities { replicas: Replicas::List(Syntax::Go), digest: BodyDigest::Crc32, ..go },
             ("GO", _) => go,
             ("PYTHON", [5, 1, 2]) if !sdk.has_tls => Abilities { replicas: Replicas::List(Syntax::Python), ..known },
             ("PYTHON", _) if version < [5, 1, 2] => Abilities { receives_side_by_side: false, ..known },

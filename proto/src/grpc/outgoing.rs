@@ -28,6 +28,24 @@ pub struct Delivery<'a> {
     pub attempt: i32,
 }
 
+/// By what a client checks a body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BodyDigest {
+    Md5,
+    /// In upper-case hex, without leading zeroes. It costs far less, but not all SDKs write it in that way.
+    Crc32,
+}
+
+impl BodyDigest {
+    fn of(self, body: &[u8]) -> v2::Digest {
+        let (kind, checksum) = match self {
+            BodyDigest::Md5 => (DigestType::Md5, upper_hex(&Md5::digest(body))),
+            BodyDigest::Crc32 => (DigestType::Crc32, format!("{:X}", crc32fast::hash(body))),
+        };
+        v2::Digest { r#type: kind.into(), checksum }
+    }
+}
+
 impl<'a> Popped<'a> {
     pub fn deliveries(&self) -> Vec<Delivery<'a>> {
         let delivery = |(index, record): (usize, Record<'a>)| {
@@ -65,8 +83,8 @@ impl<'a> Popped<'a> {
 
 impl Delivery<'_> {
     /// See [`message`].
-    pub fn message(&self, topic: &v2::Resource, room: usize) -> v2::Message {
-        let mut message = message(&self.record, topic, room);
+    pub fn message(&self, topic: &v2::Resource, digest: BodyDigest, room: usize) -> v2::Message {
+        let mut message = message(&self.record, topic, digest, room);
         let system = message.system_properties.get_or_insert_default();
         system.receipt_handle = Some(self.receipt.to_string());
         system.invisible_duration = Some(v2::Duration::from_ms(self.receipt.handle.invisible_ms));
@@ -77,7 +95,7 @@ impl Delivery<'_> {
 
 /// A compressed body is unpacked, because only Java's SDK knows all of remoting's formats. One that would have more
 /// than `room` bytes, or is damaged, is left to the SDK.
-pub fn message(record: &Record<'_>, topic: &v2::Resource, room: usize) -> v2::Message {
+pub fn message(record: &Record<'_>, topic: &v2::Resource, digest: BodyDigest, room: usize) -> v2::Message {
     let (body, encoding) = match compression::decompress_within(record.body, record.sys_flag, room as u64) {
         Ok(body) => (body, Encoding::Identity),
         Err(_) => (Bytes::copy_from_slice(record.body), Encoding::Gzip),
@@ -90,8 +108,7 @@ pub fn message(record: &Record<'_>, topic: &v2::Resource, room: usize) -> v2::Me
     let system = v2::SystemProperties {
         tag: text(properties::TAGS),
         keys: keys.filter(|it| !it.is_empty()).map(str::to_owned).collect(),
-        // The SDKs disagree about how to write a CRC32.
-        body_digest: Some(v2::Digest { r#type: DigestType::Md5.into(), checksum: upper_hex(&Md5::digest(&body)) }),
+        body_digest: Some(digest.of(&body)),
         body_encoding: encoding.into(),
         message_type: kind(record, &pairs).into(),
         born_timestamp: time(properties::BORN_TIMESTAMP).or(Some(Timestamp::from_ms(record.born_timestamp))),

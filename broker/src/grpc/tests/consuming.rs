@@ -131,3 +131,15 @@ async fn operators_see_a_consumer_and_reach_it_until_it_leaves() {
     broker.until(|it| it.contains("\"consumers\":0")).await;
     broker.stop().await;
 }
+
+/// An SDK that computes another text hands each message back unread.
+#[tokio::test]
+async fn java_gets_a_crc_without_leading_zeroes_and_python_an_md5() {
+    for (language, checksum) in [("JAVA", "6B9DF6F"), ("PYTHON", "4A8A08F09D37B73795649038408B5F33")] {
+        let (broker, _) = start(|_| {}).await;
+        let client = connect_as(&broker, language, "5.1.2").await;
+        send(&client, [message("c", |_| {})]).await;
+        let received = receive_one(&client, &from("T")).await;
+        assert_eq!(system(&received).body_digest.as_ref().unwrap().checksum, checksum);
+    }
+}
