@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! page ──POST──▶ origin ──▶ call ──▶ topology ──GET /status.json──▶ all servers          (needs no user)
+//!                             ├────▶ trends ────GET /trends.json──▶ all brokers          (needs no user)
 //!                             └────▶ topics, groups, messages, changes ──remoting──▶     (signed as the user)
 //! ```
 //!
@@ -19,6 +20,7 @@ mod messages;
 mod origin;
 mod topics;
 mod topology;
+mod trends;
 
 use axum::body::{Body, Bytes};
 use axum::extract::State;
@@ -52,7 +54,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Mode {
-    /// Only what the servers' `/status.json` tell everybody.
+    /// Only what the servers' `/status.json` and `/trends.json` tell everybody.
     Overview,
     ReadOnly,
     Full,
@@ -72,6 +74,7 @@ pub struct Options {
 struct Console {
     options: Options,
     topology: topology::Cache,
+    trends: trends::Cache,
     turns: FairSemaphore,
     thread: LocalPoolHandle,
 }
@@ -85,7 +88,8 @@ pub fn routes(options: Options) -> ExtraRoutes {
     let thread = LocalPoolHandle::new(1);
     ExtraRoutes::new(move |server: Router| {
         let (topology, turns) = (topology::Cache::new(server.clone()), FairSemaphore::new(CALLS));
-        let console = Console { options: options.clone(), topology, turns, thread: thread.clone() };
+        let console =
+            Console { options: options.clone(), topology, trends: Default::default(), turns, thread: thread.clone() };
         assets::added_to(server).route("/console/api", post(answer).with_state(Arc::new(console)))
     })
 }
@@ -114,7 +118,8 @@ async fn answer(
         let (_turn, rest) = (turn, sleep(SHORTEST_TURN));
         let topology = console.topology.get(local, &console.options).await;
         let user = request.user.filter(|_| request.call.needs() > Mode::Overview);
-        let answer = async { Caller::new(topology, &console.options, peer, user)?.execute(request.call).await };
+        let answer =
+            async { Caller::new(topology, &console.options, peer, user)?.execute(request.call, &console.trends).await };
         let _has_hung_up = done.send(answer.await);
         rest.await;
     });

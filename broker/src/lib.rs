@@ -51,7 +51,7 @@ pub use messaging::config::{
 use crate::access_control::AccessControl;
 use crate::disk::provenance::{self, Provenance, loss};
 use crate::disk::{dledger_store, retention, scrubber, store_format};
-use crate::observe::status;
+use crate::observe::{status, trends};
 use crate::peers::{acting, address_check, alias, registration, repair, silent_slaves, sync, topology};
 use crate::remoting::Rpc;
 use crate::remoting::reply::pass_on;
@@ -391,6 +391,7 @@ async fn run(
     listening.spawn(prepared(listener).serve(handler, Some(http), limits, inner.clone()));
     tasks.spawn(grpc.watch_isolation(inner.clone()));
     tasks.spawn(background::every_second(server.clone(), inner.clone()));
+    tasks.spawn(trends::run(server.clone(), inner.clone()));
     tasks.spawn(retention::clean_up(broker.clone(), inner.clone()));
     tasks.spawn(repair::run(server.clone(), server.for_replicas(client.clone()), inner.clone()));
     tasks.spawn(scrubber::run(server.clone(), inner.clone()));

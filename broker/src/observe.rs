@@ -5,3 +5,4 @@ mod lag;
 pub(crate) mod metrics;
 mod page;
 pub(crate) mod status;
+pub(crate) mod trends;

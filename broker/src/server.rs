@@ -5,6 +5,7 @@ use crate::access_control::AccessControl;
 use crate::disk::scrubber::Scrubber;
 use crate::forward::inbox::Forward;
 use crate::observe::metrics::ServerMetrics;
+use crate::observe::trends::Trends;
 use crate::peers::copies::OtherCopies;
 use crate::peers::long_answers::LongAnswers;
 use crate::peers::other_brokers::OtherBrokers;
@@ -50,6 +51,7 @@ pub struct Server {
     pub copies: OtherCopies,
     pub scrubber: Scrubber,
     pub metrics: ServerMetrics,
+    pub trends: Trends,
     pub presence: Presence,
     /// Held while an operator changes the configuration.
     pub configuring: tokio::sync::Mutex<()>,
@@ -134,6 +136,7 @@ impl Server {
         Arc::new(Server {
             copies: OtherCopies::new(&broker.config),
             scrubber: Scrubber::new(),
+            trends: Trends::default(),
             namesrv_addr: watch::Sender::new(broker.config.namesrv_addr.clone()),
             broker,
             access_control,
@@ -165,6 +168,7 @@ impl Server {
 
     pub fn send_answered(&self, took: std::time::Duration) {
         self.metrics.send_answered(took);
+        self.trends.send_latencies.record(took);
         self.broker.statistics.put_took(took);
     }
 

@@ -14,6 +14,7 @@ mod proxy;
 mod running_info;
 mod statistics;
 mod timer;
+mod trends;
 
 pub use crate::data_version::DataVersion;
 pub use auth::*;
@@ -29,3 +30,4 @@ pub use proxy::*;
 pub use running_info::*;
 pub use statistics::*;
 pub use timer::*;
+pub use trends::*;

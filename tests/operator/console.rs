@@ -5,6 +5,7 @@ mod api;
 pub mod browser;
 mod messages;
 mod picture;
+mod trends;
 mod views;
 
 use baton_tests::process::{Process, binary};

@@ -11,9 +11,10 @@ type Names = BTreeSet<String>;
 /// What format 2 has changed so that it cannot work both ways. docs/UPGRADING.md tells upgraders.
 const SUPERSEDED: [&str; 1] = ["api Admin::elect_master(&self, &str, &ElectMasterRequest) async -> Result<Elected>"];
 /// The paths of docs/OBSERVABILITY.md.
-const ROUTES: [&str; 9] = [
+const ROUTES: [&str; 10] = [
     "/",
     "/status.json",
+    "/trends.json",
     "/metrics",
     "/health/live",
     "/health/ready",

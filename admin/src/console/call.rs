@@ -4,7 +4,7 @@ use super::caller::{Answer, Caller, Credentials, in_time};
 use super::changes::{self, Change};
 use super::listing::Listing;
 use super::messages::{self, Cursor, Place};
-use super::{Mode, groups, topics};
+use super::{Mode, groups, topics, trends};
 use axum::body::Bytes;
 use serde::Deserialize;
 
@@ -19,6 +19,7 @@ pub(super) struct Request {
 #[serde(tag = "call", rename_all = "camelCase")]
 pub(super) enum Call {
     Cluster,
+    Trends,
     SignIn,
     Topics(Listing),
     Topic { topic: String },
@@ -34,7 +35,7 @@ pub(super) enum Call {
 impl Call {
     pub fn needs(&self) -> Mode {
         match self {
-            Call::Cluster => Mode::Overview,
+            Call::Cluster | Call::Trends => Mode::Overview,
             Call::Change(_) => Mode::Full,
             _ => Mode::ReadOnly,
         }
@@ -42,9 +43,10 @@ impl Call {
 }
 
 impl Caller {
-    pub async fn execute(&self, call: Call) -> Answer<Bytes> {
+    pub async fn execute(&self, call: Call, trends: &trends::Cache) -> Answer<Bytes> {
         let answer = match call {
             Call::Cluster => return Ok(self.topology.json.clone()),
+            Call::Trends => return Ok(trends.get(&self.topology, self.tls.as_ref()).await),
             Call::SignIn => in_time(self.sign_in()).await,
             Call::Topics(listing) => in_time(topics::list(self, &listing)).await,
             Call::Topic { topic } => in_time(topics::one(self, &topic)).await,

@@ -5,6 +5,7 @@ use super::{Failure, Options, TIMEOUT};
 use crate::mqadmin::commands::any_address;
 use axum::http::StatusCode;
 use client::{Admin, AdminOptions, Signing};
+use node::tls::ClientTls;
 use proto::Command;
 use proto::code::request;
 use serde::Deserialize;
@@ -24,6 +25,7 @@ pub(super) struct Credentials {
 pub(super) struct Caller {
     pub admin: Admin,
     pub topology: Arc<Topology>,
+    pub tls: Option<ClientTls>,
     pub peer: SocketAddr,
     /// `None` also if no broker would check the name.
     pub user: Option<String>,
@@ -50,12 +52,12 @@ impl Caller {
             broker_credentials: credentials.clone(),
             credentials,
             signing: Signing::RocketMq,
-            tls,
+            tls: tls.clone(),
             ..AdminOptions::default()
         });
         let admin = admin.on_behalf_of(peer.ip(), topology.brokers().map(|it| it.address.clone()).collect());
         let user = user.map(|it| it.name).filter(|_| topology.brokers().any(Server::checks_users));
-        Ok(Caller { admin, topology, peer, user })
+        Ok(Caller { admin, topology, tls, peer, user })
     }
 
     /// Tries the password with a request that needs no right. Each set has its own users, and one is enough.

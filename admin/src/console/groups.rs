@@ -2,13 +2,13 @@
 
 use super::caller::{Answer, Caller};
 use super::listing::{DETAILS, Listing};
-use super::{Failure, topics};
+use super::{Failure, topics, trends};
 use crate::mqadmin::commands::explain_consumer;
 use axum::http::StatusCode;
 use jiff::tz::TimeZone;
 use proto::body::{ConsumeStats, ConsumerConnection};
 use proto::light_queue;
-use proto::topic::{dlq_topic, is_system_group, validate_topic};
+use proto::topic::{dlq_topic, is_system_group, validate_group, validate_topic};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,6 +47,9 @@ pub(super) async fn one(caller: &Caller, group: &str) -> Answer {
     answer["offsets"] = json!(queues.iter().take(DETAILS).collect::<Vec<_>>());
     answer["clients"] = json!(progress.connection.connection_set.iter().take(DETAILS).collect::<Vec<_>>());
     answer["deadLetters"] = dead_letters(caller, group).await;
+    if validate_group(group).is_ok() {
+        answer["trends"] = json!(trends::of_cluster(&caller.topology, caller.tls.as_ref(), Some(group)).await);
+    }
     answer["retries"] = settings.retry_max_times.into();
     Ok(answer)
 }

@@ -6,8 +6,9 @@ use messaging::counters::labels;
 use node::clock::wall_ms;
 use node::metrics::{Gauges, Labels};
 use proto::light_queue;
-use proto::topic::{RETRY_PREFIX, TRANSACTION_GROUP, split_key};
+use proto::topic::{RETRY_PREFIX, TRANSACTION_GROUP, is_system_group, split_key};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 /// Most pairs of group and topic that get a sample. Clients may create many pairs, so only those furthest behind are
 /// shown.
@@ -52,6 +53,16 @@ pub(super) fn write_gauges(gauges: &mut Gauges, broker: &Broker) {
     gauges.many("rocketmq_consumer_queueing_latency_milliseconds", help, each(|it| it.ready_age_ms));
     let help = "Pairs of group and topic without a sample of their lag: there are too many, and these are less behind";
     gauges.one("baton_consumer_lag_left_out", help, left_out as f64);
+}
+
+/// For each group that is at least a second behind, the age of the oldest message that it has not consumed.
+pub(super) fn seconds_by_group(broker: &Broker) -> BTreeMap<String, u32> {
+    let mut groups = BTreeMap::new();
+    for lag in all(broker).into_iter().filter(|lag| lag.age_ms >= 1000 && !is_system_group(&lag.group)) {
+        let seconds: &mut u32 = groups.entry(lag.group).or_default();
+        *seconds = u32::try_from(lag.age_ms / 1000).unwrap_or(u32::MAX).max(*seconds);
+    }
+    groups
 }
 
 fn all(broker: &Broker) -> Vec<Lag> {

@@ -1,9 +1,11 @@
-//! Serves HTTP on the broker's port: health, role checks, `/metrics` and `/status.json`.
+//! Serves HTTP on the broker's port: health, role checks, `/metrics`, `/status.json` and `/trends.json`.
 
 use super::{health, page};
 use crate::server::Server;
 use axum::Router;
+use axum::extract::{RawQuery, State};
 use axum::http::header::CONTENT_TYPE;
+use axum::response::IntoResponse;
 use axum::routing::get;
 use ha::{HaStatus, Role, SlaveStatus};
 use messaging::disk_space;
@@ -37,6 +39,7 @@ impl Slave {
 
 pub fn router(server: Arc<Server>) -> Router {
     let (checks, counted) = (health::router(&server), server.clone());
+    let checks = checks.route("/trends.json", get(trends).with_state(server.clone()));
     let (statuses, figures) = (SharedPage::default(), SharedPage::default());
     // Both pages look at all topics, groups and clients, which may take as long as thousands of sends.
     let text = move || ([(CONTENT_TYPE, "application/json")], proto::json::to_vec(&status(&server)));
@@ -44,6 +47,12 @@ pub fn router(server: Arc<Server>) -> Router {
     let metrics =
         move || async move { figures.get(async move { task::blocking(move || page::answer(&counted)).await }).await };
     checks.route("/status.json", get(status)).route("/metrics", get(metrics))
+}
+
+/// The query may be `group=NAME`. The name is not escaped: `%` is one of its letters, and `&` is none.
+async fn trends(State(server): State<Arc<Server>>, RawQuery(query): RawQuery) -> impl IntoResponse {
+    let group = query.as_deref().and_then(|query| query.strip_prefix("group="));
+    ([(CONTENT_TYPE, "application/json")], proto::json::to_vec(&server.trends.samples(group)))
 }
 
 fn status(server: &Server) -> serde_json::Value {

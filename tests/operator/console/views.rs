@@ -56,14 +56,14 @@ fn a_new_user_sends_finds_and_reads_messages_and_moves_a_group() {
     browser.sees("td a", "billing");
     browser.fits("groups");
     browser.click("td a", "billing");
-    browser.sees(".figure", "2");
+    browser.sees(".chart.info .figure", "2");
     browser.sees("main", "Nobody is connected as consumer group billing.");
     browser.fits("group");
     browser.click("button", "Reset offset");
     browser.click("dialog label", "the end");
     browser.fits("reset");
     browser.click("dialog button", "Reset");
-    browser.sees(".figure", "0");
+    browser.sees(".chart.info .figure", "0");
     assert_eq!(
         queries::committed_offset(&dev.broker, "billing", "orders", 0),
         queries::queue_end(&dev.broker, "orders", 0)

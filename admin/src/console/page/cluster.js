@@ -2,7 +2,7 @@
 
 import { call } from "./api.js";
 import { Chart } from "./chart.js";
-import { bytes, percent, rate, span, time } from "./format.js";
+import { bytes, milliseconds, percent, rate, seconds, span, time } from "./format.js";
 
 /** By default a broker refuses sends at 90 %. */
 const DISK_NEARLY_FULL = 0.85;
@@ -12,6 +12,8 @@ const ARCHIVE_BEHIND_MS = 300_000;
 export const charts = {
   sent: new Chart("Messages in per second", rate, "good"),
   fetched: new Chart("Messages out per second", rate, "info"),
+  latency: new Chart("Time of a send, p99", milliseconds, "good"),
+  lag: new Chart("Lag of the slowest group", seconds, "warn"),
   disk: new Chart("Fullest disk", percent, "plain", 1),
 };
 
@@ -25,6 +27,17 @@ export async function loadCluster() {
   charts.fetched.addRate(atMs, brokers.map(it => [it.address, it.gotMessages]));
   if (brokers.length) charts.disk.add(atMs, Math.max(...brokers.map(it => it.diskUsedRatio ?? 0)));
 }
+
+export async function loadTrends() {
+  const trends = await call("trends", { user: null });
+  const fields = { sent: "sent", fetched: "fetched", latency: "sendP99Ms", lag: "lagSeconds", disk: "disk" };
+  Object.entries(fields).forEach(([chart, field]) => charts[chart].setTrend(trends, field));
+}
+
+/** When a broker set has got another master. */
+export const failovers = () =>
+  cluster.events.filter(({ event: { role } }) => role && role.from !== role.to && role.to !== null && role.epoch !== 1)
+    .map(line => line.atMs);
 
 /** Of items with the same key the last one stays. */
 const unique = (items, key) => [...new Map(items.map(it => [key(it), it])).values()];

@@ -5,6 +5,8 @@ const UNKNOWN = "–";
 export const count = number => (number == null ? UNKNOWN : Math.round(number).toLocaleString("en"));
 export const counted = (number, thing) => `${count(number)} ${thing}${number === 1 ? "" : "s"}`;
 export const rate = number => (number > 0 && number < 10 ? number.toFixed(1) : count(number));
+export const milliseconds = ms => (ms == null ? UNKNOWN : `${rate(ms)} ms`);
+export const seconds = number => (number == null ? UNKNOWN : number < 120 ? `${number} s` : span(number * 1000));
 export const percent = ratio => (ratio == null ? UNKNOWN : `${Math.round(ratio * 100)} %`);
 export const ago = ms => (ms > 0 ? (Date.now() - ms < 5000 ? "just now" : `${span(Date.now() - ms)} ago`) : UNKNOWN);
 

@@ -2,10 +2,10 @@
 
 import { call } from "./api.js";
 import { Chart } from "./chart.js";
-import { cluster } from "./cluster.js";
+import { cluster, failovers } from "./cluster.js";
 import { resetDialog } from "./dialogs.js";
 import { badge, button, card, empty, form, h, heading, link, notice, prose, redraw, table } from "./dom.js";
-import { ago, count, counted, rate, timeInSeconds } from "./format.js";
+import { ago, count, counted, rate, seconds, timeInSeconds } from "./format.js";
 import { listing } from "./listing.js";
 import { DEAD_LETTERS } from "./messages.js";
 
@@ -30,7 +30,7 @@ export const groups = parameters => listing(parameters, {
 const isRetry = topic => topic.name.startsWith("%RETRY%");
 
 export function group({ name = "" }) {
-  const chart = new Chart("Backlog", count, "info");
+  const chart = new Chart("Backlog", count, "info"), lag = new Chart("Lag", seconds, "warn");
   let diagnosis = null;
 
   // It asks the consumers themselves, so it is not repeated with each refresh.
@@ -45,6 +45,7 @@ export function group({ name = "" }) {
   async function load() {
     const details = await call("group", { group: name });
     chart.add(Date.now(), details.backlog);
+    lag.setTrend(details.trends ?? [], "lagSeconds");
     const [worst] = details.topics.filter(it => !isRetry(it)).sort((a, b) => b.backlog - a.backlog);
     if (worst && !diagnosis) explain({ topic: worst.name });
     return details;
@@ -65,7 +66,8 @@ export function group({ name = "" }) {
       h("div.stack", explanation(diagnosis ?? {}),
         details.topics.length > 0 && subscriptions(name, details, explain),
         details.offsets.length > 0 && queues(details)),
-      h("div.stack", chart.render(), deadLetters(name, details), consumers(details))),
+      h("div.stack", chart.render(failovers()), lag.render(failovers()), deadLetters(name, details),
+        consumers(details))),
   ];
   return { title: name, load, render };
 }

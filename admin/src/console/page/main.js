@@ -3,14 +3,14 @@
 // A view is `{ title, load, render }`. `render` gets what `load` has returned last, and its error.
 
 import { call, session } from "./api.js";
-import { cluster, loadCluster } from "./cluster.js";
+import { cluster, loadCluster, loadTrends } from "./cluster.js";
 import { button, field, form, h, href, notice, redraw, update } from "./dom.js";
 import { timeInSeconds } from "./format.js";
 import { group, groups } from "./groups.js";
 import { overview } from "./overview.js";
 import { topic, topics } from "./topics.js";
 
-const CLUSTER_PERIOD_MS = 1000, VIEW_PERIOD_MS = 2500;
+const CLUSTER_PERIOD_MS = 1000, VIEW_PERIOD_MS = 2500, TRENDS_PERIOD_MS = 5000;
 const VIEWS = new Map(Object.entries({ overview, topics, topic, groups, group }));
 const TABS = { overview: "Overview", topics: "Topics", groups: "Groups" };
 
@@ -107,4 +107,6 @@ addEventListener("keydown", event => {
 });
 navigate();
 repeat(refreshCluster, CLUSTER_PERIOD_MS);
+// `refreshCluster` tells of a server that does not answer.
+repeat(() => loadTrends().then(draw, () => {}), TRENDS_PERIOD_MS);
 repeat(() => view.isLoading || loadView(), VIEW_PERIOD_MS);

@@ -1,6 +1,6 @@
 // The first view: traffic, broker sets, nameservers, controllers, proxies and the timeline. It needs no user.
 
-import { charts, cluster } from "./cluster.js";
+import { charts, cluster, failovers } from "./cluster.js";
 import { sendDialog, statusDialog, switchoverDialog } from "./dialogs.js";
 import { badge, button, card, empty, h, heading, notice, redraw, table } from "./dom.js";
 import { bytes, counted, percent, span } from "./format.js";
@@ -38,7 +38,8 @@ export function overview() {
     const stored = masters.reduce((sum, it) => sum + logSize(it), 0);
     return [
       heading("Overview", summary()),
-      h("div.tiles", charts.sent.render(), charts.fetched.render(), charts.disk.render(`${bytes(stored)} of messages`)),
+      h("div.tiles", [charts.sent, charts.fetched, charts.latency, charts.lag].map(chart => chart.render(failovers())),
+        charts.disk.render([], `${bytes(stored)} of messages`)),
       h("div.columns",
         h("div.stack",
           masters.length > 0 && !stored && firstMessage(),
