@@ -1,5 +1,5 @@
-//! `mqbench`: load (`send`, `consume`), measurements of failovers (`failover`), and the quick-start cluster (`demo`,
-//! `up`, `down`).
+//! `mqbench`: load (`send`, `consume`, `end-to-end`), measurements of failovers (`failover`), and the quick-start
+//! cluster (`demo`, `up`, `down`).
 //!
 //! A line each second goes to stderr, and the result to stdout. With `--json` the last output on stdout is one JSON
 //! object. `args` lists all commands.
@@ -9,6 +9,7 @@ pub mod args;
 mod body;
 mod consume;
 pub mod demo;
+mod end_to_end;
 pub mod failover;
 mod grpc;
 pub mod http;
@@ -45,6 +46,7 @@ pub async fn mqbench(args: Vec<OsString>) -> ExitCode {
     let outcome = match args.command {
         Command::Send(args) => send::run(args).await,
         Command::Consume(args) => consume::run(args).await,
+        Command::EndToEnd(args) => end_to_end::run(args).await,
         Command::Failover(args) => failover::run(args).await,
         Command::Demo(args) => demo::run(args).await,
         Command::Up(args) => demo::up(args).await,

@@ -8,9 +8,9 @@ use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::time::Duration;
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::watch;
 
 /// How long a caller waits for a new answer if there is an old one.
@@ -54,7 +54,19 @@ pub fn hosts(found: &[SocketAddr]) -> BTreeSet<String> {
 /// Connects to the first address of `host:port` that accepts. IPv4 comes first, as in Java: white lists mostly name
 /// such addresses.
 pub async fn connect(address: &str) -> io::Result<TcpStream> {
-    first_connected(in_turns(resolve(address).await?), TcpStream::connect).await
+    connect_from(None, address).await
+}
+
+/// Like [`connect`], from this address of the host.
+pub async fn connect_from(source: Option<IpAddr>, address: &str) -> io::Result<TcpStream> {
+    let connect = |target: SocketAddr| async move {
+        let Some(source) = source else { return TcpStream::connect(target).await };
+        let socket = if source.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        let unusable = |error| io::Error::other(format!("this host cannot use the address {source}: {error}"));
+        socket.bind(SocketAddr::new(source, 0)).map_err(unusable)?;
+        socket.connect(target).await
+    };
+    first_connected(in_turns(resolve(address).await?), connect).await
 }
 
 /// Lets the IP versions take turns, because all addresses of one may be out of reach.

@@ -1,6 +1,6 @@
 //! What `mqbench` counts, compared with what a broker has stored.
 
-use baton_tests::process::binary;
+use baton_tests::process::{Process, binary};
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, wait_until};
 use std::process::Command;
 
@@ -20,6 +20,24 @@ fn each_message_of_a_batch_is_counted_and_stored() {
     assert_eq!(count(&format!("{send} --grpc")), [14, 0]);
     assert_eq!(count(&format!("{send} --size 1000000")), [0, 14], "each message fits into a request, but not all");
     wait_until("all messages are read", TIMEOUT, || count("consume --size 1024") == [28, 0]);
+}
+
+#[test]
+fn every_kind_of_consumer_receives_what_is_sent_meanwhile() {
+    let (cluster, folder) = (Cluster::start(ClusterSpec::one_controller()), tempfile::tempdir().unwrap());
+    for consumer in ["pull", "pop", "grpc", "pull --from-slave"] {
+        let line = format!("end-to-end --groups 2 --rate 20 --duration 10m --send-timeout 20s --consumer {consumer}");
+        let mut command = Command::new(binary("mqbench"));
+        command.args(line.split(' ')).args(["--json", "-n", &cluster.nameservers[0].address]);
+        let mut mqbench = Process::start("mqbench", command, &folder.path().join(consumer));
+        let counts_receipts = |line: &str| line.contains("received") && !line.contains(" 0/s");
+        wait_until(&format!("{consumer} receives"), TIMEOUT, || mqbench.output().lines().any(counts_receipts));
+        assert!(mqbench.terminate(TIMEOUT).success());
+        let result: serde_json::Value = mqbench.output().lines().last().unwrap().parse().unwrap();
+        let (sent, received) = (&result["sent"], &result["received"]);
+        assert!(sent["errors"] == 0 && received["errors"] == 0, "{consumer}: {result}");
+        assert!(received["p50_us"].as_u64() > Some(0), "{consumer}: {result}");
+    }
 }
 
 #[test]

@@ -1,8 +1,9 @@
 //! The command line of mqbench.
 
 use super::quick_start::Form;
-use clap::{Args as ClapArgs, Parser, Subcommand};
+use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
 use serde::Serialize;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -23,6 +24,8 @@ pub enum Command {
     Send(SendArgs),
     /// Read a topic as fast as it comes
     Consume(ConsumeArgs),
+    /// Send and consume at once, and measure the time from a send to its receipt
+    EndToEnd(EndToEndArgs),
     /// Send through a change of master; then read everything back and account for every acknowledged message
     Failover(FailoverArgs),
     /// Start the quick-start cluster, kill its master under load, show what became of every message
@@ -59,8 +62,8 @@ pub struct Common {
     /// Parallel producers, or readers; each has connections of its own [default: 4; failover 8]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1024))]
     pub producers: Option<u32>,
-    /// Sends under way per producer [default: 64; failover 1, more gives up order across retries]. consume: messages
-    /// asked for at once [default: 32]
+    /// Sends under way per producer [default: 64; failover 1, more gives up order across retries; end-to-end 16, or
+    /// 4096 with --rate]. consume: messages asked for at once [default: 32]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=65_536))]
     pub inflight: Option<u32>,
     /// Length of the run, such as 10, 500ms, 10s, 2m [default: 10s; failover 20s; consume until the end the topic has
@@ -121,6 +124,56 @@ pub struct ConsumeArgs {
     /// Receive and acknowledge by gRPC, as the group mqbench-grpc, which goes on where it has stopped
     #[arg(long)]
     pub grpc: bool,
+    /// Read only the first so many queues [default: all]
+    #[arg(long, value_name = "N", conflicts_with = "grpc", value_parser = clap::value_parser!(u32).range(1..))]
+    pub queues: Option<u32>,
+}
+
+#[derive(Debug, Clone, ClapArgs)]
+pub struct EndToEndArgs {
+    #[command(flatten)]
+    pub common: Common,
+    #[command(flatten)]
+    pub sending: Sending,
+    /// How the groups get their messages. Pop and gRPC acknowledge each by itself, as the SDKs do
+    #[arg(long, value_enum, default_value_t)]
+    pub consumer: Consumer,
+    /// Consumer groups, each of which gets every message
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(0..=1000))]
+    pub groups: u16,
+    /// The key of each message
+    #[arg(long, value_enum, default_value_t)]
+    pub keys: Keys,
+    /// Pull from a slave of each broker set
+    #[arg(long)]
+    pub from_slave: bool,
+    /// The address of this host from which producers connect [default: 127.0.0.2 for brokers on Linux's loopback]
+    #[arg(long, value_name = "IP")]
+    pub producer_address: Option<IpAddr>,
+    /// The same for consumers. Brokers treat clients with one address as one host [default: 127.0.0.3]
+    #[arg(long, value_name = "IP")]
+    pub consumer_address: Option<IpAddr>,
+    /// Load before the measurement begins
+    #[arg(long, value_parser = duration, default_value = "1s")]
+    pub warm_up: Duration,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
+pub enum Consumer {
+    #[default]
+    Pull,
+    Pop,
+    Grpc,
+}
+
+#[derive(Debug, Clone, Copy, Default, ValueEnum)]
+pub enum Keys {
+    /// Scattered, as UUIDs are
+    #[default]
+    Random,
+    /// Numbers that count up
+    Counting,
+    None,
 }
 
 #[derive(Debug, Clone, ClapArgs)]
@@ -251,7 +304,7 @@ mod tests {
 
     #[test]
     fn every_load_takes_the_common_options() {
-        for command in ["send", "consume", "failover"] {
+        for command in ["send", "consume", "end-to-end", "failover"] {
             let mut line =
                 vec!["mqbench", command, "--namesrv", "a:1", "--topic", "t", "--size", "100", "--producers", "2"];
             line.extend(["--inflight", "3", "--duration", "1s", "--json"]);

@@ -20,7 +20,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub async fn run(args: ConsumeArgs) -> anyhow::Result<ExitCode> {
     let common = &args.common;
     let (meter, stop) = (Arc::new(Meter::start()), node::shutdown::on_signals());
-    let tasks = if args.grpc { receive(common, &meter, &stop).await? } else { pull(common, &meter, &stop).await? };
+    let tasks = if args.grpc { receive(common, &meter, &stop).await? } else { pull(&args, &meter, &stop).await? };
     let done = CancellationToken::new();
     let finished = done.clone();
     let reading = tokio::spawn(async move { try_join_all(tasks).await.map(|_| finished.cancel()) });
@@ -33,14 +33,16 @@ pub async fn run(args: ConsumeArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-async fn pull(common: &Common, meter: &Arc<Meter>, stop: &CancellationToken) -> anyhow::Result<Vec<JoinHandle<()>>> {
+async fn pull(args: &ConsumeArgs, meter: &Arc<Meter>, stop: &CancellationToken) -> anyhow::Result<Vec<JoinHandle<()>>> {
+    let common = &args.common;
     let readers = common.producers.unwrap_or(4) as usize;
     let options = ConsumerOptions {
         namesrv: client::nameservers(&common.namesrv),
         group: "mqbench".into(),
         ..ConsumerOptions::default()
     };
-    let queues = PullConsumer::start(options.clone()).queues(&common.topic).await?;
+    let mut queues = PullConsumer::start(options.clone()).queues(&common.topic).await?;
+    queues.truncate(args.queues.map_or(usize::MAX, |most| most as usize));
     if queues.is_empty() {
         bail!("topic {} has no readable queue", common.topic);
     }
@@ -68,7 +70,7 @@ async fn receive(common: &Common, meter: &Arc<Meter>, stop: &CancellationToken) 
     let start = |endpoint: grpc::Endpoint| {
         let (meter, stop, wait) = (meter.clone(), stop.clone(), if to_the_end { Duration::ZERO } else { WAIT });
         tokio::spawn(async move {
-            while let Some(received) = stop.run_until_cancelled(endpoint.receive(batch, wait, size, &meter)).await {
+            while let Some(received) = stop.run_until_cancelled(endpoint.consume(batch, wait, size, &meter)).await {
                 match received {
                     Ok(has_read) if has_read || !to_the_end => {}
                     Ok(_) => return,

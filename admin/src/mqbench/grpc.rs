@@ -13,7 +13,7 @@ use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
 const GROUP: &str = "mqbench-grpc";
-const INVISIBLE_MS: i64 = 30_000;
+pub const INVISIBLE_MS: i64 = 30_000;
 
 pub struct Endpoint {
     client: node::grpc::Client,
@@ -33,16 +33,7 @@ pub async fn connect(
     let masters = route.broker_datas.iter().filter_map(|it| Some((&it.broker_name, it.broker_addrs.get(&MASTER_ID)?)));
     let mut all = Vec::new();
     for (number, (broker_set, address)) in masters.cycle().take(count).enumerate() {
-        let id = format!("mqbench@{}@{number}", std::process::id());
-        let mut client = node::grpc::Client::connect(address, &id, &ClientOptions::default()).await?;
-        client.headers.insert(proto::grpc::TIMEOUT, format!("{}m", timeout.as_millis()).parse()?);
-        all.push(Endpoint {
-            client,
-            address: address.clone(),
-            broker_set: broker_set.clone(),
-            topic: Resource::named(topic),
-            timeout,
-        });
+        all.push(Endpoint::connect(broker_set, address, topic, number, timeout, &ClientOptions::default()).await?);
     }
     ensure!(!all.is_empty(), "no broker set of topic {topic} has a master now");
     Ok(all)
@@ -73,44 +64,71 @@ impl Sender for Endpoint {
 }
 
 impl Endpoint {
+    /// `number` tells the clients of this process apart.
+    pub async fn connect(
+        broker_set: &str,
+        address: &str,
+        topic: &str,
+        number: usize,
+        timeout: Duration,
+        options: &ClientOptions,
+    ) -> anyhow::Result<Endpoint> {
+        let id = format!("mqbench@{}@{number}", std::process::id());
+        let mut client = node::grpc::Client::connect(address, &id, options).await?;
+        client.headers.insert(proto::grpc::TIMEOUT, format!("{}m", timeout.as_millis()).parse()?);
+        // The answers depend on the SDK, and most users have this one.
+        client.headers.insert(proto::grpc::LANGUAGE, "JAVA".parse()?);
+        let topic = Resource::named(topic);
+        Ok(Endpoint { client, address: address.to_owned(), broker_set: broker_set.to_owned(), topic, timeout })
+    }
+
     /// Receives and acknowledges one batch. False if there was none within `wait`.
-    pub async fn receive(
+    pub async fn consume(
         &self,
         batch_size: i32,
         wait: Duration,
         size: Option<usize>,
         meter: &Meter,
     ) -> anyhow::Result<bool> {
-        let (topic, group, since) = (Some(self.topic.clone()), Some(Resource::named(GROUP)), Instant::now());
+        let since = Instant::now();
+        let messages = self.receive(GROUP, batch_size, wait).await?;
+        if messages.is_empty() {
+            return Ok(false);
+        }
+        meter.read(since.elapsed(), messages.iter().map(|message| message.body.len()), size, &self.broker_set);
+        self.ack(GROUP, messages.into_iter().map(ack_entry).collect()).await.map(|()| true)
+    }
+
+    pub async fn receive(&self, group: &str, batch_size: i32, wait: Duration) -> anyhow::Result<Vec<v2::Message>> {
         let broker = Some(v2::Broker { name: self.broker_set.clone(), ..Default::default() });
         let request = v2::ReceiveMessageRequest {
-            group: group.clone(),
-            message_queue: Some(v2::MessageQueue { topic: topic.clone(), broker, ..Default::default() }),
+            group: Some(Resource::named(group)),
+            message_queue: Some(v2::MessageQueue { topic: Some(self.topic.clone()), broker, ..Default::default() }),
             batch_size,
             invisible_duration: Some(v2::Duration::from_ms(INVISIBLE_MS)),
             long_polling_timeout: Some(v2::Duration::from_ms(wait.as_millis() as i64)),
             ..Default::default()
         };
-        let mut entries = Vec::new();
+        let mut messages = Vec::new();
         for answer in self.client.streamed::<v2::ReceiveMessageResponse>("ReceiveMessage", &request).await? {
             match answer.content {
                 Some(Content::Status(status)) => check(Some(status))?,
-                Some(Content::Message(message)) => {
-                    meter.read(since.elapsed(), [message.body.len()], size, &self.broker_set);
-                    let it = message.system_properties.unwrap_or_default();
-                    entries.push(v2::AckMessageEntry {
-                        message_id: it.message_id,
-                        receipt_handle: it.receipt_handle.unwrap_or_default(),
-                    });
-                }
+                Some(Content::Message(message)) => messages.push(*message),
                 _ => {}
             }
         }
-        if entries.is_empty() {
-            return Ok(false);
-        }
-        let answer: v2::StatusResponse =
-            self.client.unary("AckMessage", &v2::AckMessageRequest { group, topic, entries }).await?;
-        check(answer.status).map(|()| true)
+        Ok(messages)
     }
+
+    pub async fn ack(&self, group: &str, entries: Vec<v2::AckMessageEntry>) -> anyhow::Result<()> {
+        let request =
+            v2::AckMessageRequest { group: Some(Resource::named(group)), topic: Some(self.topic.clone()), entries };
+        let answer: v2::StatusResponse = self.client.unary("AckMessage", &request).await?;
+        check(answer.status)
+    }
+}
+
+pub fn ack_entry(message: v2::Message) -> v2::AckMessageEntry {
+    let system = message.system_properties.unwrap_or_default();
+    v2::AckMessageEntry { message_id: system.message_id, receipt_handle: system.receipt_handle.unwrap_or_default() }
 }

@@ -38,18 +38,12 @@ pub struct Second {
 
 impl Meter {
     pub fn start() -> Meter {
-        let now = Instant::now();
-        let state = State {
-            total: latencies(),
-            second: latencies(),
-            bytes: 0,
-            errors: 0,
-            last_error: None,
-            last_ack: now,
-            longest_gap: Duration::ZERO,
-            addresses: Vec::new(),
-        };
-        Meter { started: now, state: Mutex::new(state) }
+        Meter { started: Instant::now(), state: Mutex::new(State::new()) }
+    }
+
+    /// Forgets what was counted so far, as at the end of a warm-up.
+    pub(super) fn reset(&self) {
+        *self.state.lock() = State::new();
     }
 
     /// Counts a message of `bytes` bytes that `address` has acknowledged or delivered.
@@ -126,6 +120,19 @@ impl Meter {
 }
 
 impl State {
+    fn new() -> State {
+        State {
+            total: latencies(),
+            second: latencies(),
+            bytes: 0,
+            errors: 0,
+            last_error: None,
+            last_ack: Instant::now(),
+            longest_gap: Duration::ZERO,
+            addresses: Vec::new(),
+        }
+    }
+
     fn fold(&mut self) {
         // Both histograms have the same bounds, so this cannot fail.
         if self.total.add(&self.second).is_ok() {

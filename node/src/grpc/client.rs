@@ -24,9 +24,10 @@ pub struct Client {
 }
 
 impl Client {
-    /// Of `options` it takes TLS and the credentials.
+    /// Of `options` it takes TLS, the source and the credentials.
     pub async fn connect(address: &str, client_id: &str, options: &ClientOptions) -> anyhow::Result<Client> {
-        let stream = crate::resolver::connect(address).await.with_context(|| address.to_owned())?;
+        let stream =
+            crate::resolver::connect_from(options.source, address).await.with_context(|| address.to_owned())?;
         stream.set_nodelay(true)?;
         let (scheme, socket): (_, Socket) = match &options.tls {
             Some(tls) => ("https", tls.connect(stream, address).await?),

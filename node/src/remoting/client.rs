@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use proto::code::response;
 use proto::remoting::Frame;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -33,6 +33,8 @@ pub struct ClientOptions {
     pub signing: Signing,
     /// `None`: plain text.
     pub tls: Option<ClientTls>,
+    /// The address of this host from which connections come. `None`: the system chooses.
+    pub source: Option<IpAddr>,
     /// `None`: TCP. A simulation has its own connections.
     pub connector: Option<Connector>,
 }
@@ -68,6 +70,7 @@ impl Default for ClientOptions {
             credentials: None,
             signing: Signing::default(),
             tls: None,
+            source: None,
             connector: None,
         }
     }

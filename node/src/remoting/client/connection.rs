@@ -7,7 +7,6 @@ use crate::proxy_header::ProxyHeader;
 use crate::remoting::pending::Pending;
 use crate::socket::Socket;
 use crate::telemetry::REQUESTS;
-use crate::tls::ClientTls;
 use futures_util::future::Either;
 use proto::remoting::Frame;
 use std::io;
@@ -46,7 +45,7 @@ pub(super) async fn connect(
     proxy_header: Option<ProxyHeader>,
 ) -> Result<ClientConnection, CallError> {
     let failed = |why: String| CallError::Connect { address: address.to_owned(), why };
-    let opening = open(address, options.tls.as_ref(), proxy_header);
+    let opening = open(address, options, proxy_header);
     let stream = match tokio::time::timeout(options.connect_timeout, opening).await {
         Ok(Ok(opened)) => opened,
         Ok(Err(e)) if e.kind() == io::ErrorKind::ConnectionRefused => {
@@ -79,16 +78,16 @@ pub(super) async fn connect(
 /// Connects, and returns the socket and the peer's address.
 async fn open(
     address: &str,
-    tls: Option<&ClientTls>,
+    options: &ClientOptions,
     proxy_header: Option<ProxyHeader>,
 ) -> io::Result<(Socket, SocketAddr)> {
-    let mut stream = crate::resolver::connect(address).await?;
+    let mut stream = crate::resolver::connect_from(options.source, address).await?;
     configure(&stream)?;
     if let Some(header) = proxy_header {
         header.write(&mut stream).await?;
     }
     let reached = stream.peer_addr()?;
-    match tls {
+    match &options.tls {
         None => Ok((stream.into(), reached)),
         Some(tls) => {
             let stream = tls.connect(stream, address).await.map_err(|e| io::Error::other(format!("TLS: {e}")))?;
