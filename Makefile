@@ -103,7 +103,8 @@ bench: build
 	@"$(TARGET)/release/baton-bench" --help
 
 # Needs Linux, Python, Maven, Go and 15 GB in OUT. It measures ROUNDS of SECONDS, after at most WARM seconds for each JVM.
-# ONLY='shapes batch read queues sync' chooses scenarios, and ONLY='4x16 nats' one shape and one peer.
+# ONLY='shapes batch read queues consumers latency keys addresses slave backlog sync' chooses scenarios, and
+# ONLY='4x16 nats' one shape and one peer.
 versus: packed-program
 	@python3 -Bu bench/versus/versus.py "$(PACKED)" "$(or $(OUT),$(TARGET)/versus)" --only "$(ONLY)" \
 		--rounds $(or $(ROUNDS),5) --seconds $(or $(SECONDS),5) --warm $(or $(WARM),180)

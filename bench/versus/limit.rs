@@ -110,9 +110,9 @@ fn load(port: &str, producers: usize, inflight: usize, duration: Duration) -> io
         }
     }
     let (acked, seconds) = (latencies.len(), start.elapsed().as_secs_f64());
-    let p99_us = latencies.select_nth_unstable(acked * 99 / 100).1.as_micros();
+    let [p50_us, p99_us] = [50, 99].map(|percent| latencies.select_nth_unstable(acked * percent / 100).1.as_micros());
     // Any error ends the program.
-    writeln!(io::stdout(), r#"{{"acked":{acked},"errors":0,"seconds":{seconds},"p99_us":{p99_us}}}"#)
+    writeln!(io::stdout(), r#"{{"acked":{acked},"errors":0,"seconds":{seconds},"p50_us":{p50_us},"p99_us":{p99_us}}}"#)
 }
 
 fn connect(port: &str) -> io::Result<TcpStream> {

@@ -21,7 +21,10 @@ class Run:
     system: str
     seconds: float
     rate: float
+    p50_ms: float
     p99_ms: float
+    # Bytes that the disk has read for each one delivered.
+    amplification: float
     errors: int
     # Processor time for a message: of servers and load, and of the servers alone.
     cpu_us: float
@@ -49,16 +52,19 @@ class Comparison:
     highest_disk_use: int = 0
 
     def measure(self, scenarios: list[Scenario]) -> None:
-        systems = [it for it in self.systems if scenarios[0].includes(it.name)]
-        for system in systems:
-            self.warm(system, scenarios)
+        for system in self.systems:
+            if own := [scenario for scenario in scenarios if scenario.includes(system.name)]:
+                self.warm(system, own)
         for number in range(self.rounds):
-            first = number % len(systems)
             for scenario in scenarios:
+                systems = [system for system in self.systems if scenario.includes(system.name)]
+                first = number % len(systems)
                 for system in systems[first:] + systems[:first]:
                     self.settle()
                     self.runs.append(run := self.run(system, scenario, self.seconds))
-                    print(f"round {number + 1}, {scenario.name}, {system.name}: {run.rate:,.0f}/s")
+                    print(
+                        f"round {number + 1}, {scenario.name}, {system.name}: {run.rate:,.0f}/s, p99 {run.p99_ms:g} ms"
+                    )
 
     def settle(self) -> None:
         """Gives JVMs up to two seconds to compile what their last run has queued."""
@@ -99,7 +105,8 @@ class Comparison:
         # Otherwise the kernel would write one system's pages during another's run.
         output("sync", "--file-system", system.folder)
         before = clocks()
-        result = system.run(scenario, seconds if scenario.reads else min(seconds, MOST_MESSAGES / highest_rate))
+        length = seconds if scenario.keeps_messages() else min(seconds, MOST_MESSAGES / highest_rate)
+        result = system.run(scenario, length)
         wall, cpu, server_cpu, waiting = (now - then for now, then in zip(clocks(), before, strict=True))
         system.check()
         if not (messages := result["acked"]):
@@ -107,16 +114,20 @@ class Comparison:
         self.highest_disk_use = max(self.highest_disk_use, disk_use([system.root]))
         if self.highest_disk_use > DISK_LIMIT:
             raise Failure(f"the stores have grown over {DISK_LIMIT / 1e9:g} GB: lower SECONDS= or ROUNDS=")
-        if not scenario.reads:
+        if not scenario.keeps_messages():
             system.purge()
         rate = messages / result["seconds"]
+        # The clocks include the load's warm-up.
+        messages += round(rate * result.get("warm_up", 0))
         self.highest_rates[system.name, scenario.name] = max(highest_rate, rate)
         return Run(
             scenario=scenario.name,
             system=system.name,
             seconds=result["seconds"],
             rate=rate,
+            p50_ms=result["p50_us"] / 1000,
             p99_ms=result["p99_us"] / 1000,
+            amplification=result.get("amplification", 0),
             errors=result["errors"],
             cpu_us=cpu / messages * 1e6,
             server_cpu_us=server_cpu / messages * 1e6,

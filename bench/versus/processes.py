@@ -67,6 +67,12 @@ def own_cpu_seconds() -> float:
     return sum(it.ru_utime + it.ru_stime for it in usages)
 
 
+def read_bytes(pids: Iterable[int]) -> int:
+    """Adds up what these processes have had the disk read."""
+    lines = (line for pid in pids for line in Path(f"/proc/{pid}/io").read_text().splitlines())
+    return sum(int(line.split()[1]) for line in lines if line.startswith("read_bytes:"))
+
+
 def disk_use(folders: Iterable[Path]) -> int:
     blocks = 0
     for folder, _, names in (entry for it in folders for entry in os.walk(it)):

@@ -29,7 +29,7 @@ def rust(source: Path, folder: Path) -> None:
 
 
 RECIPES: dict[str, tuple[Path, Callable[[Path, Path], None]]] = {
-    ROCKETMQ: (HERE.parent / "interop/java/pom.xml", maven),
+    ROCKETMQ: (HERE.parents[1] / "tests/interop/java/pom.xml", maven),
     KAFKA: (HERE / "kafka", java),
     NATS: (HERE / "nats", go),
     LIMIT: (HERE / "limit.rs", rust),

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator
 from statistics import median
 
 from measure import Run
-from scenarios import BATON, DISK, LIMIT, SCENARIOS
+from scenarios import BATON, BEST_PEER, BROKERS, DISK, LIMIT, SCENARIOS, Target
 
 Figure = Callable[[Run], float]
 PLOTS: dict[str, tuple[str, Figure]] = {
@@ -45,13 +45,14 @@ def table(rows: Iterable[list[str]]) -> str:
 
 
 def figures(runs: list[Run]) -> Iterator[list[str]]:
-    yield ["", "", "messages/s", "p99, ms", "CPU, µs", "servers, µs", "run, s", "waiting, cores", "errors"]
+    yield ["", "", "messages/s", "p50, ms", "p99, ms", "CPU, µs", "servers, µs", "run, s", "waiting, cores", "errors"]
     for key in dict.fromkeys((it.scenario, it.system) for it in runs):
         own = [it for it in runs if (it.scenario, it.system) == key]
         yield [
             key[0],
             label(runs, *key),
             spread([it.rate for it in own]),
+            number(median(it.p50_ms for it in own)),
             number(median(it.p99_ms for it in own)),
             number(median(it.cpu_us for it in own)),
             number(median(it.server_cpu_us for it in own)),
@@ -61,33 +62,36 @@ def figures(runs: list[Run]) -> Iterator[list[str]]:
         ]
 
 
-def multiple(ours: list[float], theirs: list[float], sign: str, target: float | None) -> list[str]:
-    """Divides within each round, because a machine's speed drifts."""
-    ratios = [a / b for a, b in zip(ours, theirs, strict=True)]
-    if target is None:
-        return [spread(ratios), "", ""]
-    is_met = median(ratios) >= target if sign == "≥" else median(ratios) <= target
-    return [spread(ratios), f"{sign} {target:g}", "met" if is_met else "missed"]
+def verdict(runs: list[Run], scenario: str, target: Target) -> list[str] | None:
+    """Divides within each round, because a machine's speed drifts. None if one side has not run."""
+    found = values(runs, lambda run: float(getattr(run, target.figure)))
+    ours, others = found.get(scenario, {}).get(BATON), found.get(target.scenario or scenario, {})
+    system = target.system
+    if system == BEST_PEER:
+        best = max if target.sign == "≥" else min
+        system = best((peer for peer in BROKERS if peer in others), key=lambda peer: median(others[peer]), default="")
+    if not ours or (system is not None and system not in others):
+        return None
+    ratios = ours if system is None else [own / other for own, other in zip(ours, others[system], strict=True)]
+    title = (
+        "" if system is None else f"{label(runs, target.scenario or scenario, system)}, {target.scenario or scenario}"
+    )
+    row = [scenario, target.figure.removesuffix("_ms"), title, spread(ratios)]
+    if target.limit is None:
+        return [*row, "", ""]
+    is_met = median(ratios) >= target.limit if target.sign == "≥" else median(ratios) <= target.limit
+    return [*row, f"{target.sign} {target.limit:g}", "met" if is_met else "missed"]
 
 
 def multiples(runs: list[Run]) -> Iterator[list[str]]:
-    yield ["", "Baton as a multiple of", "measured", "target", ""]
-    rates, p99s = values(runs, lambda it: it.rate), values(runs, lambda it: it.p99_ms)
-    for scenario in (it for it in SCENARIOS if BATON in rates.get(it.name, {})):
-        name, rate, p99 = scenario.name, rates[scenario.name], p99s[scenario.name]
-        for peer in (it for it in scenario.peers if it in rate):
-            title = label(runs, name, peer)
-            yield [name, title, *multiple(rate[BATON], rate[peer], "≥", scenario.peers[peer])]
-            if peer in scenario.p99_targets:
-                yield [name, f"{title}, p99", *multiple(p99[BATON], p99[peer], "≤", scenario.p99_targets[peer])]
-        if scenario.baseline and scenario.baseline[0] in rates:
-            other, target = scenario.baseline
-            yield [name, f"itself, {other}", *multiple(rate[BATON], rates[other][BATON], "≥", target)]
+    yield ["", "Baton's", "as a multiple of", "measured", "target", ""]
+    yield from filter(None, (verdict(runs, each.name, target) for each in SCENARIOS for target in each.targets))
 
 
 def tables(runs: list[Run]) -> str:
     legend = (
         "Medians of the rounds, with their range. CPU is the processor time of servers and load for one message.\n"
+        "With a consumer, rate and latencies are those of the receipts. Beside a backlog, the latencies are of sends.\n"
         f'"Waiting" is what the idle systems took meanwhile. {NOT_STEADY}\n'
     )
     return "\n".join([legend, table(figures(runs)), table(multiples(runs))])
@@ -107,7 +111,7 @@ def panel(title: str, systems: dict[str, list[float]]) -> Iterator[str]:
 
 def plot(runs: list[Run], title: str, figure: Figure) -> str:
     panels, parts = list(values(runs, figure).items()), []
-    shapes = {it.name: f"{it.producers} × {it.inflight} in flight" for it in SCENARIOS if it.group == "shapes"}
+    shapes = {f"{it.producers}x{it.inflight}": f"{it.producers} × {it.inflight} in flight" for it in SCENARIOS}
     y = 76
     for first in range(0, len(panels), 2):
         row = panels[first : first + 2]

@@ -9,28 +9,49 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
-from subprocess import PIPE, Popen
+from subprocess import DEVNULL, PIPE, Popen
 from typing import TypedDict, cast
 
-from processes import Failure, can_raise_priority, cpu_seconds, disk_use, listens, output, wait_until
+from processes import Failure, can_raise_priority, cpu_seconds, disk_use, listens, output, read_bytes, wait_until
 from programs import installed
 from scenarios import BATON, DISK, KAFKA, LIMIT, NATS, ROCKETMQ, Scenario
 
 REPLICAS = range(3)
 MIB = 1 << 20
+# Seconds in which consumers settle, before the receipts count.
+WARM_UP = 0.5
 
 
-class Result(TypedDict):
+class Extras(TypedDict, total=False):
+    # Seconds of load before the measurement.
+    warm_up: float
+    # Bytes that the disk has read for each one delivered.
+    amplification: float
+
+
+class Result(Extras):
     """What each load generator prints, with the names of `mqbench --json`."""
 
     acked: int
     errors: int
     seconds: float
+    p50_us: float
     p99_us: float
 
 
 def parse(text: str) -> Result:
     return cast(Result, json.loads(text))
+
+
+def peer_arguments(scenario: Scenario, seconds: float) -> list[str]:
+    """PRODUCERS INFLIGHT SECONDS RATE WARM_UP. A rate of 0 is none, and with a warm-up there is a consumer."""
+    inflight = 4096 if scenario.rate else scenario.inflight
+    warm_up = WARM_UP if scenario.consumer else 0
+    return [str(number) for number in (scenario.producers, inflight, seconds, scenario.rate or 0, warm_up)]
+
+
+def peer_result(text: str, scenario: Scenario) -> Result:
+    return {**parse(text), "warm_up": WARM_UP if scenario.consumer else 0}
 
 
 class System(ABC):
@@ -109,13 +130,15 @@ class Baton(System):
     own_settings: Mapping[str, object] = {}
     LOG_FILE = 128 * MIB
     BACKLOG = 300_000
+    # The backlog that is read from the disk.
+    COLD_TOPIC, COLD_MESSAGES, COLD_SIZE = "cold", 250_000, 4096
 
     def __init__(self, root: Path, flush: str) -> None:
         super().__init__(root, flush)
         self.namesrv = f"127.0.0.1:{self.port}"
         self.broker_ports = [self.port + 100 * (it + 1) for it in REPLICAS]
         self.topics: set[str] = set()
-        self.backlog = 0
+        self.backlogs: dict[str, int] = {}
 
     def server(self, kind: str, name: str) -> list[object]:
         return [self.root / f"mq{kind}"]
@@ -157,8 +180,11 @@ class Baton(System):
         probe = "send -t probe --producers 1 --rate 1 --duration 0.2"
         wait_until(f"three replicas of {self.name} acknowledge", lambda: self.mqbench(probe), pause=0.5)
 
-    def mqbench(self, line: str) -> Result:
-        return parse(output(self.root / "mqbench", *line.split(), "--size", 1024, "--json", "-n", self.namesrv))
+    def mqbench_command(self, line: str, size: int = 1024) -> list[str]:
+        return [str(self.root / "mqbench"), *line.split(), "--size", str(size), "--json", "-n", self.namesrv]
+
+    def mqbench(self, line: str, size: int = 1024) -> Result:
+        return parse(output(*self.mqbench_command(line, size)))
 
     def mqadmin(self, line: str) -> str:
         return output(self.root / "mqadmin", *line.split(), "-n", self.namesrv)
@@ -166,27 +192,85 @@ class Baton(System):
     def prepare(self, scenario: Scenario) -> None:
         if not self.processes:
             self.start()
-        topic = scenario.name
+        match scenario.load:
+            case "cold" | "warm":
+                self.create("live", 8)
+                self.create(self.COLD_TOPIC, scenario.queues)
+                self.fill(self.COLD_TOPIC, self.COLD_MESSAGES, "--inflight 64", self.COLD_SIZE)
+                self.cool()
+                if scenario.load == "warm":
+                    self.mqbench(f"consume -t {self.COLD_TOPIC} {scenario.options}", self.COLD_SIZE)
+            case "read":
+                self.create(scenario.name, scenario.queues)
+                self.fill(scenario.name, self.BACKLOG, "--inflight 4 --batch 50")
+            case _:
+                self.create(scenario.name, scenario.queues)
+
+    def create(self, topic: str, queues: int) -> None:
         if topic not in self.topics:
-            self.mqadmin(f"updateTopic -c DefaultCluster -t {topic} -r {scenario.queues} -w {scenario.queues}")
+            self.mqadmin(f"updateTopic -c DefaultCluster -t {topic} -r {queues} -w {queues}")
             wait_until(f"{self.name} has a route", lambda: self.mqadmin(f"topicRoute -t {topic}"))
             self.topics.add(topic)
-        while scenario.reads and self.backlog < self.BACKLOG:
-            self.backlog += self.mqbench(f"send -t {topic} --inflight 4 --batch 50 --duration 0.3")["acked"]
+
+    def fill(self, topic: str, messages: int, options: str, size: int = 1024) -> None:
+        while (stored := self.backlogs.get(topic, 0)) < messages:
+            self.backlogs[topic] = stored + self.mqbench(f"send -t {topic} {options} --duration 0.3", size)["acked"]
+
+    def cool(self) -> None:
+        """Takes the logs out of the page cache. That keeps what a process has mapped, so the servers start anew."""
+        for process in self.processes.values():
+            process.terminate()
+        while self.processes:
+            self.processes.popitem()[1].communicate()
+        for path in self.folder.glob("broker-*/commitlog/0*"):
+            with open(path, "rb") as log:
+                os.fsync(log)
+                os.posix_fadvise(log.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        self.start()
 
     def run(self, scenario: Scenario, seconds: float) -> Result:
-        shape = f"-t {scenario.name} --producers {scenario.producers} --inflight {scenario.inflight}"
-        if not scenario.reads:
-            batch = f"--batch {scenario.batch}" if scenario.batch > 1 else ""
-            return self.mqbench(f"send {shape} {batch} --duration {seconds} --send-timeout 20")
-        total = Result(acked=0, errors=0, seconds=0, p99_us=0)
-        while total["seconds"] < seconds:
-            one_pass = self.mqbench(f"consume {shape}")
+        shape = f"-t {scenario.name} --producers {scenario.producers} {scenario.options}"
+        shape += f" --rate {scenario.rate}" if scenario.rate else f" --inflight {scenario.inflight}"
+        match scenario.load:
+            case "send":
+                return self.mqbench(f"send {shape} --batch {scenario.batch} --duration {seconds} --send-timeout 20")
+            case "end-to-end":
+                consumers = f"--consumer {scenario.consumer}" if scenario.consumer else "--groups 0"
+                line = f"end-to-end {shape} {consumers} --duration {seconds} --warm-up {WARM_UP} --send-timeout 20"
+                report = json.loads(output(*self.mqbench_command(line)))
+                result = cast(Result, report["received" if scenario.consumer else "sent"])
+                return {**result, "errors": report["sent"]["errors"] + report["received"]["errors"], "warm_up": WARM_UP}
+            case "read":
+                return self.read(f"consume {shape}", seconds)
+            case "cold" | "warm":
+                line = f"consume -t {self.COLD_TOPIC} {scenario.options}"
+                # Only the first pass is cold.
+                return self.read_beside_sends(line, seconds if scenario.load == "warm" else 0)
+
+    def read(self, line: str, seconds: float, size: int = 1024) -> Result:
+        total = Result(acked=0, errors=0, seconds=0, p50_us=0, p99_us=0)
+        while total["seconds"] <= seconds:
+            one_pass = self.mqbench(line, size)
             total["acked"] += one_pass["acked"]
             total["errors"] += one_pass["errors"]
             total["seconds"] += one_pass["seconds"]
+            total["p50_us"] = max(total["p50_us"], one_pass["p50_us"])
             total["p99_us"] = max(total["p99_us"], one_pass["p99_us"])
         return total
+
+    def read_beside_sends(self, line: str, seconds: float) -> Result:
+        """Reads a backlog at least once. The rate is the reader's, and the latencies are those of the sends."""
+        live = self.mqbench_command("end-to-end -t live --groups 0 --rate 2000 --warm-up 0 --duration 600")
+        with Popen(live, stdout=PIPE, stderr=DEVNULL, text=True) as sender:
+            before = read_bytes(process.pid for process in self.processes.values())
+            try:
+                read = self.read(line, seconds, self.COLD_SIZE)
+            finally:
+                sender.terminate()
+            from_disk = read_bytes(process.pid for process in self.processes.values()) - before
+            sent = json.loads(sender.communicate()[0])["sent"]
+        amplification = from_disk / max(1, read["acked"] * self.COLD_SIZE)
+        return {**read, "p50_us": sent["p50_us"], "p99_us": sent["p99_us"], "amplification": amplification}
 
     def purge(self) -> None:
         def files() -> int:
@@ -200,6 +284,7 @@ class Baton(System):
             retain(0)
             wait_until(f"{self.name} has deleted its log", lambda: files() <= 3)
             retain(72)
+            self.backlogs.clear()
 
 
 class RocketMq(Baton):
@@ -246,6 +331,8 @@ class Kafka(System):
                 "controller.listener.names": "CONTROLLER",
                 "controller.quorum.voters": "2@127.0.0.1:12010",
                 "min.insync.replicas": len(REPLICAS),
+                "offsets.topic.num.partitions": 1,
+                "group.initial.rebalance.delay.ms": 0,
                 "log.dirs": self.folder / name,
                 "log.initial.task.delay.ms": 0,
                 "log.retention.check.interval.ms": 500,
@@ -265,7 +352,7 @@ class Kafka(System):
         raise Failure(f"Kafka's load does not answer `{line}`:\n{(self.folder / 'load.out').read_text()[-3000:]}")
 
     def run(self, scenario: Scenario, seconds: float) -> Result:
-        return parse(self.ask(f"{scenario.producers} {scenario.inflight} {seconds}", seconds))
+        return peer_result(self.ask(" ".join(peer_arguments(scenario, seconds)), seconds), scenario)
 
     def purge(self) -> None:
         partitions = list(self.folder.glob("broker-*/versus-*"))
@@ -294,7 +381,7 @@ class Nats(System):
         return output(installed(NATS) / "load", "127.0.0.1:13000", *arguments)
 
     def run(self, scenario: Scenario, seconds: float) -> Result:
-        return parse(self.load(scenario.producers, scenario.inflight, seconds))
+        return peer_result(self.load(*peer_arguments(scenario, seconds)), scenario)
 
     def purge(self) -> None:
         self.load("purge")
@@ -335,8 +422,8 @@ class Disk(System):
                 log.write(b"." * 1024)
                 os.fdatasync(log)
                 latencies.append(time.monotonic() - since)
-        p99 = sorted(latencies)[len(latencies) * 99 // 100]
-        return Result(acked=len(latencies), errors=0, seconds=since - start, p99_us=p99 * 1e6)
+        p50, p99 = (sorted(latencies)[len(latencies) * percent // 100] for percent in (50, 99))
+        return Result(acked=len(latencies), errors=0, seconds=since - start, p50_us=p50 * 1e6, p99_us=p99 * 1e6)
 
     def purge(self) -> None:
         (self.folder / "log").unlink()

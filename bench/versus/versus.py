@@ -14,6 +14,7 @@ from dataclasses import asdict
 from itertools import groupby
 from pathlib import Path
 
+import latency_plot
 import report
 from measure import DISK_LIMIT, Comparison
 from processes import Failure, output, wait_until
@@ -86,6 +87,8 @@ def save(comparison: Comparison, out: Path) -> str:
     (out / "versus.json").write_text(json.dumps([asdict(it) for it in comparison.runs], indent=1))
     for name, (title, figure) in report.PLOTS.items():
         (out / f"versus-{name}.svg").write_text(report.plot(comparison.runs, title, figure))
+    if plot := latency_plot.plot(comparison.runs):
+        (out / "versus-receipt.svg").write_text(plot)
     return text
 
 

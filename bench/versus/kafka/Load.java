@@ -1,17 +1,41 @@
+import java.nio.ByteBuffer;
+import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.*;
 import java.util.concurrent.atomic.LongAdder;
+import java.util.concurrent.locks.LockSupport;
 import org.HdrHistogram.AtomicHistogram;
 import org.apache.kafka.clients.admin.*;
+import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.clients.producer.*;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.ConfigResource;
-import org.apache.kafka.common.serialization.ByteArraySerializer;
+import org.apache.kafka.common.serialization.*;
 
-/** Load for Kafka. It keeps running to stay warm, and answers lines: `retain MS` or `PRODUCERS INFLIGHT SECONDS`. */
+/**
+ * Load for Kafka. It keeps running to stay warm, and answers lines: `retain MS` or `PRODUCERS INFLIGHT SECONDS RATE
+ * WARM_UP`. A rate of 0 is none. With a warm-up there is a consumer, and the figures are those of its receipts.
+ */
 public class Load {
     static final String TOPIC = "versus";
     static final int PARTITIONS = 8;
-    static final ProducerRecord<byte[], byte[]> RECORD = new ProducerRecord<>(TOPIC, new byte[1024]);
+    static final int SIZE = 1024;
+
+    final int inflight;
+    final double rate;
+    final boolean consumes;
+    /** On the clock of `System.nanoTime`. The measurement lasts from `start` to `end`. */
+    final long began = System.nanoTime(), start, end;
+    final AtomicHistogram latencies = new AtomicHistogram(TimeUnit.HOURS.toMicros(1), 3);
+    final LongAdder errors = new LongAdder();
+
+    Load(String[] words) {
+        inflight = Integer.parseInt(words[1]);
+        rate = Double.parseDouble(words[3]);
+        start = began + (long) (Double.parseDouble(words[4]) * 1e9);
+        end = start + (long) (Double.parseDouble(words[2]) * 1e9);
+        consumes = start > began;
+    }
 
     public static void main(String[] arguments) throws Exception {
         Map<String, Object> settings = Map.of("bootstrap.servers", arguments[0], "acks", "all", "linger.ms", 0);
@@ -23,6 +47,11 @@ public class Load {
         }
         while (admin.describeCluster().nodes().get().size() < 3) Thread.sleep(200);
         admin.createTopics(List.of(new NewTopic(TOPIC, replicas))).all().get();
+
+        // It commits its offsets every five seconds, which is the default.
+        Map<String, Object> group = Map.of("bootstrap.servers", arguments[0], "group.id", TOPIC);
+        var consumer = new KafkaConsumer<>(group, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+        consumer.assign(replicas.keySet().stream().map(partition -> new TopicPartition(TOPIC, partition)).toList());
 
         var producers = new ArrayList<Producer<byte[], byte[]>>();
         for (var lines = new Scanner(System.in); lines.hasNextLine(); ) {
@@ -39,36 +68,55 @@ public class Load {
                 var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
                 // Connects, and waits until each partition has its leader.
                 for (int partition : replicas.keySet()) {
-                    producer.send(new ProducerRecord<>(TOPIC, partition, null, RECORD.value())).get();
+                    producer.send(new ProducerRecord<>(TOPIC, partition, null, new byte[SIZE])).get();
                 }
                 producers.add(producer);
             }
-            measure(producers.subList(0, count), Integer.parseInt(words[1]), Double.parseDouble(words[2]));
+            consumer.seekToEnd(consumer.assignment());
+            consumer.assignment().forEach(consumer::position);
+            new Load(words).measure(producers.subList(0, count), consumer);
         }
     }
 
-    static void measure(List<Producer<byte[], byte[]>> producers, int inflight, double seconds) throws Exception {
-        var latencies = new AtomicHistogram(TimeUnit.HOURS.toMicros(1), 3);
-        var errors = new LongAdder();
+    void measure(List<Producer<byte[], byte[]>> producers, Consumer<byte[], byte[]> consumer) throws Exception {
         var threads = Executors.newCachedThreadPool();
-        long start = System.nanoTime();
-        var running = producers.stream().map(producer -> threads.submit(() -> {
-            var window = new Semaphore(inflight);
-            while (System.nanoTime() - start < seconds * 1e9) {
-                window.acquireUninterruptibly();
-                long since = System.nanoTime();
-                producer.send(RECORD, (stored, error) -> {
-                    if (error == null) latencies.recordValue((System.nanoTime() - since) / 1000);
-                    else errors.increment();
-                    window.release();
-                });
-            }
-            window.acquireUninterruptibly(inflight);
-        })).toList();
+        var running = new ArrayList<Future<?>>();
+        for (var producer : producers) {
+            int number = running.size();
+            running.add(threads.submit(() -> produce(producer, number, producers.size())));
+        }
         threads.shutdown();
+        if (consumes) consume(consumer);
         for (var each : running) each.get();
-        double took = (System.nanoTime() - start) / 1e9;
-        System.out.printf(Locale.ROOT, "{\"acked\":%d,\"errors\":%d,\"seconds\":%f,\"p99_us\":%d}%n",
-                latencies.getTotalCount(), errors.sum(), took, latencies.getValueAtPercentile(99));
+        double took = ((consumes ? end : System.nanoTime()) - start) / 1e9;
+        System.out.printf(Locale.ROOT, "{\"acked\":%d,\"errors\":%d,\"seconds\":%f,\"p50_us\":%d,\"p99_us\":%d}%n",
+                latencies.getTotalCount(), errors.sum(), took, latencies.getValueAtPercentile(50),
+                latencies.getValueAtPercentile(99));
+    }
+
+    /** At a rate the producers take turns. Each body begins with the time at which it was due. */
+    void produce(Producer<byte[], byte[]> producer, int number, int count) {
+        var window = new Semaphore(inflight);
+        for (long turn = number; System.nanoTime() < end; turn += count) {
+            window.acquireUninterruptibly();
+            long due = rate > 0 ? began + (long) (turn * 1e9 / rate) : System.nanoTime();
+            while (System.nanoTime() < due) LockSupport.parkNanos(due - System.nanoTime());
+            var body = ByteBuffer.allocate(SIZE).putLong(due).array();
+            producer.send(new ProducerRecord<>(TOPIC, body), (stored, error) -> {
+                if (error != null) errors.increment();
+                else if (!consumes) latencies.recordValue((System.nanoTime() - due) / 1000);
+                window.release();
+            });
+        }
+        window.acquireUninterruptibly(inflight);
+    }
+
+    void consume(Consumer<byte[], byte[]> consumer) {
+        while (System.nanoTime() < end) {
+            for (var message : consumer.poll(Duration.ofMillis(50))) {
+                long now = System.nanoTime(), due = ByteBuffer.wrap(message.value()).getLong();
+                if (now >= start && now < end) latencies.recordValue((now - due) / 1000);
+            }
+        }
     }
 }

@@ -1,15 +1,19 @@
-// Load for NATS JetStream: `load URL create`, `load URL purge` or `load URL PRODUCERS INFLIGHT SECONDS`.
+// Load for NATS JetStream: `load URL create`, `load URL purge` or `load URL PRODUCERS INFLIGHT SECONDS RATE WARM_UP`.
+// A rate of 0 is none. With a warm-up there is a consumer, and the figures are those of its receipts.
 package main
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"log"
 	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -17,6 +21,17 @@ import (
 )
 
 const name = "versus"
+
+// Each body begins with the time since this, at which it was due.
+var origin = time.Now()
+
+type load struct {
+	inflight   int
+	start, end time.Time
+	// Tells when a message is due. Nil without a rate.
+	ticks  chan time.Time
+	errors atomic.Int64
+}
 
 func must[T any](value T, err error) T {
 	if err != nil {
@@ -46,39 +61,106 @@ func main() {
 	for i := range producers {
 		producers[i] = connect(leader)
 	}
-	measure(producers, must(strconv.Atoi(os.Args[3])), must(time.ParseDuration(os.Args[4]+"s")))
+	duration, warmUp := must(time.ParseDuration(os.Args[4]+"s")), must(time.ParseDuration(os.Args[6]+"s"))
+	var consumer jetstream.Consumer
+	if warmUp > 0 {
+		config := jetstream.ConsumerConfig{Durable: name, DeliverPolicy: jetstream.DeliverNewPolicy}
+		consumer = must(connect(leader).CreateConsumer(ctx, name, config))
+		defer func() { must(0, js.DeleteConsumer(ctx, name, name)) }()
+	}
+	start := time.Now().Add(warmUp)
+	run := &load{inflight: must(strconv.Atoi(os.Args[3])), start: start, end: start.Add(duration)}
+	if rate := must(strconv.Atoi(os.Args[5])); rate > 0 {
+		run.ticks = make(chan time.Time)
+		go run.tick(time.Second / time.Duration(rate))
+	}
+	if consumer == nil {
+		run.report(run.produceAll(producers), time.Since(start))
+		return
+	}
+	receipts := run.consume(consumer)
+	run.produceAll(producers)
+	run.report(receipts(), duration)
 }
 
-func measure(producers []jetstream.JetStream, inflight int, duration time.Duration) {
+func (run *load) report(latencies []time.Duration, took time.Duration) {
+	if len(latencies) == 0 {
+		log.Fatal("no message was acknowledged or received")
+	}
+	slices.Sort(latencies)
+	fmt.Printf(`{"acked":%d,"errors":%d,"seconds":%f,"p50_us":%d,"p99_us":%d}`+"\n", len(latencies), run.errors.Load(),
+		took.Seconds(), latencies[len(latencies)/2].Microseconds(), latencies[len(latencies)*99/100].Microseconds())
+}
+
+// Go's own timers would be up to a millisecond late.
+func (run *load) tick(period time.Duration) {
+	runtime.LockOSThread()
+	for due := time.Now(); due.Before(run.end); due = due.Add(period) {
+		for time.Now().Before(due) {
+			pause := syscall.NsecToTimespec(time.Until(due).Nanoseconds())
+			_ = syscall.Nanosleep(&pause, nil)
+		}
+		run.ticks <- due
+	}
+	close(run.ticks)
+}
+
+// Acknowledges each message. The result ends that, and returns the latencies.
+func (run *load) consume(consumer jetstream.Consumer) func() []time.Duration {
+	var latencies []time.Duration
+	consuming := must(consumer.Consume(func(message jetstream.Msg) {
+		if now := time.Now(); now.After(run.start) && now.Before(run.end) {
+			latencies = append(latencies, now.Sub(origin)-time.Duration(binary.BigEndian.Uint64(message.Data())))
+		}
+		if message.Ack() != nil {
+			run.errors.Add(1)
+		}
+	}))
+	return func() []time.Duration {
+		closed := consuming.Closed()
+		consuming.Stop()
+		<-closed
+		return latencies
+	}
+}
+
+func (run *load) produceAll(producers []jetstream.JetStream) []time.Duration {
 	var group sync.WaitGroup
-	var errors atomic.Int64
-	latencies, start := make([][]time.Duration, len(producers)), time.Now()
+	latencies := make([][]time.Duration, len(producers))
 	for i, js := range producers {
-		group.Go(func() { latencies[i] = produce(js, inflight, start.Add(duration), &errors) })
+		group.Go(func() { latencies[i] = run.produce(js) })
 	}
 	group.Wait()
-	seconds, all := time.Since(start).Seconds(), slices.Concat(latencies...)
-	if len(all) == 0 {
-		log.Fatal("no message was acknowledged")
+	return slices.Concat(latencies...)
+}
+
+// Waits until the next message is due. False when the run is over.
+func (run *load) next() (time.Time, bool) {
+	if run.ticks == nil {
+		now := time.Now()
+		return now, now.Before(run.end)
 	}
-	slices.Sort(all)
-	fmt.Printf(`{"acked":%d,"errors":%d,"seconds":%f,"p99_us":%d}`+"\n",
-		len(all), errors.Load(), seconds, all[len(all)*99/100].Microseconds())
+	due, goesOn := <-run.ticks
+	return due, goesOn
 }
 
 // A stream acknowledges in order, so it is enough to wait for the oldest send.
-func produce(js jetstream.JetStream, inflight int, end time.Time, errors *atomic.Int64) (latencies []time.Duration) {
+func (run *load) produce(js jetstream.JetStream) (latencies []time.Duration) {
 	type send struct {
-		since time.Time
-		ack   jetstream.PubAckFuture
+		due time.Time
+		ack jetstream.PubAckFuture
 	}
-	body, underWay := make([]byte, 1024), make(chan send, inflight)
-	timeout, cancel := context.WithDeadline(context.Background(), end.Add(10*time.Second))
+	// The library holds back a producer with 4,000 sends under way.
+	body, underWay := make([]byte, 1024), make(chan send, min(run.inflight, 4000))
+	timeout, cancel := context.WithDeadline(context.Background(), run.end.Add(10*time.Second))
 	defer cancel()
 	for {
-		if now := time.Now(); len(underWay) < inflight && now.Before(end) {
-			underWay <- send{now, must(js.PublishAsync(name, body))}
-			continue
+		if len(underWay) < cap(underWay) {
+			if due, goesOn := run.next(); goesOn {
+				binary.BigEndian.PutUint64(body, uint64(due.Sub(origin)))
+				underWay <- send{due, must(js.PublishAsync(name, body))}
+				continue
+			}
 		}
 		if len(underWay) == 0 {
 			return latencies
@@ -86,11 +168,11 @@ func produce(js jetstream.JetStream, inflight int, end time.Time, errors *atomic
 		oldest := <-underWay
 		select {
 		case <-oldest.ack.Ok():
-			latencies = append(latencies, time.Since(oldest.since))
+			latencies = append(latencies, time.Since(oldest.due))
 		case <-oldest.ack.Err():
-			errors.Add(1)
+			run.errors.Add(1)
 		case <-timeout.Done():
-			errors.Add(1)
+			run.errors.Add(1)
 		}
 	}
 }
