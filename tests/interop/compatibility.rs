@@ -55,20 +55,17 @@ fn the_same_features_run_with_rocketmqs_servers() {
 }
 
 /// Returns `yes` or `no` for each feature, or for those whose client and name contain a part of `ROW`, such as
-/// `Java Pop|Go Delay`. One that fails runs again alone, because the machine may have been too slow.
+/// `Java Pop|Go Delay`.
 fn outcomes(cluster: &mut Cluster) -> Vec<(&'static Feature, &'static str)> {
-    let failed = |feature: &Feature, why: &str| loudly(&format!("{} ({}): {why}", feature.name, feature.language()));
     let row = std::env::var("ROW").unwrap_or_default();
     let is_wanted = |it: &&Feature| row.split('|').any(|part| format!("{} {}", it.language(), it.name).contains(part));
     let wanted: Vec<&Feature> = FEATURES.iter().filter(is_wanted).collect();
     let mut cells = Vec::new();
     for some in wanted.chunks(AT_ONCE) {
-        for (feature, mut outcome) in run(cluster, some.iter().copied()) {
-            if let Err(why) = outcome {
-                failed(feature, &why);
-                outcome = run(cluster, [feature]).remove(0).1;
+        for (feature, outcome) in run(cluster, some.iter().copied()) {
+            if let Err(why) = &outcome {
+                loudly(&format!("{} ({}): {why}", feature.name, feature.language()));
             }
-            let _ = outcome.as_ref().inspect_err(|why| failed(feature, why));
             cells.push((feature, if outcome.is_ok() { "yes" } else { "no" }));
         }
     }
