@@ -1,8 +1,8 @@
 //! A real S3 server on loopback: SeaweedFS, with one bucket and static keys.
 
 use crate::cluster::free_port;
-use crate::process::Process;
-use crate::{TIMEOUT, http, skipped, wait_until};
+use crate::process::{Process, tail};
+use crate::{TIMEOUT, holds_within, http, skipped, started_again};
 use std::fs::File;
 use std::io::Write;
 use std::net::TcpStream;
@@ -18,6 +18,9 @@ const SECRET_KEY: &str = "a/secret+key";
 pub struct S3Server {
     pub process: Process,
     address: String,
+    filer_port: u16,
+    /// SeaweedFS puts these into `/tmp`, whatever it is told.
+    sockets: Vec<PathBuf>,
     // This is the last field, so the folder is removed after the process has ended.
     _folder: TempDir,
 }
@@ -26,6 +29,17 @@ impl S3Server {
     /// `None`, after a warning, if this machine cannot have the server.
     pub fn start() -> Option<S3Server> {
         let program = install()?;
+        let mut server = S3Server::launch(&program);
+        if let Err(last_lines) = server.wait_answering() {
+            started_again(&format!("SeaweedFS has not come up:\n{last_lines}"));
+            server = S3Server::launch(&program);
+            server.wait_answering().unwrap_or_else(|last_lines| panic!("SeaweedFS has not come up:\n{last_lines}"));
+        }
+        create_bucket(server.filer_port);
+        Some(server)
+    }
+
+    fn launch(program: &Path) -> S3Server {
         let folder = tempfile::Builder::new().prefix("baton-s3-").tempdir().expect("temporary folder");
         let credentials = serde_json::json!([{ "accessKey": ACCESS_KEY, "secretKey": SECRET_KEY }]);
         let identity = serde_json::json!({ "name": ACCESS_KEY, "credentials": credentials, "actions": ["Admin"] });
@@ -36,15 +50,24 @@ impl S3Server {
         command.args(["server", "-s3", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir=.", "-master.telemetry=false"]);
         command.args(["-s3.config=s3.json", "-s3.port.iceberg=0", "-master.volumeSizeLimitMB=256", "-volume.max=64"]);
         command.args(["-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock", "-volume.minFreeSpace=0"]);
+        let mut sockets = Vec::new();
         for (service, port) in [("master", master), ("volume", volume), ("filer", filer), ("s3", s3)] {
-            command.args([format!("-{service}.port={port}"), format!("-{service}.port.grpc={}", free_port())]);
+            let grpc_port = free_port();
+            command.args([format!("-{service}.port={port}"), format!("-{service}.port.grpc={grpc_port}")]);
+            sockets.push(PathBuf::from(format!("/tmp/seaweedfs-{service}-grpc-{grpc_port}.sock")));
         }
         command.current_dir(folder.path()).env_clear().env("HOME", folder.path()).env("TMPDIR", folder.path());
         let process = Process::start("SeaweedFS", command, &folder.path().join("output.log"));
-        let address = format!("127.0.0.1:{s3}");
-        wait_until("the S3 server answers", TIMEOUT, || http::status(&address, "/status") == 200);
-        create_bucket(filer);
-        Some(S3Server { process, address, _folder: folder })
+        S3Server { process, address: format!("127.0.0.1:{s3}"), filer_port: filer, sockets, _folder: folder }
+    }
+
+    /// The error has the last lines of a server that has ended or stays silent.
+    fn wait_answering(&mut self) -> Result<(), String> {
+        let answers = || http::status(&self.address, "/status") == 200;
+        if holds_within(TIMEOUT, || self.process.has_ended().is_some() || answers()) && answers() {
+            return Ok(());
+        }
+        Err(tail(&self.process.output(), 20))
     }
 
     /// The lines of a broker's file that name the bucket.
@@ -55,6 +78,15 @@ impl S3Server {
             format!("objectStoreAccessKey={ACCESS_KEY}"),
             format!("objectStoreSecretKey={SECRET_KEY}"),
         ]
+    }
+}
+
+impl Drop for S3Server {
+    fn drop(&mut self) {
+        self.process.kill();
+        for socket in &self.sockets {
+            let _missing_after_a_failed_start = std::fs::remove_file(socket);
+        }
     }
 }
 
