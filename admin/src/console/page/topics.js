@@ -2,7 +2,7 @@
 
 import { call } from "./api.js";
 import { Chart } from "./chart.js";
-import { cluster } from "./cluster.js";
+import { cluster, failovers } from "./cluster.js";
 import { sendDialog } from "./dialogs.js";
 import { button, card, empty, facts, h, heading, link, table } from "./dom.js";
 import { ago, count, rate } from "./format.js";
@@ -45,7 +45,8 @@ export function topic(parameters) {
     details && h("div.columns",
       list.render(details.messages),
       h("div.stack",
-        chart.render(), !group && readers(details.groups), queues(details), details.settings.map(settings))),
+        chart.render(failovers()), !group && readers(details.groups), queues(details),
+        details.settings.map(settings))),
   ];
   return { title: name, load, render };
 }
