@@ -2,10 +2,8 @@
 
 use crate::cluster::free_port;
 use crate::process::{Process, tail};
-use crate::{TIMEOUT, holds_within, http, skipped, started_again};
+use crate::{TIMEOUT, holds_within, http, skipped};
 use std::fs::File;
-use std::io::Write;
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
@@ -28,14 +26,9 @@ pub struct S3Server {
 impl S3Server {
     /// `None`, after a warning, if this machine cannot have the server.
     pub fn start() -> Option<S3Server> {
-        let program = install()?;
-        let mut server = S3Server::launch(&program);
-        if let Err(last_lines) = server.wait_answering() {
-            started_again(&format!("SeaweedFS has not come up:\n{last_lines}"));
-            server = S3Server::launch(&program);
-            server.wait_answering().unwrap_or_else(|last_lines| panic!("SeaweedFS has not come up:\n{last_lines}"));
-        }
-        create_bucket(server.filer_port);
+        let server = S3Server::launch(&install()?);
+        server.wait_answering();
+        server.create_bucket();
         Some(server)
     }
 
@@ -61,13 +54,15 @@ impl S3Server {
         S3Server { process, address: format!("127.0.0.1:{s3}"), filer_port: filer, sockets, _folder: folder }
     }
 
-    /// The error has the last lines of a server that has ended or stays silent.
-    fn wait_answering(&mut self) -> Result<(), String> {
-        let answers = || http::status(&self.address, "/status") == 200;
-        if holds_within(TIMEOUT, || self.process.has_ended().is_some() || answers()) && answers() {
-            return Ok(());
-        }
-        Err(tail(&self.process.output(), 20))
+    fn wait_answering(&self) {
+        let answers = holds_within(TIMEOUT, || http::status(&self.address, "/status") == 200);
+        assert!(answers, "SeaweedFS has not come up:\n{}", tail(&self.process.output(), 20));
+    }
+
+    /// For SeaweedFS a bucket is a folder of its filer.
+    fn create_bucket(&self) {
+        let filer = format!("127.0.0.1:{}", self.filer_port);
+        assert_eq!(http::status_of(&filer, "POST", &format!("/buckets/{BUCKET}/")), 201);
     }
 
     /// The lines of a broker's file that name the bucket.
@@ -101,13 +96,4 @@ fn install() -> Option<PathBuf> {
         return None;
     }
     Some(String::from_utf8_lossy(&found.stdout).trim().into())
-}
-
-/// For SeaweedFS a bucket is a folder of its filer.
-fn create_bucket(filer: u16) {
-    let request = format!("POST /buckets/{BUCKET}/ HTTP/1.0\r\nContent-Length: 0\r\n\r\n");
-    let mut stream = TcpStream::connect(("127.0.0.1", filer)).expect("the filer listens");
-    stream.write_all(request.as_bytes()).expect("the filer reads");
-    let answer = std::io::read_to_string(stream).expect("the filer answers");
-    assert!(answer.contains(" 201 "), "{answer}");
 }
