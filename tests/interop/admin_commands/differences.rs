@@ -13,7 +13,7 @@ struct Difference {
 }
 
 /// What is meant to differ. Each entry has to show in the test.
-const DIFFERENCES: [Difference; 6] = [
+const DIFFERENCES: [Difference; 7] = [
     Difference {
         of: &["updateTopicList -c", "updateSubGroupList -c"],
         why: "RocketMQ prints its help after it has succeeded",
@@ -46,6 +46,18 @@ const DIFFERENCES: [Difference; 6] = [
         of: &["queryMsgByKey"],
         why: "the column #IndexKey is for an index in RocksDB, which Baton does not have",
         mask: |it| it.lines().map(|line| line.chars().take(96).chain(['\n']).collect::<String>()).collect(),
+    },
+    Difference {
+        of: &[
+            "queryMsgByUniqueKey",
+            "queryMsgById",
+            "queryMsgByOffset",
+            "printMsg",
+            "printMsgByQueue",
+            "consumeMessage",
+        ],
+        why: "RocketMQ lists the checksum of the stored record among the message's properties",
+        mask: without_checksums,
     },
     Difference {
         of: &["electMaster"],
@@ -112,6 +124,12 @@ impl Comparison {
 
 fn lines(printed: &str, is_kept: impl Fn(&str) -> bool) -> String {
     printed.lines().filter(|it| is_kept(it)).map(|it| format!("{it}\n")).collect()
+}
+
+fn without_checksums(printed: &str) -> String {
+    let mut pieces = printed.split(", __CRC32#=");
+    let first = pieces.next();
+    first.into_iter().chain(pieces.map(|piece| piece.trim_start_matches(|c: char| c.is_ascii_digit()))).collect()
 }
 
 fn sorted(printed: &str) -> String {
