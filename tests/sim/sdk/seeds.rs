@@ -62,7 +62,10 @@ fn no_seed_breaks_the_order_of_message_groups() {
     let repeated: u64 = reports.iter().map(|report| report.uses.repeated_by_proxy).sum();
     println!("{repeated} sends were acknowledged after a proxy had repeated them");
     assert!(failures.is_empty(), "{failures}");
-    assert!(acknowledged as u64 > 300 * count && renewed > 0 && repeated > 0, "the runs have tried too little");
+    // A seed that is repeated alone need not meet every case.
+    if count >= SEEDS {
+        assert!(acknowledged as u64 > 300 * count && renewed > 0 && repeated > 0, "the runs have tried too little");
+    }
 }
 
 #[test]
