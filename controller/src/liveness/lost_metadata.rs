@@ -182,7 +182,7 @@ impl Liveness {
         set.statuses.iter().find(|it| is_lost(it.1)).map(|it| *it.0)
     }
 
-    /// Why a broker's request for an election is refused, if the controllers have lost its metadata.
+    /// Why a broker's request for an election is refused, if the controllers have lost its metadata, or may have.
     pub(super) fn compares_logs(&self, now: Millis, broker_set: &str) -> Option<String> {
         let set = self.sets.get(broker_set).filter(|it| it.view.compares_logs() || it.view.master_epoch == 0)?;
         let with_past = self.unregistered.of(now, broker_set).find(|it| it.1.newest_epoch > 0).map(|it| it.0);
@@ -190,12 +190,14 @@ impl Liveness {
             let who = if id == NO_ID { "a replica".to_owned() } else { format!("replica {id}") };
             return Some(format!("{who} of {broker_set} has a past that is not known here, and has to register"));
         }
-        let is_lost = set.view.compares_logs() || set.unknown_epoch().is_some();
-        is_lost.then(|| {
-            format!(
+        if set.view.compares_logs() || set.unknown_epoch().is_some() {
+            return Some(format!(
                 "the controllers do not know which replicas of {broker_set} are in sync: they compare the logs first"
-            )
-        })
+            ));
+        }
+        // An empty replica that has its id from earlier controllers has not waited for one, and may be the first here.
+        let is_early = now < self.leading_since.unwrap_or(now) + ALL_HEARD_AFTER;
+        is_early.then(|| format!("the controllers' leader has not had the time to hear all replicas of {broker_set}"))
     }
 }
 
