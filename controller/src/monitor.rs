@@ -362,14 +362,15 @@ mod tests {
         let mut monitor = Monitor::new(crate::liveness_settings(&crate::Config::default()));
         let replicas = [1, 2].map(|id| (id, Replica::default())).into();
         let set = BrokerSet { name: "a".into(), replicas, ..BrokerSet::default() };
+        monitor.liveness.step(0, Input::Leading, &mut Vec::new());
         monitor.liveness.step(0, Input::View(Arc::new(set)), &mut Vec::new());
         for (id, max_offset) in [(1, 0), (2, 900)] {
-            monitor.liveness.step(0, Input::Heartbeat(heartbeat(id, max_offset)), &mut Vec::new());
+            monitor.liveness.step(1_500, Input::Heartbeat(heartbeat(id, max_offset)), &mut Vec::new());
         }
         let may_lead = |id| {
             let (broker_set, id, mode) = ("a".to_owned(), Some(id), ElectMode::Best);
             let request = ElectionRequest { broker_set, id, mode, promised: 0, unclean: UncleanElection::Forbidden };
-            monitor.election(0, request).is_ok()
+            monitor.election(1_500, request).is_ok()
         };
         assert_eq!([1, 2].map(may_lead), [false, true]);
     }

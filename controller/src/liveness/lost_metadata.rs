@@ -120,6 +120,10 @@ impl Liveness {
         self.reconcile(now, broker_set, out);
     }
 
+    fn all_heard_at(&self, now: Millis) -> Millis {
+        self.leading_since.unwrap_or(now) + ALL_HEARD_AFTER
+    }
+
     /// The smallest id that a new replica may get as far as unregistered replicas are concerned: they want their own
     /// ids back. The error is for how many milliseconds such replicas may still appear.
     ///
@@ -133,7 +137,7 @@ impl Liveness {
             }
             // Its replicas have had time to register. What others say must not use up its ids.
             Some(set) if set.view.master_epoch > 0 => return Ok(1),
-            _ => self.leading_since.unwrap_or(now) + ALL_HEARD_AFTER,
+            _ => self.all_heard_at(now),
         };
         if now < until {
             return Err(until - now);
@@ -196,7 +200,7 @@ impl Liveness {
             ));
         }
         // An empty replica that has its id from earlier controllers has not waited for one, and may be the first here.
-        let is_early = now < self.leading_since.unwrap_or(now) + ALL_HEARD_AFTER;
+        let is_early = now < self.all_heard_at(now);
         is_early.then(|| format!("the controllers' leader has not had the time to hear all replicas of {broker_set}"))
     }
 }

@@ -45,6 +45,8 @@ impl Rig {
         let running = crate::start(config, &baton_rocksdb::RocksDb, stop.clone()).await.expect("starts");
         let rig = Rig { address, client: Client::new(ClientOptions::default()), stop, running, _dir: dir };
         rig.until("isLeader", || rig.told(1005, &[], "")).await;
+        // The answer comes when the leader has had the time to hear all replicas. Only then does it elect.
+        rig.told(1012, &of(&[]), "").await;
         rig
     }
 
