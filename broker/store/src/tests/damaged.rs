@@ -302,7 +302,8 @@ fn a_message_that_reaches_into_a_bad_page_gets_no_filler_as_a_changed_one() {
     wait_dispatched(&store);
     store.shutdown().unwrap();
     drop(store);
-    let store = master(config());
+    // A thread of the store that read the shortened file would end the process.
+    let store = master_by_hand(config(), Arc::new(NoObserver));
     std::fs::OpenOptions::new().write(true).open(log_file(dir.path(), 0)).unwrap().set_len(FILE_SIZE).unwrap();
     assert!(store.check_for_slave(0, 0, 100).is_err());
     assert_eq!(store.skip_damage(&store.damages()[0]).unwrap(), SkipResult::Unreadable);
