@@ -80,7 +80,7 @@ impl Liveness {
     /// Why a broker's request for an election has to wait. `None` if the master is alive, or if nothing delays
     /// elections.
     pub fn election_delay(&self, now: Millis, broker_set: &str) -> Option<String> {
-        if let Some(why) = self.compares_logs(now, broker_set) {
+        if let Some(why) = self.doubts_about_history(now, broker_set) {
             return Some(why);
         }
         let view = self.view(broker_set)?;

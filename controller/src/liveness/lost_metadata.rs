@@ -187,7 +187,7 @@ impl Liveness {
     }
 
     /// Why a broker's request for an election is refused, if the controllers have lost its metadata, or may have.
-    pub(super) fn compares_logs(&self, now: Millis, broker_set: &str) -> Option<String> {
+    pub(super) fn doubts_about_history(&self, now: Millis, broker_set: &str) -> Option<String> {
         let set = self.sets.get(broker_set).filter(|it| it.view.compares_logs() || it.view.master_epoch == 0)?;
         let with_past = self.unregistered.of(now, broker_set).find(|it| it.1.newest_epoch > 0).map(|it| it.0);
         if let Some(id) = with_past {

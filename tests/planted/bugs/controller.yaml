@@ -53,8 +53,17 @@
   test: liveness::tests::scripts::a_new_replica_does_not_lead_a_set_whose_others_are_about_to_register
   edits:
     - file: controller/src/liveness/lost_metadata.rs
-      after: fn compares_logs(
+      after: fn doubts_about_history(
       sound: it.1.newest_epoch > 0
+      faulty: 'false'
+
+- name: FirstElectionDoesNotWait
+  what: a new leader elects an empty replica before it has heard the others (S1)
+  test: liveness::tests::scripts::a_new_leader_hears_all_replicas_before_it_takes_a_set_for_new
+  edits:
+    - file: controller/src/liveness/lost_metadata.rs
+      after: fn doubts_about_history(
+      sound: now < self.all_heard_at(now)
       faulty: 'false'
 
 - name: LeaseOutlastsNewLeadersWait

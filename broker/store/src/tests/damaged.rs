@@ -547,7 +547,7 @@ fn zeroes_that_a_lost_sector_has_left_in_the_masters_log_do_not_make_it_another_
 fn a_slave_that_cannot_read_its_last_bytes_reports_damage() {
     let dir = tempfile::tempdir().unwrap();
     let at = stopped(dir.path(), COUNT)[55];
-    let store = Store::open(config(dir.path())).unwrap().0;
+    let store = Store::open_without_threads(config(dir.path()), Arc::new(NoObserver)).unwrap().0;
     std::fs::OpenOptions::new().write(true).open(log_file(dir.path(), at)).unwrap().set_len(0).unwrap();
     assert!(store.holds(at, b"the bytes of the master").is_err());
     assert_eq!(store.damages()[0].kind, DamageKind::Unreadable);
