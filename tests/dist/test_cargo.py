@@ -40,7 +40,9 @@ class Cargo(Test):
         self.assertEqual(json.loads(report.splitlines()[-1])["lost"], 0)
 
     def test_package(self) -> None:
-        """Cargo also builds each crate from its archive."""
-        self.cargo("package", "--workspace", "--allow-dirty", cwd=CHECKOUT)
+        """Cargo also builds each crate that may be published from its archive."""
+        crates = json.loads(run("cargo", "metadata", "--no-deps", "--format-version=1", cwd=CHECKOUT))["packages"]
+        published = [f"--package={crate['name']}" for crate in crates if crate["publish"] != []]
+        self.cargo("package", *published, "--allow-dirty", cwd=CHECKOUT)
         archive = max(self.target.glob("package/client-*.crate"), key=lambda it: it.stat().st_mtime)
         self.assertIn("/examples/", run("tar", "-tf", archive))
