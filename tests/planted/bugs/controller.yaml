@@ -332,7 +332,7 @@
 
 - name: NewStoreTakesAMembersPlace
   what: an empty broker with its id from other controllers is elected as in sync (S7)
-  test: lost_metadata::empty_brokers_with_ids_from_other_controllers_do_not_take_the_places_of_the_replicas
+  test: replicas::tests::scripts::only_the_last_masters_own_store_may_bring_an_unknown_epoch
   edits:
     - file: controller/src/replicas/register.rs
       sound: 'command.has_new_id'
