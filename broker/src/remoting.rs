@@ -35,16 +35,17 @@ pub(crate) mod work;
 
 use crate::router;
 use crate::server::Server;
-use crate::wire::Handled;
+use crate::wire::{Handled, produce};
+use futures_util::FutureExt;
 use node::access::Access;
 use node::audit::{self, Admission};
-use node::remoting::{Connection, Handler, Reply};
+use node::remoting::{Connection, Handler, PipelineReply, Reply};
 use proto::code::{request, response};
 use proto::remoting::Frame;
 use quirks::{ignored_error, refused_query};
 use requests::{Exemption, OnClose, RequestRow};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The broker as the listener sees it.
 pub struct Rpc {
@@ -58,27 +59,36 @@ impl Handler for Rpc {
         let (row, began) = (requests::of(command.code), Instant::now());
         let (ignores_errors, asker) =
             (ignored_error::is_sender_of(&command), refused_query::Asker::of(connection, &command));
-        let reply = self.answer(connection, command, row);
+        let admission = self.admit(connection, &command, row);
+        let reply = self.answer(connection, command, row, admission);
         let reply = match asker {
             Some(asker) => asker.watch(reply),
             None if ignores_errors => ignored_error::delay_refusal(reply),
             None => reply,
         };
-        match reply {
-            Reply::Now(answer) => {
-                count(&self.server, row, &answer, began);
-                Reply::Now(answer)
-            }
-            Reply::Later(answer) => {
-                let server = self.server.clone();
-                Reply::Later(Box::pin(async move {
-                    let answer = answer.await;
-                    count(&server, row, &answer, began);
-                    answer
-                }))
-            }
-            Reply::None => Reply::None,
-        }
+        self.counted(reply, row, began)
+    }
+
+    fn joins_pipeline(&self, request: &Frame) -> bool {
+        request.code == request::SEND_MESSAGE_V2 && !request.is_one_way()
+    }
+
+    fn handle_pipeline(&self, connection: &Arc<Connection>, mut commands: Vec<Frame>) -> PipelineReply {
+        let (row, began) = (requests::of(request::SEND_MESSAGE_V2), Instant::now());
+        let mut admissions: Vec<_> = commands.iter().map(|command| self.admit(connection, command, row)).collect();
+        let admitted = admissions.iter().take_while(|admission| admission.is_ok()).count();
+        let shared = router::is_local(&self.server, connection, request::SEND_MESSAGE_V2)
+            .then(|| produce::send_pipelined(&self.server, connection, &mut commands, admitted))
+            .flatten();
+        let admissions = admissions.drain(admissions.len() - commands.len()..);
+        let reply = |(command, admission)| self.counted(self.answer(connection, command, row, admission), row, began);
+        let single = commands.into_iter().zip(admissions).map(reply).collect();
+        let server = self.server.clone();
+        let count_all = move |answers: &Vec<Frame>| {
+            let took = began.elapsed();
+            answers.iter().for_each(|answer| count(&server, row, answer, took));
+        };
+        PipelineReply { shared: shared.map(|answers| answers.inspect(count_all).boxed()), single }
     }
 
     fn waits_for_reader(&self, code: i32) -> bool {
@@ -116,8 +126,7 @@ impl Handler for Rpc {
 }
 
 /// Counts an answer for metrics and statistics.
-fn count(server: &Server, row: RequestRow, answer: &Frame, began: Instant) {
-    let took = began.elapsed();
+fn count(server: &Server, row: RequestRow, answer: &Frame, took: Duration) {
     if let Some(name) = row.metric {
         server.metrics.answered(name, answer.code, took);
     }
@@ -127,9 +136,34 @@ fn count(server: &Server, row: RequestRow, answer: &Frame, began: Instant) {
 }
 
 impl Rpc {
-    fn answer(&self, connection: &Arc<Connection>, command: Frame, row: RequestRow) -> Reply {
+    /// Counts the answer when it is ready.
+    fn counted(&self, reply: Reply, row: RequestRow, began: Instant) -> Reply {
+        match reply {
+            Reply::Now(answer) => {
+                count(&self.server, row, &answer, began.elapsed());
+                Reply::Now(answer)
+            }
+            Reply::Later(answer) => {
+                let server = self.server.clone();
+                Reply::Later(Box::pin(async move {
+                    let answer = answer.await;
+                    count(&server, row, &answer, began.elapsed());
+                    answer
+                }))
+            }
+            Reply::None => Reply::None,
+        }
+    }
+
+    fn answer(
+        &self,
+        connection: &Arc<Connection>,
+        command: Frame,
+        row: RequestRow,
+        admission: Result<Admission, Frame>,
+    ) -> Reply {
         let route = |command| self.route(connection, command, row).unwrap_or_else(Reply::Now);
-        match self.admit(connection, &command, row) {
+        match admission {
             Ok(admission) => audit::logged(connection, command, admission, route),
             Err(answer) => audit::logged(connection, command, Admission::Refused, |_| Reply::Now(answer)),
         }

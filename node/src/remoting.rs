@@ -15,7 +15,7 @@ pub mod server;
 pub use client::{CallError, Client, ClientConnection, ClientOptions, Connect, Connector, DetachedEnd, Signing};
 pub use limits::Limits;
 pub use output_budget::{ConnectionBudget, OutputBudget, SMALL};
-pub use server::{Connection, Handler, Reply};
+pub use server::{Connection, Handler, PipelineReply, Reply};
 
 use std::net::SocketAddr;
 

@@ -74,8 +74,8 @@ async fn start(root: &Path, roles: &[BrokerRole], stop: &CancellationToken) -> (
     (vec![namesrv], brokers)
 }
 
-/// The allocations for a send, a batch of 32, a pull of 32 and a pop of 32.
-async fn measure(namesrv: Vec<String>, master: &str) -> [[usize; 2]; 4] {
+/// The allocations for a send, a batch of 32, a pull of 32, a pop of 32, and 32 sends at once.
+async fn measure(namesrv: Vec<String>, master: &str) -> [[usize; 2]; 5] {
     let admin = Admin::new(AdminOptions { timeout: TIMEOUT, ..Default::default() });
     let (topic, consumer_group) = (TOPIC.to_owned(), "billing".to_owned());
     let create = CreateTopicRequest { topic, read_queue_nums: 1, write_queue_nums: 1, perm: 6, ..Default::default() };
@@ -103,10 +103,12 @@ async fn measure(namesrv: Vec<String>, master: &str) -> [[usize; 2]; 4] {
     }
     let pulls = allocations(async || assert_eq!(pull(0).await.expect("pulled"), 32)).await;
     let pops = allocations(async || assert!(pop().await.expect("popped").body.len() > 32 * 1024)).await;
-    [sends, batches, pulls, pops]
+    let at_once = async || futures_util::future::join_all((0..32).map(|_| send())).await;
+    let pipelines = allocations(async || assert_eq!(at_once().await, [true; 32])).await;
+    [sends, batches, pulls, pops, pipelines]
 }
 
-fn of_set(roles: &[BrokerRole]) -> [[usize; 2]; 4] {
+fn of_set(roles: &[BrokerRole]) -> [[usize; 2]; 5] {
     let (root, stop) = (tempfile::tempdir().expect("a folder"), CancellationToken::new());
     let servers = Runtime::new().expect("threads");
     let (namesrv, brokers) = servers.block_on(start(root.path(), roles, &stop));
@@ -122,11 +124,12 @@ fn of_set(roles: &[BrokerRole]) -> [[usize; 2]; 4] {
 #[test]
 fn requests_stay_within_their_allocations() {
     IS_CLIENT.set(true);
-    let [send, batch, pull, pop] = of_set(&[BrokerRole::AsyncMaster]);
+    let [send, batch, pull, pop, pipeline] = of_set(&[BrokerRole::AsyncMaster]);
     let [replicated, ..] = of_set(&[BrokerRole::SyncMaster, BrokerRole::Slave]);
     let table = [
         ("send", send, [23, 18]),
         ("replicated send", replicated, [36, 18]),
+        ("32 sends at once", pipeline, [560, 600]),
         ("batch of 32", batch, [135, 90]),
         ("pull of 32", pull, [27, 116]),
         ("pop of 32", pop, [43, 8]),

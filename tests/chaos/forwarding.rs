@@ -253,6 +253,30 @@ fn a_master_that_hangs_with_sends_in_flight_stores_none_of_them_a_second_time() 
     passing.verify();
 }
 
+/// The sends of one read share their wait. The new master may have kept all of them, some, or none.
+#[test]
+fn pipelined_sends_to_a_master_that_is_replaced_are_stored_once_and_in_order() {
+    let mut cluster = Cluster::start(ClusterSpec::default().broker_key("forwardHoldMillis=60000"));
+    cluster.create_topic("orders", 3);
+    let asked = cluster.wait_master();
+    let load: Vec<_> = (0..3).map(|queue| Pipeline::start(&cluster.brokers[asked], "orders", queue)).collect();
+    let wait_progress = || load.iter().for_each(|producer| producer.wait_progress(200));
+    for _ in 0..3 {
+        let epoch = cluster.wait_whole().master_epoch;
+        wait_progress();
+        cluster.brokers[asked].pause();
+        cluster.wait_master_after(epoch);
+        cluster.brokers[asked].resume();
+        cluster.wait_whole();
+        wait_progress();
+        cluster.switch_to(asked);
+    }
+    let answers: Vec<_> = load.into_iter().map(Pipeline::stop).collect();
+    for (answers, queue) in answers.iter().zip(0..) {
+        verify(&cluster, "orders", queue, answers);
+    }
+}
+
 #[test]
 fn two_elections_in_a_row_lose_and_repeat_nothing_that_waits() {
     let mut passing = ForwardingClients::start();

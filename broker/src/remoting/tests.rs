@@ -22,6 +22,7 @@ mod held_writes;
 mod large;
 mod light_queues;
 mod new_groups;
+mod pipelines;
 mod pop;
 mod priorities;
 mod queries;

@@ -4,12 +4,12 @@
 //! later sends of its connection wait there too.
 
 use super::{Handled, answered, header, headers, later, refusal, success, with_send_fields};
-use crate::forward::{self, ClientRequest, OrderGuard};
+use crate::forward::{self, ClientRequest, Hop, OrderGuard};
 use crate::peers::alias;
 use crate::router::refuse_or_repeat;
 use crate::server::Server;
-use futures_util::future::OptionFuture;
-use messaging::produce::{self, Accepted, Durability, SendOrigin, Sent, end_transaction};
+use futures_util::future::{OptionFuture, join_all};
+use messaging::produce::{self, Accepted, Durability, PipelinedSends, SendOrigin, SendRequest, Sent, end_transaction};
 use messaging::{Broker, Eventual, OperationError, Outcome};
 use node::remoting::{Connection, Reply};
 use proto::code::{request, response};
@@ -44,6 +44,10 @@ pub(crate) fn send(
 fn start(server: &Server, request: &ClientRequest) -> Outcome<Sent> {
     let command = &request.command;
     produce::admit(&server.broker, command.body.len())?;
+    produce::send(&server.broker, decode(server, command)?, origin(request))
+}
+
+fn decode(server: &Server, command: &Frame) -> Result<SendRequest, OperationError> {
     let header = if command.code == request::SEND_MESSAGE {
         SendMessageRequest::read_v1(&command.ext)
     } else {
@@ -52,13 +56,56 @@ fn start(server: &Server, request: &ClientRequest) -> Outcome<Sent> {
     let mut header = header.map_err(|error| OperationError::Failed(error.to_string()))?;
     header.max_reconsume_times.take_if(|_| command.version < V3_4_9);
     alias::resolve(server, &mut header);
-    let origin = SendOrigin {
+    Ok(headers::read_send(header, command.body.clone()))
+}
+
+fn origin(request: &ClientRequest) -> SendOrigin {
+    SendOrigin {
         born_host: request.born_host(),
         from: request.connection.source.ip(),
         epoch: request.forward_header.map(|forwarded| forwarded.epoch),
         may_wait: request.has_order_guard(),
+    }
+}
+
+/// Appends as many of the first `most` sends at once as it can, and takes them out of `commands`. Returns their
+/// answers. A send that a replica or proxy has passed on names an epoch, and goes alone.
+pub(crate) fn send_pipelined(
+    server: &Arc<Server>,
+    connection: &Arc<Connection>,
+    commands: &mut Vec<Frame>,
+    most: usize,
+) -> Option<impl Future<Output = Vec<Frame>> + use<>> {
+    let mut sends = PipelinedSends::new(&server.broker, most)?;
+    for command in &commands[..most] {
+        let origin =
+            SendOrigin { born_host: connection.peer, from: connection.source.ip(), epoch: None, may_wait: false };
+        let send = decode(server, command).ok().filter(|_| matches!(Hop::of(connection, command), Ok(None)));
+        if send.and_then(|send| sends.add(send, origin)).is_none() {
+            break;
+        }
+    }
+    let mut sent = sends.append()?;
+    let durability = OptionFuture::from(sent.last_mut().and_then(Sent::durability));
+    let awaiting = |command| {
+        let mut request = ClientRequest::new(server, connection, command, None);
+        request.iter_mut().for_each(ClientRequest::await_confirmation);
+        request
     };
-    produce::send(&server.broker, headers::read_send(header, command.body.clone()), origin)
+    let requests: Vec<_> = commands.drain(..sent.len()).map(awaiting).collect();
+    let server = server.clone();
+    Some(async move {
+        let durability = durability.await.unwrap_or(Ok(Durability::Confirmed));
+        if matches!(durability, Ok(Durability::Confirmed)) {
+            return sent.into_iter().map(|sent| accepted(&server.broker, sent.response)).collect();
+        }
+        let (server, durability) = (&server, &durability);
+        let answers = sent.into_iter().zip(requests).map(|(sent, request)| async move {
+            let outcome = settle(server, sent, durability.clone(), || request).await;
+            outcome.map_or_else(|answer| answer, |response| accepted(&server.broker, response))
+        });
+        join_all(answers).await
+    })
 }
 
 fn acknowledge(server: &Arc<Server>, mut request: ClientRequest, sent: Result<Sent, OperationError>) -> Reply {
@@ -85,24 +132,31 @@ pub(crate) fn when_durable<T>(
 ) -> impl Future<Output = T> {
     let durability = OptionFuture::from(sent.durability());
     async move {
-        let broker = &server.broker;
-        let with_code = |code, response| Frame { code, ..accepted(broker, response) };
-        let frame = match durability.await.unwrap_or(Ok(Durability::Confirmed)) {
-            Ok(Durability::Confirmed) => return answer(broker, Ok(sent.response)),
-            Ok(Durability::FlushTimeout) => with_code(response::FLUSH_DISK_TIMEOUT, sent.response),
-            Ok(Durability::CopyTimeout) => with_code(response::FLUSH_SLAVE_TIMEOUT, sent.response),
-            Ok(Durability::NoSlave) => with_code(response::SLAVE_NOT_AVAILABLE, sent.response),
-            Ok(Durability::Deposed) => match request() {
-                Ok(request) => {
-                    let if_kept = accepted(broker, sent.response);
-                    Box::pin(forward::deposed(&server, request, if_kept, sent.position)).await
-                }
-                Err(refused) => refused,
-            },
-            Err(error) => with_send_fields(broker, refusal(error)),
-        };
-        answer(broker, Err(frame))
+        let durability = durability.await.unwrap_or(Ok(Durability::Confirmed));
+        answer(&server.broker, settle(&server, sent, durability, request).await)
     }
+}
+
+/// The send's own result, or the frame that says what has become of it.
+async fn settle(
+    server: &Arc<Server>,
+    sent: Sent,
+    durability: Result<Durability, OperationError>,
+    request: impl FnOnce() -> Result<ClientRequest, Frame>,
+) -> Result<Accepted, Frame> {
+    let broker = &server.broker;
+    let with_code = |code, response| Frame { code, ..accepted(broker, response) };
+    Err(match durability {
+        Ok(Durability::Confirmed) => return Ok(sent.response),
+        Ok(Durability::FlushTimeout) => with_code(response::FLUSH_DISK_TIMEOUT, sent.response),
+        Ok(Durability::CopyTimeout) => with_code(response::FLUSH_SLAVE_TIMEOUT, sent.response),
+        Ok(Durability::NoSlave) => with_code(response::SLAVE_NOT_AVAILABLE, sent.response),
+        Ok(Durability::Deposed) => {
+            let if_kept = accepted(broker, sent.response);
+            Box::pin(forward::deposed(server, request()?, if_kept, sent.position)).await
+        }
+        Err(error) => with_send_fields(broker, refusal(error)),
+    })
 }
 
 fn accepted(broker: &Broker, response: Accepted) -> Frame {

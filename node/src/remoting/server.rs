@@ -4,6 +4,7 @@
 //! does before it returns, such as an append to a log, keeps the sender's order. What the handler leaves to
 //! [`Reply::Later`] runs concurrently. Each such answer is sent when it is ready, as Java's thread pools do.
 
+mod pipeline;
 mod quota;
 mod task;
 mod turn;
@@ -44,9 +45,26 @@ pub enum Reply {
     None,
 }
 
+/// How a handler answers requests that have arrived in a row.
+pub struct PipelineReply {
+    /// The answers to the first requests, which become ready together.
+    pub shared: Option<BoxFuture<'static, Vec<Frame>>>,
+    /// The replies to the last requests, for which `shared` has no answers.
+    pub single: Vec<Reply>,
+}
+
 pub trait Handler: Send + Sync + 'static {
     /// Answers a request. Must not block: leave long work to [`Reply::Later`].
     fn handle(&self, connection: &Arc<Connection>, request: Frame) -> Reply;
+    /// Whether this request goes to [`Handler::handle_pipeline`], if its neighbours in one read do.
+    fn joins_pipeline(&self, _request: &Frame) -> bool {
+        false
+    }
+    /// Like [`Handler::handle`] for each request, but they may share locks and waits.
+    fn handle_pipeline(&self, connection: &Arc<Connection>, requests: Vec<Frame>) -> PipelineReply {
+        let single = requests.into_iter().map(|request| self.handle(connection, request)).collect();
+        PipelineReply { shared: None, single }
+    }
     /// Whether a [`Reply::Later`] to this request code stands still while the peer reads no answers. Its answer is
     /// then not built yet, and takes no memory. It must hold no lock or permit for which other peers wait.
     fn waits_for_reader(&self, _code: i32) -> bool {

@@ -134,7 +134,8 @@
   test: a_one_way_request_takes_effect_although_its_sender_has_closed_the_connection
   edits:
     - file: node/src/remoting/server/task.rs
-      sound: 'it.request.one_way'
+      after: let outlives =
+      sound: 'request.one_way'
       faulty: 'false'
 
 - name: SlaveTakesOffsetsOfOtherLog
@@ -177,3 +178,11 @@
     - file: proxy/src/remoting/link.rs
       sound: 'Registration::is_changed_by(command.code)'
       faulty: 'Registration::is_changed_by(-command.code)'
+
+- name: PipelineWaitsForItsFirstSend
+  what: the sends of one read are acknowledged when the first is copied (S3)
+  test: remoting::tests::pipelines::the_copy_of_the_first_message_acknowledges_no_later_one
+  edits:
+    - file: broker/messaging/src/produce/send/pipeline.rs
+      sound: next.unwrap_or(appended.end)
+      faulty: appended.offsets.get(1).copied().unwrap_or(appended.end)

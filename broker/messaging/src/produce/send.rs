@@ -4,6 +4,7 @@
 //! answer waits for disk and replicas ([`Sent::durability`]).
 
 mod message;
+mod pipeline;
 mod pop_retry;
 mod stored;
 
@@ -30,6 +31,7 @@ use std::sync::atomic::Ordering;
 use store::PutError;
 use stored::Stored;
 
+pub use pipeline::PipelinedSends;
 pub use stored::Accepted;
 
 #[derive(Clone, Default)]
@@ -108,6 +110,7 @@ impl Drop for Announcement {
 }
 
 /// What is known of a message when its producer has waited long enough.
+#[derive(Clone, Copy)]
 pub enum Durability {
     Confirmed,
     FlushTimeout,

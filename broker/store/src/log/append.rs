@@ -171,7 +171,7 @@ impl Store {
             self.log.reserve(encoded.bytes.len()).inspect_err(|it| self.note_refused(encoded.bytes.len(), it));
         let (file, begin) = reserved.map_err(|error| put_error(&self.config, &error))?;
         let store_timestamp = node::clock::wall_ms();
-        let (mut first_queue_offset, mut at) = (None, 0);
+        let (mut queue_offsets, mut at) = (SmallVec::<[i64; 1]>::with_capacity(encoded.records.len()), 0);
         let mut offsets = Vec::with_capacity(encoded.records.len());
         let mut records = encoded.records.iter();
         for run in messages.chunk_by(|a, b| a.topic == b.topic && a.queue_id == b.queue_id) {
@@ -192,7 +192,7 @@ impl Store {
                 if *has_checksum {
                     checksum::write(record);
                 }
-                first_queue_offset.get_or_insert(queue_offset);
+                queue_offsets.push(queue_offset);
                 offsets.push(offset);
                 next += i64::from(*is_indexed);
                 at += size;
@@ -201,13 +201,13 @@ impl Store {
                 writer.next.set(topic, queue_id, next);
             }
         }
-        let queue_offset = first_queue_offset.unwrap_or(0);
+        let queue_offset = queue_offsets[0];
         self.write(&file, file.position(begin), &encoded.bytes);
         let end = begin + at as Offset;
         self.log.set_max(end);
         self.wakes.is_unannounced.store(true, Ordering::Release);
         drop(writer);
-        Ok(Appended { epoch, offsets, end, queue_offset, store_timestamp })
+        Ok(Appended { epoch, offsets, end, queue_offset, queue_offsets, store_timestamp })
     }
 
     /// Appends raw bytes from the master at `offset`, which must be the log's end. Records may be split anywhere.

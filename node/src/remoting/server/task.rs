@@ -1,8 +1,9 @@
 //! The task that owns one accepted connection.
 
+use super::pipeline::Pipeline;
 use super::turn::{AddressShare, Turn};
 use super::unanswered::{Later, RequestInfo, Unanswered};
-use super::{Connection, Handler, Reply};
+use super::{Connection, Handler, PipelineReply, Reply};
 use crate::log_limiter::LogLimiter;
 use crate::remoting::Limits;
 use crate::remoting::frame_timeout::FrameTimeout;
@@ -85,6 +86,7 @@ pub(crate) async fn serve(
         frame_timeout: FrameTimeout::new(limits.opening),
         later: Unanswered::default(),
         when_read: Unanswered::default(),
+        pipeline: Pipeline::default(),
         bodies: 0,
         in_flight: limits.in_flight,
         graceful_close: GracefulClose::new(connection.graceful_stop.clone()),
@@ -139,7 +141,9 @@ struct Task {
     later: Unanswered,
     /// See [`Handler::waits_for_reader`].
     when_read: Unanswered,
-    /// Bytes of the requests in `later` and `when_read`, by [`counted_size`].
+    /// Empty between two reads.
+    pipeline: Pipeline,
+    /// Bytes of the unanswered requests, by [`counted_size`].
     bodies: usize,
     /// The same bytes, in the budget of all connections.
     waiting: ConnectionBudget,
@@ -190,7 +194,8 @@ impl Task {
     /// See [`Handler::outlives_connection`]. The budgets stay held meanwhile.
     async fn linger(self) {
         drop((self.frames, self.when_read, self.share, self.arriving, self.requests));
-        let goes_on = |it: &Later| self.handler.outlives_connection(it.request.code, it.request.one_way);
+        let outlives = |request: &RequestInfo| self.handler.outlives_connection(request.code, request.one_way);
+        let goes_on = |later: &Later| later.requests().iter().any(outlives);
         let rest: FuturesUnordered<_> = self.later.into_requests().filter(goes_on).collect();
         self.connection.stop.run_until_cancelled(tokio::time::timeout(LINGER, rest.count())).await;
     }
@@ -325,7 +330,7 @@ impl Task {
     }
 
     fn unanswered(&self) -> usize {
-        self.later.len() + self.when_read.len()
+        self.later.len() + self.when_read.len() + self.pipeline.requests.len()
     }
 
     fn address_is_full(&self) -> bool {
@@ -348,15 +353,19 @@ impl Task {
     /// Handles what has arrived. `Full` if something may be left. Another look at the room for answers does not tell,
     /// because other connections make room at any time.
     fn handle_arrived(&mut self) -> Result<Reading, CloseReason> {
+        let reading = self.decode_arrived();
+        self.handle_pipeline();
+        reading
+    }
+
+    fn decode_arrived(&mut self) -> Result<Reading, CloseReason> {
         while self.has_room() && self.requests.has_time() {
             let next = match self.frames.next() {
                 Err(CloseReason::Frame(why @ FrameError::LongHeader { opaque, flag, .. })) => {
                     self.requests.count(false);
                     let refused = Frame::error(response::MESSAGE_ILLEGAL, why.to_string());
-                    self.write(
-                        refused,
-                        RequestInfo { code: 0, opaque, one_way: Frame { flag, ..Frame::default() }.is_one_way() },
-                    );
+                    let one_way = Frame { flag, ..Frame::default() }.is_one_way();
+                    self.write(refused, RequestInfo { code: 0, opaque, one_way, size: 0 });
                     continue;
                 }
                 next => next?,
@@ -376,7 +385,8 @@ impl Task {
     }
 
     fn handle(&mut self, request: Frame) {
-        let asked = RequestInfo { code: request.code, opaque: request.opaque, one_way: request.is_one_way() };
+        let size = counted_size(&request);
+        let asked = RequestInfo { code: request.code, opaque: request.opaque, one_way: request.is_one_way(), size };
         match self.handler.is_exempt(request.code, None) {
             true => self.requests.count(true),
             // A few small messages in the answer must not pay for a long filter.
@@ -385,16 +395,48 @@ impl Task {
         if let Some(answer) = self.graceful_close.answer(&request) {
             return self.write(answer, asked);
         }
-        let (waits, body) = (self.handler.waits_for_reader(request.code), counted_size(&request));
-        match self.handler.handle(&self.connection, request) {
-            Reply::Now(answer) => self.write(answer, asked),
-            Reply::Later(answer) => {
-                self.bodies += body;
-                self.waiting.hold(self.bodies);
-                let answers = if waits { &self.when_read } else { &self.later };
-                answers.push(Later { answer, request: asked, body });
+        let has_neighbour = !self.pipeline.requests.is_empty() || self.frames.arrived() > 0;
+        if has_neighbour && self.handler.joins_pipeline(&request) {
+            self.pipeline.push(request, asked);
+            if self.pipeline.is_full() {
+                self.handle_pipeline();
             }
+            return;
+        }
+        self.handle_pipeline();
+        let reply = self.handler.handle(&self.connection, request);
+        self.take_reply(reply, asked);
+    }
+
+    fn handle_pipeline(&mut self) {
+        if self.pipeline.requests.is_empty() {
+            return;
+        }
+        let Pipeline { requests, mut infos, .. } = std::mem::take(&mut self.pipeline);
+        let PipelineReply { shared, single } = self.handler.handle_pipeline(&self.connection, requests);
+        let single_infos = infos.split_off(infos.len() - single.len());
+        if let Some(answers) = shared {
+            self.await_answers(Later::Pipeline(answers, infos));
+        }
+        for (reply, asked) in single.into_iter().zip(single_infos) {
+            self.take_reply(reply, asked);
+        }
+    }
+
+    fn take_reply(&mut self, reply: Reply, asked: RequestInfo) {
+        match reply {
+            Reply::Now(answer) => self.write(answer, asked),
+            Reply::Later(answer) => self.await_answers(Later::One(answer, asked)),
             Reply::None => {}
+        }
+    }
+
+    fn await_answers(&mut self, later: Later) {
+        self.bodies += later.requests().iter().map(|request| request.size).sum::<usize>();
+        self.waiting.hold(self.bodies);
+        match &later {
+            Later::One(_, request) if self.handler.waits_for_reader(request.code) => self.when_read.push(later),
+            _ => self.later.push(later),
         }
     }
 
@@ -437,8 +479,8 @@ impl Task {
 
     /// These answers go on whatever the peer does, also between turns. They may hold what other peers wait for.
     fn collect_later(&mut self, cx: &mut Context<'_>) {
-        while let Some((answer, asked, body)) = self.later.next(cx) {
-            self.bodies -= body;
+        while let Some((answer, asked)) = self.later.next(cx) {
+            self.bodies -= asked.size;
             self.waiting.hold(self.bodies);
             self.write(answer, asked);
         }
@@ -452,8 +494,8 @@ impl Task {
             if !self.may_write() || began.elapsed() > LONGEST_COLLECTING {
                 break true;
             }
-            let Some((answer, asked, body)) = self.when_read.next(cx) else { break false };
-            self.bodies -= body;
+            let Some((answer, asked)) = self.when_read.next(cx) else { break false };
+            self.bodies -= asked.size;
             self.waiting.hold(self.bodies);
             self.write(answer, asked);
         };
