@@ -13,7 +13,7 @@ const PRELUDE: &str = r#"set -e
 trap 'kill -9 0' EXIT
 not_ready='connection refused|no broker is registered|is not known to the nameserver|No topic route|knows no broker set'
 not_ready+='|knows a leader|no leader is known|not the leader|no master|compare their logs|try again'
-not_ready+='|not on any other replica'
+not_ready+='|not on any other replica|in-sync replicas not enough'
 # Runs a program, and also keeps its errors in `errors`.
 noting_errors() {
     local status=0
