@@ -16,8 +16,16 @@ const CONSUMERS: [&str; 3] = ["push", "orderly", "lite"];
 const CONSUMED: &str = "sync";
 /// Messages a second and thread. There are few, because the JVMs and the cluster share two cores.
 const RATE: u32 = 100;
-/// Sends that the `async` producer has under way at most, as in Producers.java.
-const ASYNC_IN_FLIGHT: u64 = 64;
+
+/// The sends that a producer has under way at most, as in Producers.java.
+fn most_in_flight(mode: &str) -> u64 {
+    match mode {
+        "async" => 64,
+        "sync" | "ordered" => 4,
+        "batch" => 2,
+        _ => 1,
+    }
+}
 
 /// What happens to the brokers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,8 +140,8 @@ fn live_through(java: &Java, cluster: &mut Cluster, fault: Fault) -> Told {
 /// Strikes the cluster, and checks that nothing is lost and no send fails.
 ///
 /// `unrepeated` sends may fail if a selector chose their queue, because Java's client never repeats those. If a
-/// connection breaks, one send of each other mode may fail, too, or the asynchronous ones that are under way. Java's
-/// client may wait out its three seconds on the closed connection (docs/FAILOVER.md).
+/// connection breaks, the sends of other modes that are under way on it may fail, too. Java's client may wait out
+/// their three seconds on the closed connection, which all threads of a producer share (docs/FAILOVER.md).
 #[track_caller]
 pub fn nobody_notices(java: &Java, mut cluster: Cluster, fault: Fault, unrepeated: u64) {
     let told = live_through(java, &mut cluster, fault);
@@ -142,8 +150,7 @@ pub fn nobody_notices(java: &Java, mut cluster: Cluster, fault: Fault, unrepeate
         let may_fail = match mode {
             _ if unrepeated == 0 => 0,
             "ordered" => unrepeated,
-            "async" => ASYNC_IN_FLIGHT,
-            _ => 1,
+            _ => most_in_flight(mode),
         };
         assert!(told.periods[mode].failed <= may_fail, "{mode}: {:?}", told.periods[mode]);
     }
@@ -190,7 +197,7 @@ fn nobody_notices_a_killed_master_whose_slaves_have_aliases() {
 fn nobody_notices_a_killed_master_whose_supervisor_restarts_it() {
     let Some(java) = Java::find() else { return };
     // Each thread may have one such send under way when the connection breaks.
-    nobody_notices(&java, cluster(true, true), Fault::KillSupervised, 4);
+    nobody_notices(&java, cluster(true, true), Fault::KillSupervised, most_in_flight("ordered"));
 }
 
 #[test]
