@@ -16,7 +16,7 @@ use ha::{DetachedReplica, HaConfig, Replication, RoleRequests};
 use messaging::config::Config;
 use node::access::Access;
 use node::grpc::{Channel, Peer, Service};
-use node::remoting::{Client, ClientOptions, Connection, Connector, Handler, Reply};
+use node::remoting::{Client, ClientOptions, Connection, Connector, Handler, PipelineReply, Reply};
 use node::task;
 use proto::remoting::Frame;
 use std::net::SocketAddr;
@@ -71,6 +71,18 @@ impl Embedded {
     /// Answers a request as it would come from a socket.
     pub fn handle(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
         self.rpc.handle(connection, command)
+    }
+
+    /// Answers a request as if it had come in one read with others.
+    pub fn handle_pipelined(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
+        if !self.rpc.joins_pipeline(&command) {
+            return self.handle(connection, command);
+        }
+        let PipelineReply { shared, mut single } = self.rpc.handle_pipeline(connection, vec![command]);
+        match shared {
+            Some(answers) => Reply::Later(Box::pin(async { answers.await.remove(0) })),
+            None => single.remove(0),
+        }
     }
 
     /// Returns what answers the gRPC calls of a new connection.

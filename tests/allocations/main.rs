@@ -128,11 +128,11 @@ fn requests_stay_within_their_allocations() {
     let [replicated, ..] = of_set(&[BrokerRole::SyncMaster, BrokerRole::Slave]);
     let table = [
         ("send", send, [23, 18]),
-        ("replicated send", replicated, [36, 18]),
-        ("32 sends at once", pipeline, [560, 600]),
-        ("batch of 32", batch, [135, 90]),
-        ("pull of 32", pull, [27, 116]),
-        ("pop of 32", pop, [43, 8]),
+        ("replicated send", replicated, [33, 18]),
+        ("32 sends at once", pipeline, [545, 595]),
+        ("batch of 32", batch, [132, 89]),
+        ("pull of 32", pull, [26, 114]),
+        ("pop of 32", pop, [40, 7]),
     ];
     for (what, counted, limits) in table {
         println!("{what}: {counted:?} allocations of servers and client, at most {limits:?}");

@@ -20,15 +20,18 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Rewrites broker name and queue of a send through an alias of this set, as if the send named the set itself. Other
-/// sends stay as they are. Call this before the message is appended.
-pub(crate) fn resolve(server: &Server, header: &mut SendMessageRequest) {
-    let own = &server.broker.config.broker_name;
-    if let Some(id) = header.broker_name.as_deref().and_then(|it| number_of(own, it)) {
-        let queues = server.broker.catalog.settings().topics.config(&header.topic).map_or(0, |it| it.write_queue_nums);
-        header.queue_id = queue(id, queues);
-        header.broker_name = Some(own.clone());
-        server.metrics.alias_sends.inc();
-    }
+/// sends stay as they are. Call this before the message is appended. Returns whether it was such a send.
+pub(crate) fn resolve(server: &Server, header: &mut SendMessageRequest) -> bool {
+    let Some(id) = named_by(server, header) else { return false };
+    let queues = server.broker.catalog.settings().topics.config(&header.topic).map_or(0, |it| it.write_queue_nums);
+    header.queue_id = queue(id, queues);
+    header.broker_name = Some(server.broker.config.broker_name.clone());
+    true
+}
+
+/// The number of this set's alias through which a send has come.
+pub(crate) fn named_by(server: &Server, header: &SendMessageRequest) -> Option<BrokerId> {
+    number_of(&server.broker.config.broker_name, header.broker_name.as_deref()?)
 }
 
 /// The number in `name`, if it is an alias of the set `own`. A set's own name may look like an alias.

@@ -44,10 +44,17 @@ pub(crate) fn send(
 fn start(server: &Server, request: &ClientRequest) -> Outcome<Sent> {
     let command = &request.command;
     produce::admit(&server.broker, command.body.len())?;
-    produce::send(&server.broker, decode(server, command)?, origin(request))
+    let mut header = send_header(command)?;
+    let is_through_alias = alias::resolve(server, &mut header);
+    let sent = produce::send(&server.broker, headers::read_send(header, command.body.clone()), origin(request))?;
+    // Not before: a send that has to wait comes here again.
+    if is_through_alias {
+        server.metrics.alias_sends.inc();
+    }
+    Ok(sent)
 }
 
-fn decode(server: &Server, command: &Frame) -> Result<SendRequest, OperationError> {
+fn send_header(command: &Frame) -> Result<SendMessageRequest, OperationError> {
     let header = if command.code == request::SEND_MESSAGE {
         SendMessageRequest::read_v1(&command.ext)
     } else {
@@ -55,8 +62,16 @@ fn decode(server: &Server, command: &Frame) -> Result<SendRequest, OperationErro
     };
     let mut header = header.map_err(|error| OperationError::Failed(error.to_string()))?;
     header.max_reconsume_times.take_if(|_| command.version < V3_4_9);
-    alias::resolve(server, &mut header);
-    Ok(headers::read_send(header, command.body.clone()))
+    Ok(header)
+}
+
+/// `None` if the send goes alone: it names an alias, or an epoch because a replica or proxy has passed it on.
+fn read_for_pipeline(server: &Server, connection: &Connection, command: &Frame) -> Option<SendRequest> {
+    if !matches!(Hop::of(connection, command), Ok(None)) {
+        return None;
+    }
+    let header = send_header(command).ok().filter(|header| alias::named_by(server, header).is_none())?;
+    Some(headers::read_send(header, command.body.clone()))
 }
 
 fn origin(request: &ClientRequest) -> SendOrigin {
@@ -69,7 +84,7 @@ fn origin(request: &ClientRequest) -> SendOrigin {
 }
 
 /// Appends as many of the first `most` sends at once as it can, and takes them out of `commands`. Returns their
-/// answers. A send that a replica or proxy has passed on names an epoch, and goes alone.
+/// answers.
 pub(crate) fn send_pipelined(
     server: &Arc<Server>,
     connection: &Arc<Connection>,
@@ -80,8 +95,7 @@ pub(crate) fn send_pipelined(
     for command in &commands[..most] {
         let origin =
             SendOrigin { born_host: connection.peer, from: connection.source.ip(), epoch: None, may_wait: false };
-        let send = decode(server, command).ok().filter(|_| matches!(Hop::of(connection, command), Ok(None)));
-        if send.and_then(|send| sends.add(send, origin)).is_none() {
+        if read_for_pipeline(server, connection, command).and_then(|send| sends.add(send, origin)).is_none() {
             break;
         }
     }

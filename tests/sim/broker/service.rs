@@ -123,7 +123,9 @@ impl Service {
     }
 
     fn answer(&self, peer: &Peer, requester: Requester, command: Frame) {
-        let reply = self.tasks.enter(|| self.embedded.handle(&peer.connection, command));
+        // Sends take two ways through a broker, so each way gets about half of them.
+        let handle = if command.body.len().is_multiple_of(2) { Embedded::handle } else { Embedded::handle_pipelined };
+        let reply = self.tasks.enter(|| handle(&self.embedded, &peer.connection, command));
         match reply {
             Reply::Now(answer) => self.wanted.lock().expect("one thread").answers.push((requester, answer)),
             Reply::Later(answer) => {

@@ -283,16 +283,22 @@ impl Send {
                 broker.statistics.put_failed.fetch_add(1, Ordering::Relaxed);
             }
         })?;
-        // With controllers a successor might cut this message (S9). And many producers set `waitStoreMsgOK=false`
-        // without knowing it: rocketmq-spring does so by default up to version 2.2.1.
-        let waits = || properties::waits_for_store(&self.request.properties);
-        let is_answered = !broker.config.has_controllers() && !waits();
-        let is_retry = self.request.topic.starts_with(topic::RETRY_PREFIX);
+        let permit = (!self.is_answered_at_once(broker)).then_some(permit);
         let announcement = Some(Announcement(broker.clone()));
-        Ok(Sent { response, position, permit: (!is_answered).then_some(permit), is_retry, announcement })
+        Ok(Sent { response, position, permit, is_retry: self.is_retry(), announcement })
     }
 
-    /// Makes the remaining checks and appends. A set that is too small takes no writes (S3).
+    fn is_answered_at_once(&self, broker: &Broker) -> bool {
+        // With controllers a successor might cut this message (S9). And many producers set `waitStoreMsgOK=false`
+        // without knowing it: rocketmq-spring does so by default up to version 2.2.1.
+        !broker.config.has_controllers() && !properties::waits_for_store(&self.request.properties)
+    }
+
+    fn is_retry(&self) -> bool {
+        self.request.topic.starts_with(topic::RETRY_PREFIX)
+    }
+
+    /// Makes the remaining checks and appends.
     fn try_append(&self, broker: &Broker) -> Result<(Stored, WritePermit), OperationError> {
         let (encoded, is_stored_once) = {
             let settings = broker.catalog.settings();
@@ -306,18 +312,24 @@ impl Send {
                 deduplication::deduplicates(&broker.live(), &topic.config),
             )
         };
-        let permit = broker.replication.admit().map_err(not_admitted)?;
-        // The broker's own appends go on: messages that wait have to move before their file can be deleted.
-        if broker.replication.has_full_disk() {
-            let why = "the disk has reached diskSpaceWarningLevelRatio; free some room, sends resume by themselves";
-            return Err(not_stored(PutError::DiskFull(why.to_owned())));
-        }
+        let permit = write_permit(broker)?;
         let stored = match is_stored_once {
             true => self.store_once(broker, encoded),
             false => self.store(broker, encoded, self.origin.epoch),
         };
         Ok((stored.map_err(not_stored)?, permit))
     }
+}
+
+/// A set that is too small takes no sends (S3), and neither does one whose disk is full.
+fn write_permit(broker: &Broker) -> Result<WritePermit, OperationError> {
+    let permit = broker.replication.admit().map_err(not_admitted)?;
+    // The broker's own appends go on: messages that wait have to move before their file can be deleted.
+    if broker.replication.has_full_disk() {
+        let why = "the disk has reached diskSpaceWarningLevelRatio; free some room, sends resume by themselves";
+        return Err(not_stored(PutError::DiskFull(why.to_owned())));
+    }
+    Ok(permit)
 }
 
 fn not_admitted(refusal: Refusal) -> OperationError {

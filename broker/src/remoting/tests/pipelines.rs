@@ -72,6 +72,44 @@ async fn a_send_that_goes_alone_keeps_its_place_and_fails_no_other() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_send_through_the_alias_counts_once_also_where_it_ends_a_pipeline() {
+    let broker = Fixture::start().await;
+    let sends = |topic| {
+        let header = SendMessageRequest { broker_name: Some("broker-a@1".into()), ..send_header(topic, 0, "") };
+        let through_alias = Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("body");
+        vec![send(TOPIC, 0, "body", ""), through_alias]
+    };
+    for topic in [TOPIC, "New"] {
+        let answers = in_one_write(&broker, sends(topic)).await;
+        assert!(answers.iter().all(|answer| answer.code == response::SUCCESS), "{answers:?}");
+    }
+    let page = consumers::metrics(&broker).await;
+    assert!(page.contains("baton_alias_sends_total 2\n"), "{page}");
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_right_of_one_send_lets_no_other_in() {
+    let broker = Fixture::start_with(access_control::with_users).await;
+    assert_eq!(broker.send("Forbidden", 0, "by the inner user").await.code, response::SUCCESS);
+    let user = access_control::user(request::AUTH_CREATE_USER, "u", r#"{"password":"pw"}"#);
+    for request in [user, access_control::policies("User:u", &format!("Topic:{TOPIC}"))] {
+        assert_eq!(broker.call(request).await.code, response::SUCCESS);
+    }
+    let signed = |topic| {
+        let mut request = send(topic, 0, "by u", "");
+        proto::acl::sign(&mut request, "u", "pw");
+        request
+    };
+    let answers = in_one_write(&broker, [TOPIC, TOPIC, "Forbidden", TOPIC].map(signed).into()).await;
+    let codes: Vec<_> = answers.iter().map(|answer| answer.code).collect();
+    assert_eq!(codes, [response::SUCCESS, response::SUCCESS, response::NO_PERMISSION, response::SUCCESS]);
+    broker.until(|status| status.contains("\"dispatchBehind\":0")).await;
+    assert_eq!(bodies(&broker.pull("Forbidden", 0, "*", Duration::ZERO).await.0), ["by the inner user"]);
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_copy_of_the_first_message_acknowledges_no_later_one() {
     let broker = Fixture::start_with(|config| {
         config.broker_role = messaging::config::BrokerRole::SyncMaster;

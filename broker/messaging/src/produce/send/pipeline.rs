@@ -5,7 +5,6 @@ use crate::broker::Broker;
 use crate::produce::deduplication::deduplicates;
 use catalog::Settings;
 use proto::message::{Message, offset_message_id};
-use proto::{properties, topic};
 use std::sync::Arc;
 
 /// It refuses nothing itself: what it does not append goes through [`super::send`], which has the reasons.
@@ -31,11 +30,10 @@ impl<'a> PipelinedSends<'a> {
     pub fn add(&mut self, request: SendRequest, origin: SendOrigin) -> Option<()> {
         let broker = self.broker;
         super::check_size(&broker.live(), request.body.len()).ok()?;
-        let is_awaited = broker.config.has_controllers() || properties::waits_for_store(&request.properties);
-        if request.is_batch || request.topic.starts_with(topic::RETRY_PREFIX) || !is_awaited {
+        let send = Send::new(broker, request, origin).ok()?;
+        if send.request.is_batch || send.is_retry() || send.is_answered_at_once(broker) {
             return None;
         }
-        let send = Send::new(broker, request, origin).ok()?;
         let (name, topic) = self.settings.topics.entry(&send.topic)?;
         let is_ready = matches!(send.needs(broker), Ok(Prerequisite::Nothing));
         if !is_ready || deduplicates(&broker.live(), &topic.config) {
@@ -50,7 +48,7 @@ impl<'a> PipelinedSends<'a> {
     /// Appends all sends or none. Only the last one has a [`Sent::durability`], which holds for all.
     pub fn append(self) -> Option<Vec<Sent>> {
         let PipelinedSends { broker, messages, unique_keys, .. } = self;
-        let permit = broker.replication.admit().ok().filter(|_| !broker.replication.has_full_disk())?;
+        let permit = super::write_permit(broker).ok()?;
         let appended = broker.store.append_unannounced(&messages, None).ok()?;
         for message in &messages {
             broker.statistics.put(&message.topic, 1, message.body.len());
