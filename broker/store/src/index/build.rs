@@ -103,7 +103,7 @@ impl Store {
     /// Wakes the index thread, and waits briefly until it has added all confirmed messages. It does not wait for an
     /// index that is being rebuilt or cannot be written.
     pub(super) fn wait_indexed(&self, index: &Index) {
-        let (end, deadline) = (self.confirm_offset(), Instant::now() + QUERY_WAIT);
+        let (end, deadline) = (self.confirmed_records_end(), Instant::now() + QUERY_WAIT);
         while self.wakes.index.has_thread() && Instant::now() < deadline {
             let position = index.builder.try_lock_until(deadline).and_then(|it| it.position);
             if position.is_none_or(|it| (it >= end && !index.is_cut()) || self.may_be_on_disk_only(it)) {
