@@ -4,8 +4,9 @@ use super::topology::{Server, Topology};
 use crate::mqbench::http;
 use axum::body::Bytes;
 use futures_util::{StreamExt, stream};
+use node::clock::wall_ms;
 use node::tls::ClientTls;
-use proto::body::TrendSample;
+use proto::body::{TREND_PERIOD_MS, TrendSample};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,6 +22,8 @@ const CONNECTIONS: usize = 8;
 /// Of one broker's answer. Anybody may have registered it.
 const MOST_BYTES: u64 = 256 << 10;
 const MOST_POINTS: usize = 720;
+/// Periods by which the clocks of a broker and of the console may differ.
+const CLOCK_TOLERANCE: i64 = 60;
 
 /// The cluster in one period.
 #[derive(Debug, Default, PartialEq, Serialize)]
@@ -54,10 +57,21 @@ pub(super) async fn of_cluster(topology: &Topology, tls: Option<&ClientTls>, gro
     let path = &group.map_or("/trends.json".to_owned(), |group| format!("/trends.json?group={group}"));
     let ask = async |broker: &Server| {
         let body = timeout(TIMEOUT, http::fetch(&broker.address, path, tls, MOST_BYTES)).await.ok()?.ok()??;
-        Some((broker.status["brokerName"].to_string(), serde_json::from_slice(&body).ok()?))
+        Some((
+            broker.status["brokerName"].to_string(),
+            of_last_hour(&serde_json::from_slice::<Vec<_>>(&body).ok()?, wall_ms()),
+        ))
     };
     let answers = stream::iter(topology.brokers().map(ask)).buffer_unordered(CONNECTIONS);
     joined(answers.take_until(tokio::time::sleep(DEADLINE)).filter_map(std::future::ready).collect().await)
+}
+
+/// Samples at other times would displace those of the other brokers, and each such time takes memory of its own.
+fn of_last_hour(samples: &[TrendSample], now_ms: i64) -> Vec<TrendSample> {
+    let ages = -CLOCK_TOLERANCE..=MOST_POINTS as i64 + CLOCK_TOLERANCE;
+    let age = |sample: &TrendSample| now_ms / TREND_PERIOD_MS - sample.at_ms / TREND_PERIOD_MS;
+    let belongs = |sample: &&TrendSample| sample.at_ms % TREND_PERIOD_MS == 0 && ages.contains(&age(sample));
+    samples.iter().filter(belongs).take(MOST_POINTS).cloned().collect()
 }
 
 /// Takes the samples of each replica, with the name of its set.
@@ -95,6 +109,19 @@ fn representative<'a>(replicas: &[&'a TrendSample]) -> Option<&'a TrendSample> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_broker_adds_only_the_periods_of_the_last_hour() {
+        const HOUR: i64 = 3_600_000;
+        let now = 1000 * HOUR;
+        let kept = |times: &[i64]| -> Vec<i64> {
+            let samples: Vec<_> = times.iter().map(|&at_ms| TrendSample { at_ms, ..TrendSample::default() }).collect();
+            of_last_hour(&samples, now + 1).iter().map(|sample| sample.at_ms).collect()
+        };
+        let times = [i64::MIN, now - 2 * HOUR, now - HOUR, now - 1, now, now + TREND_PERIOD_MS, now + HOUR, i64::MAX];
+        assert_eq!(kept(&times), [now - HOUR, now, now + TREND_PERIOD_MS]);
+        assert_eq!(kept(&[now; 10_000]).len(), MOST_POINTS);
+    }
 
     #[test]
     fn a_message_counts_once_also_where_its_master_has_died_since() {
