@@ -260,8 +260,10 @@ class Baton(System):
 
     def read_beside_sends(self, line: str, seconds: float) -> Result:
         """Reads a backlog at least once. The rate is the reader's, and the latencies are those of the sends."""
-        live = self.mqbench_command("end-to-end -t live --groups 0 --rate 2000 --warm-up 0 --duration 600")
+        live = self.mqbench_command("end-to-end -t live --groups 0 --rate 2000 --warm-up 1 --duration 600")
         with Popen(live, stdout=PIPE, stderr=DEVNULL, text=True) as sender:
+            # The first sends to servers that have just started are slow without any reader.
+            time.sleep(1)
             before = read_bytes(process.pid for process in self.processes.values())
             try:
                 read = self.read(line, seconds, self.COLD_SIZE)
@@ -270,6 +272,7 @@ class Baton(System):
             from_disk = read_bytes(process.pid for process in self.processes.values()) - before
             sent = json.loads(sender.communicate()[0])["sent"]
         amplification = from_disk / max(1, read["acked"] * self.COLD_SIZE)
+        read["errors"] += sent["errors"]
         return {**read, "p50_us": sent["p50_us"], "p99_us": sent["p99_us"], "amplification": amplification}
 
     def purge(self) -> None:

@@ -24,7 +24,9 @@ fn each_message_of_a_batch_is_counted_and_stored() {
 
 #[test]
 fn every_kind_of_consumer_receives_what_is_sent_meanwhile() {
-    let (cluster, folder) = (Cluster::start(ClusterSpec::one_controller()), tempfile::tempdir().unwrap());
+    // A consumer's last request must not bring its group back.
+    let cluster = Cluster::start(ClusterSpec::one_controller().broker_key("autoCreateSubscriptionGroup=false"));
+    let folder = tempfile::tempdir().unwrap();
     for consumer in ["pull", "pop", "grpc", "pull --from-slave"] {
         let line = format!("end-to-end --groups 2 --rate 20 --duration 10m --send-timeout 20s --consumer {consumer}");
         let mut command = Command::new(binary("mqbench"));
@@ -37,6 +39,9 @@ fn every_kind_of_consumer_receives_what_is_sent_meanwhile() {
         let (sent, received) = (&result["sent"], &result["received"]);
         assert!(sent["errors"] == 0 && received["errors"] == 0, "{consumer}: {result}");
         assert!(received["p50_us"].as_u64() > Some(0), "{consumer}: {result}");
+        let kind = consumer.trim_end_matches(" --from-slave");
+        let (Ok(said) | Err(said)) = cluster.mqadmin_line(&format!("getConsumerConfig -g mqbench-{kind}-1"));
+        assert!(said.contains("no broker set knows"), "{consumer} has left a group behind: {said}");
     }
 }
 

@@ -4,6 +4,7 @@
 //! the start, and follow no failover.
 
 mod consumers;
+mod outstanding;
 mod producers;
 mod stamp;
 
@@ -14,6 +15,7 @@ use super::topic;
 use anyhow::{Context, ensure};
 use client::{Admin, AdminOptions};
 use node::remoting::ClientOptions;
+use outstanding::Outstanding;
 use proto::MASTER_ID;
 use proto::body::TopicRouteData;
 use serde::Serialize;
@@ -34,6 +36,7 @@ struct Run {
     stamps: Stamps,
     sent: Meter,
     received: Meter,
+    outstanding: Outstanding,
 }
 
 struct BrokerSet {
@@ -59,12 +62,21 @@ pub async fn run(args: EndToEndArgs) -> anyhow::Result<ExitCode> {
     let route = topic::ensure(&admin, &common.topic, common.producers.unwrap_or(PRODUCERS)).await?;
     let sets = broker_sets(&route, args.from_slave)?;
     let stamps = Stamps::new(common.size.unwrap_or(1024));
-    let run = Arc::new(Run { args, sets, stamps, sent: Meter::start(), received: Meter::start() });
+    let outstanding = Outstanding::default();
+    let run = Arc::new(Run { args, sets, stamps, sent: Meter::start(), received: Meter::start(), outstanding });
 
     let mut tasks = JoinSet::new();
-    consumers::start(&run, &admin, &mut tasks).await?;
-    producers::start(&run, &mut tasks).await?;
-    let report = run.measure().await;
+    let report = async {
+        consumers::start(&run, &admin, &mut tasks).await?;
+        producers::start(&run, &mut tasks).await?;
+        anyhow::Ok(run.measure().await)
+    };
+    let report = report.await;
+    tasks.shutdown().await;
+    if let Err(error) = consumers::delete_groups(&run, &admin).await {
+        eprintln!("{error:#}");
+    }
+    let report = report?;
     let Report { sent, received } = &report;
     let mut text = sent.text("acknowledged");
     if run.args.groups > 0 {
@@ -109,7 +121,24 @@ impl Run {
         };
         let duration = self.args.common.duration.unwrap_or(DURATION);
         interrupt.run_until_cancelled(tokio::time::timeout(duration, lines)).await;
-        Report { sent: self.sent.summary(began.elapsed()), received: self.received.summary(began.elapsed()) }
+        let took = began.elapsed();
+        // Without a rate the figure is what consumers get in the run's time, however far they are behind.
+        if self.args.sending.rate.is_some() {
+            self.await_stragglers().await;
+        }
+        Report { sent: self.sent.summary(took), received: self.received.summary(took) }
+    }
+
+    /// Waits for the messages that were sent in the run. Otherwise a stall that lasts to its end would not show.
+    async fn await_stragglers(&self) {
+        let timeout = self.args.sending.send_timeout;
+        let missing = self.outstanding.end(timeout).await;
+        for _ in 0..missing.answers {
+            self.sent.failed(format!("no answer {timeout:?} after the run"));
+        }
+        for _ in 0..missing.receipts {
+            self.received.failed(format!("not received {timeout:?} after the run"));
+        }
     }
 
     /// Brokers have quotas for each address, so clients beside them need addresses of their own to be like real ones.
@@ -125,6 +154,7 @@ impl Run {
     fn count_receipt(&self, body: &[u8]) {
         if let Some(due) = self.stamps.read(body) {
             self.received.acknowledged(due.elapsed(), body.len(), "");
+            self.outstanding.received();
         }
     }
 }

@@ -27,7 +27,7 @@ public class Load {
     /** On the clock of `System.nanoTime`. The measurement lasts from `start` to `end`. */
     final long began = System.nanoTime(), start, end;
     final AtomicHistogram latencies = new AtomicHistogram(TimeUnit.HOURS.toMicros(1), 3);
-    final LongAdder errors = new LongAdder();
+    final LongAdder errors = new LongAdder(), acknowledged = new LongAdder();
 
     Load(String[] words) {
         inflight = Integer.parseInt(words[1]);
@@ -86,7 +86,7 @@ public class Load {
             running.add(threads.submit(() -> produce(producer, number, producers.size())));
         }
         threads.shutdown();
-        if (consumes) consume(consumer);
+        if (consumes) consume(consumer, threads);
         for (var each : running) each.get();
         double took = ((consumes ? end : System.nanoTime()) - start) / 1e9;
         System.out.printf(Locale.ROOT, "{\"acked\":%d,\"errors\":%d,\"seconds\":%f,\"p50_us\":%d,\"p99_us\":%d}%n",
@@ -97,26 +97,36 @@ public class Load {
     /** At a rate the producers take turns. Each body begins with the time at which it was due. */
     void produce(Producer<byte[], byte[]> producer, int number, int count) {
         var window = new Semaphore(inflight);
-        for (long turn = number; System.nanoTime() < end; turn += count) {
+        for (long turn = number; due(turn) < end; turn += count) {
             window.acquireUninterruptibly();
-            long due = rate > 0 ? began + (long) (turn * 1e9 / rate) : System.nanoTime();
+            long due = due(turn);
             while (System.nanoTime() < due) LockSupport.parkNanos(due - System.nanoTime());
             var body = ByteBuffer.allocate(SIZE).putLong(due).array();
             producer.send(new ProducerRecord<>(TOPIC, body), (stored, error) -> {
                 if (error != null) errors.increment();
-                else if (!consumes) latencies.recordValue((System.nanoTime() - due) / 1000);
+                else if (consumes) acknowledged.increment();
+                else latencies.recordValue((System.nanoTime() - due) / 1000);
                 window.release();
             });
         }
         window.acquireUninterruptibly(inflight);
     }
 
-    void consume(Consumer<byte[], byte[]> consumer) {
-        while (System.nanoTime() < end) {
+    long due(long turn) {
+        return rate > 0 ? began + (long) (turn * 1e9 / rate) : System.nanoTime();
+    }
+
+    /** At a rate it waits for all messages that were sent. */
+    void consume(Consumer<byte[], byte[]> consumer, ExecutorService producing) {
+        long received = 0;
+        long last = end + (rate > 0 ? TimeUnit.SECONDS.toNanos(20) : 0);
+        while (System.nanoTime() < last && !(producing.isTerminated() && received >= acknowledged.sum())) {
             for (var message : consumer.poll(Duration.ofMillis(50))) {
                 long now = System.nanoTime(), due = ByteBuffer.wrap(message.value()).getLong();
-                if (now >= start && now < end) latencies.recordValue((now - due) / 1000);
+                if (now >= start && now < last) latencies.recordValue((now - due) / 1000);
+                received++;
             }
         }
+        if (rate > 0) errors.add(Math.max(0, acknowledged.sum() - received));
     }
 }

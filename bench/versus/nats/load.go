@@ -64,8 +64,7 @@ func main() {
 	duration, warmUp := must(time.ParseDuration(os.Args[4]+"s")), must(time.ParseDuration(os.Args[6]+"s"))
 	var consumer jetstream.Consumer
 	if warmUp > 0 {
-		config := jetstream.ConsumerConfig{Durable: name, DeliverPolicy: jetstream.DeliverNewPolicy}
-		consumer = must(connect(leader).CreateConsumer(ctx, name, config))
+		consumer = consumerAt(connect(leader), stream.CachedInfo().Cluster.Leader)
 		defer func() { must(0, js.DeleteConsumer(ctx, name, name)) }()
 	}
 	start := time.Now().Add(warmUp)
@@ -79,8 +78,22 @@ func main() {
 		return
 	}
 	receipts := run.consume(consumer)
-	run.produceAll(producers)
-	run.report(receipts(), duration)
+	acknowledged := len(run.produceAll(producers))
+	run.report(receipts(acknowledged), duration)
+}
+
+// A consumer's own leader is drawn at random, and would add a hop on another server than the stream's.
+func consumerAt(js jetstream.JetStream, server string) jetstream.Consumer {
+	ctx, config := context.Background(), jetstream.ConsumerConfig{Durable: name, DeliverPolicy: jetstream.DeliverNewPolicy}
+	for range 100 {
+		consumer := must(js.CreateConsumer(ctx, name, config))
+		if consumer.CachedInfo().Cluster.Leader == server {
+			return consumer
+		}
+		must(0, js.DeleteConsumer(ctx, name, name))
+	}
+	log.Fatalf("no consumer was led by server %s", server)
+	return nil
 }
 
 func (run *load) report(latencies []time.Duration, took time.Duration) {
@@ -105,18 +118,28 @@ func (run *load) tick(period time.Duration) {
 	close(run.ticks)
 }
 
-// Acknowledges each message. The result ends that, and returns the latencies.
-func (run *load) consume(consumer jetstream.Consumer) func() []time.Duration {
+// Acknowledges each message. The result ends that, and returns the latencies. At a rate it waits for all that were sent.
+func (run *load) consume(consumer jetstream.Consumer) func(sent int) []time.Duration {
 	var latencies []time.Duration
+	var received atomic.Int64
+	hasRate := run.ticks != nil
 	consuming := must(consumer.Consume(func(message jetstream.Msg) {
-		if now := time.Now(); now.After(run.start) && now.Before(run.end) {
+		if now := time.Now(); now.After(run.start) && (hasRate || now.Before(run.end)) {
 			latencies = append(latencies, now.Sub(origin)-time.Duration(binary.BigEndian.Uint64(message.Data())))
 		}
 		if message.Ack() != nil {
 			run.errors.Add(1)
 		}
+		received.Add(1)
 	}))
-	return func() []time.Duration {
+	return func(sent int) []time.Duration {
+		for hasRate && received.Load() < int64(sent) {
+			if time.Since(run.end) > 20*time.Second {
+				run.errors.Add(int64(sent) - received.Load())
+				break
+			}
+			time.Sleep(time.Millisecond)
+		}
 		closed := consuming.Closed()
 		consuming.Stop()
 		<-closed

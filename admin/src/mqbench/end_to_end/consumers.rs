@@ -3,13 +3,14 @@
 use super::{BrokerSet, Run};
 use crate::mqbench::args::Consumer;
 use crate::mqbench::grpc::{self, INVISIBLE_MS};
-use anyhow::{bail, ensure};
+use anyhow::{Context, bail, ensure};
 use client::{Admin, MessageQueue};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use node::clock::wall_ms;
 use node::remoting::Client;
+use proto::Command;
 use proto::body::SubscriptionGroupConfig;
 use proto::code::{request, response};
 use proto::grpc::v2::AckMessageEntry;
@@ -37,8 +38,7 @@ const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(100);
 pub(super) async fn start(run: &Arc<Run>, admin: &Admin, tasks: &mut JoinSet<()>) -> anyhow::Result<()> {
     let options = run.client_options(run.args.consumer_address, LOOPBACK_ADDRESS);
     let topic = &run.args.common.topic;
-    for number in 0..usize::from(run.args.groups) {
-        let group = format!("mqbench-{:?}-{number}", run.args.consumer).to_lowercase();
+    for (number, group) in groups(run).enumerate() {
         for (set_index, set) in run.sets.iter().enumerate() {
             let ends = move_to_end(admin, set, topic, &group).await?;
             let client = Client::new(options.clone());
@@ -52,6 +52,23 @@ pub(super) async fn start(run: &Arc<Run>, admin: &Admin, tasks: &mut JoinSet<()>
                     tasks.spawn(consume(run.clone(), GrpcMember { run: run.clone(), group: group.clone(), endpoint }))
                 }
             };
+        }
+    }
+    Ok(())
+}
+
+fn groups(run: &Run) -> impl Iterator<Item = String> {
+    (0..run.args.groups).map(|number| format!("mqbench-{:?}-{number}", run.args.consumer).to_lowercase())
+}
+
+/// A group that stays would count as ever further behind, and set off the cluster's alert.
+pub(super) async fn delete_groups(run: &Run, admin: &Admin) -> anyhow::Result<()> {
+    for group in groups(run) {
+        let header = DeleteSubscriptionGroupRequest { group_name: group.clone(), clean_offset: Some(true) };
+        let request = Command::request(request::DELETE_SUBSCRIPTIONGROUP).with_header(&header);
+        for set in &run.sets {
+            let advice = || format!("{} keeps groups such as {group}: run `mqadmin deleteSubGroup -r true`", set.name);
+            admin.succeed(&set.master, request.clone()).await.with_context(advice)?;
         }
     }
     Ok(())

@@ -83,9 +83,10 @@ impl Producer {
                     due = next, if has_room => break due,
                 }
             };
-            let Some(due) = due else { return };
+            let Some(due) = due.filter(|_| self.run.outstanding.begin_send()) else { break };
             under_way.push(self.send(set, self.request(*queue_id, sequence, due), due));
         }
+        under_way.count().await;
     }
 
     async fn send(&self, set: &BrokerSet, request: Frame, due: Instant) {
@@ -95,10 +96,12 @@ impl Producer {
             ensure!(answer.code == response::SUCCESS, "code {}: {}", answer.code, answer.remark.unwrap_or_default());
             Ok(())
         };
-        match acknowledged.await {
+        let outcome = acknowledged.await;
+        match &outcome {
             Ok(()) => self.run.sent.acknowledged(due.elapsed(), bytes, ""),
             Err(error) => self.run.sent.failed(error.to_string()),
         }
+        self.run.outstanding.answered(if outcome.is_ok() { self.run.args.groups } else { 0 });
     }
 
     fn request(&self, queue_id: i32, sequence: usize, due: Instant) -> Frame {
