@@ -84,7 +84,8 @@ async fn a_send_through_the_alias_counts_once_also_where_it_ends_a_pipeline() {
         assert!(answers.iter().all(|answer| answer.code == response::SUCCESS), "{answers:?}");
     }
     let page = consumers::metrics(&broker).await;
-    assert!(page.contains("baton_alias_sends_total 2\n"), "{page}");
+    let sample = page.lines().find(|line| line.starts_with("baton_alias_sends_total"));
+    assert!(sample.is_some_and(|sample| sample.ends_with(" 2")), "{sample:?}");
     broker.stop().await;
 }
 
