@@ -588,8 +588,7 @@ impl Controllers {
         let timeout = Duration::from_millis(self.config.heartbeat_timeout_ms);
         let answer = self.client.call(address, self.heartbeat_request(heartbeat), timeout).await.ok()?;
         let header: BrokerHeartbeatResponse = answer.header().ok()?;
-        // A leader that does not know this process may lead another group. Only a search compares the groups.
-        if header.lease_mills.is_some() && header.registered != Some(false) {
+        if is_from_own_leader(&header) {
             self.learn_format_version(&answer);
             let before = self.leader.lock().replace(address.to_owned());
             if before.as_deref() != Some(address) {
@@ -711,9 +710,24 @@ fn on_the_wire(age_ms: u64) -> i64 {
     i64::try_from(age_ms).unwrap_or(i64::MAX)
 }
 
+/// A leader that does not know this process may lead another group. Only a search compares the groups.
+fn is_from_own_leader(answer: &BrokerHeartbeatResponse) -> bool {
+    answer.lease_mills.is_some() && answer.registered != Some(false)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_heartbeat_finds_no_leader_that_does_not_know_this_process() {
+        let is_taken = |lease_mills, registered| {
+            is_from_own_leader(&BrokerHeartbeatResponse { lease_mills, registered, ..Default::default() })
+        };
+        assert!(is_taken(Some(1_000), Some(true)) && is_taken(Some(1_000), None));
+        assert!(!is_taken(Some(1_000), Some(false)), "it may lead another group");
+        assert!(!is_taken(None, None), "a follower gives no lease");
+    }
 
     #[test]
     fn a_fence_that_was_never_sent_is_not_refused() {

@@ -578,10 +578,10 @@
 
 - name: HeartbeatLeadsIntoAnotherGroup
   what: a replica registers with any leader that answers a heartbeat, and cuts its log
-  test: lost_metadata::a_replica_keeps_its_log_although_a_controller_with_a_wrong_list_has_elected_a_stale_one
+  test: controllers::tests::a_heartbeat_finds_no_leader_that_does_not_know_this_process
   edits:
     - file: broker/ha/src/controllers.rs
-      sound: header.registered != Some(false)
+      sound: answer.registered != Some(false)
       faulty: 'true'
 
 - name: ExplainSkipsSlaveWithFailedDisk
