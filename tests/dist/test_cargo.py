@@ -2,11 +2,19 @@
 
 import json
 import os
+import shutil
 from pathlib import Path
 
 from harness import CHECKOUT, Test, run, wait
 
 PROGRAMS = ["baton", "mqadmin", "mqbench", "mqbroker", "mqcontroller", "mqnamesrv", "mqproxy"]
+
+
+def remove_local_registries() -> None:
+    """Removes what `cargo package` has unpacked of Baton's crates. The name of a local registry has no host."""
+    home = Path(os.environ.get("CARGO_HOME", Path.home() / ".cargo"))
+    for registry in {crate.parent for crate in home.glob("registry/*/-*/baton-rocksdb-*")}:
+        shutil.rmtree(registry)
 
 
 class Cargo(Test):
@@ -43,6 +51,10 @@ class Cargo(Test):
         """Cargo also builds each crate that may be published from its archive."""
         crates = json.loads(run("cargo", "metadata", "--no-deps", "--format-version=1", cwd=CHECKOUT))["packages"]
         published = [f"--package={crate['name']}" for crate in crates if crate["publish"] != []]
+        # Cargo takes the archives for releases, which never change. So it would build on those of the last run.
+        remove_local_registries()
+        self.addCleanup(remove_local_registries)
+        self.cargo("clean", *published, cwd=CHECKOUT)
         self.cargo("package", *published, "--allow-dirty", cwd=CHECKOUT)
         archive = max(self.target.glob("package/client-*.crate"), key=lambda it: it.stat().st_mtime)
         self.assertIn("/examples/", run("tar", "-tf", archive))
