@@ -12,7 +12,7 @@ DIR ?= $(TARGET)/quick-start
 FORM ?= controllers
 # Where the packages go, and the program in them. With PROGRAM=path nothing is compiled.
 DIST ?= $(TARGET)/dist
-PACKED = $(or $(PROGRAM),$(TARGET)/release/baton)
+PACKED = $(or $(PROGRAM),$(TARGET)/$(if $(PGO),profile-guided,release)/baton)
 # Runs the targets that are more than a line or two. `cargo run` would give it variables that make cargo build anew.
 XTASK := cargo build -q -p xtask && "$(DEBUG)/xtask"
 # The commit of the release that `make upgrade` begins with.
@@ -56,7 +56,7 @@ Run
   up, down      start and stop such a cluster (DIR=folder, FORM=dledger; also fast-try)
 Build
   build         optimized programs in target/release
-  dist, image   a tarball and a .deb; a container image (PROGRAM=path compiles nothing)
+  dist, image   a tarball and a .deb; a container image (PGO=1 is faster; PROGRAM=path compiles nothing)
   book          the manual as a book with search; `picture` takes the console's picture
 Test
   lint, check   format and lints; with the crates' own tests, before each commit
@@ -80,13 +80,15 @@ help:
 	@echo "$$TEXT"
 
 # The programs report the commit with their version.
-BUILD_RELEASE := BATON_COMMIT=$$(git describe --always --dirty 2>/dev/null) cargo build --release --workspace --exclude xtask --exclude baton-elections
+WITH_COMMIT := BATON_COMMIT=$$(git describe --always --dirty 2>/dev/null)
+BUILD_PROFILE_GUIDED := $(WITH_COMMIT) sh scripts/profile-guided-build.sh "$(TARGET)/profile-guided"
+BUILD_RELEASE := $(WITH_COMMIT) cargo build --release --workspace --exclude xtask --exclude baton-elections
 
 build: tools
 	$(BUILD_RELEASE) --bins
 
 packed-program: $(if $(PROGRAM),,tools)
-	$(if $(PROGRAM),,$(BUILD_RELEASE) --bin baton)
+	$(if $(PROGRAM),,$(if $(PGO),$(BUILD_PROFILE_GUIDED),$(BUILD_RELEASE) --bin baton))
 
 dist: packed-program
 	@sh dist/tarball/build.sh "$(PACKED)" "$(DIST)"
