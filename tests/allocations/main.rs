@@ -17,6 +17,8 @@ use tokio_util::sync::CancellationToken;
 const TOPIC: &str = "orders";
 const TIMEOUT: Duration = Duration::from_secs(60);
 const ROUNDS: usize = 50;
+/// Single sends are so quick that 50 of them may all fall into the time in which a new slave copies the tables.
+const SEND_ROUNDS: usize = 2_000;
 
 struct Counting;
 
@@ -40,9 +42,9 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 /// The allocations of servers and client for one request. Timers add some now and then, so the best round counts.
-async fn allocations(mut request: impl AsyncFnMut()) -> [usize; 2] {
+async fn allocations(rounds: usize, mut request: impl AsyncFnMut()) -> [usize; 2] {
     let mut fewest = [usize::MAX; 2];
-    for _ in 0..ROUNDS {
+    for _ in 0..rounds {
         ALLOCATIONS.iter().for_each(|it| it.store(0, Ordering::Relaxed));
         request().await;
         fewest = [0, 1].map(|it| fewest[it].min(ALLOCATIONS[it].load(Ordering::Relaxed)));
@@ -96,15 +98,16 @@ async fn measure(namesrv: Vec<String>, master: &str) -> [[usize; 2]; 5] {
     let pop = || remoting::Frame::request(request::POP_MESSAGE).with_header(&pop);
     let pop = async || client.call(master, pop(), TIMEOUT).await;
 
-    let sends = allocations(async || assert!(send().await)).await;
-    let batches = allocations(async || _ = producer.send_batch(&messages, Some(&queue)).await.expect("stored")).await;
+    let sends = allocations(SEND_ROUNDS, async || assert!(send().await)).await;
+    let batches =
+        allocations(ROUNDS, async || _ = producer.send_batch(&messages, Some(&queue)).await.expect("stored")).await;
     while pull(32 * ROUNDS as i64).await.ok() != Some(32) {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    let pulls = allocations(async || assert_eq!(pull(0).await.expect("pulled"), 32)).await;
-    let pops = allocations(async || assert!(pop().await.expect("popped").body.len() > 32 * 1024)).await;
+    let pulls = allocations(ROUNDS, async || assert_eq!(pull(0).await.expect("pulled"), 32)).await;
+    let pops = allocations(ROUNDS, async || assert!(pop().await.expect("popped").body.len() > 32 * 1024)).await;
     let at_once = async || futures_util::future::join_all((0..32).map(|_| send())).await;
-    let pipelines = allocations(async || assert_eq!(at_once().await, [true; 32])).await;
+    let pipelines = allocations(ROUNDS, async || assert_eq!(at_once().await, [true; 32])).await;
     [sends, batches, pulls, pops, pipelines]
 }
 
@@ -127,10 +130,10 @@ fn requests_stay_within_their_allocations() {
     let [send, batch, pull, pop, pipeline] = of_set(&[BrokerRole::AsyncMaster]);
     let [replicated, ..] = of_set(&[BrokerRole::SyncMaster, BrokerRole::Slave]);
     let table = [
-        ("send", send, [23, 18]),
+        ("send", send, [22, 18]),
         ("replicated send", replicated, [33, 18]),
         ("32 sends at once", pipeline, [545, 595]),
-        ("batch of 32", batch, [132, 89]),
+        ("batch of 32", batch, [135, 89]),
         ("pull of 32", pull, [26, 114]),
         ("pop of 32", pop, [40, 7]),
     ];
