@@ -10,7 +10,7 @@ pub type FormatVersion = u32;
 
 /// The oldest format that this build reads, and the newest that it can write.
 pub const OLDEST_FORMAT: FormatVersion = 1;
-pub const NEWEST_FORMAT: FormatVersion = 4;
+pub const NEWEST_FORMAT: FormatVersion = 5;
 /// The last format whose programs report none, and mark none of their files.
 pub const LAST_UNMARKED_FORMAT: FormatVersion = 2;
 /// From this format on, brokers keep a journal of their consumers' progress, and answers to consumers wait for the
