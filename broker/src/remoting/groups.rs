@@ -47,7 +47,7 @@ fn change(catalog: &Catalog, group: SubscriptionGroupConfig) -> Result<Change, F
     let current = settings.groups.get(&group.group_name).map(|it| &it.attributes);
     let attributes = changed(current, &group.attributes)?;
     check_attributes(&attributes)?;
-    check_group(&attributes).map_err(|why| refuse(response::INVALID_PARAMETER, why))?;
+    check_group(&attributes, current).map_err(|why| refuse(response::INVALID_PARAMETER, why))?;
     let group = SubscriptionGroupConfig { attributes, ..group };
     let size = proto::json::to_vec(&group).len();
     if size > LARGEST_GROUP {

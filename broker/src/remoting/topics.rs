@@ -5,6 +5,7 @@
 use super::work::{after, detached};
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, body, header, json, refusal, refuse, success};
+use catalog::attributes::RESERVE_TIME;
 use catalog::{Change, Settings, attributes, topics};
 use messaging::settings::{self, DeletionError};
 use messaging::{Broker, topic_missing};
@@ -34,17 +35,6 @@ pub(super) const PAGE: usize = 2000;
 pub(super) const MOST_QUEUES: i32 = 65_536;
 /// Most bytes of the name of a topic's folder.
 const LONGEST_NAME: usize = 255;
-/// Attributes of topics that this broker does not serve. It would store their messages as ordinary ones.
-const UNSERVED: [(&str, &str, &str); 2] = [
-    ("queue.type", "BatchCQ", "a batch takes one place in a queue"),
-    ("cleanup.policy", "COMPACTION", "only the newest message of each key is kept"),
-];
-/// All values that this broker serves. RocketMQ's proxy cannot read a topic with another one, such as `Delay`.
-const VALUES: [(&str, &[&str]); 3] = [
-    ("queue.type", &["SimpleCQ"]),
-    ("cleanup.policy", &["DELETE"]),
-    ("message.type", &["UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED", "LITE", "PRIORITY"]),
-];
 /// Most bytes of a topic's attributes. Nameservers and slaves get them with every topic.
 const MOST_ATTRIBUTES: usize = 4096;
 
@@ -69,7 +59,7 @@ fn requested(broker: &Broker, command: &Frame) -> Result<TopicConfig, Frame> {
         topic_sys_flag: request.topic_sys_flag.unwrap_or(0),
         write_queue_nums: request.write_queue_nums,
     };
-    validate(broker, &config)?;
+    validate(broker, &config, Some(&current))?;
     Ok(config)
 }
 
@@ -91,7 +81,8 @@ pub(super) fn only_on_master(broker: &Broker) -> Result<(), Frame> {
     Err(refuse(response::SYSTEM_ERROR, remark))
 }
 
-fn validate(broker: &Broker, config: &TopicConfig) -> Result<(), Frame> {
+/// The attributes in `accepted` are not checked.
+fn validate(broker: &Broker, config: &TopicConfig, accepted: Option<&BTreeMap<String, String>>) -> Result<(), Frame> {
     validate_topic(&config.topic_name).map_err(|error| refuse(response::INVALID_PARAMETER, error.to_string()))?;
     if is_system_topic(&config.topic_name) {
         let remark = format!("The topic[{}] is conflict with system topic.", config.topic_name);
@@ -107,23 +98,11 @@ fn validate(broker: &Broker, config: &TopicConfig) -> Result<(), Frame> {
         return Err(refuse(response::INVALID_PARAMETER, "topicFilterType: want SINGLE_TAG or MULTI_TAG"));
     }
     check_attributes(&config.attributes)?;
-    for (key, value, meaning) in UNSERVED {
-        if config.attributes.get(key).is_some_and(|it| it.eq_ignore_ascii_case(value)) {
-            let remark =
-                format!("{key}={value}: this broker has no topics in which {meaning}; leave the attribute out");
-            return Err(refuse(response::INVALID_PARAMETER, remark));
-        }
-    }
-    for (key, values) in VALUES {
-        if let Some(value) = config.attributes.get(key).filter(|it| !values.contains(&it.as_str())) {
-            return Err(refuse(response::INVALID_PARAMETER, format!("{key}={value}: want {}", values.join(", "))));
-        }
-    }
+    attributes::check_topic(&config.attributes, accepted).map_err(|why| refuse(response::INVALID_PARAMETER, why))?;
     if light_queue::is_parent(config) && !broker.config.serves_light_queues() {
         let remark = "message.type=LITE: set enableLmq=true and enableMultiDispatch=true in the file of each replica";
         return Err(refuse(response::INVALID_PARAMETER, remark));
     }
-    attributes::check_topic(&config.attributes).map_err(|why| refuse(response::INVALID_PARAMETER, why))?;
     if !(0..16).contains(&config.perm) {
         let remark = format!("perm {}: want a sum of 4 (read), 2 (write), 1 (inherit)", config.perm);
         return Err(refuse(response::INVALID_PARAMETER, remark));
@@ -172,7 +151,12 @@ pub(super) fn put_list(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let change = |topic: TopicConfig| -> Result<Change, Frame> {
         let current = settings.topics.config(&topic.topic_name).map(|it| &it.attributes);
         let topic = TopicConfig { attributes: changed(current, &topic.attributes)?, ..topic };
-        validate(broker, &topic)?;
+        let mut accepted = current.cloned().unwrap_or_default();
+        // What was exported from RocketMQ has to load.
+        if let Some(hours) = topic.attributes.get(RESERVE_TIME).filter(|hours| *hours != "-1") {
+            accepted.insert(RESERVE_TIME.to_owned(), hours.clone());
+        }
+        validate(broker, &topic, Some(&accepted))?;
         Ok(Change::PutTopic(topic))
     };
     after(broker, changes_of_list(list, |it| it.topic_name.clone(), change)?, success())

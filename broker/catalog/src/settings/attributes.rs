@@ -1,13 +1,21 @@
-//! The attributes of topics and groups that are about priorities, lite topics and repeated sends. Pure.
+//! The attributes of topics and groups: which there are, and what they mean. Pure.
 //!
-//! Requests are checked. A wrong value in a table that RocketMQ has written counts as absent.
+//! Requests are checked. In a stored table, a wrong value or an unknown attribute counts as absent.
 
 use crate::limit::Limit;
+use node::properties::nearest;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
+use proto::printable;
 use std::collections::BTreeMap;
 
 type Attributes = BTreeMap<String, String>;
 
+const MESSAGE_TYPE: &str = "message.type";
+const EXPIRE_UNREAD: &str = "expireUnread";
+/// Only RocketMQ's tiered store reads it.
+pub const RESERVE_TIME: &str = "reserve.time";
+/// The parent of the lite topics that a group reads.
+pub const BOUND_TO: &str = "lite.bind.topic";
 const DEDUPLICATE: &str = "deduplicateSends";
 const MODEL: &str = "lite.sub.model";
 const WILDCARD: &str = "lite.sub.wildcard";
@@ -18,6 +26,29 @@ pub const MOST_OF_CLIENT: Limit<usize> = Limit { usual: 2_000, small: 3 };
 const QUOTA: Number = Number { key: "lite.sub.client.quota", least: 1, most: MOST_OF_CLIENT.usual as i32 };
 const EXPIRATION: Number = Number { key: "lite.topic.expiration", least: -1, most: 43_200 };
 const PRIORITY_FACTOR: Number = Number { key: "priority.factor", least: 0, most: 100 };
+
+const BOOLEAN: Values = Values::OneOf(&["true", "false"]);
+/// RocketMQ's proxy cannot read a topic with another type, such as `Delay`.
+const MESSAGE_TYPES: [&str; 8] = ["UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED", "LITE", "PRIORITY"];
+
+const OF_TOPICS: [(&str, Values); 7] = [
+    (MESSAGE_TYPE, Values::OneOf(&MESSAGE_TYPES)),
+    (DEDUPLICATE, BOOLEAN),
+    (EXPIRE_UNREAD, BOOLEAN),
+    (EXPIRATION.key, Values::Number(EXPIRATION)),
+    ("queue.type", Values::Only("SimpleCQ", "a batch takes one place in a queue")),
+    ("cleanup.policy", Values::Only("DELETE", "only the newest message of each key is kept")),
+    (RESERVE_TIME, Values::Only("-1", "messages expire at another age than `fileReservedTime`")),
+];
+const OF_GROUPS: [(&str, Values); 7] = [
+    (PRIORITY_FACTOR.key, Values::Number(PRIORITY_FACTOR)),
+    (BOUND_TO, Values::Any),
+    (MODEL, Values::OneOf(&["Shared", "Exclusive"])),
+    (WILDCARD, BOOLEAN),
+    (RESET_ON_TAKEOVER, BOOLEAN),
+    (RESET_ON_UNSUBSCRIBE, BOOLEAN),
+    (QUOTA.key, Values::Number(QUOTA)),
+];
 
 /// How the clients of a group read lite topics.
 #[derive(Clone, Copy, Debug)]
@@ -50,7 +81,17 @@ impl LitePolicy {
 
 /// Whether each queue of the topic stands for a priority.
 pub fn has_priorities(topic: &TopicConfig) -> bool {
-    topic.attributes.get("message.type").is_some_and(|it| it == "PRIORITY")
+    topic.attributes.get(MESSAGE_TYPE).is_some_and(|it| it == "PRIORITY")
+}
+
+/// Whether the topic's messages are to be consumed in the order of their queues.
+pub fn is_fifo(topic: &TopicConfig) -> bool {
+    topic.attributes.get(MESSAGE_TYPE).is_some_and(|it| it == "FIFO")
+}
+
+/// Whether the topic's messages expire after `fileReservedTime` even if a group has not read them.
+pub fn expires_unread(topic: &TopicConfig) -> bool {
+    topic.attributes.get(EXPIRE_UNREAD).is_some_and(|it| it == "true")
 }
 
 /// Whether the topic stores a repeated send once. `None` if the broker's setting decides.
@@ -68,25 +109,55 @@ pub fn lite_expiration(parent: &TopicConfig) -> Option<i32> {
     EXPIRATION.get(&parent.attributes).filter(|it| *it > 0)
 }
 
-pub fn check_topic(attributes: &Attributes) -> Result<(), String> {
-    match attributes.get(DEDUPLICATE).filter(|it| it.parse::<bool>().is_err()) {
-        Some(value) => Err(format!("{DEDUPLICATE}={value}: want true or false")),
-        None => EXPIRATION.check(attributes),
-    }
+/// Refuses attributes that would have no effect. Those in `stored` may stay as they are.
+pub fn check_topic(wanted: &Attributes, stored: Option<&Attributes>) -> Result<(), String> {
+    check(&OF_TOPICS, "topics", wanted, stored)
 }
 
-pub fn check_group(attributes: &Attributes) -> Result<(), String> {
-    for (key, value) in attributes.iter().filter(|it| it.0.starts_with("lite.sub.") && it.0 != QUOTA.key) {
-        let allowed = match key.as_str() {
-            MODEL => ["Shared", "Exclusive"],
-            WILDCARD | RESET_ON_TAKEOVER | RESET_ON_UNSUBSCRIBE => ["true", "false"],
-            _ => return Err(format!("{key}: this broker has no such attribute; leave it out")),
+/// See [`check_topic`].
+pub fn check_group(wanted: &Attributes, stored: Option<&Attributes>) -> Result<(), String> {
+    check(&OF_GROUPS, "groups", wanted, stored)
+}
+
+fn check(known: &[(&str, Values)], of: &str, wanted: &Attributes, stored: Option<&Attributes>) -> Result<(), String> {
+    let names = || known.iter().map(|(name, _)| *name);
+    for (key, value) in wanted.iter().filter(|(key, value)| stored.and_then(|it| it.get(*key)) != Some(value)) {
+        let Some((_, values)) = known.iter().find(|(name, _)| name == key) else {
+            let advice = match nearest(key, names()) {
+                Some(meant) => format!("did you mean `{meant}`?"),
+                None => format!("they have {}", names().collect::<Vec<_>>().join(", ")),
+            };
+            return Err(format!("{of} have no attribute `{}`; {advice}", printable(key)));
         };
-        if !allowed.contains(&value.as_str()) {
-            return Err(format!("{key}={value}: want {}", allowed.join(" or ")));
+        values.check(value).map_err(|why| format!("{key}={}: {why}", printable(value)))?;
+    }
+    Ok(())
+}
+
+/// What an attribute may be set to.
+enum Values {
+    Any,
+    OneOf(&'static [&'static str]),
+    Number(Number),
+    /// RocketMQ's default, and what its other values mean.
+    Only(&'static str, &'static str),
+}
+
+impl Values {
+    fn check(&self, value: &str) -> Result<(), String> {
+        match self {
+            Values::OneOf(all) if !all.contains(&value) => {
+                Err(format!("want {}", all.join(if all.len() == 2 { " or " } else { ", " })))
+            }
+            Values::Number(number) if number.parse(value).is_none() => {
+                Err(format!("want {} to {}", number.least, number.most))
+            }
+            Values::Only(default, others) if value != *default => {
+                Err(format!("want {default}, because this broker has no topics in which {others}"))
+            }
+            _ => Ok(()),
         }
     }
-    QUOTA.check(attributes).and(PRIORITY_FACTOR.check(attributes))
 }
 
 struct Number {
@@ -97,13 +168,10 @@ struct Number {
 
 impl Number {
     fn get(&self, attributes: &Attributes) -> Option<i32> {
-        attributes.get(self.key)?.parse().ok().filter(|it| (self.least..=self.most).contains(it))
+        self.parse(attributes.get(self.key)?)
     }
 
-    fn check(&self, attributes: &Attributes) -> Result<(), String> {
-        match (attributes.get(self.key), self.get(attributes)) {
-            (Some(value), None) => Err(format!("{}={value}: want {} to {}", self.key, self.least, self.most)),
-            _ => Ok(()),
-        }
+    fn parse(&self, value: &str) -> Option<i32> {
+        value.parse().ok().filter(|it| (self.least..=self.most).contains(it))
     }
 }

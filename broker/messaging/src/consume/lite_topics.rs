@@ -9,8 +9,7 @@ use proto::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The attribute of a group that names the parent of the lite topics that it reads.
-pub const BOUND_TO: &str = "lite.bind.topic";
+pub use catalog::attributes::BOUND_TO;
 /// A client reads nothing any more when it has been silent for so long.
 const LIFETIME_MS: Millis = 180_000;
 /// How often silent clients are looked for.
