@@ -120,9 +120,9 @@ impl Broker {
     /// checks those that were committed since, after the revision `until`.
     fn clamp_offsets(&self, until: u64) {
         let limit = |topic: &str, queue_id, offset: i64| {
-            let (_, end) = self.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
+            let (min, end) = self.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
             let own = self.first_appended(topic, queue_id, offset).unwrap_or(end);
-            if offset > end { own.min(self.store.corrected(topic, queue_id)) } else { own }
+            if offset > end { own.min(self.store.corrected(topic, queue_id, (min, end))) } else { own }
         };
         // The limits come from the queues' files. Read these for a copy, because all pulls wait for the table's lock.
         let (mut copy, lowered) = (self.catalog.read(Progress::clone), RefCell::new(BTreeMap::new()));

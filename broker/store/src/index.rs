@@ -17,15 +17,14 @@ pub use query::FoundByKey;
 
 use crate::StoreError;
 use crate::disk::{At, Disk, list};
-use arc_swap::ArcSwap;
+use crate::sync::{ArcSwap, AtomicI64, Mutex};
 use file::IndexFile;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use parking_lot::Mutex;
 use proto::Offset;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use tracing::{info, warn};
 
 pub(crate) struct Index {

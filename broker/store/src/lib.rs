@@ -12,6 +12,7 @@
 //! - `recovery` finds the log's end at a start. `recovery/provenance` decides first whose log it is, and what may be
 //!   lost.
 //! - `disk` reports every disk access to an observer. The simulation uses it to crash the store at any access.
+//! - `sync` has the locks and positions that threads share, so that tests can try the orders of their steps.
 //! - `dledger` carries the messages of RocketMQ's DLedger over.
 
 mod disk;
@@ -22,6 +23,7 @@ mod queues;
 mod recent;
 mod recovery;
 mod store;
+mod sync;
 mod wake;
 
 pub use disk::{DiskAccess, DiskObserver};
@@ -35,11 +37,12 @@ pub use store::Store;
 
 use disk::{At, Disk, NoObserver};
 use log::mapped_file::MappedFile;
-use parking_lot::Mutex;
 use proto::{Epoch, Offset};
+use std::ops::Range;
 use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::sync::Arc;
+use sync::Mutex;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FlushDiskType {
@@ -218,8 +221,36 @@ pub struct GetResult {
     pub messages: Vec<LogSlice>,
     /// The place of each of these messages in the queue. Without a checksum, the one that a record names may be wrong.
     pub offsets: Vec<i64>,
+    /// The messages before `next_begin_offset` that the store cannot return, in queue order.
+    pub gaps: Vec<Gap>,
     /// Store time of the last message read, in milliseconds since 1970.
     pub last_store_timestamp: i64,
+}
+
+impl GetResult {
+    fn add_gap(&mut self, offsets: Range<i64>, cause: GapCause) {
+        match self.gaps.last_mut() {
+            Some(last) if (last.offsets.end, last.cause) == (offsets.start, cause) => last.offsets.end = offsets.end,
+            _ => self.gaps.push(Gap { offsets, cause }),
+        }
+    }
+}
+
+/// Messages that a queue has had.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Gap {
+    pub offsets: Range<i64>,
+    pub cause: GapCause,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GapCause {
+    /// With their topic.
+    Deleted,
+    /// With their file of the log.
+    Expired,
+    /// The disk has damaged them, and no replica had them.
+    Lost,
 }
 
 /// Chooses the messages that a read returns.

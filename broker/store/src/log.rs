@@ -21,18 +21,17 @@ pub(crate) mod truncate;
 
 use crate::disk::blank::has_data_after;
 use crate::disk::{At, Disk};
+use crate::sync::{ArcSwap, AtomicI64, Mutex};
 use crate::{LogSlice, StoreError};
 use allocator::Allocator;
-use arc_swap::ArcSwap;
 use mapped_file::{MappedFile, numbered_files};
-use parking_lot::Mutex;
 use proto::Offset;
 use proto::message::{BLANK_SIZE, encode_blank};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::Ordering;
 use tokio::sync::watch;
 use tracing::warn;
 

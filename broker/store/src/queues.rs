@@ -14,11 +14,11 @@ mod topics;
 
 use crate::disk::file_system::FileSystem;
 use crate::disk::{At, Disk, unless_missing};
+use crate::sync::RwLock;
 use crate::{QueueEnd, StoreError};
 use consume_queue::ConsumeQueue;
 use offsets::QueueOffsets;
 use open_files::OpenFiles;
-use parking_lot::RwLock;
 use proto::Offset;
 use queues_at_stop::{QueueState, QueuesAtStop, StoppedAt};
 use std::collections::BTreeMap;

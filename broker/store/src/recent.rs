@@ -9,14 +9,14 @@
 mod identity;
 mod table;
 
+use crate::sync::{AtomicI64, MappedMutexGuard, Mutex, MutexGuard};
 use crate::{Appended, LogSlice, Store};
 use foldhash::quality::RandomState;
 use identity::Identity;
-use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use proto::Offset;
 use proto::message::{Message, Record, store_timestamp};
 use std::ops::Range;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::Ordering;
 use table::Table;
 
 /// After so many milliseconds an equal message is a new one. Clients give up a send within seconds.

@@ -9,11 +9,13 @@ mod descriptors;
 mod failing;
 mod flushing;
 mod folders;
+mod interleavings;
 mod model;
 mod numbering;
 mod recovering;
 mod repeating;
 mod restarting;
+pub(crate) mod switching;
 mod torn;
 mod truncating;
 

@@ -29,8 +29,8 @@ impl Broker {
         let inherited = self.own_mastership().map_or(0, |mastership| mastership.log_end);
         let undispatched = self.store.dispatch_behind().max(inherited - self.store.dispatched_offset());
         let coming = undispatched / MIN_SIZE as i64;
-        let end = self.store.known_queue_end(topic, queue_id);
-        let kept = match self.store.corrected(topic, queue_id) {
+        let (min, end) = self.store.known_bounds(topic, queue_id);
+        let kept = match self.store.corrected(topic, queue_id, (min, end)) {
             // The queue has been numbered from 0 again since.
             first if first < end && offset > end + coming => first,
             _ => offset.min(end + coming),

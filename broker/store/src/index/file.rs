@@ -8,7 +8,7 @@
 
 use super::layout::{ENTRY_SIZE, Entry, FIRST, HEADER_SIZE, Header, IndexSize, Key, SLOT_SIZE};
 use crate::disk::Disk;
-use parking_lot::Mutex;
+use crate::sync::Mutex;
 use proto::Offset;
 use std::fs::{File, OpenOptions};
 use std::io;

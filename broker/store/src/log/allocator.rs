@@ -2,11 +2,11 @@
 
 use crate::disk::Disk;
 use crate::log::mapped_file::MappedFile;
+use crate::sync::{AtomicI64, Mutex};
 use crate::wake::Wake;
-use parking_lot::Mutex;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use tracing::warn;
 

@@ -52,6 +52,14 @@ impl Store {
         log.map(|_| removed)
     }
 
+    /// Where the log would begin after [`Store::clean_expired_before`].
+    pub fn expired_below(&self, now_ms: i64, keep_from: Offset, age: AgeOf) -> Offset {
+        let files = self.log.files().clone();
+        let deletable = files.split_last().map_or(&[][..], |(_, older)| older).iter().take(BATCH);
+        let expired = deletable.take_while(|file| file.end() <= keep_from && self.is_expired(file, now_ms, age));
+        expired.last().map_or(self.log.min(), |file| file.end())
+    }
+
     /// Removes what the queues have of records before the log's beginning, and returns how many files went.
     fn expire_queues(&self) -> Result<usize, StoreError> {
         let expire = |queue: &Arc<ConsumeQueue>| {
@@ -150,7 +158,8 @@ impl Store {
         stored(file.start).is_none_or(|first| first <= next).then_some(next)
     }
 
-    pub(crate) fn reserved_ms(&self) -> i64 {
+    /// `fileReservedTime` in ms.
+    pub fn reserved_ms(&self) -> i64 {
         i64::try_from(self.reserved_hours.load(Ordering::Relaxed)).unwrap_or(i64::MAX).saturating_mul(3_600_000)
     }
 

@@ -14,14 +14,13 @@ use crate::disk::{At, Disk, unless_missing};
 use crate::log::mapped_file::{file_name, numbered_files};
 use crate::queues::open_files::{OpenFiles, QueueFile};
 use crate::queues::queues_at_stop::QueueState;
-use parking_lot::{Mutex, RwLock};
+use crate::sync::{Mutex, RwLock};
 use proto::Offset;
 use proto::queue_entry::{QueueEntry, SIZE};
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
 use tracing::warn;
 
@@ -41,11 +40,25 @@ pub(crate) struct ConsumeQueue {
     /// Entries per file.
     per_file: i64,
     files: RwLock<Vec<Arc<QueueFile>>>,
-    /// First entry whose record is still in the log.
-    min: AtomicI64,
-    /// Entries below are written and visible. The last of them is no blank slot, unless all are.
-    max: AtomicI64,
+    /// Take no lock while holding this one.
+    bounds: Mutex<Bounds>,
     writer: Mutex<DispatchState>,
+}
+
+/// What readers see of a queue. It is one value, because a reader that got the beginning of one moment and the end of
+/// another might take messages for gone.
+#[derive(Clone, Copy, Default)]
+struct Bounds {
+    /// First entry whose record is still in the log. It is above `max` while the queue's first record is staged.
+    min: i64,
+    /// Entries below are written and visible. The last of them is no blank slot, unless all are.
+    max: i64,
+}
+
+impl Bounds {
+    fn end_at(&mut self, max: i64) {
+        *self = Bounds { min: self.min.min(max), max };
+    }
 }
 
 /// The state of the dispatch thread.
@@ -94,8 +107,8 @@ impl ConsumeQueue {
     /// Touches no file. Continue with [`ConsumeQueue::open`] or [`ConsumeQueue::unchanged`].
     pub fn new(topic: Arc<str>, id: i32, dir: PathBuf, file_size: u64, disk: Disk, open_files: Arc<OpenFiles>) -> Self {
         let (per_file, writer) = ((file_size / SIZE as u64) as i64, Mutex::new(DispatchState::at(0, -1)));
-        let (files, min, max) = Default::default();
-        ConsumeQueue { topic, id, dir, disk, open_files, per_file, files, min, max, writer }
+        let (files, bounds) = Default::default();
+        ConsumeQueue { topic, id, dir, disk, open_files, per_file, files, bounds, writer }
     }
 
     /// Opens the queue's files, and creates its directory if needed. The queue is empty until `recover_*` is called.
@@ -141,7 +154,7 @@ impl ConsumeQueue {
         }
         let start = files.first().map_or(0, |file| file.start);
         let writer = Mutex::new(DispatchState::at(start, -1));
-        Ok(ConsumeQueue { files: files.into(), min: start.into(), max: start.into(), writer, ..self })
+        Ok(ConsumeQueue { files: files.into(), bounds: Bounds { min: start, max: start }.into(), writer, ..self })
     }
 
     /// The queue as it was when the store stopped. `None` if one of its files is missing, or has another length.
@@ -152,28 +165,29 @@ impl ConsumeQueue {
             self.files.get_mut().push(QueueFile::new(start, path, &self.open_files));
         }
         let writer = Mutex::new(DispatchState::at(state.next, state.max_physical));
-        Some(ConsumeQueue { min: state.min.into(), max: state.max.into(), writer, ..self })
+        Some(ConsumeQueue { bounds: Bounds { min: state.min, max: state.max }.into(), writer, ..self })
     }
 
     /// What [`ConsumeQueue::unchanged`] needs. Nothing may be staged.
     pub fn state(&self) -> QueueState {
         let (writer, files) = (self.writer.lock(), self.files.read());
+        let Bounds { min, max } = *self.bounds.lock();
         QueueState {
             start: files.first().map_or(0, |file| file.start),
             files: files.len() as i64,
-            min: self.min(),
-            max: self.max(),
+            min,
+            max,
             next: writer.next,
             max_physical: writer.max_physical,
         }
     }
 
     pub fn min(&self) -> i64 {
-        self.min.load(Ordering::Acquire)
+        self.bounds.lock().min
     }
 
     pub fn max(&self) -> i64 {
-        self.max.load(Ordering::Acquire)
+        self.bounds.lock().max
     }
 
     /// What this queue adds to the entries that a checkpoint counts. Blank slots alone add nothing: they are written
@@ -182,10 +196,9 @@ impl ConsumeQueue {
         if self.max_physical() < 0 { 0 } else { self.max() }
     }
 
-    /// The first and the next index that readers see. The first is never above the next, even if the queue is emptied
-    /// meanwhile.
+    /// The first and the next index that readers see. The first is never above the next.
     pub fn bounds(&self) -> (i64, i64) {
-        let (min, max) = (self.min(), self.max());
+        let Bounds { min, max } = *self.bounds.lock();
         (min.min(max), max)
     }
 
@@ -237,11 +250,6 @@ impl ConsumeQueue {
     /// Whether the entry at `index` stands for the record at log offset `at`. False also if it cannot be read.
     pub fn has_record(&self, index: i64, at: Offset) -> bool {
         self.entries(index, 1).is_ok_and(|it| it.first().is_some_and(|it| !it.is_pre_blank() && it.offset == at))
-    }
-
-    /// First entry of the file after the one that holds `index`.
-    pub fn roll(&self, index: i64) -> i64 {
-        index + self.per_file - index % self.per_file
     }
 
     /// Whether `index` is the first one of a file.
@@ -392,8 +400,7 @@ impl ConsumeQueue {
         let keep = files.partition_point(|file| file.start < end).max(1);
         let last = files.get(keep - 1);
         let opened = last.map(|last| last.open().at(&last.path, "open")).transpose()?;
-        self.max.store(max, Ordering::Release);
-        self.min.fetch_min(max, Ordering::AcqRel);
+        self.bounds.lock().end_at(max);
         if files.len() > keep {
             writer.dir_changed = true;
             self.remove_files_from(keep)?;
@@ -450,8 +457,8 @@ impl ConsumeQueue {
                 return self.stage(index, entry);
             }
             writer.next = index;
-            self.max.fetch_min(index, Ordering::AcqRel);
-            self.min.fetch_min(index, Ordering::AcqRel);
+            let Bounds { min, max } = *self.bounds.lock();
+            *self.bounds.lock() = Bounds { min: min.min(index), max: max.min(index) };
         } else if index < writer.next {
             warn!(topic = %self.topic, queue = self.id, index, expected = writer.next, offset = entry.offset, "record \
                 with a queue offset that is taken; not indexed");
@@ -476,14 +483,14 @@ impl ConsumeQueue {
     /// `index` instead.
     fn skip_to(&self, writer: &mut DispatchState, index: i64) -> Result<(), StoreError> {
         let file_start = index - index % self.per_file;
-        let empty = self.max() == self.min();
+        let Bounds { min, max } = *self.bounds.lock();
+        let empty = min == max;
         if file_start > writer.next && (empty || index - writer.next > self.per_file) {
             self.remove_files_from(0)?;
             writer.next = file_start;
-            self.max.store(file_start, Ordering::Release);
-            self.min.store(index, Ordering::Release);
+            *self.bounds.lock() = Bounds { min: index, max: file_start };
         } else if empty {
-            self.min.store(index, Ordering::Release);
+            self.bounds.lock().min = index;
         }
         for _ in writer.next..index {
             writer.staged.extend_from_slice(&QueueEntry::PRE_BLANK.encode());
@@ -529,7 +536,7 @@ impl ConsumeQueue {
             writer.written_physical = last.map_or(writer.written_physical, |last| last.end());
             writer.staged.drain(..fits);
             writer.mark_dirty(file_start, first, Arc::downgrade(&opened));
-            self.max.store(first + (fits / SIZE) as i64, Ordering::Release);
+            self.bounds.lock().max = first + (fits / SIZE) as i64;
         }
         writer.staged.shrink_to(KEPT_CAPACITY);
         Ok(())
@@ -581,8 +588,7 @@ impl ConsumeQueue {
     /// Removes every entry and file.
     pub fn clear(&self) -> Result<(), StoreError> {
         let mut writer = self.writer.lock();
-        self.max.store(0, Ordering::Release);
-        self.min.store(0, Ordering::Release);
+        *self.bounds.lock() = Bounds::default();
         self.remove_files_from(0)?;
         *writer = DispatchState { dir_changed: true, ..DispatchState::at(0, -1) };
         Ok(())
@@ -594,7 +600,7 @@ impl ConsumeQueue {
         let max = self.max();
         // An entry that the disk has lost says nothing about those before it.
         let min = self.partition(start, max, |e| e.is_written() && e.offset < log_min).at(&self.dir, "read")?;
-        self.min.store(min, Ordering::Release);
+        self.bounds.lock().min = min;
         Ok(())
     }
 
@@ -637,7 +643,8 @@ impl ConsumeQueue {
 
     /// First visible index whose store time, as `store_time` tells it, is at least `timestamp`.
     pub fn lower_bound(&self, timestamp: i64, store_time: impl Fn(&QueueEntry) -> Option<i64>) -> io::Result<i64> {
-        self.partition(self.min(), self.max(), |e| store_time(e).is_none_or(|time| time < timestamp))
+        let (min, max) = self.bounds();
+        self.partition(min, max, |e| store_time(e).is_none_or(|time| time < timestamp))
     }
 
     pub fn is_dirty(&self) -> bool {

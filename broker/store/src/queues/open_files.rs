@@ -5,8 +5,8 @@
 //! (the clock algorithm). So the use of an open file needs no lock that all queues share.
 
 use crate::disk::lacks_descriptor;
+use crate::sync::Mutex;
 use node::log_limiter::LogLimiter;
-use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 use std::collections::VecDeque;
 use std::fs::{File, OpenOptions};

@@ -5,7 +5,7 @@ use crate::log::filler;
 use crate::log::scan::{Step, Verify};
 use crate::queues::consume_queue::ConsumeQueue;
 use crate::queues::dispatch::tags_code;
-use crate::{GetResult, GetStatus, LogSlice, MessageFilter, Store, StoreError};
+use crate::{Gap, GapCause, GetResult, GetStatus, LogSlice, MessageFilter, Store, StoreError};
 use proto::message::{MIN_SIZE, Record, store_timestamp};
 use proto::queue_entry::QueueEntry;
 use proto::{Offset, light_queue};
@@ -93,21 +93,13 @@ impl Store {
         'scan: while result.next_begin_offset < last {
             // Read no more entries than this request can return, because most requests want few.
             let count = (last - result.next_begin_offset).min(max_messages as i64);
-            let Ok(entries) = self.next_entries(&queue, result.next_begin_offset, count) else {
-                // These messages were acknowledged, so the consumer must not skip them. It waits here until the process
-                // has a free file descriptor, or another replica is master.
-                if result.messages.is_empty() {
-                    result.status = GetStatus::OffsetFoundNull;
-                }
-                break;
-            };
+            let entries = self.next_entries(&queue, result.next_begin_offset, count).unwrap_or_default();
             if entries.is_empty() {
+                // These messages were acknowledged, so the consumer must not skip them. It waits here until the process
+                // has a free file descriptor, or another replica is master. If they were removed meanwhile, the bounds
+                // say so at its next read.
                 if result.messages.is_empty() {
                     result.status = GetStatus::OffsetFoundNull;
-                    // A queue that was deleted meanwhile has nothing to skip.
-                    if result.next_begin_offset < queue.max() {
-                        result.next_begin_offset = queue.roll(result.next_begin_offset);
-                    }
                 }
                 break;
             }
@@ -152,8 +144,12 @@ impl Store {
                         result.offsets.push(index);
                         bytes += size;
                     }
-                    None if result.messages.is_empty() => result.status = GetStatus::MessageWasRemoving,
-                    None => {}
+                    None => {
+                        result.add_gap(index..index + 1, self.why_missing(topic, &entry));
+                        if result.messages.is_empty() {
+                            result.status = GetStatus::MessageWasRemoving;
+                        }
+                    }
                 }
                 if result.messages.len() >= max_messages || bytes >= max_bytes {
                     break 'scan;
@@ -161,6 +157,27 @@ impl Store {
             }
         }
         result
+    }
+
+    /// Why the log has no record for an entry.
+    fn why_missing(&self, topic: &str, entry: &QueueEntry) -> GapCause {
+        match entry.offset {
+            at if at < self.deleted_below(topic) => GapCause::Deleted,
+            at if at < self.log.min() => GapCause::Expired,
+            _ => GapCause::Lost,
+        }
+    }
+
+    /// What has become of the messages from `offset` up to `min`, where the queue begins.
+    pub fn gaps_before(&self, topic: &str, queue_id: i32, offset: i64, min: i64) -> Vec<Gap> {
+        let begin = self.queue_begin(topic, queue_id).min(min).max(offset);
+        // A light queue also begins anew when all its messages have expired.
+        let has_expired = light_queue::is_light(topic) && self.deleted_below(topic) == 0;
+        let before_begin =
+            Gap { offsets: offset..begin, cause: if has_expired { GapCause::Expired } else { GapCause::Deleted } };
+        // A log that has all its files has lost nothing. A former master gave these offsets to messages that were cut.
+        let since_begin = (self.log.min() > 0).then_some(Gap { offsets: begin..min, cause: GapCause::Expired });
+        [before_begin].into_iter().chain(since_begin).filter(|gap| !gap.offsets.is_empty()).collect()
     }
 
     /// Whether `topic` stands for a lite topic, and the record was deleted with its parent. The light queues stay until
@@ -297,11 +314,15 @@ impl Store {
             _ if max_offset == 0 => (GetStatus::NoMessageInQueue, 0),
             _ if offset < min_offset => (GetStatus::OffsetTooSmall, min_offset),
             _ if offset == max_offset => (GetStatus::OffsetOverflowOne, offset),
-            _ if offset > max_offset => (GetStatus::OffsetOverflowBadly, self.corrected(topic, queue_id)),
+            _ if offset > max_offset => {
+                (GetStatus::OffsetOverflowBadly, self.corrected(topic, queue_id, (min_offset, max_offset)))
+            }
             _ => (GetStatus::NoMatchedMessage, offset),
         };
-        let (messages, offsets) = (Vec::new(), Vec::new());
-        GetResult { status, next_begin_offset, min_offset, max_offset, messages, offsets, last_store_timestamp: 0 }
+        let is_too_small = status == GetStatus::OffsetTooSmall;
+        let gaps = if is_too_small { self.gaps_before(topic, queue_id, offset, min_offset) } else { Vec::new() };
+        let (messages, offsets, last_store_timestamp) = (Vec::new(), Vec::new(), 0);
+        GetResult { status, next_begin_offset, min_offset, max_offset, messages, offsets, gaps, last_store_timestamp }
     }
 
     /// Fails if the entries cannot be read. If that is the disk's fault, the controllers hear of it.

@@ -5,9 +5,8 @@
 //! are gone would begin with 0 again, below what its consumers have read.
 
 use crate::disk::{At, Disk};
+use crate::sync::{ArcSwap, Mutex};
 use crate::{QueueEnd, StoreError};
-use arc_swap::ArcSwap;
-use parking_lot::Mutex;
 use proto::Offset;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

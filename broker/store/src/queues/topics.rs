@@ -185,8 +185,9 @@ impl Store {
     /// messages that this replica has lost, and continues at the end, or where the queue went on without them. If a
     /// RocketMQ master has begun the queue with 0 again, the consumer has read none of its messages, and continues with
     /// the first.
-    pub fn corrected(&self, topic: &str, queue_id: i32) -> i64 {
-        let Some((min, max)) = self.queue_bounds(topic, queue_id) else { return 0 };
+    ///
+    /// Pass the bounds that the offset was compared with. The queue may have grown past it since.
+    pub fn corrected(&self, topic: &str, queue_id: i32, (min, max): (i64, i64)) -> i64 {
         let limits = self.topics.get();
         match limits.queue_resumed(topic, queue_id) {
             // The queue has passed its old end, so the consumer's offset is no longer from that time.
@@ -302,14 +303,20 @@ impl Store {
         if !complete || own.is_some_and(|(min, max)| min < max) {
             return own;
         }
-        let end = self.known_queue_end(topic, queue_id);
+        let end = self.known_end(topic, queue_id, own.map_or(0, |(_, max)| max));
         if end > 0 { Some((end, end)) } else { own }
     }
 
-    /// How far a queue is known to reach, from its entries or from the master that this log was copied from. Before
-    /// all copied records are in the queues, that may be beyond what consumers see.
-    pub fn known_queue_end(&self, topic: &str, queue_id: i32) -> i64 {
-        let next = self.queues.get(topic, queue_id).map_or(0, |queue| queue.bounds().1);
+    /// Like [`Store::queue_bounds`], with the end that the queue is known to reach: from its entries, or from the master
+    /// that this log was copied from. Before all copied records are in the queues, that may be beyond what consumers see.
+    pub fn known_bounds(&self, topic: &str, queue_id: i32) -> (i64, i64) {
+        let (min, max) = self.queues.get(topic, queue_id).map_or((0, 0), |queue| queue.bounds());
+        let end = self.known_end(topic, queue_id, max);
+        (if min < max { min } else { end }, end)
+    }
+
+    /// `next` is where the queue's entries end. Read it first: the limits change before entries are removed.
+    fn known_end(&self, topic: &str, queue_id: i32, next: i64) -> i64 {
         let limits = self.topics.get();
         // Consumers must not be moved beyond the offset of the next append.
         if limits.is_renumbered(topic, queue_id, next) { next } else { limits.queue_end(topic, queue_id).max(next) }

@@ -20,7 +20,7 @@ use crate::StoreError;
 use crate::disk::{At, Disk, open_or_create};
 use crate::log::checksummed::ChecksummedPart;
 use crate::queues::consume_queue::ConsumeQueue;
-use parking_lot::Mutex;
+use crate::sync::Mutex;
 use proto::Offset;
 use std::fs::File;
 use std::os::unix::fs::FileExt;

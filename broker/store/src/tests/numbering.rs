@@ -47,7 +47,7 @@ fn a_replica_that_joins_after_a_queue_has_expired_goes_on_with_its_numbers() {
     joined.raise_queue_ends(&ends).unwrap();
     joined.append_replicated(master.min_offset(), &log_bytes(&master)).unwrap();
     // If it is elected now, commits are held against this end.
-    assert_eq!((joined.queue_bounds("old", 0), joined.known_queue_end("old", 0)), (None, 3));
+    assert_eq!((joined.queue_bounds("old", 0), joined.known_bounds("old", 0).1), (None, 3));
     joined.set_confirm_offset(i64::MAX);
     joined.run_task(BackgroundTask::Dispatch);
     let ends = |store: &Store| ["old", "new"].map(|topic| store.queue_bounds(topic, 0).map(|(_, end)| end));
