@@ -3,7 +3,7 @@
 
 use crate::access_control::AccessControl;
 use crate::disk::provenance::loss;
-use crate::disk::retention::{self, FreeSpace};
+use crate::disk::retention::{self, Cleaning, FreeSpace};
 use crate::grpc::FrontEnd;
 use crate::peers::repair;
 use crate::remoting::Rpc;
@@ -99,11 +99,13 @@ impl Embedded {
     }
 
     /// Deletes the files that have expired at `now_ms`, in milliseconds since 1970. A slave does not ask its master
-    /// first, as if its disk were almost full.
+    /// first, as if its disk were almost full. Files with dead letters go at a later call.
     pub fn clean(&self, now_ms: i64, free: FreeSpace) -> Result<usize, StoreError> {
         let broker = &self.rpc.server.broker;
         let needed_from = retention::copied_to(&self.replication().status()).min(backup::needed_from(broker));
-        retention::clean(broker, now_ms, free, AgeOf::File, needed_from)
+        let cleaning = Cleaning { now_ms, free, age: AgeOf::File, needed_from };
+        task::spawn(retention::move_dead_letters(broker.clone(), cleaning));
+        retention::clean(broker, cleaning)
     }
 
     /// Whether every message that the log had when this replica became master is confirmed and in its queue.
@@ -114,6 +116,11 @@ impl Embedded {
     /// The names of all topics.
     pub fn topics(&self) -> Vec<Arc<str>> {
         self.rpc.server.broker.catalog.settings().topics.names().cloned().collect()
+    }
+
+    /// What groups were moved past, although nobody has asked for it.
+    pub fn skips(&self) -> Vec<proto::body::Skipped> {
+        self.rpc.server.broker.recent_skips()
     }
 
     pub fn catalog(&self) -> &Catalog {

@@ -97,6 +97,8 @@ pub struct Running {
     /// Serves gRPC, for further ports of this process.
     pub grpc_service: Arc<dyn node::grpc::Service>,
     main: JoinHandle<anyhow::Result<()>>,
+    #[cfg(test)]
+    broker: std::sync::Weak<messaging::Broker>,
 }
 
 impl Running {
@@ -202,10 +204,20 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     let server = Server::new(parts, access_control, client);
     let role = server.broker.role.clone();
     let (namesrv_addr, nameservers) = (server.namesrv_addr.clone(), server.namesrv_addr.subscribe());
+    #[cfg(test)]
+    let broker = Arc::downgrade(&server.broker);
     let front_ends = FrontEnds::new(server, listener.local)?;
     let grpc_service = front_ends.grpc_service.clone();
     let main = tokio::spawn(run(front_ends, (listener, routes), others, store, nameservers, stop, inner));
-    Ok(Running { address, role, namesrv_addr, grpc_service, main })
+    Ok(Running {
+        address,
+        role,
+        namesrv_addr,
+        grpc_service,
+        main,
+        #[cfg(test)]
+        broker,
+    })
 }
 
 /// What answers the two protocols.

@@ -209,7 +209,21 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full, although expired messages are deleted from 75 % on."
-          action: Make room, or lower fileReservedTime. From 90 % on the broker refuses sends.
+          action: "Make room, or lower fileReservedTime. `mqadmin doctor` names a group that keeps the log. From 90 % on the broker refuses sends."
+
+      - alert: BatonGroupKeepsDisk
+        expr: max by (baton_cluster, consumer_group, topic) (baton_unread_kept_bytes) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Group {{ $labels.consumer_group }} is far behind in {{ $labels.topic }}. No file expires before it has read on, and a full disk refuses all sends."
+          action: "Let it consume. Or give its messages up with `mqadmin skipAccumulatedMessage -g GROUP -t TOPIC`, or for good with `mqadmin deleteConsumerOffset -g GROUP -t TOPIC`."
+
+      - alert: BatonMessagesSkipped
+        expr: increase(baton_skipped_messages_total{reason=~"expired|lost"}[1h]) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "A group at {{ $labels.instance }} was moved past messages that it had not read, because they were {{ $labels.reason }}."
+          action: "`mqadmin doctor` names the group and the topic, and the broker's log the queues and offsets."
 
       - alert: BatonConsumerBehind
         expr: max by (baton_cluster, consumer_group, topic) (rocketmq_consumer_lag_latency_milliseconds{is_system="false"}) > 600000
@@ -224,7 +238,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "Consumers of one group at {{ $labels.instance }} subscribe to different things or share a client id, so the group misses messages."
+          summary: "Consumers of one group at {{ $labels.instance }} subscribe to different things or share a client id, so some of its queues stand still."
           action: "`consumerConflicts` in the broker's /status.json names the group. `mqadmin explainConsumer -g GROUP -t TOPIC` names its members and the cure."
 
       - alert: BatonDeadLetters

@@ -78,6 +78,7 @@ pub fn action(request: &Frame) -> Option<&'static str> {
         SET_MESSAGE_REQUEST_MODE => "setConsumeMode",
         INVOKE_BROKER_TO_RESET_OFFSET => "resetOffset",
         CLONE_GROUP_OFFSET => "cloneGroupOffset",
+        BATON_DELETE_OFFSETS => "deleteConsumerOffset",
         RESUME_CHECK_HALF_MESSAGE => "resumeCheckHalfMessage",
         CLEAN_EXPIRED_CONSUMEQUEUE => "cleanExpiredCQ",
         CLEAN_UNUSED_TOPIC => "cleanUnusedTopic",

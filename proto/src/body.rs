@@ -15,6 +15,7 @@ mod running_info;
 mod statistics;
 mod timer;
 mod trends;
+mod unread;
 
 pub use crate::data_version::DataVersion;
 pub use auth::*;
@@ -31,3 +32,4 @@ pub use running_info::*;
 pub use statistics::*;
 pub use timer::*;
 pub use trends::*;
+pub use unread::*;

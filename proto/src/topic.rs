@@ -88,8 +88,10 @@ pub const TRANSACTION_GROUP: &str = "CID_RMQ_SYS_TRANS";
 
 /// Whether the offsets of this group are a broker's own progress, and no consumer's.
 pub fn is_brokers_group(group: &str) -> bool {
-    [TRANSACTION_GROUP, REVIVE_GROUP].contains(&group)
+    [TRANSACTION_GROUP, REVIVE_GROUP, DEAD_LETTER_GROUP].contains(&group)
 }
+/// The group whose consumer offsets say which dead letters have been appended again.
+pub const DEAD_LETTER_GROUP: &str = "CID_RMQ_SYS_DEAD_LETTERS";
 /// The group whose consumer offsets are the progress in the records of pops.
 pub const REVIVE_GROUP: &str = "CID_RMQ_SYS_REVIVE_GROUP";
 const SYSTEM_GROUP_PREFIX: &str = "CID_RMQ_SYS_";

@@ -15,6 +15,7 @@ mod delayed;
 mod disks;
 mod dledger_groups;
 mod explained;
+mod first_messages;
 mod fixed_roles;
 mod flapping;
 mod forms;

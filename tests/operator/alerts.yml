@@ -109,6 +109,17 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="BatonDeadLetters", alertstate="firing"})', eval_time: 3m, exp_samples: [{value: 1}]}
 
+  - name: a group keeps the log, an operator moves another, and a third misses expired messages
+    interval: 10s
+    input_series:
+      - {series: 'baton_unread_kept_bytes{instance="master", consumer_group="g", topic="t"}', values: '_x6 1000x30'}
+      - {series: 'baton_unread_kept_bytes{instance="slave", consumer_group="g", topic="t"}', values: '_x6 1000x30'}
+      - {series: 'baton_skipped_messages_total{instance="master", reason="reset"}', values: '0x6 12x30'}
+      - {series: 'baton_skipped_messages_total{instance="master", reason="expired"}', values: '0x6 12x30'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="BatonGroupKeepsDisk", alertstate="firing"})', eval_time: 3m, exp_samples: [{value: 1}]}
+      - {expr: 'count by (reason) (ALERTS{alertname="BatonMessagesSkipped"})', eval_time: 3m, exp_samples: [{labels: '{reason="expired"}', value: 1}]}
+
   - name: one controller of three votes, and one that is cut off is not asked
     interval: 10s
     input_series:

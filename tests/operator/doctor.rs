@@ -1,9 +1,9 @@
 //! Plants mistakes in real clusters, and asks `mqadmin doctor`.
 
 use baton_tests::cluster::free_port;
-use baton_tests::process::binary;
+use baton_tests::process::{binary, expect_skips};
 use baton_tests::small_disk::on_small_disk;
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, holds_within};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, holds_within, logs, queries, wait_until, wire};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -87,4 +87,33 @@ fn it_finds_what_other_hosts_can_and_cannot_reach() {
     cluster.brokers[1].set_keys(&["brokerAddressByNetwork=0.0.0.0/0=127.0.0.1"]);
     cluster.launch_all();
     finds(cluster.nameserver(), 4096, &["few-controllers", "no-users", "no-secret", "loopback-address"]);
+}
+
+#[test]
+fn it_names_a_group_that_keeps_the_log_and_one_that_has_missed_messages() {
+    let keys = ["mappedFileSizeCommitLog=65536", "fileReservedTime=0", "cleanResourceInterval=100"];
+    let spec = keys.into_iter().fold(ClusterSpec { brokers: 1, ..ClusterSpec::default() }, ClusterSpec::broker_key);
+    let cluster = Cluster::start(spec);
+    let (nameserver, master) = (&cluster.nameserver_list(), &*cluster.brokers[cluster.wait_master()].address);
+    let call = |request| wire::call(master, request, TIMEOUT).expect("an answer").code;
+    cluster.create_topic("orders", 1);
+    queries::create_group(master, "billing").expect("an answer");
+    queries::commit_offset(master, "billing", "orders", 0, 0).expect("an answer");
+    (0..4).for_each(|_| assert_eq!(call(queries::send_request("orders", 0, vec![0; 40_000])), queries::OK));
+    finds(nameserver, 4096, &["disk-held"]);
+
+    expect_skips();
+    let run = |line: &str| {
+        let output = Command::new(binary("mqadmin")).args(line.split(' ')).args(["-n", nameserver]).output().unwrap();
+        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+    };
+    run(&format!("updateTopic -b {master} -t orders -a +expireUnread=true"));
+    finds(nameserver, 4096, &[]);
+    wait_until("the first file has expired", TIMEOUT, || {
+        run(&format!("deleteExpiredCommitLog -b {master}"));
+        logs::files(&cluster.brokers[0].commit_log())[0].0 > 0
+    });
+    run(&format!("updateTopic -b {master} -t orders -a -expireUnread"));
+    call(queries::pull_request("billing", "orders", 0, 0, std::time::Duration::ZERO));
+    finds(nameserver, 4096, &["skipped-messages"]);
 }

@@ -101,6 +101,7 @@ impl Scene {
             format!("resetOffsetByTime {group} -s 0 {at} -q 0"),
             format!("skipAccumulatedMessage {group}"),
             format!("cloneGroupOffset -s {READERS} -d listed -t orders"),
+            "deleteConsumerOffset -g listed -t orders".into(),
             format!("consumerProgress {group} -s true"),
             "consumerProgress".into(),
             format!("consumerConnection -g {READERS}"),

@@ -2,8 +2,9 @@
 
 use crate::{ask_within, wait_until};
 use rustix::process::{Pid, Signal};
+use std::cell::Cell;
 use std::fs::{File, OpenOptions};
-use std::io::{Read, Seek, SeekFrom, Write};
+use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -26,6 +27,8 @@ pub struct Process {
     log: PathBuf,
     /// Where the output of this run begins. A restarted process appends to the same file.
     log_start: u64,
+    /// The test's folder may be deleted before this is dropped.
+    opened_log: File,
     ended: Option<ExitStatus>,
 }
 
@@ -54,7 +57,8 @@ impl Process {
             });
         }
         let child = spawn(command).unwrap_or_else(|error| panic!("{name} does not start: {error}"));
-        Process { name: name.to_owned(), child, log: log.to_owned(), log_start, ended: None }
+        let opened_log = File::open(log).expect("log file");
+        Process { name: name.to_owned(), child, log: log.to_owned(), log_start, opened_log, ended: None }
     }
 
     pub fn id(&self) -> u32 {
@@ -178,7 +182,26 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         self.kill();
+        if std::thread::panicking() || EXPECTS_SKIPS.get() {
+            return;
+        }
+        self.opened_log.seek(SeekFrom::Start(self.log_start)).expect("log file");
+        let mut lines = BufReader::new(&self.opened_log).split(b'\n').map_while(Result::ok);
+        let skip = lines.find_map(|line| String::from_utf8(line).ok().filter(|it| it.contains(SKIP_WARNING)));
+        assert_eq!(skip, None, "{} has skipped messages; call `expect_skips` if the test asks for that", self.name);
     }
+}
+
+/// What a broker logs when a group misses messages, and nobody has asked for it.
+pub const SKIP_WARNING: &str = "a group is moved past messages that it has not read";
+
+thread_local! {
+    static EXPECTS_SKIPS: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Every test fails whose broker logs [`SKIP_WARNING`], unless it has called this.
+pub fn expect_skips() {
+    EXPECTS_SKIPS.set(true);
 }
 
 /// Returns the text of a log from this byte on, or nothing if there is no log.

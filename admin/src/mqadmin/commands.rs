@@ -97,6 +97,7 @@ pub(crate) const THEMES: &[(&str, &[Command])] = &[
             reset_offset::BY_TIME,
             reset_offset::SKIP,
             groups::CLONE_OFFSET,
+            groups::DELETE_OFFSET,
             groups::SETTINGS,
             groups::UPDATE,
             groups::UPDATE_LIST,

@@ -5,6 +5,7 @@ use crate::config::Config;
 use crate::consume::lite_topics::LiteSubscriptions;
 use crate::consume::long_polling::LongPolling;
 use crate::consume::new_groups::NewGroups;
+use crate::consume::skips::RecentSkips;
 use crate::counters::metrics::Metrics;
 use crate::counters::statistics::Statistics;
 use crate::error::OperationError;
@@ -19,6 +20,7 @@ use ha::{Replication, Role, RoleState};
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
 use parking_lot::Mutex;
+use proto::body::LaggingGroup;
 use proto::{BrokerId, MASTER_ID, Offset, light_queue};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -59,6 +61,9 @@ pub struct Broker {
     pub(crate) deleting: tokio::sync::Mutex<()>,
     pub clients: Arc<Mutex<ClientTable>>,
     pub(crate) new_groups: Mutex<NewGroups>,
+    pub(crate) skips: Mutex<RecentSkips>,
+    /// As of the last look at the disks, the one that keeps most first.
+    pub lagging_groups: ArcSwap<Vec<LaggingGroup>>,
     pub(crate) lite_topics: Mutex<LiteSubscriptions>,
     pub long_polling: LongPolling,
     pub held_pops: Arc<HeldPops>,
@@ -107,6 +112,8 @@ impl Broker {
             deleting: tokio::sync::Mutex::default(),
             clients: Arc::default(),
             new_groups: Mutex::default(),
+            skips: Mutex::default(),
+            lagging_groups: ArcSwap::default(),
             lite_topics: Mutex::default(),
             long_polling: LongPolling::default(),
             held_pops: Arc::default(),

@@ -20,13 +20,14 @@ use proto::Millis;
 use proto::body::{
     ClientConnectionInfo, ConsumerConnection, ConsumerData, ProducerConnection, ProducerInfo, ProducerTableInfo,
 };
-use proto::topic::group_of;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use subscriptions::SubscribedBytes;
 
+pub(crate) use consumers::wants_last_offset;
 pub use consumers::{Consumers, Difference};
+pub(crate) use departed::OtherSubscriptions;
 pub use subscriptions::Subscription;
 
 /// Identifies a connection within the process.
@@ -44,8 +45,8 @@ const MOST_DOUBLES: usize = 16;
 /// Memberships that end at once. All heartbeats and pulls wait meanwhile.
 const MOST_EXPIRED: usize = 20_000;
 
-/// Topics of a leaving consumer that are remembered. Heartbeats and pulls wait for this, too.
-const MOST_REMEMBERED: usize = 32;
+/// Different sets of subscriptions in a group that are told apart. Each read with a filter looks at all of them.
+const MOST_KINDS: usize = 32;
 
 /// Bytes of a producer group's name, as RocketMQ's clients allow them.
 const LONGEST_NAME: usize = 255;
@@ -144,11 +145,11 @@ impl ClientTable {
             return Registered::default();
         }
         let group = self.consumers.entry(name.clone()).or_default();
-        let Registration { is_newcomer, has_resubscribed, lacks_subscriptions } =
+        let Registration { is_newcomer, has_resubscribed, has_new_choices, lacks_subscriptions } =
             group.register(data, connection, client, form, &self.subscribed);
         let others = self.memberships.newest_of(&id, MOST_DOUBLES).into_iter().rev().filter(|it| *it != connection);
         let same_id = others.filter_map(|other| group.found_double(connection, other)).last();
-        let difference = if is_newcomer || has_resubscribed { group.begins_to_differ(connection) } else { None };
+        let difference = if has_new_choices { group.begins_to_differ(connection) } else { None };
         let changed = is_newcomer || has_resubscribed || same_id.is_some();
         let rebalance = if changed { self.rebalance(name) } else { None };
         Registered { rebalance, lacks_subscriptions, same_id, difference }
@@ -180,7 +181,10 @@ impl ClientTable {
             it.members.iter().filter(|it| it.1.client.seen < before).map(|it| (*it.0, Side::Consumer, group.clone()))
         });
         let silent: Vec<_> = consumers.chain(producers).take(MOST_EXPIRED).collect();
-        silent.into_iter().filter_map(|(connection, side, group)| self.leaves(connection, side, &group)).collect()
+        let changed = silent.into_iter().filter_map(|(connection, side, group)| self.leaves(connection, side, &group));
+        let changed = changed.collect();
+        self.departed.expire(before);
+        changed
     }
 
     /// Removes a connection from a group, and a group without members. Returns a consumer group whose members have to
@@ -199,10 +203,10 @@ impl ClientTable {
                 None
             }
             Side::Consumer => {
-                let member = self.consumers.get_mut(group)?.members.remove(&connection);
-                let subscriptions = member.iter().flat_map(|it| &it.subscriptions);
-                for (topic, it) in subscriptions.filter(|it| group_of(it.0).is_none()).take(MOST_REMEMBERED) {
-                    self.departed.add(group, topic, it.since);
+                let consumers = self.consumers.get_mut(group)?;
+                let member = consumers.remove(connection).filter(|it| !it.subscriptions.is_empty());
+                if let Some(member) = member.filter(|_| !consumers.is_broadcasting()) {
+                    self.departed.add(group, member.choices, member.client.seen, member.subscriptions);
                 }
                 self.rebalance(group)
             }
@@ -232,9 +236,33 @@ impl ClientTable {
         self.consumers.get(group)
     }
 
-    /// Since when the consumers that have left a group subscribed to a topic, on the monotonic clock.
-    pub(crate) fn departed_since(&self, group: &str, topic: &str) -> Option<Millis> {
-        self.departed.since(group, topic)
+    /// The subscriptions to a topic that choose other messages than this connection's, of present and departed members.
+    /// The members of a broadcasting group share nothing.
+    pub(crate) fn other_subscriptions(&self, connection: ConnectionId, group: &str, topic: &str) -> OtherSubscriptions {
+        let consumers = self.consumers.get(group);
+        if consumers.is_some_and(Consumers::is_broadcasting) {
+            return OtherSubscriptions::These(Vec::new());
+        }
+        let kinds = || consumers.into_iter().flat_map(Consumers::kinds).chain(self.departed.of(group));
+        if kinds().nth(MOST_KINDS).is_some() {
+            return OtherSubscriptions::TooMany;
+        }
+        let own = consumers.and_then(|it| it.members.get(&connection)?.subscriptions.get(topic));
+        let others =
+            kinds().filter_map(|it| it.get(topic)).filter(|it| own.is_none_or(|own| !it.to.chooses_as(&own.to)));
+        OtherSubscriptions::These(others.map(|it| it.to.clone()).collect())
+    }
+
+    /// By topic, the expressions of departed members that no present member has.
+    fn departed_filters(&self, group: &str, present: &Consumers) -> BTreeMap<String, Vec<String>> {
+        let mut filters = BTreeMap::<String, Vec<String>>::new();
+        for (topic, departed) in self.departed.of(group).take(MOST_KINDS).flatten() {
+            let of_topic = || present.kinds().take(MOST_KINDS).filter_map(|it| it.get(topic));
+            if of_topic().next().is_some() && !of_topic().any(|it| it.to.chooses_as(&departed.to)) {
+                filters.entry(topic.clone()).or_default().push(beginning(&departed.to.data.sub_string).to_owned());
+            }
+        }
+        filters
     }
 
     pub fn groups_subscribed_to(&self, topic: &str) -> BTreeSet<String> {
@@ -250,19 +278,16 @@ impl ClientTable {
         let names = |conflict: fn(&Consumers) -> bool| {
             self.consumers.iter().filter(|(_, it)| conflict(it)).map(|(name, _)| name.clone()).collect()
         };
-        Conflicts {
-            // A member may have left since the group differed.
-            different_subscriptions: names(|it| it.has_differed && it.differs()),
-            same_client_ids: names(Consumers::has_doubles),
-        }
+        Conflicts { different_subscriptions: names(Consumers::differs), same_client_ids: names(Consumers::has_doubles) }
     }
 
-    pub fn consumer_connection(&self, group: &str) -> Option<ConsumerConnection> {
-        let group = self.consumers.get(group)?;
+    pub fn consumer_connection(&self, name: &str) -> Option<ConsumerConnection> {
+        let group = self.consumers.get(name)?;
         Some(ConsumerConnection {
             connection_set: connections(group.members.values().map(|it| &it.client)),
             consume_from_where: Some(group.consume_from_where.clone()),
             consume_type: Some(group.consume_type.clone()),
+            departed_filters: self.departed_filters(name, group),
             message_model: Some(group.message_model.clone()),
             subscription_table: group.newest_subscriptions(),
         })

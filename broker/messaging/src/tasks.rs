@@ -1,6 +1,7 @@
 //! What a broker does without being asked.
 
 use crate::broker::Broker;
+use crate::consume::new_groups;
 use crate::produce::deduplication;
 use crate::waiting::{delay, pop, timers, transactions};
 use futures_util::FutureExt;
@@ -21,6 +22,7 @@ impl Broker {
             pop::revive::run(self.clone(), stop.clone()).boxed(),
             timers::run(self.clone(), stop.clone()).boxed(),
             deduplication::run(self.clone(), stop.clone()).boxed(),
+            new_groups::settle(self.clone(), stop.clone()).boxed(),
             wake_readers(self.clone(), stop.clone()).boxed(),
         ]
     }

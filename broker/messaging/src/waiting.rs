@@ -1,7 +1,8 @@
 //! Messages that wait before they come to their consumers: for a `delay` level, as `timers`, in `transactions`,
-//! and after a `pop`. Begin with `runner`, which drives all four kinds.
+//! and after a `pop`. Begin with `runner`, which drives all four kinds. `dead_letters` wait for an operator.
 
 mod clock_set_back;
+mod dead_letters;
 pub(crate) mod delay;
 mod escape;
 pub(crate) mod hand_over;
@@ -10,6 +11,7 @@ mod runner;
 pub(crate) mod timers;
 pub(crate) mod transactions;
 
+pub use dead_letters::{first_dead_letter_position, move_dead_letters};
 pub use delay::{first_delayed_position, log_position};
 pub use hand_over::pass_on_progress;
 pub use pop::table::GroupQueue;
@@ -31,6 +33,8 @@ pub struct Waiting {
     redeliveries: Mutex<CopyBudget>,
     /// Read by the deliveries that may have appended messages, and have not recorded that yet.
     deliveries: RwLock<()>,
+    /// An operator may ask for a cleaning while one is under way.
+    moving_dead_letters: tokio::sync::Mutex<()>,
 }
 
 impl Waiting {

@@ -7,6 +7,7 @@
 //! | is almost full | when it has expired, or with `cleanFileForciblyEnable` | a message in it waits |
 //! | has refused a file | the same | a message in it waits, and `cleanFileForciblyEnable` is off |
 //!
+//! A message also waits while a group has not read it, unless its file is deleted forcibly.
 //! A master never deletes what a connected member of the SyncStateSet lacks.
 //! An open transaction keeps no file that is deleted forcibly, and none on a disk that has refused a file.
 //! Only the disk of the log counts for `cleanFileForciblyEnable`.
@@ -15,7 +16,7 @@ use super::dledger_store;
 use crate::background::stopped;
 use ha::HaStatus;
 use messaging::config::Config;
-use messaging::consume::BOUND_TO;
+use messaging::consume::{BOUND_TO, UnreadMessages};
 use messaging::disk_space::{self, Space};
 use messaging::{Broker, waiting};
 use node::clock::{monotonic_ms, wall_ms};
@@ -69,6 +70,7 @@ pub async fn clean_up(broker: Arc<Broker>, stop: CancellationToken) {
         was_doubtful = is_doubtful;
         // Before the disk is measured, because an operator may delete that folder at any moment.
         let old_log = dledger_store::kept_folder(&broker.config);
+        name_lagging_groups(&broker).await;
         let (mut space, mut fullest) = (disk_space::space(&folder), limit_sends(&broker));
         // A small disk or a quota may have no room for a whole file although it is far below all thresholds.
         if broker.store.lacks_room() {
@@ -83,16 +85,31 @@ pub async fn clean_up(broker: Arc<Broker>, stop: CancellationToken) {
             continue;
         };
         let free = old_log.map_or(free, |folder| beside_old_log(free, &folder));
-        let (cleaned, needed_from) = (broker.clone(), needed_by_others(&broker).await);
-        match node::task::blocking(move || clean(&cleaned, wall_ms(), free, age, needed_from)).await {
-            Ok(Ok(0)) => {}
-            Ok(Ok(files)) if free == FreeSpace::Forced => {
+        let needed_from = needed_by_others(&broker).await;
+        let cleaning = Cleaning { now_ms: wall_ms(), free, age, needed_from };
+        match stop.run_until_cancelled(expire(&broker, cleaning)).await {
+            None | Some(Ok(0)) => {}
+            Some(Ok(files)) if free == FreeSpace::Forced => {
                 tracing::warn!(files, "the disk is almost full: deleted the oldest messages (cleanFileForciblyEnable)");
             }
-            Ok(Ok(files)) => tracing::info!(files, "deleted expired commit log files"),
-            Ok(Err(error)) => tracing::warn!(%error, "expired files are not deleted"),
-            Err(error) => tracing::warn!(%error, "expired files are not deleted"),
+            Some(Ok(files)) => tracing::info!(files, "deleted expired commit log files"),
+            Some(Err(error)) => tracing::warn!(%error, "expired files are not deleted"),
         }
+    }
+}
+
+/// Finds the groups that keep files of the log, or soon will.
+pub async fn name_lagging_groups(broker: &Arc<Broker>) {
+    let reader = broker.clone();
+    let find = move || match reader.store.max_offset() >= second_file(&reader.store) {
+        true => UnreadMessages::find(&reader).lagging_groups(&reader, wall_ms()),
+        false => Vec::new(),
+    };
+    let Ok(lagging) = node::task::blocking(find).await else { return };
+    let before = broker.lagging_groups.swap(Arc::new(lagging.clone()));
+    for new in lagging.iter().filter(|it| !before.iter().any(|old| (&old.group, &old.topic) == (&it.group, &it.topic)))
+    {
+        tracing::warn!(advice = new.cure(), "{new}; no file expires before it has read on");
     }
 }
 
@@ -103,7 +120,9 @@ fn limit_sends(broker: &Broker) -> Space {
     let refuses = space.refuses_sends(&broker.live(), has_refused);
     broker.replication.report_full_disk(refuses);
     if refuses && !has_refused {
-        let (used, advice) = (format!("{:.0} %", space.used_ratio() * 100.0), "free room, or lower fileReservedTime");
+        let used = format!("{:.0} %", space.used_ratio() * 100.0);
+        let lagging = broker.lagging_groups.load().first().map(|it| format!("{it}: {}", it.cure()));
+        let advice = lagging.unwrap_or_else(|| "free room, or lower fileReservedTime".to_owned());
         let folder = folder.display();
         tracing::warn!(%folder, used, advice, "the disk has reached diskSpaceWarningLevelRatio: sends are refused");
     } else if has_refused && !refuses {
@@ -208,39 +227,89 @@ pub async fn needed_by_others(broker: &Broker) -> Offset {
     min_offset.unwrap_or(0)
 }
 
-/// Deletes what has expired at `now_ms`, in milliseconds since 1970. `needed_from` comes from [`needed_by_others`].
-/// Returns how many files went.
-pub fn clean(
-    broker: &Broker,
-    now_ms: i64,
-    free: FreeSpace,
-    age: AgeOf,
-    needed_from: Offset,
-) -> Result<usize, StoreError> {
-    let needed_by_members = acknowledged_by_members(&broker.replication.status());
-    let needed_from = match free {
-        FreeSpace::Enough => needed_from.min(needed_by_members),
-        FreeSpace::Scarce | FreeSpace::Forced => needed_by_members,
+/// What one round of deletions goes by.
+#[derive(Clone, Copy)]
+pub struct Cleaning {
+    /// In milliseconds since 1970.
+    pub now_ms: i64,
+    pub free: FreeSpace,
+    pub age: AgeOf,
+    /// See [`needed_by_others`].
+    pub needed_from: Offset,
+}
+
+/// From where on the log stays in a round, and why.
+struct KeptFrom {
+    members: Offset,
+    /// Delayed messages, timers and open transactions.
+    waiting: Offset,
+    /// For any reason but dead letters, which can be moved.
+    all: Offset,
+}
+
+impl KeptFrom {
+    fn find(broker: &Broker, Cleaning { free, needed_from, .. }: Cleaning) -> KeptFrom {
+        let members = acknowledged_by_members(&broker.replication.status());
+        let others = if free == FreeSpace::Enough { needed_from } else { Offset::MAX };
+        // Read first, because only messages in the queues are known to wait.
+        let dispatched = broker.store.dispatched_offset();
+        // A transaction whose producer is gone must not stop all sends. A full disk has no room to give it up either.
+        let needs_room = free == FreeSpace::Forced || broker.store.lacks_room();
+        let open_from = if needs_room { Offset::MAX } else { waiting::first_half_position(broker) };
+        let waiting = waiting::first_timer_position(broker).min(waiting::first_delayed_position(broker)).min(open_from);
+        let unread = match free {
+            FreeSpace::Forced => Offset::MAX,
+            // Any message may be unread, until a master's tables say otherwise.
+            _ if broker.check_tables().is_err() => 0,
+            _ => UnreadMessages::find(broker).first_position(),
+        };
+        KeptFrom { members, waiting, all: members.min(others).min(dispatched).min(waiting).min(unread) }
+    }
+}
+
+/// Moves the dead letters out of the files that have expired, and deletes these. Returns how many files went.
+pub async fn expire(broker: &Arc<Broker>, cleaning: Cleaning) -> anyhow::Result<usize> {
+    move_dead_letters(broker.clone(), cleaning).await;
+    let broker = broker.clone();
+    Ok(node::task::blocking(move || clean(&broker, cleaning)).await??)
+}
+
+/// Only those whose files would go but for them, so that no dead letter is there twice for long.
+pub async fn move_dead_letters(broker: Arc<Broker>, cleaning: Cleaning) {
+    let reader = broker.clone();
+    let in_the_way = move || {
+        let first = waiting::first_dead_letter_position(&reader);
+        let expired =
+            || reader.store.expired_below(cleaning.now_ms, KeptFrom::find(&reader, cleaning).all, cleaning.age);
+        (first < Offset::MAX).then(expired).filter(|expired| first < *expired)
     };
+    if let Ok(Some(expired)) = node::task::blocking(in_the_way).await {
+        waiting::move_dead_letters(&broker, expired).await;
+    }
+}
+
+/// Deletes what has expired, and returns how many files went.
+pub fn clean(broker: &Broker, cleaning: Cleaning) -> Result<usize, StoreError> {
+    let Cleaning { now_ms, free, age, .. } = cleaning;
     // The log's files go even if a cut part cannot be deleted. Otherwise the log would fill the disk.
     let keeps_truncated = free == FreeSpace::Enough && is_catching_up(broker);
     let truncated = if keeps_truncated { Ok(()) } else { broker.store.expire_truncated(now_ms) };
     // At the end of time every file has expired.
     let now_ms = if free == FreeSpace::Forced { i64::MAX } else { now_ms };
-    // Read first, because only messages in the queues are known to wait.
-    let dispatched = broker.store.dispatched_offset();
-    // A transaction whose producer is gone must not stop all sends. A full disk has no room to give it up either.
-    let needs_room = free == FreeSpace::Forced || broker.store.lacks_room();
-    let open_from = if needs_room { Offset::MAX } else { waiting::first_half_position(broker) };
-    let waits_from = waiting::first_timer_position(broker).min(waiting::first_delayed_position(broker)).min(open_from);
-    let mut removed = broker.store.clean_expired_before(now_ms, needed_from.min(dispatched).min(waits_from), age)?;
-    if removed == 0 && broker.store.lacks_room() && needed_by_members >= second_file(&broker.store) {
+    let kept = KeptFrom::find(broker, cleaning);
+    let dead_letters =
+        if free == FreeSpace::Forced { Offset::MAX } else { waiting::first_dead_letter_position(broker) };
+    let mut removed = broker.store.clean_expired_before(now_ms, kept.all.min(dead_letters), age)?;
+    let waits_from = kept.waiting.min(dead_letters);
+    if removed == 0 && broker.store.lacks_room() && kept.members >= second_file(&broker.store) {
         removed = release_first_file(broker, free, waits_from)?;
     } else if removed == 0 && broker.replication.has_full_disk() && waits_from < second_file(&broker.store) {
         static WARNINGS: LogLimiter = LogLimiter::new();
         let advice = "a lower fileReservedTime frees nothing until it is delivered: see `The disk is full now` in \
                       docs/DEPLOYMENT.md";
-        WARNINGS.log(|_| tracing::warn!(advice, "a delayed message or open transaction keeps the oldest log file"));
+        WARNINGS.log(|_| {
+            tracing::warn!(advice, "a delayed message, open transaction or dead letter keeps the oldest log file")
+        });
     }
     if removed > 0 {
         forget_expired_lite_topics(broker);

@@ -6,7 +6,7 @@ use messaging::counters::labels;
 use node::clock::wall_ms;
 use node::metrics::{Gauges, Labels};
 use proto::light_queue;
-use proto::topic::{RETRY_PREFIX, TRANSACTION_GROUP, is_system_group, split_key};
+use proto::topic::{RETRY_PREFIX, is_brokers_group, is_system_group, split_key};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -71,8 +71,8 @@ fn all(broker: &Broker) -> Vec<Lag> {
     let now = wall_ms();
     let mut all = Vec::with_capacity(table.len());
     for key in table.keys() {
-        // The offsets of transactions are no consumer's. `rocketmq_half_messages` has the open ones.
-        let Some((topic, group)) = split_key(key).filter(|it| it.1 != TRANSACTION_GROUP) else { continue };
+        // The broker's own offsets are no consumer's. `rocketmq_half_messages` has the open transactions.
+        let Some((topic, group)) = split_key(key).filter(|it| !is_brokers_group(it.1)) else { continue };
         // Each device of an MQTT gateway has such a group, and is behind whenever it is off.
         if light_queue::is_light(group) {
             continue;

@@ -145,6 +145,11 @@ fn storage(gauges: &mut Gauges, broker: &Broker) {
     gauges.many("baton_damaged_places", "Places where the disk has lost or changed the commit log", places);
     let used = disk_space::fullest(&broker.config).0.used_ratio();
     gauges.one("baton_disk_used_ratio", "Of the store's fullest disk", used);
+    let lagging = broker.lagging_groups.load();
+    let held = lagging.iter().map(|it| {
+        (labels(&it.topic).into_iter().chain([("consumer_group", it.group.clone())]).collect(), it.bytes as f64)
+    });
+    gauges.many("baton_unread_kept_bytes", "Bytes of the log that stay for a group which is far behind", held);
 }
 
 fn care(gauges: &mut Gauges, server: &Server) {

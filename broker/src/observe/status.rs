@@ -111,6 +111,10 @@ fn status(server: &Server) -> serde_json::Value {
         "consumers": consumers,
         // Consumer groups that are deployed wrongly.
         "consumerConflicts": consumer_conflicts,
+        // Groups whose unread messages keep files of the log, or soon will.
+        "laggingGroups": **broker.lagging_groups.load(),
+        // Messages that groups were moved past in the last day, although nobody has asked for it.
+        "skips": broker.recent_skips(),
         "heldPulls": broker.long_polling.count(),
         "putMessages": broker.statistics.all_sent.messages(),
         "putTps": broker.statistics.rates(node::clock::monotonic_ms()).put[0],

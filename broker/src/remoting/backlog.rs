@@ -4,7 +4,7 @@ use crate::wire::{HandledNow, json, refusal};
 use messaging::{Broker, Mastership};
 use proto::body::{Backlog, BacklogKind, BacklogPart};
 use proto::remoting::Frame;
-use proto::topic::{RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, is_system_topic, split_key};
+use proto::topic::{RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, is_brokers_group, is_system_topic, split_key};
 use std::collections::BTreeMap;
 
 pub(super) fn list(broker: &Broker, _: &Frame) -> HandledNow {
@@ -25,7 +25,7 @@ fn part(kind: BacklogKind, topic: &str, messages: i64) -> BacklogPart {
 fn unconsumed(broker: &Broker) -> Vec<BacklogPart> {
     let offsets = broker.catalog.read(|progress| progress.offsets().all());
     let mut readers = BTreeMap::<&str, Vec<&str>>::new();
-    for (topic, group) in offsets.keys().filter_map(|key| split_key(key)) {
+    for (topic, group) in offsets.keys().filter_map(|key| split_key(key)).filter(|it| !is_brokers_group(it.1)) {
         readers.entry(topic).or_default().push(group);
     }
     let mut parts = Vec::new();

@@ -8,7 +8,7 @@ use crate::server::Server;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
 use catalog::{Change, groups, topics};
 use messaging::clients::{Client, HeartbeatForm, LONGEST_ID, MOST_GROUPS, beginning};
-use messaging::consume::check_expression_type;
+use messaging::consume::{begin_in_missing_topics, check_expression_type};
 use messaging::filter::{SqlFilter, is_tag};
 use messaging::settings::{as_in_other_sets, may_create};
 use messaging::{Broker, CreationKind};
@@ -96,6 +96,11 @@ pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, comm
     for (group, same_id, difference) in conflicts {
         conflicts::log(group, &data.client_id, same_id, difference);
     }
+    // Only a group whose members or topics have changed can have a new subscription.
+    let resubscribed: BTreeSet<&String> = changed.iter().collect();
+    consumers(&data)
+        .filter(|it| resubscribed.contains(&it.group_name))
+        .for_each(|it| begin_in_missing_topics(broker, it));
     ConnectionState::of(connection).heartbeat_received.notify_waiters();
     server.tell_to_rebalance(changed);
     let answer =

@@ -1,6 +1,6 @@
 //! Handles requests with which operators compare and change the progress of consumer groups:
 //! INVOKE_BROKER_TO_RESET_OFFSET (222), INVOKE_BROKER_TO_GET_CONSUMER_STATUS (223), QUERY_CORRECTION_OFFSET (308),
-//! CLONE_GROUP_OFFSET (314).
+//! CLONE_GROUP_OFFSET (314), BATON_DELETE_OFFSETS (31029).
 //!
 //! An offset that is changed here survives a change of the master (S13). The consumers of the group follow with their
 //! next pull ([`Progress::reset`](catalog::Progress::reset)).
@@ -18,11 +18,12 @@ use messaging::waiting::GroupQueue;
 use messaging::{Broker, LongWork, consume, group_missing, topic_missing};
 use node::remoting::Connection;
 use proto::body::{
-    GetConsumerStatusBody, QueryCorrectionOffsetBody, QueueOffsets, ResetOffsetBody, ResetOffsetBodyForC,
+    GetConsumerStatusBody, QueryCorrectionOffsetBody, QueueOffsets, ResetOffsetBody, ResetOffsetBodyForC, SkipReason,
 };
 use proto::code::{request, response};
 use proto::header::{
-    CloneGroupOffsetRequest, GetConsumerStatusRequest, QueryCorrectionOffsetRequest, ResetOffsetRequest,
+    CloneGroupOffsetRequest, DeleteOffsetsRequest, GetConsumerStatusRequest, QueryCorrectionOffsetRequest,
+    ResetOffsetRequest,
 };
 use proto::json::{from_request, to_vec};
 use proto::light_queue;
@@ -82,6 +83,7 @@ pub(super) fn reset(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -
             let table = body(&server.broker, &request.topic, offsets.clone());
             if !moves_here {
                 ask_consumers_to_move(&server, &request, &table)?;
+                offsets.iter().filter(|_| !broadcasts).for_each(|(id, to)| skip_to(&server.broker, &request, *id, *to));
             }
             let ResetOffsetRequest { group, topic, .. } = request;
             tracing::info!(group, topic, queues, offsets = ?first, "an operator has moved a consumer group");
@@ -89,6 +91,12 @@ pub(super) fn reset(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -
         })
         .await
     })
+}
+
+/// Accounts for a reset that the consumers carry out themselves.
+fn skip_to(broker: &Broker, request: &ResetOffsetRequest, queue_id: i32, offset: i64) {
+    let queue = GroupQueue { topic: request.topic.as_str().into(), group: request.group.as_str().into(), queue_id };
+    broker.skip(&queue, 0..offset, SkipReason::Reset);
 }
 
 /// Moves a group in each of its lite topics. It does not read the queues of their parent, which the request names.
@@ -287,6 +295,31 @@ fn move_to_other_group(broker: &Broker, request: &CloneGroupOffsetRequest) -> Re
         move_group(broker, to, topic, &offsets)?;
     }
     Ok(())
+}
+
+/// Forgets how far a group has read a topic and its lite topics, so that no message of them is kept for it.
+pub(super) fn delete_offsets(broker: &Arc<Broker>, command: &Frame) -> Handled {
+    let DeleteOffsetsRequest { group, topic } = only_on_master(broker).and_then(|()| header(command))?;
+    if is_brokers_group(&group) {
+        return Err(refuse(
+            response::NO_PERMISSION,
+            format!("group {group} is the broker's own, and keeps its offsets"),
+        ));
+    }
+    if broker.clients.lock().consumers(&group).is_some_and(|it| it.topics().contains(&*topic)) {
+        let remark = format!("group {group} has consumers that subscribe to {topic}, and would begin anew: stop them");
+        return Err(refuse(response::SYSTEM_ERROR, remark));
+    }
+    let broker = broker.clone();
+    later(async move {
+        let deleting = broker.clone();
+        long_work(&broker, LongWork::Offsets, move || {
+            deleting.delete_offsets(&group, &topic);
+            Ok(())
+        })
+        .await?;
+        keep_offsets(&broker).await.map(|()| success())
+    })
 }
 
 /// Answers for each queue the lowest offset that any group has committed. For a queue in which the compared group is

@@ -2,10 +2,13 @@
 //! (29), GET_EARLIEST_MSG_STORETIME (32), QUERY_CONSUME_QUEUE (321).
 
 use super::connections::subscribed;
+use super::quirks::late_group;
+use crate::server::Server;
 use crate::wire::{Handled, HandledNow, header, json, later, refusal, refuse, success};
+use messaging::consume::first_since_creation;
 use messaging::filter::{TagFilter, is_tag};
 use messaging::{Broker, LONGEST_DISPATCH};
-use node::remoting::Reply;
+use node::remoting::{Connection, Reply};
 use proto::body::{ConsumeQueueData, QueryConsumeQueueResponseBody, SubscriptionData};
 use proto::code::response;
 use proto::header::{
@@ -25,8 +28,12 @@ fn bounds(store: &Store, topic: &str, queue_id: i32) -> (i64, i64) {
 }
 
 /// Answers once the queues have every message that was acknowledged before the request.
-pub(super) fn max_offset(broker: &Arc<Broker>, command: &Frame) -> Handled {
-    let request: GetMaxOffsetRequest = header(command)?;
+pub(super) fn max_offset(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
+    let (broker, request): (_, GetMaxOffsetRequest) = (&server.broker, header(&command)?);
+    let beginner = late_group::take_beginner(connection, &request.topic, request.queue_id);
+    if let Some(offset) = beginner.and_then(|queue| first_since_creation(broker, &queue)) {
+        return Ok(Reply::Now(success().with_header(&OffsetResponse { offset })));
+    }
     let answer = move |broker: &Broker| {
         success().with_header(&OffsetResponse { offset: bounds(&broker.store, &request.topic, request.queue_id).1 })
     };

@@ -113,7 +113,7 @@ pub(crate) fn of(code: i32) -> RequestRow {
         QUERY_CONSUMER_OFFSET => offset(Connected(consume::query_offset)).named("query_consumer_offset"),
         UPDATE_CONSUMER_OFFSET => RequestRow { on_close: FinishOneWay, ..offset(Repeatable(consume::update_offset)) }
             .named("update_consumer_offset"),
-        GET_MAX_OFFSET => master(Later(queues::max_offset), READ),
+        GET_MAX_OFFSET => master(Connected(queues::max_offset), READ),
         GET_MIN_OFFSET => master(Now(queues::min_offset), READ),
         SEARCH_OFFSET_BY_TIMESTAMP => master(Now(queues::offset_by_time), READ),
         GET_CONSUMER_LIST_BY_GROUP => master(Connected(clients::consumer_list), READ),
@@ -191,6 +191,7 @@ pub(crate) fn of(code: i32) -> RequestRow {
         INVOKE_BROKER_TO_RESET_OFFSET => any(Connected(progress::reset)),
         INVOKE_BROKER_TO_GET_CONSUMER_STATUS => any(Connected(progress::consumer_status)),
         CLONE_GROUP_OFFSET => any(Later(progress::clone_offsets)),
+        BATON_DELETE_OFFSETS => any(Later(progress::delete_offsets)),
         QUERY_CORRECTION_OFFSET => any(Blocking(Statistics, progress::correction)),
 
         GET_BROKER_LITE_INFO => master(Blocking(Statistics, |it, _| lite_topics::of_broker(it)), REPEATABLE),

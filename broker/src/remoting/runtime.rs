@@ -6,7 +6,7 @@ use catalog::sync::DELETED_TOPICS;
 use messaging::counters::{Rates, Totals};
 use messaging::{Broker, disk_space, waiting};
 use node::clock::{monotonic_ms, wall_ms};
-use proto::body::KvTable;
+use proto::body::{KvTable, LAGGING_GROUPS_KEY, SKIPS_KEY};
 use proto::remoting::Frame;
 use proto::topic::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use std::collections::BTreeMap;
@@ -28,6 +28,12 @@ pub(super) fn info(broker: &Broker, command: &Frame) -> HandledNow {
 
 fn put(table: &mut BTreeMap<String, String>, key: &str, value: impl ToString) {
     table.insert(key.to_owned(), value.to_string());
+}
+
+fn put_list(table: &mut BTreeMap<String, String>, key: &str, list: &[impl serde::Serialize]) {
+    if !list.is_empty() {
+        put(table, key, String::from_utf8_lossy(&proto::json::to_vec(&list)));
+    }
 }
 
 fn put_store(broker: &Broker, table: &mut BTreeMap<String, String>) {
@@ -115,6 +121,8 @@ fn put_broker(broker: &Broker, table: &mut BTreeMap<String, String>) {
         put(table, "batonArchiveBehindMs", archive.behind_ms);
         archive.error.into_iter().for_each(|error| put(table, "batonArchiveError", error));
     }
+    put_list(table, LAGGING_GROUPS_KEY, &broker.lagging_groups.load());
+    put_list(table, SKIPS_KEY, &broker.recent_skips());
     put(table, "batonFileLimit", node::listener::file_limit());
     put(table, "startAcceptSendRequestTimeStamp", 0);
     let midnights = statistics.midnights();

@@ -37,6 +37,7 @@ mod signatures;
 mod timers;
 mod traffic;
 mod transactions;
+mod unread;
 
 /// Generous: the machine may be busy, and no test waits this long unless it fails.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
@@ -127,7 +128,17 @@ impl Fixture {
         self.call(Frame::request(code).with_header(header)).await
     }
 
-    pub(crate) async fn stop(mut self) -> tempfile::TempDir {
+    fn broker(&self) -> std::sync::Arc<messaging::Broker> {
+        self.running.as_ref().and_then(|it| it.broker.upgrade()).expect("the broker runs")
+    }
+
+    /// Fails if a group was moved past messages that nobody has given up.
+    pub(crate) async fn stop(self) -> tempfile::TempDir {
+        assert_eq!(self.broker().recent_skips(), []);
+        self.stop_after_skips().await
+    }
+
+    pub(crate) async fn stop_after_skips(mut self) -> tempfile::TempDir {
         self.stop.cancel();
         if let Some(running) = self.running.take() {
             running.finished().await.expect("a clean end");

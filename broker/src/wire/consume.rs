@@ -6,15 +6,17 @@ use super::{
 };
 use crate::connection_state::ConnectionState;
 use crate::forward::ClientRequest;
+use crate::remoting::quirks::late_group;
 use crate::router::answer_or_repeat;
 use crate::server::Server;
 use bytes::{Bytes, BytesMut};
+use futures_util::TryFutureExt;
 use messaging::clients::ConnectionId;
 use messaging::consume::{
     self, Commit, CommittedBy, NO_MEMORY, PollResult, Polled, PopRequest, PullCause, PullOutcome, Pulled, check_set,
 };
 use messaging::waiting::GroupQueue;
-use messaging::{Broker, Caller, Eventual, Outcome};
+use messaging::{Broker, Caller, Eventual, OperationError, Outcome};
 use node::clock::wall_ms;
 use node::remoting::{Connection, Reply};
 use proto::code::{request, response};
@@ -234,8 +236,18 @@ pub(crate) fn dead_letter(server: &Arc<Server>, request: ClientRequest) -> Handl
 pub(crate) fn query_offset(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let QueryConsumerOffsetRequest { consumer_group, topic, queue_id, set_zero_if_not_found } = header(&command)?;
     let queue = GroupQueue { group: consumer_group.into(), topic: topic.into(), queue_id };
-    let offset =
-        consume::query_offset(&server.broker, connection.source.ip(), queue, set_zero_if_not_found != Some(false));
+    let may_begin = set_zero_if_not_found != Some(false);
+    let offset = match consume::query_offset(&server.broker, connection.source.ip(), queue.clone(), may_begin) {
+        Ok(Eventual::Pending(offset)) if may_begin => {
+            let connection = connection.clone();
+            Ok(Eventual::Pending(Box::pin(offset.inspect_err(move |error| {
+                if matches!(error, OperationError::OffsetMissing) {
+                    late_group::note_missing(&connection, queue);
+                }
+            }))))
+        }
+        known => known,
+    };
     reply(offset, |offset| success().with_header(&OffsetResponse { offset }))
 }
 

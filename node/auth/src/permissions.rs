@@ -194,6 +194,7 @@ pub fn permissions_of<'a>(received: &Received<'a>, cluster: &'a str) -> Result<V
         DELETE_TOPIC_IN_BROKER => needs.topic("topic", DELETE),
         DELETE_SUBSCRIPTIONGROUP => needs.group("groupName", DELETE),
         INVOKE_BROKER_TO_RESET_OFFSET | UPDATE_AND_GET_GROUP_FORBIDDEN => needs.both("topic", "group", UPDATE),
+        BATON_DELETE_OFFSETS => needs.both("topic", "group", UPDATE),
         TRIGGER_LITE_DISPATCH => needs.group("group", UPDATE),
         CLONE_GROUP_OFFSET => needs.both("topic", "destGroup", UPDATE),
         RESUME_CHECK_HALF_MESSAGE => needs.stored(needs.message_id().and_then(received.topic_at), UPDATE),

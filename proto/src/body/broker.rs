@@ -54,6 +54,9 @@ pub struct TopicConfigSerializeWrapper {
 #[serde(rename_all = "camelCase", default)]
 pub struct SubscriptionGroupConfig {
     pub attributes: BTreeMap<String, String>,
+    /// Baton: when the group was created, in ms since 1970, until it has begun to read. RocketMQ ignores this field.
+    #[serde(rename = "batonBeginsAt", skip_serializing_if = "Option::is_none")]
+    pub begins_at: Option<i64>,
     pub broker_id: i64,
     pub consume_broadcast_enable: bool,
     pub consume_enable: bool,
@@ -75,6 +78,7 @@ impl Default for SubscriptionGroupConfig {
     fn default() -> Self {
         SubscriptionGroupConfig {
             attributes: BTreeMap::new(),
+            begins_at: None,
             broker_id: crate::MASTER_ID,
             consume_broadcast_enable: true,
             consume_enable: true,
@@ -258,6 +262,9 @@ pub struct ConsumerConnection {
     pub consume_from_where: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consume_type: Option<String>,
+    /// Baton: by topic, the expressions of members that have just left, and whose messages still wait for them.
+    #[serde(rename = "batonDepartedFilters", skip_serializing_if = "BTreeMap::is_empty")]
+    pub departed_filters: BTreeMap<String, Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message_model: Option<String>,
     pub subscription_table: BTreeMap<String, SubscriptionData>,

@@ -133,6 +133,11 @@ header! {
         /// Also topics to which the connected source group does not subscribe.
         offline: Option<bool> = "offline",
     }
+    /// BATON_DELETE_OFFSETS (31029).
+    pub struct DeleteOffsetsRequest {
+        group: String = "group",
+        topic: String = "topic",
+    }
     /// VIEW_BROKER_STATS_DATA (315).
     pub struct ViewBrokerStatsDataRequest {
         /// What is counted, such as `TOPIC_PUT_NUMS`.

@@ -134,6 +134,10 @@ function problems(set, master) {
     some("Not in sync", it => it.alive && !set.syncStateSet.includes(it.brokerId)),
     some("Disk stalled", it => it.diskStalledMs != null),
     some("Disk nearly full", it => it.server?.status?.diskUsedRatio > DISK_NEARLY_FULL),
+    ...(master?.laggingGroups ?? []).map(it => `Group ${it.group} is ${span(it.ageMs)} behind in ${it.topic}, which keeps `
+      + `${bytes(it.bytes)} of the log. No file expires before it has read on.`),
+    ...set.replicas.flatMap(it => it.server?.status?.skips ?? []).map(it => `Group ${it.group} was moved past `
+      + `${it.messages} unread messages of ${it.topic} at ${time(it.atMs)}: they were ${it.reason}.`),
     some("Log damaged", it => it.server?.status?.damage?.length),
     (master?.archive?.error || master?.archive?.behindMs > ARCHIVE_BEHIND_MS)
       && `The archive is ${span(master.archive.behindMs)} behind: ${master.archive.error ?? "uploads are slow."}`,

@@ -57,6 +57,7 @@ mod tests {
         };
         let orders = SubscriptionData { sub_string: "TagA || TagB".into(), ..Default::default() };
         let connection = ConsumerConnection {
+            departed_filters: Default::default(),
             connection_set: vec![client],
             consume_from_where: Some("CONSUME_FROM_LAST_OFFSET".into()),
             consume_type: Some("CONSUME_PASSIVELY".into()),

@@ -14,7 +14,7 @@ use anyhow::{bail, ensure};
 use proto::Command as Request;
 use proto::body::{MessageRequestMode, RequestMode, SubscriptionGroupConfig};
 use proto::code::request;
-use proto::header::{CloneGroupOffsetRequest, DeleteSubscriptionGroupRequest};
+use proto::header::{CloneGroupOffsetRequest, DeleteOffsetsRequest, DeleteSubscriptionGroupRequest};
 use proto::pop::{self, RetryVersion};
 use proto::topic::{dlq_topic, retry_topic, validate_group};
 use serde_json::json;
@@ -135,6 +135,16 @@ pub(super) const CLONE_OFFSET: Command = Command {
         &[request::QUERY_TOPIC_CONSUME_BY_WHO, request::GET_CONSUME_STATS, request::CLONE_GROUP_OFFSET],
         &clone_offset,
     ),
+};
+
+pub(super) const DELETE_OFFSET: Command = Command {
+    name: "deleteConsumerOffset",
+    about: "Baton: forget how far a group has read a topic, so that no message of it is kept for the group.",
+    options: &[
+        Opt::value("g", "group", "the consumer group").required(),
+        Opt::value("t", "topic", "the topic that it has stopped reading").required(),
+    ],
+    action: Action::of(&[request::QUERY_TOPIC_CONSUME_BY_WHO, request::BATON_DELETE_OFFSETS], &delete_offset),
 };
 
 /// Each master keeps its own values of the options that are left out. RocketMQ's tool resets them.
@@ -261,6 +271,32 @@ async fn settings(context: &Context, given: &Given) -> anyhow::Result<()> {
     outcome.result()
 }
 
+/// False if each of these masters denies that the group consumes the topic.
+async fn may_consume(context: &Context, masters: &Found, group: &str, topic: &str) -> anyhow::Result<bool> {
+    let mut is_known = masters.servers.is_empty();
+    for Server { address, .. } in &masters.servers {
+        is_known |= context.admin.topic_consumed_by(address, topic).await?.group_list.contains(group);
+    }
+    Ok(is_known)
+}
+
+async fn delete_offset(context: &Context, given: &Given) -> anyhow::Result<()> {
+    let [group, topic] = ["g", "t"].map(|it| given.required(it));
+    // Light queues have no route.
+    let sets = match proto::light_queue::is_light(topic) {
+        true => context.admin.cluster_info().await?.broker_addr_table.into_values().collect(),
+        false => context.admin.topic_route(topic).await?.broker_datas,
+    };
+    let masters = Found::of(&sets, Replicas::Master);
+    ensure!(
+        may_consume(context, &masters, group, topic).await?,
+        "nothing was deleted: group {group} does not consume topic {topic}; names are case-sensitive"
+    );
+    let header = DeleteOffsetsRequest { group: group.to_owned(), topic: topic.to_owned() };
+    masters.send(context, Request::request(request::BATON_DELETE_OFFSETS).with_header(&header)).await?.result()?;
+    context.show(format!("group {group} has no offsets in topic {topic}, and keeps none of its messages\n"))
+}
+
 /// RocketMQ's tool copies the offsets of all topics, whatever `-t` says.
 async fn clone_offset(context: &Context, given: &Given) -> anyhow::Result<()> {
     let [source, target, topic] = ["s", "d", "t"].map(|it| given.required(it));
@@ -274,12 +310,8 @@ async fn clone_offset(context: &Context, given: &Given) -> anyhow::Result<()> {
     let request = Request::request(request::CLONE_GROUP_OFFSET).with_header(&header);
     let route = context.admin.topic_route(topic).await?;
     let masters = Found::of(&route.broker_datas, Replicas::Master);
-    let mut is_known = false;
-    for Server { address, .. } in &masters.servers {
-        is_known |= context.admin.topic_consumed_by(address, topic).await?.group_list.contains(source);
-    }
     ensure!(
-        is_known || masters.servers.is_empty(),
+        may_consume(context, &masters, source, topic).await?,
         "nothing was copied: group {source} does not consume topic {topic}; names are case-sensitive"
     );
     let [old, new] = [RetryVersion::V1, RetryVersion::V2].map(|it| pop::retry_topic(source, topic, it));

@@ -22,6 +22,11 @@ impl Values {
         self.text(key).parse().ok()
     }
 
+    /// A value that is a list in JSON.
+    pub fn list<T: serde::de::DeserializeOwned>(&self, key: &str) -> Vec<T> {
+        serde_json::from_str(self.text(key)).unwrap_or_default()
+    }
+
     pub fn controllers(&self) -> BTreeSet<String> {
         let list = |key| node::properties::list(self.text(key));
         match self.is_on("enableDLegerCommitLog") {

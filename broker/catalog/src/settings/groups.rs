@@ -3,6 +3,7 @@
 use super::Stamp;
 use super::delta::Puts;
 use proto::body::{DataVersion, SubscriptionGroupConfig, SubscriptionGroupWrapper};
+use proto::topic::is_system_group;
 use rpds::RedBlackTreeMapSync;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,6 +49,10 @@ impl GroupTable {
         self.groups.keys().map(String::as_str)
     }
 
+    pub fn iter(&self) -> impl Iterator<Item = &SubscriptionGroupConfig> {
+        self.groups.values().map(|it| &**it)
+    }
+
     pub fn count(&self) -> usize {
         self.groups.size()
     }
@@ -64,7 +69,22 @@ impl GroupTable {
         true
     }
 
+    /// A new group begins now, unless it comes from a broker set that knows an earlier time.
     pub(super) fn put(&mut self, config: SubscriptionGroupConfig, at: Stamp) -> bool {
+        let begins_at = match self.groups.get(&config.group_name) {
+            Some(known) => known.begins_at,
+            None if is_system_group(&config.group_name) => None,
+            None => Some(config.begins_at.map_or(at.now_ms, |earlier| earlier.min(at.now_ms))),
+        };
+        self.replace(SubscriptionGroupConfig { begins_at, ..config }, at)
+    }
+
+    pub(super) fn has_begun(&mut self, name: &str, at: Stamp) -> bool {
+        let begun = self.groups.get(name).map(|it| SubscriptionGroupConfig { begins_at: None, ..(**it).clone() });
+        begun.is_some_and(|config| self.replace(config, at))
+    }
+
+    fn replace(&mut self, config: SubscriptionGroupConfig, at: Stamp) -> bool {
         if self.groups.get(&config.group_name).is_some_and(|it| **it == config) {
             return false;
         }

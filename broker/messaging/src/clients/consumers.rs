@@ -1,13 +1,14 @@
 //! A connected consumer group: its members, and what each of them subscribes to.
 //!
 //! RocketMQ's brokers keep only the newest subscription of a group. If members differ, its messages vanish by turns.
-//! Here each member gets what it subscribes to itself.
+//! Here each member gets what it subscribes to itself, and passes nothing that another wants (`consume/other_members`).
 
 use super::subscriptions::{self, Subscribed, SubscribedBytes, Subscription, Subscriptions};
 use super::{Client, ConnectionId, HeartbeatForm, same_id};
 use crate::filter::subscription::SqlExpression;
 use proto::Millis;
 use proto::body::{ConsumerData, SubscriptionData};
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -19,12 +20,14 @@ const PUSH: &str = "CONSUME_PASSIVELY";
 #[derive(Debug, Default)]
 pub struct Consumers {
     pub(super) members: BTreeMap<ConnectionId, Member>,
+    /// The members that have subscriptions, by their [`Member::choices`].
+    kinds: BTreeMap<u64, BTreeSet<ConnectionId>>,
     pub consume_type: String,
     pub message_model: String,
     /// What the last heartbeat says.
     pub consume_from_where: String,
     /// Whether members subscribed differently when one of them last changed.
-    pub(super) has_differed: bool,
+    has_differed: bool,
 }
 
 #[derive(Debug)]
@@ -36,19 +39,21 @@ pub(super) struct Member {
     twin: Option<ConnectionId>,
     /// Fingerprint of the last V2 heartbeat; 0 before the first.
     fingerprint: i32,
-    /// Whether it wants to begin at the end of queues that the group has never read. Only push consumers say so: for
-    /// the others this is no choice of the application.
+    /// See [`wants_last_offset`].
     wants_last_offset: bool,
     pub subscriptions: Subscriptions,
     /// See [`subscriptions::choices`].
-    choices: u64,
+    pub choices: u64,
 }
 
 /// What a heartbeat has changed.
 #[derive(Debug, Default)]
 pub(super) struct Registration {
     pub is_newcomer: bool,
+    /// Whether it has other topics now.
     pub has_resubscribed: bool,
+    /// Whether it has other topics or filters now.
+    pub has_new_choices: bool,
     /// Whether the short form is not enough, because the broker does not know the subscriptions.
     pub lacks_subscriptions: bool,
 }
@@ -71,9 +76,9 @@ impl Consumers {
         self.message_model == BROADCASTING
     }
 
-    /// Whether all members want to begin at the end of queues that the group has never read.
-    pub(crate) fn wants_last_offset(&self) -> bool {
-        !self.is_broadcasting() && self.members.values().all(|it| it.wants_last_offset)
+    /// Whether the group subscribes to the topic, and [`wants_last_offset`] holds for all members.
+    pub(crate) fn wants_last_offset(&self, topic: &str) -> bool {
+        self.subscribes_to(topic) && self.members.values().all(|it| it.wants_last_offset)
     }
 
     pub fn members(&self) -> Vec<(ConnectionId, Client)> {
@@ -97,9 +102,12 @@ impl Consumers {
     }
 
     pub fn topics(&self) -> BTreeSet<&str> {
-        let mut seen = BTreeSet::new();
-        let distinct = self.members.values().filter(|it| seen.insert(it.choices));
-        distinct.flat_map(|it| it.subscriptions.keys().map(String::as_str)).collect()
+        self.kinds().flat_map(|it| it.keys().map(String::as_str)).collect()
+    }
+
+    /// The subscriptions of one member for each set of choices.
+    pub(super) fn kinds(&self) -> impl Iterator<Item = &Subscriptions> {
+        self.kinds.values().filter_map(|same| Some(&self.members.get(same.first()?)?.subscriptions))
     }
 
     /// The newest subscription to each topic, as RocketMQ's tools expect it.
@@ -163,8 +171,7 @@ impl Consumers {
 
     /// Whether members want different messages.
     pub fn differs(&self) -> bool {
-        let mut choices = self.members.values().filter(|it| !it.subscriptions.is_empty()).map(|it| it.choices);
-        choices.next().is_some_and(|first| choices.any(|it| it != first))
+        self.kinds.len() > 1
     }
 
     /// Compares a member that has changed with another one, unless the group differed before. Then all are compared.
@@ -183,6 +190,24 @@ impl Consumers {
     }
 
     // ---- members
+
+    fn insert(&mut self, connection: ConnectionId, member: Member) {
+        if !member.subscriptions.is_empty() {
+            self.kinds.entry(member.choices).or_default().insert(connection);
+        }
+        self.members.insert(connection, member);
+    }
+
+    pub(super) fn remove(&mut self, connection: ConnectionId) -> Option<Member> {
+        let member = self.members.remove(&connection)?;
+        if let Entry::Occupied(mut same) = self.kinds.entry(member.choices)
+            && same.get_mut().remove(&connection)
+            && same.get().is_empty()
+        {
+            same.remove();
+        }
+        Some(member)
+    }
 
     pub(super) fn id_of(&self, connection: ConnectionId) -> Option<&Arc<str>> {
         self.members.get(&connection).map(|it| &it.client.id)
@@ -205,7 +230,7 @@ impl Consumers {
         self.consume_type.clone_from(&data.consume_type);
         self.message_model.clone_from(&data.message_model);
         self.consume_from_where.clone_from(&data.consume_from_where);
-        let before = self.members.remove(&connection);
+        let before = self.remove(connection);
         let is_newcomer = before.as_ref().is_none_or(|it| it.client.id != client.id);
         let mut member = before.unwrap_or_else(|| Member {
             client: client.clone(),
@@ -216,7 +241,7 @@ impl Consumers {
             subscriptions: Subscriptions::new(),
             choices: 0,
         });
-        member.wants_last_offset = data.consume_from_where == LAST_OFFSET && data.consume_type == PUSH;
+        member.wants_last_offset = wants_last_offset(data);
         // What the heartbeat replaces. It may have hundreds of thousands of topics, so it is not copied.
         let mut lacks_subscriptions = false;
         let new = match form {
@@ -237,13 +262,15 @@ impl Consumers {
             HeartbeatForm::Short { .. } => None,
         };
         let has_resubscribed = new.as_ref().is_some_and(|it| !it.1.keys().eq(member.subscriptions.keys()));
+        let choices_before = member.choices;
         if let Some((fingerprint, subscriptions)) = new {
             member.choices = subscriptions::choices(&subscriptions);
             (member.fingerprint, member.subscriptions) = (fingerprint, subscriptions);
         }
         member.client = client;
-        self.members.insert(connection, member);
-        Registration { is_newcomer, has_resubscribed, lacks_subscriptions }
+        let has_new_choices = member.choices != choices_before;
+        self.insert(connection, member);
+        Registration { is_newcomer, has_resubscribed, has_new_choices, lacks_subscriptions }
     }
 
     fn subscriptions(&self, member: &Member, data: &ConsumerData, now: Millis, all: &SubscribedBytes) -> Subscriptions {
@@ -308,6 +335,12 @@ impl Member {
         versions.clone().any(|version| INSTANTS.contains(&version))
             && versions.eq(other.subscriptions.values().map(|subscribed| subscribed.version))
     }
+}
+
+/// Whether a consumer wants only new messages of a topic that its group has never read, and leaves its offsets to the
+/// broker. Only push consumers say what they want: the others name the last offset in any case.
+pub(crate) fn wants_last_offset(data: &ConsumerData) -> bool {
+    data.consume_from_where == LAST_OFFSET && data.consume_type == PUSH && data.message_model != BROADCASTING
 }
 
 /// An address without its port.

@@ -1,51 +1,47 @@
-//! Since when the consumers that have left subscribed to their topics. A new group does not skip what came meanwhile.
+//! What the consumers that have left subscribed to. They may only be restarting, so their messages wait for them.
 
-use crate::limit::Limit;
+use super::subscriptions::{Subscription, Subscriptions};
 use proto::Millis;
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
 
-/// Subscriptions in each of the two generations. Together they take some 4 MB.
-const GENERATION: Limit<usize> = Limit { usual: 1 << 16, small: 4 };
-
-/// The times of the subscriptions that have ended last, on the monotonic clock.
+/// By group, and by what the members chose.
 #[derive(Debug, Default)]
-pub(super) struct Departed {
-    newer: BTreeMap<u64, Millis>,
-    older: BTreeMap<u64, Millis>,
+pub(super) struct Departed(BTreeMap<String, BTreeMap<u64, Member>>);
+
+#[derive(Debug)]
+struct Member {
+    /// Its last heartbeat, on the monotonic clock.
+    seen: Millis,
+    subscriptions: Subscriptions,
 }
 
 impl Departed {
-    pub(super) fn add(&mut self, group: &str, topic: &str, since: Millis) {
-        let first = self.since(group, topic).map_or(since, |it| it.min(since));
-        if self.newer.len() >= GENERATION.get() {
-            self.older = std::mem::take(&mut self.newer);
+    pub(super) fn add(&mut self, group: &str, choices: u64, seen: Millis, subscriptions: Subscriptions) {
+        let members = self.0.entry(group.to_owned()).or_default();
+        if members.get(&choices).is_none_or(|known| known.seen < seen) {
+            members.insert(choices, Member { seen, subscriptions });
         }
-        self.newer.insert(key(group, topic), first);
     }
 
-    pub(super) fn since(&self, group: &str, topic: &str) -> Option<Millis> {
-        let key = key(group, topic);
-        self.newer.get(&key).or_else(|| self.older.get(&key)).copied()
+    /// A departed member counts for as long as a silent one.
+    pub(super) fn expire(&mut self, before: Millis) {
+        self.0.retain(|_, members| {
+            members.retain(|_, member| member.seen >= before);
+            !members.is_empty()
+        });
+    }
+
+    /// One for each kind of member.
+    pub(super) fn of(&self, group: &str) -> impl Iterator<Item = &Subscriptions> {
+        self.0.get(group).into_iter().flat_map(BTreeMap::values).map(|member| &member.subscriptions)
     }
 }
 
-/// Clients choose the names and their length. A collision only lets a group begin earlier.
-fn key(group: &str, topic: &str) -> u64 {
-    BuildHasherDefault::<DefaultHasher>::default().hash_one((group, topic))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_first_time_stays_until_two_generations_have_followed() {
-        let mut departed = Departed::default();
-        [5, 9].into_iter().for_each(|since| departed.add("g", "T", since));
-        for (other, wanted) in [("a", Some(5)), ("b", None)] {
-            (0..GENERATION.get()).for_each(|topic| departed.add(other, &topic.to_string(), 1));
-            assert_eq!(departed.since("g", "T"), wanted);
-        }
-    }
+/// What the other members of a group want of a topic.
+#[derive(Debug)]
+pub(crate) enum OtherSubscriptions {
+    These(Vec<Arc<Subscription>>),
+    /// To ask each filter would take too long, so any message may be wanted.
+    TooMany,
 }

@@ -204,6 +204,7 @@ fn large_subscriptions_have_a_bound_and_ordinary_ones_always_a_place() {
     assert!(register(&mut table, &named("ordinary".into(), 100), 2, client("b", 0)).is_some());
     table.connection_closed(1);
     table.connection_closed(2);
+    table.expire(1);
     assert_eq!(table.subscribed.get(), 0);
     table.register_producer(&"P".repeat(LONGEST_NAME + 1), 1, client("a", 0));
     assert_eq!(table.count(), (0, 0));
@@ -267,4 +268,21 @@ fn the_producers_of_one_user_do_not_hide_those_of_another() {
         table.register_producer("P", connection, Client { user: user.into(), ..client("a", 0) });
     }
     assert_eq!(table.producer_of_each_user("P"), [(999, "stranger".into()), (7, "orders".into())]);
+}
+
+#[test]
+fn the_filter_of_a_departed_member_counts_as_long_as_that_of_a_silent_one() {
+    let mut table = ClientTable::default();
+    for (connection, tags) in [(1, "A"), (2, "B")] {
+        let subscription = SubscriptionData { sub_string: tags.into(), ..subscription("T", 1) };
+        let data = ConsumerData { subscription_data_set: vec![subscription], ..group(&[]) };
+        table.register_consumer(&data, connection, client(tags, 1_000 / connection), FULL);
+    }
+    table.connection_closed(2);
+    let mut others_after = |expired_before| {
+        table.expire(expired_before);
+        let OtherSubscriptions::These(others) = table.other_subscriptions(1, "G", "T") else { panic!("two kinds") };
+        others.iter().map(|it| it.data.sub_string.clone()).collect::<String>()
+    };
+    assert_eq!([others_after(500), others_after(501)], ["B", ""]);
 }

@@ -1,106 +1,202 @@
-//! Where a new consumer group begins that wants to read from the last offset.
+//! Where a group begins in a topic in which it has no offset. Begin with [`begin`].
 //!
-//! RocketMQ lets every group without an offset begin at the first message, as long as that is still in memory.
-//! Otherwise consumers would miss what arrives before they find a new topic, or a new broker set of it. So a new group
-//! reads the whole history of a young topic. Here it begins shortly before its first consumer came, unless it has
-//! progress on another broker set.
+//! A group that wants only new messages gets all since its creation, however late its first consumer comes. Once it has
+//! begun to read, it is an old group, and gets of a further topic what has come since shortly before it subscribed.
 //!
-//! The broker is certain only about consumers that are still connected. All else counts only for young queues, of which
-//! RocketMQ would deliver everything.
+//! A group begins in all queues of a topic at once. So a queue without an offset was added later, and the group gets all
+//! its messages.
 
 use super::page_cache::warm_beginning;
 use crate::broker::Broker;
+use crate::clients::wants_last_offset;
+use crate::error::OperationError;
 use crate::limit::Limit;
 use crate::quotas::LongWork;
+use crate::waiting::pop::table::GroupQueue;
+use catalog::Change;
 use node::clock::{monotonic_ms, wall_ms};
-use proto::Millis;
-use proto::topic::group_of;
-use std::collections::BTreeMap;
+use proto::body::{ConsumerData, SkipReason};
+use proto::topic::{group_of, validate_topic};
+use proto::{Millis, light_queue};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
 
 /// How long before its first heartbeat a consumer may have missed a new topic or a new broker set of it. Clients look
 /// for them every 30 s, and send heartbeats every 30 s.
 const DISCOVERY: Limit<Millis> = Limit { usual: 120_000, small: 50 };
 /// How long running consumers may take to find a new or restarted master.
 const RECONNECTION: Millis = 120_000;
-/// Offsets that the log names. A topic may have thousands of queues.
-const LOGGED: usize = 16;
+/// A group is old once it has had offsets in all its topics at two looks so far apart. Consumers that send no
+/// subscriptions come to their topics one after the other.
+const SETTLING: Duration = Duration::from_secs(30);
+/// Topics of a heartbeat that are looked up. Other clients wait meanwhile.
+const MOST_SUBSCRIPTIONS: usize = 1_000;
 
-/// When a new group has subscribed to a topic: wall clock in ms.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct SubscribedAt {
-    /// By its first consumer. That may have left, and an operator may have deleted the group since.
+/// What a group that wants only new messages gets of a queue whose first message is still there, and likely in memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum YoungQueues {
+    /// As from RocketMQ's brokers. The gRPC SDKs have no other way to ask for earlier messages.
+    Whole,
+    OnlyNewMessages,
+}
+
+/// Stores where a group that wants only new messages begins in each queue of a topic. So it misses nothing if its
+/// consumers end before they have committed anything.
+pub(super) async fn begin(
+    broker: &Arc<Broker>,
+    group: &Arc<str>,
+    topic: &Arc<str>,
+    young: YoungQueues,
+) -> Result<(), OperationError> {
+    let mastership = broker.as_master()?;
+    let (reader, group_name, topic_name) = (broker.clone(), group.clone(), topic.clone());
+    // This reads old messages of each queue.
+    let find = move || beginnings(&reader, &group_name, &topic_name);
+    let beginnings = broker.quotas.computed(LongWork::Offsets, None, find).await?;
+    let has_young_history = beginnings.iter().any(|it| it.is_young && it.first < it.wanted);
+    // A topic that has just come to this set is young, and the group may have read it elsewhere for long.
+    let reads_young_queues =
+        young == YoungQueues::Whole || (has_young_history && may_be_known_elsewhere(broker, group, topic).await);
+    {
+        // Another consumer of the group may have been quicker, and must not see only some of these offsets.
+        let mut new_groups = broker.new_groups.lock();
+        if !broker.lasts(&mastership) {
+            return Err(broker.not_master());
+        }
+        if !broker.catalog.has_offsets(group, topic) {
+            for (queue_id, Beginning { first, wanted, is_young }) in (0..).zip(beginnings) {
+                let offset = if is_young && reads_young_queues { first } else { wanted };
+                let queue = GroupQueue { topic: topic.clone(), group: group.clone(), queue_id };
+                broker.skip(&queue, first..offset, SkipReason::History);
+                // Without room for it, the group begins anew after each restart, as with RocketMQ.
+                let _has_room = broker.commit_first(group, topic, queue_id, offset);
+            }
+            // The offsets have a limit, and thereby so has this list. A client may name any topic.
+            if broker.catalog.has_offsets(group, topic) {
+                new_groups.begins(monotonic_ms(), topic, group);
+            }
+        }
+    }
+    // A successor without these offsets would let an old group begin later (S13).
+    if let Some(confirmation) = mastership.tables.confirmation() {
+        confirmation.await?;
+    }
+    Ok(())
+}
+
+/// Offsets in one queue.
+struct Beginning {
     first: i64,
-    /// By the consumers that are still connected.
-    connected: i64,
+    /// Of the first message that is new to the group.
+    wanted: i64,
+    is_young: bool,
 }
 
-/// `None` unless this group has no offset in the topic, and all its consumers want the last one.
-pub(crate) fn subscribed_at(broker: &Broker, group: &str, topic: &str) -> Option<SubscribedAt> {
-    let (connected, departed) = {
-        let clients = broker.clients.lock();
-        let consumers = clients.consumers(group).filter(|it| it.wants_last_offset())?;
-        (consumers.subscribed_since(topic)?, clients.departed_since(group, topic))
+fn beginnings(broker: &Broker, group: &str, topic: &str) -> Vec<Beginning> {
+    let of_light_queue = i32::from(light_queue::is_light(topic));
+    let queues = broker.catalog.settings().topics.config(topic).map_or(of_light_queue, |it| it.read_queue_nums);
+    let since = wanted_since(broker, group, topic, queues);
+    let of_queue = |queue_id| {
+        let first = first_offset(broker, topic, queue_id);
+        let wanted = broker.store.offset_by_time(topic, queue_id, since).max(first);
+        Beginning { first, wanted, is_young: warm_beginning(&broker.store, topic, queue_id).is_some() }
     };
-    let first = departed.unwrap_or(connected).min(connected);
-    let is_new = group_of(topic).is_none() && !broker.catalog.has_offsets(group, topic);
-    let wall = |since| wall_ms() - monotonic_ms().saturating_sub(since) as i64;
-    is_new.then(|| SubscribedAt { first: wall(first), connected: wall(connected) })
+    (0..queues).map(of_queue).collect()
 }
 
-/// Commits where the group begins in each queue of the topic. So it misses nothing if its consumers end before they
-/// have committed anything. A group with progress on another broker set begins at the first message of young queues.
-pub(crate) async fn begin(broker: &Arc<Broker>, group: &str, topic: &str, subscribed: SubscribedAt) {
-    let queues = broker.catalog.settings().topics.config(topic).map_or(0, |it| it.read_queue_nums);
-    let (reader, name) = (broker.clone(), topic.to_owned());
-    // This and the search below read old messages of each queue.
-    let look_back = move || {
-        let at = wanted_from(&reader, &name, queues, subscribed.first);
-        let first = |queue_id| reader.store.queue_bounds(&name, queue_id).filter(|(min, max)| min < max);
-        let stored = |queue_id| reader.store.store_time(&name, queue_id, first(queue_id)?.0);
-        (at, (0..queues).filter_map(stored).any(|it| it < at))
-    };
-    let Ok((at, has_older)) = broker.quotas.computed(LongWork::Offsets, None, look_back).await else { return };
-    let at = if has_older && may_be_known_elsewhere(broker, group, topic).await { 0 } else { at };
-    let (reader, name, lately) = (broker.clone(), topic.to_owned(), subscribed.connected - DISCOVERY.get() as i64);
-    let first = move |queue_id| {
-        let is_young = warm_beginning(&reader.store, &name, queue_id).is_some();
-        reader.store.offset_by_time(&name, queue_id, if is_young { at } else { lately })
-    };
-    let offsets = move || -> Vec<i64> { (0..queues).map(first).collect() };
-    let Ok(offsets) = broker.quotas.computed(LongWork::Offsets, None, offsets).await else { return };
-    // Another consumer of the group may have been quicker.
-    let mut new_groups = broker.new_groups.lock();
-    if broker.catalog.has_offsets(group, topic) {
-        return;
-    }
-    for (queue_id, offset) in (0..).zip(&offsets) {
-        // Without room for it, the group begins anew after each restart, as with RocketMQ.
-        let _has_room = broker.commit_first(group, topic, queue_id, *offset);
-    }
-    // The offsets have a limit, and thereby so have this list and the log. A client may name any topic.
-    if broker.catalog.has_offsets(group, topic) {
-        new_groups.begins(monotonic_ms(), topic, group);
-        let first = &offsets[..offsets.len().min(LOGGED)];
-        tracing::info!(group, topic, queues, ?first, "a new group begins to read at these offsets");
-    }
+/// The offset of a queue's first message, also before it has one.
+pub(super) fn first_offset(broker: &Broker, topic: &str, queue_id: i32) -> i64 {
+    let bounds = broker.store.queue_bounds(topic, queue_id);
+    bounds.map_or_else(|| broker.store.queue_begin(topic, queue_id), |(min, _)| min)
 }
 
-/// From when on a group reads whose first consumer has connected at this time. Both are wall clock in ms.
-///
-/// A consumer that comes right after an outage may have subscribed before it, however long it has lasted.
-fn wanted_from(broker: &Broker, topic: &str, queues: i32, connected: i64) -> i64 {
-    let promoted = broker.promoted_ms().filter(|it| connected < it + RECONNECTION as i64);
+/// From when on messages are new to a group: wall clock in ms.
+fn wanted_since(broker: &Broker, group: &str, topic: &str, queues: i32) -> i64 {
+    let subscribed = broker.clients.lock().consumers(group).and_then(|it| it.subscribed_since(topic));
+    let subscribed = wall_ms() - subscribed.map_or(0, |since| monotonic_ms().saturating_sub(since) as i64);
+    // A consumer that comes right after an outage may have subscribed before it, however long it has lasted.
+    let promoted = broker.promoted_ms().filter(|it| subscribed < it + RECONNECTION as i64);
     let last_before = |queue_id| {
         let next = broker.store.offset_by_time(topic, queue_id, promoted?);
         broker.store.store_time(topic, queue_id, (next > 0).then(|| next - 1)?)
     };
     let outage = (0..queues).filter_map(last_before).max();
-    outage.unwrap_or(connected).min(connected) - DISCOVERY.get() as i64
+    let lately = outage.unwrap_or(subscribed).min(subscribed) - DISCOVERY.get() as i64;
+    match created(broker, group) {
+        Some(created) => created.min(lately),
+        // The topic was deleted and created again. The group may have read it, and has lost its offsets with it.
+        None if broker.store.deleted_below(topic) > 0 => 0,
+        None => lately,
+    }
+}
+
+/// When a group was created, unless it is old.
+fn created(broker: &Broker, group: &str) -> Option<i64> {
+    broker.catalog.settings().groups.get(group)?.begins_at
+}
+
+/// For a consumer that chooses its beginning itself: the first message of a queue since its group was created. `None`
+/// for an old group.
+pub fn first_since_creation(broker: &Broker, queue: &GroupQueue) -> Option<i64> {
+    created(broker, &queue.group).map(|at| broker.store.offset_by_time(&queue.topic, queue.queue_id, at))
+}
+
+/// Lets a consumer's group have all messages of the topics that it subscribes to before they exist. It may be away when
+/// they come. One offset is enough for that, because a queue without one counts as added later.
+pub fn begin_in_missing_topics(broker: &Broker, consumer: &ConsumerData) {
+    let (settings, group) = (broker.catalog.settings(), &consumer.group_name);
+    if !broker.is_master() || !wants_last_offset(consumer) {
+        return;
+    }
+    let topics = consumer.subscription_data_set.iter().take(MOST_SUBSCRIPTIONS).map(|it| &it.topic);
+    let is_missing = |topic: &&String| settings.topics.get(topic).is_none() && validate_topic(topic).is_ok();
+    for topic in topics.filter(is_missing).filter(|it| group_of(it).is_none()) {
+        let _has_room = broker.commit_first(group, topic, 0, first_offset(broker, topic, 0));
+    }
+}
+
+pub(crate) async fn settle(broker: Arc<Broker>, stop: CancellationToken) {
+    let mut settling = Settling::default();
+    while stop.run_until_cancelled(tokio::time::sleep(SETTLING)).await.is_some() {
+        stop.run_until_cancelled(settling.look(&broker)).await;
+    }
+}
+
+/// The groups that had begun at the last look.
+#[derive(Default)]
+pub struct Settling(BTreeSet<String>);
+
+impl Settling {
+    /// On a master, notes which groups have become old.
+    pub async fn look(&mut self, broker: &Broker) {
+        let begun = if broker.is_master() { begun_groups(broker) } else { BTreeSet::new() };
+        let changes: Vec<Change> = begun.intersection(&self.0).cloned().map(Change::GroupHasBegun).collect();
+        self.0 = begun;
+        if !changes.is_empty() {
+            // After a failure the next look tries again.
+            let _is_changed = broker.change(changes).await;
+        }
+    }
+}
+
+/// The groups that are not old yet, and that have offsets in all topics to which their consumers subscribe.
+fn begun_groups(broker: &Broker) -> BTreeSet<String> {
+    let settings = broker.catalog.settings();
+    let has_begun = |group: &&String| {
+        let read = broker.catalog.topics_of(group);
+        let is_there = |topic: &str| group_of(topic).is_none() && settings.topics.get(topic).is_some();
+        let clients = broker.clients.lock();
+        let mut subscribed = clients.consumers(group).into_iter().flat_map(|it| it.topics());
+        read.iter().any(|it| is_there(it)) && subscribed.all(|it| read.contains(it) || !is_there(it))
+    };
+    let new = settings.groups.iter().filter(|it| it.begins_at.is_some()).map(|it| &it.group_name);
+    new.filter(has_begun).cloned().collect()
 }
 
 /// Asks the other broker sets with this topic.
-pub(super) async fn may_be_known_elsewhere(broker: &Broker, group: &str, topic: &str) -> bool {
+async fn may_be_known_elsewhere(broker: &Broker, group: &str, topic: &str) -> bool {
     let config = broker.live().clone();
     broker.peers.may_know(&config, group, topic).await
 }

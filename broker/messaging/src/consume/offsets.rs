@@ -1,6 +1,6 @@
 //! Tells consumers their offsets, and takes new ones.
 
-use super::new_groups;
+use super::new_groups::{self, YoungQueues};
 use super::page_cache::warm_beginning;
 use crate::broker::Broker;
 use crate::error::{OperationError, group_missing, topic_missing};
@@ -10,7 +10,7 @@ use crate::settings::on_demand::{group_settings, is_light_group};
 use crate::waiting::pop::table::GroupQueue;
 use catalog::Catalog;
 use proto::light_queue;
-use proto::topic::is_brokers_group;
+use proto::topic::{group_of, is_brokers_group};
 use std::net::IpAddr;
 use std::sync::Arc;
 use store::Store;
@@ -43,9 +43,9 @@ pub fn query_offset(broker: &Arc<Broker>, from: IpAddr, request: GroupQueue, may
     Eventual::later(async move { begin(&broker, from, request, may_begin).await })
 }
 
-/// Tells a group without an offset where to start: at the first message, if that is still there and likely in memory,
-/// or if the queue was added while the group was away. Otherwise the client decides. A new group that wants the last
-/// offset may start later ([`new_groups`]).
+/// Tells a group without an offset where to start. The broker decides for consumers that want only new messages
+/// ([`new_groups`]). Others start at the first message, if that is still there and likely in memory, or if the queue was
+/// added while the group was away. Otherwise their client decides.
 async fn begin(
     broker: &Arc<Broker>,
     from: IpAddr,
@@ -54,21 +54,25 @@ async fn begin(
 ) -> Result<i64, OperationError> {
     broker.check_tables()?;
     broker.check_log()?;
-    let GroupQueue { group, topic, queue_id } = &request;
-    let (reader, asked) = (broker.clone(), request.clone());
-    // This may read old messages from the disk.
-    let first = move || first_offset(&reader.catalog, &reader.store, &asked);
-    let first = match may_begin {
-        false => None,
-        true => broker.quotas.computed(LongWork::Offsets, Some(from), first).await?,
-    };
-    let first = first.ok_or(OperationError::OffsetMissing)?;
-    if let Some(at) = new_groups::subscribed_at(broker, group, topic).filter(|_| broker.is_master()) {
-        new_groups::begin(broker, group, topic, at).await;
+    if !may_begin {
+        return Err(OperationError::OffsetMissing);
     }
+    let GroupQueue { group, topic, queue_id } = &request;
+    let wants_last = broker.clients.lock().consumers(group).is_some_and(|it| it.wants_last_offset(topic));
+    let first = if wants_last && broker.is_master() {
+        if group_of(topic).is_none() && !broker.catalog.has_offsets(group, topic) {
+            new_groups::begin(broker, group, topic, YoungQueues::OnlyNewMessages).await?;
+        }
+        Some(new_groups::first_offset(broker, topic, *queue_id))
+    } else {
+        let (reader, asked) = (broker.clone(), request.clone());
+        // This may read old messages from the disk.
+        let first = move || first_offset(&reader.catalog, &reader.store, &asked);
+        broker.quotas.computed(LongWork::Offsets, Some(from), first).await?
+    };
     // Another consumer of the group may have committed meanwhile, or be half way through the queues.
     let _beginning = broker.new_groups.lock();
-    Ok(broker.catalog.offset(group, topic, *queue_id).unwrap_or(first))
+    broker.catalog.offset(group, topic, *queue_id).or(first).ok_or(OperationError::OffsetMissing)
 }
 
 /// Where a group without an offset starts in this queue. `None` if the client decides.

@@ -9,7 +9,7 @@ use super::lite_topics::LiteClient;
 use super::long_polling;
 use super::pop_check::{PoppedTopic, check, filter, is_light_queue};
 use super::pull_filter::PullFilter;
-use crate::broker::Broker;
+use crate::broker::{Broker, LONGEST_DISPATCH};
 use crate::config::Config;
 use crate::error::OperationError;
 use crate::mastership::Mastership;
@@ -30,7 +30,8 @@ use tokio::time::Instant;
 
 /// A waiting pop reads the queues again this often, even if it is not woken.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Time between two checks whether there is memory for the answer, or whether the slaves confirm pops again.
+/// Time between two checks whether there is memory for the answer, whether the slaves confirm pops again, or whether
+/// another member has left a message.
 const ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Clients wait so much longer for an answer than they let the broker wait. A request that seems to be even later comes
 /// from a client with another time.
@@ -171,18 +172,24 @@ impl Pop {
         Eventual::later(async move { self.answer(&broker).await })
     }
 
-    async fn answer(self, broker: &Broker) -> Result<Polled, OperationError> {
+    async fn answer(self, broker: &Arc<Broker>) -> Result<Polled, OperationError> {
         // Only as a call begins: its client may give it up, and it would then take over its successor's batch.
         let repeated = (!self.request.is_continued).then(|| self.read_again(broker));
         if let Some(repeated) = repeated.filter(|repeated| repeated.has_messages()) {
             return Ok(Polled { is_repeated: true, ..self.found(&broker.held_pops, repeated).await? });
         }
-        let popped = self.read(broker).await;
-        if popped.has_messages() {
-            return self.found(&broker.held_pops, popped).await;
-        }
-        if Instant::now() >= self.deadline || self.request.poll_time <= 0 {
-            return Ok(self.nothing(PollResult::Nothing));
+        // A producer may have its answer before the queue has the message. Ask before the read, as a pull does.
+        let mut undispatched = broker.undispatched();
+        loop {
+            let popped = self.read(broker).await;
+            if popped.has_messages() {
+                return self.found(&broker.held_pops, popped).await;
+            }
+            if Instant::now() < self.deadline && self.request.poll_time > 0 {
+                break;
+            }
+            let Some(end) = undispatched.take() else { return Ok(self.nothing(PollResult::Nothing)) };
+            Box::pin(broker.wait_dispatched(end, LONGEST_DISPATCH)).await;
         }
         let Some(_permit) = broker.long_polling.permit(self.caller.id()) else {
             return Ok(self.nothing(PollResult::Full));
@@ -191,7 +198,7 @@ impl Pop {
     }
 
     /// Waits until there is a message or the time is up.
-    async fn wait(self, broker: &Broker) -> Result<Polled, OperationError> {
+    async fn wait(self, broker: &Arc<Broker>) -> Result<Polled, OperationError> {
         let id = broker.held_pops.waiting.next_id();
         loop {
             let (awaited, others) = self.awaits(broker);
@@ -216,7 +223,9 @@ impl Pop {
                 end_turn().await;
                 continue;
             }
-            let pause = if popped.lacks_memory || popped.is_held_up { ROOM_CHECK_INTERVAL } else { RECHECK_INTERVAL };
+            // A message wakes one pop, whose member may leave it to another.
+            let may_not_be_woken = popped.lacks_memory || popped.is_held_up || popped.other_members.differ();
+            let pause = if may_not_be_woken { ROOM_CHECK_INTERVAL } else { RECHECK_INTERVAL };
             tokio::select! {
                 biased;
                 () = waiting.woken() => {}

@@ -7,6 +7,7 @@ mod check;
 
 use super::long_polling::{self, NewestPull};
 use super::offsets::Commit;
+use super::other_members::OtherMembers;
 use super::page_cache;
 use super::pull_decision::{
     MasterCertainty, PullDecision, PullOutcome, PullWait, QueueState, ReadAuthority, decide, master_may_have,
@@ -20,6 +21,7 @@ use crate::error::OperationError;
 use crate::filter::subscription::TAG;
 use crate::operation::{Caller, Eventual, Outcome};
 use crate::settings::on_demand::{group_to_create, is_light_group};
+use crate::waiting::pop::table::GroupQueue;
 use catalog::ReadFrom;
 use check::{Checked, check};
 use node::clock::monotonic_ms;
@@ -28,7 +30,7 @@ use proto::{BrokerId, MASTER_ID, Millis};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
-use store::{GetResult, GetStatus, LogSlice};
+use store::{Gap, GetResult, GetStatus, LogSlice};
 use tokio::time::Instant;
 
 /// A waiting pull reads the queue again this often, even if it is not woken, as in Java.
@@ -180,7 +182,10 @@ fn after_heartbeat(broker: &Arc<Broker>, caller: &Arc<dyn Caller>, request: Pull
                 Err(refused) => tokio::time::timeout_at(deadline, heartbeat).await.map_err(|_| refused),
             };
             if let Err(refused) = in_time {
-                let Some(for_all) = without_tags(&request, &refused) else { return Err(refused) };
+                // The consumer would also drop what other members want.
+                let others = OtherMembers::whatever_it_reads(&broker, caller.id(), &request.group, &request.topic);
+                let for_all = without_tags(&request, &refused).filter(|_| !others.differ());
+                let Some(for_all) = for_all else { return Err(refused) };
                 request = for_all;
             }
             heartbeats += 1;
@@ -400,14 +405,10 @@ impl Pull {
         // Before the read: queues that are complete afterwards may have lacked the consumer's offset during it.
         let (authority, view) = standing(broker);
         let began = std::time::Instant::now();
-        let found = broker.store.get_filtered(
-            &self.topic,
-            self.request.queue_id,
-            offset,
-            max_messages,
-            max_bytes,
-            &self.filter,
-        );
+        let others = OtherMembers::of(broker, self.caller.id(), &self.request.group, &self.topic, &self.filter);
+        let found = others.read(&self.filter, offset, |filter| {
+            broker.store.get_filtered(&self.topic, self.request.queue_id, offset, max_messages, max_bytes, filter)
+        });
         let found_messages = if found.status == GetStatus::Found { found.messages.len() } else { 0 };
         let found_bytes = found.messages.iter().map(|it| it.len()).sum();
         let read = QueueRead {
@@ -457,9 +458,21 @@ impl Pull {
                 ..empty
             });
         }
+        if next > offset && !found.gaps.is_empty() {
+            self.skip(broker, offset, &found.gaps);
+        }
         match wait {
             PullWait::No => ReadAttempt::Eventual(answer),
             PullWait::AsAsked | PullWait::Briefly => ReadAttempt::Nothing { next, answer, wait },
+        }
+    }
+
+    /// A pull at 0 without progress only looks for the queue's first message.
+    fn skip(&self, broker: &Broker, offset: i64, gaps: &[Gap]) {
+        let PullRequest { group, queue_id, .. } = &self.request;
+        if offset > 0 || broker.catalog.offset(group, &self.topic, *queue_id).is_some() {
+            let queue = GroupQueue { topic: self.topic.clone(), group: group.as_str().into(), queue_id: *queue_id };
+            broker.skip_gaps(&queue, gaps);
         }
     }
 

@@ -1,6 +1,6 @@
 //! Chooses the messages that a pull or a pop returns.
 
-use crate::clients::beginning;
+use crate::clients::{Subscription, beginning};
 use crate::config::Config;
 use crate::error::OperationError;
 use crate::filter::subscription::{SQL92, SqlExpression, TagFilter};
@@ -31,6 +31,14 @@ impl PullFilter {
         expression.compiled()?;
         expression.forget_compiled();
         Ok(PullFilter::Own(expression))
+    }
+
+    /// `None` if the subscription's expression is not valid.
+    pub(crate) fn of(subscription: &Subscription) -> Option<PullFilter> {
+        match &subscription.filter {
+            Some(expression) => expression.compiled().ok().map(PullFilter::Sql),
+            None => subscription.tags().map(PullFilter::Tags),
+        }
     }
 
     /// Call this after each read, before the request waits or yields. Strangers may send thousands of long expressions.

@@ -7,6 +7,7 @@ use node::metrics::{Counters, Labels, Latencies, Registry, as_micros, micros};
 use parking_lot::RwLock;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
+use proto::body::SkipReason;
 use proto::light_queue;
 use proto::message::Message;
 use std::collections::BTreeMap;
@@ -30,6 +31,7 @@ pub struct Metrics {
     pub(crate) repeats: Counter,
     timer_lateness: Histogram,
     dead_letters: Counters,
+    skips: Counters,
     commits: Counters,
     rollbacks: Counters,
     commit_latency: Latencies,
@@ -58,6 +60,7 @@ impl Metrics {
             repeats: Counter::default(),
             timer_lateness: millis(),
             dead_letters: Counters::default(),
+            skips: Counters::default(),
             commits: Counters::default(),
             rollbacks: Counters::default(),
             commit_latency: Latencies::new_with_constructor(ages),
@@ -73,6 +76,10 @@ impl Metrics {
         registry.register("baton_timer_lateness_milliseconds", help, it.timer_lateness.clone());
         let help = "Messages that a group failed to consume too often";
         registry.register("rocketmq_send_to_dlq_messages", help, it.dead_letters.clone());
+        let help = "Messages that a group was moved past without a delivery";
+        registry.register("baton_skipped_messages", help, it.skips.clone());
+        // Prometheus' `increase` does not see the first event of a counter that begins with it.
+        SkipReason::ALL.into_iter().for_each(|reason| drop(it.skipped(reason)));
         registry.register("rocketmq_commit_messages", "Transactions committed", it.commits.clone());
         registry.register("rocketmq_rollback_messages", "Transactions rolled back", it.rollbacks.clone());
         let help = "Seconds from the birth of a transactional message to its commit";
@@ -123,6 +130,10 @@ impl Metrics {
 
     pub fn rolled_back(&self, topic: &str) {
         self.rollbacks.get_or_create(&labels(topic)).inc();
+    }
+
+    pub fn skipped(&self, reason: SkipReason) -> Counter {
+        self.skips.get_or_create_owned(&vec![("reason", reason.name().to_owned())])
     }
 
     pub fn dead_letter(&self, topic: &str, group: &str) {

@@ -317,7 +317,7 @@ impl Send {
             true => self.store_once(broker, encoded),
             false => self.store(broker, encoded, self.origin.epoch),
         };
-        Ok((stored.map_err(not_stored)?, permit))
+        Ok((stored.map_err(|error| not_stored(broker, error))?, permit))
     }
 }
 
@@ -327,7 +327,7 @@ fn write_permit(broker: &Broker) -> Result<WritePermit, OperationError> {
     // The broker's own appends go on: messages that wait have to move before their file can be deleted.
     if broker.replication.has_full_disk() {
         let why = "the disk has reached diskSpaceWarningLevelRatio; free some room, sends resume by themselves";
-        return Err(not_stored(PutError::DiskFull(why.to_owned())));
+        return Err(not_stored(broker, PutError::DiskFull(why.to_owned())));
     }
     Ok(permit)
 }
@@ -339,13 +339,15 @@ fn not_admitted(refusal: Refusal) -> OperationError {
     }
 }
 
-fn not_stored(error: PutError) -> OperationError {
+fn not_stored(broker: &Broker, error: PutError) -> OperationError {
     match error {
         PutError::Closed(_) => OperationError::NotMaster(format!("service not available now: {error}")),
         PutError::NotWritable(_) => OperationError::Unavailable(format!("service not available now: {error}")),
         // Clients try another broker after this. Appends work again as soon as the disk has room.
         PutError::DiskFull(_) => {
-            OperationError::Unavailable(format!("service not available now. It may be caused by disk full: {error}"))
+            let lagging = broker.lagging_groups.load().first().map(|it| format!("; {it}: {}", it.cure()));
+            let why = format!("It may be caused by disk full: {error}{}", lagging.unwrap_or_default());
+            OperationError::Unavailable(format!("service not available now. {why}"))
         }
         PutError::Illegal(why) => OperationError::IllegalMessage(format!("the message is illegal: {why}")),
     }

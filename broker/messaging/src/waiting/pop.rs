@@ -27,8 +27,11 @@ use catalog::Progress;
 use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
 use pops::Pops;
+use proto::body::SkipReason;
+use proto::light_queue;
 use proto::pop::RetryVersion;
 use queue::PopOrder;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use table::{GroupQueue, PopTable, Read};
@@ -72,6 +75,8 @@ impl Broker {
 
     /// Moves a group for an operator. It pops from its new offset on.
     pub fn reset_offset(&self, name: &GroupQueue, offset: i64) {
+        let (min, _) = self.store.queue_bounds(&name.topic, name.queue_id).unwrap_or_default();
+        self.skip(name, min..offset, SkipReason::Reset);
         let mastership = self.mastership();
         let reset = |progress: &mut Progress| progress.reset(&name.group, &name.topic, name.queue_id, offset);
         let loaded = self.catalog.edit(|progress| {
@@ -87,6 +92,22 @@ impl Broker {
             self.catalog.edit(reset);
             table.reset(name, offset);
         });
+    }
+
+    /// Forgets for an operator how far a group has read a topic, its lite topics and its retries of pops.
+    pub fn delete_offsets(&self, group: &str, topic: &str) {
+        let retries = retry_topics(self, group, topic);
+        let is_gone =
+            |it: &str| it == topic || light_queue::is_of_parent(it, topic) || retries.iter().any(|own| own == it);
+        for topic in self.catalog.topics_of(group).into_iter().filter(|it| is_gone(it)) {
+            for queue_id in self.store.queues_with_messages(&topic) {
+                let (min, end) = self.store.queue_bounds(&topic, queue_id).unwrap_or_default();
+                let queue = GroupQueue { topic: topic.as_str().into(), group: group.into(), queue_id };
+                self.skip(&queue, min..end, SkipReason::Reset);
+            }
+        }
+        // The table of pops forgets a queue without an offset at its next use or sweep.
+        self.catalog.edit(|progress| progress.remove(|of_topic, of_group| of_group == group && is_gone(of_topic)));
     }
 
     /// Messages of a queue that a group has popped and not acknowledged.
@@ -166,7 +187,15 @@ pub(crate) async fn sweep(broker: Arc<Broker>, stop: CancellationToken) {
         for part in queues.chunks(1_000) {
             for name in part {
                 let first = broker.store.queue_bounds(&name.topic, name.queue_id).map_or(0, |it| it.0);
-                pops.with_offset(&broker.catalog, name, |table, committed| table.sweep(name, committed, first));
+                let expired = pops.with_offset(&broker.catalog, name, |table, committed| {
+                    let before = table.in_flight_in(name);
+                    table.sweep(name, committed, first);
+                    committed.map(|from| from..from + (before - table.in_flight_in(name)) as i64)
+                });
+                // Only their number is known, and that they begin at the group's offset.
+                if let Some(Range { start, end }) = expired {
+                    broker.skip_gaps(name, &broker.store.gaps_before(&name.topic, name.queue_id, start, end));
+                }
             }
             tokio::task::yield_now().await;
         }

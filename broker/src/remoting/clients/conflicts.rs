@@ -24,7 +24,8 @@ pub(super) fn log(group: &str, client: &str, same_id: Option<[Arc<str>; 2]>, dif
             format!("{} wants {expression}", beginning(client))
         };
         let [one, other] = [&wishes[0], &wishes[1]].map(wish);
-        let advice = "each gets what it wants of its own queues only; subscribe alike, or use several groups";
+        let advice =
+            "a queue waits at a message that only another member wants; subscribe alike, or use several groups";
         CONFLICTS.log(|suppressed| {
             tracing::warn!(group, topic, one, other, advice, suppressed, "members of a group subscribe differently");
         });

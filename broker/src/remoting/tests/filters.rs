@@ -188,23 +188,62 @@ async fn a_retry_topic_may_be_filtered_by_the_expression_of_the_original_topic()
     }
 }
 
-/// RocketMQ's broker gives both what the newest heartbeat of the group asks for.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_of_a_group_that_want_different_tags_each_get_their_own() {
+/// Two members in the middle of a deployment that adds the tag B. The queue has A, C, B and A.
+async fn during_a_deployment() -> (Fixture, [Client; 2]) {
     let broker = Fixture::start().await;
-    for tag in ["TagA", "TagB"] {
+    for tag in ["A", "C", "B", "A"] {
         assert_eq!(broker.call(send("T", 0, tag, &format!("TAGS\u{1}{tag}\u{2}"))).await.code, response::SUCCESS);
     }
-    broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
-    let members = ["TagA", "TagB"].map(|tag| (tag, Client::new(ClientOptions::default())));
-    for (tag, member) in &members {
-        let heartbeat = heartbeat(vec![subscription("T", "TAG", tag, 1)]);
+    let members = [(); 2].map(|()| Client::new(ClientOptions::default()));
+    for (member, tags) in members.iter().zip(["A", "A||B"]) {
+        let heartbeat = heartbeat(vec![subscription("T", "TAG", tags, 1)]);
         assert_eq!(member.call(&broker.address, heartbeat, DEADLINE).await.expect("an answer").code, response::SUCCESS);
     }
-    for (tag, member) in &members {
-        let pulled = member.call(&broker.address, pull("T", 0, 1, 0), DEADLINE).await.expect("an answer");
-        assert_eq!(bodies(&pulled), [*tag]);
-    }
-    broker.until(|it| it.contains("\"differentSubscriptions\":[\"CG\"]")).await;
+    broker.until(|it| it.contains("\"differentSubscriptions\":[\"CG\"]") && it.contains("\"dispatchBehind\":0")).await;
+    (broker, members)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pull_stops_at_a_message_that_only_another_member_wants() {
+    let (broker, [old, new]) = during_a_deployment().await;
+    let read = async |member: &Client, offset| {
+        let answer = member.call(&broker.address, pull("T", offset, 1, 0), DEADLINE).await.expect("an answer");
+        (answer.code, bodies(&answer).concat(), next_offset(&answer))
+    };
+    assert_eq!(read(&old, 0).await, (response::SUCCESS, "A".into(), 2), "nobody wants C");
+    assert_eq!(read(&old, 2).await, (response::PULL_NOT_FOUND, String::new(), 2));
+    assert_eq!(read(&new, 2).await, (response::SUCCESS, "BA".into(), 4));
+
+    let leave = Frame::request(request::UNREGISTER_CLIENT).with_ext("clientID", "c").with_ext("consumerGroup", "CG");
+    new.call(&broker.address, leave, DEADLINE).await.expect("an answer");
+    assert_eq!(read(&old, 2).await, (response::PULL_NOT_FOUND, String::new(), 2), "the other may be restarting");
+    let connection = broker.broker().clients.lock().consumer_connection("CG").expect("a member");
+    assert_eq!(connection.departed_filters["T"], ["A||B"]);
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pop_leaves_a_message_to_the_member_that_wants_it() {
+    let (broker, [old, new]) = during_a_deployment().await;
+    let pop = async |member: &Client, tags: &str, poll_time| {
+        let (consumer_group, topic, expression) = ("CG".into(), "T".into(), Some(tags.into()));
+        let pop = PopMessageRequest { consumer_group, topic, expression, poll_time, ..Default::default() };
+        let pop = PopMessageRequest { max_msg_nums: 32, invisible_time: 600_000, ..pop };
+        let pop = Frame::request(request::POP_MESSAGE).with_header(&pop);
+        bodies(&member.call(&broker.address, pop, DEADLINE).await.expect("an answer")).concat()
+    };
+    assert_eq!([pop(&old, "A", 0).await, pop(&old, "A", 0).await], ["A", ""]);
+    assert_eq!(pop(&new, "A||B", 10_000).await, "BA");
+    broker.stop().await;
+}
+
+/// Its tags are outdated, so it would get all messages, and drop those that it does not want.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_whose_tags_are_not_known_gets_nothing_while_the_group_differs() {
+    let (broker, [old, _new]) = during_a_deployment().await;
+    let mut header: PullMessageRequest = pull("T", 0, 2, pull_sys_flag::SUSPEND).header().expect("a pull");
+    header.expression_type = Some("TAG".into());
+    let answer = old.call(&broker.address, Frame::request(request::PULL_MESSAGE).with_header(&header), DEADLINE).await;
+    assert_eq!(answer.expect("an answer").code, response::SUBSCRIPTION_NOT_LATEST);
     broker.stop().await;
 }

@@ -57,6 +57,93 @@ async fn a_new_group_skips_the_history_of_a_young_topic_only_if_it_wants_to() {
     broker.stop().await;
 }
 
+/// A broker with one message from before an operator has created the group `ahead`, and one from long after that. The
+/// queue has lost its first message, so it is not young.
+async fn with_group_created_ahead() -> Fixture {
+    let broker = Fixture::start_with(|it| {
+        (it.file_reserved_time, it.flush_disk_type) = (0, messaging::config::FlushDiskType::SyncFlush);
+    })
+    .await;
+    assert!(!broker.keeps_first_file().await);
+    let pause_after = async |command| {
+        assert_eq!(broker.call(command).await.code, response::SUCCESS);
+        tokio::time::sleep(LONG_AGO).await;
+    };
+    let group = SubscriptionGroupConfig { group_name: "ahead".into(), ..Default::default() };
+    let create = Frame::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(proto::json::to_vec(&group));
+    for command in [send("T", 0, "before", ""), create.clone(), send("T", 0, "after", ""), create] {
+        pause_after(command).await;
+    }
+    // Another mastership must know it too. Its first consumers also get what came just before it.
+    assert_eq!(broker.send("T", 0, "last").await.code, response::SUCCESS);
+    Fixture::start_on(broker.stop().await, |_| {}).await
+}
+
+/// The offset of the message `after`.
+const AFTER: i64 = 3;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_gets_all_since_its_creation_however_late_its_first_consumer_comes() {
+    let broker = with_group_created_ahead().await;
+    assert_eq!(broker.call(heartbeat("ahead", LAST)).await.code, response::SUCCESS);
+    assert_eq!(first_offset(&broker, "ahead").await, AFTER);
+    broker.stop().await;
+
+    let broker = with_group_created_ahead().await;
+    broker.until(|_| broker.broker().serves_pops()).await;
+    assert_eq!(pop(&broker, "ahead").await, ["after", "last"]);
+    broker.stop().await;
+}
+
+/// Java's lite pull consumer.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn so_does_a_consumer_that_asks_for_the_end_to_begin_there() {
+    let broker = with_group_created_ahead().await;
+    let query = QueryConsumerOffsetRequest { consumer_group: "ahead".into(), topic: "T".into(), ..Default::default() };
+    assert_eq!(broker.ask(request::QUERY_CONSUMER_OFFSET, &query).await.code, response::QUERY_NOT_FOUND);
+    let end = async || {
+        let question = GetMaxOffsetRequest { topic: "T".into(), ..Default::default() };
+        broker.ask(request::GET_MAX_OFFSET, &question).await.header::<OffsetResponse>().expect("an offset").offset
+    };
+    assert_eq!([end().await, end().await], [AFTER, AFTER + 2]);
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_group_that_adds_a_topic_does_not_get_its_history() {
+    let broker = with_group_created_ahead().await;
+    assert_eq!(broker.send("U", 0, "read").await.code, response::SUCCESS);
+    let commit = UpdateConsumerOffsetRequest {
+        consumer_group: "ahead".into(),
+        topic: "U".into(),
+        queue_id: 0,
+        commit_offset: 0,
+    };
+    assert_eq!(broker.ask(request::UPDATE_CONSUMER_OFFSET, &commit).await.code, response::SUCCESS);
+    let mut settling = messaging::consume::Settling::default();
+    for _ in 0..2 {
+        settling.look(&broker.broker()).await;
+    }
+    assert_eq!(broker.call(heartbeat("ahead", LAST)).await.code, response::SUCCESS);
+    assert_eq!(first_offset(&broker, "ahead").await, AFTER + 1);
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_gets_all_of_a_topic_that_it_has_subscribed_to_before_it_existed() {
+    let broker = Fixture::start().await;
+    assert_eq!(broker.call(heartbeat("early", LAST)).await.code, response::SUCCESS);
+    broker.broker().change(vec![catalog::Change::GroupHasBegun("early".into())]).await.expect("changed");
+    for body in ["first", "second"] {
+        assert_eq!(broker.send("T", 0, body).await.code, response::SUCCESS);
+        tokio::time::sleep(LONG_AGO).await;
+    }
+    let broker = Fixture::start_on(broker.stop().await, |_| {}).await;
+    assert_eq!(broker.call(heartbeat("early", LAST)).await.code, response::SUCCESS);
+    assert_eq!(first_offset(&broker, "early").await, 0);
+    broker.stop().await;
+}
+
 /// A nameserver that registers everybody, and routes every topic to the same brokers.
 #[derive(Default)]
 struct Nameserver(Mutex<TopicRouteData>);
@@ -153,7 +240,7 @@ async fn pop(broker: &Fixture, group: &str) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_popping_group_with_progress_on_another_broker_set_skips_nothing() {
-    let (a, b) = two_sets(&[]).await;
+    let (a, b) = two_sets(&[heartbeat("new", LAST)]).await;
     assert_eq!([pop(&a, "new").await, pop(&b, "new").await], [["new"], ["new"]], "it is new to both");
     let commit =
         UpdateConsumerOffsetRequest { consumer_group: "old".into(), topic: "T".into(), queue_id: 0, commit_offset: 1 };
@@ -169,10 +256,12 @@ async fn without_an_answer_of_the_other_sets_a_new_group_reads_only_a_young_hist
     let (a, b) = two_sets(&[heartbeat("pulls", LAST)]).await;
     a.stop().await;
     assert_eq!(first_offset(&b, "pulls").await, 0);
+    b.broker().delete_offsets("pulls", "T");
     assert!(!b.keeps_first_file().await);
-    for body in ["history", "last"] {
-        assert_eq!(b.send("T", 0, body).await.code, response::SUCCESS);
-    }
+    assert_eq!(b.send("T", 0, "history").await.code, response::SUCCESS);
+    tokio::time::sleep(LONG_AGO).await;
+    assert_eq!(b.call(heartbeat("pops", LAST)).await.code, response::SUCCESS);
+    assert_eq!(b.send("T", 0, "last").await.code, response::SUCCESS);
     b.until(|it| it.contains("\"dispatchBehind\":0")).await;
     assert_eq!(pop(&b, "pops").await, ["last"]);
     b.stop().await;

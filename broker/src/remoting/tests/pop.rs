@@ -709,3 +709,16 @@ async fn a_group_that_pops_is_moved_even_by_a_broker_that_leaves_resets_to_consu
     assert_eq!(bodies_of(&pop(&broker, &request(LONG, DEADLINE / 2)).await), ["twice"]);
     broker.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pop_that_does_not_wait_finds_the_message_that_was_just_acknowledged() {
+    let broker = Fixture::start().await;
+    for number in 0..500 {
+        let body = number.to_string();
+        assert_eq!(broker.send("T", 0, &body).await.code, response::SUCCESS);
+        let popped = pop(&broker, &request(LONG, Duration::ZERO)).await;
+        assert_eq!(bodies_of(&popped), [body]);
+        assert_eq!(ack(&broker, &popped[0]).await, response::SUCCESS);
+    }
+    broker.stop().await;
+}

@@ -4,7 +4,7 @@ use super::facts::{Controllers, Facts, Replica, Report, is_loopback};
 use crate::mqadmin::commands::values::Values;
 use crate::mqadmin::commands::{group_differences, popping};
 use client::AdminError;
-use proto::body::ClusterInfo;
+use proto::body::{ClusterInfo, LAGGING_GROUPS_KEY, LaggingGroup, SKIPS_KEY, SkipReason, Skipped};
 use proto::code::response;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -67,6 +67,7 @@ pub(super) fn diagnose(facts: &Facts) -> Vec<Finding> {
     for (name, replicas) in &facts.sets {
         found.set(name, replicas);
         found.archive(name, replicas);
+        found.unread(name, replicas);
         replicas.iter().for_each(|it| found.replica(name, it));
     }
     found.consumers(facts);
@@ -130,6 +131,26 @@ impl Findings {
                 None => continue,
             };
             self.add("archive-behind", subject, problem, "see `When the archive is behind` in BACKUP.md");
+        }
+    }
+
+    fn unread(&mut self, set: &str, replicas: &[Replica]) {
+        // The slaves keep the same files for the same groups.
+        let master = replicas.iter().filter(|it| it.is_master).filter_map(Replica::values);
+        for lagging in master.flat_map(|it| it.list::<LaggingGroup>(LAGGING_GROUPS_KEY)) {
+            let problem =
+                format!("{lagging}; no file expires before it has read on, and a full disk refuses all sends");
+            self.add("disk-held", set, problem, lagging.cure());
+        }
+        // A slave may have been the master then.
+        for skipped in replicas.iter().filter_map(Replica::values).flat_map(|it| it.list(SKIPS_KEY)) {
+            let Skipped { group, topic, reason, messages, .. } = skipped;
+            let (why, cure) = match reason {
+                SkipReason::Lost => ("of which no intact copy was left", "look into the disks (INTEGRITY.md)"),
+                _ => ("which had expired", "see `Unread messages` in BACKLOG.md"),
+            };
+            let problem = format!("group {group} was moved past {messages} unread messages of {topic}, {why}");
+            self.add("skipped-messages", set, problem, cure);
         }
     }
 

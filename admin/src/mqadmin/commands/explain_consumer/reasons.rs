@@ -186,6 +186,7 @@ impl Facts {
         }
         found.extend(self.unordered());
         found.extend(self.different_settings());
+        found.extend(self.departed_filters());
         let subscription = self.connection.as_ref().map(|it| (it, it.subscription_table.get(&self.topic)));
         found.extend(match (self.different_subscriptions(), subscription) {
             // The broker has the subscription of one member only. What follows from that is untrue for the others.
@@ -305,6 +306,15 @@ impl Facts {
         )
     }
 
+    fn departed_filters(&self) -> Option<Reason> {
+        let filters = self.connection.as_ref()?.departed_filters.get(&self.topic)?.join("`, `");
+        Some(Reason(
+            format!("A member that has just left group {} wanted `{filters}` of topic {}.", self.group, self.topic),
+            "It may be restarting, so a queue waits at a message that only it wants. That ends within two minutes."
+                .into(),
+        ))
+    }
+
     /// Finds members that want different messages of the topic. They share its queues as if all wanted the same.
     fn different_subscriptions(&self) -> Option<Reason> {
         let (group, topic) = (&self.group, &self.topic);
@@ -323,7 +333,8 @@ impl Facts {
         let filters: Vec<String> = filters.collect();
         let effect = match is_unread {
             true => "The queues that fall to a member without this topic are not read.",
-            false => "The consumer of a queue skips the messages that only others want, and the group never gets them.",
+            false if self.all_pop() => "Each message waits for a member that wants it, and so do those behind it.",
+            false => "A queue stands still at the first message that only another member wants.",
         };
         Some(Reason(
             format!("Members of group {group} want different messages of topic {topic}: {}.", filters.join(", ")),

@@ -2,9 +2,8 @@
 
 use super::{Pop, is_end_of_turn};
 use crate::broker::Broker;
-use crate::config::Config;
-use crate::consume::new_groups::may_be_known_elsewhere;
-use crate::consume::page_cache::warm_beginning;
+use crate::consume::new_groups::{self, YoungQueues};
+use crate::consume::other_members::OtherMembers;
 use crate::consume::pop_check::PoppedTopic;
 use crate::consume::pull::master_authority;
 use crate::consume::pull_decision::{PullDecision, PullOutcome, decide};
@@ -15,11 +14,11 @@ use crate::waiting::pop::queue::{PopOrder, ReadMessages};
 use crate::waiting::pop::table::{GroupQueue, Read};
 use crate::waiting::pop::with_handle;
 use bytes::BytesMut;
-use node::clock::{monotonic_ms, wall_ms};
+use node::clock::wall_ms;
 use proto::light_queue;
 use proto::message::{QUEUE_ID, QUEUE_OFFSET, Record};
 use proto::pop::OffsetInfo;
-use proto::topic::RETRY_PREFIX;
+use proto::topic::{RETRY_PREFIX, group_of};
 use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Instant;
@@ -51,6 +50,9 @@ pub(super) struct Popped {
     pub(super) lacks_memory: bool,
     /// Whether no queue was read, because the answer would fail.
     pub(super) is_held_up: bool,
+    /// Whether the topic's queues were not read, because the group has yet to begin there.
+    is_new_group: bool,
+    pub(super) other_members: OtherMembers,
 }
 
 impl Popped {
@@ -119,6 +121,7 @@ impl Pop {
             }
         };
         let batches = pops.with_table(|table| table.batches_of_attempt(&topics, &self.from.group, &self.order));
+        popped.other_members = self.other_members(broker);
         // The handles of the lost answer must not work any more.
         popped.pop_time = batches.iter().map(|batch| batch.pop_time + 1).fold(popped.pop_time, i64::max);
         for batch in batches {
@@ -128,9 +131,32 @@ impl Pop {
         popped
     }
 
-    /// Takes up to the wanted number of messages. A share of the pops begins with the retry topics
-    /// (`popFromRetryProbability`), so that neither kind of message waits for the end of the other.
-    pub(super) async fn read(&self, broker: &Broker) -> Popped {
+    /// Takes up to the wanted number of messages.
+    pub(super) async fn read(&self, broker: &Arc<Broker>) -> Popped {
+        let mut may_begin = true;
+        loop {
+            let popped = self.read_queues(broker).await;
+            if !popped.is_new_group || popped.has_messages() || !std::mem::take(&mut may_begin) {
+                return popped;
+            }
+            let young = match broker.live().init_pop_offset_by_check_msg_in_mem {
+                true => YoungQueues::Whole,
+                false => YoungQueues::OnlyNewMessages,
+            };
+            // The box keeps the future of every other pop small.
+            if Box::pin(new_groups::begin(broker, &self.from.group, &self.from.topic, young)).await.is_err() {
+                return Popped { is_held_up: true, ..Popped::default() };
+            }
+        }
+    }
+
+    fn other_members(&self, broker: &Broker) -> OtherMembers {
+        OtherMembers::of(broker, self.caller.id(), &self.from.group, &self.from.topic, &self.filter)
+    }
+
+    /// A share of the pops begins with the retry topics (`popFromRetryProbability`), so that neither kind of message
+    /// waits for the end of the other.
+    async fn read_queues(&self, broker: &Broker) -> Popped {
         // Messages whose answer fails stay invisible, and lose an attempt. So none is taken while that is likely.
         if let Some(released) = broker.replication.held(LONGEST_HELD) {
             released.await;
@@ -140,10 +166,7 @@ impl Pop {
         {
             return Popped { is_held_up: true, ..Popped::default() };
         }
-        if self.lite.is_none() && self.pops(broker).is_some() {
-            self.keep_history_of_new_set(broker).await;
-        }
-        let mut popped = Popped { pop_time: wall_ms(), ..Popped::default() };
+        let mut popped = Popped { pop_time: wall_ms(), other_members: self.other_members(broker), ..Popped::default() };
         if self.pops(broker).is_none() {
             return popped;
         }
@@ -241,15 +264,18 @@ impl Pop {
         if max_messages == 0 || max_bytes == 0 || popped.lacks_memory {
             // Without an offset, the queue's messages would not count as unread.
             if broker.catalog.offset(&queue.group, topic, queue_id).is_none() {
-                self.begin(broker, &queue);
+                self.begin(broker, &queue, popped);
             }
             return popped.leave(&queue, broker.unpopped(&queue, &self.order));
         }
         while popped.vain_reads < MOST_VAIN_READS && popped.examined < MOST_EXAMINED {
-            let Some(claim) = self.claim(broker, &queue, claimed_as) else { return };
+            let Some(claim) = self.claim(broker, &queue, claimed_as, popped) else { return };
             let (from, authority, began) = (claim.from, master_authority(broker), Instant::now());
-            let filter = MeteredFilter { filter: &self.filter, examined: Cell::from_mut(&mut popped.examined) };
-            let found = broker.store.get_filtered(topic, queue_id, from, max_messages, max_bytes, &filter);
+            let examined = Cell::from_mut(&mut popped.examined);
+            let found = popped.other_members.read(&self.filter, from, |filter| {
+                let filter = MeteredFilter { filter, examined };
+                broker.store.get_filtered(topic, queue_id, from, max_messages, max_bytes, &filter)
+            });
             let (messages, took) = (found.messages.len(), began.elapsed());
             let bytes = found.messages.iter().map(|it| it.len()).sum();
             let read = QueueRead { topic, group: &queue.group, queue_id, offset: from, messages, bytes, took };
@@ -266,75 +292,36 @@ impl Pop {
     }
 
     /// Where to read. `None` if the queue has nothing for this pop now.
-    fn claim<'a>(&self, broker: &Broker, queue: &'a GroupQueue, order: &PopOrder) -> Option<Claim<'a>> {
+    fn claim<'a>(
+        &self,
+        broker: &Broker,
+        queue: &'a GroupQueue,
+        order: &PopOrder,
+        popped: &mut Popped,
+    ) -> Option<Claim<'a>> {
         let pops = self.pops(broker)?;
         for _ in 0..2 {
             match broker.claim_pop(&pops, queue, order) {
                 Read::From(from) => return Some(Claim { pops, queue, from }),
                 Read::Busy | Read::Blocked | Read::Full => return None,
-                Read::NoOffset if self.begin(broker, queue) => {}
+                Read::NoOffset if self.begin(broker, queue, popped) => {}
                 Read::NoOffset => return None,
             }
         }
         None
     }
 
-    /// Stores the group's first offset in a queue. False if the table has no room for it.
-    ///
-    /// A new group begins in all queues of the topic at once. So a queue without an offset was added later, and the
-    /// group gets all its messages.
-    fn begin(&self, broker: &Broker, queue: &GroupQueue) -> bool {
+    /// Lets the group begin at a queue's first message. False if it has to begin in the whole topic first
+    /// ([`new_groups`]), or if the table has no room.
+    fn begin(&self, broker: &Broker, queue: &GroupQueue, popped: &mut Popped) -> bool {
         let GroupQueue { topic, group, queue_id } = queue;
-        let is_new = || !broker.catalog.has_offsets(group, topic);
-        let queues =
-            match *topic == self.from.topic && !broker.catalog.read(|progress| progress.offsets().is_half_full()) {
-                _ if !is_new() => 0..0,
-                true => 0..self.from.queues,
-                false => *queue_id..queue_id + 1,
-            };
-        let firsts: Vec<_> =
-            queues.map(|id| (id, self.first_offset(&broker.live(), &broker.store, topic, id))).collect();
-        // Another pop must not see only some of these offsets.
-        let mut new_groups = broker.new_groups.lock();
-        if is_new() {
-            firsts.into_iter().for_each(|(id, offset)| _ = broker.commit_first(group, topic, id, offset));
-            if self.wants_last(topic) && *topic == self.from.topic && !is_new() {
-                new_groups.begins(monotonic_ms(), topic, group);
-            }
+        // Another pop may be half way through the queues.
+        let _beginning = broker.new_groups.lock();
+        if self.request.begins_at_end && group_of(topic).is_none() && !broker.catalog.has_offsets(group, topic) {
+            popped.is_new_group = true;
+            return false;
         }
-        broker.commit_first(group, topic, *queue_id, bounds(&broker.store, topic, *queue_id).0)
-    }
-
-    fn wants_last(&self, topic: &str) -> bool {
-        self.request.begins_at_end && !topic.starts_with(RETRY_PREFIX)
-    }
-
-    /// Lets a group begin at the first messages if a young topic has come to this broker set after the group began
-    /// elsewhere. One offset is enough for that, because a queue without one counts as added later.
-    async fn keep_history_of_new_set(&self, broker: &Broker) {
-        let PoppedTopic { topic, group, queues, .. } = &self.from;
-        let is_new = || !broker.catalog.has_offsets(group, topic);
-        let has_history = || (0..*queues).map(|it| bounds(&broker.store, topic, it)).any(|(min, max)| max - min > 1);
-        let is_young = || (0..*queues).all(|it| warm_beginning(&broker.store, topic, it).is_some());
-        let skips_young = !broker.live().init_pop_offset_by_check_msg_in_mem;
-        let would_skip = skips_young && self.wants_last(topic) && is_new() && has_history();
-        if would_skip && is_young() && may_be_known_elsewhere(broker, group, topic).await {
-            let _beginning = broker.new_groups.lock();
-            // Another replica may have become the master meanwhile.
-            if is_new() && self.pops(broker).is_some() {
-                let _has_room = broker.commit_first(group, topic, 0, bounds(&broker.store, topic, 0).0);
-            }
-        }
-    }
-
-    /// Where a new group begins in a queue.
-    fn first_offset(&self, config: &Config, store: &Store, topic: &str, queue_id: i32) -> i64 {
-        let (min, max) = bounds(store, topic, queue_id);
-        if !self.wants_last(topic) {
-            return min;
-        }
-        let young = warm_beginning(store, topic, queue_id).filter(|_| config.init_pop_offset_by_check_msg_in_mem);
-        young.unwrap_or((max - 1).max(min))
+        broker.commit_first(group, topic, *queue_id, new_groups::first_offset(broker, topic, *queue_id))
     }
 
     /// Hands out what was found, or passes what is not wanted.
@@ -351,6 +338,7 @@ impl Pop {
         if decision.outcome == PullOutcome::Found {
             let size: usize = found.messages.iter().map(|it| it.len()).sum();
             if self.caller.admits(popped.body.len() + size) {
+                broker.skip_gaps(queue, &found.gaps);
                 return self.hand_out(broker, claim, found, popped);
             }
             popped.lacks_memory = true;
@@ -359,6 +347,7 @@ impl Pop {
             return Next::Leave;
         }
         let is_moved = decision.outcome == PullOutcome::Moved;
+        broker.skip_gaps(queue, &found.gaps);
         pops.with_table(|table| {
             if is_moved && next != from {
                 table.move_into_bounds(queue, from, next);
@@ -431,10 +420,4 @@ fn by_chance(percent: i32) -> bool {
 /// that one could not claim the queue.
 fn end(store: &Store, queue: &GroupQueue, found: &GetResult) -> i64 {
     store.queue_bounds(&queue.topic, queue.queue_id).map_or(found.max_offset, |it| it.1)
-}
-
-/// The first offset of a queue and its end, also before it has a message.
-fn bounds(store: &Store, topic: &str, queue_id: i32) -> (i64, i64) {
-    let bounds = store.queue_bounds(topic, queue_id);
-    bounds.unwrap_or_else(|| [store.queue_begin(topic, queue_id); 2].into())
 }

@@ -186,7 +186,7 @@ fn members_have_different_subscriptions() {
         },
         expect![[r#"
             Members of group billing want different messages of topic orders: `TagC` (10.0.0.8@1), `TagA || TagB` (10.0.0.7@1).
-              The consumer of a queue skips the messages that only others want, and the group never gets them. Give all members the same subscriptions, or use several groups.
+              A queue stands still at the first message that only another member wants. Give all members the same subscriptions, or use several groups.
         "#]],
     );
     check(

@@ -1,0 +1,87 @@
+//! Keeps a consumer from passing a message that another member of its group wants.
+//!
+//! A group has one offset in a queue, and its members differ during each deployment that changes their filter. So a read
+//! ends before such a message. A pop leaves it to the other member, and a pulled queue waits for the deployment's end.
+
+use super::pull_filter::PullFilter;
+use crate::broker::Broker;
+use crate::clients::{ConnectionId, OtherSubscriptions};
+use crate::filter::subscription::TagFilter;
+use proto::message::Record;
+use proto::properties;
+use store::{GetResult, GetStatus, MessageFilter};
+
+/// The filters of the members that choose differently, also of those that have just left.
+#[derive(Default)]
+pub(super) struct OtherMembers(Vec<PullFilter>);
+
+impl OtherMembers {
+    pub(super) fn of(broker: &Broker, connection: ConnectionId, group: &str, topic: &str, own: &PullFilter) -> Self {
+        match own {
+            PullFilter::Tags(TagFilter::All) | PullFilter::Retries(_) => OtherMembers::default(),
+            _ => OtherMembers::whatever_it_reads(broker, connection, group, topic),
+        }
+    }
+
+    pub(super) fn whatever_it_reads(broker: &Broker, connection: ConnectionId, group: &str, topic: &str) -> Self {
+        let others = broker.clients.lock().other_subscriptions(connection, group, topic);
+        // Expressions are compiled without the lock. A member whose expression is refused gets no message.
+        OtherMembers(match others {
+            OtherSubscriptions::These(subscriptions) => {
+                subscriptions.iter().filter_map(|it| PullFilter::of(it)).collect()
+            }
+            OtherSubscriptions::TooMany => vec![PullFilter::Tags(TagFilter::All)],
+        })
+    }
+
+    pub(super) fn differ(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    /// Reads a queue from `offset` on with `get`, up to the first message that only other members want.
+    pub(super) fn read(
+        &self,
+        own: &PullFilter,
+        offset: i64,
+        get: impl FnOnce(&dyn MessageFilter) -> GetResult,
+    ) -> GetResult {
+        if !self.differ() {
+            return get(own);
+        }
+        let mut found = get(&Anybody { own, others: &self.0 });
+        let Some(left) = found.messages.iter().position(|record| !wants(own, record, &mut 0)) else { return found };
+        let next = found.offsets[left];
+        found.messages.truncate(left);
+        found.offsets.truncate(left);
+        found.gaps.retain(|gap| gap.offsets.end <= next);
+        found.next_begin_offset = next;
+        found.status = match left {
+            1.. => GetStatus::Found,
+            0 if next > offset => GetStatus::NoMatchedMessage,
+            // For this member the queue ends here.
+            0 => GetStatus::OffsetOverflowOne,
+        };
+        found
+    }
+}
+
+/// Wants what any member wants.
+struct Anybody<'a> {
+    own: &'a PullFilter,
+    others: &'a [PullFilter],
+}
+
+impl MessageFilter for Anybody<'_> {
+    fn wants_tags(&self, tags_code: i64) -> bool {
+        self.others.iter().chain([self.own]).any(|filter| filter.wants_tags(tags_code))
+    }
+
+    fn wants_record(&self, record: &[u8], examined: &mut usize) -> bool {
+        self.others.iter().chain([self.own]).any(|filter| wants(filter, record, examined))
+    }
+}
+
+fn wants(filter: &PullFilter, record: &[u8], examined: &mut usize) -> bool {
+    let tags = Record::decode(record).ok().and_then(|it| properties::get(it.properties, properties::TAGS));
+    filter.wants_tags(properties::tags_code(tags)) && filter.wants_record(record, examined)
+}

@@ -1,0 +1,93 @@
+//! The one place at which a group goes on behind messages that it has not got. Begin with [`Broker::skip`].
+//!
+//! A message that no member's filter wants is not skipped, because the group has not subscribed to it.
+
+use super::unread::expires_unread;
+use crate::broker::Broker;
+use crate::waiting::pop::table::GroupQueue;
+use node::clock::wall_ms;
+use node::log_limiter::LogLimiter;
+use proto::body::{SkipReason, Skipped};
+use proto::topic::is_system_group;
+use std::collections::VecDeque;
+use std::ops::Range;
+use store::{Gap, GapCause};
+
+/// For so long and so many, `doctor` shows the skips that nobody has asked for.
+const SHOWN_MS: i64 = 24 * 3_600_000;
+const MOST_SHOWN: usize = 100;
+
+/// A topic may have thousands of queues. The two limits are apart, so that no ordinary line hides a warning.
+static ASKED_FOR: LogLimiter = LogLimiter::new();
+static UNASKED: LogLimiter = LogLimiter::new();
+
+impl Broker {
+    /// Accounts for the messages at `offsets`, which the group will never get. Call this before its offset moves: what
+    /// it has committed is consumed, and does not count.
+    pub fn skip(&self, queue: &GroupQueue, offsets: Range<i64>, reason: SkipReason) {
+        let GroupQueue { topic, group, queue_id } = queue;
+        let from = self.catalog.offset(group, topic, *queue_id).map_or(offsets.start, |it| it.max(offsets.start));
+        let count = offsets.end - from;
+        if count <= 0 || is_system_group(group) {
+            return;
+        }
+        self.metrics.skipped(reason).inc_by(count as u64);
+        let (group, topic, why) = (&**group, &**topic, reason.name());
+        if reason.is_asked_for() {
+            return ASKED_FOR.log(|suppressed| {
+                tracing::info!(
+                    group,
+                    topic,
+                    queue_id,
+                    from,
+                    count,
+                    why,
+                    suppressed,
+                    "a group skips messages, as asked"
+                );
+            });
+        }
+        UNASKED.log(|suppressed| {
+            let what = "a group is moved past messages that it has not read";
+            tracing::warn!(group, topic, queue_id, from, count, why, suppressed, "{what}");
+        });
+        let (group, topic) = (group.to_owned(), topic.to_owned());
+        self.skips.lock().add(Skipped { group, topic, reason, messages: count, at_ms: wall_ms() });
+    }
+
+    /// [`Broker::skip`] for messages that the store does not have.
+    pub(crate) fn skip_gaps<'a>(&self, queue: &GroupQueue, gaps: impl IntoIterator<Item = &'a Gap>) {
+        for Gap { offsets, cause } in gaps {
+            let reason = match cause {
+                GapCause::Deleted => SkipReason::TopicDeleted,
+                GapCause::Expired if expires_unread(&self.catalog.settings(), &queue.topic) => SkipReason::ExpireUnread,
+                GapCause::Expired => SkipReason::Expired,
+                GapCause::Lost => SkipReason::Lost,
+            };
+            self.skip(queue, offsets.clone(), reason);
+        }
+    }
+
+    /// The skips of the last day that nobody has asked for.
+    pub fn recent_skips(&self) -> Vec<Skipped> {
+        let now = wall_ms();
+        self.skips.lock().0.iter().filter(|it| now - it.at_ms < SHOWN_MS).cloned().collect()
+    }
+}
+
+/// The oldest first, one for each group, topic and reason.
+#[derive(Debug, Default)]
+pub(crate) struct RecentSkips(VecDeque<Skipped>);
+
+impl RecentSkips {
+    fn add(&mut self, mut new: Skipped) {
+        let same =
+            self.0.iter().position(|it| (&it.group, &it.topic, it.reason) == (&new.group, &new.topic, new.reason));
+        let earlier = same.and_then(|at| self.0.remove(at)).filter(|it| new.at_ms - it.at_ms < SHOWN_MS);
+        new.messages += earlier.map_or(0, |it| it.messages);
+        if self.0.len() == MOST_SHOWN {
+            self.0.pop_front();
+        }
+        self.0.push_back(new);
+    }
+}

@@ -1,0 +1,123 @@
+//! Finds where the unread messages of each group begin in the log, which is kept from there on.
+//!
+//! A group counts for the topics in which it has an offset, and for their retry topics. These keep nothing:
+//! - the groups of tools, and broadcasting groups, whose offsets only their consumers know;
+//! - a group in a topic that lets unread messages expire;
+//! - a group in a queue whose next message for it has expired already, until it reads there again. So a group that was
+//!   abandoned under a broker without this rule does not fill the disk.
+
+use crate::broker::Broker;
+use crate::settings::existing_group;
+use crate::waiting::pop::retry_topics;
+use catalog::{Settings, attributes};
+use proto::body::LaggingGroup;
+use proto::message::Record;
+use proto::topic::{group_of, is_system_group, retry_topic, split_key};
+use proto::{Offset, light_queue};
+use std::collections::BTreeMap;
+use store::{GapCause, Store};
+
+/// A group is named once it is behind by this part of `fileReservedTime`. By default that is two days before it keeps
+/// the first file.
+const NAMED_FROM_PART: i64 = 3;
+const MOST_NAMED: usize = 10;
+/// Entries in one read, if a queue goes on with blank slots.
+const BLANK_BATCH: i64 = 4_096;
+
+/// A group's oldest unread message in a topic.
+struct Oldest {
+    position: Offset,
+    group: String,
+    topic: String,
+}
+
+/// The oldest first.
+pub struct UnreadMessages(Vec<Oldest>);
+
+impl UnreadMessages {
+    /// Reads an entry of each queue in which a group is behind.
+    pub fn find(broker: &Broker) -> UnreadMessages {
+        let settings = broker.catalog.settings().clone();
+        let oldest = |((topic, group), committed): ((String, String), BTreeMap<i32, i64>)| {
+            let in_queue = |id| first_unread(&broker.store, &topic, id, committed.get(&id).copied());
+            let position = broker.store.queues_with_messages(&topic).into_iter().filter_map(in_queue).min()?;
+            (!is_free_to_expire(broker, &settings, &topic, position)).then_some(Oldest { position, group, topic })
+        };
+        let mut all: Vec<Oldest> = readers(broker, &settings).into_iter().filter_map(oldest).collect();
+        all.sort_by_key(|it| it.position);
+        UnreadMessages(all)
+    }
+
+    /// From where on the log has to stay.
+    pub fn first_position(&self) -> Offset {
+        self.0.first().map_or(Offset::MAX, |it| it.position)
+    }
+
+    /// The groups that keep files, or soon will. `now_ms` is in ms since 1970.
+    pub fn lagging_groups(&self, broker: &Broker, now_ms: i64) -> Vec<LaggingGroup> {
+        let (store, end) = (&broker.store, broker.store.max_offset());
+        // No group keeps the newest file, which never expires.
+        let newest_file = end - end % store.log_file_size() as Offset;
+        let named_from_ms = store.reserved_ms() / NAMED_FROM_PART;
+        let lagging = |Oldest { position, group, topic }: &Oldest| {
+            let stored = store.record_at(*position).ok().flatten().and_then(|it| proto::message::store_timestamp(&it));
+            let age_ms = Some(now_ms - stored?).filter(|age_ms| *age_ms >= named_from_ms)?;
+            Some(LaggingGroup { group: group.clone(), topic: topic.clone(), bytes: end - position, age_ms })
+        };
+        self.0.iter().take(MOST_NAMED).filter(|it| it.position < newest_file).filter_map(lagging).collect()
+    }
+}
+
+/// Whether the messages of a topic, or of a lite topic's parent, expire although a group has not read them.
+pub(crate) fn expires_unread(settings: &Settings, topic: &str) -> bool {
+    let topic = light_queue::parent(topic).unwrap_or(topic);
+    settings.topics.config(topic).is_some_and(attributes::expires_unread)
+}
+
+/// Only its message tells to which topic any other light queue belongs.
+fn is_free_to_expire(broker: &Broker, settings: &Settings, topic: &str, position: Offset) -> bool {
+    let record = light_queue::is_light(topic).then(|| broker.store.record_at(position).ok().flatten()).flatten();
+    let stored_in = record.as_deref().and_then(|it| Record::decode(it).ok()).map(|it| it.topic);
+    expires_unread(settings, stored_in.unwrap_or(topic))
+}
+
+/// Whether messages are kept for a group that has offsets.
+pub(crate) fn is_reader(broker: &Broker, settings: &Settings, group: &str) -> bool {
+    !is_system_group(group) && existing_group(&broker.config, settings, group).is_some()
+}
+
+/// The offsets by topic and group. A group has none in a retry topic before it has read the first retry.
+fn readers(broker: &Broker, settings: &Settings) -> BTreeMap<(String, String), BTreeMap<i32, i64>> {
+    let mut readers = BTreeMap::new();
+    for (key, offsets) in broker.catalog.read(|progress| progress.offsets().all()) {
+        let Some((topic, group)) = split_key(&key).filter(|it| is_reader(broker, settings, it.1)) else { continue };
+        readers.insert((topic.to_owned(), group.to_owned()), offsets);
+        if group_of(topic).is_none() && !light_queue::is_light(topic) && !expires_unread(settings, topic) {
+            let retries = retry_topics(broker, group, topic).into_iter().chain([retry_topic(group)]);
+            for retry in retries.filter(|it| settings.topics.get(it).is_some()) {
+                readers.entry((retry, group.to_owned())).or_default();
+            }
+        }
+    }
+    readers
+}
+
+/// Where the log has a group's next message of a queue. Without an offset that is the queue's first one.
+fn first_unread(store: &Store, topic: &str, queue_id: i32, committed: Option<i64>) -> Option<Offset> {
+    let (min, _) = store.queue_bounds(topic, queue_id)?;
+    let next = committed.unwrap_or(0);
+    let is_left_behind = store.gaps_before(topic, queue_id, next, min).iter().any(|it| it.cause == GapCause::Expired);
+    if is_left_behind { None } else { position_from(store, topic, queue_id, next.max(min)) }
+}
+
+/// Where the log has a queue's first message from `offset` on. 0 if the queue cannot be read, so that all is kept.
+pub(crate) fn position_from(store: &Store, topic: &str, queue_id: i32, mut offset: i64) -> Option<Offset> {
+    let mut count = 1;
+    loop {
+        let Ok(entries) = store.entries(topic, queue_id, offset, count) else { return Some(0) };
+        match entries.iter().find(|it| !it.is_pre_blank()) {
+            None if !entries.is_empty() => (offset, count) = (offset + entries.len() as i64, BLANK_BATCH),
+            entry => return entry.map(|it| it.offset),
+        }
+    }
+}
