@@ -482,6 +482,12 @@ impl Broker {
     }
 
     /// Returns the boot id of the running process.
+    /// How many queues a topic has, as far as this broker knows.
+    pub fn queues_of(&self, topic: &str) -> Option<i32> {
+        let settings = self.process.as_ref()?.service.embedded.catalog().settings();
+        settings.topics.config(topic).map(|it| it.read_queue_nums)
+    }
+
     pub fn boot_id(&self) -> Option<&str> {
         self.process.as_ref().map(|it| &*it.boot_id)
     }

@@ -73,6 +73,8 @@ pub struct Profile {
     pub deduplicates: bool,
     /// Whether there are a nameserver, and applications with gRPC SDKs.
     pub has_sdks: bool,
+    /// Whether these applications are those of the ledger.
+    pub has_ledger: bool,
     pub has_archive: bool,
     // faults
     /// Whether disks change bits of the log.
@@ -267,6 +269,7 @@ impl Profile {
             popped: 0,
             deduplicates: false,
             has_sdks: false,
+            has_ledger: false,
             has_archive: false,
             has_bit_rot: false,
             drift_ppm: rng.pick(&[0, 200, 20_000]),
@@ -393,6 +396,7 @@ impl Profile {
             popped: 0,
             deduplicates: false,
             has_sdks: false,
+            has_ledger: false,
             has_archive: false,
             has_bit_rot: false,
             drift_ppm: 0,
@@ -429,6 +433,11 @@ impl Profile {
             client_pause_us: 400_000,
             ..Profile::quiet()
         }
+    }
+
+    /// One set, whose topics and groups come and go. The other producers send rarely.
+    pub fn quiet_with_ledger() -> Profile {
+        Profile { sets: 1, has_ledger: true, deduplicates: false, ..Profile::quiet_with_sdks() }
     }
 
     pub fn nodes(&self) -> usize {

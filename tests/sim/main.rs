@@ -1,8 +1,8 @@
 //! A deterministic simulation that searches for lost messages. It runs the real decisions of controllers and brokers on
 //! one thread, under virtual time, over a network and disks that fail. One seed decides everything.
 //!
-//! Begin with `schedule.rs` (what goes wrong) and `world.rs` (one run). `storage.rs` tests the store alone, and
-//! `sdk.rs` adds applications with message groups.
+//! Begin with `schedule.rs` (what goes wrong) and `world.rs` (one run). `storage.rs` tests the store alone,
+//! `sdk.rs` adds applications with message groups, and `ledger.rs` follows messages to groups that come and go.
 //!
 //! # Add a fault, a check or a bug
 //!
@@ -29,6 +29,7 @@ mod draw;
 mod event_queue;
 mod faults;
 mod java;
+mod ledger;
 mod mutants;
 mod net;
 mod orderly;

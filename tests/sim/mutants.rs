@@ -82,6 +82,8 @@ pub enum Mutant {
     RoutesChangeWithRestarts,
     HidesLostAnswers,
     ProxyMarksNoRepeat,
+    LetsUnreadMessagesExpire,
+    ForgetsWhenGroupsWereCreated,
     AnswersConsumersAlone,
     LosesJournal,
     AcknowledgesUnappliedUpdates,
@@ -223,6 +225,10 @@ pub const TOLD: &[Mutant] = &[
     Mutant::TakesNoAnswerForSilence,
     // A master that may be replaced early gets leases of the full length.
     Mutant::SuspectsWithinTheLease,
+    // Messages expire although a group has not read them.
+    Mutant::LetsUnreadMessagesExpire,
+    // A group begins when its first consumer comes.
+    Mutant::ForgetsWhenGroupsWereCreated,
     // A broker frees the messages of a consumer whose connection has broken.
     Mutant::TakesReconnectionForLeaving,
     // Brokers count other queues for message groups after a nameserver's restart.

@@ -35,6 +35,8 @@ pub enum Topic {
     Fifo,
     /// Gets the sends of a producer behind a proxy.
     Proxied,
+    /// Stands for all topics that the ledger creates and deletes, and for the retries of their groups.
+    Ledger,
 }
 
 /// The consumer group that pops [`Topic::Popped`].
@@ -84,11 +86,13 @@ impl Topic {
             Topic::Dead => "%DLQ%pops",
             Topic::Fifo => "f",
             Topic::Proxied => "x",
+            Topic::Ledger => "ledger",
         }
     }
 
-    fn named(name: &str) -> Option<Topic> {
-        TOPICS.into_iter().find(|it| it.name() == name)
+    pub fn named(name: &str) -> Option<Topic> {
+        let of_ledger = || name.contains(Topic::Ledger.name()).then_some(Topic::Ledger);
+        TOPICS.into_iter().find(|it| it.name() == name).or_else(of_ledger)
     }
 }
 

@@ -217,6 +217,8 @@ pub enum Setting {
     Adaptive,
     /// Two such sets, and applications that send and receive message groups by gRPC.
     Fifo,
+    /// One set, and groups of all kinds whose messages are followed from their producers.
+    Ledger,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -247,6 +249,7 @@ impl Schedule {
             Setting::Relaxed => Profile { copies: 1, ..Profile::quiet() },
             Setting::Adaptive => Profile { fixed_times: false, deduplicates: true, ..Profile::quiet() },
             Setting::Fifo => Profile::quiet_with_sdks(),
+            Setting::Ledger => Profile::quiet_with_ledger(),
             Setting::Pair => Profile::quiet_pair(),
         };
         it.faults_until = self.calm_at.unwrap_or(it.faults_until);

@@ -4,14 +4,15 @@
 //! `link` carries calls, `producer` and `consumer` behave as the SDKs do, and `order` has the checks. The brokers'
 //! faults come from the schedule. Those of connections, proxy and nameserver are drawn here.
 //!
-//! `proxy` adds a remoting producer for each set, behind the real decisions of `mqproxy`.
+//! `proxied_producer` adds a remoting producer for each set, behind the real decisions of `mqproxy` (`proxy`).
 
-mod consumer;
-mod link;
-mod nameserver;
+pub mod consumer;
+pub mod link;
+pub mod nameserver;
 mod order;
 mod producer;
-mod proxy;
+pub mod proxied_producer;
+pub mod proxy;
 mod seeds;
 
 pub use link::{Call, GrpcFrame};
@@ -32,7 +33,7 @@ use proto::body::SubscriptionGroupConfig;
 use proto::code::{request, response};
 use proto::header::CreateTopicRequest;
 use proto::remoting::Frame;
-use proxy::ProxiedProducer;
+use proxied_producer::ProxiedProducer;
 use std::collections::BTreeSet;
 
 /// The names of the host of all applications, and of the nameserver's.
@@ -109,7 +110,8 @@ impl Applications {
         conn: u64,
         incoming: Incoming,
     ) {
-        if node == self.host && self.proxied.iter_mut().any(|producer| producer.on_incoming(ctx, conn, &incoming)) {
+        if node == self.host && self.proxied.iter_mut().any(|producer| producer.proxy.on_incoming(ctx, conn, &incoming))
+        {
             return;
         }
         match incoming {

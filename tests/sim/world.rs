@@ -23,6 +23,7 @@ use crate::disk::StoreDisk;
 use crate::event_queue::EventQueue;
 use crate::faults::{Fault, Profile};
 use crate::java::Implementation;
+use crate::ledger::{self, Ledger};
 use crate::mutants::Mutant;
 use crate::net::{ConnId, Incoming, Net};
 use crate::packet::{Packet, SetId};
@@ -60,6 +61,7 @@ pub struct Report {
     pub diverged: bool,
     pub uses: Uses,
     pub groups: Tally,
+    pub ledger: ledger::Tally,
 }
 
 /// What a paused process receives when it goes on.
@@ -78,6 +80,7 @@ struct World {
     clients: Vec<Client>,
     consumers: Vec<Consumer>,
     applications: Option<Applications>,
+    ledger: Option<Ledger>,
     paused: Vec<bool>,
     /// By node: since when its monotonic clock stands still.
     frozen_since: Vec<Option<u64>>,
@@ -146,7 +149,7 @@ impl World {
                 break;
             }
         }
-        let World { ctx, stranded, applications, .. } = world;
+        let World { ctx, stranded, applications, ledger, .. } = world;
         Report {
             violation: ctx.violation().cloned(),
             hash: ctx.trace.hash,
@@ -161,6 +164,7 @@ impl World {
             diverged: ctx.truths.iter().any(|it| it.java.has_diverged()),
             uses: ctx.truths.iter().fold(Uses::default(), |all, it| all + it.uses),
             groups: applications.map(|applications| applications.order.tally).unwrap_or_default(),
+            ledger: ledger.map(|ledger| ledger.tally).unwrap_or_default(),
         }
     }
 
@@ -217,6 +221,7 @@ impl World {
                 .map(|it| Consumer::new(ctx.client(clients + it), SetId(it)))
                 .collect(),
             applications: None,
+            ledger: None,
             paused: vec![false; nodes],
             frozen_since: vec![None; nodes],
             inboxes: (0..nodes).map(|_| VecDeque::new()).collect(),
@@ -260,7 +265,10 @@ impl World {
         }
         if self.ctx.profile.has_sdks {
             let host = self.ctx.client(self.clients.len() + self.consumers.len());
-            self.applications = Some(Applications::start(&mut self.ctx, host));
+            match self.ctx.profile.has_ledger {
+                true => self.ledger = Some(Ledger::start(&mut self.ctx, host)),
+                false => self.applications = Some(Applications::start(&mut self.ctx, host)),
+            }
         }
         self.ctx.event_queue.put(2_000_000, Event::Fault(Fault::Watch));
         if self.ctx.profile.has_archive {
@@ -328,6 +336,14 @@ impl World {
                     applications.on_incoming(&mut self.ctx, &self.brokers, node, conn, incoming);
                 }
                 Deferred::Timer(_) => applications.on_tick(&mut self.ctx, &self.brokers),
+                Deferred::Datagram(..) | Deferred::Ask(_) => {}
+            }
+        } else if let Some(ledger) = self.ledger.as_mut().filter(|ledger| ledger.is_at(node)) {
+            match what {
+                Deferred::Incoming(conn, incoming) => {
+                    ledger.on_incoming(&mut self.ctx, &self.brokers, node, conn, &incoming);
+                }
+                Deferred::Timer(_) => ledger.on_tick(&mut self.ctx, &self.brokers),
                 Deferred::Datagram(..) | Deferred::Ask(_) => {}
             }
         } else {

@@ -312,7 +312,8 @@ impl Broker {
         let peer = it.replicas.remove(&conn).unwrap_or_else(|| Peer::new(0));
         let is_send = matches!(command.code, request::SEND_MESSAGE | request::SEND_MESSAGE_V2);
         let sent = command.body.first_chunk().filter(|_| is_send).map(|it| u32::from_be_bytes(*it));
-        let sent = sent.filter(|_| command.ext.get("b") != Some(Topic::Proxied.name()));
+        let topic = command.ext.get("b").and_then(Topic::named);
+        let sent = sent.filter(|_| !matches!(topic, Some(Topic::Proxied | Topic::Ledger)));
         let pops = command.code == request::POP_MESSAGE && command.ext.get("topic") == Some(Topic::Popped.name());
         it.answer(&peer, Requester::Replica { conn, opaque: command.opaque, sent, pops }, command);
         it.replicas.insert(conn, peer);

@@ -39,7 +39,13 @@ impl GroundTruth {
             Topic::Remade => {
                 self.queues.to_remade.insert(message, ToRemade { sent: now, acknowledged: None, at: 0 });
             }
-            Topic::Read | Topic::Ended | Topic::Retried | Topic::Dead | Topic::Fifo | Topic::Proxied => {}
+            Topic::Read
+            | Topic::Ended
+            | Topic::Retried
+            | Topic::Dead
+            | Topic::Fifo
+            | Topic::Proxied
+            | Topic::Ledger => {}
         }
     }
 
@@ -49,7 +55,7 @@ impl GroundTruth {
         let (message, topic) = (written.message, written.topic);
         // The master itself appends these, and some of them again after a failover.
         let is_masters = message == NO_MESSAGE
-            || matches!(topic, Topic::Retried | Topic::Dead)
+            || matches!(topic, Topic::Retried | Topic::Dead | Topic::Ledger)
             || topic == Topic::Read && self.waiting.has(message);
         if !is_masters && !written.is_moved && !self.queues.stored.insert((topic, message)) {
             let why = format!("message {message} is stored at {} for the second time", entry.from);
@@ -70,7 +76,7 @@ impl GroundTruth {
                 self.consumes(message);
             }
             Topic::Proxied => self.on_proxied(message),
-            Topic::Delayed | Topic::Timer | Topic::Half | Topic::Ended | Topic::Fifo => {}
+            Topic::Delayed | Topic::Timer | Topic::Half | Topic::Ended | Topic::Fifo | Topic::Ledger => {}
         }
         self.on_waiting(&entry);
     }

@@ -322,8 +322,8 @@ impl FromStr for Timed {
         let Some((at, act)) = text.split_once(':') else {
             return bad(
                 text,
-                "`seed 17`, `quiet`, `mixed`, `pair`, `busy`, `relaxed`, `adaptive`, `fifo`, `network 3`, \
-                 `calm at 9000 ms`, `without loss`, or `3000 ms: …`",
+                "`seed 17`, `quiet`, `mixed`, `pair`, `busy`, `relaxed`, `adaptive`, `fifo`, `ledger`, \
+                 `network 3`, `calm at 9000 ms`, `without loss`, or `3000 ms: …`",
             );
         };
         Ok(Timed { at: time(at)?, act: act.parse()? })
@@ -343,6 +343,7 @@ impl Schedule {
             Setting::Pair => "pair".to_owned(),
             Setting::Adaptive => "adaptive".to_owned(),
             Setting::Fifo => "fifo".to_owned(),
+            Setting::Ledger => "ledger".to_owned(),
             Setting::Relaxed => "relaxed".to_owned(),
         }];
         if self.setting != Setting::Seed(self.network) {
@@ -383,6 +384,7 @@ impl FromStr for Schedule {
                 None if part == "pair" => setting = Setting::Pair,
                 None if part == "adaptive" => setting = Setting::Adaptive,
                 None if part == "fifo" => setting = Setting::Fifo,
+                None if part == "ledger" => setting = Setting::Ledger,
                 None if part == "relaxed" => setting = Setting::Relaxed,
                 _ if part == "no acts" => as_drawn = false,
                 Some(("seed", it)) => setting = Setting::Seed(number(it)?),

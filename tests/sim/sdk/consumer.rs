@@ -177,7 +177,7 @@ impl Consumer {
 }
 
 /// A refusal is a failure, too.
-fn messages_of(outcome: Outcome) -> Result<Vec<v2::Message>, Failure> {
+pub fn messages_of(outcome: Outcome) -> Result<Vec<v2::Message>, Failure> {
     let mut messages = Vec::new();
     for answer in outcome? {
         match proto::grpc::decode::<v2::ReceiveMessageResponse>(answer).expect("an answer").content {

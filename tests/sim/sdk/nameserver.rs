@@ -1,4 +1,4 @@
-//! A nameserver that routes the topic of message groups. It starts empty, and brokers register one after another.
+//! A nameserver that routes the topic of message groups, and those of the ledger. It starts empty, and brokers register one after another.
 //!
 //! Brokers remember a topic's sets only in memory. So while a whole set starts again, this one knows every live broker.
 
@@ -84,7 +84,7 @@ impl Nameserver {
     }
 
     pub fn answer(&self, ctx: &mut SimContext, brokers: &[Broker], conn: ConnId, question: &Frame) {
-        let mut route = TopicRouteData::default();
+        let (mut route, topic) = (TopicRouteData::default(), question.ext.get("topic").unwrap_or_default());
         for set in ctx.sets() {
             let Some(master) = self.master(brokers, set) else { continue };
             let id = |broker: &Broker| if broker.index == master.index { MASTER_ID } else { broker.index as i64 + 1 };
@@ -98,10 +98,20 @@ impl Nameserver {
             });
             let forgets_a_queue = ctx.is(Mutant::RoutesChangeWithRestarts) && self.lives.is_multiple_of(2);
             let write_queue_nums = QUEUES - i32::from(forgets_a_queue);
-            let queues = QueueData { read_queue_nums: QUEUES, write_queue_nums, perm: 6, ..Default::default() };
-            route.queue_datas.push(QueueData { broker_name, ..queues });
+            let queues = match Topic::named(topic) {
+                Some(Topic::Fifo) => Some((QUEUES, write_queue_nums)),
+                Some(Topic::Ledger) => master.queues_of(topic).map(|queues| (queues, queues)),
+                _ => None,
+            };
+            route.queue_datas.extend(queues.map(|(read_queue_nums, write_queue_nums)| QueueData {
+                broker_name,
+                read_queue_nums,
+                write_queue_nums,
+                perm: 6,
+                ..Default::default()
+            }));
         }
-        let answer = match question.ext.get("topic") == Some(Topic::Fifo.name()) && !route.queue_datas.is_empty() {
+        let answer = match !route.queue_datas.is_empty() {
             true => Frame::response(response::SUCCESS).with_body(proto::json::to_vec(&route)),
             false => Frame::response(response::TOPIC_NOT_EXIST),
         };

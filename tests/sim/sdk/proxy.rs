@@ -1,37 +1,36 @@
-//! A remoting producer behind a proxy. It sends without waiting for answers, and never repeats a send. The proxy's
-//! decisions are the real ones of `forwarding`, and this file is its driver. `checks/proxied.rs` has the checks.
+//! A proxy for remoting. Its decisions are the real ones of `forwarding`, and this file is their driver.
 
 use crate::ctx::{NodeId, SimContext};
 use crate::mutants::Mutant;
 use crate::net::{ConnId, Incoming, Port};
 use crate::packet::{Packet, SetId};
-use crate::records::{Topic, Written};
 use forwarding::driver::Attempt;
 use forwarding::masters::{self, Availability, Report, SetView, Target};
 use forwarding::queue::{AttemptOutcome, RequestId};
-use forwarding::relay::{Input, Order, Output, Relay, Treatment};
+use forwarding::relay::{Input, Order, Output, Relay};
 use forwarding::remoting;
 use proto::Millis;
-use proto::code::{request, response};
 use proto::forward::LONGEST_ROLE_WATCH;
-use proto::header::SendMessageRequest;
-use proto::properties;
 use proto::remoting::Frame;
 use std::collections::{BTreeMap, VecDeque};
 
-/// The numbers of these messages are above those of message groups.
-const FIRST_NUMBER: u32 = 3 << 29;
 const HOLD_MS: Millis = 2_500;
 const WATCH_TIMEOUT_MS: Millis = LONGEST_ROLE_WATCH.as_millis() as Millis + 2_000;
 const RETRY_MS: Millis = 20;
-/// In so many of 1,000 ticks the producer sends, and in so many of a million its link breaks.
-const SENDS: u64 = 150;
+/// In so many of a million ticks the link breaks.
 const BREAKS: u64 = 100;
-/// Answers are so long on their way, so that a master's failure catches some sends that it has stored.
-const ANSWER_LAG_MS: Millis = 200;
 const HELLO: i32 = -1;
 
-pub struct ProxiedProducer {
+/// What the proxy gives its client.
+pub struct Answer {
+    pub request_id: RequestId,
+    /// How often the request was sent.
+    pub attempts: u32,
+    /// `None` if the proxy has refused it.
+    pub frame: Option<Frame>,
+}
+
+pub struct Proxy {
     host: NodeId,
     set: SetId,
     view: SetView,
@@ -41,7 +40,9 @@ pub struct ProxiedProducer {
     link: Option<Link>,
     connects_at: Millis,
     open: BTreeMap<RequestId, Frame>,
-    last_message: u32,
+    /// Answers are so long on their way, so that a master's failure catches some requests that it has carried out.
+    answer_lag_ms: Millis,
+    pub answers: Vec<Answer>,
 }
 
 #[derive(Default)]
@@ -64,13 +65,13 @@ fn now(ctx: &SimContext) -> Millis {
     ctx.now / 1_000
 }
 
-impl ProxiedProducer {
-    pub fn new(ctx: &SimContext, host: NodeId, set: SetId) -> ProxiedProducer {
+impl Proxy {
+    pub fn new(ctx: &SimContext, host: NodeId, set: SetId, answer_lag_ms: Millis) -> Proxy {
         let addresses = ctx.profile.brokers_of(set).map(|broker| ctx.address(ctx.broker(broker)));
         let watches: BTreeMap<_, _> = addresses.map(|address| (address, Watch::default())).collect();
         let mut view = SetView::new(set.name(), HOLD_MS);
         view.reports = watches.keys().map(|address| (address.clone(), Report::Unreachable)).collect();
-        ProxiedProducer {
+        Proxy {
             host,
             set,
             view,
@@ -79,7 +80,8 @@ impl ProxiedProducer {
             link: None,
             connects_at: 0,
             open: BTreeMap::new(),
-            last_message: FIRST_NUMBER,
+            answer_lag_ms,
+            answers: Vec::new(),
         }
     }
 
@@ -98,9 +100,6 @@ impl ProxiedProducer {
             self.on_answer(ctx, answer);
         }
         self.step(ctx, Input::Tick);
-        if ctx.now < ctx.profile.faults_until && ctx.rng.chance(SENDS) {
-            self.send(ctx);
-        }
         if ctx.now < ctx.profile.faults_until && ctx.rng.below(1_000_000) < BREAKS {
             self.unlink(ctx);
         }
@@ -124,7 +123,7 @@ impl ProxiedProducer {
                 self.step(ctx, Input::Connected(target));
             }
             (_, Some(link), Incoming::Data(Packet::Remoting(answer))) => {
-                link.answers.push_back((now(ctx) + ANSWER_LAG_MS, Frame::clone(answer)));
+                link.answers.push_back((now(ctx) + self.answer_lag_ms, Frame::clone(answer)));
             }
             (_, Some(_), Incoming::Failed | Incoming::Closed) => self.unlink(ctx),
             _ => {}
@@ -176,29 +175,17 @@ impl ProxiedProducer {
         self.connects_at = now(ctx) + RETRY_MS;
     }
 
-    fn send(&mut self, ctx: &mut SimContext) {
-        self.last_message += 1;
-        let mut text = String::new();
-        properties::push(&mut text, properties::UNIQ_KEY, &format!("{:032X}", self.last_message));
-        let header = SendMessageRequest {
-            topic: Topic::Proxied.name().to_owned(),
-            born_timestamp: now(ctx) as i64,
-            properties: Some(text),
-            ..SendMessageRequest::default()
-        };
-        let body = Written::body(self.last_message, 0);
-        let request_id = self.last_message.into();
-        self.open.insert(request_id, Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body));
-        self.step(ctx, Input::Arrived { request_id, treatment: Treatment::SEND, age: 0 });
+    pub fn pass_on(&mut self, ctx: &mut SimContext, request_id: RequestId, request: Frame) {
+        let treatment = remoting::treatment(&request).expect("a request of a client");
+        self.open.insert(request_id, request);
+        self.step(ctx, Input::Arrived { request_id, treatment, age: 0 });
     }
 
     fn on_answer(&mut self, ctx: &mut SimContext, answer: Frame) {
         let (request_id, attempt) = self.link.as_ref().expect("a link").attempts[answer.opaque as usize];
         let outcome = match remoting::outcome(answer) {
             Attempt::Answered(answer) => {
-                if answer.code == response::SUCCESS {
-                    ctx.truth(self.set).acknowledged_through_proxy(request_id as u32, attempt);
-                }
+                self.answers.push(Answer { request_id, attempts: attempt, frame: Some(answer) });
                 AttemptOutcome::Answered
             }
             Attempt::Refused | Attempt::SentAway => AttemptOutcome::Refused,
@@ -222,7 +209,8 @@ impl ProxiedProducer {
                 }
                 Output::Answer(request_id) => drop(self.open.remove(&request_id)),
                 Output::Refuse(request_id, why) => {
-                    ctx.say(self.host, format_args!("the proxy refuses message {request_id}: {why}"));
+                    ctx.say(self.host, format_args!("the proxy refuses request {request_id}: {why}"));
+                    self.answers.push(Answer { request_id, attempts: 0, frame: None });
                     self.open.remove(&request_id);
                 }
             }

@@ -7,6 +7,7 @@ use crate::broker::Broker;
 use crate::checks::GroundTruth;
 use crate::ctx::{Event, NodeId};
 use crate::faults::{Fault, FinalFault};
+use crate::ledger::Ledger;
 use crate::packet::SetId;
 use crate::records::QUEUES;
 
@@ -70,6 +71,7 @@ impl World {
         } else if self.operator.is_idle()
             // The loss of the masters would free a queue that stands.
             && self.applications.as_ref().is_none_or(|applications| applications.order.is_drained())
+            && self.ledger.as_ref().is_none_or(Ledger::is_settled)
             && self.ctx.sets().all(|it| self.acknowledged_since[it.0] && self.is_whole(it))
             && self.ctx.sets().all(|set| !self.is_archive_behind(set) && self.changed_bits[set.0].is_none())
         {

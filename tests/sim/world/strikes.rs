@@ -158,6 +158,7 @@ impl World {
         // The first bytes may be on their way to an empty replica that runs.
         let has_begun = |it: &&Broker| it.disk.end() > 0 || self.runs(it.node);
         let ends = self.replicas(set).iter().filter(|it| is_mixed && has_begun(it)).map(|it| it.disk.end());
+        let ends = ends.chain(self.ledger.as_ref().and_then(|ledger| ledger.unprotected_from(self.ctx.now)));
         let needed = ends.chain([self.ctx.truths[set.0].needed_from()]).min().unwrap_or_default();
         self.brokers[index].expire(&mut self.ctx, needed);
     }
