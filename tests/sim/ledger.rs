@@ -20,8 +20,8 @@ use topic::LedgerTopic;
 
 const TOPICS: usize = 3;
 const TICK_US: u64 = 20_000;
-/// After the last fault each group has all its messages within so many microseconds.
-const SETTLED_WITHIN_US: u64 = 90_000_000;
+/// After the last fault each group has all its messages within so many microseconds, also one that comes late.
+const SETTLED_WITHIN_US: u64 = 200_000_000;
 
 /// What a run has tried.
 #[derive(Clone, Copy, Debug, Default)]

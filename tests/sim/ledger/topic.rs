@@ -28,10 +28,12 @@ const LIFE_US: (u64, u64) = (15_000_000, 100_000_000);
 const SENDS: u64 = 100;
 const NEW_GROUPS: u64 = 4;
 const NEW_QUEUES: u64 = 1;
-/// Of 1,000 groups so many outlive their topic, and so many have no consumer for longer than a new group looks back.
+/// Of 1,000 groups so many outlive their topic.
 const SURVIVORS: u64 = 300;
-const LATE_GROUPS: u64 = 40;
-const LATE_US: u64 = 135_000_000;
+/// A late group has no consumer for longer than a new group looks back. No file may expire meanwhile, so only groups of
+/// the run's second half are late, and of 1,000 of these so many.
+const LATE_US: u64 = 130_000_000;
+const LATE_GROUPS: u64 = 300;
 /// The brokers' wall clocks differ by less, and they compare a message's time with that of a group's creation.
 const CLOCK_SKEW_US: u64 = 5_000_000;
 /// After so long every replica has a group's first offset. Only here does a slave delete files without asking its master.
@@ -185,9 +187,8 @@ impl LedgerTopic {
 
     fn open_account(&mut self, ctx: &mut SimContext, group: String, log_end: Offset) {
         let (kind, route) = (ctx.rng.pick(&Kind::ALL), ctx.rng.pick(&[Route::Direct, Route::Proxied]));
-        let is_late = ctx.rng.chance(LATE_GROUPS) || ctx.is(Mutant::ForgetsWhenGroupsWereCreated);
-        let delay = if is_late { LATE_US } else { ctx.rng.below(3_000_000) };
-        let comes_at = (ctx.now + delay).min(ctx.profile.faults_until);
+        let is_late = ctx.now >= ctx.profile.faults_until / 2 && ctx.rng.chance(LATE_GROUPS);
+        let comes_at = ctx.now + if is_late { LATE_US } else { ctx.rng.below(3_000_000) };
         ctx.say(self.host, format_args!("{group} is created: {kind:?}, {route:?}, from {} ms on", comes_at / 1_000));
         let consumer = Consumer::new(self.host, group, &self.name, kind, route, comes_at);
         let (owed, got) = Default::default();
