@@ -9,7 +9,7 @@ pub(crate) mod owner;
 pub mod topics;
 
 use auth::Directory;
-use groups::GroupTable;
+use groups::{GroupFact, GroupTable};
 use proto::body::{DataVersion, MessageRequestMode, MessageRequestModeTable, SubscriptionGroupConfig, TopicConfig};
 use proto::topic::{group_of, is_system_topic};
 use proto::{Epoch, Offset};
@@ -60,8 +60,8 @@ pub enum Change {
     EndDeletion(String, Epoch, Option<Offset>),
     PutGroup(SubscriptionGroupConfig),
     CreateGroup(SubscriptionGroupConfig),
-    /// The group has begun to read all its topics. In a further one it does not begin at its creation.
-    GroupHasBegun(String),
+    /// Notes what the master has seen of a group.
+    NoteGroup(String, GroupFact),
     RemoveGroup(String),
     SetRequestMode(MessageRequestMode),
     /// Changes users or policies. A change that is refused has no effect, so check it before.
@@ -111,7 +111,7 @@ impl Settings {
             Change::EndDeletion(name, epoch, end) => touched.topics = self.topics.end_deletion(&name, epoch, end, at),
             Change::CreateGroup(config) if self.groups.get(&config.group_name).is_some() => {}
             Change::CreateGroup(config) | Change::PutGroup(config) => touched.groups = self.groups.put(config, at),
-            Change::GroupHasBegun(name) => touched.groups = self.groups.has_begun(&name, at),
+            Change::NoteGroup(name, fact) => touched.groups = self.groups.note(&name, fact, at),
             Change::RemoveGroup(name) => {
                 touched.modes = self.remove_modes(&name);
                 touched.groups = self.groups.remove(&name, at);

@@ -245,12 +245,17 @@ impl ClientTable {
         }
         let kinds = || consumers.into_iter().flat_map(Consumers::kinds).chain(self.departed.of(group));
         if kinds().nth(MOST_KINDS).is_some() {
-            return OtherSubscriptions::TooMany;
+            return OtherSubscriptions::Unknown;
         }
         let own = consumers.and_then(|it| it.members.get(&connection)?.subscriptions.get(topic));
         let others =
             kinds().filter_map(|it| it.get(topic)).filter(|it| own.is_none_or(|own| !it.to.chooses_as(&own.to)));
         OtherSubscriptions::These(others.map(|it| it.to.clone()).collect())
+    }
+
+    /// Whether the group has members that differ, or one has just left.
+    pub(crate) fn has_seen_difference(&self, group: &str) -> bool {
+        self.consumers.get(group).is_some_and(Consumers::differs) || self.departed.of(group).next().is_some()
     }
 
     /// By topic, the expressions of departed members that no present member has.

@@ -1,7 +1,7 @@
 //! What a broker does without being asked.
 
 use crate::broker::Broker;
-use crate::consume::new_groups;
+use crate::consume::group_facts;
 use crate::produce::deduplication;
 use crate::waiting::{delay, pop, timers, transactions};
 use futures_util::FutureExt;
@@ -22,7 +22,7 @@ impl Broker {
             pop::revive::run(self.clone(), stop.clone()).boxed(),
             timers::run(self.clone(), stop.clone()).boxed(),
             deduplication::run(self.clone(), stop.clone()).boxed(),
-            new_groups::settle(self.clone(), stop.clone()).boxed(),
+            group_facts::run(self.clone(), stop.clone()).boxed(),
             wake_readers(self.clone(), stop.clone()).boxed(),
         ]
     }

@@ -6,6 +6,7 @@ mod conflicts;
 use crate::connection_state::ConnectionState;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
+use catalog::groups::GroupFact;
 use catalog::{Change, groups, topics};
 use messaging::clients::{Client, HeartbeatForm, LONGEST_ID, MOST_GROUPS, beginning};
 use messaging::consume::{begin_in_missing_topics, check_expression_type};
@@ -85,6 +86,10 @@ pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, comm
             let registered = clients.register_consumer(consumer, connection.id, client.clone(), form);
             resend |= registered.lacks_subscriptions;
             changed.extend(registered.rebalance);
+            if registered.difference.is_some() {
+                let change = Change::NoteGroup(consumer.group_name.clone(), GroupFact::FiltersDiffer);
+                missing.push(Missing { change, popped_topic: None });
+            }
             if registered.same_id.is_some() || registered.difference.is_some() {
                 conflicts.push((&consumer.group_name, registered.same_id, registered.difference));
             }
@@ -121,7 +126,7 @@ pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, comm
     })
 }
 
-/// A group or a retry topic that a consumer needs.
+/// What the settings lack for a consumer: its group, its retry topic, or that it differs from the other members.
 struct Missing {
     change: Change,
     /// One of its topics, if the consumer pops.

@@ -63,6 +63,9 @@ pub struct SubscriptionGroupConfig {
     pub consume_from_min_enable: bool,
     pub consume_message_orderly: bool,
     pub consume_timeout_minute: i32,
+    /// Baton: whether its members have different filters at present. RocketMQ ignores this field.
+    #[serde(rename = "batonFiltersDiffer", skip_serializing_if = "std::ops::Not::not")]
+    pub filters_differ: bool,
     pub group_name: String,
     pub group_retry_policy: GroupRetryPolicy,
     pub group_sys_flag: i32,
@@ -85,6 +88,7 @@ impl Default for SubscriptionGroupConfig {
             consume_from_min_enable: true,
             consume_message_orderly: false,
             consume_timeout_minute: 15,
+            filters_differ: false,
             group_name: String::new(),
             group_retry_policy: GroupRetryPolicy::default(),
             group_sys_flag: 0,

@@ -52,7 +52,7 @@ impl Delta {
                 Change::PutGroup(it) | Change::CreateGroup(it) => {
                     groups.entries.extend(after.groups.get(&it.group_name).cloned());
                 }
-                Change::GroupHasBegun(name) => groups.entries.extend(after.groups.get(name).cloned()),
+                Change::NoteGroup(name, _) => groups.entries.extend(after.groups.get(name).cloned()),
                 _ => return None,
             }
         }

@@ -17,6 +17,15 @@ pub struct GroupTable {
     forbidden: BTreeMap<String, BTreeMap<String, i32>>,
 }
 
+/// What a master has seen of a group's consumers, and its successor has to know before it hears from them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum GroupFact {
+    /// It has begun to read all its topics. In a further one it does not begin at its creation.
+    HasBegun,
+    FiltersDiffer,
+    FiltersAgree,
+}
+
 impl GroupTable {
     pub fn from_file(file: SubscriptionGroupWrapper) -> GroupTable {
         let entry = |(name, mut config): (String, SubscriptionGroupConfig)| {
@@ -69,19 +78,24 @@ impl GroupTable {
         true
     }
 
-    /// A new group begins now, unless it comes from a broker set that knows an earlier time.
+    /// Keeps the [`GroupFact`]s. A new group begins now, unless it comes from a broker set that knows an earlier time.
     pub(super) fn put(&mut self, config: SubscriptionGroupConfig, at: Stamp) -> bool {
-        let begins_at = match self.groups.get(&config.group_name) {
-            Some(known) => known.begins_at,
-            None if is_system_group(&config.group_name) => None,
-            None => Some(config.begins_at.map_or(at.now_ms, |earlier| earlier.min(at.now_ms))),
+        let (begins_at, filters_differ) = match self.groups.get(&config.group_name) {
+            Some(known) => (known.begins_at, known.filters_differ),
+            None if is_system_group(&config.group_name) => (None, false),
+            None => (Some(config.begins_at.map_or(at.now_ms, |earlier| earlier.min(at.now_ms))), false),
         };
-        self.replace(SubscriptionGroupConfig { begins_at, ..config }, at)
+        self.replace(SubscriptionGroupConfig { begins_at, filters_differ, ..config }, at)
     }
 
-    pub(super) fn has_begun(&mut self, name: &str, at: Stamp) -> bool {
-        let begun = self.groups.get(name).map(|it| SubscriptionGroupConfig { begins_at: None, ..(**it).clone() });
-        begun.is_some_and(|config| self.replace(config, at))
+    pub(super) fn note(&mut self, name: &str, fact: GroupFact, at: Stamp) -> bool {
+        let Some(mut config) = self.groups.get(name).map(|it| (**it).clone()) else { return false };
+        match fact {
+            GroupFact::HasBegun => config.begins_at = None,
+            GroupFact::FiltersDiffer => config.filters_differ = true,
+            GroupFact::FiltersAgree => config.filters_differ = false,
+        }
+        self.replace(config, at)
     }
 
     fn replace(&mut self, config: SubscriptionGroupConfig, at: Stamp) -> bool {

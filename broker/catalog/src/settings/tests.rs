@@ -37,7 +37,7 @@ fn the_group_file_is_javas() {
     let mut settings = Settings::default();
     settings.apply(Change::PutGroup(groups::auto_created("G")), at(1, 1));
     assert_eq!(settings.groups.get("G").and_then(|it| it.begins_at), Some(5));
-    settings.apply(Change::GroupHasBegun("G".into()), at(1, 2));
+    settings.apply(Change::NoteGroup("G".into(), groups::GroupFact::HasBegun), at(1, 2));
     let want = concat!(
         r#"{"dataVersion":{"counter":2,"stateVersion":1,"timestamp":5},"forbiddenTable":{},"#,
         r#""subscriptionGroupTable":{"G":{"attributes":{},"brokerId":0,"consumeBroadcastEnable":true,"#,

@@ -42,6 +42,6 @@ impl Departed {
 #[derive(Debug)]
 pub(crate) enum OtherSubscriptions {
     These(Vec<Arc<Subscription>>),
-    /// To ask each filter would take too long, so any message may be wanted.
-    TooMany,
+    /// Some members are not known yet, or there are too many filters to ask. So any message may be wanted.
+    Unknown,
 }

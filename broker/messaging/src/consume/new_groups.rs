@@ -13,24 +13,18 @@ use crate::error::OperationError;
 use crate::limit::Limit;
 use crate::quotas::LongWork;
 use crate::waiting::pop::table::GroupQueue;
-use catalog::Change;
 use node::clock::{monotonic_ms, wall_ms};
 use proto::body::{ConsumerData, SkipReason};
 use proto::topic::{group_of, validate_topic};
 use proto::{Millis, light_queue};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio_util::sync::CancellationToken;
 
 /// How long before its first heartbeat a consumer may have missed a new topic or a new broker set of it. Clients look
 /// for them every 30 s, and send heartbeats every 30 s.
 const DISCOVERY: Limit<Millis> = Limit { usual: 120_000, small: 50 };
 /// How long running consumers may take to find a new or restarted master.
 const RECONNECTION: Millis = 120_000;
-/// A group is old once it has had offsets in all its topics at two looks so far apart. Consumers that send no
-/// subscriptions come to their topics one after the other.
-const SETTLING: Duration = Duration::from_secs(30);
 /// Topics of a heartbeat that are looked up. Other clients wait meanwhile.
 const MOST_SUBSCRIPTIONS: usize = 1_000;
 
@@ -157,42 +151,13 @@ pub fn begin_in_missing_topics(broker: &Broker, consumer: &ConsumerData) {
     }
 }
 
-pub(crate) async fn settle(broker: Arc<Broker>, stop: CancellationToken) {
-    let mut settling = Settling::default();
-    while stop.run_until_cancelled(tokio::time::sleep(SETTLING)).await.is_some() {
-        stop.run_until_cancelled(settling.look(&broker)).await;
-    }
-}
-
-/// The groups that had begun at the last look.
-#[derive(Default)]
-pub struct Settling(BTreeSet<String>);
-
-impl Settling {
-    /// On a master, notes which groups have become old.
-    pub async fn look(&mut self, broker: &Broker) {
-        let begun = if broker.is_master() { begun_groups(broker) } else { BTreeSet::new() };
-        let changes: Vec<Change> = begun.intersection(&self.0).cloned().map(Change::GroupHasBegun).collect();
-        self.0 = begun;
-        if !changes.is_empty() {
-            // After a failure the next look tries again.
-            let _is_changed = broker.change(changes).await;
-        }
-    }
-}
-
-/// The groups that are not old yet, and that have offsets in all topics to which their consumers subscribe.
-fn begun_groups(broker: &Broker) -> BTreeSet<String> {
-    let settings = broker.catalog.settings();
-    let has_begun = |group: &&String| {
-        let read = broker.catalog.topics_of(group);
-        let is_there = |topic: &str| group_of(topic).is_none() && settings.topics.get(topic).is_some();
-        let clients = broker.clients.lock();
-        let mut subscribed = clients.consumers(group).into_iter().flat_map(|it| it.topics());
-        read.iter().any(|it| is_there(it)) && subscribed.all(|it| read.contains(it) || !is_there(it))
-    };
-    let new = settings.groups.iter().filter(|it| it.begins_at.is_some()).map(|it| &it.group_name);
-    new.filter(has_begun).cloned().collect()
+/// Whether a group has offsets in all topics to which its consumers subscribe.
+pub(super) fn has_begun(broker: &Broker, group: &str) -> bool {
+    let (settings, read) = (broker.catalog.settings(), broker.catalog.topics_of(group));
+    let is_there = |topic: &str| group_of(topic).is_none() && settings.topics.get(topic).is_some();
+    let clients = broker.clients.lock();
+    let mut subscribed = clients.consumers(group).into_iter().flat_map(|it| it.topics());
+    read.iter().any(|it| is_there(it)) && subscribed.all(|it| read.contains(it) || !is_there(it))
 }
 
 /// Asks the other broker sets with this topic.

@@ -7,6 +7,7 @@ use super::pull_filter::PullFilter;
 use crate::broker::Broker;
 use crate::clients::{ConnectionId, OtherSubscriptions};
 use crate::filter::subscription::TagFilter;
+use node::clock::wall_ms;
 use proto::message::Record;
 use proto::properties;
 use store::{GetResult, GetStatus, MessageFilter};
@@ -24,13 +25,21 @@ impl OtherMembers {
     }
 
     pub(super) fn whatever_it_reads(broker: &Broker, connection: ConnectionId, group: &str, topic: &str) -> Self {
-        let others = broker.clients.lock().other_subscriptions(connection, group, topic);
+        let did_differ = broker.catalog.settings().groups.get(group).is_some_and(|it| it.filters_differ);
+        let may_be_unheard = did_differ && !knows_all_members(broker);
+        let others = {
+            let clients = broker.clients.lock();
+            match may_be_unheard && !clients.has_seen_difference(group) {
+                true => OtherSubscriptions::Unknown,
+                false => clients.other_subscriptions(connection, group, topic),
+            }
+        };
         // Expressions are compiled without the lock. A member whose expression is refused gets no message.
         OtherMembers(match others {
             OtherSubscriptions::These(subscriptions) => {
                 subscriptions.iter().filter_map(|it| PullFilter::of(it)).collect()
             }
-            OtherSubscriptions::TooMany => vec![PullFilter::Tags(TagFilter::All)],
+            OtherSubscriptions::Unknown => vec![PullFilter::Tags(TagFilter::All)],
         })
     }
 
@@ -63,6 +72,13 @@ impl OtherMembers {
         };
         found
     }
+}
+
+/// Whether each consumer has had the time to send this replica a heartbeat. Those behind a proxy send none to a slave.
+pub(super) fn knows_all_members(broker: &Broker) -> bool {
+    /// Clients send one every 30 s.
+    const HEARD_WITHIN_MS: i64 = 60_000;
+    broker.mastership().is_some_and(|it| wall_ms() >= it.began_ms + HEARD_WITHIN_MS)
 }
 
 /// Wants what any member wants.

@@ -247,3 +247,11 @@ async fn a_member_whose_tags_are_not_known_gets_nothing_while_the_group_differs(
     assert_eq!(answer.expect("an answer").code, response::SUBSCRIPTION_NOT_LATEST);
     broker.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_master_passes_nothing_of_a_group_that_differed_until_it_has_heard_the_other_members() {
+    let broker = Fixture::start_on(during_a_deployment().await.0.stop().await, |_| {}).await;
+    assert_eq!(broker.call(heartbeat(vec![subscription("T", "TAG", "A", 1)])).await.code, response::SUCCESS);
+    assert_eq!(next_offset(&broker.call(pull("T", 0, 1, 0)).await), 1);
+    broker.stop().await;
+}

@@ -120,9 +120,9 @@ async fn an_old_group_that_adds_a_topic_does_not_get_its_history() {
         commit_offset: 0,
     };
     assert_eq!(broker.ask(request::UPDATE_CONSUMER_OFFSET, &commit).await.code, response::SUCCESS);
-    let mut settling = messaging::consume::Settling::default();
+    let mut facts = messaging::consume::GroupFacts::default();
     for _ in 0..2 {
-        settling.look(&broker.broker()).await;
+        facts.look(&broker.broker()).await;
     }
     assert_eq!(broker.call(heartbeat("ahead", LAST)).await.code, response::SUCCESS);
     assert_eq!(first_offset(&broker, "ahead").await, AFTER + 1);
@@ -133,7 +133,11 @@ async fn an_old_group_that_adds_a_topic_does_not_get_its_history() {
 async fn a_group_gets_all_of_a_topic_that_it_has_subscribed_to_before_it_existed() {
     let broker = Fixture::start().await;
     assert_eq!(broker.call(heartbeat("early", LAST)).await.code, response::SUCCESS);
-    broker.broker().change(vec![catalog::Change::GroupHasBegun("early".into())]).await.expect("changed");
+    broker
+        .broker()
+        .change(vec![catalog::Change::NoteGroup("early".into(), catalog::groups::GroupFact::HasBegun)])
+        .await
+        .expect("changed");
     for body in ["first", "second"] {
         assert_eq!(broker.send("T", 0, body).await.code, response::SUCCESS);
         tokio::time::sleep(LONG_AGO).await;

@@ -597,11 +597,20 @@ impl ConsumeQueue {
     /// Moves `min` up to the first entry whose record is still in the log.
     pub fn correct_min(&self, log_min: Offset) -> Result<(), StoreError> {
         let (start, _) = self.bounds_on_disk();
-        let max = self.max();
         // An entry that the disk has lost says nothing about those before it.
-        let min = self.partition(start, max, |e| e.is_written() && e.offset < log_min).at(&self.dir, "read")?;
-        self.bounds.lock().min = min;
-        Ok(())
+        let has_expired = |e: &QueueEntry| e.is_written() && e.offset < log_min;
+        let mut end = self.max();
+        loop {
+            let min = self.partition(start, end, has_expired).at(&self.dir, "read")?;
+            // Nor does one whose offset the disk has lowered. The entry before it shows that.
+            match self.last_record(start, min - 1).at(&self.dir, "read")? {
+                Some((index, before)) if before.is_written() && !has_expired(&before) => end = index,
+                _ => {
+                    self.bounds.lock().min = min;
+                    return Ok(());
+                }
+            }
+        }
     }
 
     /// Removes files whose records have all left the log, and returns how many. The last file always stays.

@@ -204,3 +204,14 @@ fn blank_slots_take_no_memory_once_they_are_written() {
     assert!(queue.writer.lock().staged.capacity() <= KEPT_CAPACITY);
     assert_eq!(queue.first_record().unwrap(), Some(300));
 }
+
+#[test]
+fn an_entry_whose_offset_the_disk_has_lowered_hides_no_earlier_ones() {
+    for lowered in 3..20 {
+        let dir = tempfile::tempdir().unwrap();
+        let queue = filled(dir.path(), 0..20);
+        queue.overwrite(lowered, QueueEntry { offset: 7, ..entry(lowered) }).unwrap();
+        queue.correct_min(entry(2).offset).unwrap();
+        assert_eq!(queue.bounds(), (2, 20), "entry {lowered}");
+    }
+}
