@@ -14,7 +14,8 @@ use proto::message::Record;
 use proto::pop::{ORDER_REVIVE_QUEUE, ReceiptHandle};
 use proto::remoting::Frame;
 
-const ORDERED_GROUP: &str = "ordered";
+/// It falls behind. Named like one of RocketMQ's own groups it keeps no file, so files still expire in each run.
+const ORDERED_GROUP: &str = "CID_RMQ_SYS_ordered";
 
 pub fn frame(set: SetId, asked: OrderlyRequest) -> Frame {
     let consumer_group = ORDERED_GROUP.to_owned();
