@@ -329,7 +329,8 @@ pub struct Config {
     pub transaction_time_out: u64,
     /// The broker asks again about a transaction that is still open after this time. Unit: ms.
     pub transaction_check_interval: u64,
-    /// The broker asks this many times. Then it moves the message to the topic `TRANS_CHECK_MAX_TIME_TOPIC`.
+    /// After so many answers without a decision the broker asks no more, and lists the transaction in the topic
+    /// `TRANS_CHECK_MAX_TIME_TOPIC`.
     pub transaction_check_max: u64,
 
     // # Timers

@@ -9,7 +9,7 @@
 //!
 //! A message also waits while a group has not read it, unless its file is deleted forcibly.
 //! A master never deletes what a connected member of the SyncStateSet lacks.
-//! An open transaction keeps no file that is deleted forcibly, and none on a disk that has refused a file.
+//! An open transaction keeps no file that is deleted forcibly.
 //! Only the disk of the log counts for `cleanFileForciblyEnable`.
 
 use super::dledger_store;
@@ -253,9 +253,7 @@ impl KeptFrom {
         let others = if free == FreeSpace::Enough { needed_from } else { Offset::MAX };
         // Read first, because only messages in the queues are known to wait.
         let dispatched = broker.store.dispatched_offset();
-        // A transaction whose producer is gone must not stop all sends. A full disk has no room to give it up either.
-        let needs_room = free == FreeSpace::Forced || broker.store.lacks_room();
-        let open_from = if needs_room { Offset::MAX } else { waiting::first_half_position(broker) };
+        let open_from = if free == FreeSpace::Forced { Offset::MAX } else { waiting::first_half_position(broker) };
         let waiting = waiting::first_timer_position(broker).min(waiting::first_delayed_position(broker)).min(open_from);
         let unread = match free {
             FreeSpace::Forced => Offset::MAX,

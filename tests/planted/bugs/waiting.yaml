@@ -13,13 +13,12 @@
   test: remoting::tests::transactions::a_transaction_that_was_given_up_is_delivered_by_its_first_commit
   edits:
     - file: broker/messaging/src/waiting/transactions/open.rs
-      after: fn claim(
-      sound: self.claim_given_up(half_offset)
-      faulty: Claim::Ended
+      sound: half.original.into_iter().collect()
+      faulty: Vec::new()
 
 - name: ForgottenCommitSucceeds
   what: a new master answers success to a commit of what was given up
-  test: remoting::tests::transactions::a_master_that_does_not_know_what_was_given_up_refuses_the_commit_and_tells_the_cure
+  test: remoting::tests::transactions::the_commit_of_what_rocketmq_has_given_up_is_refused_with_the_cure
   edits:
     - file: broker/messaging/src/produce/end_transaction.rs
       sound: '!transactions::may_be_given_up(store, position)'
@@ -398,7 +397,7 @@
 
 - name: OpenTransactionExpires
   what: a log file is deleted while a transaction in it is open
-  test: remoting::tests::transactions::an_expired_file_stays_while_a_transaction_in_it_is_open
+  test: remoting::tests::transactions::an_open_transaction_outlives_its_file
   edits:
     - file: broker/src/disk/retention.rs
       sound: 'waiting::first_half_position(broker)'
@@ -486,20 +485,20 @@
       faulty: 'broker.store.queue_bounds(TRANS_HALF_TOPIC, 0).filter(|_| broker.is_master())'
 
 - name: ChecksOverflowProducer
-  what: a producer drops checks, and their transactions are given up
+  what: a producer drops checks, and their transactions are never decided
   test: waiting::transactions::check_window::tests::a_producer_gets_more_checks_after_an_answer_or_after_a_while
   edits:
     - file: broker/messaging/src/waiting/transactions/check_window.rs
       sound: 'checks.len() < WINDOW.get()'
       faulty: 'true'
 
-- name: PostponedCheckCounts
-  what: a transaction is given up although its busy producer was not asked
-  test: remoting::tests::transactions::no_transaction_is_given_up_unasked_while_its_producer_is_busy
+- name: UnansweredCheckCounts
+  what: a transaction is given up although no producer has answered
+  test: remoting::tests::transactions::no_transaction_is_given_up_while_its_producer_is_silent
   edits:
     - file: broker/messaging/src/waiting/transactions.rs
-      sound: 'transactions.open.lock().postpone(due.half_offset, policy, wall_ms())'
-      faulty: 'transactions.open.lock().not_checked(due.half_offset, policy, wall_ms())'
+      sound: 'Ok(true) => open.asked(due.half_offset, policy, wall_ms()),'
+      faulty: 'Ok(true) => _ = (open.answered(due.half_offset), open.asked(due.half_offset, policy, wall_ms())),'
 
 - name: CutDeliveryEndsTimer
   what: a master that is elected again skips a timer whose delivery it has cut

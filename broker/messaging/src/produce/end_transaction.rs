@@ -11,8 +11,7 @@ use crate::mastership::Mastership;
 use crate::settings::deletions::is_orphan;
 use crate::waiting::delay;
 use crate::waiting::hand_over::when_released;
-use crate::waiting::transactions::claims::Transactions;
-use crate::waiting::transactions::{self, Claim, committed, given_up_at, op_entry, producer_group, resumed};
+use crate::waiting::transactions::{self, Claim, committed, op_entry, producer_group, resumed, still_open_at};
 use ha::Ack;
 use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
@@ -56,7 +55,7 @@ pub async fn end_transaction(broker: &Broker, request: &TransactionEnd) -> Resul
     if request.answers_check
         && let Some(mastership) = broker.mastership()
     {
-        mastership.transactions.end_check(&request.producer_group, request.half_offset);
+        mastership.transactions.answered(&request.producer_group, request.half_offset);
     }
     let Some(end) = request.decision else { return Ok(()) };
     when_released(broker).await?.end_transaction(broker, request, end).await
@@ -81,7 +80,7 @@ impl Mastership {
             Some(Claim::Ended) => {
                 // The request that has ended it may still wait for the slaves.
                 require_confirmed(broker, broker.log_confirmed().await)?;
-                return ended_before(&broker.live(), &broker.store, open, request, end);
+                return ended_before(&broker.live(), &broker.store, request, end);
             }
             Some(Claim::Moving) | None => return Err(unknown(broker)),
         };
@@ -111,13 +110,16 @@ impl Mastership {
             if is_orphan(broker, &record).map_err(|error| failed(error.to_string()))? {
                 return Err(failed("its topic was deleted since".into()));
             }
-            (resumed(&record), given_up_at(&record))
+            (resumed(&record), still_open_at(&record))
         };
-        let replaced = claim_replaced(open, half_offset).await.map_err(|why| failed(why.into()))?;
-        let op = (!replaced.is_empty()).then(|| op_entry(broker.store_host, &replaced));
-        let appends: Vec<Message> = [half].into_iter().chain(op).collect();
-        let put = broker.put_together(&appends).map_err(|error| {
-            replaced.last().into_iter().for_each(|it| open.release(*it));
+        if let Some(half_offset) = half_offset {
+            let not_yet = || failed("this master still reads which transactions are open; try again".into());
+            if open.claim_given_up(half_offset).await.ok_or_else(not_yet)? == Claim::Ended {
+                return Err(failed("the transaction was committed, rolled back or resumed since".into()));
+            }
+        }
+        let put = broker.put(half).map_err(|error| {
+            half_offset.inspect(|it| open.release(*it));
             failed(error.to_string())
         })?;
         match broker.confirmed(put).await {
@@ -139,21 +141,20 @@ fn require_confirmed(broker: &Broker, ack: Ack) -> Result<(), OperationError> {
     }
 }
 
-/// Answers the end of a transaction that is not open. A commit fails if the broker may have given it up.
+/// Answers the end of a transaction that is not open. A commit fails if a master may have closed it undecided.
 fn ended_before(
     config: &Config,
     store: &Store,
-    open: &Transactions,
     request: &TransactionEnd,
     end: CommitOrRollback,
 ) -> Result<(), OperationError> {
-    let (half_offset, position) = (request.half_offset, request.position);
+    let position = request.position;
     if matches!(end, CommitOrRollback::Rollback) {
         return Ok(());
     }
     // A half message that the disk has lost is not open either. The repair may have given it up during the claim.
     with_half(config, store.record_at(position), request, |_| Ok(()))?;
-    if !open.has_forgotten(half_offset) || !transactions::may_be_given_up(store, position) {
+    if !transactions::may_be_given_up(store, position) {
         return Ok(());
     }
     let advice = "if TRANS_CHECK_MAX_TIME_TOPIC has the message and consumers lack it, call resumeCheckHalfMessage";
@@ -281,16 +282,4 @@ fn unknown(broker: &Broker) -> OperationError {
     }
     let remark = "this new master still reads which transactions are open; the producer will be asked";
     OperationError::Unavailable(remark.into())
-}
-
-/// Claims the transaction that a resumed one replaces, so that a late commit does not deliver the message, too. Returns
-/// the places of its half message; none if this master does not know it.
-async fn claim_replaced(open: &Transactions, half_offset: Option<i64>) -> Result<Vec<i64>, &'static str> {
-    let Some(half_offset) = half_offset else { return Ok(Vec::new()) };
-    match open.claim_given_up(half_offset).await {
-        Some(Claim::Granted { half_offsets, .. }) => Ok(half_offsets),
-        Some(Claim::Ended) if open.has_forgotten(half_offset) => Ok(Vec::new()),
-        Some(Claim::Ended) => Err("the transaction was committed, rolled back or resumed after it was given up"),
-        Some(Claim::Moving) | None => Err("this master still reads which transactions are open; try again"),
-    }
 }

@@ -11,8 +11,8 @@
 //! A producer's answer and the task here may end the same transaction at once. So each of them first claims it
 //! ([`Claim`]), and appends only if the claim is granted.
 //!
-//! A transaction that was given up can still be ended once, as in RocketMQ. Its op entry has a mark, so every master
-//! that reads the entry knows this.
+//! Only its producer ends a transaction, or the deletion of its topic. One about which producers have answered too
+//! often that they do not know is given up: it stays open without checks, and `TRANS_CHECK_MAX_TIME_TOPIC` lists it.
 //!
 //! A slave that acts for its master cannot end a transaction. It passes the prepared message on to another master,
 //! which asks the producer.
@@ -20,9 +20,10 @@
 mod check_window;
 pub(crate) mod claims;
 mod message;
+mod moving;
 mod open;
 
-pub(crate) use message::{committed, given_up_at, half, is_prepared, producer_group, resumed};
+pub(crate) use message::{committed, half, is_prepared, producer_group, resumed, still_open_at};
 pub(crate) use open::{Claim, ClaimedFor};
 
 use super::escape::send_to_other_master;
@@ -31,11 +32,12 @@ use crate::append::InternalAppendError;
 use crate::broker::Broker;
 use crate::clients::ConnectionId;
 use crate::config::Config;
+use crate::limit::Limit;
 use crate::mastership::Mastership;
 use crate::settings::deletions;
-use catalog::{Change, topics};
 use claims::Transactions;
-use message::{given_up, marked, moved, named_by, prepared, question, read_half};
+use message::{named_by, prepared, question, read_half};
+use moving::{give_up, move_half};
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
 use open::{CheckPolicy, Due, HalfRead, Step};
@@ -59,9 +61,10 @@ const BATCH: i64 = 256;
 /// Bytes of half messages after which a batch ends. The thread serves clients, too. One message of the default
 /// `maxMessageSize` does not fill it, so a producer that does not read costs one copy for all its checks.
 const BATCH_BYTES: usize = 6 << 20;
+/// A half message is not moved for its age before this, in ms, however short `fileReservedTime` is.
+const SHORTEST_STAY_MS: Limit<i64> = Limit { usual: 30 * 60_000, small: 1_000 };
 
 static ERRORS: LogLimiter = LogLimiter::new();
-static GIVEN_UP: LogLimiter = LogLimiter::new();
 
 /// The op entry that ends a transaction. `half_offsets` are all queue offsets that the half message has had, from its
 /// [`Claim`].
@@ -79,16 +82,16 @@ pub(crate) fn is_late(config: &Config, half: &Record<'_>, now: i64) -> bool {
     message::immunity_ms(half.properties).is_some_and(|it| age_ms > it.max(policy(config).timeout_ms))
 }
 
-/// Whether a transaction that this master has forgotten may have been given up. `position` is where the log has its
-/// half message.
+/// Whether a master may have closed a transaction when it gave it up, as RocketMQ does. `position` is where the log has
+/// its half message.
 pub(crate) fn may_be_given_up(store: &Store, position: Offset) -> bool {
     let bounds = store.queue_bounds(TRANS_CHECK_MAX_TIME_TOPIC, 0).filter(|(min, end)| min < end);
     let last = bounds.and_then(|(_, end)| store.entries(TRANS_CHECK_MAX_TIME_TOPIC, 0, end - 1, 1).ok()?.pop());
-    last.is_some_and(|it| it.offset > position)
+    let listed = last.filter(|it| it.offset > position).and_then(|it| store.message_at(it.offset).ok()?);
+    listed.is_some_and(|it| Record::decode(&it).is_ok_and(|it| still_open_at(&it).is_none()))
 }
 
-/// The position in the log of the first half message that may be open. Each replica keeps the log from there on, until
-/// the transaction is given up.
+/// The position in the log of the first half message that may be open. Each replica keeps the log from there on.
 pub fn first_half_position(broker: &Broker) -> Offset {
     let Some((min, _)) = broker.store.queue_bounds(TRANS_HALF_TOPIC, 0) else {
         return Offset::MAX;
@@ -136,7 +139,7 @@ fn policy(config: &Config) -> CheckPolicy {
         timeout_ms: ms(config.transaction_time_out),
         interval_ms: ms(config.transaction_check_interval),
         most_checks: i32::try_from(config.transaction_check_max).unwrap_or(i32::MAX),
-        reserved_ms: ms(config.file_reserved_time.max(1).saturating_mul(3_600_000)),
+        longest_stay_ms: (ms(config.file_reserved_time.saturating_mul(3_600_000)) / 2).max(SHORTEST_STAY_MS.get()),
     }
 }
 
@@ -164,10 +167,10 @@ async fn follow(scan: &Scan<'_>) -> Result<Duration, ScanError> {
         // The mastership has ended during the scan. The successor has the same transactions open.
         return Ok(SCAN_INTERVAL);
     }
-    let to_move = if appends { transactions.open.lock().to_move(BATCH as usize) } else { Vec::new() };
+    let to_move = if appends { transactions.open.lock().to_move(policy, wall_ms(), BATCH as usize) } else { Vec::new() };
     let (mut moves, mut batch) = (Batch::default(), Batch::default());
-    for (half_offset, position) in to_move {
-        move_half(scan, half_offset, moves.read(broker, position)?)?;
+    for (half_offset, position, why) in to_move {
+        move_half(scan, (half_offset, position), why, &mut moves).await?;
         if moves.is_full() {
             break;
         }
@@ -226,10 +229,7 @@ fn read_on(scan: &Scan<'_>) -> Result<bool, ScanError> {
         let record = broker.store.waiting_record((TRANS_OP_HALF_TOPIC, 0, op_offset), entry)?;
         let record = record.as_deref().and_then(|it| Record::decode(it).ok());
         let named = record.as_ref().map(|it| named_by(it.body)).unwrap_or_default();
-        match record.as_ref().and_then(given_up_at) {
-            Some(_) => transactions.open.lock().on_given_up(op_offset, &named),
-            None => transactions.open.lock().on_op(op_offset, &named),
-        }
+        transactions.open.lock().on_op(op_offset, &named);
     }
     if has_more {
         return Ok(false);
@@ -268,15 +268,14 @@ fn entries(store: &Store, topic: &str, from: i64) -> Result<(Vec<QueueEntry>, bo
     Ok((entries, has_more))
 }
 
-/// The half message of a transaction that is due. `None` if it has left the log, or its topic was deleted after it
-/// began. The transaction ends then.
-fn read_due(scan: &Scan<'_>, due: &Due, batch: &mut Batch) -> Result<Option<LogSlice>, StoreError> {
+/// The half message at this place of its queue and of the log. `None` if it has left the log, or its topic was deleted
+/// after it began. The transaction ends then.
+fn read_open(scan: &Scan<'_>, (half_offset, position): (i64, Offset), batch: &mut Batch) -> Result<Option<LogSlice>, StoreError> {
     let Scan { broker, transactions, .. } = *scan;
-    let (group, half_offset) = (&*due.producer_group, due.half_offset);
-    let Some(record) = batch.read(broker, due.position)? else {
+    let Some(record) = batch.read(broker, position)? else {
         transactions.open.lock().close(half_offset);
         ERRORS.log(|_| {
-            tracing::warn!(group, half_offset, "the message of an open transaction is not in the log any more");
+            tracing::warn!(half_offset, "the message of an open transaction is not in the log any more");
         });
         return Ok(None);
     };
@@ -302,35 +301,6 @@ fn end_copy(scan: &Scan<'_>, half_offset: i64) {
     }
 }
 
-/// Appends a copy of a half message that has many others behind it. Otherwise a successor would have to read them all.
-/// The copy replaces the old one when this task reads it from the queue. By then it is confirmed.
-fn move_half(scan: &Scan<'_>, half_offset: i64, record: Option<LogSlice>) -> Result<(), ScanError> {
-    let Scan { broker, transactions, .. } = *scan;
-    let Some(record) = record else {
-        transactions.open.lock().close(half_offset);
-        return Ok(());
-    };
-    let claim = transactions.claim(half_offset, ClaimedFor::Move);
-    let Some(Claim::Granted { half_offsets, checks }) = claim else { return Ok(()) };
-    let original = half_offsets.first().copied().unwrap_or(half_offset);
-    let half = Record::decode(&record).map_err(|error| InternalAppendError::Illegal(error.to_string()));
-    let put = half.and_then(|half| broker.put(deletions::marked_copy(broker, &half, moved(&half, original, checks))?));
-    match put {
-        Ok(_) => Ok(()),
-        // The half message stays where it is, for example because its properties have no room for the old queue offset.
-        Err(InternalAppendError::Illegal(why)) => {
-            transactions.open.lock().keep_in_place(half_offset);
-            transactions.release(half_offset);
-            ERRORS.log(|_| tracing::warn!(half_offset, why, "a new master will read all transactions behind this one"));
-            Ok(())
-        }
-        Err(error) => {
-            transactions.release(half_offset);
-            Err(error.into())
-        }
-    }
-}
-
 /// The connection of any one producer of a group that may write to the topic. It will see a message of that topic, and
 /// every user may say that he is a producer of the group.
 fn producer(broker: &Broker, group: &str, topic: &str) -> Option<ConnectionId> {
@@ -348,31 +318,31 @@ fn check(scan: &Scan<'_>, due: &Due, batch: &mut Batch) -> Result<(), StoreError
     let Scan { broker, transactions, policy } = *scan;
     let producer = producer(broker, &due.producer_group, &due.topic);
     let Some(producer) = producer.filter(|it| !batch.not_reading.contains(it)) else {
-        transactions.open.lock().not_checked(due.half_offset, policy, wall_ms());
+        transactions.open.lock().postpone(due.half_offset, policy, wall_ms());
         return Ok(());
     };
     if !transactions.unanswered.lock().admit(&due.producer_group, producer, due.half_offset, monotonic_ms()) {
         transactions.open.lock().postpone(due.half_offset, policy, wall_ms());
         return Ok(());
     }
-    let Some(record) = read_due(scan, due, batch)? else { return Ok(()) };
+    let Some(record) = read_open(scan, (due.half_offset, due.position), batch)? else { return Ok(()) };
     let checks = due.checks.saturating_add(1);
     let asked = Record::decode(&record)
         .map_err(|error| error.to_string())
         .and_then(|half| question(&half, checks).map_err(|error| error.to_string()))
         .map(|question| broker.links.ask(producer, question, &broker.config.broker_name));
     if asked != Ok(true) {
-        transactions.end_check(&due.producer_group, due.half_offset);
+        transactions.unanswered.lock().end(&due.producer_group, due.half_offset);
     }
     let mut open = transactions.open.lock();
     match asked {
-        Ok(true) => open.checked(due.half_offset, policy, wall_ms()),
+        Ok(true) => open.asked(due.half_offset, policy, wall_ms()),
         Ok(false) => {
             batch.not_reading.insert(producer);
-            open.not_checked(due.half_offset, policy, wall_ms());
+            open.postpone(due.half_offset, policy, wall_ms());
         }
         Err(why) => {
-            open.checked(due.half_offset, policy, wall_ms());
+            open.asked(due.half_offset, policy, wall_ms());
             ERRORS.log(|_| tracing::warn!(half_offset = due.half_offset, why, "no producer can be asked about this"));
         }
     }
@@ -382,7 +352,7 @@ fn check(scan: &Scan<'_>, due: &Due, batch: &mut Batch) -> Result<(), StoreError
 /// Passes a prepared message on to another master, and forgets its transaction here.
 fn pass_on(scan: &Scan<'_>, due: &Due, batch: &mut Batch) -> Result<(), ScanError> {
     let Scan { broker, transactions, policy } = *scan;
-    let Some(record) = read_due(scan, due, batch)? else { return Ok(()) };
+    let Some(record) = read_open(scan, (due.half_offset, due.position), batch)? else { return Ok(()) };
     let message = Record::decode(&record).map_err(|error| error.to_string());
     let message = message.and_then(|half| prepared(&half).map_err(|error| error.to_string()));
     let passed = message.map_err(InternalAppendError::Illegal).and_then(|it| send_to_other_master(broker, it, None));
@@ -395,44 +365,10 @@ fn pass_on(scan: &Scan<'_>, due: &Due, batch: &mut Batch) -> Result<(), ScanErro
             ERRORS.log(|_| tracing::error!(half_offset, why, "no other master takes this message; it is skipped"));
         }
         Err(error) => {
-            open.not_checked(due.half_offset, policy, wall_ms());
+            open.postpone(due.half_offset, policy, wall_ms());
             return Err(error.into());
         }
     }
     Ok(())
 }
 
-/// Moves a half message to the topic of those that were given up. RESUME_CHECK_HALF_MESSAGE brings it back.
-async fn give_up(scan: &Scan<'_>, due: &Due, batch: &mut Batch) -> Result<(), ScanError> {
-    let Scan { broker, transactions, .. } = *scan;
-    if broker.catalog.settings().topics.get(TRANS_CHECK_MAX_TIME_TOPIC).is_none() {
-        let topic = topics::derived(TRANS_CHECK_MAX_TIME_TOPIC.to_owned(), 1);
-        broker.change(vec![Change::CreateTopic(topic)]).await?;
-    }
-    let Some(record) = read_due(scan, due, batch)? else { return Ok(()) };
-    let claim = transactions.claim(due.half_offset, ClaimedFor::GiveUp);
-    let Some(Claim::Granted { half_offsets, checks }) = claim else { return Ok(()) };
-    let kept = Record::decode(&record).ok().map(|half| marked(given_up(&half, checks), due.half_offset));
-    let op = || marked(op_entry(broker.store_host, &half_offsets), due.half_offset);
-    let appends: Vec<Message> = kept.into_iter().chain([op()]).collect();
-    let put = match broker.put_together(&appends) {
-        // The message stays in its own topic only. If this was repeated, no other transaction would be checked.
-        Err(InternalAppendError::Illegal(why)) => {
-            let half_offset = due.half_offset;
-            ERRORS.log(|_| tracing::error!(half_offset, why, "no copy is kept of a transaction that was given up"));
-            broker.put(op())
-        }
-        put => put,
-    };
-    if let Err(error) = put {
-        transactions.release(due.half_offset);
-        return Err(error.into());
-    }
-    let (group, half_offset) = (&*due.producer_group, due.half_offset);
-    GIVEN_UP.log(|suppressed| {
-        let advice = "look why its producers answer neither commit nor rollback; the message is in \
-                      TRANS_CHECK_MAX_TIME_TOPIC";
-        tracing::warn!(group, half_offset, checks, suppressed, advice, "a transaction was given up");
-    });
-    Ok(())
-}

@@ -1,10 +1,12 @@
 //! Transactional messages: what their producers and consumers see, and what an operator can do.
 
 use super::*;
+use crate::tests::message;
 use node::clock::wall_ms;
 use proto::body::{HeartbeatData, ProducerData};
+use proto::message::Message;
 use proto::message::sys_flag::{TRANSACTION_COMMIT, TRANSACTION_ROLLBACK};
-use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANSACTION_GROUP};
+use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC, TRANSACTION_GROUP};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -196,10 +198,23 @@ async fn a_producer_that_did_not_know_is_asked_until_it_does() {
     broker.stop().await;
 }
 
-/// Waits until a transaction is given up. Returns the request that resumes it.
+/// Answers "unknown" until a transaction is given up. Returns the request that resumes it.
 async fn given_up(broker: &Fixture) -> ResumeCheckHalfMessageRequest {
-    consumed(broker, TRANS_CHECK_MAX_TIME_TOPIC, 0, 1).await;
-    let (answer, _) = broker.pull(TRANS_CHECK_MAX_TIME_TOPIC, 0, "*", DEADLINE).await;
+    let (_client, mut checks) = producer(broker).await;
+    let undecided = async {
+        loop {
+            end(broker, &next_check(&mut checks).await.2, UNKNOWN).await;
+        }
+    };
+    tokio::select! {
+        _ = consumed(broker, TRANS_CHECK_MAX_TIME_TOPIC, 0, 1) => listed(broker, 0).await,
+        never = undecided => never,
+    }
+}
+
+/// Waits for this entry of the list of transactions that were given up. Returns the request that resumes it.
+async fn listed(broker: &Fixture, offset: i64) -> ResumeCheckHalfMessageRequest {
+    let (answer, _) = broker.pull(TRANS_CHECK_MAX_TIME_TOPIC, offset, "*", DEADLINE).await;
     let record = records(&answer.body).next().expect("a message").expect("a whole record");
     let id = proto::message::offset_message_id(&record.store_host, record.physical_offset);
     ResumeCheckHalfMessageRequest { topic: None, msg_id: Some(id) }
@@ -210,6 +225,8 @@ async fn a_transaction_that_was_given_up_is_delivered_by_its_first_commit() {
     let broker = start().await;
     let late = prepare(&broker, "late", "").await;
     let resume = given_up(&broker).await;
+    wait_progress(&broker, |it| it == 1).await;
+    let broker = start_on(broker.stop().await).await;
     for _ in 0..2 {
         assert_eq!(end(&broker, &late, TRANSACTION_COMMIT).await.code, response::SUCCESS);
     }
@@ -222,30 +239,36 @@ async fn a_transaction_that_was_given_up_is_delivered_by_its_first_commit() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_master_that_does_not_know_what_was_given_up_refuses_the_commit_and_tells_the_cure() {
+async fn the_commit_of_what_rocketmq_has_given_up_is_refused_with_the_cure() {
     let broker = start().await;
     let late = prepare(&broker, "late", "").await;
-    let resume = given_up(&broker).await;
-    wait_progress(&broker, |it| it == 1).await;
-    let broker = start_on(broker.stop().await).await;
+    let root = broker.stop().await;
+    let op = Message { body: "0,".into(), ..message(TRANS_OP_HALF_TOPIC, "TAGS\u{1}d\u{2}") };
+    append_offline(root.path(), &[message(TRANS_CHECK_MAX_TIME_TOPIC, "REAL_TOPIC\u{1}T\u{2}"), op]);
+    let broker = start_on(root).await;
     let refused = end(&broker, &late, TRANSACTION_COMMIT).await.remark.unwrap_or_default();
     assert!(refused.contains("resumeCheckHalfMessage"), "{refused}");
-    assert_eq!(broker.ask(request::RESUME_CHECK_HALF_MESSAGE, &resume).await.code, response::SUCCESS);
     broker.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transaction_without_an_answer_is_given_up_and_can_be_resumed() {
-    let broker = start().await;
-    let first = prepare(&broker, "x", "").await;
-    assert_eq!(consumed(&broker, TRANS_CHECK_MAX_TIME_TOPIC, 0, 1).await, ["x"], "no producer was there");
+async fn a_transaction_that_was_given_up_outlives_its_file_and_can_be_resumed() {
+    let broker = Fixture::start_with(|it| {
+        (it.transaction_time_out, it.transaction_check_interval, it.transaction_check_max) = (1, 100, 1);
+        (it.file_reserved_time, it.flush_disk_type) = (0, messaging::config::FlushDiskType::SyncFlush);
+    })
+    .await;
+    prepare(&broker, "x", "").await;
+    given_up(&broker).await;
+    until_first_file_is_deleted(&broker).await;
+    let (_, listing) = broker.pull(TRANS_CHECK_MAX_TIME_TOPIC, 0, "*", Duration::ZERO).await;
+    let resume = listed(&broker, listing.min_offset).await;
     let (_client, mut checks) = producer(&broker).await;
     let nonsense = ResumeCheckHalfMessageRequest { topic: None, msg_id: Some("nonsense".into()) };
     let answer = broker.ask(request::RESUME_CHECK_HALF_MESSAGE, &nonsense).await;
     assert_eq!(answer.code, response::SYSTEM_ERROR);
-    let answer = broker.ask(request::RESUME_CHECK_HALF_MESSAGE, &given_up(&broker).await).await;
+    let answer = broker.ask(request::RESUME_CHECK_HALF_MESSAGE, &resume).await;
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
-    assert_eq!(end(&broker, &first, TRANSACTION_COMMIT).await.code, response::SUCCESS, "nothing comes of it");
     let (body, times, answer) = next_check(&mut checks).await;
     assert_eq!((body.as_str(), times.as_str()), ("x", "1"));
     assert_eq!(end(&broker, &answer, TRANSACTION_COMMIT).await.code, response::SUCCESS);
@@ -418,15 +441,33 @@ async fn a_commit_that_the_broker_cannot_store_uses_up_no_check() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_expired_file_stays_while_a_transaction_in_it_is_open() {
+async fn an_open_transaction_outlives_its_file() {
     let sync = messaging::config::FlushDiskType::SyncFlush;
-    let broker = Fixture::start_with(|it| (it.file_reserved_time, it.flush_disk_type) = (0, sync)).await;
-    let transaction = prepare(&broker, "open", "").await;
-    assert!(broker.keeps_first_file().await);
-    assert_eq!(end(&broker, &transaction, TRANSACTION_COMMIT).await.code, response::SUCCESS);
-    wait_progress(&broker, |it| it == 1).await;
-    assert!(!broker.keeps_first_file().await);
+    let broker = Fixture::start_with(|it| {
+        (it.file_reserved_time, it.flush_disk_type) = (0, sync);
+        (it.transaction_time_out, it.transaction_check_interval, it.transaction_check_max) = (1, 10, 1);
+    })
+    .await;
+    prepare(&broker, "open", "").await;
+    until_first_file_is_deleted(&broker).await;
+    let (_client, mut checks) = producer(&broker).await;
+    let (_, times, answer) = next_check(&mut checks).await;
+    assert_eq!(times, "1", "nothing has counted while no producer was there");
+    assert_eq!(end(&broker, &answer, TRANSACTION_COMMIT).await.code, response::SUCCESS);
+    assert_eq!(consumed(&broker, "T", 1, 1).await, ["open"]);
     broker.stop().await;
+}
+
+/// In tests a half message is moved after a second.
+async fn until_first_file_is_deleted(broker: &Fixture) {
+    let deleted = async {
+        let mut is_kept = broker.keeps_first_file().await;
+        while is_kept {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+            is_kept = broker.begins_at_0_after_cleaning().await;
+        }
+    };
+    tokio::time::timeout(DEADLINE, deleted).await.expect("the half message is moved");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -466,18 +507,19 @@ async fn acknowledge_packet(slave: &mut TcpStream) {
 
 /// In tests a producer has room for two unanswered checks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_transaction_is_given_up_unasked_while_its_producer_is_busy() {
+async fn no_transaction_is_given_up_while_its_producer_is_silent() {
     let broker = start().await;
     let (_client, mut checks) = producer(&broker).await;
     for body in ["a", "b", "c"] {
         prepare(&broker, body, "").await;
     }
-    let mut asked = Vec::new();
-    while asked.len() < 9 {
-        asked.push(next_check(&mut checks).await.0);
+    let mut asked = BTreeMap::<String, u64>::new();
+    // More often than `transactionCheckMax`.
+    while asked.len() < 3 || asked.values().any(|times| *times < 4) {
+        *asked.entry(next_check(&mut checks).await.0).or_default() += 1;
     }
-    asked.sort();
-    assert_eq!(asked.concat(), "aaabbbccc");
+    let list = broker.ask(request::GET_TOPIC_CONFIG, &GetTopicConfigRequest { topic: TRANS_CHECK_MAX_TIME_TOPIC.into() });
+    assert_eq!(list.await.code, response::TOPIC_NOT_EXIST);
     broker.stop().await;
 }
 

@@ -1,7 +1,7 @@
 //! Limits the checks that a producer has not answered yet. Pure.
 //!
-//! A Java producer queues 2,000 checks (`checkRequestHoldMax`), and drops the rest. The broker would count the dropped
-//! ones, and give up transactions about which nobody was asked.
+//! A Java producer queues 2,000 checks (`checkRequestHoldMax`), and drops the rest. The same transactions would be
+//! dropped in each round, and never be decided.
 
 use crate::clients::ConnectionId;
 use crate::limit::Limit;
@@ -31,10 +31,11 @@ impl CheckWindow {
         has_room
     }
 
-    /// Ends a check. Its answer may come on another connection, such as that of a slave.
-    pub(super) fn end(&mut self, group: &str, half_offset: i64) {
+    /// Ends a check. Its answer may come on another connection, such as that of a slave. Returns whether there was
+    /// such a check.
+    pub(super) fn end(&mut self, group: &str, half_offset: i64) -> bool {
         let mut producers = self.0.get_mut(group).into_iter().flat_map(BTreeMap::values_mut);
-        producers.find_map(|checks| checks.remove(checks.iter().position(|it| it.half_offset == half_offset)?));
+        producers.find_map(|checks| checks.remove(checks.iter().position(|it| it.half_offset == half_offset)?)).is_some()
     }
 
     /// Forgets the checks that were sent before `time`. Their producer may have ended, and some never answer "unknown".

@@ -30,9 +30,12 @@ enum Phase {
 }
 
 impl Transactions {
-    /// A check was not sent, or a producer has answered it, perhaps with "unknown".
-    pub(crate) fn end_check(&self, producer_group: &str, half_offset: i64) {
-        self.unanswered.lock().end(producer_group, half_offset);
+    /// A producer has answered a check, perhaps with "unknown". A repeated answer does not count.
+    pub(crate) fn answered(&self, producer_group: &str, half_offset: i64) {
+        let was_asked = self.unanswered.lock().end(producer_group, half_offset);
+        if was_asked {
+            self.open.lock().answered(half_offset);
+        }
     }
 
     /// Whether so many transactions are open that no message may be prepared for this topic.
@@ -77,11 +80,24 @@ impl Transactions {
         if let Some(claim) = self.claim(half_offset, ClaimedFor::End).filter(|it| !matches!(it, Claim::Moving)) {
             return Some(claim);
         }
+        self.claim_in_time(|open| open.claim(half_offset, ClaimedFor::End)).await
+    }
+
+    /// As [`Transactions::claim_end`], for the copy that resumes a transaction that was given up.
+    pub(crate) async fn claim_given_up(&self, half_offset: i64) -> Option<Claim> {
+        self.claim_in_time(|open| open.claim_given_up(half_offset)).await
+    }
+
+    async fn claim_in_time(&self, claim: impl Fn(&mut OpenTransactions) -> Claim) -> Option<Claim> {
+        let claim = || {
+            let mut open = self.open.lock();
+            self.is_complete().then(|| claim(&mut open))
+        };
         let claimed = async {
             let mut phase = self.phase.subscribe();
             loop {
                 phase.wait_for(|it| *it == Phase::Complete).await.ok()?;
-                match self.claim(half_offset, ClaimedFor::End) {
+                match claim() {
                     None | Some(Claim::Moving) => tokio::time::sleep(MOVING_INTERVAL).await,
                     claim => return claim,
                 }
@@ -94,30 +110,6 @@ impl Transactions {
     pub(super) fn claim(&self, half_offset: i64, what: ClaimedFor) -> Option<Claim> {
         let mut open = self.open.lock();
         self.is_complete().then(|| open.claim(half_offset, what))
-    }
-
-    /// As [`Transactions::claim_end`], but it claims no open transaction. It also waits until the op entry is read with
-    /// which this one was given up.
-    pub async fn claim_given_up(&self, half_offset: i64) -> Option<Claim> {
-        let claim = || {
-            let mut open = self.open.lock();
-            let is_known = self.is_complete() && !open.is_open(half_offset);
-            is_known.then(|| open.claim_given_up(half_offset))
-        };
-        let claimed = async {
-            loop {
-                match claim() {
-                    Some(claim) => return claim,
-                    None => tokio::time::sleep(MOVING_INTERVAL).await,
-                }
-            }
-        };
-        tokio::time::timeout(LONGEST_READING, claimed).await.ok()
-    }
-
-    /// See [`OpenTransactions::has_forgotten`].
-    pub(crate) fn has_forgotten(&self, half_offset: i64) -> bool {
-        self.open.lock().has_forgotten(half_offset)
     }
 
     pub fn release(&self, half_offset: i64) {

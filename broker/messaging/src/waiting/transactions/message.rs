@@ -21,11 +21,11 @@ const MOST_GROUP_BYTES: usize = 255;
 /// Properties that would delay a message. A half message is never delayed, and a committed one is due at once.
 const DELAYS: [&str; 4] =
     [properties::DELAY, properties::TIMER_DELAY_SEC, properties::TIMER_DELAY_MS, properties::TIMER_DELIVER_MS];
-/// The last place of a half message that was given up. Its copy and its op entry have this. RocketMQ ignores it.
-const GIVEN_UP_AT: &str = "BATON_GIVEN_UP_AT";
+/// Marks a transaction that is given up and still open, with the time at which it was listed for operators. Its half
+/// message and its entry in the list have this. RocketMQ ignores it.
+const LISTED: &str = "BATON_GIVEN_UP_MS";
 /// Properties that only brokers set.
-const OWN: [&str; 3] =
-    [properties::TRANSACTION_CHECK_TIMES, properties::TRANSACTION_PREPARED_QUEUE_OFFSET, GIVEN_UP_AT];
+const OWN: [&str; 3] = [properties::TRANSACTION_CHECK_TIMES, properties::TRANSACTION_PREPARED_QUEUE_OFFSET, LISTED];
 /// Properties that a half message gets.
 const OF_HALF: [&str; 3] = [properties::TRANSACTION_ID, properties::REAL_TOPIC, properties::REAL_QUEUE_ID];
 
@@ -68,6 +68,7 @@ pub(crate) fn read_half(record: &Record<'_>) -> HalfMessage {
         stored: record.store_timestamp,
         immunity_ms: immunity_ms(record.properties),
         checks: number(properties::TRANSACTION_CHECK_TIMES).unwrap_or(0).clamp(0, i32::MAX.into()) as i32,
+        listed: number(LISTED),
         original,
     }
 }
@@ -78,11 +79,12 @@ pub(crate) fn immunity_ms(properties: &str) -> Option<i64> {
     (seconds >= 0).then(|| seconds.saturating_mul(1000))
 }
 
-/// The message as consumers get it.
+/// The message as consumers get it. It is not marked as prepared, because they may send it on.
 pub(crate) fn committed(half: &Record<'_>, checks: i32) -> Result<Message, Undeliverable> {
     let message = delay::delivered(half)?;
-    let waiting = [properties::REAL_TOPIC, properties::REAL_QUEUE_ID, properties::TRANSACTION_PREPARED_QUEUE_OFFSET];
-    let properties = without(&message.properties, waiting.iter().chain(&DELAYS));
+    let waiting = [properties::TRANSACTION_PREPARED, properties::REAL_TOPIC, properties::REAL_QUEUE_ID];
+    let moved = [properties::TRANSACTION_PREPARED_QUEUE_OFFSET, LISTED];
+    let properties = without(&message.properties, waiting.iter().chain(&moved).chain(&DELAYS));
     Ok(Message {
         properties: with_checks(properties, checks),
         sys_flag: half.sys_flag & !sys_flag::TRANSACTION_MASK | sys_flag::TRANSACTION_COMMIT,
@@ -98,15 +100,11 @@ pub(crate) fn op_entry(half_offsets: &[i64], host: SocketAddr, now: i64) -> Mess
     Message { body, ..own_message(TRANS_OP_HALF_TOPIC, properties::build([(properties::TAGS, ENDED_TAG)]), host, now) }
 }
 
-/// Marks the copy or the op entry of a transaction that is given up, if there is room for it.
-pub(super) fn marked(message: Message, half_offset: i64) -> Message {
-    let properties = properties::set(&message.properties, GIVEN_UP_AT, &half_offset.to_string());
-    if properties.len() > MAX_BYTES { message } else { Message { properties, ..message } }
-}
-
-/// The half offset with which a record is [`marked`].
-pub(crate) fn given_up_at(record: &Record<'_>) -> Option<i64> {
-    properties::get(record.properties, GIVEN_UP_AT)?.parse().ok()
+/// The first place of the half message for an entry in the list of transactions that were given up. `None` if its
+/// transaction was closed when it was listed, as RocketMQ does it.
+pub(crate) fn still_open_at(listed: &Record<'_>) -> Option<i64> {
+    properties::get(listed.properties, LISTED)?;
+    properties::get(listed.properties, properties::TRANSACTION_PREPARED_QUEUE_OFFSET)?.parse().ok()
 }
 
 /// The half offsets that an op entry names. RocketMQ writes many into one entry, and 4.x one without a comma.
@@ -126,21 +124,28 @@ pub(super) fn prepared(half: &Record<'_>) -> Result<Message, Undeliverable> {
     })
 }
 
-/// The copy for the topic of messages whose producers were asked too often.
-pub(super) fn given_up(half: &Record<'_>, checks: i32) -> Message {
-    copy(half, TRANS_CHECK_MAX_TIME_TOPIC, with_checks(half.properties.to_owned(), checks))
+/// Turns the copy of a half message into that of a transaction that is given up. The second message lists it for
+/// operators.
+pub(super) fn given_up(moved: Message, now: i64) -> [Message; 2] {
+    let half = Message { properties: properties::set(&moved.properties, LISTED, &now.to_string()), ..moved };
+    let listed = Message { topic: TRANS_CHECK_MAX_TIME_TOPIC.into(), ..half.clone() };
+    [half, listed]
 }
 
 /// The copy that replaces a half message. `original` is the place of the first one.
 pub(super) fn moved(half: &Record<'_>, original: i64, checks: i32) -> Message {
     let name = properties::TRANSACTION_PREPARED_QUEUE_OFFSET;
     let properties = properties::set(half.properties, name, &original.to_string());
-    copy(half, TRANS_HALF_TOPIC, with_checks(properties, checks))
+    half_copy(half, with_checks(properties, checks))
 }
 
 /// The half message of a given up one. Its producers are asked again, as often as for a new one.
-pub(crate) fn resumed(given_up: &Record<'_>) -> Message {
-    copy(given_up, TRANS_HALF_TOPIC, without(given_up.properties, OWN.iter()))
+pub(crate) fn resumed(listed: &Record<'_>) -> Message {
+    let mut properties = without(listed.properties, OWN.iter());
+    if let Some(original) = still_open_at(listed) {
+        properties::push(&mut properties, properties::TRANSACTION_PREPARED_QUEUE_OFFSET, &original.to_string());
+    }
+    half_copy(listed, properties)
 }
 
 /// What a producer is asked about a transaction.
@@ -163,8 +168,8 @@ pub(super) enum Unaskable {
     Encode(#[from] EncodeError),
 }
 
-fn copy(record: &Record<'_>, topic: &str, properties: String) -> Message {
-    Message { topic: topic.into(), queue_id: 0, properties, ..record.to_message() }
+fn half_copy(record: &Record<'_>, properties: String) -> Message {
+    Message { topic: TRANS_HALF_TOPIC.into(), queue_id: 0, properties, ..record.to_message() }
 }
 
 /// The properties with the number of checks, if there were any and there is room for it.
@@ -230,7 +235,6 @@ mod tests {
         let stored = Record::decode(&bytes).expect("a record");
         expect_test::expect![[r#"
             T 3, flag 7, sysFlag 9, prepared at 4096
-            TRAN_MSG=true
             PGROUP=PG
             UNIQ_KEY=K
             __transactionId__=K
@@ -254,7 +258,8 @@ mod tests {
     #[test]
     fn a_given_up_message_can_begin_again() {
         let bytes = record(&half(message(PREPARED)));
-        let kept = given_up(&Record::decode(&bytes).expect("a record"), 15);
+        let [waiting, kept] = given_up(moved(&Record::decode(&bytes).expect("a record"), 5, 15), 3000);
+        assert_eq!(read_half(&Record::decode(&record(&waiting)).expect("a record")).listed, Some(3000));
         expect_test::expect![[r#"
             TRANS_CHECK_MAX_TIME_TOPIC 0, flag 7, sysFlag 1, prepared at 0
             TRAN_MSG=true
@@ -263,14 +268,14 @@ mod tests {
             __transactionId__=K
             REAL_TOPIC=T
             REAL_QID=3
+            TRAN_PREPARED_QUEUE_OFFSET=5
             TRANSACTION_CHECK_TIMES=15
+            BATON_GIVEN_UP_MS=3000
         "#]]
         .assert_eq(&readable(&kept));
-        let bytes = record(&marked(kept, 5));
-        assert_eq!(given_up_at(&Record::decode(&bytes).expect("a record")), Some(5));
-        let again = resumed(&Record::decode(&bytes).expect("a record"));
-        assert_eq!(again.properties, half(message(PREPARED)).properties);
-        assert_eq!(&*again.topic, TRANS_HALF_TOPIC);
+        let bytes = record(&resumed(&Record::decode(&record(&kept)).expect("a record")));
+        let again = read_half(&Record::decode(&bytes).expect("a record"));
+        assert_eq!((again.original, again.checks, again.listed), (Some(5), 0, None));
     }
 
     #[test]

@@ -10,13 +10,13 @@
 //! that a failover could take back.
 //!
 //! A transaction that stays open for long would make a successor read everything behind it. So its half message is
-//! moved: a copy at the end of the queue replaces it, and names the place of the first one.
-
-mod given_up;
+//! moved: a copy at the end of the queue replaces it, and names the place of the first one. An old half message is
+//! moved too, because it keeps its file of the log.
+//!
+//! A transaction that is given up stays open, and nobody is asked about it. A mark on its half message says so.
 
 use crate::limit::Limit;
 use crate::waiting::clock_set_back::SetBackDetector;
-use given_up::GivenUp;
 use proto::Offset;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -46,14 +46,14 @@ pub(super) struct CheckPolicy {
     pub timeout_ms: i64,
     /// Time between two checks (`transactionCheckInterval`).
     pub interval_ms: i64,
-    /// Checks after which the broker gives up (`transactionCheckMax`).
+    /// Answers without a decision after which the broker gives up (`transactionCheckMax`).
     pub most_checks: i32,
-    /// Age at which the broker gives up, because the log may lose the message (`fileReservedTime`).
-    pub reserved_ms: i64,
+    /// Age at which a half message is moved.
+    pub longest_stay_ms: i64,
 }
 
 /// What the checks need to know of a half message.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct HalfMessage {
     pub position: Offset,
     /// The topic that the message is for.
@@ -65,8 +65,10 @@ pub(super) struct HalfMessage {
     pub stored: i64,
     /// `CHECK_IMMUNITY_TIME_IN_SECONDS`, in ms.
     pub immunity_ms: Option<i64>,
-    /// How often the producer was asked before this record was stored.
+    /// How many checks were answered before this record was stored.
     pub checks: i32,
+    /// If the transaction is given up: when it was last listed for operators, wall clock in ms.
+    pub listed: Option<i64>,
     /// The place of the first half message, if this is a copy. RocketMQ's brokers make such copies, too.
     pub original: Option<i64>,
 }
@@ -77,15 +79,31 @@ struct OpenTransaction {
     topic: Arc<str>,
     producer_group: Arc<str>,
     checks: i32,
-    /// When the next check became due, or will.
-    due: i64,
-    /// When to try that check; later than `due` if no producer was connected.
-    next_try: i64,
-    expires: i64,
+    phase: Phase,
+    /// When its oldest record that has to stay was stored: wall clock in ms.
+    stored: i64,
     /// Earlier places of the half message.
     former: Vec<i64>,
     claim: Option<ClaimedFor>,
     is_movable: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// A producer is to be asked at this time.
+    Checked { next_try: i64 },
+    /// It waits for its producer's own decision, or for an operator.
+    GivenUp,
+}
+
+impl OpenTransaction {
+    /// Its entry in the schedule.
+    fn scheduled(&self, half_offset: i64) -> Option<(i64, i64)> {
+        match self.phase {
+            Phase::Checked { next_try } if self.claim.is_none() => Some((next_try, half_offset)),
+            _ => None,
+        }
+    }
 }
 
 /// What this master has appended, or is about to, and has not read from the queues yet.
@@ -95,8 +113,6 @@ pub(crate) enum ClaimedFor {
     End,
     /// A copy that replaces the half message.
     Move,
-    /// An op entry after which the producer may still end the transaction.
-    GiveUp,
 }
 
 /// Whether the caller may end or move a transaction.
@@ -105,19 +121,19 @@ pub enum Claim {
     Granted {
         /// Every queue offset of the half message, the present one last. The op entry has to name them all.
         half_offsets: Vec<i64>,
-        /// How often the producer was asked.
+        /// How many checks were answered.
         checks: i32,
     },
     /// The transaction has ended, or is ending.
     Ended,
-    /// The half message is being moved or given up. This takes an acknowledgement and a scan.
+    /// The half message is being moved. This takes an acknowledgement and a scan.
     Moving,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Check,
-    /// The producer was asked too often, or the message is too old.
+    /// Producers have answered too often that they do not know.
     GiveUp,
 }
 
@@ -129,9 +145,18 @@ pub(super) struct Due {
     /// The topic that the message is for.
     pub topic: Arc<str>,
     pub producer_group: Arc<str>,
-    /// Checks so far.
+    /// Answered checks so far.
     pub checks: i32,
     pub step: Step,
+}
+
+/// Why a half message is moved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Move {
+    /// A successor would have to read too many behind it.
+    FarBehind,
+    /// It would keep its file from expiring.
+    Old,
 }
 
 /// What a half message turned out to be.
@@ -149,17 +174,16 @@ pub(super) struct OpenTransactions {
     next_op: i64,
     /// By the place in the half queue.
     open: BTreeMap<i64, OpenTransaction>,
-    /// `next_try` and place of each open transaction that nobody has claimed.
+    /// `next_try` and place of each transaction that is checked, and that nobody has claimed.
     schedule: BTreeSet<(i64, i64)>,
     /// Half messages that op entries name and that were not read yet.
     ended: BTreeSet<i64>,
-    /// Half messages whose end this master has appended, and that were not read yet or were given up.
+    /// Half messages whose end this master has appended, and that were not read yet.
     ending: BTreeSet<i64>,
     /// Half messages that this master has appended and that were not read yet, each with its position in the log.
     unread: BTreeMap<i64, Offset>,
     /// From each former place of a half message to the present one.
     moved: BTreeMap<i64, i64>,
-    given_up: GivenUp,
     /// Op entries that a successor needs, each with the highest half offset that it names.
     needed_ops: VecDeque<(i64, i64)>,
     /// Open transactions of each topic. Equal names share their memory.
@@ -171,7 +195,7 @@ pub(super) struct OpenTransactions {
 impl OpenTransactions {
     /// Begins to read at these offsets of the half queue and the op queue.
     pub(super) fn new(next_half: i64, next_op: i64) -> OpenTransactions {
-        OpenTransactions { next_half, next_op, given_up: GivenUp::new(next_half), ..OpenTransactions::default() }
+        OpenTransactions { next_half, next_op, ..OpenTransactions::default() }
     }
 
     pub(crate) fn next_half(&self) -> i64 {
@@ -202,15 +226,8 @@ impl OpenTransactions {
             self.ending.remove(half_offset);
             if !self.close(*half_offset) {
                 self.ended.insert(*half_offset);
-                self.given_up.remove(*half_offset);
             }
         }
-    }
-
-    /// As [`OpenTransactions::on_op`], for an op entry with which a master has given a transaction up.
-    pub(crate) fn on_given_up(&mut self, op_offset: i64, named: &[i64]) {
-        self.on_op(op_offset, named);
-        self.given_up.add(named);
     }
 
     /// Whether the half message at the next offset has to be read. Otherwise its transaction has ended, and this passes
@@ -234,28 +251,28 @@ impl OpenTransactions {
         self.next_half += 1;
         let before = half.original.map(|it| self.present(it));
         let replaced = before.and_then(|it| self.take(it));
-        let due = first_check(&half, policy, now);
+        let checked = || Phase::Checked { next_try: first_check(&half, policy, now) };
+        let phase = if half.listed.is_some() { Phase::GivenUp } else { checked() };
         let mut transaction = OpenTransaction {
             position: half.position,
             topic: self.counted(half.topic),
             producer_group: self.shared(half.producer_group),
             checks: half.checks,
-            due,
-            next_try: due,
-            expires: half.since.min(now).saturating_add(policy.reserved_ms),
+            phase,
+            stored: half.listed.unwrap_or(half.stored).min(now),
             former: half.original.into_iter().collect(),
             claim: self.ending.remove(&half_offset).then_some(ClaimedFor::End),
             is_movable: true,
         };
         if let Some(replaced) = replaced {
-            let OpenTransaction { checks, due, next_try, expires, former, .. } = replaced;
-            let former = former.into_iter().chain(before).collect();
-            transaction = OpenTransaction { checks, due, next_try, expires, former, ..transaction };
+            transaction.former = replaced.former.into_iter().chain(before).collect();
+            // Otherwise the copy gives the transaction up, or resumes it.
+            if let (Phase::Checked { .. }, Phase::Checked { .. }) = (replaced.phase, phase) {
+                (transaction.checks, transaction.phase) = (replaced.checks, replaced.phase);
+            }
         }
         self.moved.extend(transaction.former.iter().map(|it| (*it, half_offset)));
-        if transaction.claim.is_none() {
-            self.schedule.insert((transaction.next_try, half_offset));
-        }
+        self.schedule.extend(transaction.scheduled(half_offset));
         self.open.insert(half_offset, transaction);
         match half.original.is_some_and(|it| self.ended.contains(&it)) {
             true => HalfRead::EndedBefore,
@@ -306,15 +323,13 @@ impl OpenTransactions {
             let is_open = !self.ended.contains(&half_offset) && self.ending.insert(half_offset);
             return if is_open { Claim::Granted { half_offsets: vec![half_offset], checks: 0 } } else { Claim::Ended };
         }
-        let Some(transaction) = self.open.get_mut(&half_offset) else {
-            return if what == ClaimedFor::End { self.claim_given_up(half_offset) } else { Claim::Ended };
-        };
+        let Some(transaction) = self.open.get_mut(&half_offset) else { return Claim::Ended };
         match transaction.claim {
             Some(ClaimedFor::End) => return Claim::Ended,
-            Some(ClaimedFor::Move | ClaimedFor::GiveUp) => return Claim::Moving,
-            None => transaction.claim = Some(what),
-        }
-        self.schedule.remove(&(transaction.next_try, half_offset));
+            Some(ClaimedFor::Move) => return Claim::Moving,
+            None => transaction.scheduled(half_offset).map(|it| self.schedule.remove(&it)),
+        };
+        transaction.claim = Some(what);
         let half_offsets = transaction.former.iter().copied().chain([half_offset]).collect();
         Claim::Granted { half_offsets, checks: transaction.checks }
     }
@@ -327,33 +342,23 @@ impl OpenTransactions {
         }
     }
 
-    pub(super) fn is_open(&self, half_offset: i64) -> bool {
-        self.open.contains_key(&half_offset)
-    }
-
-    /// Claims the end of a transaction, but only if it was given up.
+    /// Like [`OpenTransactions::claim`], for the copy that resumes a transaction. It counts as ended unless it is given
+    /// up.
     pub(super) fn claim_given_up(&mut self, half_offset: i64) -> Claim {
-        match self.given_up.places(half_offset) {
-            Some(all @ [.., last]) if self.ending.insert(*last) => {
-                Claim::Granted { half_offsets: all.to_vec(), checks: 0 }
-            }
+        match self.open.get(&self.present(half_offset)) {
+            Some(it) if it.phase == Phase::GivenUp => self.claim(half_offset, ClaimedFor::Move),
+            Some(it) if it.claim == Some(ClaimedFor::Move) => Claim::Moving,
             _ => Claim::Ended,
         }
     }
 
-    /// Whether [`Claim::Ended`] may hide that the transaction was given up: before this mastership, or long ago.
-    pub(crate) fn has_forgotten(&self, half_offset: i64) -> bool {
-        !self.given_up.covers(self.present(half_offset)) && self.given_up.places(half_offset).is_none()
-    }
-
     /// Nothing was appended for a claim.
     pub(super) fn release(&mut self, half_offset: i64) {
-        let given_up = self.given_up.places(half_offset).and_then(|it| it.last().copied());
-        let half_offset = given_up.unwrap_or_else(|| self.present(half_offset));
+        let half_offset = self.present(half_offset);
         self.ending.remove(&half_offset);
         if let Some(transaction) = self.open.get_mut(&half_offset) {
             transaction.claim = None;
-            self.schedule.insert((transaction.next_try, half_offset));
+            self.schedule.extend(transaction.scheduled(half_offset));
         }
     }
 
@@ -368,7 +373,7 @@ impl OpenTransactions {
 
     fn take(&mut self, half_offset: i64) -> Option<OpenTransaction> {
         let transaction = self.open.remove(&half_offset)?;
-        self.schedule.remove(&(transaction.next_try, half_offset));
+        transaction.scheduled(half_offset).map(|it| self.schedule.remove(&it));
         if let Some(count) = self.topics.get_mut(&transaction.topic) {
             *count -= 1;
         }
@@ -380,11 +385,19 @@ impl OpenTransactions {
         self.moved.get(&half_offset).copied().unwrap_or(half_offset)
     }
 
-    /// At most `most` half messages that have to be moved, each with its position in the log.
-    pub(crate) fn to_move(&self, most: usize) -> Vec<(i64, Offset)> {
+    /// At most `most` half messages that have to be moved, each with its position in the log. They are the first of
+    /// their queue, because a later one frees nothing.
+    pub(super) fn to_move(&self, policy: &CheckPolicy, now: i64, most: usize) -> Vec<(i64, Offset, Move)> {
         let longest = LONGEST_SPAN.get().max(4 * self.open.len() as i64);
-        let far = self.open.iter().take_while(|(half_offset, _)| self.next_half - **half_offset > longest);
-        far.filter(|it| it.1.claim.is_none() && it.1.is_movable).take(most).map(|it| (*it.0, it.1.position)).collect()
+        let movable = self.open.iter().filter(|(_, it)| it.is_movable);
+        let to_move = movable.map_while(|(half_offset, it)| {
+            // A time in the future means that the clock was set back.
+            let is_old = now.abs_diff(it.stored) >= policy.longest_stay_ms.unsigned_abs();
+            let is_far_behind = self.next_half - half_offset > longest;
+            let why = if is_old { Move::Old } else { is_far_behind.then_some(Move::FarBehind)? };
+            Some(it.claim.is_none().then_some((*half_offset, it.position, why)))
+        });
+        to_move.flatten().take(most).collect()
     }
 
     /// The store takes no copy of this half message.
@@ -400,7 +413,9 @@ impl OpenTransactions {
         if let Some(set_back) = self.clock.set_back_by(now) {
             self.schedule = self.schedule.iter().map(|(next_try, offset)| (next_try - set_back, *offset)).collect();
             for transaction in self.open.values_mut() {
-                (transaction.due, transaction.next_try) = (transaction.due - set_back, transaction.next_try - set_back);
+                if let Phase::Checked { next_try } = &mut transaction.phase {
+                    *next_try -= set_back;
+                }
             }
         }
     }
@@ -411,57 +426,44 @@ impl OpenTransactions {
         let due = self.schedule.iter().take_while(|(next_try, _)| *next_try <= now).take(most);
         due.filter_map(|(_, half_offset)| {
             let it = self.open.get(half_offset)?;
-            let is_over = it.checks >= policy.most_checks || now >= it.expires;
             Some(Due {
                 half_offset: *half_offset,
                 position: it.position,
                 topic: it.topic.clone(),
                 producer_group: it.producer_group.clone(),
                 checks: it.checks,
-                step: if is_over { Step::GiveUp } else { Step::Check },
+                step: if it.checks >= policy.most_checks { Step::GiveUp } else { Step::Check },
             })
         })
         .collect()
     }
 
-    /// A producer was asked.
-    pub(super) fn checked(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
-        self.follow_clock(now);
-        self.reschedule(half_offset, |it| {
-            it.checks += 1;
-            it.due = now.saturating_add(policy.interval_ms);
-            it.next_try = it.due;
-        });
+    /// A producer was asked. That counts only when it answers.
+    pub(super) fn asked(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
+        self.try_again(half_offset, now, policy.interval_ms);
     }
 
-    /// No producer of the group could be asked. It counts as a check when the time for it is over, as in RocketMQ.
-    pub(super) fn not_checked(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
-        self.follow_clock(now);
-        self.reschedule(half_offset, |it| {
-            if now >= it.due.saturating_add(policy.interval_ms) {
-                it.checks += 1;
-                it.due = now;
-            }
-            it.next_try = now.saturating_add(ABSENT_RETRY_MS.min(policy.interval_ms));
-        });
-    }
-
-    /// The producer is busy with other checks. This wait never counts as a check.
+    /// No producer of the group is connected, or none has room for the question.
     pub(super) fn postpone(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
-        self.follow_clock(now);
-        let later = now.saturating_add(ABSENT_RETRY_MS.min(policy.interval_ms));
-        self.reschedule(half_offset, |it| (it.due, it.next_try) = (later, later));
+        self.try_again(half_offset, now, ABSENT_RETRY_MS.min(policy.interval_ms));
+    }
+
+    /// A producer has answered a check, perhaps with "unknown".
+    pub(super) fn answered(&mut self, half_offset: i64) {
+        self.open.entry(self.present(half_offset)).and_modify(|it| it.checks = it.checks.saturating_add(1));
     }
 
     pub(super) fn forget_checks(&mut self, half_offset: i64) {
-        self.reschedule(self.present(half_offset), |it| it.checks = 0);
+        self.open.entry(self.present(half_offset)).and_modify(|it| it.checks = 0);
     }
 
-    fn reschedule(&mut self, half_offset: i64, change: impl FnOnce(&mut OpenTransaction)) {
-        let Some(transaction) = self.open.get_mut(&half_offset).filter(|it| it.claim.is_none()) else { return };
-        self.schedule.remove(&(transaction.next_try, half_offset));
-        change(transaction);
-        self.schedule.insert((transaction.next_try, half_offset));
+    fn try_again(&mut self, half_offset: i64, now: i64, pause_ms: i64) {
+        self.follow_clock(now);
+        let Some(transaction) = self.open.get_mut(&half_offset) else { return };
+        let Some(scheduled) = transaction.scheduled(half_offset) else { return };
+        self.schedule.remove(&scheduled);
+        transaction.phase = Phase::Checked { next_try: now.saturating_add(pause_ms) };
+        self.schedule.extend(transaction.scheduled(half_offset));
     }
 
     fn counted(&mut self, topic: Arc<str>) -> Arc<str> {
@@ -483,7 +485,7 @@ impl OpenTransactions {
 /// from `now` at most.
 fn first_check(half: &HalfMessage, policy: &CheckPolicy, now: i64) -> i64 {
     let (since, wait) = match half.immunity_ms {
-        Some(immunity) => (half.since, immunity.min(policy.reserved_ms)),
+        Some(immunity) => (half.since, immunity),
         None if half.checks > 0 => (half.stored, policy.interval_ms),
         None => (half.stored, policy.timeout_ms),
     };

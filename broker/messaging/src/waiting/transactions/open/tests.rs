@@ -11,7 +11,7 @@ fn run_script(path: &Path) {
 }
 
 const POLICY: CheckPolicy =
-    CheckPolicy { timeout_ms: 6_000, interval_ms: 30_000, most_checks: 2, reserved_ms: 200_000 };
+    CheckPolicy { timeout_ms: 6_000, interval_ms: 30_000, most_checks: 2, longest_stay_ms: 200_000 };
 
 #[derive(goldenscript::Command)]
 enum Step {
@@ -30,6 +30,9 @@ enum Step {
         checks: Option<i32>,
         #[arg(key)]
         original: Option<i64>,
+        /// When the transaction was given up.
+        #[arg(key)]
+        listed: Option<i64>,
     },
     /// `op 7,8`: the next op entry names these half messages.
     Op(String),
@@ -37,8 +40,15 @@ enum Step {
     Ready,
     /// A producer ends a transaction.
     End(i64),
+    /// An operator resumes a transaction.
+    Resume(i64),
     /// Claims what has to be moved.
-    Move,
+    Move {
+        #[arg(key)]
+        at: Option<i64>,
+    },
+    /// A producer answers that it does not know.
+    Answered(i64),
     /// The end or the copy was not appended.
     Release(i64),
     /// The log has lost the message.
@@ -74,7 +84,7 @@ impl goldenscript::Runner for Stage {
                 *open = OpenTransactions::new(*half, *op);
                 String::new()
             }
-            Step::Half { stored, born, immunity, checks, original } => {
+            Step::Half { stored, born, immunity, checks, original, listed } => {
                 let at = open.next_half();
                 if !open.wants_next_half() {
                     return Ok(format!("{at} has ended\n"));
@@ -89,6 +99,7 @@ impl goldenscript::Runner for Stage {
                     immunity_ms: immunity.map(|it| it * 1000),
                     checks: checks.unwrap_or(0),
                     original: *original,
+                    listed: *listed,
                 };
                 format!("{at}: {:?}\n", open.on_half(half, &POLICY, stored))
             }
@@ -102,8 +113,13 @@ impl goldenscript::Runner for Stage {
                 String::new()
             }
             Step::End(half) => format!("{:?}\n", open.claim(*half, ClaimedFor::End)),
-            Step::Move => {
-                let to_move: Vec<i64> = open.to_move(10).iter().map(|it| it.0).collect();
+            Step::Resume(half) => format!("{:?}\n", open.claim_given_up(*half)),
+            Step::Answered(half) => {
+                open.answered(*half);
+                String::new()
+            }
+            Step::Move { at } => {
+                let to_move: Vec<i64> = open.to_move(&POLICY, at.unwrap_or(0), 10).iter().map(|it| it.0).collect();
                 to_move.iter().map(|it| format!("{it}: {:?}\n", open.claim(*it, ClaimedFor::Move))).collect()
             }
             Step::Release(half) => {
@@ -116,11 +132,11 @@ impl goldenscript::Runner for Stage {
                 due.iter().map(|it| format!("{} {:?}, {} before\n", it.half_offset, it.step, it.checks)).collect()
             }
             Step::Asked { half, at } => {
-                open.checked(*half, &POLICY, *at);
+                open.asked(*half, &POLICY, *at);
                 String::new()
             }
             Step::Absent { half, at } => {
-                open.not_checked(*half, &POLICY, *at);
+                open.postpone(*half, &POLICY, *at);
                 String::new()
             }
             Step::Progress => {
@@ -135,17 +151,7 @@ impl goldenscript::Runner for Stage {
 fn a_topic_whose_transactions_stay_open_does_not_stop_the_others() {
     let mut open = OpenTransactions::default();
     let prepare = |topic: &str| {
-        let half = HalfMessage {
-            position: 0,
-            topic: topic.into(),
-            producer_group: "PG".into(),
-            since: 0,
-            stored: 0,
-            immunity_ms: None,
-            checks: 0,
-            original: None,
-        };
-        open.on_half(half, &POLICY, 0);
+        open.on_half(HalfMessage { topic: topic.into(), ..HalfMessage::default() }, &POLICY, 0);
         (open.is_full("stuck"), open.is_full("other"))
     };
     let seen = ["stuck", "stuck", "stuck", "a", "b", "c"].map(prepare);
@@ -161,33 +167,6 @@ fn the_place_of_a_half_message_is_known_before_it_is_read() {
     assert!(!open.wants_next_half());
     open.caught_up();
     assert!(!open.is_at(7, 4096), "its transaction has ended");
-}
-
-#[test]
-fn a_transaction_that_was_given_up_ends_once_at_any_of_its_places() {
-    let mut open = OpenTransactions::new(7, 0);
-    let (topic, producer_group, original) = ("T".into(), "PG".into(), Some(2));
-    let (since, stored, immunity_ms) = (0, 0, None);
-    let half = HalfMessage { position: 0, topic, producer_group, since, stored, immunity_ms, checks: 0, original };
-    open.on_half(half, &POLICY, 0);
-    let granted = Claim::Granted { half_offsets: vec![2, 7], checks: 0 };
-    assert_eq!(open.claim(7, ClaimedFor::GiveUp), granted);
-    assert_eq!(open.claim(2, ClaimedFor::End), Claim::Moving, "the commit waits until the op entry is read");
-    open.on_given_up(0, &[2, 7]);
-    assert_eq!([2, 7].map(|it| open.claim(it, ClaimedFor::End)), [granted.clone(), Claim::Ended]);
-    open.release(2);
-    assert_eq!(open.claim(7, ClaimedFor::End), granted);
-    open.on_op(1, &[2, 7]);
-    assert_eq!([2, 7].map(|it| open.claim(it, ClaimedFor::End)), [Claim::Ended, Claim::Ended]);
-}
-
-#[test]
-fn a_master_knows_which_given_up_transactions_it_may_have_forgotten() {
-    let mut open = OpenTransactions::new(1, 0);
-    assert_eq!([0, 1].map(|it| open.has_forgotten(it)), [true, false]);
-    (0..5).for_each(|it| open.on_given_up(it, &[it + 1]));
-    assert_eq!([1, 2].map(|it| open.has_forgotten(it)), [true, false]);
-    assert_eq!([1, 2].map(|it| open.claim_given_up(it) == Claim::Ended), [true, false]);
 }
 
 /// A successor that reads from the offsets of any moment finds the same transactions open.
@@ -220,19 +199,7 @@ mod laws {
         }
         while open.next_half() < *halves {
             if open.wants_next_half() {
-                let (topic, producer_group) = ("T".into(), "PG".into());
-                let (since, stored, immunity_ms) = (0, 0, None);
-                let half = HalfMessage {
-                    position: 0,
-                    topic,
-                    producer_group,
-                    since,
-                    stored,
-                    immunity_ms,
-                    checks: 0,
-                    original: None,
-                };
-                open.on_half(half, &POLICY, 0);
+                open.on_half(HalfMessage::default(), &POLICY, 0);
             }
         }
         open.caught_up();
