@@ -5,7 +5,7 @@ mod handles;
 pub mod incoming;
 mod metadata;
 pub mod outgoing;
-mod reserved;
+pub mod reserved;
 #[rustfmt::skip]
 pub mod v2;
 

@@ -17,7 +17,7 @@ pub const PREFIX: &str = "%LMQ%";
 /// Where the group begins in a `topic@group` whose group has the [`PREFIX`].
 pub(crate) const BEFORE_LIGHT_GROUP: &str = "@%LMQ%";
 pub const QUEUE_ID: i32 = 0;
-pub(crate) const NAMES: &str = "INNER_MULTI_DISPATCH";
+pub const NAMES: &str = "INNER_MULTI_DISPATCH";
 pub const OFFSETS: &str = "INNER_MULTI_QUEUE_OFFSET";
 pub const LITE_TOPIC: &str = "__LITE_TOPIC";
 /// Field of ACK_MESSAGE and CHANGE_MESSAGE_INVISIBLETIME: the lite topic from which the message was popped.

@@ -56,7 +56,7 @@ pub const MAX_OFFSET: &str = "MAX_OFFSET";
 pub const POP_CK: &str = "POP_CK";
 /// When a message was popped for the first time: a broker's wall clock in ms.
 pub const FIRST_POP_TIME: &str = "1ST_POP_TIME";
-/// The group to which a message of a pop retry topic belongs.
+/// The group to which a message of a retry topic belongs.
 pub const ORIGIN_GROUP: &str = "ORIGIN_GROUP";
 pub const CRC32: &str = "__CRC32#";
 /// The id of the client that waits for a reply to its request.
@@ -70,9 +70,15 @@ pub const TIMER_DELIVER_MS: &str = "TIMER_DELIVER_MS";
 pub const TIMER_OUT_MS: &str = "TIMER_OUT_MS";
 /// How often a timer was appended again because it waits for long.
 pub const TIMER_ROLL_TIMES: &str = "TIMER_ROLL_TIMES";
+/// When a RocketMQ broker has begun and ended the wait of a timer.
+pub const TIMER_ENQUEUE_MS: &str = "TIMER_ENQUEUE_MS";
+pub const TIMER_DEQUEUE_MS: &str = "TIMER_DEQUEUE_MS";
+/// Java's consumers add this before they call the listener.
+pub const CONSUME_START_TIME: &str = "CONSUME_START_TIME";
 /// The unique key of the timer that this message recalls. Before RocketMQ 5.5 it begins with the topic and `+`.
 pub const TIMER_DELETE_UNIQUE_KEY: &str = "TIMER_DEL_UNIQKEY";
-/// Marks the copy of a waiting message whose topic was deleted. RocketMQ ignores it.
+/// Marks the copy of a waiting message whose topic was deleted, with the original's place in the log. RocketMQ ignores
+/// it.
 pub const TOPIC_DELETED: &str = "BATON_TOPIC_DELETED";
 
 /// What has led a stored message to its queue and to a consumer. A message that is sent again must not have these: it
@@ -98,6 +104,34 @@ pub const OF_DELIVERY: [&str; 19] = [
     MAX_OFFSET,
     CRC32,
 ];
+
+/// Whether a property tells of the way that a stored message has taken: its retries, its waits and its delivery.
+pub fn is_history(name: &str) -> bool {
+    const OF_RETRIES: [&str; 8] = [
+        RETRY_TOPIC,
+        ORIGIN_GROUP,
+        ORIGIN_MESSAGE_ID,
+        RECONSUME_TIME,
+        MAX_RECONSUME_TIMES,
+        FIRST_POP_TIME,
+        DLQ_ORIGIN_TOPIC,
+        DLQ_ORIGIN_MESSAGE_ID,
+    ];
+    const OF_WAITS: [&str; 9] = [
+        REAL_TOPIC,
+        REAL_QUEUE_ID,
+        TIMER_OUT_MS,
+        TIMER_ROLL_TIMES,
+        TIMER_ENQUEUE_MS,
+        TIMER_DEQUEUE_MS,
+        TRANSACTION_CHECK_TIMES,
+        TRANSACTION_PREPARED_QUEUE_OFFSET,
+        TOPIC_DELETED,
+    ];
+    OF_RETRIES.contains(&name)
+        || OF_WAITS.contains(&name)
+        || [MIN_OFFSET, MAX_OFFSET, CONSUME_START_TIME].contains(&name)
+}
 
 /// Every usable pair, in order.
 pub fn pairs(properties: &str) -> impl Iterator<Item = (&str, &str)> {
@@ -154,6 +188,10 @@ impl<'a> Pairs<'a> {
             self.0.iter().filter(|it| is_stored(it.0)).for_each(|(name, value)| push(&mut stored, name, value));
         }
         stored
+    }
+
+    pub fn names(&self) -> impl Iterator<Item = &'a str> {
+        self.0.iter().map(|it| it.0)
     }
 
     /// Like [`get`].

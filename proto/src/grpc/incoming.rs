@@ -1,6 +1,6 @@
 //! Checks a producer's message, and gives it the properties that RocketMQ's proxy would store.
 
-use super::reserved::is_reserved;
+use super::reserved::{is_reserved, is_stamp};
 use super::v2::{Code, Encoding, Message, MessageType, Status, SystemProperties};
 use crate::message::sys_flag;
 use crate::{compression, light_queue, printable, properties};
@@ -32,8 +32,9 @@ pub struct Incoming {
 }
 
 impl Incoming {
-    pub fn new(topic: &str, message: Message, bounds: Bounds) -> Result<Incoming, Status> {
+    pub fn new(topic: &str, mut message: Message, bounds: Bounds) -> Result<Incoming, Status> {
         let system = message.system_properties.unwrap_or_default();
+        drop_copied(&mut message.user_properties);
         check_user_properties(&message.user_properties)?;
         check_system_properties(&system, bounds)?;
         let kind = kind(&system)?;
@@ -100,6 +101,14 @@ fn is_name(text: &str) -> bool {
 
 fn illegal(code: Code, what: &str, text: &str, want: &str) -> Result<(), Status> {
     Err(code.because(format!("{what} `{}`: want {want}", printable(text))))
+}
+
+/// A bridge copies the properties of a received message, and its remoting client takes newer brokers' ones for the
+/// user's. Tag and keys are refused all the same, because consumers would miss them.
+fn drop_copied(all: &mut BTreeMap<String, String>) {
+    if all.keys().any(|name| is_stamp(name)) {
+        all.retain(|name, _| !is_reserved(name) || [properties::TAGS, properties::KEYS].contains(&name.as_str()));
+    }
 }
 
 fn check_user_properties(all: &BTreeMap<String, String>) -> Result<(), Status> {

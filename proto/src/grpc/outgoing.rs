@@ -135,11 +135,11 @@ pub fn message(record: &Record<'_>, topic: &v2::Resource, digest: BodyDigest, ro
 
 fn kind(record: &Record<'_>, pairs: &Pairs<'_>) -> MessageType {
     let has = |name| pairs.get(name).is_some();
-    let has_level = pairs.get(properties::DELAY).is_some_and(|it| it.parse().is_ok_and(|level: i32| level > 0));
-    let was_prepared = record.sys_flag & sys_flag::TRANSACTION_MASK != 0 || has(properties::TRANSACTION_PREPARED);
+    let has_waited = pairs.get(properties::REAL_TOPIC).is_some_and(|it| !it.starts_with(topic::RETRY_PREFIX));
+    let was_prepared = record.sys_flag & sys_flag::TRANSACTION_MASK != 0 || has(properties::TRANSACTION_ID);
     let signs = [
         (MessageType::Transaction, was_prepared),
-        (MessageType::Delay, has_level || has(properties::TIMER_DELIVER_MS) || has(properties::TIMER_OUT_MS)),
+        (MessageType::Delay, has_waited || has(properties::TIMER_DELIVER_MS)),
         (MessageType::Fifo, has(properties::SHARDING_KEY)),
         (MessageType::Lite, has(light_queue::LITE_TOPIC)),
         (MessageType::Priority, has(properties::PRIORITY)),

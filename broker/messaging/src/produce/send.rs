@@ -3,6 +3,7 @@
 //! The operation itself appends, so that the log has the messages in the order of the connection's requests. Then the
 //! answer waits for disk and replicas ([`Sent::durability`]).
 
+mod given;
 mod message;
 mod pipeline;
 mod pop_retry;
@@ -49,7 +50,7 @@ pub struct SendRequest {
     pub attempts: i32,
     /// In place of the limit of their group.
     pub max_attempts: Option<i32>,
-    /// The sender's group, or empty. It matters only in the retry topic of a pop.
+    /// The sender's group, or empty. It matters in the retry topic of a pop, and in a message that is sent on.
     pub group: String,
     /// The set that the sender means, or empty.
     pub broker_set: String,

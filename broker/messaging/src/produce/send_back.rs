@@ -68,10 +68,13 @@ async fn store_again(broker: &Broker, request: &FailedMessage, least_queues: i32
     until_released(broker).await?;
     // Copy the message only now, so that no copies wait in memory.
     let mut message = copy(&broker.store, broker.store_host, request.offset, delay)?;
-    if delay.is_none() && broker.in_flight_in(&group.group_name, &message.topic, message.queue_id) > 0 {
-        // If an operator sends the dead letter again, it has to go where the group pops.
-        message.properties = properties::set(&message.properties, properties::ORIGIN_GROUP, &group.group_name);
-    }
+    // Another group's retry topic may have the same name. And if an operator sends a dead letter again, it has to go
+    // where the group pops.
+    let names_group = delay.is_some() || broker.in_flight_in(&group.group_name, &message.topic, message.queue_id) > 0;
+    message.properties = match names_group {
+        true => properties::set(&message.properties, properties::ORIGIN_GROUP, &group.group_name),
+        false => properties::remove(&message.properties, properties::ORIGIN_GROUP).into_owned(),
+    };
     let origin = origin(&broker.catalog, &message).unwrap_or_default();
     if delay.is_none() {
         broker.metrics.dead_letter(&origin, &group.group_name);
@@ -89,7 +92,7 @@ fn derived(name: String, queues: i32, topic_sys_flag: i32) -> TopicConfig {
 }
 
 /// Creates the topic if it is missing. All required replicas have it when this returns (S13).
-async fn ensure(broker: &Broker, topic: TopicConfig) -> Result<(), OperationError> {
+pub(crate) async fn ensure(broker: &Broker, topic: TopicConfig) -> Result<(), OperationError> {
     let name = topic.topic_name.clone();
     let known = {
         let settings = broker.catalog.settings();

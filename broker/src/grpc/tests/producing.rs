@@ -101,3 +101,13 @@ async fn a_repeated_send_is_stored_once() {
     assert_eq!(bodies, ["paid", "shipped"]);
     broker.stop().await;
 }
+
+#[tokio::test]
+async fn a_bridge_may_copy_the_properties_of_a_received_message() {
+    let (broker, client) = start(|_| {}).await;
+    let copied = [("__CRC32#", "1"), ("TIMER_DELAY_SEC", "3600"), ("CLUSTER", "old"), ("tenant", "acme")];
+    let user_properties = copied.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    send(&client, [v2::Message { user_properties, ..message("a", |_| {}) }]).await;
+    assert_eq!(receive_one(&client, &from("T")).await.user_properties, [("tenant".into(), "acme".into())].into());
+    broker.stop().await;
+}

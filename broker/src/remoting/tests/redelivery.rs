@@ -115,7 +115,7 @@ async fn a_message_that_is_sent_back_comes_again_and_then_is_a_dead_letter() {
         assert_eq!(property(&properties, "RETRY_TOPIC").as_deref(), Some("T"));
         assert_eq!(property(&properties, "ORIGIN_MESSAGE_ID").as_deref(), Some(sent.msg_id.as_str()));
         assert_eq!(property(&properties, "TAGS").as_deref(), Some("TagA"));
-        assert_eq!(property(&properties, "DELAY"), Some((attempt + 2).to_string()));
+        assert_eq!(property(&properties, "DELAY"), None);
         offset = at;
     }
     assert_eq!(broker.ask(request::CONSUMER_SEND_MSG_BACK, &send_back("CG", offset, 0)).await.code, response::SUCCESS);

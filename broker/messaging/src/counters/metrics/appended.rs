@@ -77,8 +77,10 @@ impl Series {
 fn message_type(text: &str) -> &'static str {
     use properties::*;
     let kind = pairs(text).find_map(|property| match property {
-        (TRANSACTION_PREPARED, "true") => Some("transaction"),
+        (TRANSACTION_PREPARED, "true") | (TRANSACTION_ID, _) => Some("transaction"),
         (DELAY | TIMER_DELAY_SEC | TIMER_DELAY_MS | TIMER_DELIVER_MS, value) if value != "0" => Some("delay"),
+        // It has waited, and lost its delay.
+        (REAL_TOPIC, _) => Some("delay"),
         (SHARDING_KEY, _) => Some("fifo"),
         (PRIORITY, _) => Some("priority"),
         (light_queue::LITE_TOPIC, _) => Some("lite"),

@@ -1,6 +1,6 @@
 //! Converts a send into the messages that are appended.
 
-use super::Send;
+use super::{Send, given};
 use crate::broker::Broker;
 use crate::config::Config;
 use crate::error::OperationError;
@@ -13,7 +13,7 @@ use proto::body::TopicConfig;
 use proto::light_queue;
 use proto::message::{Message, sys_flag};
 use proto::properties::{self, Pairs};
-use proto::topic::TRANS_HALF_TOPIC;
+use proto::topic::{DLQ_PREFIX, RETRY_PREFIX, TRANS_HALF_TOPIC};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -84,18 +84,30 @@ impl Send {
         let properties = &*self.request.properties;
         let batch = if self.request.is_batch { self.inner()? } else { Vec::new() };
         let single = batch.is_empty().then_some((self.request.flag, &self.request.body, properties));
+        let of_batch = if batch.is_empty() { Vec::new() } else { given::of_batch(properties) };
         let (mut unique_key, mut new_queues) = (None, BTreeSet::new());
         let mut messages = Vec::with_capacity(batch.len().max(1));
         for (flag, body, properties) in batch.iter().map(|it| (it.flag, &it.body, &*it.properties)).chain(single) {
-            let given = with_lite_topic(config, properties)?;
-            let pairs = Pairs::of(&given);
-            self.check_light_queues(&broker.config, &broker.store, &given, &mut new_queues)?;
-            self.refuse_unserved(broker, &given, &pairs)?;
+            let sent = given::in_batch(properties, &of_batch);
+            let sent = with_lite_topic(config, &sent)?;
+            let new;
+            let (mut given, mut pairs) = (&*sent, Pairs::of(&sent));
+            let mut sys_flag = self.request.sys_flag;
+            if let Some(without_history) = self.as_new(given, &pairs) {
+                new = without_history;
+                (given, pairs) = (&new, Pairs::of(&new));
+                if !transactions::is_prepared(&pairs) {
+                    // Java's client sets this flag for the old property.
+                    sys_flag &= !sys_flag::TRANSACTION_MASK;
+                }
+            }
+            self.check_light_queues(&broker.config, &broker.store, given, &mut new_queues)?;
+            self.refuse_unserved(broker, given, &pairs, sys_flag)?;
             let key: Cow<'_, str> = match pairs.get(properties::UNIQ_KEY) {
                 Some(key) => key.into(),
                 None => unique_key::next(broker.store_host.ip()).into(),
             };
-            let stored = self.stored(broker, &given, &pairs, &key)?;
+            let stored = self.stored(broker, given, &pairs, &key)?;
             self.check_room(&broker.config, &stored)?;
             let wait = self.wait(&broker.delay_levels, &pairs)?;
             // A half message repeats its key as the id of its transaction.
@@ -106,7 +118,15 @@ impl Send {
                 let remark = format!("the message is illegal: one that waits may have {most} bytes of properties");
                 return Err(OperationError::IllegalMessage(remark));
             }
-            let message = self.message(broker.store_host, topic.clone(), queue_id, flag, config, body.clone(), stored);
+            let message = self.message(
+                broker.store_host,
+                topic.clone(),
+                queue_id,
+                (flag, sys_flag),
+                config,
+                body.clone(),
+                stored,
+            );
             let file_size = broker.store.log_file_size();
             // Its commit comes with an op entry, and its copy has a longer topic.
             if !matches!(wait, Wait::Nothing) && (message.encoded_size() + added + ADDED_LATER) as u64 > file_size {
@@ -124,6 +144,17 @@ impl Send {
             _ => None,
         };
         Ok(Encoded { messages, queue_id, unique_key, recall_handle })
+    }
+
+    /// See [`given::as_new`]. A retry or a dead letter goes on with its way.
+    fn as_new(&self, given: &str, pairs: &Pairs<'_>) -> Option<String> {
+        let goes_on = self.topic.starts_with(RETRY_PREFIX) || self.topic.starts_with(DLQ_PREFIX);
+        if goes_on { None } else { given::as_new(given, pairs, &self.topic, &self.request.group) }
+    }
+
+    /// The group for whose retry topic the message is.
+    fn retried_by(&self) -> Option<&str> {
+        if self.is_pop_retry { Some(&self.request.group) } else { self.topic.strip_prefix(RETRY_PREFIX) }
     }
 
     /// What the message has to wait for. A delay level counts more than a time. A dead letter waits for neither.
@@ -214,6 +245,9 @@ impl Send {
         let mut stored = pairs.stored(given, ROOM);
         if self.dead_letter && pairs.get(properties::DELAY).is_some() {
             stored = properties::set(&stored, properties::DELAY, "-1");
+        }
+        if let Some(group) = self.retried_by() {
+            stored = properties::set(&stored, properties::ORIGIN_GROUP, group);
         }
         let own = [
             (properties::MSG_REGION, broker.config.region_id.as_str()),
@@ -329,12 +363,18 @@ impl Send {
     }
 
     /// Refuses delayed batches, which this broker does not serve. To store them as ordinary messages would be worse.
-    fn refuse_unserved(&self, broker: &Broker, given: &str, pairs: &Pairs<'_>) -> Result<(), OperationError> {
+    fn refuse_unserved(
+        &self,
+        broker: &Broker,
+        given: &str,
+        pairs: &Pairs<'_>,
+        sys_flag: i32,
+    ) -> Result<(), OperationError> {
         if self.is_prepared(pairs) {
             return self.check_prepared(broker, given);
         }
         // No queue has a place for a record with this mark, so nobody would ever see it.
-        if self.request.sys_flag & sys_flag::TRANSACTION_PREPARED != 0 {
+        if sys_flag & sys_flag::TRANSACTION_PREPARED != 0 {
             let remark = "the message is marked as prepared, but does not have the property TRAN_MSG=true";
             return Err(OperationError::IllegalMessage(remark.into()));
         }
@@ -350,7 +390,7 @@ impl Send {
         store_host: SocketAddr,
         topic: Arc<str>,
         queue_id: i32,
-        flag: i32,
+        (flag, sys_flag): (i32, i32),
         config: &TopicConfig,
         body: Bytes,
         properties: String,
@@ -360,7 +400,7 @@ impl Send {
             topic,
             queue_id,
             flag,
-            sys_flag: self.request.sys_flag | multi_tags,
+            sys_flag: sys_flag | multi_tags,
             born_timestamp: self.request.born_timestamp,
             born_host: self.origin.born_host,
             store_host,

@@ -3,6 +3,7 @@
 use proto::message::{Message, Record, sys_flag};
 use proto::properties::{self, Pairs};
 use proto::topic::{MAX_RETRY_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC};
+use std::borrow::Cow;
 use store::DelayLevels;
 
 /// A waiting message that can never be delivered. Messages of transactions wait in the same form.
@@ -39,7 +40,8 @@ pub(crate) fn scheduled(message: Message, levels: &DelayLevels) -> Message {
     Message { topic: SCHEDULE_TOPIC.into(), queue_id: level - 1, properties, ..message }
 }
 
-/// The message as it is delivered to its real topic. Consumers see the same properties as in the waiting message.
+/// The message as it is delivered to its real topic. It has lost the delay that is over: if its consumer sent it on,
+/// nobody could tell that from a new one.
 pub(crate) fn delivered(record: &Record<'_>) -> Result<Message, Undeliverable> {
     let property = |name| properties::get(record.properties, name);
     let topic = property(properties::REAL_TOPIC).ok_or(Undeliverable::NoTopic)?;
@@ -49,7 +51,12 @@ pub(crate) fn delivered(record: &Record<'_>) -> Result<Message, Undeliverable> {
     let queue = property(properties::REAL_QUEUE_ID).unwrap_or_default();
     let queue_id = queue.parse().ok().filter(|it| *it >= 0);
     let queue_id = queue_id.ok_or_else(|| Undeliverable::BadQueue(queue.to_owned()))?;
-    Ok(Message { topic: topic.into(), queue_id, ..record.to_message() })
+    let mut message = Message { topic: topic.into(), queue_id, ..record.to_message() };
+    let delays = [properties::DELAY, properties::TIMER_DELAY_SEC, properties::TIMER_DELAY_MS];
+    if let Cow::Owned(without) = properties::retain(record.properties, |name| !delays.contains(&name)) {
+        message.properties = without;
+    }
+    Ok(message)
 }
 
 #[cfg(test)]
@@ -89,8 +96,9 @@ mod tests {
         assert_eq!((&*back.topic, back.queue_id, back.reconsume_times, back.flag), ("T", 3, 2, 7));
         assert_eq!((&back.body[..], back.born_timestamp), (&b"body"[..], 11));
         // A failed message is delayed once more. Its new topic and queue replace the old ones in the properties.
-        let again = scheduled(Message { topic: "%RETRY%G".into(), queue_id: 0, ..back }, &levels);
-        expect_test::expect!["TAGS=A|DELAY=18|REAL_TOPIC=%RETRY%G|REAL_QID=0|"].assert_eq(&readable(&again.properties));
+        let properties = back.properties.clone() + "DELAY\u{1}3\u{2}";
+        let again = scheduled(Message { topic: "%RETRY%G".into(), queue_id: 0, properties, ..back }, &levels);
+        expect_test::expect!["TAGS=A|DELAY=3|REAL_TOPIC=%RETRY%G|REAL_QID=0|"].assert_eq(&readable(&again.properties));
     }
 
     #[test]
