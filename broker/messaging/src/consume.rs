@@ -9,6 +9,7 @@ pub(crate) mod long_polling;
 pub(crate) mod new_groups;
 pub(crate) mod offsets;
 mod other_members;
+mod own_retries;
 mod page_cache;
 pub(crate) mod pop;
 mod pop_check;

@@ -3,7 +3,7 @@
 use crate::broker::Broker;
 use crate::consume::group_facts;
 use crate::produce::deduplication;
-use crate::waiting::{delay, pop, timers, transactions};
+use crate::waiting::{delay, pop, retry_transfer, timers, transactions};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use node::clock::monotonic_ms;
@@ -20,6 +20,7 @@ impl Broker {
             pop::run(self.clone(), stop.clone()).boxed(),
             pop::sweep(self.clone(), stop.clone()).boxed(),
             pop::revive::run(self.clone(), stop.clone()).boxed(),
+            retry_transfer::run(self.clone(), stop.clone()).boxed(),
             timers::run(self.clone(), stop.clone()).boxed(),
             deduplication::run(self.clone(), stop.clone()).boxed(),
             group_facts::run(self.clone(), stop.clone()).boxed(),

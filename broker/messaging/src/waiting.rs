@@ -1,5 +1,6 @@
 //! Messages that wait before they come to their consumers: for a `delay` level, as `timers`, in `transactions`,
 //! and after a `pop`. Begin with `runner`, which drives all four kinds. `dead_letters` wait for an operator.
+//! `retry_transfer` brings retries to a group that has changed between pulls and pops.
 
 mod clock_set_back;
 mod dead_letters;
@@ -7,6 +8,7 @@ pub(crate) mod delay;
 mod escape;
 pub(crate) mod hand_over;
 pub(crate) mod pop;
+pub(crate) mod retry_transfer;
 mod runner;
 pub(crate) mod timers;
 pub(crate) mod transactions;
@@ -31,6 +33,7 @@ pub struct Waiting {
     has_rocketmqs_progress: AtomicBool,
     /// For the copies of popped messages whose invisible time is over.
     redeliveries: Mutex<CopyBudget>,
+    pub(crate) retry_readers: retry_transfer::RetryReaders,
     /// Read by the deliveries that may have appended messages, and have not recorded that yet.
     deliveries: RwLock<()>,
     /// An operator may ask for a cleaning while one is under way.

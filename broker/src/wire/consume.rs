@@ -24,7 +24,7 @@ use proto::forward::repeat_age;
 use proto::header::*;
 use proto::json::from_request;
 use proto::pop::ReceiptHandle;
-use proto::remoting::Frame;
+use proto::remoting::{Frame, Language};
 use std::net::IpAddr;
 use std::sync::Arc;
 use store::{GetStatus, LogSlice};
@@ -131,7 +131,7 @@ pub(crate) fn pop(server: &Arc<Server>, request: ClientRequest) -> Handled {
     check_set(&server.broker, frame.ext.get(BROKER_SET).unwrap_or("")).map_err(refusal)?;
     let pop = match frame.code {
         request::POP_LITE_MESSAGE => headers::read_lite_pop(header(frame)?),
-        _ => headers::read_pop(header(frame)?),
+        _ => PopRequest { drops_exhausted: frame.language == Language::JAVA, ..headers::read_pop(header(frame)?) },
     };
     let popped = server.broker.as_master().and_then(|master| master.pop(&server.broker, caller, pop));
     answer_or_repeat(server, request, popped, polled)

@@ -141,6 +141,7 @@ pub fn read_pop(header: PopMessageRequest) -> PopRequest {
         in_order: header.order == Some(true),
         attempt_id: header.attempt_id,
         is_continued: header.is_continued == Some(true),
+        drops_exhausted: false,
     }
 }
 

@@ -1,6 +1,7 @@
 //! Hands messages to a consumer, and waits while there are none. Begin with [`Mastership::pop`]. `read` takes the
 //! messages from the queues, [`peek`] has the operations that take nothing, and [`lite`] has lite topics.
 
+mod exhausted;
 pub(crate) mod lite;
 pub(crate) mod peek;
 mod read;
@@ -65,6 +66,8 @@ pub struct PopRequest {
     pub attempt_id: Option<String>,
     /// Whether it goes on where a pop of the same call has found nothing, so that it repeats no attempt.
     pub is_continued: bool,
+    /// Whether the consumer acknowledges an old message that has failed for the last time, and makes no dead letter.
+    pub drops_exhausted: bool,
 }
 
 /// A pop that passed its checks.

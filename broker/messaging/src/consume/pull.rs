@@ -8,6 +8,7 @@ mod check;
 use super::long_polling::{self, NewestPull};
 use super::offsets::Commit;
 use super::other_members::OtherMembers;
+use super::own_retries::OwnRetries;
 use super::page_cache;
 use super::pull_decision::{
     MasterCertainty, PullDecision, PullOutcome, PullWait, QueueState, ReadAuthority, decide, master_may_have,
@@ -402,12 +403,14 @@ impl Pull {
             true => broker.live().max_transfer_bytes_on_message_in_memory.min(SMALL_READ),
             false => broker.largest_read(),
         };
+        broker.waiting.retry_readers.pulls(&self.request.group, &self.topic);
         // Before the read: queues that are complete afterwards may have lacked the consumer's offset during it.
         let (authority, view) = standing(broker);
         let began = std::time::Instant::now();
         let others = OtherMembers::of(broker, self.caller.id(), &self.request.group, &self.topic, &self.filter);
         let found = others.read(&self.filter, offset, |filter| {
-            broker.store.get_filtered(&self.topic, self.request.queue_id, offset, max_messages, max_bytes, filter)
+            let own = OwnRetries { filter, topic: &self.topic, group: &self.request.group };
+            broker.store.get_filtered(&self.topic, self.request.queue_id, offset, max_messages, max_bytes, &own)
         });
         let found_messages = if found.status == GetStatus::Found { found.messages.len() } else { 0 };
         let found_bytes = found.messages.iter().map(|it| it.len()).sum();

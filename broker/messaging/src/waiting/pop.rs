@@ -18,7 +18,7 @@ pub(crate) mod revive;
 pub(crate) mod table;
 pub(crate) mod waiting_pops;
 
-pub(crate) use message::with_handle;
+pub(crate) use message::{is_of_other_group, with_handle};
 
 use super::runner::{self, Kind};
 use crate::broker::Broker;

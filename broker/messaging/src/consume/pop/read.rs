@@ -2,8 +2,10 @@
 
 use super::{Pop, is_end_of_turn};
 use crate::broker::Broker;
+use crate::consume::PoppedMessage;
 use crate::consume::new_groups::{self, YoungQueues};
 use crate::consume::other_members::OtherMembers;
+use crate::consume::own_retries::OwnRetries;
 use crate::consume::pop_check::PoppedTopic;
 use crate::consume::pull::master_authority;
 use crate::consume::pull_decision::{PullDecision, PullOutcome, decide};
@@ -53,6 +55,8 @@ pub(super) struct Popped {
     /// Whether the topic's queues were not read, because the group has yet to begin there.
     is_new_group: bool,
     pub(super) other_members: OtherMembers,
+    /// Taken, and not in the answer. See [`super::exhausted`].
+    pub(super) exhausted: Vec<PoppedMessage>,
 }
 
 impl Popped {
@@ -156,7 +160,7 @@ impl Pop {
 
     /// A share of the pops begins with the retry topics (`popFromRetryProbability`), so that neither kind of message
     /// waits for the end of the other.
-    async fn read_queues(&self, broker: &Broker) -> Popped {
+    async fn read_queues(&self, broker: &Arc<Broker>) -> Popped {
         // Messages whose answer fails stay invisible, and lose an attempt. So none is taken while that is likely.
         if let Some(released) = broker.replication.held(LONGEST_HELD) {
             released.await;
@@ -176,6 +180,7 @@ impl Pop {
         }
         // A pop in order makes no retries, but an operator may have sent a dead letter again.
         let retries = self.from.retry_topics(broker);
+        broker.waiting.retry_readers.pops(&self.from.group, &self.from.topic);
         let by_priority = self.order == PopOrder::Any && self.from.priority_factor.is_some_and(by_chance);
         let retries_first = by_chance(match by_priority {
             true => broker.live().pop_from_retry_probability_for_priority,
@@ -192,6 +197,7 @@ impl Pop {
         if !retries_first {
             self.read_retries(broker, &retries, &mut popped).await;
         }
+        self.bury_exhausted(broker, std::mem::take(&mut popped.exhausted));
         self.filter.shrink();
         popped
     }
@@ -273,7 +279,7 @@ impl Pop {
             let (from, authority, began) = (claim.from, master_authority(broker), Instant::now());
             let examined = Cell::from_mut(&mut popped.examined);
             let found = popped.other_members.read(&self.filter, from, |filter| {
-                let filter = MeteredFilter { filter, examined };
+                let filter = MeteredFilter { filter: &OwnRetries { filter, topic, group: &queue.group }, examined };
                 broker.store.get_filtered(topic, queue_id, from, max_messages, max_bytes, &filter)
             });
             let (messages, took) = (found.messages.len(), began.elapsed());
@@ -365,7 +371,8 @@ impl Pop {
         let Claim { ref pops, queue, from } = *claim;
         let read = ReadMessages { from, wanted: &found.offsets, next: found.next_begin_offset };
         let visible_at = popped.pop_time.saturating_add(self.request.invisible_ms.max(0));
-        let counts = pops.with_table(|it| it.hand_out(queue, &self.order, read, popped.pop_time, visible_at));
+        let mut counts = pops.with_table(|it| it.hand_out(queue, &self.order, read, popped.pop_time, visible_at));
+        self.withhold_exhausted(broker, queue, found, popped, &mut counts);
         if counts.is_empty() {
             return Next::ReadAgain;
         }

@@ -2,7 +2,9 @@
 
 use super::table::DueMessage;
 use proto::message::{EncodeError, Message, Record, sys_flag};
+use proto::pop::popped_topic;
 use proto::properties::{self, MAX_BYTES};
+use proto::topic::RETRY_PREFIX;
 use std::net::SocketAddr;
 
 /// The copy of a message whose invisible time is over. It counts as one more attempt.
@@ -13,7 +15,7 @@ pub(super) fn retried(
     queue_id: i32,
     store_host: SocketAddr,
 ) -> Message {
-    let mut properties = record.properties.to_owned();
+    let mut properties = properties::remove(record.properties, properties::ORIGIN_GROUP).into_owned();
     let pop_time = due.message.pop_time.to_string();
     for (name, value) in [(properties::FIRST_POP_TIME, &*pop_time), (properties::ORIGIN_GROUP, &*due.queue.group)] {
         let has_room = properties.len() + name.len() + value.len() + 3 <= MAX_BYTES;
@@ -33,6 +35,16 @@ pub(super) fn retried(
         properties,
         ..record.to_message()
     }
+}
+
+/// Whether a message in the retry topic `retry` belongs to another group than `group`. Both have a retry topic of this
+/// name: `order` has the same one for `eu_paid` as `order_eu` for `paid`, and `order_eu_paid` pulls it.
+pub(crate) fn is_of_other_group(properties: &str, retry: &str, group: &str) -> bool {
+    let has_this_topic =
+        |group: &str| retry.strip_prefix(RETRY_PREFIX) == Some(group) || popped_topic(group, retry).is_some();
+    let owner = properties::get(properties, properties::ORIGIN_GROUP);
+    // A tool may read the retries of any group. And RocketMQ leaves an earlier group's name in a message.
+    owner.is_some_and(|owner| owner != group && has_this_topic(owner) && has_this_topic(group))
 }
 
 /// The record of a message from a retry topic as its consumer gets it: with the topic that the consumer has asked for,
