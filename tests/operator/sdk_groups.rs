@@ -25,7 +25,7 @@ fn join(broker: &str, group: &str, topic: &str) -> impl Sized + use<> {
 }
 
 #[test]
-fn the_tools_name_a_lost_order_and_count_lite_topics() {
+fn the_tools_name_different_settings_and_count_lite_topics() {
     let spec = ClusterSpec { controllers: 1, brokers: 1, ..ClusterSpec::default() };
     let cluster = Cluster::start(spec.broker_key("enableLmq=true").broker_key("enableMultiDispatch=true"));
     let mut second = cluster.prepare_broker("b", "b", &[]);
@@ -48,7 +48,6 @@ fn the_tools_name_a_lost_order_and_count_lite_topics() {
     let difference = "`consumeMessageOrderly` is false on broker-a; true on b";
     for command in ["doctor", "explainConsumer -g shop -t orders"] {
         let status = i32::from(command == "doctor");
-        says(&cluster, command, status, "updateSubGroup -c CLUSTER -g shop -o true");
         says(&cluster, command, status, difference);
     }
 

@@ -8,6 +8,7 @@ use crate::peers::topology::{BrokerSet, Freshness, NoSets, Sets, Topology};
 use crate::router;
 use crate::server::Server;
 use crate::wire::BROKER_SET;
+use catalog::attributes::is_fifo;
 use futures_util::future::join_all;
 use ha::Role;
 use messaging::Broker;
@@ -148,30 +149,49 @@ impl Cluster {
 
     /// The only type of messages that a topic takes. `None` if it takes all.
     pub async fn message_type(&self, topic: &str, sets: &Sets) -> Result<Option<MessageType>, Status> {
+        if !self.broker().config.enable_topic_message_type_check {
+            return Ok(None);
+        }
         let of = |config: &TopicConfig| {
             let name = config.attributes.get("message.type")?;
             MessageType::ALL.into_iter().find(|it| it.name() == name)
         };
-        let set = &self.nearest(sets).name;
-        if !self.broker().config.enable_topic_message_type_check {
-            return Ok(None);
-        }
+        Ok(self.of_topic(Target { set: &self.nearest(sets).name, topic }, of).await?.flatten())
+    }
+
+    /// Reads the settings of a topic. `None` if this set is asked, and lacks it.
+    async fn of_topic<T>(&self, target: Target<'_>, read: impl Fn(&TopicConfig) -> T) -> Result<Option<T>, Status> {
+        let Target { set, topic } = target;
         if set == self.own_set() {
-            return Ok(self.broker().catalog.settings().topics.config(topic).and_then(of));
+            return Ok(self.broker().catalog.settings().topics.config(topic).map(read));
         }
         let header = GetTopicConfigRequest { topic: topic.to_owned() };
         let question = Frame::request(request::GET_TOPIC_CONFIG).with_header(&header);
         let answer = successful(Box::pin(self.ask_other_set(Target { set, topic }, question)).await?)?;
-        Ok(of(&proto::json::from_slice(&answer.body).map_err(internal)?))
+        Ok(Some(read(&proto::json::from_slice(&answer.body).map_err(internal)?)))
     }
 
+    pub async fn is_fifo(&self, target: Target<'_>) -> Result<bool, Status> {
+        let own = self.broker().catalog.settings().topics.config(target.topic).map(is_fifo);
+        match own {
+            Some(is_fifo) => Ok(is_fifo),
+            None => Ok(self.of_topic(target, is_fifo).await? == Some(true)),
+        }
+    }
+
+    /// The settings with which a group reads a topic. It reads a FIFO topic in order, whatever its own settings say.
+    ///
     /// A group that a set lacks has the settings with which its first pop would create it there: those of the topic's
     /// other sets, or else the defaults.
     pub async fn group(&self, target: Target<'_>, name: &str) -> Result<Arc<SubscriptionGroupConfig>, Status> {
-        match self.group_in(target, name).await? {
-            Some(settings) => Ok(settings),
-            None => Ok(Box::pin(self.group_in_other_sets(target, name)).await.unwrap_or_default().into()),
+        let mut settings = match self.group_in(target, name).await? {
+            Some(settings) => settings,
+            None => Box::pin(self.group_in_other_sets(target, name)).await.unwrap_or_default().into(),
+        };
+        if !settings.consume_message_orderly && self.is_fifo(target).await? {
+            Arc::make_mut(&mut settings).consume_message_orderly = true;
         }
+        Ok(settings)
     }
 
     async fn group_in_other_sets(

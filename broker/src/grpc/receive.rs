@@ -54,7 +54,6 @@ const LONGEST_TEXT: usize = 32 * 1024;
 const ANY_QUEUE: i32 = -1;
 
 static NOT_ENDED: LogLimiter = LogLimiter::new();
-static UNORDERED: LogLimiter = LogLimiter::new();
 
 struct Receive<'a> {
     session: &'a Arc<Session>,
@@ -114,7 +113,6 @@ pub async fn receive(arrival: Arrival, mut request: v2::ReceiveMessageRequest) -
     }
     // The pop of an ordered group takes its lost messages over.
     if !is_lite && !settings.consume_message_orderly {
-        warn_if_order_is_expected(session, topic, group);
         Box::pin(renewal::give_back(session, lost)).await;
     }
     // A simple consumer goes round the queues, and would wait at an empty one while others have messages.
@@ -143,18 +141,6 @@ pub async fn receive(arrival: Arrival, mut request: v2::ReceiveMessageRequest) -
     };
     let held = renewed.map(held).collect();
     Ok(answer(session.clone(), attempt, messages, held))
-}
-
-/// RocketMQ takes the order from the group alone, which surprises those who have only given the topic its type.
-fn warn_if_order_is_expected(session: &Session, topic: &str, group: &str) {
-    let settings = session.cluster.broker().catalog.settings();
-    let kind = settings.topics.config(topic).and_then(|config| config.attributes.get("message.type"));
-    if kind.is_some_and(|kind| kind == "FIFO") {
-        UNORDERED.log(|suppressed| {
-            let advice = format!("run `mqadmin updateSubGroup -c CLUSTER -g {group} -o true`");
-            tracing::warn!(topic, group, advice, suppressed, "a group receives a FIFO topic without order");
-        });
-    }
 }
 
 impl Receive<'_> {
@@ -243,6 +229,7 @@ impl Receive<'_> {
             in_order: self.settings.consume_message_orderly,
             attempt_id: self.request.attempt_id.clone().filter(|id| !id.is_empty()),
             is_continued,
+            drops_exhausted: false,
         };
         source.pop(pop).await
     }

@@ -22,7 +22,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tonic::{Extensions, Streaming};
 
-/// Of so many topics a producer's settings make the broker ask for the route. Most topics lie in the same sets.
+/// Of so many topics a client's settings make the broker ask for the route. Most topics lie in the same sets.
 const TOPICS_LOOKED_UP: usize = 32;
 
 struct Telemetry {
@@ -162,7 +162,16 @@ async fn subscribe(
     let topic = topics.first().copied().unwrap_or_default();
     let sets = if topics.is_empty() { None } else { cluster.sets(topic).await.ok() };
     let set = sets.as_ref().map_or(cluster.own_set(), |it| &cluster.nearest(it).name);
-    let group = cluster.group(Target { set, topic }, group).await?;
+    let mut group = cluster.group(Target { set, topic }, group).await?;
+    // The SDK has one way to consume for all its topics.
+    for topic in topics.iter().copied().skip(1).take(TOPICS_LOOKED_UP) {
+        if !group.consume_message_orderly
+            && let Ok(sets) = cluster.sets(topic).await
+            && cluster.is_fifo(Target { set: &cluster.nearest(&sets).name, topic }).await?
+        {
+            Arc::make_mut(&mut group).consume_message_orderly = true;
+        }
+    }
     Ok((session, settings::complete_subscription(subscription, &group, arrival.abilities())))
 }
 

@@ -5,6 +5,7 @@ use crate::forward::ClientRequest;
 use crate::router::answer_or_repeat;
 use crate::server::Server;
 use crate::wire::{Handled, body, json, success};
+use messaging::Eventual;
 use proto::body::{LockBatchRequestBody, LockBatchResponseBody};
 use std::sync::Arc;
 
@@ -16,7 +17,12 @@ pub(super) fn lock(server: &Arc<Server>, request: ClientRequest) -> Handled {
     // Lock only for groups and queues that exist. A client may name any others, and each lock takes memory.
     let is_known = broker.catalog.settings().groups.get(&group).is_some();
     queues.retain(|queue| is_known && broker.has_queue(&queue.topic, queue.queue_id));
-    let locked = broker.as_master().and_then(|master| master.lock(&group, &client_id, queues));
+    // Each member of a broadcasting group reads every queue, and Java's client asks for locks all the same.
+    let is_shared = broker.clients.lock().consumers(&group).is_some_and(|it| it.broadcasts(&client_id));
+    let locked = match is_shared {
+        true => Ok(Eventual::Ready(queues)),
+        false => broker.as_master().and_then(|master| master.lock(&group, &client_id, queues)),
+    };
     answer_or_repeat(server, request, locked, |lock_ok_mq_set| json(&LockBatchResponseBody { lock_ok_mq_set }))
 }
 

@@ -21,9 +21,6 @@ pub(super) const DOCTOR: Command = Command {
             CONTROLLER_GET_SYNC_STATE_DATA,
             GET_CONTROLLER_CONFIG,
             GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
-            GET_ALL_TOPIC_CONFIG,
-            QUERY_TOPIC_CONSUME_BY_WHO,
-            GET_CONSUMER_CONNECTION_LIST,
         ],
         &async |context, _| {
             let findings = rules::diagnose(&facts::gather(context).await?);

@@ -3,7 +3,7 @@
 use proto::body::{ConsumerConnection, SubscriptionGroupConfig, TopicConfig};
 
 /// Whether the members have told the broker that they pop. They have no queues of their own, and their order is that of
-/// the group's settings.
+/// the group's settings, or of a FIFO topic.
 pub(super) fn all_pop(connection: &ConsumerConnection) -> bool {
     connection.consume_type.as_deref() == Some("CONSUME_POP")
 }
@@ -15,9 +15,4 @@ pub(super) fn is_fifo(topic: &TopicConfig) -> bool {
 /// Whether the group reads the lite topics of this topic, in place of its queues.
 pub(super) fn reads_lite_topics(group: &SubscriptionGroupConfig, topic: &str) -> bool {
     group.attributes.get("lite.bind.topic").is_some_and(|it| it == topic)
-}
-
-/// Gives a group that pops its order. A consumer reads that setting when it starts.
-pub(super) fn order_cure(group: &str) -> String {
-    format!("`mqadmin updateSubGroup -c CLUSTER -g {group} -o true`, and restart its consumers")
 }

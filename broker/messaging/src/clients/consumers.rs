@@ -41,6 +41,7 @@ pub(super) struct Member {
     fingerprint: i32,
     /// See [`wants_last_offset`].
     wants_last_offset: bool,
+    broadcasts: bool,
     pub subscriptions: Subscriptions,
     /// See [`subscriptions::choices`].
     pub choices: u64,
@@ -74,6 +75,11 @@ impl Consumers {
 
     pub fn is_broadcasting(&self) -> bool {
         self.message_model == BROADCASTING
+    }
+
+    /// Whether this member reads every queue, whatever the others do.
+    pub fn broadcasts(&self, client_id: &str) -> bool {
+        self.members.values().any(|it| it.broadcasts && *it.client.id == *client_id)
     }
 
     /// Whether the group subscribes to the topic, and [`wants_last_offset`] holds for all members.
@@ -238,10 +244,12 @@ impl Consumers {
             twin: None,
             fingerprint: 0,
             wants_last_offset: false,
+            broadcasts: false,
             subscriptions: Subscriptions::new(),
             choices: 0,
         });
         member.wants_last_offset = wants_last_offset(data);
+        member.broadcasts = data.message_model == BROADCASTING;
         // What the heartbeat replaces. It may have hundreds of thousands of topics, so it is not copied.
         let mut lacks_subscriptions = false;
         let new = match form {

@@ -1,6 +1,27 @@
-//! Priority topics and lite topics.
+//! FIFO topics, priority topics and lite topics.
 
 use super::*;
+
+#[tokio::test]
+async fn any_group_receives_a_fifo_topic_in_order() {
+    for is_created_ahead in [false, true] {
+        let (broker, client) = start(|_| {}).await;
+        create_topic(&broker, "T", "+message.type=FIFO").await;
+        if is_created_ahead {
+            create_group(&broker, SubscriptionGroupConfig::default()).await;
+        }
+        let told = next_command(&mut open_telemetry(&client, consumer_of("T")).await).await;
+        let is_fifo = |it: &Option<PubSub>| matches!(it, Some(PubSub::Subscription(it)) if it.fifo());
+        assert!(matches!(&told, Telemetry::Settings(it) if is_fifo(&it.pub_sub)), "{told:?}");
+        assert_eq!(receive(&client, &briefly(from("T"), 0)).await, []);
+        send(&client, [in_queue(0, "created"), in_queue(0, "paid")]).await;
+        let created = receive_one(&client, &from("T")).await;
+        assert_eq!(receive(&client, &briefly(from("T"), 300)).await, [], "`created` is in flight");
+        assert_eq!(status(&client, "AckMessage", &ack(system(&created).receipt_handle())).await, Status::ok());
+        assert_eq!(receive_one(&client, &from("T")).await.body, "paid");
+        broker.stop().await;
+    }
+}
 
 #[tokio::test]
 async fn the_highest_priority_is_received_first() {

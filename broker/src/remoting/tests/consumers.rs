@@ -185,3 +185,31 @@ async fn an_old_java_client_gives_up_before_its_offset_is_refused() {
     assert!(took > CLIENT_WAITS);
     broker.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_member_of_a_broadcasting_group_gets_the_lock_of_a_queue() {
+    let broker = Fixture::start().await;
+    broker.succeed(send("T", 0, "x", "")).await;
+    let queue = MessageQueue { topic: "T".into(), broker_name: "broker-a".into(), queue_id: 0 };
+    for (group, model, locked) in [("all", "BROADCASTING", [1, 1]), ("one", "CLUSTERING", [1, 0])] {
+        broker.create_group(group, 16).await;
+        let members = ["first", "second"].map(|id| (id, Client::new(ClientOptions::default())));
+        for ((id, client), locked) in members.iter().zip(locked) {
+            let consumer = ConsumerData { group_name: group.into(), message_model: model.into(), ..Default::default() };
+            let data =
+                HeartbeatData { client_id: (*id).into(), consumer_data_set: vec![consumer], ..Default::default() };
+            let heartbeat = Frame::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data));
+            client.call(&broker.address, heartbeat, DEADLINE).await.expect("an answer");
+            let (consumer_group, client_id, mq_set) = (group.into(), (*id).into(), [queue.clone()].into());
+            let lock = LockBatchRequestBody { consumer_group, client_id, mq_set, ..Default::default() };
+            let answer =
+                broker.call(Frame::request(request::LOCK_BATCH_MQ).with_body(proto::json::to_vec(&lock))).await;
+            assert_eq!(
+                super::settings::parsed::<LockBatchResponseBody>(&answer).lock_ok_mq_set.len(),
+                locked,
+                "{model}"
+            );
+        }
+    }
+    broker.stop().await;
+}

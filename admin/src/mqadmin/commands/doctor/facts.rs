@@ -1,7 +1,6 @@
 //! Asks all servers that the nameservers lead to. A server that does not answer is a fact, too.
 
 use crate::mqadmin::Context;
-use crate::mqadmin::commands::popping;
 use crate::mqadmin::commands::values::Values;
 use client::{Admin, AdminError, AdminOptions};
 use futures_util::future::join_all;
@@ -53,8 +52,6 @@ pub(super) struct Report {
 pub(super) struct Consumers {
     pub cluster: String,
     pub groups: BTreeMap<String, SubscriptionGroupConfig>,
-    /// The groups that pop FIFO topics now although they are not ordered, each with these topics.
-    pub unordered: BTreeMap<String, Vec<String>>,
 }
 
 /// One Raft group.
@@ -149,18 +146,7 @@ async fn report(admin: &Admin, broker: &str) -> Answer<Report> {
 
 async fn consumers(admin: &Admin, master: &str, cluster: &str) -> Answer<Consumers> {
     let groups = admin.all_group_config(master).await?.subscription_group_table;
-    let topics = admin.all_topic_config(master).await?.topic_config_table;
-    let mut unordered = BTreeMap::<_, Vec<_>>::new();
-    for (topic, _) in topics.iter().filter(|(_, settings)| popping::is_fifo(settings)) {
-        let readers = admin.topic_consumed_by(master, topic).await?.group_list;
-        for group in readers.into_iter().filter(|it| groups.get(it).is_some_and(|it| !it.consume_message_orderly)) {
-            let connection = admin.consumer_connection(master, &group).await?;
-            if connection.is_some_and(|it| popping::all_pop(&it) && it.subscription_table.contains_key(topic)) {
-                unordered.entry(group).or_default().push(topic.clone());
-            }
-        }
-    }
-    Ok(Consumers { cluster: cluster.to_owned(), groups, unordered })
+    Ok(Consumers { cluster: cluster.to_owned(), groups })
 }
 
 async fn controllers(admin: &Admin, named: &BTreeSet<String>, sets: &[String]) -> Controllers {

@@ -1,8 +1,8 @@
 //! Finds the problems in the facts. Pure.
 
 use super::facts::{Controllers, Facts, Replica, Report, is_loopback};
+use crate::mqadmin::commands::group_differences;
 use crate::mqadmin::commands::values::Values;
-use crate::mqadmin::commands::{group_differences, popping};
 use client::AdminError;
 use proto::body::{ClusterInfo, LAGGING_GROUPS_KEY, LaggingGroup, SKIPS_KEY, SkipReason, Skipped};
 use proto::code::response;
@@ -210,7 +210,7 @@ impl Findings {
             for it in set.not_in_sync_replicas.iter().filter(|it| !learners.contains(&it.broker_address)) {
                 let (problem, cure) = match it.alive {
                     true => ("it is not in sync, so it cannot take over", "`mqadmin explain` says what it waits for"),
-                    false => ("it is down", "start it, or if it is gone for good run `mqadmin removeReplica`"),
+                    false => ("it is down", "start it, or if it is gone for good run `mqadmin removeBroker`"),
                 };
                 self.add("out-of-sync", &format!("{name} {}", it.broker_address), problem, cure);
             }
@@ -251,10 +251,6 @@ impl Findings {
                     continue;
                 }
             };
-            for (group, topics) in &consumers.unordered {
-                let problem = format!("group {group} gets the FIFO messages of {} in any order", topics.join(", "));
-                self.add("unordered-group", set, problem, format!("run {}", popping::order_cure(group)));
-            }
             for (group, settings) in &consumers.groups {
                 sets_by_group.entry((&consumers.cluster, group)).or_default().insert(set.as_str(), settings);
             }

@@ -184,7 +184,6 @@ impl Facts {
                 format!("`mqadmin updateSubGroup -c CLUSTER -g {} -d true` allows it.", self.group),
             ));
         }
-        found.extend(self.unordered());
         found.extend(self.different_settings());
         found.extend(self.departed_filters());
         let subscription = self.connection.as_ref().map(|it| (it, it.subscription_table.get(&self.topic)));
@@ -514,17 +513,13 @@ impl Facts {
 
     fn failures(&self) -> Vec<Reason> {
         let mut found = Vec::new();
-        if let Some(unread) = self.unread_pull_retries() {
-            found.push(unread);
-        } else if self.failed > 0 {
+        if self.failed > 0 {
             found.push(Reason(
                 format!("{} failed in the application, to come again after a delay.", count(self.failed, "message")),
                 "The application's log says why it did not answer CONSUME_SUCCESS.".to_owned(),
             ));
         }
-        if let Some(unread) = self.unread_pop_retries() {
-            found.push(unread);
-        } else if self.unacknowledged > 0 {
+        if self.unacknowledged > 0 {
             found.push(Reason(
                 format!(
                     "The group has popped up to {} and not acknowledged in time.",

@@ -3,7 +3,6 @@
 use super::{Facts, HANGS_MS, Held, Member, Queue, Reason, count};
 use crate::mqadmin::commands::popping;
 use proto::light_queue;
-use proto::topic::retry_topic;
 use std::cmp::Reverse;
 
 /// A group may read thousands of lite topics.
@@ -26,47 +25,7 @@ impl Member {
 
 impl Facts {
     pub(super) fn pops_in_order(&self, set: &str) -> bool {
-        self.all_pop() && self.settings.get(set).is_some_and(|it| it.consume_message_orderly)
-    }
-
-    /// Consumers that pull choose their order themselves.
-    pub(super) fn unordered(&self) -> Option<Reason> {
-        let (group, topic) = (&self.group, &self.topic);
-        let unordered = self.settings.iter().filter(|(_, settings)| !settings.consume_message_orderly);
-        let sets = unordered.map(|(set, _)| set.as_str()).collect::<Vec<_>>().join(", ");
-        (self.is_fifo && self.all_pop() && !sets.is_empty()).then(|| {
-            Reason(
-                format!("Topic {topic} is FIFO, but group {group} gets its messages in any order from {sets}."),
-                format!("The order is a setting of the group: run {}.", popping::order_cure(group)),
-            )
-        })
-    }
-
-    /// What earlier consumers that pulled have sent back.
-    pub(super) fn unread_pull_retries(&self) -> Option<Reason> {
-        let (retry, failed) = (retry_topic(&self.group), count(self.failed, "message"));
-        (self.failed > 0 && self.all_pop()).then(|| {
-            Reason(
-                format!("Nobody reads {retry}, with {failed} that earlier consumers sent back: the present ones pop."),
-                format!(
-                    "Run a remoting push consumer of the group until that topic is read. Or list it with `mqadmin \
-                     consumeMessage -t {retry}`, and repeat each with `mqadmin queryMsgById -t {retry} -i ID -s true`."
-                ),
-            )
-        })
-    }
-
-    /// What earlier consumers that popped have not acknowledged.
-    pub(super) fn unread_pop_retries(&self) -> Option<Reason> {
-        let pulls = |it: &Member| it.popped.is_empty() && it.queues.as_ref().is_some_and(|it| !it.is_empty());
-        let all_pull = !self.all_pop() && !self.members.is_empty() && self.members.iter().all(pulls);
-        let unacknowledged = count(self.unacknowledged, "message");
-        (self.unacknowledged > 0 && all_pull).then(|| {
-            Reason(
-                format!("Nobody reads {unacknowledged} that earlier consumers popped and left: the present ones pull."),
-                "Let the group pop again until all is acknowledged: `mqadmin setConsumeMode … -m POP`.".to_owned(),
-            )
-        })
+        self.all_pop() && (self.is_fifo || self.settings.get(set).is_some_and(|it| it.consume_message_orderly))
     }
 
     pub(super) fn reads_lite_topics(&self) -> bool {

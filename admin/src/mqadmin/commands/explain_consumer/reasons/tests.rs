@@ -443,36 +443,12 @@ fn of_an_sdk() -> Facts {
     facts
 }
 
-fn ordered() -> SubscriptionGroupConfig {
-    SubscriptionGroupConfig { consume_message_orderly: true, ..Default::default() }
-}
-
 #[test]
-fn a_group_that_pops_a_fifo_topic_needs_its_order_on_every_set() {
-    check(
-        |it| {
-            *it = Facts { is_fifo: true, ..of_an_sdk() };
-            it.settings.insert("broker-b".into(), ordered());
-        },
-        expect![[r#"
-            Topic orders is FIFO, but group billing gets its messages in any order from broker-a.
-              The order is a setting of the group: run `mqadmin updateSubGroup -c CLUSTER -g billing -o true`, and restart its consumers.
-            Also: Broker sets have different settings for group billing: `consumeMessageOrderly` is false on broker-a; true on broker-b.
-              `mqadmin updateSubGroup -c CLUSTER -g billing`, with the options that you want, changes all sets.
-        "#]],
-    );
+fn a_group_that_pops_a_fifo_topic_has_its_order() {
     let pulled = Facts { is_fifo: true, settings: of_an_sdk().settings, ..healthy() };
     assert!(pulled.text(&TimeZone::UTC).starts_with("Group billing reads topic orders"));
-    let popped_in_order = Facts { is_fifo: true, settings: [("broker-a".into(), ordered())].into(), ..of_an_sdk() };
+    let popped_in_order = Facts { is_fifo: true, ..of_an_sdk() };
     assert!(popped_in_order.text(&TimeZone::UTC).starts_with("Group billing consumes topic orders in order"));
-}
-
-#[test]
-fn retries_of_the_other_kind_of_consumer_are_read_by_nobody() {
-    let text = Facts { failed: 2, ..of_an_sdk() }.text(&TimeZone::UTC);
-    assert!(text.starts_with("Nobody reads %RETRY%billing, with 2 messages") && !text.contains("come again"), "{text}");
-    let text = Facts { unacknowledged: 2, ..healthy() }.text(&TimeZone::UTC);
-    assert!(text.starts_with("Nobody reads 2 messages that earlier consumers popped"), "{text}");
 }
 
 #[test]
