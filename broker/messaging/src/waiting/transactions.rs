@@ -167,7 +167,8 @@ async fn follow(scan: &Scan<'_>) -> Result<Duration, ScanError> {
         // The mastership has ended during the scan. The successor has the same transactions open.
         return Ok(SCAN_INTERVAL);
     }
-    let to_move = if appends { transactions.open.lock().to_move(policy, wall_ms(), BATCH as usize) } else { Vec::new() };
+    let to_move =
+        if appends { transactions.open.lock().to_move(policy, wall_ms(), BATCH as usize) } else { Vec::new() };
     let (mut moves, mut batch) = (Batch::default(), Batch::default());
     for (half_offset, position, why) in to_move {
         move_half(scan, (half_offset, position), why, &mut moves).await?;
@@ -270,7 +271,11 @@ fn entries(store: &Store, topic: &str, from: i64) -> Result<(Vec<QueueEntry>, bo
 
 /// The half message at this place of its queue and of the log. `None` if it has left the log, or its topic was deleted
 /// after it began. The transaction ends then.
-fn read_open(scan: &Scan<'_>, (half_offset, position): (i64, Offset), batch: &mut Batch) -> Result<Option<LogSlice>, StoreError> {
+fn read_open(
+    scan: &Scan<'_>,
+    (half_offset, position): (i64, Offset),
+    batch: &mut Batch,
+) -> Result<Option<LogSlice>, StoreError> {
     let Scan { broker, transactions, .. } = *scan;
     let Some(record) = batch.read(broker, position)? else {
         transactions.open.lock().close(half_offset);
@@ -321,7 +326,7 @@ fn check(scan: &Scan<'_>, due: &Due, batch: &mut Batch) -> Result<(), StoreError
         transactions.open.lock().postpone(due.half_offset, policy, wall_ms());
         return Ok(());
     };
-    if !transactions.unanswered.lock().admit(&due.producer_group, producer, due.half_offset, monotonic_ms()) {
+    if !transactions.unanswered.lock().admit(due, producer, monotonic_ms()) {
         transactions.open.lock().postpone(due.half_offset, policy, wall_ms());
         return Ok(());
     }
@@ -371,4 +376,3 @@ fn pass_on(scan: &Scan<'_>, due: &Due, batch: &mut Batch) -> Result<(), ScanErro
     }
     Ok(())
 }
-

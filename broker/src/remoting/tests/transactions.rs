@@ -515,11 +515,14 @@ async fn no_transaction_is_given_up_while_its_producer_is_silent() {
     }
     let mut asked = BTreeMap::<String, u64>::new();
     // More often than `transactionCheckMax`.
-    while asked.len() < 3 || asked.values().any(|times| *times < 4) {
-        *asked.entry(next_check(&mut checks).await.0).or_default() += 1;
-    }
-    let list = broker.ask(request::GET_TOPIC_CONFIG, &GetTopicConfigRequest { topic: TRANS_CHECK_MAX_TIME_TOPIC.into() });
-    assert_eq!(list.await.code, response::TOPIC_NOT_EXIST);
+    let all_asked = async {
+        while asked.len() < 3 || asked.values().any(|times| *times < 4) {
+            *asked.entry(next_check(&mut checks).await.0).or_default() += 1;
+        }
+    };
+    tokio::time::timeout(DEADLINE, all_asked).await.expect("each gets its turn");
+    let list = Frame::request(request::GET_TOPIC_CONFIG).with_ext("topic", TRANS_CHECK_MAX_TIME_TOPIC);
+    assert_eq!(broker.call(list).await.code, response::TOPIC_NOT_EXIST);
     broker.stop().await;
 }
 

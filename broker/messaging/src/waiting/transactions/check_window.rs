@@ -1,8 +1,9 @@
 //! Limits the checks that a producer has not answered yet. Pure.
 //!
 //! A Java producer queues 2,000 checks (`checkRequestHoldMax`), and drops the rest. The same transactions would be
-//! dropped in each round, and never be decided.
+//! dropped in each round, and never be decided. For the same reason those go first that were asked about least.
 
+use super::open::Due;
 use crate::clients::ConnectionId;
 use crate::limit::Limit;
 use proto::Millis;
@@ -20,30 +21,47 @@ struct Check {
 
 /// The unanswered checks, by producer group and connection.
 #[derive(Debug, Default)]
-pub(super) struct CheckWindow(BTreeMap<Arc<str>, BTreeMap<ConnectionId, VecDeque<Check>>>);
+pub(super) struct CheckWindow(BTreeMap<Arc<str>, BTreeMap<ConnectionId, Producer>>);
+
+#[derive(Debug, Default)]
+struct Producer {
+    checks: VecDeque<Check>,
+    /// Of the transactions that lately found no room: the fewest questions about one, and when it found none.
+    waiting: Option<(u32, Millis)>,
+}
 
 impl CheckWindow {
-    /// Notes a check that is about to be sent. Returns false if the producer has too many.
-    pub(super) fn admit(&mut self, group: &Arc<str>, producer: ConnectionId, half_offset: i64, now: Millis) -> bool {
-        let checks = self.0.entry(group.clone()).or_default().entry(producer).or_default();
+    /// Notes a check that is about to be sent. Returns false if the producer has too many, or others go first.
+    pub(super) fn admit(&mut self, due: &Due, producer: ConnectionId, now: Millis) -> bool {
+        let Producer { checks, waiting } =
+            self.0.entry(due.producer_group.clone()).or_default().entry(producer).or_default();
+        if waiting.is_some_and(|(fewest, _)| due.questions > fewest) {
+            return false;
+        }
         let has_room = checks.len() < WINDOW.get();
-        checks.extend(has_room.then_some(Check { half_offset, sent: now }));
+        match has_room {
+            true => checks.push_back(Check { half_offset: due.half_offset, sent: now }),
+            false => *waiting = Some((due.questions, now)),
+        }
         has_room
     }
 
     /// Ends a check. Its answer may come on another connection, such as that of a slave. Returns whether there was
     /// such a check.
     pub(super) fn end(&mut self, group: &str, half_offset: i64) -> bool {
-        let mut producers = self.0.get_mut(group).into_iter().flat_map(BTreeMap::values_mut);
-        producers.find_map(|checks| checks.remove(checks.iter().position(|it| it.half_offset == half_offset)?)).is_some()
+        let mut producers = self.0.get_mut(group).into_iter().flat_map(BTreeMap::values_mut).map(|it| &mut it.checks);
+        producers
+            .find_map(|checks| checks.remove(checks.iter().position(|it| it.half_offset == half_offset)?))
+            .is_some()
     }
 
     /// Forgets the checks that were sent before `time`. Their producer may have ended, and some never answer "unknown".
     pub(super) fn expire(&mut self, time: Millis) {
         self.0.retain(|_, producers| {
-            producers.retain(|_, checks| {
+            producers.retain(|_, Producer { checks, waiting }| {
                 checks.drain(..checks.partition_point(|it| it.sent < time));
-                !checks.is_empty()
+                waiting.take_if(|(_, since)| *since < time);
+                !checks.is_empty() || waiting.is_some()
             });
             !producers.is_empty()
         });
@@ -52,18 +70,33 @@ impl CheckWindow {
 
 #[cfg(test)]
 mod tests {
+    use super::super::open::Step;
     use super::*;
+
+    fn due(half_offset: i64, questions: u32) -> Due {
+        let (topic, producer_group) = ("T".into(), "g".into());
+        Due { half_offset, position: 0, topic, producer_group, checks: 0, questions, step: Step::Check }
+    }
 
     #[test]
     fn a_producer_gets_more_checks_after_an_answer_or_after_a_while() {
-        let (mut window, group, slow, other) = (CheckWindow::default(), "g".into(), 1, 2);
-        assert_eq!([10, 11, 12].map(|it| window.admit(&group, slow, it, 5)), [true, true, false]);
-        assert!(window.admit(&group, other, 12, 5));
-        window.end(&group, 11);
-        window.end(&group, 12);
+        let (mut window, slow, other) = (CheckWindow::default(), 1, 2);
+        assert_eq!([10, 11, 12].map(|it| window.admit(&due(it, 0), slow, 5)), [true, true, false]);
+        assert!(window.admit(&due(12, 0), other, 5));
+        assert_eq!([11, 12, 12].map(|it| window.end("g", it)), [true, true, false]);
         window.expire(5);
-        assert_eq!([13, 14].map(|it| window.admit(&group, slow, it, 6)), [true, false]);
+        assert_eq!([13, 14].map(|it| window.admit(&due(it, 0), slow, 6)), [true, false]);
         window.expire(6);
-        assert_eq!([14, 15].map(|it| window.admit(&group, slow, it, 7)), [true, false]);
+        assert_eq!([14, 15].map(|it| window.admit(&due(it, 0), slow, 7)), [true, false]);
+    }
+
+    #[test]
+    fn checks_that_are_never_answered_keep_no_other_transaction_waiting() {
+        let mut window = CheckWindow::default();
+        assert_eq!([(1, 5), (2, 5), (3, 9)].map(|(it, now)| window.admit(&due(it, 0), 1, now)), [true, true, false]);
+        window.expire(6);
+        assert_eq!([due(1, 1), due(2, 1), due(3, 0)].map(|it| window.admit(&it, 1, 10)), [false, false, true]);
+        window.expire(10);
+        assert!(window.admit(&due(1, 1), 1, 14));
     }
 }

@@ -79,6 +79,8 @@ struct OpenTransaction {
     topic: Arc<str>,
     producer_group: Arc<str>,
     checks: i32,
+    /// How often this master has asked since the half message was stored.
+    questions: u32,
     phase: Phase,
     /// When its oldest record that has to stay was stored: wall clock in ms.
     stored: i64,
@@ -117,7 +119,7 @@ pub(crate) enum ClaimedFor {
 
 /// Whether the caller may end or move a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Claim {
+pub(crate) enum Claim {
     Granted {
         /// Every queue offset of the half message, the present one last. The op entry has to name them all.
         half_offsets: Vec<i64>,
@@ -147,6 +149,8 @@ pub(super) struct Due {
     pub producer_group: Arc<str>,
     /// Answered checks so far.
     pub checks: i32,
+    /// Checks by this master, answered or not.
+    pub questions: u32,
     pub step: Step,
 }
 
@@ -258,6 +262,7 @@ impl OpenTransactions {
             topic: self.counted(half.topic),
             producer_group: self.shared(half.producer_group),
             checks: half.checks,
+            questions: 0,
             phase,
             stored: half.listed.unwrap_or(half.stored).min(now),
             former: half.original.into_iter().collect(),
@@ -432,6 +437,7 @@ impl OpenTransactions {
                 topic: it.topic.clone(),
                 producer_group: it.producer_group.clone(),
                 checks: it.checks,
+                questions: it.questions,
                 step: if it.checks >= policy.most_checks { Step::GiveUp } else { Step::Check },
             })
         })
@@ -440,6 +446,7 @@ impl OpenTransactions {
 
     /// A producer was asked. That counts only when it answers.
     pub(super) fn asked(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
+        self.open.entry(half_offset).and_modify(|it| it.questions = it.questions.saturating_add(1));
         self.try_again(half_offset, now, policy.interval_ms);
     }
 
