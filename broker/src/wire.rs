@@ -113,3 +113,11 @@ pub(crate) fn later(answer: impl Future<Output = HandledNow> + Send + 'static) -
     // An `async` block would have room for `answer` twice.
     Ok(Reply::Later(Box::pin(answer.unwrap_or_else(|refused| refused))))
 }
+
+/// Why a client with this setting is refused. It would share topics and groups with all other namespaces unawares.
+pub(crate) fn no_namespaces(setting: &str, namespace: &str) -> String {
+    let namespace = proto::printable(namespace);
+    format!(
+        "{setting} is `{namespace}`, and this broker has no namespaces: make it a part of each topic's and group's name"
+    )
+}

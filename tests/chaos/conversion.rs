@@ -81,6 +81,9 @@ fn a_slave_with_an_id_from_earlier_controllers_waits_for_its_fixed_master() {
     cluster.brokers.iter_mut().for_each(|it| restart(it, true));
     cluster.wait_whole();
     assert!(cluster.brokers[1].stop().success());
+    // With its identity a replica gets no fixed role.
+    let (identity, aside) = (cluster.brokers[0].store().join("brokerIdentity"), cluster.folder().join("identity"));
+    std::fs::rename(&identity, &aside).expect("its id");
     restart(&mut cluster.brokers[0], false);
     cluster.brokers[0].wait_booted();
     wait_until("only clients know the master", TIMEOUT, || {
@@ -89,6 +92,7 @@ fn a_slave_with_an_id_from_earlier_controllers_waits_for_its_fixed_master() {
 
     cluster.brokers[1].launch();
     cluster.brokers[1].process().wait_for_output("has other controllers, or a fixed role", TIMEOUT);
+    std::fs::rename(aside, identity).expect("its id");
     restart(&mut cluster.brokers[0], true);
     cluster.wait_whole();
 }

@@ -643,7 +643,7 @@ impl Config {
         }
     }
 
-    fn identity_file(&self) -> PathBuf {
+    pub fn identity_file(&self) -> PathBuf {
         self.path_or(&self.store_path_broker_identity, "brokerIdentity")
     }
 

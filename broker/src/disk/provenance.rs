@@ -26,10 +26,10 @@ pub struct Provenance {
 
 impl Provenance {
     /// Call this after recovery: the check of the tables goes by the queues, which it may just have built anew.
-    pub fn read(config: &Config, had_tables: bool) -> anyhow::Result<Provenance> {
+    pub fn read(config: &Config, had_tables: bool) -> Provenance {
         let missing_tables = if had_tables { missing_tables::check(&config.root()).err() } else { None };
-        let has_identity = config.has_controllers() && config.ha(config.listen_port)?.identity_file.exists();
-        Ok(Provenance { missing_tables, has_identity, owner: owner(config) })
+        let has_identity = config.has_controllers() && config.identity_file().exists();
+        Provenance { missing_tables, has_identity, owner: owner(config) }
     }
 
     /// Fails if the store has lost a table, or has messages of another broker set.
@@ -44,6 +44,19 @@ impl Provenance {
         );
         Ok(())
     }
+}
+
+/// Fails if a broker with a fixed role is to start on the store of a replica that has controllers. It would acknowledge
+/// messages that its set cuts when it returns. Call this before recovery, which would take the whole log for confirmed.
+pub fn check_role(config: &Config) -> anyhow::Result<()> {
+    let identity = config.identity_file();
+    anyhow::ensure!(
+        config.has_controllers() || !identity.exists(),
+        "{}: this store is that of a replica with controllers, and this broker has a fixed role: set \
+         `enableControllerMode=true`. To leave the controllers for good, follow `To go back` in docs/MIGRATION.md",
+        identity.display()
+    );
+    Ok(())
 }
 
 /// What the start has found out about this replica's acknowledged messages and changes (S7, S13).
@@ -91,8 +104,7 @@ mod tests {
         let starts = |(name, has_messages): (&str, bool)| {
             let store_path_root_dir = Some(root.path().display().to_string());
             let config = Config { broker_name: name.into(), store_path_root_dir, ..Config::default() };
-            let found = Provenance::read(&config, true).expect("read");
-            found.decide(&config, has_messages).map(|()| claim(&config)).is_ok()
+            Provenance::read(&config, true).decide(&config, has_messages).map(|()| claim(&config)).is_ok()
         };
         let host = host_name().expect("a name");
         let lives = [("typo", false), (&host, false), ("a", true), ("b", true), (&host, true), ("a", true)];

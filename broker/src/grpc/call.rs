@@ -4,6 +4,7 @@ use super::cluster::Cluster;
 use super::sdk::{Abilities, Sdk};
 use super::session::Session;
 use super::sessions::{Caller, Sessions};
+use crate::wire::no_namespaces;
 use auth::Check;
 use axum::http::HeaderMap;
 use messaging::clients::LONGEST_ID;
@@ -117,7 +118,7 @@ fn language(header: &str) -> Language {
 /// The name of a topic that clients may use. Rights on retry topics and light queues follow other rules, and no SDK
 /// needs them.
 pub fn topic_name(resource: &Option<Resource>) -> Result<&str, Status> {
-    let name = resource.as_ref().map_or("", |it| &it.name);
+    let name = name(resource)?;
     let illegal = |why: &str| Code::IllegalTopic.because(format!("topic `{}`: {why}", printable(name)));
     topic::validate_topic(name).map_err(|why| illegal(&why.to_string()))?;
     let is_brokers =
@@ -126,8 +127,17 @@ pub fn topic_name(resource: &Option<Resource>) -> Result<&str, Status> {
 }
 
 pub fn group_name(resource: &Option<Resource>) -> Result<&str, Status> {
-    let name = resource.as_ref().map_or("", |it| &it.name);
+    let name = name(resource)?;
     let illegal = |why: &str| Code::IllegalConsumerGroup.because(format!("group `{}`: {why}", printable(name)));
     topic::validate_group(name).map_err(|why| illegal(&why.to_string()))?;
     if topic::is_system_group(name) { Err(illegal("it belongs to the broker")) } else { Ok(name) }
+}
+
+fn name(resource: &Option<Resource>) -> Result<&str, Status> {
+    match resource {
+        Some(it) if !it.resource_namespace.is_empty() => {
+            Err(Code::BadRequest.because(no_namespaces("resource_namespace", &it.resource_namespace)))
+        }
+        _ => Ok(resource.as_ref().map_or("", |it| &it.name)),
+    }
 }

@@ -6,16 +6,22 @@
 
 use super::Rpc;
 use super::requests::RequestRow;
-use crate::wire::{refuse, success};
+use crate::wire::{no_namespaces, refuse, success};
 use node::audit::Admission;
 use node::remoting::Connection;
 use proto::code::{request, response};
 use proto::remoting::Frame;
 
+/// The field in which Java's clients name their `namespaceV2`. With it, `nsd` says that no name has it as a prefix.
+const NAMESPACE: &str = "ns";
+
 impl Rpc {
     /// An `Err` is the answer to a request that is not executed. Call this in order of arrival, because signed requests
     /// are numbered.
     pub(super) fn admit(&self, connection: &Connection, command: &Frame, row: RequestRow) -> Result<Admission, Frame> {
+        if let Some(namespace) = command.ext.get(NAMESPACE).filter(|it| !it.is_empty()) {
+            return Err(refuse(response::NO_PERMISSION, no_namespaces("namespaceV2", namespace)));
+        }
         let control = &self.server.access_control;
         if command.code == request::BATON_CHALLENGE && control.is_on() && !self.access.knows(command) {
             let why =

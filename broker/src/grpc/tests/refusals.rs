@@ -15,6 +15,7 @@ async fn each_refusal_names_its_cause() {
         to("a b"),
         to("%RETRY%G"),
         to("missing"),
+        v2::Message { topic: Some(Resource { resource_namespace: "staging".into(), name: "T".into() }), ..plain() },
         to("F"),
         of_size(0),
         of_size(1025),
