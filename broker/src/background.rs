@@ -216,6 +216,15 @@ pub async fn finish_deletions(broker: Arc<Broker>, stop: CancellationToken) {
     }
 }
 
+/// Brings back the topics whose deletion an operator has undone. Each replica does that itself.
+pub async fn finish_undeletions(broker: Arc<Broker>, stop: CancellationToken) {
+    while !stopped(&stop, SECOND).await {
+        if let Some(Err(error)) = stop.run_until_cancelled(settings::finish_undeletions(&broker)).await {
+            DELETIONS.log(|_| tracing::warn!(%error, "a deleted topic is not back yet; trying again"));
+        }
+    }
+}
+
 /// Whether the disk has the log as it is when this is first polled.
 pub async fn flushed(store: &Store) -> bool {
     store.wait_flushed(store.max_offset()).await.is_ok()

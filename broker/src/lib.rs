@@ -283,13 +283,13 @@ async fn open(
     tokio::task::spawn_blocking(move || {
         let files = config.store();
         tracing::info!(root = absolute(&files.root), commit_log = absolute(&files.commit_log), "store");
+        provenance::check_role(&config)?;
         let had_tables = dledger.is_none() && missing_tables::is_batons(&files.root);
         if let Some(from) = dledger {
             dledger_store::carry_over(&config, &from, &|| stop.is_cancelled())?;
         }
         let (store, recovery) = Store::open(config::keep_file_sizes(files))?;
-        let found = Provenance::read(&config, had_tables);
-        let accepted = found.and_then(|it| it.decide(&config, store.max_offset() > 0));
+        let accepted = Provenance::read(&config, had_tables).decide(&config, store.max_offset() > 0);
         if let Err(refused) = accepted.and_then(|()| restore::take_over(&config.root())) {
             store.shutdown()?;
             return Err(refused);
@@ -369,6 +369,7 @@ fn services(server: &Arc<Server>, client: &Client, stop: &CancellationToken) -> 
         background::save_offsets(broker.clone(), stop.clone()).boxed(),
         background::save_delays(broker.clone(), stop.clone()).boxed(),
         background::finish_deletions(broker.clone(), stop.clone()).boxed(),
+        background::finish_undeletions(broker.clone(), stop.clone()).boxed(),
         sync::run(broker, server.for_replicas(client.clone()).with_handler(from_master), stop.clone()).boxed(),
     ];
     tasks.extend(server.broker.tasks(stop));

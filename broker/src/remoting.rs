@@ -13,6 +13,7 @@ mod cleaning;
 mod clients;
 mod configuration;
 mod connections;
+mod deletions;
 pub(crate) mod groups;
 mod ha;
 mod lite_topics;

@@ -206,6 +206,8 @@ pub mod request {
     pub const BATON_ARCHIVE_STATUS: i32 = 31024;
     /// Baton, operator to master: begin to read and verify the whole archive.
     pub const BATON_VERIFY_ARCHIVE: i32 = 31025;
+    /// Baton, operator to master: bring a deleted topic back.
+    pub const BATON_UNDELETE_TOPIC: i32 = 31026;
     /// Baton, operator to master: forget how far a group has read a topic, so that no message is kept for it.
     pub const BATON_DELETE_OFFSETS: i32 = 31029;
     /// Baton, to every process on a new connection: return what [`crate::signature`] needs to sign for the connection.

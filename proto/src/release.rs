@@ -16,6 +16,8 @@ pub const LAST_UNMARKED_FORMAT: FormatVersion = 2;
 /// From this format on, brokers keep a journal of their consumers' progress, and answers to consumers wait for the
 /// in-sync replicas.
 pub const JOURNAL_FORMAT: FormatVersion = 4;
+/// From this format on, `topics.json` keeps deleted topics, and each replica can undo their deletion.
+pub const UNDELETE_FORMAT: FormatVersion = 5;
 
 const OLDEST_FIELD: &str = "batonOldestFormat";
 const NEWEST_FIELD: &str = "batonNewestFormat";

@@ -152,6 +152,11 @@ fn a_slave_that_was_away_while_a_topic_was_deleted_and_created_again_has_only_it
     cluster.brokers[1].start();
     wait_until("the slave has the new message", TIMEOUT, || on_slave(1).as_deref() == Some("new"));
     wait_until("the old one is gone", TIMEOUT, || on_slave(0).is_none_or(|it| it.is_empty()));
+
+    let undelete =
+        proto::remoting::Frame::request(proto::code::request::BATON_UNDELETE_TOPIC).with_ext("topic", "orders");
+    assert_eq!(wire::call(&master, undelete, TIMEOUT).expect("an answer").code, queries::OK);
+    wait_until("the old one is back", TIMEOUT, || on_slave(0).as_deref() == Some("oldnew"));
 }
 
 /// Returns a master and its slave, which has acknowledged a message. Both have these keys.

@@ -1,6 +1,6 @@
 //! A new master has the topics and consumer offsets of the old one (S13).
 
-use baton_tests::cluster::Node;
+use baton_tests::cluster::{CLUSTER_NAME, Node};
 use baton_tests::wire::call;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_for, wait_until};
 use std::time::Duration;
@@ -161,6 +161,44 @@ fn a_master_that_dies_while_a_topic_is_deleted_leaves_the_same_messages_everywhe
             is_right && counts.iter().all(|it| *it == counts[0])
         });
     }
+}
+
+/// The master is replaced after the deletion, and again at once after the undeletion.
+#[test]
+fn a_deleted_topic_comes_back_on_every_replica_across_failovers() {
+    let mut cluster = Cluster::start(ClusterSpec::one_controller());
+    let mut before = cluster.wait_whole();
+    cluster.create_topic_everywhere("orders", 1);
+    ["billing", queries::TEST_GROUP].iter().for_each(|group| cluster.create_group(group));
+    let send = |master: &str, body: &str| {
+        let answer = call(master, queries::send_request("orders", 0, body.to_owned()), TIMEOUT).expect("an answer");
+        assert_eq!(answer.code, queries::OK, "{:?}", answer.remark);
+    };
+    ["read", "unread"].iter().for_each(|body| send(&before.master_address, body));
+    queries::commit_offset(&before.master_address, "billing", "orders", 0, 1).expect("the master answers");
+    cluster.mqadmin_line(&format!("deleteTopic -c {CLUSTER_NAME} -t orders")).expect("deleted");
+    cluster.create_topic_everywhere("orders", 1);
+    send(&before.master_address, "new");
+
+    for undeletes in [false, true] {
+        if undeletes {
+            wait_until("the master has undeleted the topic", TIMEOUT, || {
+                cluster.mqadmin_line(&format!("undeleteTopic -c {CLUSTER_NAME} -t orders")).is_ok()
+            });
+        }
+        let master = cluster.wait_master();
+        cluster.brokers[master].kill();
+        cluster.wait_master_after(before.master_epoch);
+        cluster.brokers[master].start();
+        before = cluster.wait_whole();
+    }
+    for replica in &cluster.brokers {
+        wait_until("each replica has the old messages before the new one", TIMEOUT, || {
+            let found = queries::read_queue(&replica.address, "orders", 0).unwrap_or_default();
+            found.iter().map(|it| &it.body[..]).eq([&b"read"[..], b"unread", b"new"])
+        });
+    }
+    assert_eq!(queries::committed_offset(&before.master_address, "billing", "orders", 0), Some(1));
 }
 
 /// Consumer offsets reach the slaves by themselves, without a request that waits for them.

@@ -162,21 +162,23 @@ fn what_a_master_that_hangs_does_not_tell_is_not_shown_as_zero() {
 
 /// rmq#1465
 #[test]
-fn queues_that_producers_fill_and_no_consumer_reads_are_named_and_counted() {
+fn no_queue_that_producers_fill_is_hidden_from_consumers() {
     let cluster = start();
     let all = format!("-c {CLUSTER_NAME}");
-    says(&cluster, &format!("updateTopic {all} -t wide -w 16"), 0, "consumers read only 8: repeat this with -r 16");
+    says(&cluster, &format!("updateTopic {all} -t wide -w 16"), 1, "`updateTopic -r 16 -w 16`");
+    has_no_note(&cluster, &format!("updateTopic {all} -t wide -r 16 -w 16"));
     let master = &cluster.brokers[cluster.wait_master()].address;
     let sent = wire::call(master, queries::send_request("wide", 9, "unread"), TIMEOUT);
     assert_eq!(sent.expect("the master answers").code, queries::OK);
     cluster.create_group("billing");
     queries::commit_offset(master, "billing", "wide", 0, 0).expect("the master answers");
-    wait_until("the lag shows the message", TIMEOUT, || {
-        ends(&cluster, "consumerProgress -g billing", 0).contains("Consume Diff Total: 1")
-    });
-    has_no_note(&cluster, &format!("updateTopic {all} -t wide -r 16"));
+    says(&cluster, &format!("updateTopic {all} -t wide -w 4 -r 4"), 1, "group billing has not read 1 of the messages");
+    queries::commit_offset(master, "billing", "wide", 9, 1).expect("the master answers");
     says(&cluster, &format!("updateTopic {all} -t wide -w 4 -r 4"), 0, "no longer read queue 4 and above");
     says(&cluster, &format!("updateSubGroup {all} -g billing -q 0"), 0, "neither delivered again nor kept");
+    wire::call(master, queries::send_request("wide", 0, "unread"), TIMEOUT).expect("the master answers");
+    wait_until("the message is visible", TIMEOUT, || queries::queue_end(master, "wide", 0) == Some(1));
+    says(&cluster, &format!("deleteSubGroup {all} -g billing"), 0, "had 1 unread messages");
 }
 
 #[test]
@@ -229,10 +231,12 @@ fn options_that_are_left_out_keep_their_values() {
     says(&cluster, "updateOrderConf -t orders -m get", 0, "orderConf=[broker-a:4]");
     says(&cluster, &format!("{topic} new"), 0, "readQueueNums=8, writeQueueNums=8, perm=RW-");
 
-    ends(&cluster, &format!("{group} readers -r 3 -o true --attributes +a=b"), 0);
+    ends(&cluster, &format!("{group} readers -r 3 -o true --attributes +priority.factor=5"), 0);
     ends(&cluster, &format!("{group} readers -s false"), 0);
     let config = ends(&cluster, "getConsumerConfig -g readers", 0).replace(' ', "");
-    for setting in ["consumeEnable=false", "retryMaxTimes=3", "consumeMessageOrderly=true", "attributes={a=b}"] {
+    for setting in
+        ["consumeEnable=false", "retryMaxTimes=3", "consumeMessageOrderly=true", "attributes={priority.factor=5}"]
+    {
         assert!(config.contains(setting), "{config}");
     }
 }
@@ -302,8 +306,9 @@ fn a_deletion_says_what_stays_and_what_was_not_there() {
     wait_until("the dead letter is visible", TIMEOUT, || queries::queue_end(master, dead, 0) == Some(1));
     says(&cluster, &format!("{group} readers"), 0, "has dead letters (1)");
     assert!(queries::knows_topic(master, dead));
-    has_no_note(&cluster, &format!("{topic} orders"));
+    says(&cluster, &format!("{topic} orders"), 0, "had 0 unread messages. Until 20");
     says(&cluster, &format!("{topic} orders"), 0, "had topic orders");
+    says(&cluster, &format!("un{topic} order"), 1, "keeps a deleted topic order;");
 }
 
 #[test]

@@ -188,6 +188,7 @@ impl Scene {
             format!("updateSubGroupList {on} -f {folder}/groups.json"),
             format!("deleteSubGroup {on} -g listed"),
             format!("deleteTopic {on} -t ordered"),
+            format!("undeleteTopic {on} -t ordered"),
             format!("history {by} {set}"),
             format!("explain {by} {set}"),
             format!("pause {by} -f 1m"),

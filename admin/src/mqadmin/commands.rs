@@ -46,6 +46,7 @@ mod stale;
 mod statistics;
 mod survey;
 mod topic_changes;
+mod topic_deletion;
 mod topic_route;
 mod topics;
 mod truncated_messages;
@@ -82,7 +83,8 @@ pub(crate) const THEMES: &[(&str, &[Command])] = &[
             topic_changes::UPDATE,
             topic_changes::UPDATE_LIST,
             topic_changes::UPDATE_PERM,
-            topic_changes::DELETE,
+            topic_deletion::DELETE,
+            topic_deletion::UNDELETE,
             order::UPDATE,
             topics::ALLOCATE,
         ],

@@ -27,7 +27,7 @@ RocketMQ 5.5.0, with the same output. Baton's own commands and options say so.
 - `queryMsgById -s true` sends a copy that waits for nothing. That of a dead letter goes to its own group only.
 - A lag counts no expired messages. For a group that is behind them, `#Consumer Offset` is the queue's first offset.
 - `deleteTopic` also ends the delayed messages, timers and open transactions of the topic. The metrics count them as
-  waiting until they are due.
+  waiting until they are due. [`undeleteTopic`](OPERATING.md#undo-the-deletion-of-a-topic) brings a topic back.
 - `updateTopicList` and `updateSubGroupList` also read the file of `exportMetadata`. With `-c` that file has the sum of
   all masters' queues, and each master would get so many: export with `-b`.
 - The track of a message says `CONSUMED` if the group's offset has passed it. So it also says that of a popped message

@@ -3,12 +3,14 @@
 //! The master applies the changes in one order and numbers them, so that a slave can name the version that it has.
 
 pub mod attributes;
+pub mod deleted_topics;
 pub(crate) mod delta;
 pub mod groups;
 pub(crate) mod owner;
 pub mod topics;
 
 use auth::Directory;
+use deleted_topics::DeletedTopic;
 use groups::{GroupFact, GroupTable};
 use proto::body::{DataVersion, MessageRequestMode, MessageRequestModeTable, SubscriptionGroupConfig, TopicConfig};
 use proto::topic::{group_of, is_system_topic};
@@ -58,6 +60,14 @@ pub enum Change {
     /// The messages of a topic that was removed in this epoch, and with this limit, are deleted. So it may be created
     /// again. The mark of a later removal stays.
     EndDeletion(String, Epoch, Option<Offset>),
+    /// Comes before the removal of a topic that an operator may bring back.
+    KeepDeletedTopic(Arc<DeletedTopic>),
+    /// Has each replica undo the last deletion of a topic. The master's log ends at this offset.
+    BeginUndeletion(String, Offset),
+    /// The master has the topic's messages and offsets again, so the topic gets its settings.
+    EndUndeletion(String),
+    /// Forgets the deleted topics that have expired in a log that begins at this offset.
+    ExpireDeletedTopics(Offset),
     PutGroup(SubscriptionGroupConfig),
     CreateGroup(SubscriptionGroupConfig),
     /// Notes what the master has seen of a group.
@@ -105,10 +115,19 @@ impl Settings {
             Change::RemoveTopic(name) => {
                 touched.modes = self.modes.message_request_mode_map.remove(&name).is_some();
                 touched.groups = self.groups.forget_topic(&name, at);
-                touched.topics = self.topics.remove(&name, at);
+                touched.topics =
+                    self.topics.change_deleted(at, |it| it.interrupt(&name)) | self.topics.remove(&name, at);
             }
             Change::LimitDeletion(name, below) => touched.topics = self.topics.limit_deletion(name, below, at),
             Change::EndDeletion(name, epoch, end) => touched.topics = self.topics.end_deletion(&name, epoch, end, at),
+            Change::KeepDeletedTopic(topic) => touched.topics = self.topics.change_deleted(at, |it| it.keep(topic)),
+            Change::BeginUndeletion(name, to) => {
+                touched.topics = self.topics.change_deleted(at, |it| it.begin(name, to))
+            }
+            Change::EndUndeletion(name) => touched = self.end_undeletion(&name, at),
+            Change::ExpireDeletedTopics(log_min) => {
+                touched.topics = self.topics.change_deleted(at, |it| it.expire(at.now_ms, log_min));
+            }
             Change::CreateGroup(config) if self.groups.get(&config.group_name).is_some() => {}
             Change::CreateGroup(config) | Change::PutGroup(config) => touched.groups = self.groups.put(config, at),
             Change::NoteGroup(name, fact) => touched.groups = self.groups.note(&name, fact, at),
@@ -130,6 +149,18 @@ impl Settings {
     /// The mode that an operator has set for a group and a topic.
     pub fn mode(&self, topic: &str, group: &str) -> Option<&MessageRequestMode> {
         self.modes.message_request_mode_map.get(topic)?.get(group)
+    }
+
+    /// A topic that was created again meanwhile keeps its queues, because they may have messages.
+    fn end_undeletion(&mut self, name: &str, at: Stamp) -> Touched {
+        let mut ended = None;
+        self.topics.change_deleted(at, |it| ended = it.end(name));
+        let Some(topic) = ended else { return Touched::default() };
+        let present = self.topics.config(name).map_or(0, |it| it.read_queue_nums.max(it.write_queue_nums));
+        let read_queue_nums = topic.config.read_queue_nums.max(present);
+        self.topics.put(TopicConfig { read_queue_nums, ..topic.config.clone() }, at);
+        topic.modes.iter().for_each(|mode| _ = self.set_mode(mode.clone()));
+        Touched { topics: true, modes: !topic.modes.is_empty(), ..Touched::default() }
     }
 
     fn set_mode(&mut self, mode: MessageRequestMode) -> bool {

@@ -27,6 +27,8 @@ use std::sync::Arc;
 /// A slave with a fixed role adds this to GET_BROKER_RUNTIME_INFO (28). The answer then has
 /// [`SyncBody::deleted_topics`] under the same key, as JSON.
 pub const DELETED_TOPICS: &str = "batonDeletedTopics";
+/// The same answer has the deletions that are undone under this key.
+pub const UNDELETED_TOPICS: &str = "batonUndeletedTopics";
 
 /// The field in which a slave names the process that the controllers have elected. Another one may have its address.
 pub const MASTER_BOOT_ID: &str = "masterBootId";

@@ -59,6 +59,8 @@ pub struct Broker {
     pub catalog: Arc<Catalog>,
     /// Held while the messages of removed topics are deleted.
     pub(crate) deleting: tokio::sync::Mutex<()>,
+    /// Held while deleted topics are brought back.
+    pub(crate) undeleting: tokio::sync::Mutex<()>,
     pub clients: Arc<Mutex<ClientTable>>,
     pub(crate) new_groups: Mutex<NewGroups>,
     pub(crate) skips: Mutex<RecentSkips>,
@@ -110,6 +112,7 @@ impl Broker {
             replication,
             catalog: Arc::new(catalog),
             deleting: tokio::sync::Mutex::default(),
+            undeleting: tokio::sync::Mutex::default(),
             clients: Arc::default(),
             new_groups: Mutex::default(),
             skips: Mutex::default(),
@@ -297,6 +300,13 @@ impl Broker {
     pub fn undispatched(&self) -> Option<Offset> {
         let end = self.store.confirm_offset();
         (self.is_master() && self.store.dispatched_offset() < end).then_some(end)
+    }
+
+    /// Waits a moment for the messages that [`Broker::undispatched`] tells of.
+    pub async fn until_queues_are_complete(&self) {
+        if let Some(end) = self.undispatched() {
+            self.wait_dispatched(end, LONGEST_DISPATCH).await;
+        }
     }
 
     /// Waits until the queues have the log up to `end`. Returns false if that takes longer than `limit`.

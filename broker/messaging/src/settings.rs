@@ -5,7 +5,11 @@ pub(crate) mod deletions;
 mod lite_expiry;
 pub(crate) mod on_demand;
 mod system;
+mod undeletions;
+mod unread;
 
 pub use deletions::{DeletionError, delete_topic, finish_deletions, forget_deleted};
 pub use lite_expiry::LiteExpiry;
 pub use on_demand::{as_in_other_sets, existing_group, may_create, strictest};
+pub use undeletions::{Deletion, finish_undeletions, kept_for_undeletion, undelete_topic};
+pub use unread::check_queues_stay_read;

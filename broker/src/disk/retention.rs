@@ -18,6 +18,7 @@ use ha::HaStatus;
 use messaging::config::Config;
 use messaging::consume::{BOUND_TO, UnreadMessages};
 use messaging::disk_space::{self, Space};
+use messaging::settings::kept_for_undeletion;
 use messaging::{Broker, waiting};
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
@@ -248,9 +249,9 @@ struct KeptFrom {
 }
 
 impl KeptFrom {
-    fn find(broker: &Broker, Cleaning { free, needed_from, .. }: Cleaning) -> KeptFrom {
+    fn find(broker: &Broker, Cleaning { now_ms, free, needed_from, .. }: Cleaning) -> KeptFrom {
         let members = acknowledged_by_members(&broker.replication.status());
-        let others = if free == FreeSpace::Enough { needed_from } else { Offset::MAX };
+        let others = if free == FreeSpace::Enough { needed_from.min(kept_for_undeletion(broker, now_ms)) } else { Offset::MAX };
         // Read first, because only messages in the queues are known to wait.
         let dispatched = broker.store.dispatched_offset();
         let open_from = if free == FreeSpace::Forced { Offset::MAX } else { waiting::first_half_position(broker) };

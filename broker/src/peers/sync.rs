@@ -240,7 +240,7 @@ impl<'a> Session<'a> {
         let Session { broker, client, following, .. } = *self;
         let store = &broker.store;
         match output {
-            Output::DeleteTopics(deleted) => delete_topics(store, &deleted).await,
+            Output::DeleteTopics(deleted) => delete_topics(store, &not_undone(broker, deleted)).await,
             Output::Apply { settings, updates } => apply(broker, following.epoch, settings, updates).await.map(drop),
             Output::RaiseQueueEnds(Some(ends)) => raise_queue_ends(broker, from_table(ends)).await,
             Output::RaiseQueueEnds(None) => {
@@ -352,6 +352,16 @@ pub(crate) async fn delete_topics(store: &Arc<Store>, deleted: &BTreeMap<String,
     Ok(())
 }
 
+/// The deletions that still count. A master names one until its own store has undone it, and a follower remembers it.
+fn not_undone(broker: &Broker, mut deleted: BTreeMap<String, Offset>) -> BTreeMap<String, Offset> {
+    for (topic, mark) in &broker.catalog.settings().topics.deleted().undeleted {
+        if let Some(below) = deleted.get_mut(topic).filter(|below| mark.undoes(**below)) {
+            *below = mark.from;
+        }
+    }
+    deleted
+}
+
 /// An unclean election or a backup may have brought a topic back. This store cannot take its deletion back.
 fn log_undone_deletions(store: &Store, masters: &SyncBody) {
     let Some((table, begin)) = masters.topics.as_ref().zip(masters.log_begin) else { return };
@@ -359,6 +369,7 @@ fn log_undone_deletions(store: &Store, masters: &SyncBody) {
         if below > begin
             && table.topic_config_table.contains_key(&topic)
             && !masters.deleted_topics.contains_key(&topic)
+            && !table.deleted.undeleted.contains_key(&topic)
         {
             let advice = "to keep them, follow `Copy a replica anew` in docs/RECOVERY.md";
             tracing::error!(topic, advice, "the master serves messages that this replica has deleted with their topic");

@@ -2,8 +2,9 @@
 //! Begin with [`of`].
 
 use super::{
-    accounts, assignment, backlog, care, cleaning, clients, configuration, connections, groups, ha, lite_topics, locks,
-    progress, queries, queues, relays, runtime, slave_sync, statistics, topics, truncated, unserved, users,
+    accounts, assignment, backlog, care, cleaning, clients, configuration, connections, deletions, groups, ha,
+    lite_topics, locks, progress, queries, queues, relays, runtime, slave_sync, statistics, topics, truncated,
+    unserved, users,
 };
 use crate::forward::{ClientRequest, Fallback, Forwarding, Idempotency};
 use crate::peers::topology;
@@ -172,7 +173,8 @@ pub(crate) fn of(code: i32) -> RequestRow {
         UPDATE_AND_CREATE_TOPIC => any(Later(topics::put)).named("update_and_create_topic"),
         UPDATE_AND_CREATE_TOPIC_LIST => any(Later(topics::put_list)),
         // RocketMQ's tools send this to every replica. A late repetition would delete a topic that was created again.
-        DELETE_TOPIC_IN_BROKER => master(Connected(topics::delete), ONCE),
+        DELETE_TOPIC_IN_BROKER => master(Connected(deletions::delete), ONCE),
+        BATON_UNDELETE_TOPIC => any(Connected(deletions::undelete)),
         GET_TOPIC_CONFIG => any(Now(topics::get)),
         BATON_TOPIC_SETS => any(Connected(topology::tell_peer)),
         GET_ALL_TOPIC_CONFIG => any(Blocking(Tables, topics::all)),

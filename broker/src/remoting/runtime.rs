@@ -2,7 +2,8 @@
 //! read. They expect RocketMQ's keys, and all values as text.
 
 use crate::wire::{HandledNow, json};
-use catalog::sync::DELETED_TOPICS;
+use catalog::deleted_topics::DeletedTopics;
+use catalog::sync::{DELETED_TOPICS, UNDELETED_TOPICS};
 use messaging::counters::{Rates, Totals};
 use messaging::{Broker, disk_space, waiting};
 use node::clock::{monotonic_ms, wall_ms};
@@ -18,6 +19,9 @@ pub(super) fn info(broker: &Broker, command: &Frame) -> HandledNow {
     if command.ext.contains_key(DELETED_TOPICS) {
         let deleted: BTreeMap<_, _> = broker.store.deleted_topics().into_iter().collect();
         put(&mut table, DELETED_TOPICS, String::from_utf8_lossy(&proto::json::to_vec(&deleted)));
+        let undeleted = broker.catalog.settings().topics.deleted().undeleted.clone();
+        let undeleted = DeletedTopics { undeleted, ..DeletedTopics::default() };
+        put(&mut table, UNDELETED_TOPICS, String::from_utf8_lossy(&proto::json::to_vec(&undeleted)));
     }
     put_store(broker, &mut table);
     put_broker(broker, &mut table);

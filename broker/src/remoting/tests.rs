@@ -31,12 +31,16 @@ mod refusals;
 mod repeats;
 mod replies;
 mod resets;
+mod retry_topics;
 mod second_port;
+mod sent_on;
 pub(crate) mod settings;
 mod signatures;
+mod slips;
 mod timers;
 mod traffic;
 mod transactions;
+mod undeleted_topics;
 mod unread;
 
 /// Generous: the machine may be busy, and no test waits this long unless it fails.
@@ -122,6 +126,26 @@ impl Fixture {
 
     pub(crate) async fn call(&self, command: Frame) -> Frame {
         self.client.call(&self.address, command, DEADLINE).await.expect("an answer")
+    }
+
+    async fn succeed(&self, command: Frame) -> Frame {
+        let answer = self.call(command).await;
+        assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
+        answer
+    }
+
+    /// Stores how far the group `CG`, which this creates, has read a queue.
+    async fn commit(&self, topic: &str, queue_id: i32, offset: i64) {
+        self.create_group("CG", 16).await;
+        let commit = Frame::request(request::UPDATE_CONSUMER_OFFSET).with_ext("consumerGroup", "CG");
+        self.succeed(commit.with_ext("topic", topic).with_ext("queueId", queue_id).with_ext("commitOffset", offset))
+            .await;
+    }
+
+    async fn create_group(&self, name: &str, retry_max_times: i32) {
+        let group = SubscriptionGroupConfig { group_name: name.into(), retry_max_times, ..Default::default() };
+        let create = Frame::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
+        self.succeed(create.with_body(proto::json::to_vec(&group))).await;
     }
 
     async fn ask(&self, code: i32, header: &impl PackedHeader) -> Frame {

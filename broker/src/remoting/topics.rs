@@ -1,28 +1,24 @@
-//! Handles requests about topics: UPDATE_AND_CREATE_TOPIC (17), …_LIST (18), DELETE_TOPIC_IN_BROKER (215),
-//! GET_TOPIC_CONFIG (351), GET_ALL_TOPIC_CONFIG (21), GET_TOPIC_STATS_INFO (202), QUERY_TOPIC_CONSUME_BY_WHO (300),
+//! Handles requests about topics: UPDATE_AND_CREATE_TOPIC (17), …_LIST (18), GET_TOPIC_CONFIG (351),
+//! GET_ALL_TOPIC_CONFIG (21), GET_TOPIC_STATS_INFO (202), QUERY_TOPIC_CONSUME_BY_WHO (300),
 //! GET_SYSTEM_TOPIC_LIST_FROM_BROKER (305).
 
-use super::work::{after, detached};
-use crate::server::Server;
-use crate::wire::{Handled, HandledNow, body, header, json, refusal, refuse, success};
+use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
 use catalog::attributes::RESERVE_TIME;
-use catalog::{Change, Settings, attributes, topics};
-use messaging::settings::{self, DeletionError};
+use catalog::{Change, attributes, topics};
+use messaging::settings::check_queues_stay_read;
 use messaging::{Broker, topic_missing};
-use node::remoting::Connection;
 use proto::body::{
     DataVersion, GroupList, MessageQueue, TopicConfig, TopicConfigSerializeWrapper, TopicList, TopicOffset,
     TopicStatsTable,
 };
 use proto::code::response;
 use proto::header::{
-    CreateTopicRequest, DeleteTopicRequest, GetAllTopicConfigRequest, GetAllTopicConfigResponse, GetTopicConfigRequest,
+    CreateTopicRequest, GetAllTopicConfigRequest, GetAllTopicConfigResponse, GetTopicConfigRequest,
     GetTopicStatsInfoRequest, QueryTopicConsumeByWhoRequest,
 };
 use proto::light_queue;
-use proto::pop::{RetryVersion, retry_topic};
 use proto::remoting::Frame;
-use proto::topic::{RETRY_PREFIX, is_system_topic, reply_topic, validate_topic};
+use proto::topic::{is_system_topic, reply_topic, validate_topic};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,13 +29,26 @@ pub(super) const PAGE: usize = 2000;
 
 /// Most queues that a topic may have.
 pub(super) const MOST_QUEUES: i32 = 65_536;
-/// Most bytes of the name of a topic's folder.
-const LONGEST_NAME: usize = 255;
 /// Most bytes of a topic's attributes. Nameservers and slaves get them with every topic.
 const MOST_ATTRIBUTES: usize = 4096;
 
 pub(super) fn put(broker: &Arc<Broker>, command: &Frame) -> Handled {
-    after(broker, vec![Change::PutTopic(requested(broker, command)?)], success())
+    put_all(broker, vec![Change::PutTopic(requested(broker, command)?)])
+}
+
+/// Changes all topics or none.
+fn put_all(broker: &Arc<Broker>, changes: Vec<Change>) -> Handled {
+    let broker = broker.clone();
+    later(async move {
+        broker.until_queues_are_complete().await;
+        for change in &changes {
+            if let Change::PutTopic(topic) = change {
+                let hides = |why| refuse(response::INVALID_PARAMETER, format!("topic {}: {why}", topic.topic_name));
+                check_queues_stay_read(&broker, topic).map_err(hides)?;
+            }
+        }
+        broker.change(changes).await.map(|_| success()).map_err(refusal)
+    })
 }
 
 fn requested(broker: &Broker, command: &Frame) -> Result<TopicConfig, Frame> {
@@ -159,7 +168,7 @@ pub(super) fn put_list(broker: &Arc<Broker>, command: &Frame) -> Handled {
         validate(broker, &topic, Some(&accepted))?;
         Ok(Change::PutTopic(topic))
     };
-    after(broker, changes_of_list(list, |it| it.topic_name.clone(), change)?, success())
+    put_all(broker, changes_of_list(list, |it| it.topic_name.clone(), change)?)
 }
 
 /// The attributes of a topic or group after the changes in a list or in a group's settings.
@@ -169,52 +178,6 @@ pub(super) fn changed(
 ) -> Result<BTreeMap<String, String>, Frame> {
     let none = BTreeMap::new();
     topics::apply_signed(current.unwrap_or(&none), changes).map_err(|why| refuse(response::SYSTEM_ERROR, why))
-}
-
-/// Deletes a topic with its messages, see [`deletions`]. After that it can be created again.
-pub(super) fn delete(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -> Handled {
-    let broker = &server.broker;
-    let request: DeleteTopicRequest = header(&command)?;
-    let topic = request.topic;
-    if topic.trim().is_empty() {
-        return Err(refuse(response::INVALID_PARAMETER, "The specified topic is blank."));
-    }
-    if topic.len() > LONGEST_NAME {
-        let remark = format!("the topic's name has {} bytes: want at most {LONGEST_NAME}", topic.len());
-        return Err(refuse(response::INVALID_PARAMETER, remark));
-    }
-    if is_system_topic(&topic) {
-        return Err(refuse(response::INVALID_PARAMETER, format!("The topic[{topic}] is conflict with system topic.")));
-    }
-    only_on_master(broker)?;
-    detached(&server.deletion_tasks, remove(broker.clone(), topic))
-}
-
-/// Deletes a topic, and the retry topics in which messages of it wait that groups have popped.
-async fn remove(broker: Arc<Broker>, topic: String) -> HandledNow {
-    let clears = broker.live().clear_retry_topic_when_delete_topic;
-    let mut topics = if clears { pop_retry_topics(&broker.catalog.settings(), &topic) } else { Vec::new() };
-    topics.push(topic);
-    match settings::delete_topic(&broker, topics).await {
-        Ok(()) => Ok(success()),
-        Err(DeletionError::Change(error)) => Err(refusal(error)),
-        Err(error) => Err(refuse(response::SYSTEM_ERROR, error.to_string())),
-    }
-}
-
-/// The retry topics of a topic that belong to no other one. The groups `a` and `a_b` have the same retry topic for the
-/// topics `b_c` and `c`. It is also where a group `a_b_c` that pulls gets its messages again.
-fn pop_retry_topics(settings: &Settings, topic: &str) -> Vec<String> {
-    let names = |group| [RetryVersion::V1, RetryVersion::V2].map(|version| retry_topic(group, topic, version));
-    let has_another = |name: &str| {
-        let name = name.strip_prefix(RETRY_PREFIX).unwrap_or_default();
-        let pairs = name.match_indices('_').map(|(at, _)| (&name[..at], &name[at + 1..]));
-        let mut others = pairs.filter(|it| it.1 != topic);
-        settings.groups.get(name).is_some()
-            || others.any(|(group, topic)| settings.groups.get(group).is_some() && settings.topics.get(topic).is_some())
-    };
-    let names = settings.groups.names().flat_map(names);
-    names.filter(|it| settings.topics.get(it).is_some() && !has_another(it)).collect()
 }
 
 pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {
@@ -307,7 +270,6 @@ pub(super) fn system(broker: &Broker) -> HandledNow {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use catalog::{Stamp, groups};
 
     #[test]
     fn a_reader_that_stops_when_one_entry_is_left_gets_all() {
@@ -320,20 +282,5 @@ mod tests {
             }
             assert_eq!(read, total);
         }
-    }
-
-    #[test]
-    fn a_retry_topic_goes_with_its_topic_unless_others_use_it() {
-        let mut settings = Settings::default();
-        let at = Stamp { epoch: 1, settings: 1, now_ms: 1 };
-        for topic in ["payment", "%RETRY%order_payment", "%RETRY%billing_payment"] {
-            settings.apply(Change::PutTopic(topics::derived(topic.into(), 1)), at);
-        }
-        for group in ["order", "billing"] {
-            settings.apply(Change::PutGroup(groups::auto_created(group)), at);
-        }
-        assert_eq!(pop_retry_topics(&settings, "payment"), ["%RETRY%billing_payment", "%RETRY%order_payment"]);
-        settings.apply(Change::PutGroup(groups::auto_created("order_payment")), at);
-        assert_eq!(pop_retry_topics(&settings, "payment"), ["%RETRY%billing_payment"], "the other is a group's own");
     }
 }

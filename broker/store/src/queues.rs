@@ -11,6 +11,7 @@ pub(crate) mod queues_at_stop;
 mod read;
 pub(crate) mod topic_limits;
 mod topics;
+mod undeletion;
 
 use crate::disk::file_system::FileSystem;
 use crate::disk::{At, Disk, unless_missing};

@@ -191,7 +191,7 @@ pub fn permissions_of<'a>(received: &Received<'a>, cluster: &'a str) -> Result<V
         QUERY_CORRECTION_OFFSET => needs.both("topic", "compareGroup", GET),
 
         UPDATE_AND_CREATE_TOPIC => needs.topic("topic", CREATE),
-        DELETE_TOPIC_IN_BROKER => needs.topic("topic", DELETE),
+        DELETE_TOPIC_IN_BROKER | BATON_UNDELETE_TOPIC => needs.topic("topic", DELETE),
         DELETE_SUBSCRIPTIONGROUP => needs.group("groupName", DELETE),
         INVOKE_BROKER_TO_RESET_OFFSET | UPDATE_AND_GET_GROUP_FORBIDDEN => needs.both("topic", "group", UPDATE),
         BATON_DELETE_OFFSETS => needs.both("topic", "group", UPDATE),
@@ -534,7 +534,7 @@ mod tests {
             (&[GET_MAX_OFFSET, SEARCH_OFFSET_BY_TIMESTAMP], TOPIC, "Topic:T Pub/Sub/Get"),
             (&[GET_TOPIC_STATS_INFO], TOPIC, "Topic:T Get"),
             (&[UPDATE_AND_CREATE_TOPIC], TOPIC, "Topic:T Create"),
-            (&[DELETE_TOPIC_IN_BROKER], TOPIC, "Topic:T Delete"),
+            (&[DELETE_TOPIC_IN_BROKER, BATON_UNDELETE_TOPIC], TOPIC, "Topic:T Delete"),
             (&[INVOKE_BROKER_TO_RESET_OFFSET], TOPIC, "Topic:T Update, Group:g Update"),
             (&[GET_BROKER_CONFIG, AUTH_GET_USER, AUTH_LIST_ACL], TOPIC, "Cluster:C Get"),
             (&[UPDATE_BROKER_CONFIG, AUTH_CREATE_USER, DELETE_EXPIRED_COMMITLOG, 99_999], TOPIC, "Cluster:C Update"),

@@ -69,6 +69,25 @@ header! {
     pub struct DeleteTopicRequest {
         topic: String = "topic",
     }
+    /// Baton adds this to its answer if there was such a topic.
+    pub struct DeleteTopicResponse {
+        /// Messages that some group had not read.
+        unread: Option<i64> = "batonUnread",
+        /// Until when the deletion can be undone, in milliseconds since 1970.
+        kept_until: Option<i64> = "batonKeptUntil",
+    }
+    /// BATON_UNDELETE_TOPIC (31026).
+    pub struct UndeleteTopicRequest {
+        topic: String = "topic",
+        /// Whether to undo an earlier deletion too, if the last one is undone already.
+        earlier: Option<bool> = "earlier",
+    }
+    pub struct UndeleteTopicResponse {
+        /// How many messages the topic has now.
+        messages: i64 = "messages",
+        /// How many earlier deletions of this name can be undone.
+        earlier: i64 = "earlier",
+    }
     /// INVOKE_BROKER_TO_RESET_OFFSET (222), operator to broker, and RESET_CONSUMER_CLIENT_OFFSET (220), broker to
     /// client.
     pub struct ResetOffsetRequest {

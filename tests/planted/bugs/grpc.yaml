@@ -195,3 +195,19 @@
     - file: broker/messaging/src/produce/end_transaction.rs
       sound: real_topic != request.topic.as_deref()
       faulty: 'false'
+
+- name: FifoTopicIsUnordered
+  what: a group without the setting gets a FIFO topic in any order
+  test: grpc::tests::topic_kinds::any_group_receives_a_fifo_topic_in_order
+  edits:
+    - file: broker/src/grpc/cluster.rs
+      sound: '!settings.consume_message_orderly'
+      faulty: 'false'
+
+- name: BridgeIsRefused
+  what: a message with the copied properties of a received one is refused
+  test: grpc::tests::producing::a_bridge_may_copy_the_properties_of_a_received_message
+  edits:
+    - file: proto/src/grpc/incoming.rs
+      sound: 'is_stamp(name)'
+      faulty: 'is_stamp(name) && name.is_empty()'

@@ -677,7 +677,7 @@
   test: roles::a_slave_that_does_not_fit_its_master_says_what_to_change
   edits:
     - file: broker/src/lib.rs
-      sound: it.decide(&config, store.max_offset() > 0)
+      sound: Provenance::read(&config, had_tables).decide(&config, store.max_offset() > 0)
       faulty: it.decide(&config, false)
 
 - name: MissingUsersAreNoUsers
@@ -743,3 +743,27 @@
     - file: namesrv/src/route/lookup.rs
       sound: queues.perm & !withheld
       faulty: queues.perm
+
+- name: UpdateTopicHidesQueues
+  what: producers write to queues that nobody reads
+  test: remoting::tests::slips::no_change_of_a_topic_hides_a_queue_that_has_or_gets_unread_messages
+  edits:
+    - file: broker/messaging/src/settings/unread.rs
+      sound: 'write > read'
+      faulty: 'false'
+
+- name: FixedRoleOnAReplicasStore
+  what: a replica without `enableControllerMode` acknowledges what its set cuts
+  test: remoting::tests::slips::a_store_with_controllers_gets_no_fixed_role
+  edits:
+    - file: broker/src/disk/provenance.rs
+      sound: '!identity.exists()'
+      faulty: 'true'
+
+- name: HalfUndeletedTopicIsRead
+  what: a consumer is moved past the messages that are being undeleted
+  test: remoting::tests::undeleted_topics::an_undeletion_that_was_begun_is_finished_by_the_next_process
+  edits:
+    - file: broker/messaging/src/consume/pull/check.rs
+      sound: 'broker.check_undeleted(&settings, &topic)?;'
+      faulty: ''

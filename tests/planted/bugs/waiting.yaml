@@ -303,7 +303,7 @@
   test: remoting::tests::light_queues::a_deletion_that_is_finished_late_leaves_what_a_light_queue_has_got_since
   edits:
     - file: broker/messaging/src/settings/deletions.rs
-      after: into_iter().chain(
+      after: removed_in).into_iter().chain(
       sound: at_removal
       faulty: None::<Offset>
 
@@ -555,4 +555,68 @@
   edits:
     - file: broker/messaging/src/consume/receipts.rs
       sound: is_brokers_group(group)
+      faulty: 'false'
+
+- name: OldHalfMessageKeepsTheLog
+  what: an open transaction keeps its file for ever
+  test: remoting::tests::transactions::a_transaction_that_was_given_up_outlives_its_file_and_can_be_resumed
+  edits:
+    - file: broker/messaging/src/waiting/transactions/open.rs
+      sound: 'now.abs_diff(it.stored) >= policy.longest_stay_ms.unsigned_abs()'
+      faulty: 'now < 0 && policy.longest_stay_ms < it.stored'
+
+- name: GroupGetsForeignRetries
+  what: a group gets the retries of another one whose retry topic has the same name
+  test: remoting::tests::retry_topics::groups_whose_retry_topics_have_one_name_get_only_their_own_retries
+  edits:
+    - file: broker/messaging/src/waiting/pop/message.rs
+      sound: 'owner != group'
+      faulty: 'false'
+
+- name: PullRetriesAreLeftBehind
+  what: a group that begins to pop never gets its earlier retries
+  test: remoting::tests::retry_topics::a_group_that_begins_to_pop_gets_what_it_has_failed_at_while_it_pulled
+  edits:
+    - file: broker/messaging/src/waiting/retry_transfer.rs
+      sound: 'subscribes(&pulled) == Some(true)'
+      faulty: 'true'
+
+- name: PopRetriesAreLeftBehind
+  what: a group that begins to pull never gets its earlier retries
+  test: remoting::tests::retry_topics::a_group_that_begins_to_pull_gets_what_it_has_failed_at_while_it_popped
+  edits:
+    - file: broker/messaging/src/waiting/retry_transfer.rs
+      sound: 'subscribes(topic) != Some(false)'
+      faulty: 'false'
+
+- name: JavaDropsWithoutDeadLetter
+  what: Java's popping consumer gets a message that it would drop
+  test: remoting::tests::retry_topics::a_message_that_javas_consumer_would_drop_becomes_a_dead_letter
+  edits:
+    - file: broker/messaging/src/consume/pop/exhausted.rs
+      sound: '!self.request.drops_exhausted'
+      faulty: 'true'
+
+- name: SentOnKeepsItsHistory
+  what: a message that is sent on keeps its old marks
+  test: remoting::tests::sent_on::a_message_that_is_sent_on_is_a_new_one
+  edits:
+    - file: broker/messaging/src/produce/send/given.rs
+      sound: '!pairs.names().any(is_trace)'
+      faulty: 'true'
+
+- name: BatchLosesItsProperties
+  what: a hook's property on a batch reaches no message
+  test: remoting::tests::sent_on::each_message_of_a_batch_gets_what_a_hook_has_set_on_the_batch
+  edits:
+    - file: broker/messaging/src/produce/send/given.rs
+      sound: 'properties::get(own, name).is_none()'
+      faulty: 'name.is_empty()'
+
+- name: BroadcastLocksAreExclusive
+  what: only one ordered member of a broadcasting group gets messages
+  test: remoting::tests::consumers::each_member_of_a_broadcasting_group_gets_the_lock_of_a_queue
+  edits:
+    - file: broker/messaging/src/clients/consumers.rs
+      sound: 'data.message_model == BROADCASTING'
       faulty: 'false'

@@ -4,7 +4,7 @@ use super::existing::Unread;
 use super::known_groups::KnownGroups;
 use super::list_file::List;
 use super::survey::or_empty;
-use super::{group_settings, topic_changes};
+use super::{group_settings, topic_deletion};
 use crate::mqadmin::command::{Action, Change, Command, request as fields};
 use crate::mqadmin::options::{Given, Opt, UsageError, refused};
 use crate::mqadmin::servers::{Found, Outcome, Replicas, Server, Servers};
@@ -210,11 +210,12 @@ async fn delete(context: &Context, given: &Given) -> anyhow::Result<()> {
     let cluster = given.get("c").filter(|_| !given.has("b"));
     let place = cluster.map(|it| format!(" in cluster [{it}]")).unwrap_or_default();
     let masters = Servers::Masters.find(context, given).await?;
-    let (has_offsets, mut groups) = (Cell::new(false), KnownGroups::default());
+    let (has_offsets, unread, mut groups) = (Cell::new(false), Cell::new(0), KnownGroups::default());
     groups.ask(&context.admin, &masters.servers.iter().map(|it| &it.address).collect::<Vec<_>>()).await;
     let delete = async |Server { address, .. }: &Server| {
-        let progress = context.admin.consume_stats(address, group, None).await;
-        has_offsets.set(has_offsets.get() || progress.is_ok_and(|it| !it.offset_table.is_empty()));
+        let progress = context.admin.consume_stats(address, group, None).await.unwrap_or_default().offset_table;
+        has_offsets.set(has_offsets.get() || !progress.is_empty());
+        unread.set(unread.get() + progress.iter().map(|(_, it)| it.lag()).sum::<i64>());
         context.admin.succeed(address, request.clone()).await?;
         Ok(format!("delete subscription group [{group}] from broker [{address}]{place} success.\n"))
     };
@@ -226,13 +227,21 @@ async fn delete(context: &Context, given: &Given) -> anyhow::Result<()> {
                 "topic {retry} stays: it may have what group {owner} has popped from topic {topic} and not \
                  acknowledged. Otherwise use deleteTopic"
             )),
-            None => topic_changes::delete_everywhere(context, given, &retry).await?,
+            None => _ = topic_deletion::delete_everywhere(context, given, &retry).await?,
         }
         let dead = dlq_topic(group);
         match stored_messages(context, &masters, &dead).await? {
-            0 => topic_changes::delete_everywhere(context, given, &dead).await?,
+            0 => _ = topic_deletion::delete_everywhere(context, given, &dead).await?,
             stored => note(&format!("topic {dead} stays, because it has dead letters ({stored}): use deleteTopic")),
         }
+    }
+    if unread.get() > 0 {
+        note(&format!(
+            "group {group} had {} unread messages. If this was a mistake, run updateSubGroup before they expire, \
+             resetOffsetByTime if the offsets are removed, and undeleteTopic for {} if that is deleted",
+            unread.get(),
+            retry_topic(group)
+        ));
     }
     if has_offsets.get() && !given.is_true("r") {
         note(&format!("the offsets of group {group} stay, and its lag is still reported; -r true removes them"));

@@ -1,4 +1,4 @@
-//! Commands that create, change and delete topics.
+//! Commands that create and change topics.
 
 use super::existing::Unread;
 use super::list_file::List;
@@ -7,12 +7,10 @@ use crate::mqadmin::command::{Action, Command};
 use crate::mqadmin::options::{Given, Opt, UsageError, refused};
 use crate::mqadmin::servers::{Found, Replicas, Server, Servers};
 use crate::mqadmin::{Context, note, print};
-use anyhow::{Context as _, ensure};
-use client::Admin;
+use anyhow::ensure;
 use proto::Command as Request;
 use proto::body::TopicConfig;
 use proto::code::request;
-use proto::header::{DeleteTopicInNamesrvRequest, DeleteTopicRequest};
 use proto::topic::validate_topic;
 use std::cell::RefCell;
 
@@ -65,24 +63,6 @@ pub(super) const UPDATE_PERM: Command = Command {
     action: Action::of(&[request::GET_TOPIC_CONFIG, request::UPDATE_AND_CREATE_TOPIC], &update_perm),
 };
 
-pub(super) const DELETE: Command = Command {
-    name: "deleteTopic",
-    about: "Delete topic from broker and NameServer.",
-    options: &[
-        Opt::value("t", "topic", "topic name").required(),
-        Opt::value("c", "clusterName", "delete topic from which cluster").required(),
-    ],
-    action: Action::of(
-        &[
-            request::GET_TOPIC_CONFIG,
-            request::DELETE_TOPIC_IN_BROKER,
-            request::DELETE_TOPIC_IN_NAMESRV,
-            request::DELETE_KV_CONFIG,
-        ],
-        &delete,
-    ),
-};
-
 /// Each master keeps its own values of the options that are left out. RocketMQ's tool resets them, which hides the
 /// messages of the ninth queue and above.
 async fn update(context: &Context, given: &Given) -> anyhow::Result<()> {
@@ -110,6 +90,7 @@ async fn update(context: &Context, given: &Given) -> anyhow::Result<()> {
     texts.dedup();
     print(&texts.concat())?;
     unread.note(&outcome.done);
+    // Baton's brokers refuse to make such a topic, but one may have come from RocketMQ.
     if let Some((_, it)) = made.iter().find(|(_, it)| it.write_queue_nums > it.read_queue_nums) {
         let (read, write) = (it.read_queue_nums, it.write_queue_nums);
         note(&format!(
@@ -163,41 +144,4 @@ async fn update_perm(context: &Context, given: &Given) -> anyhow::Result<()> {
         Ok(done + &if given.has("b") { update_topic::text(&config) } else { String::new() })
     };
     found.each(change).await?.result()
-}
-
-async fn delete(context: &Context, given: &Given) -> anyhow::Result<()> {
-    let (topic, cluster) = (given.required("t"), given.required("c"));
-    let mut is_unknown = true;
-    for Server { address, .. } in &Servers::Masters.find(context, given).await?.servers {
-        is_unknown =
-            is_unknown && context.admin.topic_config(address, topic).await.is_err_and(|it| Admin::is_no_topic(&it));
-    }
-    // Scripts delete what may not be there, and the nameservers may still have a route.
-    delete_everywhere(context, given, topic).await?;
-    if is_unknown {
-        note(&format!("no master of cluster {cluster} had topic {topic}; names are case-sensitive"));
-    }
-    print(&format!(
-        "delete topic [{topic}] from cluster [{cluster}] success.\ndelete topic [{topic}] from NameServer success.\n"
-    ))
-}
-
-/// Deletes a topic from the masters of the cluster `-c`, then from the nameservers. As long as a broker has it, the
-/// nameservers keep its route, because the broker would register it again.
-pub(super) async fn delete_everywhere(context: &Context, given: &Given, topic: &str) -> anyhow::Result<()> {
-    let header = DeleteTopicRequest { topic: topic.to_owned() };
-    let request = Request::request(request::DELETE_TOPIC_IN_BROKER).with_header(&header);
-    let why = || format!("topic {topic} is not deleted everywhere, and the nameservers still have its route");
-    let outcome = Servers::Masters.find(context, given).await?.send(context, request).await?;
-    let masters = outcome.done.clone();
-    outcome.result().with_context(why)?;
-
-    let cluster_name = given.get("c").map(str::to_owned);
-    let header = DeleteTopicInNamesrvRequest { topic: topic.to_owned(), cluster_name };
-    let request = Request::request(request::DELETE_TOPIC_IN_NAMESRV).with_header(&header);
-    let mut outcome = Servers::Nameservers.find(context, given).await?.send(context, request).await?;
-    outcome.done.splice(..0, masters);
-    let why = || format!("topic {topic} is deleted on the brokers, but a nameserver still has its route");
-    outcome.result().with_context(why)?;
-    order::delete(context, given, topic).await
 }

@@ -1,6 +1,7 @@
 //! Topics: names, queues, permissions, attributes, and the rules by which one is created or changed.
 
 use super::Stamp;
+use super::deleted_topics::DeletedTopics;
 use super::delta::Puts;
 use proto::body::{DataVersion, TopicConfig};
 use proto::topic::{self, perm};
@@ -19,6 +20,7 @@ pub struct TopicTable {
     being_deleted: BTreeMap<String, Epoch>,
     /// For the light queues among them: where the log ended at their removal.
     deleted_below: BTreeMap<String, Offset>,
+    deleted: Arc<DeletedTopics>,
 }
 
 /// A topic with the settings version that created it.
@@ -44,6 +46,9 @@ pub struct TopicFile {
     /// For the light queues among them: where the log ended at their removal. RocketMQ ignores this field, too.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub deleted_below: BTreeMap<String, Offset>,
+    /// From [`proto::release::UNDELETE_FORMAT`] on.
+    #[serde(skip_serializing_if = "DeletedTopics::is_empty")]
+    pub deleted: Arc<DeletedTopics>,
 }
 
 impl TopicTable {
@@ -52,9 +57,9 @@ impl TopicTable {
             config.topic_name.clone_from(&name);
             (Arc::from(name), Topic { config: Arc::new(config), created: 0 })
         };
-        let TopicFile { data_version: version, topic_config_table, being_deleted, deleted_below } = file;
+        let TopicFile { data_version: version, topic_config_table, being_deleted, deleted_below, deleted } = file;
         let topics = topic_config_table.into_iter().map(entry).collect();
-        TopicTable { version, topics, being_deleted, deleted_below }
+        TopicTable { version, topics, being_deleted, deleted_below, deleted }
     }
 
     pub fn to_file(&self) -> TopicFile {
@@ -63,6 +68,7 @@ impl TopicTable {
             topic_config_table: self.configs(),
             being_deleted: self.being_deleted.clone(),
             deleted_below: self.deleted_below.clone(),
+            deleted: self.deleted.clone(),
         }
     }
 
@@ -136,6 +142,21 @@ impl TopicTable {
     /// For the light queues among [`TopicTable::being_deleted`]: where the log ended at their removal.
     pub fn deleted_below(&self) -> &BTreeMap<String, Offset> {
         &self.deleted_below
+    }
+
+    pub fn deleted(&self) -> &DeletedTopics {
+        &self.deleted
+    }
+
+    /// False if `change` changes nothing.
+    pub(super) fn change_deleted(&mut self, at: Stamp, change: impl FnOnce(&mut DeletedTopics)) -> bool {
+        let mut next = DeletedTopics::clone(&self.deleted);
+        change(&mut next);
+        let has_changed = next != *self.deleted;
+        if has_changed {
+            (self.deleted, self.version) = (Arc::new(next), at.after(&self.version));
+        }
+        has_changed
     }
 
     pub fn is_being_deleted(&self, name: &str) -> bool {

@@ -42,6 +42,7 @@ pub(super) fn check(broker: &Broker, topic: &str, group: &str, queue_id: i32) ->
             settings.topics.entry(topic).map(|(name, it)| (name, &*it.config)).ok_or_else(|| topic_missing(topic))?
         }
     };
+    broker.check_undeleted(&settings, topic)?;
     let queues = config.read_queue_nums;
     if !perm::is_readable(config.perm) {
         return Err(forbidden(format!("the topic[{topic}] peeking message is forbidden")));

@@ -12,6 +12,7 @@
 //!
 //! Messages that wait for the topic stay in their system topics. They are dropped when they are due ([`is_orphan`]).
 
+use super::undeletions::{self, Deletion};
 use crate::append::InternalAppendError;
 use crate::broker::Broker;
 use crate::error::ChangeError;
@@ -33,20 +34,37 @@ pub enum DeletionError {
     Task(#[from] TaskError),
 }
 
-/// Deletes topics with their messages. After [`ChangeError::NotReplicated`] the deletion may go on
-/// ([`finish_deletions`]).
-pub async fn delete_topic(broker: &Arc<Broker>, topics: Vec<String>) -> Result<(), DeletionError> {
-    delete_below(broker, topics, broker.store.max_offset()).await
+/// Deletes a topic and its retry topics with their messages, so that an operator can undo it. `None` if there was no
+/// such topic. After [`ChangeError::NotReplicated`] the deletion may go on ([`finish_deletions`]).
+pub async fn delete_topic(
+    broker: &Arc<Broker>,
+    topic: String,
+    retry_topics: Vec<String>,
+) -> Result<Option<Deletion>, DeletionError> {
+    broker.until_queues_are_complete().await;
+    let (deletion, kept) = undeletions::keep(broker, &topic, &retry_topics).unzip();
+    let topics = retry_topics.into_iter().chain([topic]).collect();
+    delete(broker, kept.unwrap_or_default(), topics, broker.store.max_offset()).await.map(|()| deletion)
 }
 
-/// Like [`delete_topic`]. Light queues keep their messages from the log offset `end` on.
+/// Deletes light queues for good. They keep their messages from the log offset `end` on.
 pub(super) async fn delete_below(broker: &Arc<Broker>, topics: Vec<String>, end: Offset) -> Result<(), DeletionError> {
+    delete(broker, Vec::new(), topics, end).await
+}
+
+async fn delete(
+    broker: &Arc<Broker>,
+    kept: Vec<Change>,
+    topics: Vec<String>,
+    end: Offset,
+) -> Result<(), DeletionError> {
     if topics.iter().any(|it| light_queue::is_light(it)) {
         // After a power failure the mark would otherwise name a place among new messages.
         broker.store.wait_flushed(end).await?;
     }
     let limits = topics.iter().filter(|it| light_queue::is_light(it)).map(|it| Change::LimitDeletion(it.clone(), end));
-    broker.change(topics.iter().cloned().map(Change::RemoveTopic).chain(limits).collect()).await?;
+    let removals = topics.iter().cloned().map(Change::RemoveTopic);
+    broker.change(kept.into_iter().chain(removals).chain(limits).collect()).await?;
     finish(broker, topics).await
 }
 
@@ -90,10 +108,13 @@ pub fn forget_deleted(broker: &Broker, topic: &str) {
 /// a change of the master may still undo.
 pub(crate) fn is_orphan(broker: &Broker, waiting: &Record<'_>) -> Result<bool, InternalAppendError> {
     let topic = properties::get(waiting.properties, properties::REAL_TOPIC).unwrap_or_default();
-    if broker.catalog.settings().topics.is_being_deleted(topic) {
-        return Err(InternalAppendError::NotNow(format!("topic {topic} is being deleted")));
+    let settings = broker.catalog.settings();
+    if settings.topics.is_being_deleted(topic) || broker.check_undeleted(&settings, topic).is_err() {
+        return Err(InternalAppendError::NotNow(format!("topic {topic} is being deleted or undeleted")));
     }
-    let is_marked = properties::get(waiting.properties, properties::TOPIC_DELETED).is_some();
+    let undeleted = settings.topics.deleted().undeleted.get(topic);
+    let is_undone = |original: &str| undeleted.zip(original.parse().ok()).is_some_and(|(it, at)| it.from <= at);
+    let is_marked = properties::get(waiting.properties, properties::TOPIC_DELETED).is_some_and(|it| !is_undone(it));
     Ok(is_marked || waiting.physical_offset < broker.store.deleted_below(topic))
 }
 
@@ -103,10 +124,11 @@ pub(crate) fn marked_copy(
     waiting: &Record<'_>,
     copy: Message,
 ) -> Result<Message, InternalAppendError> {
-    Ok(match is_orphan(broker, waiting)? {
-        true => Message { properties: properties::set(&copy.properties, properties::TOPIC_DELETED, "true"), ..copy },
-        false => copy,
-    })
+    if !is_orphan(broker, waiting)? || properties::get(&copy.properties, properties::TOPIC_DELETED).is_some() {
+        return Ok(copy);
+    }
+    let original = waiting.physical_offset.to_string();
+    Ok(Message { properties: properties::set(&copy.properties, properties::TOPIC_DELETED, &original), ..copy })
 }
 
 /// Those of the topics that are marked, each with the epoch of its mark. A light queue's mark also has the log's end.

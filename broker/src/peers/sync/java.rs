@@ -1,9 +1,12 @@
 //! Copies a master's tables as Java's slaves do: polls them, and applies those that have changed.
 
-use super::{FollowedMaster, SyncError, apply, delete_topics, parse, raise_queue_ends, succeeded, wait_for_log};
+use super::{
+    FollowedMaster, SyncError, apply, delete_topics, not_undone, parse, raise_queue_ends, succeeded, wait_for_log,
+};
 use auth::Directory;
+use catalog::deleted_topics::DeletedTopics;
 use catalog::follower::PendingUpdates;
-use catalog::sync::{DELETED_TOPICS, SyncBody};
+use catalog::sync::{DELETED_TOPICS, SyncBody, UNDELETED_TOPICS};
 use catalog::timer_checkpoint;
 use catalog::topics::TopicFile;
 use catalog::{Edit, OffsetFile, Update, WITH_POPS};
@@ -99,13 +102,16 @@ pub(super) async fn poll_java(
         false => None,
     };
     // RocketMQ's tables name no position in the log, so they need all that it had afterwards.
-    let mut needs = 0;
+    let (mut needs, mut deleted) = (0, DeletedTopics::default());
     if broker.config.is_fixed_slave() || broker.config.has_controllers() {
         // Not earlier: the tables may come from a new process of the master.
         let mut figures = check_copy(broker, client, master, log_end).await?;
         // This slave may have been away from before a topic's deletion until it was created again.
         if let Some(deleted) = figures.table.get(DELETED_TOPICS) {
-            delete_topics(&broker.store, &parse(deleted.as_bytes())?).await?;
+            delete_topics(&broker.store, &not_undone(broker, parse(deleted.as_bytes())?)).await?;
+        }
+        if let Some(undeleted) = figures.table.get(UNDELETED_TOPICS) {
+            deleted = parse(undeleted.as_bytes())?;
         }
         let master_since = figures.table.remove("bootTimestamp");
         if polled.master_since != master_since {
@@ -123,7 +129,7 @@ pub(super) async fn poll_java(
     let mut updates = polled.pending.take_reached(broker.store.max_offset());
     updates.iter_mut().for_each(|update| keep_pops_of_own_messages(&broker.store, Arc::make_mut(update)));
     let settings = broker.catalog.settings();
-    let same_topics = settings.topics.version == topics.data_version;
+    let same_topics = settings.topics.version == topics.data_version && *settings.topics.deleted() == deleted;
     let same_groups = settings.groups.version == groups.data_version;
     // A RocketMQ master does not know these topics. If this replica becomes the master, it finishes their deletion.
     let mut being_deleted = settings.topics.being_deleted().clone();
@@ -133,7 +139,8 @@ pub(super) async fn poll_java(
     // A replica that has lost a table needs all of them.
     let is_lost = broker.catalog.is_lost();
     let (data_version, topic_config_table) = (topics.data_version, topics.topic_config_table);
-    let topics = TopicFile { data_version, topic_config_table, being_deleted, deleted_below };
+    let topics =
+        TopicFile { data_version, topic_config_table, being_deleted, deleted_below, deleted: Arc::new(deleted) };
     let settings = SyncBody {
         topics: (!same_topics || is_lost).then_some(topics),
         groups: (!same_groups || is_lost).then_some(groups),

@@ -5,19 +5,13 @@ use super::transactions::{consumed, end, prepare};
 use super::*;
 use proto::message::sys_flag::TRANSACTION_COMMIT;
 
-async fn succeeds(broker: &Fixture, command: Frame) -> Frame {
-    let answer = broker.call(command).await;
-    assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
-    answer
-}
-
 fn waiting(queue_id: i32, body: &str, wait: &str) -> Frame {
     send("T", queue_id, body, &format!("UNIQ_KEY\u{1}{body}\u{2}{}\u{2}", wait.replace('=', "\u{1}")))
 }
 
 async fn set_queues(broker: &Fixture, read_queue_nums: i32, write_queue_nums: i32) {
     let request = CreateTopicRequest { read_queue_nums, write_queue_nums, ..topic("T", 0, "") };
-    succeeds(broker, Frame::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&request)).await;
+    broker.succeed(Frame::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&request)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -25,9 +19,9 @@ async fn nothing_of_a_deleted_topic_appears_in_the_next_one() {
     let broker = Fixture::start_with(|it| it.message_delay_level = "2s".into()).await;
     let stored: SendMessageResponse = broker.send("T", 0, "stored").await.header().expect("a send answer");
     let open = prepare(&broker, "old transaction", "").await;
-    succeeds(&broker, waiting(1, "old timer", "TIMER_DELAY_MS=2000")).await;
-    succeeds(&broker, waiting(1, "old delay", "DELAY=1")).await;
-    succeeds(&broker, Frame::request(request::DELETE_TOPIC_IN_BROKER).with_ext("topic", "T")).await;
+    broker.succeed(waiting(1, "old timer", "TIMER_DELAY_MS=2000")).await;
+    broker.succeed(waiting(1, "old delay", "DELAY=1")).await;
+    broker.succeed(Frame::request(request::DELETE_TOPIC_IN_BROKER).with_ext("topic", "T")).await;
 
     let page = super::consumers::metrics(&broker).await;
     assert!(!page.lines().any(|it| it.contains("_total{") && it.contains("topic=\"T\"")), "{page}");
@@ -38,8 +32,8 @@ async fn nothing_of_a_deleted_topic_appears_in_the_next_one() {
     assert_eq!(broker.call(by_id).await.code, response::SYSTEM_ERROR);
 
     // Each is due after the old one of its kind.
-    succeeds(&broker, waiting(1, "new timer", "TIMER_DELAY_MS=2000")).await;
-    succeeds(&broker, waiting(1, "new delay", "DELAY=1")).await;
+    broker.succeed(waiting(1, "new timer", "TIMER_DELAY_MS=2000")).await;
+    broker.succeed(waiting(1, "new delay", "DELAY=1")).await;
     assert_eq!(end(&broker, &open, TRANSACTION_COMMIT).await.code, response::SUCCESS);
     let mut found = consumed(&broker, "T", 1, 2).await;
     found.sort();
@@ -50,9 +44,11 @@ async fn nothing_of_a_deleted_topic_appears_in_the_next_one() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_waiting_message_changes_its_queue_only_if_that_is_gone() {
     let broker = Fixture::start().await;
-    set_queues(&broker, 1, 2).await;
+    set_queues(&broker, 2, 1).await;
     let (stays, moves) = (prepare(&broker, "stays", "").await, prepare(&broker, "moves", "").await);
     assert_eq!(end(&broker, &stays, TRANSACTION_COMMIT).await.code, response::SUCCESS);
+    assert_eq!(consumed(&broker, "T", 1, 1).await, ["stays"]);
+    broker.commit("T", 1, 1).await;
     set_queues(&broker, 1, 0).await;
     assert_eq!(end(&broker, &moves, TRANSACTION_COMMIT).await.code, response::SUCCESS);
     set_queues(&broker, 2, 2).await;

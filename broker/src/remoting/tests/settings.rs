@@ -39,6 +39,7 @@ async fn a_topic_is_created_changed_shown_and_deleted() {
         stats.offset_table.iter().map(|(_, it)| it.max_offset).collect::<Vec<_>>()
     };
     assert_eq!(ends().await, [0, 1, 0]);
+    broker.commit("T", 1, 1).await;
     assert_eq!(broker.ask(request::UPDATE_AND_CREATE_TOPIC, &topic("T", 1, "")).await.code, response::SUCCESS);
     assert_eq!(ends().await, [0, 1], "a queue with messages is not forgotten");
     let delete = DeleteTopicRequest { topic: "T".into() };

@@ -103,6 +103,17 @@ impl TopicLimits {
         *known = below.max(*known);
     }
 
+    /// Notes that a topic's records count from `from` on again. `begins` has the first of them in each queue.
+    pub fn undelete_topic(&mut self, topic: &str, from: Offset, begins: &BTreeMap<i32, i64>) {
+        match from {
+            0 => self.deleted_below.remove(topic),
+            _ => self.deleted_below.insert(topic.to_owned(), from),
+        };
+        if let Some(known) = self.queue_begins.get_mut(topic) {
+            known.extend(begins);
+        }
+    }
+
     /// Notes that the queues of a topic are removed, and go on with these ends.
     pub fn begin_topic_anew(&mut self, topic: &str, ends: &[QueueEnd]) {
         self.note_emptied(ends);

@@ -115,7 +115,7 @@ impl Store {
 
     /// `offset` if a record begins there, or else the first record of its file. A deletion may name a place in the log
     /// of another replica.
-    fn record_start(&self, offset: Offset) -> Offset {
+    pub(super) fn record_start(&self, offset: Offset) -> Offset {
         match (self.record_at(offset), self.log.find(offset)) {
             (Ok(Some(_)), _) | (_, None) => offset,
             (_, Some(file)) => file.start.max(self.log.min()),
@@ -124,7 +124,7 @@ impl Store {
 
     /// Dispatches the log from `begin` on again, for the queues that were removed. The other queues have these entries
     /// already. After an error the dispatcher continues where this has stopped.
-    fn dispatch_again(&self, d: &mut Dispatcher, begin: Offset) {
+    pub(super) fn dispatch_again(&self, d: &mut Dispatcher, begin: Offset) {
         let reached = d.position;
         d.rewind(begin);
         let mut round = Ok(Round::Progress);

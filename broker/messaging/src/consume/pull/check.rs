@@ -46,6 +46,7 @@ pub(super) fn check(
         true => (request.topic.as_str().into(), 1),
         false => readable_topic(&settings, request)?,
     };
+    broker.check_undeleted(&settings, &topic)?;
     if request.queue_id < 0 || request.queue_id >= queues {
         let remark =
             format!("queueId[{}] is illegal, topic:[{topic}] topicConfig.readQueueNums:[{queues}]", request.queue_id);

@@ -1,0 +1,54 @@
+//! Finds the messages that a change of a topic would take from its groups.
+
+use crate::broker::Broker;
+use proto::body::TopicConfig;
+use proto::topic::is_system_group;
+use std::ops::Range;
+
+/// The messages of a queue that some group has not read.
+pub(super) struct Unread {
+    pub(super) queue_id: i32,
+    pub(super) offsets: Range<i64>,
+    /// The group that is furthest behind. `None` if no group reads the topic.
+    group: Option<String>,
+}
+
+pub(super) fn unread(broker: &Broker, topic: &str) -> Vec<Unread> {
+    let settings = broker.catalog.settings();
+    let mut groups = broker.catalog.groups_of(topic);
+    groups.retain(|it| settings.groups.get(it).is_some() && !is_system_group(it));
+    let of_queue = |queue_id| {
+        let (min, end) = broker.store.queue_bounds(topic, queue_id)?;
+        let offsets = groups.iter().map(|it| (broker.catalog.offset(it, topic, queue_id).unwrap_or(min), Some(it)));
+        let (first, group) = offsets.min().unwrap_or((min, None));
+        (first < end).then(|| Unread { queue_id, offsets: first.max(min)..end, group: group.cloned() })
+    };
+    broker.store.queues_with_messages(topic).into_iter().filter_map(of_queue).collect()
+}
+
+/// Refuses settings under which consumers would not get messages that producers have sent, or can send. A topic may
+/// keep the numbers that it has.
+pub fn check_queues_stay_read(broker: &Broker, wanted: &TopicConfig) -> Result<(), String> {
+    let TopicConfig { topic_name: topic, read_queue_nums: read, write_queue_nums: write, .. } = wanted;
+    let present = broker.catalog.settings().topics.config(topic).map(|it| (it.read_queue_nums, it.write_queue_nums));
+    if write > read && present.is_none_or(|(were_read, were_written)| *read < were_read || *write > were_written) {
+        return Err(format!(
+            "writeQueueNums {write} is above readQueueNums {read}, so nobody would get the messages of the other \
+             queues: give both numbers, as in `updateTopic -r {write} -w {write}`"
+        ));
+    }
+    let Some((were_read, _)) = present.filter(|(were_read, _)| read < were_read) else { return Ok(()) };
+    let Some(hidden) = unread(broker, topic).into_iter().find(|it| (*read..were_read).contains(&it.queue_id)) else {
+        return Ok(());
+    };
+    let Unread { queue_id, offsets, group } = hidden;
+    let (reader, cure) = match group {
+        Some(group) => (format!("group {group} has not"), "it has read them, or after `skipAccumulatedMessage`"),
+        None => ("no group has".to_owned(), "they are read or have expired"),
+    };
+    Err(format!(
+        "readQueueNums {read} would hide queue {queue_id}, in which {reader} read {} of the messages: lower only \
+         writeQueueNums with `updateTopic -r {were_read} -w {write}`, and readQueueNums when {cure}",
+        offsets.end - offsets.start
+    ))
+}
