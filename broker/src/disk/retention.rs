@@ -251,7 +251,8 @@ struct KeptFrom {
 impl KeptFrom {
     fn find(broker: &Broker, Cleaning { now_ms, free, needed_from, .. }: Cleaning) -> KeptFrom {
         let members = acknowledged_by_members(&broker.replication.status());
-        let others = if free == FreeSpace::Enough { needed_from.min(kept_for_undeletion(broker, now_ms)) } else { Offset::MAX };
+        let others =
+            if free == FreeSpace::Enough { needed_from.min(kept_for_undeletion(broker, now_ms)) } else { Offset::MAX };
         // Read first, because only messages in the queues are known to wait.
         let dispatched = broker.store.dispatched_offset();
         let open_from = if free == FreeSpace::Forced { Offset::MAX } else { waiting::first_half_position(broker) };

@@ -677,8 +677,8 @@
   test: roles::a_slave_that_does_not_fit_its_master_says_what_to_change
   edits:
     - file: broker/src/lib.rs
-      sound: Provenance::read(&config, had_tables).decide(&config, store.max_offset() > 0)
-      faulty: it.decide(&config, false)
+      sound: .decide(&config, store.max_offset() > 0)
+      faulty: .decide(&config, false)
 
 - name: MissingUsersAreNoUsers
   what: a store that has lost users.json starts without users
@@ -767,3 +767,11 @@
     - file: broker/messaging/src/consume/pull/check.rs
       sound: 'broker.check_undeleted(&settings, &topic)?;'
       faulty: ''
+
+- name: DeletedTopicExpiresEarly
+  what: the messages of a deleted topic expire while its deletion can be undone
+  test: remoting::tests::undeleted_topics::the_log_keeps_the_unread_messages_of_a_deleted_topic_for_the_time_that_was_promised
+  edits:
+    - file: broker/messaging/src/settings/undeletions.rs
+      sound: 'now_ms < it.kept_until'
+      faulty: 'now_ms < 0'

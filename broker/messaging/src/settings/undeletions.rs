@@ -10,9 +10,9 @@
 use super::deletions::{DeletionError, finish_deletions};
 use super::unread::unread;
 use crate::broker::Broker;
+use crate::consume::unread::position_from;
 use crate::error::{ChangeError, OperationError};
 use crate::waiting::GroupQueue;
-use crate::waiting::delay::log_position;
 use catalog::deleted_topics::DeletedTopic;
 use catalog::{Change, NotReplicated, Settings};
 use node::clock::wall_ms;
@@ -52,7 +52,7 @@ fn as_it_is(broker: &Broker, topic: &str, kept_until: i64) -> Option<(DeletedTop
     let settings = catalog.settings();
     let config = settings.topics.config(topic)?.clone();
     let unread = unread(broker, topic);
-    let positions = unread.iter().map(|it| log_position(store.entries(topic, it.queue_id, it.offsets.start, 1)));
+    let positions = unread.iter().filter_map(|it| position_from(store, topic, it.queue_id, it.offsets.start));
     let end = |queue_id| Some((queue_id, store.queue_bounds(topic, queue_id)?.1));
     let modes = settings.modes.message_request_mode_map.get(topic);
     let deleted = DeletedTopic {

@@ -1,8 +1,8 @@
 //! Finds the messages that a change of a topic would take from its groups.
 
 use crate::broker::Broker;
+use crate::consume::unread::is_reader;
 use proto::body::TopicConfig;
-use proto::topic::is_system_group;
 use std::ops::Range;
 
 /// The messages of a queue that some group has not read.
@@ -16,7 +16,7 @@ pub(super) struct Unread {
 pub(super) fn unread(broker: &Broker, topic: &str) -> Vec<Unread> {
     let settings = broker.catalog.settings();
     let mut groups = broker.catalog.groups_of(topic);
-    groups.retain(|it| settings.groups.get(it).is_some() && !is_system_group(it));
+    groups.retain(|it| is_reader(broker, &settings, it));
     let of_queue = |queue_id| {
         let (min, end) = broker.store.queue_bounds(topic, queue_id)?;
         let offsets = groups.iter().map(|it| (broker.catalog.offset(it, topic, queue_id).unwrap_or(min), Some(it)));

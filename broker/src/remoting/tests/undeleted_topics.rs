@@ -112,3 +112,15 @@ async fn an_undeletion_that_was_begun_is_finished_by_the_next_process() {
     assert_eq!(tokio::time::timeout(DEADLINE, served).await.expect("in time"), ["unread", "new"]);
     broker.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_log_keeps_the_unread_messages_of_a_deleted_topic_for_the_time_that_was_promised() {
+    let broker = Fixture::start_with(|it| it.flush_disk_type = messaging::config::FlushDiskType::SyncFlush).await;
+    send_all(&broker, &["unread"]).await;
+    delete(&broker).await;
+    broker.succeed(Frame::request(request::UPDATE_BROKER_CONFIG).with_body("fileReservedTime=0")).await;
+    assert!(broker.keeps_first_file().await);
+    assert_eq!(undelete(&broker, false).await, (3, 0));
+    assert!(!broker.begins_at_0_after_cleaning().await, "no group reads the topic");
+    broker.stop().await;
+}
