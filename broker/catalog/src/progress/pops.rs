@@ -55,7 +55,7 @@ pub struct InFlight {
     /// When it is delivered again.
     #[serde(rename = "v")]
     pub visible_at: i64,
-    /// By how much the clock of `visible_at` is behind that of `pop_time`, which cannot move.
+    /// `pop_time`, which cannot move, less the time at which `visible_at` was set, by the clock of `visible_at`.
     #[serde(rename = "b", skip_serializing_if = "is_zero")]
     pub set_back: i64,
     /// How often it was delivered before. Only for messages that are popped in order: those of others are counted in

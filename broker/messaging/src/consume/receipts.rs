@@ -90,6 +90,7 @@ impl Mastership {
         })
     }
 
+    /// The handle stays valid, so a change may be repeated, and its answer be lost. The result has the new time.
     pub fn change_invisible_time(
         self: Arc<Self>,
         broker: &Arc<Broker>,
@@ -98,11 +99,11 @@ impl Mastership {
     ) -> Outcome<ReceiptHandle> {
         self.when_loaded(broker, move |broker, pops| {
             // As in RocketMQ, a change that comes too late is no error.
-            Ok(change(broker, pops, &message, time, Handle::New)?.1)
+            Ok(change(broker, pops, &message, time)?.1)
         })
     }
 
-    /// Changes the invisible time, and keeps the consumer's handle valid. Fails if the message is not in flight.
+    /// Changes the invisible time on a consumer's behalf. Fails if the message is not in flight.
     pub fn renew(self: Arc<Self>, broker: &Arc<Broker>, message: PoppedMessage, time: TimeChange) -> Outcome<()> {
         self.when_loaded(broker, move |broker, pops| {
             let pop_time = handle(broker, &message.handle)?.pop_time;
@@ -112,7 +113,7 @@ impl Mastership {
             if needs_issuer && (pops.issuer(pop_time, || None) != Issuer::ThisMaster || is_inherited()) {
                 return Err(OperationError::MessageMissing("an earlier master has issued this handle".into()));
             }
-            match change(broker, pops, &message, time, Handle::Kept)? {
+            match change(broker, pops, &message, time)? {
                 (ReceiptOutcome::Done, _) => Ok(()),
                 _ => Err(OperationError::MessageMissing("the message is not in flight under this handle".into())),
             }
@@ -127,7 +128,7 @@ impl Mastership {
             let pops = self.loaded().await?;
             let queue = popped_from(&broker, &message)?;
             let hold = TimeChange { invisible_ms: DEAD_LETTER_MS, ..TimeChange::default() };
-            if change(&broker, &pops, &message, hold, Handle::Kept)?.0 != ReceiptOutcome::Done {
+            if change(&broker, &pops, &message, hold)?.0 != ReceiptOutcome::Done {
                 return Eventual::confirmed(&pops.tables, ()).wait().await;
             }
             let entries = broker.store.entries(&queue.topic, queue.queue_id, message.offset, 1)?;
@@ -253,19 +254,11 @@ fn acknowledge(
     outcomes
 }
 
-/// Under which handle a message is in flight after a change of its time.
-#[derive(PartialEq, Eq)]
-enum Handle {
-    New,
-    Kept,
-}
-
 fn change(
     broker: &Broker,
     pops: &Pops,
     message: &PoppedMessage,
     time: TimeChange,
-    afterwards: Handle,
 ) -> Result<(ReceiptOutcome, ReceiptHandle), OperationError> {
     let handle = handle(broker, &message.handle)?;
     let queue = popped_from(broker, message)?;
@@ -275,10 +268,8 @@ fn change(
     }
     let now = wall_ms();
     let visible_at = now.saturating_add(time.invisible_ms.max(0));
-    // A message that is popped in order keeps its handle.
     let in_order = handle.revive_queue_id == ORDER_REVIVE_QUEUE;
-    let pop_time = if in_order || afterwards == Handle::Kept { handle.pop_time } else { now };
-    let changed = InFlight { pop_time, visible_at, is_suspended: time.is_suspended, ..InFlight::default() };
+    let changed = InFlight { pop_time: now, visible_at, is_suspended: time.is_suspended, ..InFlight::default() };
     let receipt = receipt(&broker.store, pops, &queue, message.offset, &handle);
     let outcome = pops.with_offset(&broker.catalog, &queue, |table, committed| {
         let committed = committed?;
@@ -287,8 +278,8 @@ fn change(
         }
         Some(table.change(&queue, committed, receipt, changed))
     });
-    let invisible_ms = visible_at.saturating_sub(pop_time);
-    Ok((outcome.unwrap_or(ReceiptOutcome::Unknown), ReceiptHandle { pop_time, invisible_ms, ..handle }))
+    let invisible_ms = visible_at.saturating_sub(handle.pop_time);
+    Ok((outcome.unwrap_or(ReceiptOutcome::Unknown), ReceiptHandle { invisible_ms, ..handle }))
 }
 
 fn receipt(store: &Store, pops: &Pops, queue: &GroupQueue, offset: i64, handle: &ReceiptHandle) -> Receipt {

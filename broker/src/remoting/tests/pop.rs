@@ -198,11 +198,37 @@ async fn a_message_that_is_not_acknowledged_comes_again_in_time() {
 
     // The consumer wants it sooner.
     let changed = change(&broker, again, 0).await;
-    assert_eq!((changed.invisible_time, changed.revive_queue_id), (0, 0));
+    assert!((began..=wall_ms()).contains(&(changed.pop_time + changed.invisible_time)), "{changed:?}");
+    assert_eq!(changed.revive_queue_id, 0);
     let third = pop(&broker, &request(LONG, DEADLINE)).await;
     assert_eq!((third.len(), third[0].attempts), (1, 2));
     assert_eq!(ack(&broker, &third[0]).await, response::SUCCESS);
     wait_committed(&broker, "%RETRY%CG_T", 0, 2).await;
+    broker.stop().await;
+}
+
+/// A proxy or a slave repeats a change whose answer was lost, and a consumer whose change has failed has no other handle.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_message_is_acknowledged_with_any_handle_that_it_has_had_since_its_pop() {
+    let broker = Fixture::start().await;
+    assert_eq!(broker.send("T", 0, "repeated").await.code, response::SUCCESS);
+    assert_eq!(broker.send("T", 0, "failed").await.code, response::SUCCESS);
+    let mut popped = Vec::new();
+    while popped.len() < 2 {
+        popped.extend(pop(&broker, &request(LONG, DEADLINE)).await);
+    }
+    let popped_by = wall_ms();
+    while wall_ms() == popped_by {
+        tokio::task::yield_now().await;
+    }
+    change(&broker, &popped[0], LONG).await;
+    let ChangeInvisibleTimeResponse { pop_time, invisible_time, .. } = change(&broker, &popped[0], LONG).await;
+    popped[0].handle = format!("0 {pop_time} {invisible_time} 0 0 broker-a 0 0");
+    change(&broker, &popped[1], LONG).await;
+    for message in &popped {
+        assert_eq!(ack(&broker, message).await, response::SUCCESS);
+    }
+    wait_committed(&broker, "T", 0, 2).await;
     broker.stop().await;
 }
 

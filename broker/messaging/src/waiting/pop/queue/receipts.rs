@@ -59,16 +59,20 @@ impl PopQueue {
         ReceiptOutcome::Done
     }
 
-    /// Makes a message visible at another time. `pop_time` is that of its new receipt handle.
+    /// Makes a message visible at another time. It keeps its receipt handle: `changed.pop_time` only says when
+    /// `visible_at` was computed.
     pub(crate) fn change(&mut self, receipt: Receipt, changed: InFlight) -> ReceiptOutcome {
         let outcome = match self.check_receipt(receipt) {
             ReceiptOutcome::Unknown if receipt.issuer == Issuer::EarlierMaster => ReceiptOutcome::Done,
             outcome => outcome,
         };
         if outcome == ReceiptOutcome::Done {
-            let InFlight { pop_time, set_back, attempts, .. } = self.in_flight.take(receipt.offset).unwrap_or_default();
-            let set_back = if pop_time == changed.pop_time { set_back } else { 0 };
-            self.in_flight.put(receipt.offset..receipt.offset + 1, InFlight { attempts, set_back, ..changed });
+            let InFlight { pop_time, attempts, .. } = self.in_flight.take(receipt.offset).unwrap_or_default();
+            // Of two consumers that have it from different masters, only the later one needs its time here.
+            let pop_time = pop_time.max(receipt.pop_time);
+            let set_back = pop_time.saturating_sub(changed.pop_time);
+            let message = InFlight { pop_time, set_back, attempts, ..changed };
+            self.in_flight.put(receipt.offset..receipt.offset + 1, message);
             self.pass_done();
         }
         outcome

@@ -66,14 +66,15 @@ fn a_message_whose_time_is_over_is_done_when_it_is_copied() {
 }
 
 #[test]
-fn a_changed_time_comes_with_a_new_handle() {
+fn a_change_of_the_time_can_be_repeated_and_keeps_the_handle() {
     let mut queue = PopQueue::new(0);
     pop(&mut queue, &PopOrder::Any, 1, 1, 1).expect("free");
-    let changed = InFlight { pop_time: 50, visible_at: 500, ..InFlight::default() };
-    assert_eq!(queue.change(receipt(0, 1), changed), ReceiptOutcome::Done);
-    assert_eq!((queue.take_due(101, 9), queue.next_due()), (vec![], Some(500)));
-    assert_eq!(queue.ack(receipt(0, 1)), ReceiptOutcome::Late, "the old handle");
-    assert_eq!(queue.ack(receipt(0, 50)), ReceiptOutcome::Done);
+    for now in [50, 60] {
+        let changed = InFlight { pop_time: now, visible_at: now + 450, ..InFlight::default() };
+        assert_eq!(queue.change(receipt(0, 1), changed), ReceiptOutcome::Done);
+    }
+    assert_eq!((queue.take_due(101, 9), queue.next_due()), (vec![], Some(510)));
+    assert_eq!(queue.ack(receipt(0, 1)), ReceiptOutcome::Done);
 }
 
 #[test]
