@@ -95,11 +95,7 @@ pub async fn start(
     let ports = Ports::new(&config.remoting).map_err(anyhow::Error::msg)?;
     let client = Client::new(ClientOptions { tls: tls.client.clone(), ..ClientOptions::default() });
     let masters = Masters::new(&client, config.forward_hold_millis);
-    let environment = Environment {
-        availabilities: masters.subscribe(),
-        pauses: Arc::default(),
-        hold_ms: config.forward_hold_millis,
-    };
+    let environment = Environment::new(masters.subscribe(), Arc::default(), config.forward_hold_millis);
     let proxy = Arc::new(Proxy {
         nameservers: Nameservers::new(&config, &client, tls.client.clone()),
         listeners: Listeners::new(&config, tls.server, grpc_service, stop.clone())?,

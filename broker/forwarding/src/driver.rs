@@ -17,13 +17,15 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Pauses after a link has failed. The first is short, because a broker that restarts soon listens again.
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 const LONGEST_PAUSE: Duration = Duration::from_millis(200);
+/// Links to one set that a process opens at a time. More could overflow the broker's listen backlog.
+const OPENED_AT_ONCE: usize = 512;
 
 /// A protocol's way to a broker.
 pub trait Transport: Send + Sync + 'static {
@@ -63,7 +65,19 @@ pub struct Environment {
     pub availabilities: watch::Receiver<Availabilities>,
     pub pauses: Arc<Pauses>,
     /// How long a request waits for a master.
-    pub hold_ms: Millis,
+    hold_ms: Millis,
+    /// By set, so that a dead host holds up no links to others.
+    openings: Arc<Mutex<BTreeMap<String, Arc<Semaphore>>>>,
+}
+
+impl Environment {
+    pub fn new(availabilities: watch::Receiver<Availabilities>, pauses: Arc<Pauses>, hold_ms: Millis) -> Environment {
+        Environment { availabilities, pauses, hold_ms, openings: Arc::default() }
+    }
+
+    fn openings(&self, set: &str) -> Arc<Semaphore> {
+        self.openings.lock().entry(set.to_owned()).or_insert_with(|| Semaphore::new(OPENED_AT_ONCE).into()).clone()
+    }
 }
 
 /// Its link stays open until the driver and all its calls are dropped.
@@ -75,7 +89,7 @@ pub struct Driver<T: Transport> {
 struct Shared<T: Transport> {
     transport: T,
     state: Mutex<State<T>>,
-    pauses: Arc<Pauses>,
+    environment: Environment,
     tick_needed: Notify,
 }
 
@@ -101,15 +115,15 @@ struct OpenAttempt<A> {
 
 impl<T: Transport> Driver<T> {
     pub fn start(transport: T, order: Order, environment: Environment) -> Arc<Driver<T>> {
-        let Environment { availabilities, pauses, hold_ms } = environment;
+        let availabilities = environment.availabilities.clone();
         let state = State {
-            relay: Relay::new(order, hold_ms),
+            relay: Relay::new(order, environment.hold_ms),
             link: None,
             slots: BTreeMap::new(),
             last_request_id: 0,
             outputs: Vec::new(),
         };
-        let shared = Arc::new(Shared { transport, state: Mutex::new(state), pauses, tick_needed: Notify::new() });
+        let shared = Arc::new(Shared { transport, state: Mutex::new(state), environment, tick_needed: Notify::new() });
         let stop = CancellationToken::new();
         let of_task = shared.clone();
         let work = async move { tokio::join!(of_task.keep_linked(availabilities), of_task.tick()) };
@@ -124,7 +138,7 @@ impl<T: Transport> Driver<T> {
     /// Queues the request now, behind the earlier ones.
     pub fn call(self: &Arc<Self>, request: T::Request, treatment: Treatment) -> Call<T> {
         let now = monotonic_ms();
-        let age = self.shared.pauses.age(now, now);
+        let age = self.shared.environment.pauses.age(now, now);
         let state = &mut *self.shared.state.lock();
         state.last_request_id += 1;
         let request_id = state.last_request_id;
@@ -203,8 +217,12 @@ impl<T: Transport> Shared<T> {
 
     /// Returns when the link has failed or closed.
     async fn link_to(&self, target: &Target) {
+        let opening = async {
+            let _turn = self.environment.openings(&target.set).acquire_owned().await;
+            self.transport.connect(target).await
+        };
         // The box keeps an idle client's task small.
-        let link = match Box::pin(self.transport.connect(target)).await {
+        let link = match Box::pin(opening).await {
             Ok(link) => Arc::new(link),
             Err(why) => return tracing::debug!(address = target.address, why, "no link to the broker"),
         };

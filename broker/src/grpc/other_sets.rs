@@ -32,7 +32,7 @@ struct FollowedSet {
 impl OtherSets {
     pub fn new(client: Client, pauses: Arc<Pauses>, hold_ms: Millis) -> OtherSets {
         let masters = Masters::new(&client, hold_ms);
-        let environment = Environment { availabilities: masters.subscribe(), pauses, hold_ms };
+        let environment = Environment::new(masters.subscribe(), pauses, hold_ms);
         OtherSets { client, masters, environment, followed: Mutex::default() }
     }
 

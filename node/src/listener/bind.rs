@@ -5,8 +5,9 @@ use socket2::{Domain, Socket, Type};
 use std::io::{self, ErrorKind};
 use std::net::{Ipv6Addr, SocketAddr, TcpListener};
 
-/// Connections that may wait until the listener accepts them, as many as RocketMQ's `serverSocketBacklog` allows.
-const BACKLOG: i32 = 1024;
+/// Connections that may wait until the listener accepts them. All clients come to a new master at once, and one that
+/// finds no place waits a second. The kernel lowers this to `somaxconn`.
+const BACKLOG: i32 = 65_535;
 const IN_USE: &str = "the port is in use: stop the process that listens there, or configure another port";
 
 #[derive(Debug, thiserror::Error)]
@@ -72,4 +73,21 @@ fn bind_exactly(at: SocketAddr) -> io::Result<TcpListener> {
     socket.listen(BACKLOG)?;
     socket.set_nonblocking(true)?;
     Ok(socket.into())
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+    use std::net::{Ipv4Addr, TcpStream};
+    use std::time::Duration;
+
+    #[test]
+    fn thousands_of_connections_may_wait_for_the_listener() {
+        let allowed: usize = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap().trim().parse().unwrap();
+        let listener = bind_socket((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        for number in 0..allowed.min(2_000) {
+            let connected = TcpStream::connect_timeout(&listener.local_addr().unwrap(), Duration::from_secs(5));
+            assert!(connected.is_ok(), "connection {number}: {connected:?}");
+        }
+    }
 }
