@@ -258,18 +258,19 @@ async fn accept(
 ) -> Infallible {
     /// All ports of a process share its file descriptors.
     static OF_PROCESS: OnceLock<Arc<ConnectionLimit>> = OnceLock::new();
-    let Limits { connections: most, per_address, address_memory, .. } = serving.limits;
+    let Limits { connections: most, descriptors, per_address, address_memory, .. } = serving.limits;
     let limit = |all: usize| ConnectionLimit::new(all, (all.saturating_mul(per_address) / 100).max(1), address_memory);
     let of_server = serving.limits.open.0.get_or_init(|| limit(most));
     let of_process = OF_PROCESS.get_or_init(|| limit(raise_file_limit()));
-    let limits = Arc::new(ConnectionLimits { of_server: of_server.clone(), of_process: of_process.clone() });
+    let limits = Arc::new(ConnectionLimits { of_server: of_server.clone(), of_process: of_process.clone(), descriptors });
     loop {
         // A flood of new connections must not keep this thread from the open ones.
         tokio::task::yield_now().await;
         let (arrival, peer) = match next_arrival(socket, waiting.as_mut()).await {
             Ok(arrived) => arrived,
             Err(e) => {
-                warn!(local = %serving.local, error = %e, "cannot accept a connection");
+                static FAILED: LogLimiter = LogLimiter::new();
+                FAILED.log(|suppressed| warn!(local = %serving.local, error = %e, suppressed, "cannot accept a connection"));
                 tokio::time::sleep(ACCEPT_AGAIN).await;
                 continue;
             }
@@ -288,11 +289,11 @@ async fn accept(
                 let Some(of_client) = limits.admit(client) else { return };
                 permits = of_client;
             }
-            let Permits { of_server: permit, descriptor } = permits;
+            let Permits { of_server: permit, descriptors } = permits;
             if let Some(opened) = opened {
                 serving.connection(opened, client.unwrap_or(peer), permit.share.clone()).await;
             }
-            drop(descriptor);
+            drop(descriptors);
             // The quotas are forgotten with the address's last connection, so hanging up must not renew them.
             serving.until_silent(permit.share.replenished()).await;
             drop(permit);
@@ -303,19 +304,22 @@ async fn accept(
 struct ConnectionLimits {
     of_server: Arc<ConnectionLimit>,
     of_process: Arc<ConnectionLimit>,
+    descriptors: usize,
 }
 
 struct Permits {
     of_server: ConnectionPermit,
-    descriptor: ConnectionPermit,
+    descriptors: Vec<ConnectionPermit>,
 }
 
 impl ConnectionLimits {
     /// Logs why there is no room for a connection.
     fn admit(&self, peer: SocketAddr) -> Option<Permits> {
         static REFUSED: LogLimiter = LogLimiter::new();
-        let take =
-            || Ok(Permits { of_server: self.of_server.take(peer.ip())?, descriptor: self.of_process.take(peer.ip())? });
+        let take = || {
+            let descriptors = (0..self.descriptors).map(|_| self.of_process.take(peer.ip()));
+            Ok(Permits { of_server: self.of_server.take(peer.ip())?, descriptors: descriptors.collect::<Result<_, _>>()? })
+        };
         let log = |full| {
             REFUSED.log(|suppressed| match full {
                 LimitReached::All(limit) => warn!(%peer, limit, suppressed, "connection refused: too many are open"),

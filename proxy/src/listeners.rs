@@ -36,7 +36,7 @@ impl Listeners {
         stop: CancellationToken,
     ) -> anyhow::Result<Listeners> {
         let trusted_proxies = config.trusted_networks().map_err(anyhow::Error::msg)?.into();
-        let limits = Limits { trusted_proxies, ..Limits::default() };
+        let limits = Limits { trusted_proxies, descriptors: 2, ..Limits::default() };
         Ok(Listeners { tls, grpc_service, limits, tasks: TaskTracker::new(), opening: Default::default(), stop })
     }
 

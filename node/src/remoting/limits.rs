@@ -20,6 +20,8 @@ pub struct Limits {
     /// Connections that may be open at once. Further ones are closed on arrival. The listener lowers this number to
     /// what the operating system allows the process.
     pub connections: usize,
+    /// The file descriptors that a connection needs. A proxy opens a second connection for each.
+    pub descriptors: usize,
     /// The share of `connections` that one IP address may have, in percent. So one host cannot keep all others out.
     pub per_address: usize,
     /// How long a connection may take to show its protocol, a TLS handshake and an HTTP header included. Also how long
@@ -51,6 +53,7 @@ impl Default for Limits {
     fn default() -> Self {
         Limits {
             connections: 65_536,
+            descriptors: 1,
             per_address: 75,
             opening: Duration::from_secs(15),
             frame: MAX_FRAME,
