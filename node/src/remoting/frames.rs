@@ -22,7 +22,7 @@ const KEEP: usize = 256 * 1024;
 /// Bytes that each buffer of any connection may keep between its turns.
 const KEEP_ALWAYS: usize = 4 * READ_FIRST;
 
-/// So many connections of a process's servers keep up to [`KEEP`] bytes. The others allocate in each busy turn.
+/// So many connections of a process keep up to [`KEEP`] bytes. The others allocate in each busy turn.
 static LARGE_BUFFERS: Semaphore = Semaphore::const_new(128);
 
 pub(super) struct Frames {
@@ -129,6 +129,13 @@ impl Frames {
         }
         if has_large_input || has_large_output {
             self.large_buffers = LARGE_BUFFERS.try_acquire().ok();
+        }
+    }
+
+    /// The same for a buffer that takes turns with the output's.
+    pub(super) fn shrink_spare(&self, spare: &mut BytesMut) {
+        if self.large_buffers.is_none() && spare.is_empty() && spare.try_reclaim(KEEP_ALWAYS + 1) {
+            *spare = BytesMut::new();
         }
     }
 

@@ -46,7 +46,8 @@ impl Registration {
             }
             self.last_heartbeat = now;
         }
-        self.requests.push(request.clone());
+        // The body is a part of its connection's buffer, and would keep all of that.
+        self.requests.push(request.clone().with_body(request.body.to_vec()));
         self.memory = Some(budget.reserve(self.requests.iter().map(memory_of).sum()));
     }
 

@@ -114,6 +114,8 @@ impl Task {
         }
         self.receive(cx)?;
         self.send(cx)?;
+        self.frames.shrink();
+        self.frames.shrink_spare(&mut self.shared.outgoing.bytes.lock());
         while let Poll::Ready(limit) = self.idle.poll(cx) {
             if self.shared.pending.is_empty() {
                 return Err(CloseReason::Idle(limit));
