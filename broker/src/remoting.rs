@@ -100,6 +100,10 @@ impl Handler for Rpc {
             || (code == POP_MESSAGE && self.server.broker.is_acting_master())
     }
 
+    fn keeps_answer(&self, code: i32) -> bool {
+        matches!(code, request::POP_MESSAGE | request::POP_LITE_MESSAGE)
+    }
+
     fn outlives_connection(&self, code: i32, is_one_way: bool) -> bool {
         match requests::of(code).on_close {
             OnClose::Cancel => false,

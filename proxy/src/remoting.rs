@@ -60,6 +60,13 @@ fn destination(command: &Frame, allows_administration: bool) -> Option<Destinati
     }
 }
 
+/// Whether the body of the answer consists of messages.
+fn reads_messages(code: i32) -> bool {
+    use request::*;
+    matches!(code, PULL_MESSAGE | LITE_PULL_MESSAGE | POP_MESSAGE | POP_LITE_MESSAGE)
+        || matches!(code, PEEK_MESSAGE | QUERY_MESSAGE | VIEW_MESSAGE_BY_ID)
+}
+
 impl Handler for Port {
     fn handle(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
         let settings = &self.proxy.config.remoting;
@@ -77,6 +84,15 @@ impl Handler for Port {
             Some(Destination::AllNameservers) => Reply::Later(route::change(proxy, command).boxed()),
             None => Reply::Now(not_for_applications(command.code)),
         }
+    }
+
+    /// The answers then stay with the link, which reads no more.
+    fn waits_for_reader(&self, code: i32) -> bool {
+        reads_messages(code)
+    }
+
+    fn keeps_answer(&self, code: i32) -> bool {
+        reads_messages(code)
     }
 
     fn outlives_connection(&self, code: i32, is_one_way: bool) -> bool {

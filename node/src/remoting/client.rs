@@ -5,11 +5,13 @@ mod connection;
 mod detached;
 mod signer;
 mod task;
+mod window;
 
 pub use connection::ClientConnection;
 pub use detached::{Connect, Connector, DetachedEnd};
 
 use super::pending::Pending;
+use super::{Connection, OutputBudget};
 use crate::proxy_header::ProxyHeader;
 use crate::task::Task;
 use crate::tls::ClientTls;
@@ -19,7 +21,7 @@ use parking_lot::Mutex;
 use proto::code::response;
 use proto::remoting::Frame;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -104,9 +106,16 @@ pub struct Client {
 struct Pool {
     options: ClientOptions,
     handler: Option<PeerHandler>,
-    proxy_header: Option<ProxyHeader>,
+    on_behalf: Option<OnBehalf>,
     slots: Mutex<BTreeMap<String, Slot>>,
     next_attempt: AtomicU64,
+}
+
+/// See [`Client::on_behalf_of`].
+#[derive(Clone)]
+struct OnBehalf {
+    proxy_header: Option<ProxyHeader>,
+    output: Arc<OutputBudget>,
 }
 
 enum Slot {
@@ -139,10 +148,12 @@ impl Client {
         Client { pool: Arc::new(Pool { options, ..self.pool.without_connections() }) }
     }
 
-    /// Begins each connection with a PROXY header that names a proxy's client, and the address that it has reached.
-    pub fn on_behalf_of(self, client: SocketAddr, reached: SocketAddr) -> Client {
-        let proxy_header = Some(ProxyHeader { client, reached });
-        Client { pool: Arc::new(Pool { proxy_header, ..self.pool.without_connections() }) }
+    /// For the requests of a proxy's `client`. A connection is not read while the bodies of earlier answers wait for that
+    /// client, or its budget is used up. If `names_client`, it begins with a PROXY header.
+    pub fn on_behalf_of(self, client: &Connection, names_client: bool) -> Client {
+        let proxy_header = names_client.then_some(ProxyHeader { client: client.source, reached: client.local });
+        let on_behalf = Some(OnBehalf { proxy_header, output: client.output.clone() });
+        Client { pool: Arc::new(Pool { on_behalf, ..self.pool.without_connections() }) }
     }
 
     /// As [`Client::with_own_connections`], but without signatures. It passes on requests that other clients have made.
@@ -204,11 +215,11 @@ impl Client {
 
 impl Pool {
     fn new(options: ClientOptions) -> Pool {
-        Pool { options, handler: None, proxy_header: None, slots: Mutex::default(), next_attempt: AtomicU64::new(0) }
+        Pool { options, handler: None, on_behalf: None, slots: Mutex::default(), next_attempt: AtomicU64::new(0) }
     }
 
     fn without_connections(&self) -> Pool {
-        Pool { handler: self.handler.clone(), proxy_header: self.proxy_header, ..Pool::new(self.options.clone()) }
+        Pool { handler: self.handler.clone(), on_behalf: self.on_behalf.clone(), ..Pool::new(self.options.clone()) }
     }
 
     fn open(&self, address: &str) -> Option<Arc<ClientConnection>> {
@@ -250,7 +261,7 @@ impl Pool {
 
     async fn connect(pool: Arc<Pool>, address: String, id: u64) -> Result<Arc<ClientConnection>, CallError> {
         let opened = match &pool.options.connector {
-            None => connection::connect(&address, &pool.options, pool.handler.clone(), pool.proxy_header).await,
+            None => connection::connect(&address, &pool.options, pool.handler.clone(), pool.on_behalf.as_ref()).await,
             Some(connector) => connector.0.connect(&address).await,
         };
         let opened = opened.map(Arc::new);

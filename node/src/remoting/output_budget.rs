@@ -49,6 +49,13 @@ impl OutputBudget {
         bytes < SMALL || !self.is_exhausted()
     }
 
+    /// The same for an answer that must not be dropped. Such answers may take the budget twice, which still leaves other
+    /// addresses their parts.
+    pub(super) fn admits_overdraft(&self, bytes: usize) -> bool {
+        let whole = self.whole.as_deref().unwrap_or(self);
+        self.admits(bytes) || whole.held() / 2 < whole.limit
+    }
+
     /// Returns the same bytes. They count as `size` bytes of this budget until they are dropped.
     pub(crate) fn counted(self: &Arc<Self>, bytes: Bytes, size: usize) -> Bytes {
         Bytes::from_owner(Counted { bytes, _share: self.reserve(size) })

@@ -70,6 +70,11 @@ pub trait Handler: Send + Sync + 'static {
     fn waits_for_reader(&self, _code: i32) -> bool {
         false
     }
+    /// Whether the answer to this request code is written even if its peer has read too little. It has been built
+    /// elsewhere, and may have messages that no other consumer gets.
+    fn keeps_answer(&self, _code: i32) -> bool {
+        false
+    }
     /// Whether a [`Reply::Later`] to such a request goes on for up to 5 s after [`Handler::closed`]. The sender of a
     /// one-way request has nothing to wait for, and may close the connection at once.
     fn outlives_connection(&self, _code: i32, _is_one_way: bool) -> bool {

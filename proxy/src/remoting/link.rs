@@ -97,11 +97,9 @@ impl Transport for Remoting {
 
     async fn connect(&self, target: &Target) -> Result<Arc<ClientConnection>, String> {
         let own_link = Arc::new(OnceLock::new());
-        let mut client = self.proxy.client.clone().with_handler(self.way_back(own_link.clone()));
+        let client = self.proxy.client.clone().with_handler(self.way_back(own_link.clone()));
         // Older brokers close a connection that begins with a PROXY header.
-        if target.access != Access::Foreign {
-            client = client.on_behalf_of(self.client.source, self.client.local);
-        }
+        let client = client.on_behalf_of(&self.client, target.access != Access::Foreign);
         let Link { connection: link, checks_users } = forwarding::remoting::connect(&client, target).await?;
         let checked = self.proxy.check_broker(&target.address, checks_users);
         *self.objection.lock() = checked.clone().err();

@@ -2,7 +2,8 @@
 
 use super::signer::Signer;
 use super::task::{self, Outgoing};
-use super::{CallError, ClientOptions, PeerHandler};
+use super::window::Window;
+use super::{CallError, ClientOptions, OnBehalf, PeerHandler};
 use crate::proxy_header::ProxyHeader;
 use crate::remoting::pending::Pending;
 use crate::socket::Socket;
@@ -42,10 +43,10 @@ pub(super) async fn connect(
     address: &str,
     options: &ClientOptions,
     handler: Option<PeerHandler>,
-    proxy_header: Option<ProxyHeader>,
+    on_behalf: Option<&OnBehalf>,
 ) -> Result<ClientConnection, CallError> {
     let failed = |why: String| CallError::Connect { address: address.to_owned(), why };
-    let opening = open(address, options, proxy_header);
+    let opening = open(address, options, on_behalf.and_then(|it| it.proxy_header));
     let stream = match tokio::time::timeout(options.connect_timeout, opening).await {
         Ok(Ok(opened)) => opened,
         Ok(Err(e)) if e.kind() == io::ErrorKind::ConnectionRefused => {
@@ -68,7 +69,8 @@ pub(super) async fn connect(
         let is_agreed = is_agreed.clone();
         Arc::new(move |from, request| is_agreed.load(Ordering::Acquire).then(|| handler(from, request))?)
     });
-    tokio::spawn(task::run(stream, Arc::clone(&shared), handler));
+    let window = on_behalf.map(|it| Window::new(it.output.clone()));
+    tokio::spawn(task::run(stream, Arc::clone(&shared), handler, window));
     let mut connection = ClientConnection { address: address.to_owned(), shared, signer: Signer::Nobody };
     Signer::agree(&mut connection, reached, options).await.map_err(failed)?;
     is_agreed.store(true, Ordering::Release);

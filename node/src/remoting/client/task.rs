@@ -2,6 +2,7 @@
 
 use super::PeerHandler;
 use super::connection::Shared;
+use super::window::Window;
 use crate::remoting::frames::{CloseReason, Frames};
 use crate::remoting::idle::Idle;
 use crate::socket::Socket;
@@ -63,7 +64,7 @@ impl Outgoing {
 }
 
 /// Runs until either side closes.
-pub(super) async fn run(stream: Socket, shared: Arc<Shared>, handler: Option<PeerHandler>) {
+pub(super) async fn run(stream: Socket, shared: Arc<Shared>, handler: Option<PeerHandler>, window: Option<Window>) {
     let _closing = Closing(Arc::clone(&shared));
     let mut task = Task {
         frames: Frames::new(stream, BytesMut::new(), MAX_FRAME),
@@ -71,6 +72,7 @@ pub(super) async fn run(stream: Socket, shared: Arc<Shared>, handler: Option<Pee
         idle: Idle::new(IDLE),
         shared,
         handler,
+        window,
     };
     let ended = poll_fn(|cx| task.poll(cx)).await;
     let address = &task.shared.address;
@@ -95,6 +97,7 @@ struct Task {
     frames: Frames,
     shared: Arc<Shared>,
     handler: Option<PeerHandler>,
+    window: Option<Window>,
     idle: Idle,
     stop: Pin<Box<WaitForCancellationFutureOwned>>,
 }
@@ -141,6 +144,9 @@ impl Task {
 
     fn receive(&mut self, cx: &mut Context<'_>) -> Result<(), CloseReason> {
         for _ in 0..READS_PER_TURN {
+            if self.window.as_mut().is_some_and(|window| !window.is_open(cx, self.frames.incomplete())) {
+                return Ok(());
+            }
             match self.frames.poll_read(cx) {
                 Poll::Ready(read) => read?,
                 Poll::Pending => return Ok(()),
@@ -164,7 +170,10 @@ impl Task {
         Ok(())
     }
 
-    fn arrived(&mut self, command: Frame) {
+    fn arrived(&mut self, mut command: Frame) {
+        if let Some(window) = &mut self.window {
+            command.body = window.arrived(command.body);
+        }
         if command.is_response() {
             return self.shared.pending.answer(command);
         }

@@ -454,7 +454,10 @@ impl Task {
         }
         let header = answer.header_memory().saturating_sub(USUAL_HEADER) * LONGEST_ESCAPE;
         let (at, size) = (self.frames.output.len(), header + answer.body.len());
-        let has_room = self.share.admits(size) && (at < OUTPUT_MOST || size < SMALL_REQUEST);
+        let has_room = match self.handler.keeps_answer(asked.code) {
+            true => self.connection.output.admits_overdraft(size),
+            false => self.share.admits(size) && (at < OUTPUT_MOST || size < SMALL_REQUEST),
+        };
         let answer = if has_room { answer } else { self.no_room(size) };
         let body = answer.body.len();
         self.requests.count_answer(self.handler.is_exempt(asked.code, Some(&answer)), body);
