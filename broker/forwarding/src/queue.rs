@@ -14,7 +14,8 @@
 //! - A request that may have been appended is sent again only after a newer master's log has shown that it was not. A
 //!   master appends a forwarded request at the epoch that the request names, or refuses it. So the log at the end of
 //!   that epoch tells. The next master may still have what this one lacks, so its log is searched again.
-//! - Count and bytes bound the memory. One address cannot take all slots, and waiting reads have their own.
+//! - Count and bytes bound the memory. One address cannot take all slots, and waiting reads have their own. What is
+//!   passed on to this master waits for no other, so only the limits of its connection bound it, as they bound any send.
 //! - Time bounds the wait, and no request is sent once its client may have given it up. It could overtake newer ones.
 
 use proto::{Epoch, Millis};
@@ -73,6 +74,10 @@ impl MasterLocation {
             | MasterLocation::ShuttingDown { epoch }
             | MasterLocation::Unreachable { epoch } => epoch,
         }
+    }
+
+    fn is_master_of(self, epoch: Epoch) -> bool {
+        self == MasterLocation::Local { epoch } || self == MasterLocation::Draining { epoch }
     }
 }
 
@@ -341,6 +346,8 @@ struct Request {
     /// It is not sent after this time, although the log may still be searched for it.
     send_by: Millis,
     is_waiting_read: bool,
+    /// Whether it counts against a [`Budget`].
+    has_place: bool,
 }
 
 impl Request {
@@ -434,7 +441,8 @@ impl ForwardQueue {
     }
 
     fn on_arrived(&mut self, now: Millis, arrival: Arrival, out: &mut Vec<Output>) {
-        if !self.budget(arrival.is_waiting_read).take(arrival.from, arrival.bytes) {
+        let has_place = !arrival.required_epoch.is_some_and(|epoch| self.location.is_master_of(epoch));
+        if has_place && !self.budget(arrival.is_waiting_read).take(arrival.from, arrival.bytes) {
             let why = if arrival.append_epoch.is_some() { ForwardRefusal::Unknown } else { ForwardRefusal::Full };
             return out.push(Output::Refuse(arrival.request_id, why));
         }
@@ -453,6 +461,7 @@ impl ForwardQueue {
             until: now + arrival.patience + self.config.hold_ms,
             send_by: (now + arrival.patience + oldest_sent(self.config.hold_ms)).saturating_sub(arrival.age),
             is_waiting_read: arrival.is_waiting_read,
+            has_place,
         };
         self.requests.insert(arrival.request_id, request);
         self.put(
@@ -589,7 +598,9 @@ impl ForwardQueue {
 
     fn end(&mut self, request_id: RequestId, with: Output, out: &mut Vec<Output>) {
         let Some(request) = self.requests.remove(&request_id) else { return };
-        self.budget(request.is_waiting_read).give_back(request.from, request.bytes);
+        if request.has_place {
+            self.budget(request.is_waiting_read).give_back(request.from, request.bytes);
+        }
         if let Some(connection_id) = self.blocking.get_mut(&request.connection_id) {
             connection_id.remove(&request_id);
         }

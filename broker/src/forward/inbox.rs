@@ -13,10 +13,10 @@ use proto::{Epoch, Millis, Offset};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 /// Requests that may wait for the driver, which takes all of them at once. The configuration limits how many it keeps.
+/// Only the limits of their connections bound those that a proxy or a slave has passed on.
 const CAPACITY: usize = 16_384;
 /// Waiting reads come in bursts, and leave so many of these places free.
 const KEPT_FOR_WRITES: usize = 4_096;
@@ -117,7 +117,7 @@ pub(super) struct DeposedAppend {
 
 impl Default for Forward {
     fn default() -> Forward {
-        let (sender, receiver) = mpsc::channel(CAPACITY);
+        let (sender, receiver) = mpsc::channel(Semaphore::MAX_PERMITS);
         Forward {
             request_ids: AtomicU64::new(1),
             sender,
@@ -166,14 +166,13 @@ impl Forward {
 
     /// Passes a request to the driver. Refused if too many wait for it, or if it has ended.
     pub(super) fn enqueue(&self, entry: Entry) -> Result<(), ForwardRefusal> {
-        if entry.forwarding.is_waiting_read && self.sender.capacity() <= KEPT_FOR_WRITES {
-            return Err(ForwardRefusal::Full);
+        let is_in_doubt = entry.may_be_appended();
+        let refusal = |why| if is_in_doubt { ForwardRefusal::Unknown } else { why };
+        let most = if entry.forwarding.is_waiting_read { CAPACITY - KEPT_FOR_WRITES } else { CAPACITY };
+        if entry.forward_header.is_none() && self.sender.max_capacity() - self.sender.capacity() >= most {
+            return Err(refusal(ForwardRefusal::Full));
         }
-        self.sender.try_send(entry).map_err(|error| match error {
-            TrySendError::Full(it) | TrySendError::Closed(it) if it.may_be_appended() => ForwardRefusal::Unknown,
-            TrySendError::Full(_) => ForwardRefusal::Full,
-            TrySendError::Closed(_) => ForwardRefusal::ShuttingDown,
-        })
+        self.sender.try_send(entry).map_err(|_| refusal(ForwardRefusal::ShuttingDown))
     }
 
     /// Forwards a consumer offset that came with a pull.

@@ -349,7 +349,7 @@ mod laws {
             let entering = |it: &Request| matches!(it.state, State::Executing { .. });
             prop_assert!(queue.requests.values().all(entering));
             let mut taken = Taken::default();
-            queue.requests.values().for_each(|it| taken.add(it.bytes));
+            queue.requests.values().filter(|it| it.has_place).for_each(|it| taken.add(it.bytes));
             let budgets = [&queue.budget, &queue.budget_of_waiting_reads];
             let count = budgets.iter().map(|budget| budget.taken.count).sum();
             let bytes = budgets.iter().map(|budget| budget.taken.bytes).sum();
