@@ -245,7 +245,7 @@ fn enqueue(
     let (answer, answered) = oneshot::channel();
     let requester = Some((connection, answer));
     // The replica that has passed a request on watches its age itself.
-    let age = if forward_header.is_none() { server.forward.pauses.age(monotonic_ms(), read_at) } else { 0 };
+    let age = if forward_header.is_none() { age(server, &command, read_at) } else { 0 };
     let entry = Entry {
         permit,
         request_id,
@@ -274,14 +274,19 @@ fn enqueue(
     }))
 }
 
+/// How long the request may have waited here, if that can keep it from being passed on.
+fn age(server: &Server, command: &Frame, read_at: Millis) -> Millis {
+    let may_be_late = forwarding::remoting::treatment(command).is_some_and(|treatment| treatment.may_be_late);
+    if may_be_late { 0 } else { server.forward.pauses.age(monotonic_ms(), read_at) }
+}
+
 fn is_outdated(server: &Server, age: Millis) -> bool {
     age > queue::oldest_sent(server.broker.config.forward_hold_millis)
 }
 
 /// Refuses to pass a request on to another broker set if it may have waited through a pause of this process.
-pub async fn check_age(server: &Server) -> Result<(), Frame> {
-    let now = monotonic_ms();
-    if !is_outdated(server, server.forward.pauses.age(now, now)) {
+pub async fn check_age(server: &Server, command: &Frame) -> Result<(), Frame> {
+    if !is_outdated(server, age(server, command, monotonic_ms())) {
         return Ok(());
     }
     server.forward.pauses.backlog_read().await;

@@ -64,6 +64,7 @@ impl Client {
                 let patience = timeout.unwrap_or(LONGEST_WAIT).min(LONGEST_WAIT).as_millis() as u64;
                 Treatment { patience, ..Treatment::REPEATABLE }
             }
+            Some("AckMessage" | "ChangeInvisibleDuration" | "EndTransaction") => Treatment::SETTLEMENT,
             _ => Treatment::REPEATABLE,
         };
         let body = body::read_request(body, MAX_FRAME).await?;

@@ -22,30 +22,31 @@ pub struct Pauses(Mutex<Looks>);
 #[derive(Default)]
 struct Looks {
     last: Option<Millis>,
-    /// From the beginning of the last pause until its backlog is read.
-    doubtful: Range<Millis>,
+    /// From the look before the last pause to the one after it.
+    pause: Option<Range<Millis>>,
 }
 
 impl Pauses {
-    fn look(&self, now: Millis) -> Range<Millis> {
+    /// Returns the last pause.
+    fn look(&self, now: Millis) -> Option<Range<Millis>> {
         let mut looks = self.0.lock();
         if let Some(before) = looks.last.replace(now).filter(|before| now > before + LONGEST_GAP) {
-            looks.doubtful = before..now + BACKLOG_READ_IN;
+            looks.pause = Some(before..now);
         }
-        looks.doubtful.clone()
+        looks.pause.clone()
     }
 
-    /// How long ago a request may have arrived that was read at `read_at`.
+    /// How long a request may have waited here that was read at `read_at`.
     pub fn age(&self, now: Millis, read_at: Millis) -> Millis {
-        let doubtful = self.look(now);
-        now.saturating_sub(if doubtful.contains(&read_at) { doubtful.start } else { read_at })
+        let pause = self.look(now).filter(|pause| (pause.start..pause.end + BACKLOG_READ_IN).contains(&read_at));
+        now.saturating_sub(read_at) + pause.map_or(0, |pause| pause.end.min(read_at) - pause.start)
     }
 
     /// Returns when new requests can be told from old ones again. A client that still waits repeats a refused request
     /// at once, so an earlier refusal would use up its attempts.
     pub async fn backlog_read(&self) {
         let now = monotonic_ms();
-        let left = self.look(now).end.saturating_sub(now);
+        let left = self.look(now).map_or(0, |pause| (pause.end + BACKLOG_READ_IN).saturating_sub(now));
         if left > 0 {
             tokio::time::sleep(Duration::from_millis(left)).await;
         }
@@ -71,7 +72,7 @@ mod tests {
         assert_eq!(pauses.age(5_200, 5_100), 100);
         // The request is handled before the watching task runs.
         assert_eq!(pauses.age(15_200, 15_200), 10_000);
-        assert_eq!(pauses.age(15_600, 15_500), 10_400);
+        assert_eq!(pauses.age(15_600, 15_500), 10_100);
         assert_eq!(pauses.age(15_800, 15_700), 100);
     }
 }

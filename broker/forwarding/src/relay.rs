@@ -36,12 +36,16 @@ pub struct Treatment {
     pub kind: RequestKind,
     /// How long its client lets a master wait for messages.
     pub patience: Millis,
+    /// Whether it is sent even if its client may have given it up, because it can undo no later request.
+    pub may_be_late: bool,
 }
 
 impl Treatment {
-    pub const SEND: Treatment = Treatment { kind: RequestKind::Append { searchable: true }, patience: 0 };
-    pub const AT_MOST_ONCE: Treatment = Treatment { kind: RequestKind::Append { searchable: false }, patience: 0 };
-    pub const REPEATABLE: Treatment = Treatment { kind: RequestKind::Repeatable, patience: 0 };
+    pub const SEND: Treatment = Treatment { kind: RequestKind::Append { searchable: true }, ..Treatment::REPEATABLE };
+    pub const AT_MOST_ONCE: Treatment = Treatment { kind: RequestKind::Append { searchable: false }, ..Treatment::REPEATABLE };
+    pub const REPEATABLE: Treatment = Treatment { kind: RequestKind::Repeatable, patience: 0, may_be_late: false };
+    /// It says what becomes of one message.
+    pub const SETTLEMENT: Treatment = Treatment { may_be_late: true, ..Treatment::REPEATABLE };
 }
 
 #[derive(Clone, Debug)]
@@ -154,7 +158,7 @@ impl Relay {
         (self.queue.count() > self.in_flight).then_some(period)
     }
 
-    fn arrival(&self, request_id: RequestId, Treatment { kind, patience }: Treatment, age: Millis) -> Arrival {
+    fn arrival(&self, request_id: RequestId, Treatment { kind, patience, may_be_late }: Treatment, age: Millis) -> Arrival {
         Arrival {
             request_id,
             connection_id: if self.order == Order::OfArrival { 0 } else { request_id },
@@ -166,7 +170,7 @@ impl Relay {
             has_predecessors: false,
             is_waiting_read: false,
             patience,
-            age,
+            age: if may_be_late { 0 } else { age },
         }
     }
 

@@ -143,7 +143,7 @@ impl Cluster {
             let (set, topic) = (printable(target.set), target.topic);
             return Err(internal(format!("broker set {set} cannot be reached: the route of {topic} does not have it")));
         };
-        forward::check_age(self.server()).await.map_err(status::of_answer)?;
+        forward::check_age(self.server(), &frame).await.map_err(status::of_answer)?;
         tokio::time::timeout(ANSWER, self.other_sets.ask(set, frame)).await.map_err(|_| status::late())
     }
 
