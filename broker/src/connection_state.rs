@@ -1,11 +1,12 @@
 //! What the broker keeps for each connection.
 
 use crate::remoting::quirks::late_group::MissingOffsets;
+use forwarding::refused_query::Doubt;
 use node::remoting::Connection;
 use parking_lot::Mutex;
 use proto::header::RelayHelloRequest;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::atomic::AtomicUsize;
 use tokio::sync::{Notify, watch};
 
 #[derive(Default)]
@@ -14,9 +15,8 @@ pub struct ConnectionState {
     pub unacked: AtomicUsize,
     /// Notifies after each heartbeat of the client.
     pub heartbeat_received: Notify,
-    /// Until when the client may take a refused offset for a missing one, on the monotonic clock in ms.
-    pub doubts_offset_until: AtomicU64,
     pub(crate) missing_offsets: Mutex<MissingOffsets>,
+    pub doubt: Doubt,
     /// Set once the client has sent through the failover alias at this slave.
     pub alias_user: OnceLock<watch::Receiver<()>>,
     /// Set if a proxy, or a broker of another set, passes the requests on.

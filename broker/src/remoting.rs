@@ -37,6 +37,7 @@ pub(crate) mod work;
 use crate::router;
 use crate::server::Server;
 use crate::wire::{Handled, produce};
+use forwarding::refused_query::Asker;
 use futures_util::FutureExt;
 use node::access::Access;
 use node::audit::{self, Admission};
@@ -59,11 +60,11 @@ impl Handler for Rpc {
     fn handle(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
         let (row, began) = (requests::of(command.code), Instant::now());
         let (ignores_errors, asker) =
-            (ignored_error::is_sender_of(&command), refused_query::Asker::of(connection, &command));
+            (ignored_error::is_sender_of(&command), Asker::of(&command));
         let admission = self.admit(connection, &command, row);
         let reply = self.answer(connection, command, row, admission);
         let reply = match asker {
-            Some(asker) => asker.watch(reply),
+            Some(asker) => refused_query::watch(asker, connection.clone(), reply),
             None if ignores_errors => ignored_error::delay_refusal(reply),
             None => reply,
         };

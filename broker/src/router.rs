@@ -1,6 +1,7 @@
 //! Decides for both front ends where an admitted request is executed: on this replica, or on the master. Begin with
 //! [`serve`].
 
+use crate::connection_state::ConnectionState;
 use crate::forward::{self, ClientRequest, Forwarding, Hop, OrderGuard, Route};
 use crate::peers::alias;
 use crate::remoting::quirks::{refused_query, waiting_pop};
@@ -24,7 +25,7 @@ pub fn serve(server: &Arc<Server>, connection: &Arc<Connection>, frame: Frame) -
     if let Some(named) = frame.ext.get(BROKER_SET).filter(|_| row.has_offsets) {
         server.broker.check_set(named).map_err(|why| refuse(response::SERVICE_NOT_AVAILABLE, why))?;
     }
-    refused_query::check(connection, &frame)?;
+    ConnectionState::of(connection).doubt.check(frame.code)?;
     let Some(forwarding) = needed_forwarding(server, connection, &frame, row)? else {
         return Ok(dispatch(server, connection, frame, None));
     };

@@ -8,8 +8,10 @@ use crate::Proxy;
 use crate::routes::Arrival;
 use forwarding::driver::Driver;
 use forwarding::queue::ForwardRefusal;
+use forwarding::refused_query::{Asker, Doubt};
 use forwarding::relay::{Order, Treatment};
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use link::Remoting;
 use node::remoting::{Connection, Handler, Reply};
 use parking_lot::Mutex;
@@ -29,8 +31,19 @@ pub struct Port {
     pub set: Option<String>,
 }
 
-/// What the proxy keeps for a connection, from its first request to a broker on.
-type ClientDriver = Mutex<Option<Arc<Driver<Remoting>>>>;
+/// What the proxy keeps for a connection.
+#[derive(Default)]
+struct ClientState {
+    /// Set from its first request to a broker on.
+    driver: Mutex<Option<Arc<Driver<Remoting>>>>,
+    doubt: Doubt,
+}
+
+impl ClientState {
+    fn of(connection: &Connection) -> &ClientState {
+        connection.state()
+    }
+}
 
 /// Who answers a request.
 #[derive(Debug, PartialEq, Eq)]
@@ -76,7 +89,7 @@ impl Handler for Port {
         }
         let proxy = self.proxy.clone();
         match destination(&command, settings.remoting_administration_enabled) {
-            Some(Destination::BrokerSet(treatment)) => self.relay(connection, command, treatment),
+            Some(Destination::BrokerSet(treatment)) => self.serve_as_broker(connection, command, treatment),
             Some(Destination::AnyNameserver) => {
                 let client = Arrival { from: connection.peer.ip(), reached: connection.local };
                 Reply::Later(route::ask(proxy, client, command).boxed())
@@ -106,35 +119,47 @@ impl Handler for Port {
 
     /// The link closes with the client's last request, so the broker notices that the client has left.
     fn closed(&self, connection: &Arc<Connection>) {
-        connection.state::<ClientDriver>().lock().take();
+        ClientState::of(connection).driver.lock().take();
     }
 }
 
 impl Port {
-    fn relay(&self, connection: &Arc<Connection>, command: Frame, treatment: Treatment) -> Reply {
+    fn serve_as_broker(&self, connection: &Arc<Connection>, command: Frame, treatment: Treatment) -> Reply {
+        if let Err(refusal) = ClientState::of(connection).doubt.check(command.code) {
+            return Reply::Now(refusal);
+        }
+        if let Some(asker) = Asker::of(&command) {
+            let (answer, connection) = (self.relay(connection, command, treatment), connection.clone());
+            return Reply::Later(async move { asker.watch(&ClientState::of(&connection).doubt, answer).await }.boxed());
+        }
+        Reply::Later(self.relay(connection, command, treatment))
+    }
+
+    /// Queues the request now, behind the earlier ones.
+    fn relay(&self, connection: &Arc<Connection>, command: Frame, treatment: Treatment) -> BoxFuture<'static, Frame> {
         let code = command.code;
         let Some(driver) = self.driver(connection, &command) else {
             let why = "mqproxy cannot tell the broker set that this request is for; the client's next route names the \
                        set's own port";
-            return Reply::Later(refuse(code, Frame::error(response::SERVICE_NOT_AVAILABLE, why)).boxed());
+            return refuse(code, Frame::error(response::SERVICE_NOT_AVAILABLE, why)).boxed();
         };
         self.proxy.metrics.requests.inc();
         driver.transport().note(&command);
         if matches!(code, request::GET_CONSUMER_LIST_BY_GROUP | request::QUERY_ASSIGNMENT) {
-            return Reply::Later(ask_for_members(driver, command, treatment).boxed());
+            return ask_for_members(driver, command, treatment).boxed();
         }
         let call = driver.call(command, treatment);
-        Reply::Later(Box::pin(async move {
+        Box::pin(async move {
             match call.await {
                 Ok(answer) => answer,
                 Err(why) => Box::pin(unanswered(driver.transport(), code, why)).await,
             }
-        }))
+        })
     }
 
     /// A connection stays with the set of its first request, so it outlasts the arrival of a second set.
     fn driver(&self, connection: &Arc<Connection>, command: &Frame) -> Option<Arc<Driver<Remoting>>> {
-        let mut driver = connection.state::<ClientDriver>().lock();
+        let mut driver = ClientState::of(connection).driver.lock();
         if driver.is_none() {
             let set = self.set.clone().or_else(|| self.set_on_main_port(command))?;
             let transport = Remoting::new(self.proxy.clone(), connection.clone(), set);
@@ -185,9 +210,8 @@ async fn refuse(code: i32, refusal: Frame) -> Frame {
         SEND_MESSAGE | SEND_MESSAGE_V2 | SEND_BATCH_MESSAGE => {
             refusal.with_ext(MSG_REGION, "DefaultRegion").with_ext(TRACE_ON, true)
         }
-        // Some clients take a refusal of these for a success, or for "no offset". So they time out, as at a dead
-        // broker.
-        CONSUMER_SEND_MSG_BACK | QUERY_CONSUMER_OFFSET => {
+        // Some clients take a refusal for a success. So they time out, as at a dead broker.
+        CONSUMER_SEND_MSG_BACK => {
             tokio::time::sleep(TOO_LATE).await;
             refusal
         }
@@ -223,7 +247,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_refusal_that_a_client_would_misread_comes_after_its_timeout() {
         let is_prompt = |code| refuse(code, Frame::response(response::SERVICE_NOT_AVAILABLE)).now_or_never().is_some();
-        let codes = [SEND_MESSAGE_V2, PULL_MESSAGE, CONSUMER_SEND_MSG_BACK, QUERY_CONSUMER_OFFSET];
-        assert_eq!(codes.map(is_prompt), [true, true, false, false]);
+        let codes = [SEND_MESSAGE_V2, PULL_MESSAGE, CONSUMER_SEND_MSG_BACK];
+        assert_eq!(codes.map(is_prompt), [true, true, false]);
     }
 }

@@ -7,10 +7,13 @@
 //! - [`relay`] adapts the queue to such a process, and [`driver`] carries out what it decides.
 //! - [`remoting`] is the driver's way to a broker for that protocol.
 //! - [`pause`] notices that this process has stood still.
+//!
+//! Slaves and proxies both need [`refused_query`] for older clients.
 
 pub mod driver;
 pub mod masters;
 pub mod pause;
 pub mod queue;
+pub mod refused_query;
 pub mod relay;
 pub mod remoting;

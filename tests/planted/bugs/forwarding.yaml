@@ -44,7 +44,7 @@
   what: an old client begins at the end of a queue after its offset was refused
   test: remoting::tests::consumers::after_a_refused_offset_a_client_is_not_told_the_end_of_the_queue
   edits:
-    - file: broker/src/remoting/quirks/refused_query.rs
+    - file: broker/forwarding/src/refused_query.rs
       sound: 'monotonic_ms() < until()'
       faulty: 'until() == 1'
 
@@ -93,7 +93,7 @@
   what: an old client begins at offset 0 after its offset was refused
   test: remoting::tests::consumers::an_old_java_client_gives_up_before_its_offset_is_refused
   edits:
-    - file: broker/src/remoting/quirks/refused_query.rs
+    - file: broker/forwarding/src/refused_query.rs
       sound: 'tokio::time::sleep(self.delay).await;'
       faulty: ''
 
@@ -117,7 +117,7 @@
   what: an old pull consumer in Java is told the queue's end after its question for the offset has timed out
   test: remoting::tests::consumers::an_old_java_client_gives_up_before_its_offset_is_refused
   edits:
-    - file: broker/src/remoting/quirks/refused_query.rs
+    - file: broker/forwarding/src/refused_query.rs
       sound: 'self.delay.as_millis() as Millis + FOLLOWS_MS'
       faulty: 'FOLLOWS_MS'
 
