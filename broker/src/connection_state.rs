@@ -2,6 +2,7 @@
 
 use crate::remoting::quirks::late_group::MissingOffsets;
 use forwarding::refused_query::Doubt;
+use forwarding::twins::Twins;
 use node::remoting::Connection;
 use parking_lot::Mutex;
 use proto::header::RelayHelloRequest;
@@ -17,6 +18,8 @@ pub struct ConnectionState {
     pub heartbeat_received: Notify,
     pub(crate) missing_offsets: Mutex<MissingOffsets>,
     pub doubt: Doubt,
+    /// Of the sends that this replica passes on.
+    pub twins: Mutex<Twins>,
     /// Set once the client has sent through the failover alias at this slave.
     pub alias_user: OnceLock<watch::Receiver<()>>,
     /// Set if a proxy, or a broker of another set, passes the requests on.

@@ -30,9 +30,10 @@ use node::clock::monotonic_ms;
 use node::remoting::{Connection, Reply};
 use node::unique_key;
 use proto::code::response;
-use proto::forward::{BY_OUTSIDER, ForwardHeader, ForwardOutcome, repeat_age};
+use proto::forward::{BY_OUTSIDER, EARLIER_TWINS, ForwardHeader, ForwardOutcome, repeat_age};
 use proto::remoting::{Frame, MAX_FIELDS, MAX_FRAME, MAX_LONG_HEADER};
 use proto::{Epoch, Millis, Offset, properties};
+use recover::Origin;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
@@ -239,6 +240,14 @@ fn enqueue(
         let why = format!("a request of {fields} fields and {bytes} bytes is too large to pass on to the master");
         return Reply::Now(refuse(response::MESSAGE_ILLEGAL, why));
     }
+    let origin = match forward_header {
+        _ if !is_send => Origin::default(),
+        Some(_) => Origin { earlier_twins: command.ext.get(EARLIER_TWINS).and_then(|it| it.parse().ok()).unwrap_or(0), port: None },
+        None => {
+            let earlier_twins = ConnectionState::of(&connection).twins.lock().count(&command);
+            Origin { earlier_twins, port: Some(connection.peer.port()) }
+        }
+    };
     let permit = server.forward.permit(connection.id);
     let has_predecessors =
         deposed_append.is_none() && ConnectionState::of(&connection).unacked.load(Ordering::Acquire) > 0;
@@ -255,6 +264,7 @@ fn enqueue(
         requester,
         deposed_append,
         repeat_age,
+        origin,
         has_predecessors,
         age,
     };

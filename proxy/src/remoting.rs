@@ -144,11 +144,10 @@ impl Port {
             return refuse(code, Frame::error(response::SERVICE_NOT_AVAILABLE, why)).boxed();
         };
         self.proxy.metrics.requests.inc();
-        driver.transport().note(&command);
         if matches!(code, request::GET_CONSUMER_LIST_BY_GROUP | request::QUERY_ASSIGNMENT) {
             return ask_for_members(driver, command, treatment).boxed();
         }
-        let call = driver.call(command, treatment);
+        let call = driver.call(driver.transport().note(command, treatment), treatment);
         Box::pin(async move {
             match call.await {
                 Ok(answer) => answer,
@@ -181,7 +180,7 @@ impl Port {
 /// would take the others' queues.
 async fn ask_for_members(driver: Arc<Driver<Remoting>>, question: Frame, treatment: Treatment) -> Frame {
     loop {
-        let answer = driver.call(question.clone(), treatment).await;
+        let answer = driver.call(driver.transport().note(question.clone(), treatment), treatment).await;
         match (answer, driver.transport().unsettled_until()) {
             (Ok(_), Some(settled)) => tokio::time::sleep_until(settled).await,
             (Ok(answer), None) => return answer,

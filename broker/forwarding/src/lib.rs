@@ -8,7 +8,7 @@
 //! - [`remoting`] is the driver's way to a broker for that protocol.
 //! - [`pause`] notices that this process has stood still.
 //!
-//! Slaves and proxies both need [`refused_query`] for older clients.
+//! Slaves and proxies both need [`twins`] for sends that look the same, and [`refused_query`] for older clients.
 
 pub mod driver;
 pub mod masters;
@@ -17,3 +17,4 @@ pub mod queue;
 pub mod refused_query;
 pub mod relay;
 pub mod remoting;
+pub mod twins;

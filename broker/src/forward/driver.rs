@@ -186,7 +186,7 @@ impl Driver {
             // A send that was appended here has a known place in the log and needs no key. A repeat without a key is
             // refused by its search.
             Idempotency::Send => RequestKind::Append {
-                searchable: entry.may_be_appended() || recover::identity(&entry.command).is_some(),
+                searchable: entry.may_be_appended() || recover::identity(&entry.command, entry.origin).is_some(),
             },
             Idempotency::Append => RequestKind::Append { searchable: false },
             Idempotency::Repeatable => RequestKind::Repeatable,
@@ -421,7 +421,7 @@ impl Driver {
             let OpenRequest { own_begin, scan, .. } = *slot;
             let repeat_age = slot.entry.repeat_age;
             let what =
-                (scan.is_some() || repeat_age.is_some()).then(|| recover::identity(&slot.entry.command)).flatten();
+                (scan.is_some() || repeat_age.is_some()).then(|| recover::identity(&slot.entry.command, slot.entry.origin)).flatten();
             Some(Job { request_id, appended: slot.appended.clone(), own_begin, scan, repeat_age, what })
         };
         let jobs: Vec<_> = request_ids.into_iter().filter_map(job).collect();

@@ -1,6 +1,7 @@
 //! The queue between the handlers of requests and the driver that forwards them.
 
 use super::idempotency::Forwarding;
+use super::recover::Origin;
 use crate::wire::{BROKER_SET, FROM_PULL};
 use forwarding::pause::Pauses;
 use forwarding::queue::{ConnectionId, ForwardRefusal, RequestId};
@@ -95,6 +96,7 @@ pub(super) struct Entry {
     pub(super) deposed_append: Option<DeposedAppend>,
     /// Set for a send that a proxy repeats: the time since its first attempt.
     pub(super) repeat_age: Option<Millis>,
+    pub(super) origin: Origin,
     /// Whether earlier sends of its connection still waited for their acknowledgement. They may yet enter the queue.
     pub(super) has_predecessors: bool,
     /// How long ago it may have reached this host.
@@ -190,6 +192,7 @@ impl Forward {
             requester: None,
             deposed_append: None,
             repeat_age: None,
+            origin: Origin::default(),
             has_predecessors: false,
             age: 0,
         };

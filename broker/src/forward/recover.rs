@@ -3,6 +3,7 @@
 //!
 //! Pure: it gets positions and records, and returns results.
 
+use forwarding::twins::DISTINGUISHING;
 use ha::EpochSpan;
 use messaging::waiting;
 use proto::code::{request, response};
@@ -24,9 +25,6 @@ pub struct MessageKey {
     pub properties_crc: i32,
 }
 
-/// Properties that an application sets, and that the broker stores unchanged.
-const DISTINGUISHING: [&str; 2] = [properties::TAGS, properties::KEYS];
-
 impl MessageKey {
     /// `None` if the properties have no unique key.
     fn new(text: &str, born_timestamp: i64, body_crc: i32) -> Option<MessageKey> {
@@ -46,6 +44,18 @@ pub struct SendIdentity {
     pub topic: String,
     /// `None` if the master chooses the queue.
     pub queue_id: Option<i32>,
+    /// How many records with the key `first` belong to its earlier [twins](forwarding::twins).
+    pub of_twins: usize,
+    /// Set for a send to an alias, which has no queue. Its twin may have gone to the master, from another port.
+    pub born_port: Option<u16>,
+}
+
+/// What is known of a send beside its frame.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Origin {
+    pub earlier_twins: u32,
+    /// The port of the connection on which the client has sent it.
+    pub port: Option<u16>,
 }
 
 /// The header of a send, with full or with shortened field names.
@@ -57,23 +67,25 @@ pub fn send_header(command: &Frame) -> Option<SendMessageRequest> {
 }
 
 /// Identifies the messages of a send. `None` if they have no keys, or if the send cannot be read.
-pub fn identity(command: &Frame) -> Option<SendIdentity> {
+pub fn identity(command: &Frame, origin: Origin) -> Option<SendIdentity> {
     let header = send_header(command)?;
     let key = |text: &str, body: &[u8]| MessageKey::new(text, header.born_timestamp, body_crc(body));
-    let (first, last, count) = match header.batch {
+    let (first, last, count, like_first) = match header.batch {
         Some(true) => {
             let inner = batch::decode(&command.body).ok()?;
             let (first, last) = (inner.first()?, inner.last()?);
-            (key(&first.properties, &first.body)?, key(&last.properties, &last.body)?, inner.len())
+            let like_first = inner.iter().filter(|it| (&it.properties, &it.body) == (&first.properties, &first.body));
+            (key(&first.properties, &first.body)?, key(&last.properties, &last.body)?, inner.len(), like_first.count())
         }
         _ => {
             let only = key(header.properties.as_deref()?, &command.body)?;
-            (only.clone(), only, 1)
+            (only.clone(), only, 1, 1)
         }
     };
     let is_alias = header.broker_name.as_deref().and_then(alias::parse).is_some();
     let queue_id = Some(header.queue_id).filter(|it| *it >= 0 && !is_alias);
-    Some(SendIdentity { first, last, count, topic: header.topic, queue_id })
+    let (of_twins, born_port) = (like_first * origin.earlier_twins as usize, origin.port.filter(|_| is_alias));
+    Some(SendIdentity { first, last, count, topic: header.topic, queue_id, of_twins, born_port })
 }
 
 /// The part of the log that may have a send.
@@ -156,6 +168,8 @@ struct WantedSend {
     from: Offset,
     to: Offset,
     what: SendIdentity,
+    /// How many records with its first key have come so far.
+    seen: usize,
     found: Vec<FoundRecord>,
     complete: bool,
 }
@@ -189,7 +203,7 @@ impl LogSearch {
 
     /// Adds a send that may be between the offsets `from` and `to`. [`LogSearch::results`] names it by `id`.
     pub fn add(&mut self, id: u64, from: Offset, to: Offset, what: SendIdentity) {
-        let wanted = WantedSend { id, from, to, found: Vec::new(), complete: false, what };
+        let wanted = WantedSend { id, from, to, seen: 0, found: Vec::new(), complete: false, what };
         self.wanted.entry(wanted.what.first.clone()).or_default().push(wanted);
     }
 
@@ -214,7 +228,8 @@ impl LogSearch {
             message_id: offset_message_id(&record.store_host, record.physical_offset),
             recall_handle: waiting::recall_handle(record.topic, record.properties, &self.broker_name),
         };
-        let within = |it: &WantedSend| (it.from..it.to).contains(&record.physical_offset) && is_of(record, &it.what);
+        let within = |it: &WantedSend| (it.from..it.to).contains(&record.physical_offset) && is_of(record, &it.what) && it.what.born_port.is_none_or(|port| port == record.born_host.port());
+        self.wanted.get_mut(&key).into_iter().flatten().for_each(|it| it.seen += usize::from(within(it)));
         // The further messages of a batch follow its first one without a gap.
         let follows = |it: &&mut WantedSend| {
             !it.complete && it.found.last().is_some_and(|last| last.end == record.physical_offset) && within(it)
@@ -230,7 +245,8 @@ impl LogSearch {
                 return;
             }
         }
-        let Some(first) = self.wanted.get_mut(&key).into_iter().flatten().find(|it| it.found.is_empty() && within(it))
+        let is_its_turn = |it: &&mut WantedSend| it.found.is_empty() && it.seen > it.what.of_twins && within(it);
+        let Some(first) = self.wanted.get_mut(&key).into_iter().flatten().find(is_its_turn)
         else {
             return;
         };

@@ -103,6 +103,7 @@ async fn evaluate(broker: &Arc<Broker>, jobs: Vec<Job>) -> (Vec<(RequestId, Sear
             }
             (HistoryResult::Absent, _) => judged.push((request_id, SearchOutcome::Absent)),
             (HistoryResult::Between(from, to), Some(what)) if to - from <= LONGEST => {
+                let from = if what.of_twins > 0 { before_twins(broker, from).await } else { from };
                 search.add(request_id, from, to, what)
             }
             _ => judged.push((request_id, SearchOutcome::Unclear)),
@@ -121,6 +122,12 @@ async fn evaluate(broker: &Arc<Broker>, jobs: Vec<Job>) -> (Vec<(RequestId, Sear
     }
     stored.sort_by_key(|it| it.end);
     (judged, stored)
+}
+
+/// Where the earlier twins of a send may begin, which itself lies behind `from`.
+async fn before_twins(broker: &Broker, from: Offset) -> Offset {
+    let store = broker.store.clone();
+    node::task::blocking(move || store.record_stored_before(from, MARGIN_MS)).await.unwrap_or(from).min(from)
 }
 
 /// The part of the log that has all that was appended in the last `age`.

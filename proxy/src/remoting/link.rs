@@ -5,13 +5,16 @@ use crate::Proxy;
 use crate::observe::CountedClient;
 use forwarding::driver::{Attempt, Transport};
 use forwarding::masters::{Access, Availabilities, Target};
+use forwarding::relay::Treatment;
 use forwarding::remoting::Link;
+use forwarding::twins::Twins;
 use futures_util::future::BoxFuture;
 use node::clock::monotonic_ms;
 use node::remoting::client::PeerHandler;
 use node::remoting::{ClientConnection, Connection};
 use parking_lot::Mutex;
 use proto::Millis;
+use proto::forward::EARLIER_TWINS;
 use proto::remoting::Frame;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -24,11 +27,18 @@ const SETTLES_WITHIN: Duration = Duration::from_secs(1);
 /// How long a client may take to answer a broker.
 const CLIENTS_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A client's request.
+pub struct Relayed {
+    frame: Frame,
+    earlier_twins: u32,
+}
+
 pub struct Remoting {
     pub proxy: Arc<Proxy>,
     client: Arc<Connection>,
     set: String,
     registration: Mutex<Registration>,
+    twins: Mutex<Twins>,
     /// `None` before the first link.
     settles_at: Mutex<Option<Instant>>,
     /// Why the proxy does not use the broker that it has reached last.
@@ -44,6 +54,7 @@ impl Remoting {
             client,
             set,
             registration: Mutex::default(),
+            twins: Mutex::default(),
             settles_at: Mutex::default(),
             objection: Mutex::default(),
             _counted,
@@ -51,10 +62,12 @@ impl Remoting {
     }
 
     /// Call this for each request, in their order.
-    pub fn note(&self, command: &Frame) {
-        if Registration::is_changed_by(command.code) {
-            self.registration.lock().note(monotonic_ms(), command, &self.client.output);
+    pub fn note(&self, frame: Frame, treatment: Treatment) -> Relayed {
+        if Registration::is_changed_by(frame.code) {
+            self.registration.lock().note(monotonic_ms(), &frame, &self.client.output);
         }
+        let earlier_twins = if treatment == Treatment::SEND { self.twins.lock().count(&frame) } else { 0 };
+        Relayed { frame, earlier_twins }
     }
 
     /// `Some` while other clients may still be on their way to this link's broker.
@@ -84,7 +97,7 @@ impl Remoting {
 }
 
 impl Transport for Remoting {
-    type Request = Frame;
+    type Request = Relayed;
     type Answer = Frame;
     type Link = Arc<ClientConnection>;
 
@@ -123,12 +136,15 @@ impl Transport for Remoting {
     fn send(
         &self,
         link: &Arc<ClientConnection>,
-        request: &Frame,
+        Relayed { frame, earlier_twins }: &Relayed,
         repeat_age: Option<Millis>,
     ) -> BoxFuture<'static, Attempt<Frame>> {
         if repeat_age.is_some() {
             self.proxy.metrics.repeats.inc();
         }
-        forwarding::remoting::send(link, request, repeat_age)
+        if repeat_age.is_some() && *earlier_twins > 0 {
+            return forwarding::remoting::send(link, &frame.clone().with_ext(EARLIER_TWINS, earlier_twins), repeat_age);
+        }
+        forwarding::remoting::send(link, frame, repeat_age)
     }
 }

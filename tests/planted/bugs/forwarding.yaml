@@ -176,8 +176,8 @@
   test: proxy::a_consumers_registration_and_its_waiting_pull_move_to_the_next_master
   edits:
     - file: proxy/src/remoting/link.rs
-      sound: 'Registration::is_changed_by(command.code)'
-      faulty: 'Registration::is_changed_by(-command.code)'
+      sound: 'Registration::is_changed_by(frame.code)'
+      faulty: 'Registration::is_changed_by(-frame.code)'
 
 - name: PipelineWaitsForItsFirstSend
   what: the sends of one read are acknowledged when the first is copied (S3)

@@ -70,10 +70,14 @@ fn log(records: &[(&str, i64, &str, &str)]) -> (Vec<u8>, Vec<Offset>) {
 
 /// Searches a log of `records` for these sends, from end to end.
 fn results(records: &[(&str, i64, &str, &str)], sends: &[Frame]) -> Vec<SearchResult> {
+    results_from(Origin::default(), records, sends)
+}
+
+fn results_from(origin: Origin, records: &[(&str, i64, &str, &str)], sends: &[Frame]) -> Vec<SearchResult> {
     let (bytes, _) = log(records);
     let mut search = LogSearch::default();
     for (id, send) in sends.iter().enumerate() {
-        search.add(id as u64, 0, bytes.len() as Offset, identity(send).unwrap());
+        search.add(id as u64, 0, bytes.len() as Offset, identity(send, origin).unwrap());
     }
     for record in proto::message::records(&bytes) {
         search.on_record(&record.unwrap());
@@ -119,6 +123,25 @@ fn two_sends_alike_need_two_records() {
 }
 
 #[test]
+fn the_record_of_an_earlier_twin_acknowledges_no_send() {
+    let (second, record) = (Origin { earlier_twins: 1, port: None }, ("k1", BORN, "orders", ""));
+    assert_eq!(results_from(second, &[record], &[request("k1")]), [SearchResult::Absent]);
+    assert_eq!(answered(&results_from(second, &[record; 2], &[request("k1")])[0]).queue_offset, 71);
+    assert_eq!(results_from(second, &[record; 2], &batch_of(&["k1", "k1"])), [SearchResult::Absent]);
+    assert_eq!(answered(&results_from(second, &[record; 4], &batch_of(&["k1", "k1"]))[0]).queue_offset, 72);
+}
+
+#[test]
+fn the_record_of_a_twin_that_went_to_the_master_acknowledges_no_send_to_an_alias() {
+    let to_alias = [request("k1").with_ext("bname", ALIAS)];
+    let is_found = |port| {
+        let origin = Origin { earlier_twins: 0, port: Some(port) };
+        results_from(origin, &[("k1", BORN, "orders", "")], &to_alias) != [SearchResult::Absent]
+    };
+    assert_eq!([host().port(), 1].map(is_found), [true, false]);
+}
+
+#[test]
 fn a_message_that_waits_under_another_topic_is_found_there() {
     let delayed = ("k1", BORN, "SCHEDULE_TOPIC_XXXX", "REAL_TOPIC\u{1}orders\u{2}REAL_QID\u{1}3\u{2}");
     assert!(matches!(results(&[delayed], &[request("k1")])[..], [SearchResult::Found { .. }]));
@@ -144,7 +167,7 @@ fn a_record_outside_of_what_may_have_it_is_another_one() {
     let (bytes, offsets) = log(&[("k1", BORN, "orders", ""), ("k1", BORN, "orders", "")]);
     let within = |from, to| {
         let mut search = LogSearch::default();
-        search.add(1, from, to, identity(&request("k1")).unwrap());
+        search.add(1, from, to, identity(&request("k1"), Origin::default()).unwrap());
         proto::message::records(&bytes).for_each(|it| search.on_record(&it.unwrap()));
         search.results().remove(0).1
     };
@@ -192,10 +215,10 @@ fn a_send_is_searched_for_in_all_epochs_at_which_it_was_sent() {
 fn what_carries_no_key_cannot_be_known_again() {
     let bare = SendMessageRequest { topic: "orders".into(), ..SendMessageRequest::default() };
     assert_eq!(identity(&Frame::request(request::SEND_MESSAGE_V2).with_header(&bare)), None);
-    assert_eq!(identity(&Frame::request(request::SEND_MESSAGE_V2)), None);
+    assert_eq!(identity(&Frame::request(request::SEND_MESSAGE_V2), Origin::default()), None);
     let [batch] = batch_of(&["b1"]);
     let garbled = batch.with_body(Bytes::from_static(b"garbage"));
-    assert_eq!(identity(&garbled), None);
+    assert_eq!(identity(&garbled, Origin::default()), None);
 }
 
 #[test]
