@@ -3,6 +3,7 @@
 mod link;
 mod registration;
 mod route;
+mod store_host;
 
 use crate::Proxy;
 use crate::routes::Arrival;
@@ -150,7 +151,14 @@ impl Port {
         let call = driver.call(driver.transport().note(command, treatment), treatment);
         Box::pin(async move {
             match call.await {
-                Ok(answer) => answer,
+                Ok(mut answer) => {
+                    if treatment == Treatment::SEND {
+                        store_host::replace_in_ids(&mut answer, driver.transport().store_host());
+                    } else if reads_messages(code) && !answer.body.is_empty() {
+                        answer.body = store_host::replace_in_records(answer.body, driver.transport().store_host());
+                    }
+                    answer
+                }
                 Err(why) => Box::pin(unanswered(driver.transport(), code, why)).await,
             }
         })

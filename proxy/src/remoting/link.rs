@@ -3,6 +3,7 @@
 use super::registration::Registration;
 use crate::Proxy;
 use crate::observe::CountedClient;
+use crate::routes::Arrival;
 use forwarding::driver::{Attempt, Transport};
 use forwarding::masters::{Access, Availabilities, Target};
 use forwarding::relay::Treatment;
@@ -16,6 +17,7 @@ use parking_lot::Mutex;
 use proto::Millis;
 use proto::forward::EARLIER_TWINS;
 use proto::remoting::Frame;
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -26,6 +28,7 @@ pub const ONLY_SET: &str = "";
 const SETTLES_WITHIN: Duration = Duration::from_secs(1);
 /// How long a client may take to answer a broker.
 const CLIENTS_TIMEOUT: Duration = Duration::from_secs(10);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A client's request.
 pub struct Relayed {
@@ -39,6 +42,8 @@ pub struct Remoting {
     set: String,
     registration: Mutex<Registration>,
     twins: Mutex<Twins>,
+    /// Set with the first link.
+    store_host: OnceLock<SocketAddr>,
     /// `None` before the first link.
     settles_at: Mutex<Option<Instant>>,
     /// Why the proxy does not use the broker that it has reached last.
@@ -55,6 +60,7 @@ impl Remoting {
             set,
             registration: Mutex::default(),
             twins: Mutex::default(),
+            store_host: OnceLock::new(),
             settles_at: Mutex::default(),
             objection: Mutex::default(),
             _counted,
@@ -73,6 +79,20 @@ impl Remoting {
     /// `Some` while other clients may still be on their way to this link's broker.
     pub fn unsettled_until(&self) -> Option<Instant> {
         self.settles_at.lock().filter(|settled| Instant::now() < *settled)
+    }
+
+    /// Where the client reaches this link's set.
+    pub fn store_host(&self) -> SocketAddr {
+        self.store_host.get().copied().unwrap_or(self.client.local)
+    }
+
+    /// The address in the client's routes. A message has room for no name.
+    async fn resolve_own_address(&self, set: &str) -> Option<SocketAddr> {
+        let client = Arrival { from: self.client.peer.ip(), reached: self.client.local };
+        let port = self.proxy.ports.lock().of(set).ok()?;
+        let address = self.proxy.access_addresses.for_client(client, port);
+        let found = tokio::time::timeout(LOOKUP_TIMEOUT, node::resolver::resolve(&address)).await.ok()?.ok()?;
+        found.into_iter().min_by_key(|address| address.is_ipv6() != client.from.is_ipv6())
     }
 
     /// Passes the requests of the broker on to the client, and its answers back.
@@ -109,6 +129,10 @@ impl Transport for Remoting {
     }
 
     async fn connect(&self, target: &Target) -> Result<Arc<ClientConnection>, String> {
+        if self.store_host.get().is_none() {
+            let resolved = self.resolve_own_address(&target.set).await;
+            self.store_host.get_or_init(|| resolved.unwrap_or(self.client.local));
+        }
         let own_link = Arc::new(OnceLock::new());
         let client = self.proxy.client.clone().with_handler(self.way_back(own_link.clone()));
         // Older brokers close a connection that begins with a PROXY header.
