@@ -7,12 +7,15 @@ mod set_choice;
 mod telemetry;
 
 use crate::Proxy;
+use crate::stop::unless_stopped;
 use forwarding::driver::Driver;
 use forwarding::queue::ForwardRefusal;
 use forwarding::relay::{Order, Treatment};
 use futures_util::future::BoxFuture;
 use link::{Grpc, UnaryCall};
 use node::grpc::{Channel, Peer, Request, Response, Service};
+use proto::grpc::v2::receive_message_response::Content;
+use proto::grpc::v2::{Code, ReceiveMessageResponse};
 use proto::grpc::{MASTER_EPOCH, REPEAT_AGE, SERVICE, TIMEOUT, parse_timeout};
 use proto::remoting::MAX_FRAME;
 use std::sync::Arc;
@@ -42,6 +45,11 @@ impl Channel for Client {
         Box::pin(async move {
             match request.uri().path().strip_prefix(SERVICE) {
                 Some("Telemetry") => telemetry::open(self.driver.transport(), request),
+                Some("ReceiveMessage") => {
+                    let stop = &self.driver.transport().peer.graceful_stop;
+                    let answer = unless_stopped(stop, self.unary(request)).await;
+                    answer.unwrap_or_else(|| Ok(no_message())).unwrap_or_else(tonic::Status::into_http)
+                }
                 _ => self.unary(request).await.unwrap_or_else(tonic::Status::into_http),
             }
         })
@@ -50,6 +58,12 @@ impl Channel for Client {
     fn dismissed(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::pending())
     }
+}
+
+/// What a broker answers to a receive that has found nothing.
+fn no_message() -> Response {
+    let status = Content::Status(Code::MessageNotFound.because("no message: mqproxy is stopping"));
+    body::response(body::of_message(&ReceiveMessageResponse { content: Some(status) }))
 }
 
 impl Client {

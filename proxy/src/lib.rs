@@ -8,6 +8,7 @@
 //! - `remoting` and `grpc` serve the two protocols.
 //! - `discovery` learns the broker sets from the `nameservers`.
 //! - `ports` says which port stands for which set, `listeners` opens it, and `routes` tells clients.
+//! - `stop` ends the reads that wait when the proxy stops.
 //! - `observe` serves health checks, `/status.json` and `/metrics`.
 
 mod config;
@@ -19,6 +20,7 @@ mod observe;
 mod ports;
 mod remoting;
 mod routes;
+mod stop;
 
 pub use config::{Config, GRPC_PORT, REMOTING_PORT, RemotingConfig};
 

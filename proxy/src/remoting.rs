@@ -4,9 +4,11 @@ mod link;
 mod registration;
 mod route;
 mod store_host;
+mod waiting_read;
 
 use crate::Proxy;
 use crate::routes::Arrival;
+use crate::stop::unless_stopped;
 use forwarding::driver::Driver;
 use forwarding::queue::ForwardRefusal;
 use forwarding::refused_query::{Asker, Doubt};
@@ -21,6 +23,7 @@ use proto::header::{MSG_REGION, TRACE_ON};
 use proto::remoting::Frame;
 use std::sync::Arc;
 use std::time::Duration;
+use waiting_read::WaitingRead;
 
 /// Every client has given up a request by then.
 const TOO_LATE: Duration = Duration::from_secs(6);
@@ -132,6 +135,16 @@ impl Port {
         if let Some(asker) = Asker::of(&command) {
             let (answer, connection) = (self.relay(connection, command, treatment), connection.clone());
             return Reply::Later(async move { asker.watch(&ClientState::of(&connection).doubt, answer).await }.boxed());
+        }
+        if let Some(read) = WaitingRead::of(&command).filter(|_| treatment.patience > 0) {
+            // Older clients get no GO_AWAY. After each answer they would ask again, and keep the proxy from ending.
+            if self.proxy.listeners.stop.is_cancelled() {
+                return Reply::None;
+            }
+            let (answer, connection) = (self.relay(connection, command, treatment), connection.clone());
+            return Reply::Later(Box::pin(async move {
+                unless_stopped(&connection.graceful_stop, answer).await.unwrap_or_else(|| read.without_messages())
+            }));
         }
         Reply::Later(self.relay(connection, command, treatment))
     }

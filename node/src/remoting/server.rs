@@ -123,7 +123,7 @@ pub struct Connection {
     /// Asks the task to end.
     stop: CancellationToken,
     /// Asks the task to end when everything is answered.
-    graceful_stop: CancellationToken,
+    pub graceful_stop: CancellationToken,
     /// The task has ended.
     ended: CancellationToken,
 }

@@ -3,6 +3,7 @@
 use bytes::{Buf, Bytes, BytesMut};
 use hyper::HeaderMap;
 use hyper::body::{Body as _, Frame};
+use hyper::header::{CONTENT_TYPE, HeaderValue};
 use node::grpc::Response;
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -54,6 +55,26 @@ pub async fn read_ahead(response: Response) -> Result<Response, Status> {
 
 pub fn whole(bytes: Bytes) -> Body {
     Body::new(Prefixed { frames: [Frame::data(bytes)].into(), rest: Body::empty() })
+}
+
+/// The body of a call that has succeeded with one message.
+pub fn of_message(message: &impl prost::Message) -> Body {
+    let encoded = message.encode_to_vec();
+    let framed = [&[0][..], &(encoded.len() as u32).to_be_bytes(), &encoded].concat();
+    let frames = [Frame::data(framed.into()), Frame::trailers(trailers(&Status::ok("")))];
+    Body::new(Prefixed { frames: frames.into(), rest: Body::empty() })
+}
+
+pub fn trailers(status: &Status) -> HeaderMap {
+    let mut trailers = HeaderMap::new();
+    let _has_no_details = status.add_header(&mut trailers);
+    trailers
+}
+
+pub fn response(body: Body) -> Response {
+    let mut response = Response::new(body);
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    response
 }
 
 struct Prefixed {

@@ -3,11 +3,10 @@
 //!
 //! Each broker gets a stream of its own, which begins with the client's last settings.
 
-use super::body::{self, Messages, PREFIX};
+use super::body::{self, Messages, PREFIX, trailers};
 use super::link::{Grpc, request};
 use bytes::Bytes;
 use hyper::body::Frame;
-use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Uri};
 use node::grpc::{Request, RequestMemory, Response, Upstream};
 use proto::grpc::LARGEST_REQUEST;
@@ -41,15 +40,7 @@ pub fn open(link: &Grpc, request: Request) -> Response {
         };
         let _client_has_left = to_client.send(Frame::trailers(trailers)).await;
     });
-    let mut response = Response::new(response_body);
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-    response
-}
-
-fn trailers(status: &Status) -> HeaderMap {
-    let mut trailers = HeaderMap::new();
-    let _has_no_details = status.add_header(&mut trailers);
-    trailers
+    body::response(response_body)
 }
 
 struct Stream {
