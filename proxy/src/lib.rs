@@ -6,7 +6,7 @@
 //! tell it again.
 //!
 //! - `remoting` and `grpc` serve the two protocols.
-//! - `discovery` learns the broker sets from the `nameservers`.
+//! - `discovery` learns the broker sets from the `nameservers`, and `own_topics` which topics they have.
 //! - `ports` says which port stands for which set, `listeners` opens it, and `routes` tells clients.
 //! - `stop` ends the reads that wait when the proxy stops.
 //! - `observe` serves health checks, `/status.json` and `/metrics`.
@@ -17,6 +17,7 @@ mod grpc;
 mod listeners;
 mod nameservers;
 mod observe;
+mod own_topics;
 mod ports;
 mod remoting;
 mod routes;
@@ -33,6 +34,7 @@ use node::log_limiter::LogLimiter;
 use node::remoting::{Client, ClientOptions};
 use node::tls::{ClientTls, Tls};
 use observe::Metrics;
+use own_topics::OwnTopics;
 use parking_lot::Mutex;
 use ports::Ports;
 use routes::AccessAddresses;
@@ -50,6 +52,7 @@ struct Proxy {
     masters: Arc<Masters>,
     environment: Environment,
     ports: Mutex<Ports>,
+    own_topics: OwnTopics,
     access_addresses: AccessAddresses,
     listeners: Listeners,
     metrics: Metrics,
@@ -104,6 +107,7 @@ pub async fn start(
         tls: tls.client,
         ports: Mutex::new(ports),
         access_addresses: AccessAddresses::parse(&config.remoting.remoting_access_addr).map_err(anyhow::Error::msg)?,
+        own_topics: OwnTopics::default(),
         metrics: Metrics::new(),
         config,
         client,

@@ -6,7 +6,7 @@ mod route;
 mod store_host;
 mod waiting_read;
 
-use crate::Proxy;
+use crate::{Proxy, own_topics};
 use crate::routes::Arrival;
 use crate::stop::unless_stopped;
 use forwarding::driver::Driver;
@@ -23,12 +23,14 @@ use proto::header::{MSG_REGION, TRACE_ON};
 use proto::remoting::Frame;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio_util::sync::CancellationToken;
 use waiting_read::WaitingRead;
 
 /// Every client has given up a request by then.
 const TOO_LATE: Duration = Duration::from_secs(6);
 
 /// What answers the remoting requests on one port.
+#[derive(Clone)]
 pub struct Port {
     pub proxy: Arc<Proxy>,
     /// The broker set that the port stands for, if it is one set's own.
@@ -41,6 +43,8 @@ struct ClientState {
     /// Set from its first request to a broker on.
     driver: Mutex<Option<Arc<Driver<Remoting>>>>,
     doubt: Doubt,
+    /// Cancelled once the last send that has waited for its topic is queued or refused.
+    held_send: Mutex<Option<CancellationToken>>,
 }
 
 impl ClientState {
@@ -129,6 +133,9 @@ impl Handler for Port {
 
 impl Port {
     fn serve_as_broker(&self, connection: &Arc<Connection>, command: Frame, treatment: Treatment) -> Reply {
+        if treatment == Treatment::SEND {
+            return Reply::Later(self.send(connection, command));
+        }
         if let Err(refusal) = ClientState::of(connection).doubt.check(command.code) {
             return Reply::Now(refusal);
         }
@@ -147,6 +154,28 @@ impl Port {
             }));
         }
         Reply::Later(self.relay(connection, command, treatment))
+    }
+
+    /// A send waits until its topic is known to be no other cluster's, and holds up the sends behind it.
+    fn send(&self, connection: &Arc<Connection>, command: Frame) -> BoxFuture<'static, Frame> {
+        let mut held_send = ClientState::of(connection).held_send.lock();
+        let earlier = held_send.take().filter(|earlier| !earlier.is_cancelled());
+        if earlier.is_none() && !own_topics::is_in_doubt(&self.proxy, topic_of(&command)) {
+            return self.relay(connection, command, Treatment::SEND);
+        }
+        let holds_later_ones = held_send.insert(CancellationToken::new()).clone().drop_guard();
+        let (port, connection) = (self.clone(), connection.clone());
+        Box::pin(async move {
+            if let Some(earlier) = earlier {
+                earlier.cancelled().await;
+            }
+            let answer = match own_topics::check(&port.proxy, topic_of(&command)).await {
+                Ok(()) => port.relay(&connection, command, Treatment::SEND),
+                Err(why) => refuse(command.code, Frame::error(response::NO_PERMISSION, why)).boxed(),
+            };
+            drop(holds_later_ones);
+            answer.await
+        })
     }
 
     /// Queues the request now, behind the earlier ones.
@@ -180,12 +209,15 @@ impl Port {
     /// A connection stays with the set of its first request, so it outlasts the arrival of a second set.
     fn driver(&self, connection: &Arc<Connection>, command: &Frame) -> Option<Arc<Driver<Remoting>>> {
         let mut driver = ClientState::of(connection).driver.lock();
-        if driver.is_none() {
-            let set = self.set.clone().or_else(|| self.set_on_main_port(command))?;
-            let transport = Remoting::new(self.proxy.clone(), connection.clone(), set);
-            *driver = Some(Driver::start(transport, Order::OfArrival, self.proxy.environment.clone()));
+        if driver.is_some() {
+            return driver.clone();
         }
-        driver.clone()
+        let set = self.set.clone().or_else(|| self.set_on_main_port(command))?;
+        let transport = Remoting::new(self.proxy.clone(), connection.clone(), set);
+        let started = Driver::start(transport, Order::OfArrival, self.proxy.environment.clone());
+        // A one-way send that has waited may come after the connection's end, when nothing would drop the driver.
+        *driver = (!connection.is_closed()).then(|| started.clone());
+        Some(started)
     }
 
     /// A proxy that has just started knows no set yet. Its link then waits for the only one.
@@ -195,6 +227,10 @@ impl Port {
         let is_starting = self.proxy.environment.availabilities.borrow().is_empty();
         named.or(ports.main_set()).or(is_starting.then_some(link::ONLY_SET)).map(str::to_owned)
     }
+}
+
+fn topic_of(send: &Frame) -> &str {
+    send.ext.get(if send.code == request::SEND_MESSAGE { "topic" } else { "b" }).unwrap_or_default()
 }
 
 /// A new master knows a group's members only when all of them have moved. A consumer that believed an earlier answer

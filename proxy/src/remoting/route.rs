@@ -1,7 +1,7 @@
 //! Answers a client's requests to its nameserver.
 
 use crate::routes::{Arrival, Entrance, redirect_cluster, redirect_route};
-use crate::{Proxy, discovery};
+use crate::{Proxy, discovery, own_topics};
 use forwarding::masters::Availability;
 use proto::body::{BrokerData, ClusterInfo, TopicRouteData};
 use proto::code::{request, response};
@@ -16,7 +16,7 @@ pub async fn ask(proxy: Arc<Proxy>, client: Arrival, question: Frame) -> Frame {
         Err(why) => return no_nameserver(why),
     };
     let body = match question.code {
-        request::GET_ROUTEINFO_BY_TOPIC => route(&proxy, client, &answer.body, Form::wanted_by(&question)).await,
+        request::GET_ROUTEINFO_BY_TOPIC => route(&proxy, client, &question, &answer.body).await,
         request::GET_BROKER_CLUSTER_INFO => cluster(&proxy, client, &answer.body).await,
         _ => return answer,
     };
@@ -27,16 +27,14 @@ pub async fn change(proxy: Arc<Proxy>, change: Frame) -> Frame {
     proxy.nameservers.tell_all(&change).await.unwrap_or_else(no_nameserver)
 }
 
-async fn route(proxy: &Arc<Proxy>, client: Arrival, body: &[u8], form: Form) -> Result<Vec<u8>, Frame> {
+async fn route(proxy: &Arc<Proxy>, client: Arrival, question: &Frame, body: &[u8]) -> Result<Vec<u8>, Frame> {
     let mut route: TopicRouteData = proto::json::from_slice(body).map_err(failure)?;
     route.leave_out_aliases();
+    let topic = question.ext.get("topic").unwrap_or_default();
+    own_topics::learn(proxy, topic, &route).map_err(|why| Frame::error(response::TOPIC_NOT_EXIST, why))?;
     discovery::learn_from(proxy, route.broker_datas.iter()).await;
     redirect_route(&mut route, |set| entrance(proxy, client, set)).map_err(failure)?;
-    if route.broker_datas.is_empty() {
-        let why = format!("the topic is in no broker set of mqproxy's `rocketMQClusterName={}`", proxy.config.cluster);
-        return Err(Frame::error(response::TOPIC_NOT_EXIST, why));
-    }
-    Ok(route_json::encode(&route, form))
+    Ok(route_json::encode(&route, Form::wanted_by(question)))
 }
 
 async fn cluster(proxy: &Arc<Proxy>, client: Arrival, body: &[u8]) -> Result<Vec<u8>, Frame> {
