@@ -59,8 +59,7 @@ pub struct Rpc {
 impl Handler for Rpc {
     fn handle(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
         let (row, began) = (requests::of(command.code), Instant::now());
-        let (ignores_errors, asker) =
-            (ignored_error::is_sender_of(&command), Asker::of(&command));
+        let (ignores_errors, asker) = (ignored_error::is_sender_of(&command), Asker::of(&command));
         let admission = self.admit(connection, &command, row);
         let reply = self.answer(connection, command, row, admission);
         let reply = match asker {

@@ -262,7 +262,8 @@ async fn accept(
     let limit = |all: usize| ConnectionLimit::new(all, (all.saturating_mul(per_address) / 100).max(1), address_memory);
     let of_server = serving.limits.open.0.get_or_init(|| limit(most));
     let of_process = OF_PROCESS.get_or_init(|| limit(raise_file_limit()));
-    let limits = Arc::new(ConnectionLimits { of_server: of_server.clone(), of_process: of_process.clone(), descriptors });
+    let limits =
+        Arc::new(ConnectionLimits { of_server: of_server.clone(), of_process: of_process.clone(), descriptors });
     loop {
         // A flood of new connections must not keep this thread from the open ones.
         tokio::task::yield_now().await;
@@ -270,7 +271,9 @@ async fn accept(
             Ok(arrived) => arrived,
             Err(e) => {
                 static FAILED: LogLimiter = LogLimiter::new();
-                FAILED.log(|suppressed| warn!(local = %serving.local, error = %e, suppressed, "cannot accept a connection"));
+                FAILED.log(
+                    |suppressed| warn!(local = %serving.local, error = %e, suppressed, "cannot accept a connection"),
+                );
                 tokio::time::sleep(ACCEPT_AGAIN).await;
                 continue;
             }
@@ -318,7 +321,10 @@ impl ConnectionLimits {
         static REFUSED: LogLimiter = LogLimiter::new();
         let take = || {
             let descriptors = (0..self.descriptors).map(|_| self.of_process.take(peer.ip()));
-            Ok(Permits { of_server: self.of_server.take(peer.ip())?, descriptors: descriptors.collect::<Result<_, _>>()? })
+            Ok(Permits {
+                of_server: self.of_server.take(peer.ip())?,
+                descriptors: descriptors.collect::<Result<_, _>>()?,
+            })
         };
         let log = |full| {
             REFUSED.log(|suppressed| match full {

@@ -22,7 +22,11 @@ impl OwnTopics {
         if topics.len() >= MOST {
             topics.clear();
         }
-        if is_own { topics.insert(topic.to_owned()) } else { topics.remove(topic) };
+        if is_own {
+            topics.insert(topic.to_owned())
+        } else {
+            topics.remove(topic)
+        };
     }
 }
 
@@ -63,7 +67,8 @@ pub async fn check(proxy: &Proxy, topic: &str) -> Result<(), String> {
     let answers = proxy.nameservers.ask_each(&question).await.into_iter().flatten();
     let routes = answers.filter(|answer| answer.code == response::SUCCESS);
     let routes = routes.filter_map(|answer| proto::json::from_slice::<TopicRouteData>(&answer.body).ok());
-    let mut route = TopicRouteData { broker_datas: routes.flat_map(|route| route.broker_datas).collect(), ..Default::default() };
+    let mut route =
+        TopicRouteData { broker_datas: routes.flat_map(|route| route.broker_datas).collect(), ..Default::default() };
     route.leave_out_aliases();
     if route.broker_datas.is_empty() {
         proxy.own_topics.note(topic, true);

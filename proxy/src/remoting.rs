@@ -6,9 +6,9 @@ mod route;
 mod store_host;
 mod waiting_read;
 
-use crate::{Proxy, own_topics};
 use crate::routes::Arrival;
 use crate::stop::unless_stopped;
+use crate::{Proxy, own_topics};
 use forwarding::driver::Driver;
 use forwarding::queue::ForwardRefusal;
 use forwarding::refused_query::{Asker, Doubt};

@@ -35,6 +35,7 @@ mod partition;
 mod planned_change;
 mod preferred;
 mod proxy;
+mod proxy_as_broker;
 mod recovery;
 mod replica_tls;
 mod restored_store;

@@ -29,7 +29,9 @@ fn stored(cluster: &Cluster) -> Vec<usize> {
 
 #[test]
 fn sends_that_a_hanging_master_has_stored_or_never_read_are_stored_once_and_in_order() {
-    let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key("haMaxTimeSlaveNotCatchup=60000"));
+    // The next master takes more repeats than may wait for a master.
+    let spec = ClusterSpec::one_controller().broker_key("forwardHoldCount=4");
+    let mut cluster = Cluster::start(spec.broker_key("haMaxTimeSlaveNotCatchup=60000"));
     cluster.create_topic_everywhere(TOPIC, 1);
     let proxy = Mqproxy::start(&cluster, &[PATIENT]);
     let master = cluster.wait_master();
@@ -57,6 +59,32 @@ fn sends_that_a_hanging_master_has_stored_or_never_read_are_stored_once_and_in_o
     cluster.brokers[master].resume();
     cluster.wait_whole();
     assert_eq!(stored(&cluster), Vec::from_iter(0..10));
+}
+
+#[test]
+fn a_send_in_doubt_is_not_taken_for_an_equal_one_by_a_proxy_or_a_slave() {
+    let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key(PATIENT));
+    cluster.create_topic_everywhere(TOPIC, 1);
+    let proxy = Mqproxy::start(&cluster, &[PATIENT]);
+    let master = cluster.wait_master();
+    let entrances = [proxy.remoting.clone(), cluster.brokers[(master + 1) % 3].address.clone()];
+    let mut clients = [0, 1].map(|number| {
+        let twin = queries::send_request(TOPIC, 0, number.to_string());
+        let twin = twin.with_ext("i", format!("UNIQ_KEY\u{1}{number:032X}\u{2}"));
+        let mut client = Connection::open(&entrances[number], TIMEOUT).unwrap();
+        assert_eq!(client.call(twin.clone(), TIMEOUT).unwrap().code, OK);
+        (client, twin)
+    });
+    cluster.brokers[master].pause();
+    clients.iter_mut().for_each(|(client, twin)| _ = client.send(twin.clone()).unwrap());
+    for (client, _) in &mut clients {
+        assert_eq!(client.receive(TIMEOUT).unwrap().code, OK);
+    }
+    cluster.brokers[master].resume();
+    cluster.wait_whole();
+    let mut stored = stored(&cluster);
+    stored.sort_unstable();
+    assert_eq!(stored, [0, 0, 1, 1]);
 }
 
 #[test]

@@ -50,7 +50,8 @@ impl Asker {
 
     /// Notes a refusal, and then delays it. A pull consumer in Java asks for the queue's end once it has given up.
     pub async fn watch(self, doubt: &Doubt, answer: impl Future<Output = Frame>) -> Frame {
-        let answer = tokio::time::timeout(self.patience, answer).await.unwrap_or_else(|_| refusal(ForwardRefusal::Late));
+        let answer =
+            tokio::time::timeout(self.patience, answer).await.unwrap_or_else(|_| refusal(ForwardRefusal::Late));
         if ![response::SUCCESS, response::QUERY_NOT_FOUND].contains(&answer.code) {
             let until = monotonic_ms() + self.delay.as_millis() as Millis + FOLLOWS_MS;
             doubt.until.fetch_max(until, Ordering::Relaxed);

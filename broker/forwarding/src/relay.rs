@@ -42,7 +42,8 @@ pub struct Treatment {
 
 impl Treatment {
     pub const SEND: Treatment = Treatment { kind: RequestKind::Append { searchable: true }, ..Treatment::REPEATABLE };
-    pub const AT_MOST_ONCE: Treatment = Treatment { kind: RequestKind::Append { searchable: false }, ..Treatment::REPEATABLE };
+    pub const AT_MOST_ONCE: Treatment =
+        Treatment { kind: RequestKind::Append { searchable: false }, ..Treatment::REPEATABLE };
     pub const REPEATABLE: Treatment = Treatment { kind: RequestKind::Repeatable, patience: 0, may_be_late: false };
     /// It says what becomes of one message.
     pub const SETTLEMENT: Treatment = Treatment { may_be_late: true, ..Treatment::REPEATABLE };
@@ -158,7 +159,12 @@ impl Relay {
         (self.queue.count() > self.in_flight).then_some(period)
     }
 
-    fn arrival(&self, request_id: RequestId, Treatment { kind, patience, may_be_late }: Treatment, age: Millis) -> Arrival {
+    fn arrival(
+        &self,
+        request_id: RequestId,
+        Treatment { kind, patience, may_be_late }: Treatment,
+        age: Millis,
+    ) -> Arrival {
         Arrival {
             request_id,
             connection_id: if self.order == Order::OfArrival { 0 } else { request_id },

@@ -420,8 +420,9 @@ impl Driver {
             let slot = self.slots.get(&request_id)?;
             let OpenRequest { own_begin, scan, .. } = *slot;
             let repeat_age = slot.entry.repeat_age;
-            let what =
-                (scan.is_some() || repeat_age.is_some()).then(|| recover::identity(&slot.entry.command, slot.entry.origin)).flatten();
+            let what = (scan.is_some() || repeat_age.is_some())
+                .then(|| recover::identity(&slot.entry.command, slot.entry.origin))
+                .flatten();
             Some(Job { request_id, appended: slot.appended.clone(), own_begin, scan, repeat_age, what })
         };
         let jobs: Vec<_> = request_ids.into_iter().filter_map(job).collect();

@@ -228,7 +228,11 @@ impl LogSearch {
             message_id: offset_message_id(&record.store_host, record.physical_offset),
             recall_handle: waiting::recall_handle(record.topic, record.properties, &self.broker_name),
         };
-        let within = |it: &WantedSend| (it.from..it.to).contains(&record.physical_offset) && is_of(record, &it.what) && it.what.born_port.is_none_or(|port| port == record.born_host.port());
+        let within = |it: &WantedSend| {
+            (it.from..it.to).contains(&record.physical_offset)
+                && is_of(record, &it.what)
+                && it.what.born_port.is_none_or(|port| port == record.born_host.port())
+        };
         self.wanted.get_mut(&key).into_iter().flatten().for_each(|it| it.seen += usize::from(within(it)));
         // The further messages of a batch follow its first one without a gap.
         let follows = |it: &&mut WantedSend| {
@@ -246,8 +250,7 @@ impl LogSearch {
             }
         }
         let is_its_turn = |it: &&mut WantedSend| it.found.is_empty() && it.seen > it.what.of_twins && within(it);
-        let Some(first) = self.wanted.get_mut(&key).into_iter().flatten().find(is_its_turn)
-        else {
+        let Some(first) = self.wanted.get_mut(&key).into_iter().flatten().find(is_its_turn) else {
             return;
         };
         first.found.push(found_record());

@@ -18,7 +18,10 @@ pub fn replace_in_records(body: Bytes, host: SocketAddr) -> Bytes {
         } else {
             // An address of the other IP version has another length.
             let message = proto::message::Message { store_host: host, ..record.to_message() };
-            if message.encode_into(&mut replaced, record.queue_offset, record.physical_offset, record.store_timestamp).is_err() {
+            if message
+                .encode_into(&mut replaced, record.queue_offset, record.physical_offset, record.store_timestamp)
+                .is_err()
+            {
                 break;
             }
         }

@@ -28,7 +28,8 @@ impl WaitingRead {
         let nothing = |code| Frame::error(code, "no message: mqproxy is stopping");
         match self {
             WaitingRead::Pull { offset } => {
-                let header = PullMessageResponse { next_begin_offset: offset, max_offset: offset, ..Default::default() };
+                let header =
+                    PullMessageResponse { next_begin_offset: offset, max_offset: offset, ..Default::default() };
                 nothing(response::PULL_NOT_FOUND).with_header(&header)
             }
             WaitingRead::Pop => nothing(response::POLLING_TIMEOUT).with_header(&PopMessageResponse::default()),

@@ -21,6 +21,9 @@ enum Step {
     /// A request that must not be executed twice, and that no log shows.
     Change(RequestId),
     Pull(RequestId, Millis),
+    /// A send, or an acknowledgement, that has waited so long in its socket.
+    OldSend(RequestId, Millis),
+    OldAck(RequestId, Millis),
     /// A link to the master of this epoch.
     Master(Epoch),
     MasterOfOtherSet(Epoch),
@@ -92,6 +95,8 @@ impl goldenscript::Runner for Stage {
             Step::Send(id) => arrived(id, Treatment::SEND),
             Step::Change(id) => arrived(id, Treatment::AT_MOST_ONCE),
             Step::Pull(id, patience) => arrived(id, Treatment { patience: *patience, ..Treatment::REPEATABLE }),
+            Step::OldSend(id, age) => Input::Arrived { request_id: *id, treatment: Treatment::SEND, age: *age },
+            Step::OldAck(id, age) => Input::Arrived { request_id: *id, treatment: Treatment::SETTLEMENT, age: *age },
             Step::Master(epoch) => link("a", Access::Master { epoch: *epoch }),
             Step::MasterOfOtherSet(epoch) => link("b", Access::Master { epoch: *epoch }),
             Step::Slave => link("a", Access::Replica),

@@ -133,7 +133,7 @@ fn the_record_of_an_earlier_twin_acknowledges_no_send() {
 
 #[test]
 fn the_record_of_a_twin_that_went_to_the_master_acknowledges_no_send_to_an_alias() {
-    let to_alias = [request("k1").with_ext("bname", ALIAS)];
+    let to_alias = [request("k1").with_ext("bname", alias::of("broker-a"))];
     let is_found = |port| {
         let origin = Origin { earlier_twins: 0, port: Some(port) };
         results_from(origin, &[("k1", BORN, "orders", "")], &to_alias) != [SearchResult::Absent]
