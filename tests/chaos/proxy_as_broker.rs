@@ -187,7 +187,7 @@ fn a_send_to_a_topic_of_another_cluster_is_refused_and_creates_no_second_one() {
         queries::create_topic(&billing.address, "invoices", 1).is_ok_and(|answer| answer.code == OK)
             && queries::master_address(cluster.nameserver(), "invoices", "broker-b").is_some()
     });
-    let proxy = Mqproxy::start(&cluster, &[&format!("rocketMQClusterName={}", baton_tests::cluster::CLUSTER)]);
+    let proxy = Mqproxy::start(&cluster, &[&format!("rocketMQClusterName={}", baton_tests::cluster::CLUSTER_NAME)]);
     let route = Frame::request(request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", "invoices");
     let mut client = open(&proxy.remoting);
     for refusal in [send(&mut client, "invoices", 0, 1), wire::call(&proxy.remoting, route, TIMEOUT).unwrap()] {

@@ -214,7 +214,7 @@ fn a_send_is_searched_for_in_all_epochs_at_which_it_was_sent() {
 #[test]
 fn what_carries_no_key_cannot_be_known_again() {
     let bare = SendMessageRequest { topic: "orders".into(), ..SendMessageRequest::default() };
-    assert_eq!(identity(&Frame::request(request::SEND_MESSAGE_V2).with_header(&bare)), None);
+    assert_eq!(identity(&Frame::request(request::SEND_MESSAGE_V2).with_header(&bare), Origin::default()), None);
     assert_eq!(identity(&Frame::request(request::SEND_MESSAGE_V2), Origin::default()), None);
     let [batch] = batch_of(&["b1"]);
     let garbled = batch.with_body(Bytes::from_static(b"garbage"));
