@@ -13,6 +13,7 @@ mod end_to_end;
 pub mod failover;
 mod grpc;
 pub mod http;
+pub mod ledger;
 pub mod load;
 pub mod meter;
 pub mod observer;

@@ -2,13 +2,14 @@
 //! of them, which are always the same.
 //!
 //! After each fault the cluster has to become whole by itself. At the end every acknowledged message must be there, in
-//! order, and all logs must have the same bytes. An ERROR in a log fails the run, because a person would have to look
-//! at it. The run collects everything that goes wrong, and always ends with its table.
+//! order, and have reached its groups, and all logs must have the same bytes. An ERROR in a log fails the run, because a
+//! person would have to look at it. The run collects everything that goes wrong, and always ends with its table.
 
 mod applications;
 mod checks;
 mod errors;
 mod faults;
+mod groups;
 mod old_files;
 mod sdk;
 mod servers;
@@ -17,6 +18,7 @@ mod topics;
 use crate::at_random::applications::Applications;
 use crate::at_random::errors::Announced;
 use crate::at_random::faults::{Fault, Undo};
+use crate::at_random::groups::Groups;
 use crate::at_random::old_files::fill_old_files;
 use crate::at_random::sdk::SdkProducer;
 use crate::at_random::servers::Servers;
@@ -63,6 +65,7 @@ struct Chaos {
     undo: Vec<Undo>,
     loads: Vec<Load>,
     readers: Vec<Readers>,
+    groups: Option<Groups>,
     applications: Option<Applications>,
     sdk: Option<SdkProducer>,
     /// No fault strikes it, as if it were on its clients' host.
@@ -150,6 +153,7 @@ impl Chaos {
             readers.push(Readers::plain(&proxy.remoting, &load.history));
             loads.push(load);
         }
+        let groups = proxy.as_ref().map(|proxy| Groups::start(&cluster, proxy));
         loads.iter().for_each(|load| load.history.rest(REST));
         let java = (clients == Clients::OursAndJavas).then(Java::find).flatten();
         let applications = java.map(|java| Applications::start(java, &cluster));
@@ -170,6 +174,7 @@ impl Chaos {
             undo,
             loads,
             readers,
+            groups,
             applications,
             sdk,
             proxy,

@@ -58,4 +58,9 @@ fn the_demo_freezes_a_master_and_accounts_for_a_client_of_the_proxy() {
         client["acknowledged"].as_u64() > Some(0) && client["lost"] == 0 && client["stored_twice"] == 0,
         "{client}"
     );
+    let ledger = &report["ledger"];
+    assert!(
+        ledger["topics"].as_u64() > Some(1) && ledger["received"].as_u64() > Some(0) && ledger["missed"] == 0,
+        "{ledger}"
+    );
 }

@@ -2,6 +2,7 @@
 
 use super::args::{DemoArgs, DownArgs, Programs, UpArgs};
 use super::failover::{Fault, Report, Setup, Trial};
+use super::ledger::{self, Ledger};
 use super::proxy_client::{Experience, ProxyClient};
 use super::quick_start::{self, Form, Lifetime, Node, Ports, Process, QuickStart, REPLICAS, Supervision};
 use super::timeline::Phase;
@@ -31,6 +32,7 @@ struct DemoReport {
     #[serde(flatten)]
     trial: Report,
     proxy_client: Experience,
+    ledger: ledger::Report,
 }
 
 /// Starts the cluster, kills or freezes its master under load, lets it return, and checks every message. All processes
@@ -84,6 +86,12 @@ async fn show(args: &DemoArgs, folder: &Path, interrupt: &CancellationToken) -> 
     };
     let trial = Trial::start(setup).await?;
     let proxy_client = ProxyClient::start(&cluster).await?;
+    let ledger = Ledger::start(ledger::Setup {
+        namesrv: cluster.ports.namesrv_address(),
+        broker_set: broker_set.to_owned(),
+        proxy_remoting: proxy_client.address.clone(),
+        proxy_grpc: proxy_client.address.clone(),
+    });
     let before = if args.freeze { args.before.max(BEFORE_FREEZE) } else { args.before };
     trial.live_until(Instant::now() + before, interrupt).await?;
 
@@ -114,15 +122,18 @@ async fn show(args: &DemoArgs, folder: &Path, interrupt: &CancellationToken) -> 
     for process in &mut processes {
         process.check_running()?;
     }
-    let proxy_client = proxy_client.finish().await?;
-    let trial = trial.finish(Some(fault), &[(Phase::Restarted, restarted), (Phase::Rejoined, rejoined)]).await?;
+    let later = [(Phase::Restarted, restarted), (Phase::Rejoined, rejoined)];
+    // The proxy ends with its client, so that one goes on until the groups have their messages.
+    let through_proxy = async { (ledger.finish().await, proxy_client.finish().await) };
+    let (trial, (ledger, proxy_client)) = tokio::join!(trial.finish(Some(fault), &later), through_proxy);
+    let (trial, proxy_client) = (trial?, proxy_client?);
     eprintln!("stopping");
     for process in processes.iter_mut().rev() {
         process.stop()?;
     }
-    let text = format!("\n{}\n{}", trial.text(), proxy_client.text());
-    let is_clean = trial.is_clean() && proxy_client.lost == 0;
-    args.format.print(&DemoReport { trial, proxy_client }, &text)?;
+    let text = format!("\n{}\n{}\n{}", trial.text(), proxy_client.text(), ledger.text());
+    let is_clean = trial.is_clean() && proxy_client.lost == 0 && ledger.is_clean();
+    args.format.print(&DemoReport { trial, proxy_client, ledger }, &text)?;
     Ok(if is_clean { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

@@ -21,6 +21,7 @@ pub struct Endpoint {
     broker_set: String,
     topic: Resource,
     timeout: Duration,
+    pub invisible_ms: i64,
 }
 
 /// Opens `count` connections, to the masters in turn. Their calls have this `timeout`.
@@ -79,7 +80,14 @@ impl Endpoint {
         // The answers depend on the SDK, and most users have this one.
         client.headers.insert(proto::grpc::LANGUAGE, "JAVA".parse()?);
         let topic = Resource::named(topic);
-        Ok(Endpoint { client, address: address.to_owned(), broker_set: broker_set.to_owned(), topic, timeout })
+        Ok(Endpoint {
+            client,
+            address: address.to_owned(),
+            broker_set: broker_set.to_owned(),
+            topic,
+            timeout,
+            invisible_ms: INVISIBLE_MS,
+        })
     }
 
     /// Receives and acknowledges one batch. False if there was none within `wait`.
@@ -105,7 +113,7 @@ impl Endpoint {
             group: Some(Resource::named(group)),
             message_queue: Some(v2::MessageQueue { topic: Some(self.topic.clone()), broker, ..Default::default() }),
             batch_size,
-            invisible_duration: Some(v2::Duration::from_ms(INVISIBLE_MS)),
+            invisible_duration: Some(v2::Duration::from_ms(self.invisible_ms)),
             long_polling_timeout: Some(v2::Duration::from_ms(wait.as_millis() as i64)),
             ..Default::default()
         };

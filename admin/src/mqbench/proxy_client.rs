@@ -27,6 +27,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// Ends its proxy when it is dropped.
 pub struct ProxyClient {
     _proxy: ProxyProcess,
+    /// The proxy's, for both protocols.
+    pub address: String,
     sending: JoinHandle<Experience>,
     stop: CancellationToken,
 }
@@ -73,7 +75,7 @@ impl ProxyClient {
         let routed = tokio::time::timeout(START_TIMEOUT, broker_address(port, cluster.form.broker_set())).await;
         let address = routed.with_context(|| format!("the proxy gives no route; see {}", log_path.display()))?;
         let stop = CancellationToken::new();
-        Ok(ProxyClient { _proxy: proxy, sending: tokio::spawn(send(address, stop.clone())), stop })
+        Ok(ProxyClient { _proxy: proxy, sending: tokio::spawn(send(address.clone(), stop.clone())), address, stop })
     }
 
     pub async fn finish(self) -> anyhow::Result<Experience> {

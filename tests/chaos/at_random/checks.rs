@@ -3,6 +3,7 @@
 use super::Chaos;
 use super::errors::unannounced;
 use super::faults::FAULTS;
+use super::groups::Groups;
 use super::servers::Servers;
 use baton_tests::history::{Account, History};
 use baton_tests::{Load, loudly};
@@ -22,6 +23,7 @@ impl Chaos {
         let histories = self.stop_loads();
         let ours = self.verify_histories(&histories);
         self.verify_consumers();
+        self.attempt(Chaos::verify_groups);
         self.verify_applications();
         self.attempt(Chaos::verify_logs);
         self.attempt(Chaos::verify_old_files);
@@ -70,6 +72,13 @@ impl Chaos {
         for readers in std::mem::take(&mut self.readers) {
             let found = self.attempt(|_| readers.verify(&nameserver));
             self.wrong.extend(found.unwrap_or_default());
+        }
+    }
+
+    fn verify_groups(&mut self) {
+        if let Some(report) = self.groups.take().map(Groups::finish) {
+            loudly(&report.text());
+            assert!(report.is_clean(), "{}", report.text());
         }
     }
 
