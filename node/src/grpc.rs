@@ -77,7 +77,8 @@ pub struct Peer {
     pub closed: CancellationToken,
     /// Cancelled when the server stops. The connection closes with its last call, so long ones have to end then.
     pub graceful_stop: CancellationToken,
-    pub(crate) output: Arc<OutputBudget>,
+    /// The budget for answers that peers have not read.
+    pub output: Arc<OutputBudget>,
     pub(crate) share: AddressShare,
 }
 

@@ -3,12 +3,13 @@
 mod link;
 mod registration;
 mod route;
+mod send;
 mod store_host;
 mod waiting_read;
 
+use crate::Proxy;
 use crate::routes::Arrival;
 use crate::stop::unless_stopped;
-use crate::{Proxy, own_topics};
 use forwarding::driver::Driver;
 use forwarding::queue::ForwardRefusal;
 use forwarding::refused_query::{Asker, Doubt};
@@ -156,28 +157,6 @@ impl Port {
         Reply::Later(self.relay(connection, command, treatment))
     }
 
-    /// A send waits until its topic is known to be no other cluster's, and holds up the sends behind it.
-    fn send(&self, connection: &Arc<Connection>, command: Frame) -> BoxFuture<'static, Frame> {
-        let mut held_send = ClientState::of(connection).held_send.lock();
-        let earlier = held_send.take().filter(|earlier| !earlier.is_cancelled());
-        if earlier.is_none() && !own_topics::is_in_doubt(&self.proxy, topic_of(&command)) {
-            return self.relay(connection, command, Treatment::SEND);
-        }
-        let holds_later_ones = held_send.insert(CancellationToken::new()).clone().drop_guard();
-        let (port, connection) = (self.clone(), connection.clone());
-        Box::pin(async move {
-            if let Some(earlier) = earlier {
-                earlier.cancelled().await;
-            }
-            let answer = match own_topics::check(&port.proxy, topic_of(&command)).await {
-                Ok(()) => port.relay(&connection, command, Treatment::SEND),
-                Err(why) => refuse(command.code, Frame::error(response::NO_PERMISSION, why)).boxed(),
-            };
-            drop(holds_later_ones);
-            answer.await
-        })
-    }
-
     /// Queues the request now, behind the earlier ones.
     fn relay(&self, connection: &Arc<Connection>, command: Frame, treatment: Treatment) -> BoxFuture<'static, Frame> {
         let code = command.code;
@@ -227,10 +206,6 @@ impl Port {
         let is_starting = self.proxy.environment.availabilities.borrow().is_empty();
         named.or(ports.main_set()).or(is_starting.then_some(link::ONLY_SET)).map(str::to_owned)
     }
-}
-
-fn topic_of(send: &Frame) -> &str {
-    send.ext.get(if send.code == request::SEND_MESSAGE { "topic" } else { "b" }).unwrap_or_default()
 }
 
 /// A new master knows a group's members only when all of them have moved. A consumer that believed an earlier answer

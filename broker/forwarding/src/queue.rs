@@ -14,8 +14,8 @@
 //! - A request that may have been appended is sent again only after a newer master's log has shown that it was not. A
 //!   master appends a forwarded request at the epoch that the request names, or refuses it. So the log at the end of
 //!   that epoch tells. The next master may still have what this one lacks, so its log is searched again.
-//! - Count and bytes bound the memory. One address cannot take all slots, and waiting reads have their own. What is
-//!   passed on to this master waits for no other, so only the limits of its connection bound it, as they bound any send.
+//! - Count and bytes bound the memory. One address cannot take all slots, and waiting reads have their own. What
+//!   this replica takes or has taken as a master needs no slot: the limits of its connection bound it, like any send.
 //! - Time bounds the wait, and no request is sent once its client may have given it up. It could overtake newer ones.
 
 use proto::{Epoch, Millis};
@@ -441,7 +441,10 @@ impl ForwardQueue {
     }
 
     fn on_arrived(&mut self, now: Millis, arrival: Arrival, out: &mut Vec<Output>) {
-        let has_place = !arrival.required_epoch.is_some_and(|epoch| self.location.is_master_of(epoch));
+        let has_place = match arrival.required_epoch {
+            Some(epoch) => !self.location.is_master_of(epoch),
+            None => arrival.append_epoch.is_none(),
+        };
         if has_place && !self.budget(arrival.is_waiting_read).take(arrival.from, arrival.bytes) {
             let why = if arrival.append_epoch.is_some() { ForwardRefusal::Unknown } else { ForwardRefusal::Full };
             return out.push(Output::Refuse(arrival.request_id, why));

@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 /// Requests that may wait for the driver, which takes all of them at once. The configuration limits how many it keeps.
-/// Only the limits of their connections bound those that a proxy or a slave has passed on.
+/// Only the limits of their connections bound those that others have passed on, or that this replica has appended.
 const CAPACITY: usize = 16_384;
 /// Waiting reads come in bursts, and leave so many of these places free.
 const KEPT_FOR_WRITES: usize = 4_096;
@@ -169,12 +169,14 @@ impl Forward {
     /// Passes a request to the driver. Refused if too many wait for it, or if it has ended.
     pub(super) fn enqueue(&self, entry: Entry) -> Result<(), ForwardRefusal> {
         let is_in_doubt = entry.may_be_appended();
-        let refusal = |why| if is_in_doubt { ForwardRefusal::Unknown } else { why };
         let most = if entry.forwarding.is_waiting_read { CAPACITY - KEPT_FOR_WRITES } else { CAPACITY };
-        if entry.forward_header.is_none() && self.sender.max_capacity() - self.sender.capacity() >= most {
-            return Err(refusal(ForwardRefusal::Full));
+        let is_limited = entry.forward_header.is_none() && !is_in_doubt;
+        if is_limited && self.sender.max_capacity() - self.sender.capacity() >= most {
+            return Err(ForwardRefusal::Full);
         }
-        self.sender.try_send(entry).map_err(|_| refusal(ForwardRefusal::ShuttingDown))
+        self.sender
+            .try_send(entry)
+            .map_err(|_| if is_in_doubt { ForwardRefusal::Unknown } else { ForwardRefusal::ShuttingDown })
     }
 
     /// Forwards a consumer offset that came with a pull.

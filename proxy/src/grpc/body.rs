@@ -5,8 +5,10 @@ use hyper::HeaderMap;
 use hyper::body::{Body as _, Frame};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use node::grpc::Response;
+use node::remoting::{ConnectionBudget, OutputBudget};
 use std::collections::VecDeque;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::sync::mpsc;
 use tonic::Status;
@@ -38,11 +40,12 @@ pub async fn read_request(mut body: Body, limit: usize) -> Result<Bytes, Status>
 }
 
 /// Reads the beginning of a response, so that a link that breaks in the middle of it loses only an attempt.
-pub async fn read_ahead(response: Response) -> Result<Response, Status> {
+/// Without room in `budget` the response stays with the link, whose window then holds the broker back.
+pub async fn read_ahead(response: Response, budget: &Arc<OutputBudget>) -> Result<Response, Status> {
     let (head, mut rest) = response.into_parts();
     let mut frames = VecDeque::new();
     let mut bytes = 0;
-    while bytes < READ_AHEAD {
+    while bytes < READ_AHEAD && !budget.is_exhausted() {
         let Some(frame) = next_frame(&mut rest).await? else {
             rest = Body::empty();
             break;
@@ -50,19 +53,22 @@ pub async fn read_ahead(response: Response) -> Result<Response, Status> {
         bytes += frame.data_ref().map_or(0, Bytes::len);
         frames.push_back(frame);
     }
-    Ok(Response::from_parts(head, Body::new(Prefixed { frames, rest })))
+    Ok(Response::from_parts(head, Body::new(Prefixed { frames, rest, _memory: Some(budget.reserve(bytes)) })))
+}
+
+fn of_frames(frames: impl Into<VecDeque<Frame<Bytes>>>) -> Body {
+    Body::new(Prefixed { frames: frames.into(), rest: Body::empty(), _memory: None })
 }
 
 pub fn whole(bytes: Bytes) -> Body {
-    Body::new(Prefixed { frames: [Frame::data(bytes)].into(), rest: Body::empty() })
+    of_frames([Frame::data(bytes)])
 }
 
 /// The body of a call that has succeeded with one message.
 pub fn of_message(message: &impl prost::Message) -> Body {
     let encoded = message.encode_to_vec();
     let framed = [&[0][..], &(encoded.len() as u32).to_be_bytes(), &encoded].concat();
-    let frames = [Frame::data(framed.into()), Frame::trailers(trailers(&Status::ok("")))];
-    Body::new(Prefixed { frames: frames.into(), rest: Body::empty() })
+    of_frames([Frame::data(framed.into()), Frame::trailers(trailers(&Status::ok("")))])
 }
 
 pub fn trailers(status: &Status) -> HeaderMap {
@@ -80,6 +86,7 @@ pub fn response(body: Body) -> Response {
 struct Prefixed {
     frames: VecDeque<Frame<Bytes>>,
     rest: Body,
+    _memory: Option<ConnectionBudget>,
 }
 
 impl hyper::body::Body for Prefixed {
@@ -145,5 +152,24 @@ impl Messages {
                 None => return Ok(None),
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn answers_that_a_client_does_not_read_stay_with_the_link_once_the_budget_is_used_up() {
+        let budget = Arc::new(OutputBudget::new(2 * READ_AHEAD));
+        let mut unread = Vec::new();
+        for _ in 0..5 {
+            unread.push(read_ahead(response(whole(vec![0; READ_AHEAD].into())), &budget).await.unwrap());
+        }
+        assert_eq!(budget.held(), 2 * READ_AHEAD);
+        for answer in unread {
+            assert_eq!(read_request(answer.into_body(), READ_AHEAD).await.unwrap().len(), READ_AHEAD);
+        }
+        assert_eq!(budget.held(), 0);
     }
 }

@@ -126,10 +126,10 @@ impl Transport for Grpc {
             let left = deadline.saturating_duration_since(Instant::now()).as_millis().min(LONGEST_TIMEOUT_MS);
             headers.insert(TIMEOUT, format!("{left}m").parse().expect("digits and a letter"));
         }
-        let response = link.upstream.call(request);
+        let (response, budget) = (link.upstream.call(request), self.peer.output.clone());
         Box::pin(async move {
             match response.await {
-                Ok(response) => body::read_ahead(response).await.map_or(Attempt::Lost, Attempt::Answered),
+                Ok(response) => body::read_ahead(response, &budget).await.map_or(Attempt::Lost, Attempt::Answered),
                 Err(CallFailure::NotBegun) => Attempt::SentAway,
                 Err(CallFailure::Broken) => Attempt::Lost,
             }

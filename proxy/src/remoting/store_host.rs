@@ -2,7 +2,7 @@
 //! consumer to give a message up, and all clients to query by such an id. Pure.
 
 use bytes::Bytes;
-use proto::message::{offset_message_id, parse_offset_message_id, records, replace_store_host};
+use proto::message::{Message, Record, offset_message_id, parse_offset_message_id, records, replace_store_host};
 use proto::remoting::Frame;
 use std::net::SocketAddr;
 
@@ -17,11 +17,9 @@ pub fn replace_in_records(body: Bytes, host: SocketAddr) -> Bytes {
             replace_store_host(&mut replaced[begin..], &host);
         } else {
             // An address of the other IP version has another length.
-            let message = proto::message::Message { store_host: host, ..record.to_message() };
-            if message
-                .encode_into(&mut replaced, record.queue_offset, record.physical_offset, record.store_timestamp)
-                .is_err()
-            {
+            let Record { queue_offset, physical_offset, store_timestamp, prepared_transaction_offset, .. } = record;
+            let message = Message { store_host: host, prepared_transaction_offset, ..record.to_message() };
+            if message.encode_into(&mut replaced, queue_offset, physical_offset, store_timestamp).is_err() {
                 break;
             }
         }
@@ -43,7 +41,6 @@ pub fn replace_in_ids(answer: &mut Frame, host: SocketAddr) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::message::Message;
 
     const HOSTS: [&str; 2] = ["10.0.0.1:8080", "[fd00::1]:8080"];
 

@@ -186,3 +186,35 @@
     - file: broker/messaging/src/produce/send/pipeline.rs
       sound: next.unwrap_or(appended.end)
       faulty: appended.offsets.get(1).copied().unwrap_or(appended.end)
+
+- name: ChangeKillsTheHandle
+  what: after a repeated change of the invisible time an acknowledgement is answered and ignored
+  test: waiting::pop::queue::tests::a_change_of_the_time_can_be_repeated_and_keeps_the_handle
+  edits:
+    - file: broker/messaging/src/waiting/pop/queue/receipts.rs
+      sound: pop_time.max(receipt.pop_time)
+      faulty: pop_time.max(changed.pop_time)
+
+- name: SendIsTakenForItsTwin
+  what: a send in doubt is acknowledged with the record of an equal one, and never stored
+  test: proxy::a_send_in_doubt_is_not_taken_for_an_equal_one_by_a_proxy_or_a_slave
+  edits:
+    - file: broker/src/forward/recover.rs
+      sound: it.seen > it.what.of_twins
+      faulty: it.seen > it.what.of_twins.min(0)
+
+- name: SlaveDropsPoppedMessages
+  what: a slave throws popped messages away when its consumer reads slowly
+  test: proxy_as_broker::a_slow_reader_gets_all_that_it_has_popped_through_a_proxy_or_a_slave
+  edits:
+    - file: node/src/remoting/server/task.rs
+      sound: self.handler.keeps_answer(asked.code)
+      faulty: self.handler.keeps_answer(-asked.code)
+
+- name: RepeatsWaitForAMaster
+  what: a new master refuses a proxy's repeats beyond the places for writes that wait
+  test: queue::tests::scripts::what_is_passed_on_to_this_master_needs_no_place
+  edits:
+    - file: broker/forwarding/src/queue.rs
+      sound: '!self.location.is_master_of(epoch)'
+      faulty: '!self.location.is_master_of(-epoch)'
