@@ -351,6 +351,14 @@ struct Request {
 }
 
 impl Request {
+    /// The epoch at which it may have been appended, if it waits for a search.
+    fn sought_in(&self) -> Option<Epoch> {
+        match (self.state, self.kind) {
+            (State::MaybeAppended { epoch }, RequestKind::Append { searchable: true }) => Some(epoch),
+            _ => None,
+        }
+    }
+
     /// `why`, unless it would deny an append that may yet turn up.
     fn refusal(&self, why: ForwardRefusal) -> ForwardRefusal {
         if self.absence.is_some() { ForwardRefusal::Unknown } else { why }
@@ -374,8 +382,8 @@ pub struct ForwardQueue {
     budget_of_waiting_reads: Budget,
     /// Connections whose first request may take its next step.
     dirty: BTreeSet<ConnectionId>,
-    /// Whether some request may have to be searched for.
-    search_due: bool,
+    /// The requests for which [`Request::sought_in`] has an epoch.
+    in_doubt: BTreeSet<(Epoch, RequestId)>,
     retry_at: Millis,
     retry_ms: Millis,
 }
@@ -392,7 +400,7 @@ impl ForwardQueue {
             blocking: BTreeMap::new(),
             incomplete: BTreeMap::new(),
             dirty: BTreeSet::new(),
-            search_due: false,
+            in_doubt: BTreeSet::new(),
             retry_at: 0,
             retry_ms: RETRY_MS,
         }
@@ -408,10 +416,7 @@ impl ForwardQueue {
             Input::MasterLocation(it) => self.on_master_location(it),
             Input::Appended { request_id, attempt } => self.on_appended(now, request_id, attempt),
             Input::Ended { request_id, attempt, outcome } => self.on_ended(now, request_id, attempt, outcome, out),
-            Input::LogMatches(epoch) => {
-                self.matched_epoch = epoch;
-                self.search_due = true;
-            }
+            Input::LogMatches(epoch) => self.matched_epoch = epoch,
             Input::Searched { request_id, at, searched } => self.on_searched(request_id, at, searched, out),
             Input::Gone(request_id) => self.end(request_id, Output::Forget(request_id), out),
             Input::Tick => self.on_tick(now, out),
@@ -452,6 +457,9 @@ impl ForwardQueue {
         if arrival.has_predecessors {
             self.incomplete.entry(arrival.connection_id).or_insert(self.location);
         }
+        // What is passed on to this master waits only for its work, which has as long as any answer.
+        let is_for_here = arrival.required_epoch.is_some_and(|epoch| self.location == MasterLocation::Local { epoch });
+        let work_ms = if is_for_here { self.config.answer_ms } else { 0 };
         let request = Request {
             connection_id: arrival.connection_id,
             from: arrival.from,
@@ -461,7 +469,7 @@ impl ForwardQueue {
             state: State::Waiting,
             absence: None,
             attempt: 0,
-            until: now + arrival.patience + self.config.hold_ms,
+            until: now + arrival.patience + self.config.hold_ms + work_ms,
             send_by: (now + arrival.patience + oldest_sent(self.config.hold_ms)).saturating_sub(arrival.age),
             is_waiting_read: arrival.is_waiting_read,
             has_place,
@@ -481,8 +489,9 @@ impl ForwardQueue {
             }
             _ => state,
         };
+        request.sought_in().inspect(|epoch| _ = self.in_doubt.remove(&(*epoch, request_id)));
         request.state = state;
-        self.search_due |= matches!(state, State::MaybeAppended { .. });
+        self.in_doubt.extend(request.sought_in().map(|epoch| (epoch, request_id)));
         self.dirty.insert(request.connection_id);
         let connection_id = self.blocking.entry(request.connection_id).or_default();
         match state {
@@ -500,7 +509,6 @@ impl ForwardQueue {
         self.location = location;
         (self.retry_at, self.retry_ms) = (0, RETRY_MS);
         self.dirty.extend(self.blocking.keys());
-        self.search_due = true;
         if !newer {
             return;
         }
@@ -601,6 +609,7 @@ impl ForwardQueue {
 
     fn end(&mut self, request_id: RequestId, with: Output, out: &mut Vec<Output>) {
         let Some(request) = self.requests.remove(&request_id) else { return };
+        request.sought_in().inspect(|epoch| _ = self.in_doubt.remove(&(*epoch, request_id)));
         if request.has_place {
             self.budget(request.is_waiting_read).give_back(request.from, request.bytes);
         }
@@ -614,17 +623,12 @@ impl ForwardQueue {
     /// Searches only the log of the newest master, because an older one's may still be cut.
     fn search_log(&mut self, out: &mut Vec<Output>) {
         let at = self.matched_epoch;
-        if at != self.location.epoch() || !std::mem::take(&mut self.search_due) {
+        if at != self.location.epoch() {
             return;
         }
-        for (request_id, request) in &mut self.requests {
-            if let State::MaybeAppended { epoch } = request.state
-                && epoch < at
-                && request.kind == (RequestKind::Append { searchable: true })
-            {
-                request.state = State::Searching { epoch };
-                out.push(Output::SearchLog { request_id: *request_id, at });
-            }
+        while let Some(&(epoch, request_id)) = self.in_doubt.first().filter(|(epoch, _)| *epoch < at) {
+            self.put(request_id, State::Searching { epoch });
+            out.push(Output::SearchLog { request_id, at });
         }
     }
 

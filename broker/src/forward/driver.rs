@@ -38,6 +38,8 @@ const BATCH: usize = 256;
 const SMALL_REPLY: usize = 1 << 10;
 /// Accuracy of the deadlines. The driver also checks this often whether this replica's log matches the new master's.
 const TICK: Duration = Duration::from_millis(5);
+/// A tick looks at each request. So the ticks are one [`TICK`] further apart for so many requests.
+const REQUESTS_PER_TICK: usize = 1_000;
 /// How much longer a master may take to answer than it waits for its slaves and its disk.
 const ANSWER_MARGIN_MS: Millis = 2_000;
 /// Bytes that a request takes beside its body and fields.
@@ -120,7 +122,10 @@ pub async fn run(server: Arc<Server>, client: Client, local: Local, stop: Cancel
         tokio::select! {
             biased;
             () = stop.cancelled() => break,
-            _ = tick.tick(), if !driver.slots.is_empty() => driver.tick(),
+            _ = tick.tick(), if !driver.slots.is_empty() => {
+                driver.tick();
+                tick.reset_after(TICK * (1 + driver.slots.len() / REQUESTS_PER_TICK) as u32);
+            }
             _ = role.changed() => {}
             _ = changed.changed() => {}
             Some(finding) = found.recv() => driver.found(finding),

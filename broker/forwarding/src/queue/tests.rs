@@ -348,6 +348,7 @@ mod laws {
             prop_assert_eq!(queue.requests.len(), waiting);
             let entering = |it: &Request| matches!(it.state, State::Executing { .. });
             prop_assert!(queue.requests.values().all(entering));
+            prop_assert!(queue.in_doubt.is_empty());
             let mut taken = Taken::default();
             queue.requests.values().filter(|it| it.has_place).for_each(|it| taken.add(it.bytes));
             let budgets = [&queue.budget, &queue.budget_of_waiting_reads];
