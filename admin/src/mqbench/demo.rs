@@ -26,6 +26,8 @@ const AWAY: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(20);
 /// The controllers suspect no master that has just been elected.
 const BEFORE_FREEZE: Duration = Duration::from_millis(2_500);
+/// By default brokers allow a gRPC consumer no less.
+const SHORTEST_INVISIBLE_MS: i64 = 10_000;
 
 #[derive(serde::Serialize)]
 struct DemoReport {
@@ -91,6 +93,7 @@ async fn show(args: &DemoArgs, folder: &Path, interrupt: &CancellationToken) -> 
         broker_set: broker_set.to_owned(),
         proxy_remoting: proxy_client.address.clone(),
         proxy_grpc: proxy_client.address.clone(),
+        invisible_ms: SHORTEST_INVISIBLE_MS,
     });
     let before = if args.freeze { args.before.max(BEFORE_FREEZE) } else { args.before };
     trial.live_until(Instant::now() + before, interrupt).await?;

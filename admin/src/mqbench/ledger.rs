@@ -23,13 +23,15 @@ use tokio_util::sync::CancellationToken;
 /// Short-lived topics at a time. While one waits for a message to become visible again, the other goes on.
 const SHORT_LIVED: usize = 2;
 
-/// Where the cluster is.
 #[derive(Clone, Debug)]
 pub struct Setup {
     pub namesrv: String,
     pub broker_set: String,
     pub proxy_remoting: String,
     pub proxy_grpc: String,
+    /// A message whose answer was lost comes again after this time, and the run's end waits for it. The brokers'
+    /// `minInvisibleTimeMillsForRecv` has to allow it.
+    pub invisible_ms: i64,
 }
 
 /// Its clients end when it is dropped.

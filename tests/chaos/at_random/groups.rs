@@ -17,6 +17,7 @@ impl Groups {
             broker_set: BROKER_SET.to_owned(),
             proxy_remoting: proxy.remoting.clone(),
             proxy_grpc: proxy.grpc.clone(),
+            invisible_ms: 2_000,
         };
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
         Groups { ledger: runtime.block_on(async { Ledger::start(setup) }), runtime }

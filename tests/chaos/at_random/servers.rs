@@ -25,6 +25,8 @@ impl Servers {
             "haHousekeepingInterval=1000",
             "enableFailoverAlias=true",
             "autoCreateSubscriptionGroup=true",
+            // The run's end waits for the messages that a fault has left invisible.
+            "minInvisibleTimeMillsForRecv=2000",
             // Old files are deleted at once. Only a fault makes a file old.
             "mappedFileSizeCommitLog=1048576",
             "cleanResourceInterval=500",

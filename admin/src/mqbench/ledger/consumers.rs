@@ -22,9 +22,6 @@ use tokio::time::{sleep, timeout};
 
 /// How long a broker holds a request that finds no message.
 const HOLD: Duration = Duration::from_secs(2);
-/// A message whose answer was lost comes again after so many ms. Over gRPC no broker allows less by default.
-const POP_INVISIBLE_MS: i64 = 2_000;
-const GRPC_INVISIBLE_MS: i64 = 10_000;
 
 pub struct Consumer<'a> {
     life: &'a Life<'a>,
@@ -118,7 +115,7 @@ impl<'a> Consumer<'a> {
             topic: self.life.topic.clone(),
             queue_id: -1,
             max_msg_nums: MOST_MESSAGES,
-            invisible_time: POP_INVISIBLE_MS,
+            invisible_time: self.life.run.setup.invisible_ms,
             poll_time: HOLD.as_millis() as i64,
             born_time: Some(wall_ms()),
             init_mode: INIT_MODE_MAX,
@@ -166,7 +163,7 @@ impl<'a> Consumer<'a> {
         let (number, options) = (CONNECTIONS.fetch_add(1, Ordering::Relaxed), ClientOptions::default());
         let connecting = Endpoint::connect(&setup.broker_set, &address, &self.life.topic, number, TIMEOUT, &options);
         let mut endpoint = timeout(TIMEOUT, connecting).await??;
-        endpoint.invisible_ms = GRPC_INVISIBLE_MS;
+        endpoint.invisible_ms = setup.invisible_ms;
         loop {
             let messages = timeout(TIMEOUT, endpoint.receive(&self.group, MOST_MESSAGES, HOLD)).await??;
             messages.iter().for_each(|message| self.life.received(self.kind, &message.body));
