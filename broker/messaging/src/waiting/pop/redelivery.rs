@@ -16,6 +16,7 @@ use crate::waiting::runner::RETRY;
 use catalog::{Change, Settings, topics};
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
+use proto::body::SkipReason;
 use proto::message::Record;
 use proto::topic::RETRY_PREFIX;
 use std::collections::BTreeMap;
@@ -182,17 +183,26 @@ fn copy(broker: &Broker, due: &DueMessage, retry: RetryQueue) -> Result<Option<I
     let (topic, queue) = (&due.queue.topic, due.queue.queue_id);
     let not_now = |error: store::StoreError| InternalAppendError::NotNow(error.to_string());
     let entries = broker.store.entries(topic, queue, due.offset, 1).map_err(not_now)?;
-    let Some(entry) = entries.first() else { return Ok(None) };
+    let offsets = due.offset..due.offset + 1;
+    let Some(entry) = entries.first() else {
+        let min = broker.store.queue_bounds(topic, queue).map_or(0, |it| it.0);
+        broker.skip_gaps(&due.queue, &broker.store.gaps_before(topic, queue, offsets.start, min.min(offsets.end)));
+        return Ok(None);
+    };
     // Another replica may have what this disk cannot read. If none has it, a filler soon takes its place (`repair`).
     let record = broker.store.waiting_record((topic, queue, due.offset), entry).map_err(not_now)?;
     broker.waiting.redeliveries.lock().spend(record.as_deref().map_or(0, <[u8]>::len));
     let record = record.as_deref().and_then(|it| Record::decode(it).ok());
-    let Some(message) = record.map(|it| retried(&it, due, retry, queue_id, broker.store_host)) else { return Ok(None) };
+    let Some(message) = record.map(|it| retried(&it, due, retry, queue_id, broker.store_host)) else {
+        broker.skip(&due.queue, offsets, SkipReason::Lost);
+        return Ok(None);
+    };
     match append_or_send(broker, message, Some(&due.queue.group)) {
         Ok(put) => Ok(put),
         Err(InternalAppendError::Illegal(why)) => {
             let offset = due.offset;
-            tracing::error!(%topic, queue, offset, why, "a popped message cannot be delivered again; it is skipped");
+            tracing::error!(%topic, queue, offset, why, "a popped message cannot be delivered again");
+            broker.skip(&due.queue, offsets, SkipReason::Lost);
             Ok(None)
         }
         Err(not_now) => Err(not_now.into()),
