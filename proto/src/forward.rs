@@ -18,7 +18,7 @@ pub const MAY_HAVE_EFFECT: &str = "batonMayHaveEffect";
 /// Marks a request that a proxy sends again: the milliseconds since its first attempt. A master searches that much of
 /// its log for a send before it appends it, and lets a pull wait that much less.
 pub const REPEAT_AGE: &str = "batonRepeatAge";
-/// Beside [`REPEAT_AGE`]: how many earlier sends of the client look the same in the log. Their records are not this one's.
+/// Beside [`REPEAT_AGE`]: how many earlier sends of the client look the same in the log.
 pub const EARLIER_TWINS: &str = "batonEarlierTwins";
 /// In place of a replica's id: a proxy, or a broker of another set.
 pub const BY_OUTSIDER: BrokerId = -1;

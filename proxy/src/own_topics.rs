@@ -50,8 +50,8 @@ pub fn learn(proxy: &Proxy, topic: &str, route: &TopicRouteData) -> Result<(), S
     match route.broker_datas.first().filter(|_| !is_own) {
         None => Ok(()),
         Some(set) => Err(format!(
-            "topic {} is in cluster {}, and mqproxy has `rocketMQClusterName={own}`: remove that key, or use a proxy of \
-             that cluster",
+            "topic {} is in cluster {}, and mqproxy has `rocketMQClusterName={own}`: remove that key, or use a proxy \
+             of that cluster",
             printable(topic),
             printable(&set.cluster)
         )),

@@ -1,5 +1,5 @@
-//! Ends the reads that wait for messages when the proxy stops. Until they have their answers the process cannot end, and
-//! its ports are closed meanwhile.
+//! Ends the reads that wait for messages when the proxy stops. Until they have their answers the process cannot end,
+//! and its ports are closed meanwhile.
 
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;

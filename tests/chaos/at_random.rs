@@ -2,8 +2,8 @@
 //! of them, which are always the same.
 //!
 //! After each fault the cluster has to become whole by itself. At the end every acknowledged message must be there, in
-//! order, and have reached its groups, and all logs must have the same bytes. An ERROR in a log fails the run, because a
-//! person would have to look at it. The run collects everything that goes wrong, and always ends with its table.
+//! order, and have reached its groups, and all logs must have the same bytes. An ERROR in a log fails the run, because
+//! a person would have to look at it. The run collects everything that goes wrong, and always ends with its table.
 
 mod applications;
 mod checks;

@@ -37,7 +37,7 @@ pub struct Setup {
 /// Its clients end when it is dropped.
 pub struct Ledger {
     run: Arc<Run>,
-    lanes: JoinSet<()>,
+    tasks: JoinSet<()>,
 }
 
 /// What the topics of a run share.
@@ -52,23 +52,23 @@ impl Ledger {
     pub fn start(setup: Setup) -> Ledger {
         let run = Arc::new(Run { setup, stop: CancellationToken::new(), report: Mutex::default() });
         let spans = [Span::WholeRun].into_iter().chain([Span::Short; SHORT_LIVED]);
-        let lanes = (0..).zip(spans).map(|(lane, span)| run.clone().keep_topics(lane, span)).collect();
-        Ledger { run, lanes }
+        let tasks = (0..).zip(spans).map(|(series, span)| run.clone().keep_topics(series, span)).collect();
+        Ledger { run, tasks }
     }
 
     /// Stops the producers, and waits for the groups. The cluster has to be whole.
     pub async fn finish(self) -> Report {
         self.run.stop.cancel();
-        self.lanes.join_all().await;
+        self.tasks.join_all().await;
         self.run.report.lock().clone()
     }
 }
 
 impl Run {
-    async fn keep_topics(self: Arc<Self>, lane: u32, span: Span) {
+    async fn keep_topics(self: Arc<Self>, series: u32, span: Span) {
         let mut name = 0;
         for number in 0.. {
-            let life = Life::new(&self, format!("ledger-{lane}-{name}"), (lane, number));
+            let life = Life::new(&self, format!("ledger-{series}-{name}"), (series, number));
             // A deletion without an answer may still come, and would hit the next topic of this name.
             name += u32::from(!life.live(span).await);
             if self.stop.is_cancelled() {

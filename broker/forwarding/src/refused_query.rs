@@ -24,14 +24,14 @@ const JAVA_5: i32 = 413;
 /// A client that has the fault.
 #[derive(Clone, Copy)]
 pub struct Asker {
-    /// Its question is refused after this time, which is just below its timeout.
-    patience: Duration,
+    /// Its question is refused after this time, which is just below its own.
+    timeout: Duration,
     /// How long a refusal is delayed.
     delay: Duration,
 }
 
-const OLD_JAVA: Asker = Asker { patience: Duration::from_millis(4_800), delay: Duration::from_millis(5_500) };
-const CPP_OR_GO: Asker = Asker { patience: Duration::from_millis(2_800), delay: Duration::ZERO };
+const OLD_JAVA: Asker = Asker { timeout: Duration::from_millis(4_800), delay: Duration::from_millis(5_500) };
+const CPP_OR_GO: Asker = Asker { timeout: Duration::from_millis(2_800), delay: Duration::ZERO };
 
 impl Asker {
     /// `None` unless this is such a client's own question for its offset. A replica that passes it on notes the refusal
@@ -50,8 +50,7 @@ impl Asker {
 
     /// Notes a refusal, and then delays it. A pull consumer in Java asks for the queue's end once it has given up.
     pub async fn watch(self, doubt: &Doubt, answer: impl Future<Output = Frame>) -> Frame {
-        let answer =
-            tokio::time::timeout(self.patience, answer).await.unwrap_or_else(|_| refusal(ForwardRefusal::Late));
+        let answer = tokio::time::timeout(self.timeout, answer).await.unwrap_or_else(|_| refusal(ForwardRefusal::Late));
         if ![response::SUCCESS, response::QUERY_NOT_FOUND].contains(&answer.code) {
             let until = monotonic_ms() + self.delay.as_millis() as Millis + FOLLOWS_MS;
             doubt.until.fetch_max(until, Ordering::Relaxed);

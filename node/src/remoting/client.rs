@@ -148,8 +148,8 @@ impl Client {
         Client { pool: Arc::new(Pool { options, ..self.pool.without_connections() }) }
     }
 
-    /// For the requests of a proxy's `client`. A connection is not read while the bodies of earlier answers wait for that
-    /// client, or its budget is used up. If `names_client`, it begins with a PROXY header.
+    /// For the requests of a proxy's `client`. A connection is not read while the bodies of earlier answers wait for
+    /// that client, or its budget is used up. If `names_client`, it begins with a PROXY header.
     pub fn on_behalf_of(self, client: &Connection, names_client: bool) -> Client {
         let proxy_header = names_client.then_some(ProxyHeader { client: client.source, reached: client.local });
         let on_behalf = Some(OnBehalf { proxy_header, output: client.output.clone() });

@@ -49,8 +49,8 @@ impl OutputBudget {
         bytes < SMALL || !self.is_exhausted()
     }
 
-    /// The same for an answer that must not be dropped. Such answers may take the budget twice, which still leaves other
-    /// addresses their parts.
+    /// The same for an answer that must not be dropped. Such answers may take the budget twice, which still leaves
+    /// other addresses their parts.
     pub(super) fn admits_overdraft(&self, bytes: usize) -> bool {
         let whole = self.whole.as_deref().unwrap_or(self);
         self.admits(bytes) || whole.held() / 2 < whole.limit

@@ -28,7 +28,7 @@ const ROUNDS: usize = 2;
 const BETWEEN_ROUNDS: Duration = Duration::from_millis(250);
 pub const PAUSE: Duration = Duration::from_millis(50);
 /// How long a step may take. That covers a fault, its repair, and the invisible time of a message that was under way.
-const PATIENCE: Duration = Duration::from_secs(90);
+const STEP_TIMEOUT: Duration = Duration::from_secs(90);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Span {
@@ -39,7 +39,7 @@ pub enum Span {
 pub struct Life<'a> {
     pub run: &'a Run,
     pub topic: String,
-    /// Its lane, and its number there. An earlier topic may have had the same name.
+    /// Its series of topics, and its number there. An earlier topic may have had the same name.
     id: (u32, u32),
     pub queues: watch::Sender<i32>,
     book: Mutex<Book>,
@@ -101,7 +101,7 @@ impl<'a> Life<'a> {
         };
         let produce = async {
             self.produce(span).await?;
-            let deadline = Instant::now() + PATIENCE;
+            let deadline = Instant::now() + STEP_TIMEOUT;
             while !self.book.lock().is_balanced() && Instant::now() < deadline {
                 sleep(PAUSE).await;
             }
@@ -183,6 +183,6 @@ impl<'a> Life<'a> {
                 sleep(PAUSE).await;
             }
         };
-        timeout(PATIENCE, repeat).await.context(last_error)
+        timeout(STEP_TIMEOUT, repeat).await.context(last_error)
     }
 }

@@ -207,7 +207,7 @@ async fn a_message_that_is_not_acknowledged_comes_again_in_time() {
     broker.stop().await;
 }
 
-/// A proxy or a slave repeats a change whose answer was lost, and a consumer whose change has failed has no other handle.
+/// A proxy or a slave repeats a change whose answer was lost, and a consumer whose change fails gets no handle.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_message_is_acknowledged_with_any_handle_that_it_has_had_since_its_pop() {
     let broker = Fixture::start().await;
