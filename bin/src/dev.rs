@@ -107,6 +107,10 @@ impl DevArgs {
         let ports =
             if self.port == USUAL_PORT { "grpcServerPort=8081\nremotingListenPort=8080" } else { "listenPort=0" };
         sources.text("baton dev", ports);
+        // Nothing in a temporary folder is meant to outlive the process.
+        if self.dir.is_none() {
+            sources.text("baton dev", "flushDiskType=ASYNC_FLUSH");
+        }
         ServerArgs::add_settings(&self.settings, &mut sources)?;
         for (key, instead) in [("storePathRootDir", "--dir"), ("bindAddress", "--bind"), ("namesrvAddr", "--port")] {
             anyhow::ensure!(!sources.has(key), "`{key}` cannot be set here: use {instead}");

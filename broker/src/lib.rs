@@ -145,6 +145,9 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     let port = listener.local.port();
     let address = config.address(port)?;
     tracing::info!(durability = config.durability_in_words(), "starting");
+    for weak in config.weak_settings() {
+        tracing::warn!(advice = weak.cure(), "{}", weak.problem());
+    }
     tracing::info!(address, why, "clients, nameservers and controllers are told this address; `brokerIP1` changes it");
     let by_network = config.address_by_network(port)?;
     if !by_network.is_empty() {

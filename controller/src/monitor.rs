@@ -20,6 +20,7 @@ use crate::replicas::{
 };
 use node::clock::wall_ms;
 use proto::header::BrokerHeartbeatResponse;
+use proto::header::DERIVED_MINIMUM;
 use proto::{BrokerId, Epoch, Millis};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -180,7 +181,10 @@ impl Monitor {
                 env.propose(RaftCommand::ReportEpoch(report), ReportOutcome::No);
             }
             Output::RemoveDead { broker_set, ids, master_epoch, sync_state_set_epoch } => {
-                let change = RemoveDead { broker_set, ids, master_epoch, sync_state_set_epoch, at_ms };
+                let master = self.liveness.view(&broker_set).and_then(|it| it.master);
+                let minimum = master.and_then(|id| self.liveness.min_in_sync(&broker_set, id));
+                let derives_minimum = minimum == Some(DERIVED_MINIMUM);
+                let change = RemoveDead { broker_set, ids, master_epoch, sync_state_set_epoch, derives_minimum, at_ms };
                 env.propose(RaftCommand::RemoveDead(change), ReportOutcome::Yes);
             }
             Output::Elect { broker_set, expect, cause, alive, detected } => {

@@ -24,12 +24,11 @@ use crate::leader::process::Process;
 use crate::metrics::{Metrics, common_labels};
 use crate::monitor::task::MonitorHandle;
 use crate::raft::{Raft, RaftError};
-use crate::replicas::{Outcome, Refusal, SetSummary};
+use crate::replicas::{Outcome, Refusal};
 use arc_swap::ArcSwap;
 use node::audit::{self, Admission};
 use node::fair_semaphore::FairSemaphore;
 use node::remoting::{Connection, Handler, Limits, Reply};
-use proto::body::SyncStateSet;
 use proto::code::{request, response};
 use proto::header::{HeaderError, PackedHeader};
 use proto::remoting::Frame;
@@ -259,10 +258,6 @@ fn unexpected(outcome: &Outcome) -> Failure {
 
 fn json(body: &impl serde::Serialize) -> Vec<u8> {
     serde_json::to_vec(body).unwrap_or_default()
-}
-
-fn sync_state_set(summary: &SetSummary) -> SyncStateSet {
-    SyncStateSet { sync_state_set: summary.sync_state_set.clone(), sync_state_set_epoch: summary.sync_state_set_epoch }
 }
 
 #[cfg(test)]

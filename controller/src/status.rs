@@ -155,7 +155,7 @@ fn broker_set(SetSnapshot { now, set, served, waiting, replicas, .. }: &SetSnaps
         "syncStateSet": set.sync_state_set,
         "syncStateSetEpoch": set.sync_state_set_epoch,
         "eligible": set.eligible,
-        "minInSyncReplicas": set.min_in_sync,
+        "minInSyncReplicas": set.minimum(),
         "drained": set.drained,
         "electionsPausedUntilMs": Some(set.paused_until_ms).filter(|it| set.is_paused(wall_ms()) && *it > 0),
         "electionsWaitMs": waiting.backoff_ms,

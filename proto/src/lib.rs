@@ -31,6 +31,7 @@ pub mod route_json;
 pub mod signature;
 pub mod timer;
 pub mod topic;
+pub mod weak_settings;
 
 #[rustfmt::skip]
 pub mod raft_transport;

@@ -18,6 +18,8 @@ pub const LAST_UNMARKED_FORMAT: FormatVersion = 2;
 pub const JOURNAL_FORMAT: FormatVersion = 4;
 /// From this format on, `topics.json` keeps deleted topics, and each replica can undo their deletion.
 pub const UNDELETE_FORMAT: FormatVersion = 5;
+/// From this format on, a replica may leave its minimum of in-sync replicas to the controllers.
+pub const DERIVED_MINIMUM_FORMAT: FormatVersion = 5;
 
 const OLDEST_FIELD: &str = "batonOldestFormat";
 const NEWEST_FIELD: &str = "batonNewestFormat";

@@ -60,12 +60,17 @@ fn it_finds_mistakes_in_settings_and_machines() {
     // These register with one nameserver only.
     let told = |address: &str| format!("brokerAddressByNetwork=127.0.0.0/8={address}");
     let mut others = [
-        cluster.prepare_broker("b", "b", &["brokerPermission=4", "cleanFileForciblyEnable=true"]),
+        cluster.prepare_broker(
+            "b",
+            "b",
+            &["brokerPermission=4", "cleanFileForciblyEnable=true", "flushDiskType=ASYNC_FLUSH"],
+        ),
         cluster.prepare_broker("c", "c", &[&told(&format!("127.0.0.1:{}", free_port()))]),
         cluster.prepare_broker("d", "d", &[&told(&cluster.brokers[0].address)]),
     ];
     let mut planted = vec!["few-controllers", "unclean-elections", "relaxed", "settings-differ", "open-files", "clock"];
     planted.extend(["routes-differ", "permission", "forced-deletion", "unreachable-address", "foreign-address"]);
+    planted.extend(["async-flush", "lone-copy"]);
     if let Some(small) = on_small_disk("19m", &others[0].store()) {
         others[0].run_with(move || small(&binary("mqbroker")));
         others[0].set_keys(&["diskSpaceWarningLevelRatio=90"]);

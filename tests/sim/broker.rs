@@ -172,7 +172,7 @@ impl Broker {
         if ctx.is(Mutant::ResumesMastership) && promise.epoch > 0 {
             promise = Promise { epoch: promise.epoch - 1, master: None };
         }
-        let published = Arc::new(Published::new(lead::least(ctx)));
+        let published = Arc::new(Published::default());
         let boot_id = boot_id(self.index, if ctx.is(Mutant::ResumesMastership) { 0 } else { life });
         let (events, results) = mpsc::channel(EVENTS);
         let replica =
@@ -249,7 +249,7 @@ impl Broker {
             mapped_file_size_consume_queue: QUEUE_FILE,
             message_index_enable: false,
             flush_disk_type: if profile.sync_flush { FlushDiskType::SyncFlush } else { FlushDiskType::AsyncFlush },
-            min_in_sync_replicas: lead::least(ctx),
+            min_in_sync_replicas: (!profile.derives_minimum()).then(|| lead::least(ctx)),
             slave_timeout: profile.slave_timeout_ms,
             message_delay_level: clients::DELAYS.to_owned(),
             sync_flush_timeout: profile.slave_timeout_ms,

@@ -415,7 +415,6 @@ fn view_of(summary: &SetSummary) -> BrokerSetView {
     BrokerSetView {
         epoch: summary.master_epoch,
         master: master.map(|(id, address)| MasterAddress { id, address, ha_address: None, boot_id: None }),
-        sync_state_set: summary.sync_state_set.clone(),
-        sync_state_set_epoch: summary.sync_state_set_epoch,
+        set: summary.members().into(),
     }
 }

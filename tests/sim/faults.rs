@@ -423,6 +423,16 @@ impl Profile {
         Profile { replicas: 2, min_in_sync: 2, remade: 100, ..Profile::quiet() }
     }
 
+    /// Whether the brokers have the default settings, with which the controllers set the minimum.
+    pub fn derives_minimum(&self) -> bool {
+        self.min_in_sync == 1 && self.sync_flush && self.copies == 0 && self.java.is_empty()
+    }
+
+    /// The minimum of a set that has been whole.
+    pub fn highest_minimum(&self) -> usize {
+        if self.derives_minimum() && self.replicas >= 3 { 2 } else { self.min_in_sync }
+    }
+
     /// Two sets that store repeated sends once. The other producers send rarely.
     pub fn quiet_with_sdks() -> Profile {
         Profile {

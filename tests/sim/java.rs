@@ -352,7 +352,7 @@ impl Process {
                 self.link.ask_leader(host, Purpose::Elect, Request::Elect { id: self.me });
             }
             Role::Master(it) if view.epoch == self.epoch => {
-                it.adopt(host, view.sync_state_set, view.sync_state_set_epoch);
+                it.adopt(host, view.set.members, view.set.set_epoch);
             }
             _ => self.change_role(host, view),
         }
@@ -373,7 +373,7 @@ impl Process {
                 // The slaves stay connected, and label new bytes with the old epoch.
                 it.epoch = view.epoch;
                 host.disk.open_writes(view.epoch);
-                it.adopt(host, view.sync_state_set, view.sync_state_set_epoch);
+                it.adopt(host, view.set.members, view.set.set_epoch);
                 self.begin_epoch(host, Some(before));
             }
             _ if mine => self.lead(host, view),

@@ -29,7 +29,8 @@ impl Set {
     /// that state.
     pub(super) async fn alter(&mut self, asking: &LeaderClient, members: BTreeSet<i64>) -> anyhow::Result<bool> {
         let sync_state_set_epoch = self.sync_state_set_epoch;
-        let body = serde_json::to_vec(&SyncStateSet { sync_state_set: members.clone(), sync_state_set_epoch })?;
+        let body =
+            serde_json::to_vec(&SyncStateSet { sync_state_set: members.clone(), sync_state_set_epoch, minimum: None })?;
         let request = self
             .request(request::CONTROLLER_ALTER_SYNC_STATE_SET)
             .with_ext("masterBrokerId", self.master)

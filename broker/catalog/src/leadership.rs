@@ -224,7 +224,7 @@ impl Leadership {
         self.step_with_members(&mut leader);
         leader.check_members(version)?;
         let set = self.replication.required_replicas().borrow().clone().ok_or(NotReplicated::Deposed)?;
-        self.replication.enough(&set).map_err(NotReplicated::TooFew)
+        set.committed.check().map_err(NotReplicated::TooFew)
     }
 
     async fn publish_round(&self, collect: impl Fn()) {

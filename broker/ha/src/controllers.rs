@@ -15,6 +15,7 @@ pub(crate) use pace::Pace;
 
 use addresses::Addresses;
 use answers::{altered, elected, never_sent, ok, registered, replica_info};
+use proto::header::DERIVED_MINIMUM;
 
 use crate::failure_warning::FailureWarning;
 use crate::files::boot_ids::BootIds;
@@ -35,7 +36,7 @@ use parking_lot::Mutex;
 use proto::body::{BrokerReplicasInfo, KvTable, ReplicaIdentity, ReplicasInfo, SyncStateSet};
 use proto::code::{request, response};
 use proto::header::*;
-use proto::release::{FormatVersion, Release, format_version_in, with_format_version};
+use proto::release::{DERIVED_MINIMUM_FORMAT, FormatVersion, Release, format_version_in, with_format_version};
 use proto::remoting::Frame;
 use proto::{BrokerId, Epoch, Offset};
 use std::collections::{BTreeMap, BTreeSet};
@@ -326,7 +327,7 @@ impl Controllers {
                     LogCheck::Unanswered => Ok(LogCheck::Unanswered),
                 }
             }
-            Ok(Some(it)) if it.sync_state_set.is_empty() || it.sync_state_set.contains(&me) => Ok(LogCheck::Passed),
+            Ok(Some(it)) if it.set.members.is_empty() || it.set.members.contains(&me) => Ok(LogCheck::Passed),
             Ok(None) => Ok(LogCheck::Passed),
             Ok(Some(_)) | Err(_) => Ok(LogCheck::Unanswered),
         }
@@ -554,7 +555,7 @@ impl Controllers {
             invoke_time: Some(node::clock::wall_ms()),
             fence: (purpose == ProposalPurpose::Fence).then_some(true),
         };
-        let body = SyncStateSet { sync_state_set: set.clone(), sync_state_set_epoch: set_epoch };
+        let body = SyncStateSet { sync_state_set: set.clone(), sync_state_set_epoch: set_epoch, minimum: None };
         let request = Frame::request(request::CONTROLLER_ALTER_SYNC_STATE_SET)
             .with_header(&header)
             .with_body(proto::json::to_vec(&body));
@@ -610,7 +611,7 @@ impl Controllers {
             heartbeat_timeout_mills: Some(self.config.heartbeat_timeout_ms as i64),
             election_priority: Some(self.config.election_priority),
             boot_id: Some(self.boot_ids.own.clone()),
-            min_in_sync_replicas: Some(self.config.min_in_sync_replicas as i32),
+            min_in_sync_replicas: Some(self.reported_minimum()),
             disk_probe_age_mills: Some(on_the_wire(heartbeat.disk_probe_age_ms)),
             has_damage: heartbeat.has_damage.then_some(true),
             is_full: heartbeat.is_full.then_some(true),
@@ -624,6 +625,11 @@ impl Controllers {
             interval_mills: heartbeat.pace.map(|it| it.interval as i64),
             round_trip_mills: heartbeat.pace.map(|it| it.round_trip as i64),
         })
+    }
+
+    fn reported_minimum(&self) -> i32 {
+        let is_derived = self.config.derives_minimum && *self.format_version.borrow() >= DERIVED_MINIMUM_FORMAT;
+        if is_derived { DERIVED_MINIMUM } else { self.config.min_in_sync_replicas as i32 }
     }
 
     /// Whether a master answers in time. Any request would do, and so does a refusal.

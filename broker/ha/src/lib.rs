@@ -36,7 +36,7 @@ pub use links::catch_up::CatchUpProgress;
 pub use links::stream::ReplicaTls;
 pub use master_settings::MasterMismatch;
 pub use registered_replicas::{check_master_at_start, registered_replicas};
-pub use replica::maximal_set::MaximalSet;
+pub use replica::maximal_set::{MaximalSet, SetSize};
 pub use replica::metadata_reports::MetadataState;
 pub use replica_addresses::OtherReplicas;
 pub use replication::{DetachedReplica, Replication};
@@ -93,6 +93,8 @@ pub struct HaConfig {
     pub loss: Loss,
     pub acknowledgement: Acknowledgement,
     pub min_in_sync_replicas: usize,
+    /// Whether the controllers may ask for more members than that, by the size of the set.
+    pub derives_minimum: bool,
     pub slave_timeout_ms: u64,
     pub ha_transfer_batch_size: usize,
     pub ha_send_heartbeat_interval_ms: u64,
@@ -230,7 +232,7 @@ pub enum Refusal {
     TooFewInSync(#[from] TooFewInSync),
 }
 
-/// S7: the committed set is smaller than `minInSyncReplicas`.
+/// S7: the committed set is smaller than its minimum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("in-sync replicas not enough: {have} of {want}")]
 pub struct TooFewInSync {

@@ -30,7 +30,7 @@ use role::{BrokerSetView, ControllerAnswer, ControllerRequest, Promise, RoleConf
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use store::StoreError;
-use sync_state_set::ProposalOutcome;
+use sync_state_set::{CommittedSet, ProposalOutcome};
 use tokio::sync::oneshot;
 use tracing::{error, info, warn};
 
@@ -408,8 +408,7 @@ impl Replica {
                 let it = mastership.core.in_sync();
                 let (epoch, set_epoch) = (mastership.epoch, it.set_epoch());
                 info!(epoch, set = ?it.committed(), set_epoch, "SyncStateSet changed");
-                let (sync_state_set, sync_state_set_epoch) = (it.committed().clone(), it.set_epoch());
-                self.role_inputs.push_back(role::Input::SetChanged { sync_state_set, sync_state_set_epoch });
+                self.role_inputs.push_back(role::Input::SetChanged(it.version().clone()));
                 self.open_gate();
             }
         }
@@ -417,8 +416,7 @@ impl Replica {
 
     fn open_gate(&self) {
         if let Some(it) = self.mastership.as_ref().filter(|it| it.planned.is_none()) {
-            self.published
-                .set_gate(WriteGate::Open { mastership_id: self.mastership_id, in_sync: it.core.in_sync_count() });
+            self.published.set_gate(WriteGate::Open { mastership_id: self.mastership_id, in_sync: it.core.size() });
         }
     }
 
@@ -525,19 +523,12 @@ impl Replica {
                 self.epoch_start = env.begin_epoch(epoch)?;
                 self.recover();
             }
-            role::Output::OpenWrites { epoch, sync_state_set, sync_state_set_epoch } => {
-                self.lead(env, epoch, sync_state_set, sync_state_set_epoch);
-            }
+            role::Output::OpenWrites { epoch, set } => self.lead(env, epoch, set),
             role::Output::Follow { epoch, master } => {
                 info!(epoch, master = master.id, address = %master.address, "this replica is a slave");
                 env.follow(epoch, master);
             }
-            role::Output::Committed { sync_state_set, sync_state_set_epoch } => {
-                self.step_master(
-                    env,
-                    master::Input::Committed { set: sync_state_set, set_epoch: sync_state_set_epoch },
-                );
-            }
+            role::Output::Committed(set) => self.step_master(env, master::Input::Committed(set)),
             role::Output::Publish(state) => {
                 self.published.state.send_replace(state.clone());
                 env.role_published(&state);
@@ -559,7 +550,7 @@ impl Replica {
     }
 
     /// Accepts writes at this epoch. If the mastership goes on from an earlier epoch, writes that wait stay valid.
-    fn lead(&mut self, env: &mut impl ReplicaEnvironment, epoch: Epoch, set: BTreeSet<BrokerId>, set_epoch: i32) {
+    fn lead(&mut self, env: &mut impl ReplicaEnvironment, epoch: Epoch, set: CommittedSet) {
         let core = Master::new(
             env.now(),
             MasterConfig {
@@ -572,7 +563,6 @@ impl Replica {
                 suspects_slaves: self.config.suspects_slaves,
             },
             set.clone(),
-            set_epoch,
             env.own_end(),
             env.confirm_offset(),
         );
@@ -585,7 +575,7 @@ impl Replica {
             Some(Mastership { core, epoch, planned: None, published_members: None, logged_proposal: None });
         env.accept_slaves(epoch);
         env.open_writes(epoch);
-        info!(epoch, start = self.epoch_start, ?set, set_epoch, "this replica is master");
+        info!(epoch, start = self.epoch_start, set = ?set.members, set_epoch = set.set_epoch, "this replica is master");
         self.step_lease(env, master::Input::Lease { until: self.lease_until });
         self.open_gate();
     }

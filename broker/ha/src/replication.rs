@@ -26,8 +26,7 @@ use crate::server::{EVENT_QUEUE, Server};
 use crate::shared::Shared;
 use crate::slave_access::KnownReplicas;
 use crate::{
-    Ack, Acknowledgement, EpochSpan, FixedRole, HaConfig, HaError, HaStatus, Refusal, Role, RoleState, TooFewInSync,
-    WritePermit,
+    Ack, Acknowledgement, EpochSpan, FixedRole, HaConfig, HaError, HaStatus, Refusal, Role, RoleState, WritePermit,
 };
 use node::clock::monotonic_ms;
 use node::listener::BindError;
@@ -144,7 +143,7 @@ impl Replication {
             max_time_not_catchup_ms: config.ha_max_time_slave_not_catchup_ms,
             suspects_slaves: config.adaptive_heartbeats && fixed_role.is_none(),
         };
-        let published = Arc::new(Published::new(config.min_in_sync_replicas));
+        let published = Arc::new(Published::default());
         let shared = Arc::new(Shared::new(config, store, epochs, published));
         let end = CancellationToken::new();
         close_gate_on(stop, end.clone(), shared.clone());
@@ -275,7 +274,7 @@ impl Replication {
         Some(call.await.ok()? || self.shared.store.max_offset() > end)
     }
 
-    /// Admits a write if this replica is the master and its set has at least `minInSyncReplicas` members.
+    /// Admits a write if this replica is the master and its set has its minimum of members.
     pub fn admit(&self) -> Result<WritePermit, Refusal> {
         self.shared.published.admit()
     }
@@ -530,12 +529,6 @@ impl Replication {
     /// new role.
     pub fn required_replicas(&self) -> watch::Receiver<Option<MaximalSet>> {
         self.shared.published.required_replicas.subscribe()
-    }
-
-    /// Fails if the committed set has fewer than `minInSyncReplicas` members. Then neither messages nor topics may be
-    /// acknowledged, because a former member may still be elected (S7).
-    pub fn enough(&self, set: &MaximalSet) -> Result<(), TooFewInSync> {
-        self.shared.published.enough(set.committed)
     }
 
     /// Stops writes, waits at most 500 ms for acknowledgements under way, disconnects from the controllers, and closes

@@ -6,7 +6,7 @@
 use crate::controllers::{Controllers, Heartbeat, Pace};
 use crate::replica::enrolment::Input;
 use crate::replica::role::{ControllerAnswer, ControllerRequest};
-use crate::replica::sync_state_set::ProposalOutcome;
+use crate::replica::sync_state_set::{CommittedSet, ProposalOutcome};
 use crate::replica::{ProposalPurpose, ReplicaEvent};
 use crate::role_source::RoleSource;
 use crate::shared::Shared;
@@ -92,7 +92,7 @@ impl RoleRequests {
             let outcome = match &it.roles {
                 RoleSource::Controllers(to) => to.alter(me, epoch, set, set_epoch, purpose).await,
                 // No other replica ever becomes the master, so the set is what this one says.
-                RoleSource::Fixed(_) => ProposalOutcome::Accepted { set, set_epoch: set_epoch + 1 },
+                RoleSource::Fixed(_) => ProposalOutcome::Accepted(CommittedSet::new(set, set_epoch + 1)),
             };
             let _stopping = it.events.send(ReplicaEvent::Proposed { epoch, outcome }).await;
         });

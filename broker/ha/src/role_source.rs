@@ -10,6 +10,7 @@ use crate::master_settings::{self, MasterMismatch, MasterSettings};
 use crate::registered_replicas::{has_controllers, registered_replicas};
 use crate::replica::role::BrokerSetView;
 use crate::replica::slave::MasterLog;
+use crate::replica::sync_state_set::CommittedSet;
 use crate::replica_addresses::{Kind, Known, OtherReplicas, resolved};
 use crate::{FixedRole, HaConfig, HaError, MasterAddress};
 use anyhow::Context;
@@ -176,7 +177,7 @@ impl FixedRoles {
             }
         };
         let master = Some(MasterAddress { id: MASTER_ID, address: set.master, ha_address, boot_id: None });
-        BrokerSetView { epoch: FIXED_EPOCH, master, sync_state_set: set.replicas, sync_state_set_epoch: set.version }
+        BrokerSetView { epoch: FIXED_EPOCH, master, set: CommittedSet::new(set.replicas, set.version) }
     }
 
     /// Asks the nameservers about the set of this slave.

@@ -151,8 +151,9 @@ pub struct Config {
     /// A message is acknowledged when this many replicas have it, the master included. Default: all in controller mode
     /// and with `brokerRole=SYNC_MASTER`, else 1.
     pub in_sync_replicas: Option<usize>,
-    /// In controller mode the master refuses writes while the SyncStateSet has fewer members.
-    pub min_in_sync_replicas: usize,
+    /// In controller mode the master refuses writes while the SyncStateSet has fewer members. Default: 2 in a strict
+    /// set that has had three members, until replicas are removed; else 1. RocketMQ: 1.
+    pub min_in_sync_replicas: Option<usize>,
     /// In a strict set with controllers, a pop, its acknowledgement, a change of its invisible time, a commit and a
     /// queue lock are answered only when every in-sync replica has stored them. It needs format version 4. With `false`
     /// they save that round trip, and a failover forgets those of the last 100 ms, and all locks.
@@ -696,6 +697,7 @@ impl Config {
             loss: ha::Loss::None,
             acknowledgement: self.acknowledgement(),
             min_in_sync_replicas: self.effective_min_in_sync_replicas(),
+            derives_minimum: self.derives_minimum(),
             slave_timeout_ms: self.slave_timeout,
             ha_transfer_batch_size: self.ha_transfer_batch_size,
             ha_send_heartbeat_interval_ms: self.ha_send_heartbeat_interval,

@@ -138,6 +138,9 @@ fn put_broker(broker: &Broker, table: &mut BTreeMap<String, String>) {
         put(table, &format!("msgGetTotal{when}"), totals.got);
     }
     put(table, "durability", broker.config.durability_in_words());
+    if let Err(ha::Refusal::TooFewInSync(too_few)) = broker.replication.admit() {
+        put(table, proto::body::MINIMUM_KEY, too_few.want);
+    }
 }
 
 /// Adds zeros for thread pools and services that this broker does not have, because tools expect numbers there.

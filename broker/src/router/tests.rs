@@ -36,7 +36,7 @@ impl OldMaster {
         store.open_writes(1);
         store.set_confirm_offset(store.append(&[crate::tests::message(TOPIC, "")]).expect("appended").end);
 
-        let replica = Arc::new(Published::new(1));
+        let replica = Arc::new(Published::default());
         replica.state.send_modify(|state| (state.role, state.master_epoch) = (Role::Master, 1));
         let events = tokio::sync::mpsc::channel(1).0;
         let detached = DetachedReplica { published: replica.clone(), events, boot_id: String::new(), promised: 1 };

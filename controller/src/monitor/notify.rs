@@ -6,7 +6,6 @@
 use crate::replicas::{BrokerSet, Replica, SetSummary};
 use node::remoting::Client;
 use proto::BrokerId;
-use proto::body::SyncStateSet;
 use proto::code::request;
 use proto::header::NotifyBrokerRoleChangedRequest;
 use proto::remoting::Frame;
@@ -35,6 +34,7 @@ pub(crate) fn notify(client: &Client, set: &BrokerSet, id: BrokerId) {
 /// The request that tells `receiver` who is master of its set.
 pub fn notification(set: &BrokerSet, receiver: &Replica) -> Frame {
     let it = SetSummary::from(set);
+    let body = serde_json::to_vec(&it.members()).unwrap_or_default();
     let header = NotifyBrokerRoleChangedRequest {
         master_address: it.master_address,
         master_epoch: Some(it.master_epoch),
@@ -46,7 +46,5 @@ pub fn notification(set: &BrokerSet, receiver: &Replica) -> Frame {
         // If the replica has only got its id, no process of Baton's may obey.
         boot_id: Some(receiver.boot_id.clone().unwrap_or_else(|| "none".to_owned())),
     };
-    let body = SyncStateSet { sync_state_set: it.sync_state_set, sync_state_set_epoch: it.sync_state_set_epoch };
-    let body = serde_json::to_vec(&body).unwrap_or_default();
     Frame::request(request::NOTIFY_BROKER_ROLE_CHANGED).with_header(&header).with_body(body).one_way()
 }

@@ -5,6 +5,7 @@ use super::cause::Cause;
 use super::command::Register;
 use super::event_log::{EventKind, EventLog, RoleChange};
 use super::log_comparison::{self, LogComparison};
+use proto::header::DERIVED_MINIMUM;
 use proto::{BrokerId, Epoch};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,8 +56,12 @@ pub struct BrokerSet {
     /// with the time that their commands contain.
     #[serde(default)]
     pub paused_until_ms: i64,
-    /// `minInSyncReplicas` of the present or last master, or 1 if it did not report that.
+    /// `minInSyncReplicas` of the present or last master, or 1 if it did not report that. See [`BrokerSet::minimum`].
     pub min_in_sync: i32,
+    /// Whether the SyncStateSet has had three members, and as many replicas have been registered ever since. Replicas
+    /// alone do not tell, because a replaced disk leaves one behind. Since format 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_had_three: bool,
     /// When the newest automatic elections were proposed, by epoch, in milliseconds of the leaders' wall clocks. An
     /// election is not among them if its winner could not begin the epoch.
     #[serde(default)]
@@ -134,7 +139,6 @@ impl BrokerSet {
     /// panic at a committed command would end every controller, and again after each restart.
     pub fn check(&self) -> Result<(), &'static str> {
         let known = |ids: &BTreeSet<BrokerId>| ids.iter().all(|id| self.replicas.contains_key(id));
-        let minimum = self.min_in_sync.max(1) as usize;
         let invariants = [
             (self.master.is_none_or(|id| self.sync_state_set.contains(&id)), "the master is in the SyncStateSet"),
             (self.master.is_none() || self.master_epoch > 0, "a master has an epoch"),
@@ -144,7 +148,7 @@ impl BrokerSet {
             (known(&self.drained), "drained replicas are registered"),
             (self.eligible.is_disjoint(&self.sync_state_set), "eligible replicas are outside the SyncStateSet"),
             (
-                self.eligible.is_empty() || self.sync_state_set.len() < minimum,
+                self.eligible.is_empty() || self.is_below_min(),
                 "replicas are eligible only while the SyncStateSet is below its minimum",
             ),
             (!self.retired.iter().any(|id| self.replicas.contains_key(id)), "a removed replica is not registered"),
@@ -158,16 +162,29 @@ impl BrokerSet {
         self.comparison.is_some()
     }
 
+    /// How many members the SyncStateSet needs to take writes.
+    pub fn minimum(&self) -> usize {
+        self.derived_minimum().unwrap_or(self.min_in_sync.max(1) as usize)
+    }
+
+    /// The minimum, if the master leaves it to the controllers: three replicas keep two copies of each message, and a
+    /// pair goes on with one. It changes only with the version of the SyncStateSet, so the master learns both at once.
+    pub fn derived_minimum(&self) -> Option<usize> {
+        (self.min_in_sync == DERIVED_MINIMUM).then_some(if self.has_had_three { 2 } else { 1 })
+    }
+
     pub fn is_below_min(&self) -> bool {
-        (self.sync_state_set.len() as i64) < i64::from(self.min_in_sync)
+        self.sync_state_set.len() < self.minimum()
     }
 
     /// Replaces the SyncStateSet, and recomputes which other replicas are eligible (S7). Nothing can be acknowledged
     /// while the set is below its minimum, so a replica that leaves it then stays eligible. Once the set is large
     /// enough, only members count.
     pub(super) fn replace_sync_state_set(&mut self, new: BTreeSet<BrokerId>) {
+        self.has_had_three |= self.min_in_sync == DERIVED_MINIMUM && self.sync_state_set.len().max(new.len()) >= 3;
+        self.has_had_three &= self.replicas.len() >= 3;
         let before = self.sync_state_set.union(&self.eligible).copied();
-        self.eligible = match new.len() < self.min_in_sync.max(1) as usize {
+        self.eligible = match new.len() < self.minimum() {
             true => before.filter(|it| !new.contains(it)).collect(),
             false => BTreeSet::new(),
         };

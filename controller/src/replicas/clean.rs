@@ -73,6 +73,10 @@ impl BrokerSet {
         if self.sync_state_set.len() != members {
             self.sync_state_set_epoch += 1;
         }
+        // Without a master the minimum falls with the next election, for which former members stay eligible.
+        if self.has_had_three && self.replicas.len() < 3 && self.master.is_some() {
+            self.replace_sync_state_set(self.sync_state_set.clone());
+        }
         self.revision = index;
     }
 }

@@ -172,6 +172,9 @@ pub struct RemoveDead {
     pub ids: BTreeSet<BrokerId>,
     pub master_epoch: Epoch,
     pub sync_state_set_epoch: i32,
+    /// Whether the master leaves its minimum to the controllers. It may have been elected under an older format.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub derives_minimum: bool,
     #[serde(default)]
     pub at_ms: i64,
 }

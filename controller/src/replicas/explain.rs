@@ -140,7 +140,7 @@ pub fn explain(set: &BrokerSet, at_ms: Option<i64>, now: &[ReplicaHealth], waiti
             "Nobody can write to {} now: {} in sync, and minInSyncReplicas is {}. {}",
             set.name,
             set.sync_state_set.len(),
-            set.min_in_sync,
+            set.minimum(),
             cure_below_min(set, now)
         ));
     }
@@ -170,7 +170,7 @@ pub fn explain(set: &BrokerSet, at_ms: Option<i64>, now: &[ReplicaHealth], waiti
 
 fn cure_below_min(set: &BrokerSet, now: &[ReplicaHealth]) -> String {
     let mut outside = now.iter().filter(|it| it.state == HealthState::Alive && !set.sync_state_set.contains(&it.id));
-    if set.sync_state_set.len() + outside.clone().count() < set.min_in_sync as usize {
+    if set.sync_state_set.len() + outside.clone().count() < set.minimum() {
         return "Start the replicas that are dead.".to_owned();
     }
     let waits = "The other replicas have to catch up. If they cannot reach the master,";

@@ -1,6 +1,7 @@
 //! The outcomes of commands, with everything that an answer needs. Refusals that RocketMQ knows too have its texts.
 
 use super::broker_set::BrokerSet;
+use proto::body::SyncStateSet;
 use proto::{BrokerId, Epoch};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,6 +33,14 @@ pub struct SetSummary {
     pub master_epoch: Epoch,
     pub sync_state_set: BTreeSet<BrokerId>,
     pub sync_state_set_epoch: i32,
+    pub derived_minimum: Option<usize>,
+}
+
+impl SetSummary {
+    pub fn members(&self) -> SyncStateSet {
+        let (sync_state_set, sync_state_set_epoch) = (self.sync_state_set.clone(), self.sync_state_set_epoch);
+        SyncStateSet { sync_state_set, sync_state_set_epoch, minimum: self.derived_minimum }
+    }
 }
 
 impl From<&BrokerSet> for SetSummary {
@@ -47,6 +56,7 @@ impl From<&BrokerSet> for SetSummary {
             master_epoch: set.master_epoch,
             sync_state_set: set.sync_state_set.clone(),
             sync_state_set_epoch: set.sync_state_set_epoch,
+            derived_minimum: set.derived_minimum(),
         }
     }
 }
@@ -147,7 +157,7 @@ pub enum Refusal {
          is \
          {min_in_sync}; bring another replica into the set first"
     )]
-    DrainBelowMinimum { broker_set: String, id: BrokerId, left: usize, min_in_sync: i32 },
+    DrainBelowMinimum { broker_set: String, id: BrokerId, left: usize, min_in_sync: usize },
     #[error(
         "replica {id} of {broker_set} was removed by an operator; `mqadmin addBroker -a CONTROLLERS -b {broker_set} -i \
          {id}` lets it join again"

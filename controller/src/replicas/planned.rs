@@ -121,8 +121,8 @@ impl BrokerSet {
             return Err(Refusal::IdNotRegistered { broker_set: self.name.clone(), id });
         }
         let left = self.sync_state_set.iter().filter(|it| **it != id && !self.drained.contains(it)).count();
-        if self.sync_state_set.contains(&id) && left < self.min_in_sync.max(1) as usize {
-            let (broker_set, min_in_sync) = (self.name.clone(), self.min_in_sync.max(1));
+        if self.sync_state_set.contains(&id) && left < self.minimum() {
+            let (broker_set, min_in_sync) = (self.name.clone(), self.minimum());
             return Err(Refusal::DrainBelowMinimum { broker_set, id, left, min_in_sync });
         }
         Ok(())

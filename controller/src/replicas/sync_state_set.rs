@@ -4,6 +4,7 @@ use super::Replicas;
 use super::broker_set::BrokerSet;
 use super::command::{AlterSyncStateSet, Fence, RemoveDead};
 use super::outcome::{Outcome, Refusal, SetSummary};
+use proto::header::DERIVED_MINIMUM;
 use proto::{BrokerId, Epoch};
 
 impl Replicas {
@@ -33,6 +34,9 @@ impl Replicas {
         let left = left.collect::<std::collections::BTreeSet<_>>();
         if !expected || set.master.is_none() || left == set.sync_state_set {
             return Outcome::Unchanged;
+        }
+        if command.derives_minimum {
+            set.min_in_sync = DERIVED_MINIMUM;
         }
         set.replace_sync_state_set(left);
         set.revision = index;

@@ -131,6 +131,8 @@ enum Step {
         epoch: i32,
         #[arg(key)]
         set_epoch: i32,
+        #[arg(key)]
+        derives: Option<bool>,
     },
     Clean {
         #[arg(optional)]
@@ -291,11 +293,12 @@ impl Machine {
                 sync_state_set_epoch: *set_epoch,
                 at_ms: self.at(),
             }),
-            Step::RemoveDead { ids, epoch, set_epoch } => RaftCommand::RemoveDead(RemoveDead {
+            Step::RemoveDead { ids, epoch, set_epoch, derives } => RaftCommand::RemoveDead(RemoveDead {
                 broker_set,
                 ids: ids.iter().copied().collect(),
                 master_epoch: *epoch,
                 sync_state_set_epoch: *set_epoch,
+                derives_minimum: *derives == Some(true),
                 at_ms: self.at(),
             }),
             Step::Clean { ids: some, living, alive } => RaftCommand::Clean(Clean {

@@ -1,6 +1,6 @@
 //! Brokers' requests: ids (1012, 1013), registration (1003), the master (1004), heartbeats (904).
 
-use super::{Failure, Service, json, refused, sync_state_set, unexpected};
+use super::{Failure, Service, json, refused, unexpected};
 use crate::config::Config;
 use crate::leader::{Leader, LeaderEnvironment, Registration};
 use crate::liveness::{Heartbeat, Pace, Profile, RaftLease};
@@ -66,7 +66,7 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
             master_ha_address: set.master_ha_address.clone(),
             master_boot_id: set.master_boot_id.clone(),
         };
-        Ok(Frame::response(response::SUCCESS).with_header(&header).with_body(json(&sync_state_set(&set))))
+        Ok(Frame::response(response::SUCCESS).with_header(&header).with_body(json(&set.members())))
     }
 
     /// Refuses the request of a process that has not registered with the set.
@@ -149,7 +149,7 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
         if version.is_some_and(|version| version < remembered_version) {
             self.leader.raise_when_all_are_heard(remembered_version).await?;
         }
-        let body = json(&sync_state_set(&summary));
+        let body = json(&summary.members());
         if names_master {
             header.master_broker_id = summary.master;
             header.master_address = summary.master_address;

@@ -1,7 +1,7 @@
 //! Requests that change the master (1002) or the SyncStateSet (1001).
 
 use super::planned::flag;
-use super::{BrokerRequests, Failure, json, refused, sync_state_set, unexpected};
+use super::{BrokerRequests, Failure, json, refused, unexpected};
 use crate::leader::{ElectError, LeaderEnvironment};
 use crate::monitor::task::unclean;
 use crate::monitor::{AlterRequest, ElectionRequest};
@@ -81,7 +81,7 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
             return Err(Failure::Text(response::CONTROLLER_INVALID_REPLICAS, text));
         }
         let (broker_set, master, master_epoch) = (header.broker_name, header.master_broker_id, header.master_epoch);
-        let SyncStateSet { sync_state_set: members, sync_state_set_epoch } = body;
+        let SyncStateSet { sync_state_set: members, sync_state_set_epoch, .. } = body;
         let outcome = if header.fence.unwrap_or(false) {
             let fence = Fence { broker_set, master, master_epoch, sync_state_set_epoch, at_ms: wall_ms() };
             self.leader.propose(RaftCommand::Fence(fence)).await?
@@ -93,7 +93,7 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
         match outcome {
             Outcome::Altered(it) => {
                 let header = AlterSyncStateSetResponse { new_sync_state_set_epoch: it.sync_state_set_epoch };
-                Ok(Frame::response(response::SUCCESS).with_header(&header).with_body(json(&sync_state_set(&it))))
+                Ok(Frame::response(response::SUCCESS).with_header(&header).with_body(json(&it.members())))
             }
             Outcome::Refused(why) => Ok(refused(&why, &AlterSyncStateSetResponse::default())),
             other => Err(unexpected(&other)),
@@ -111,6 +111,7 @@ fn elected(answer: Frame, summary: &SetSummary, broker_member_group: Option<Brok
         master_ha_address: summary.master_ha_address.clone(),
         master_boot_id: summary.master_boot_id.clone(),
     };
-    let body = ElectMasterResponseBody { broker_member_group, sync_state_set: summary.sync_state_set.clone() };
+    let SyncStateSet { sync_state_set, minimum, .. } = summary.members();
+    let body = ElectMasterResponseBody { broker_member_group, sync_state_set, minimum };
     answer.with_header(&header).with_body(json(&body))
 }

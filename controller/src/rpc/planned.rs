@@ -259,7 +259,7 @@ fn planned(set: &BrokerSet, plan: &Successor) -> SwitchoverResponse {
         lag: plan.lag,
         lacks_files: plan.lacks_files.then_some(true),
         in_sync_others: plan.in_sync_others as i32,
-        min_in_sync_replicas: set.min_in_sync,
+        min_in_sync_replicas: set.minimum() as i32,
         ..Default::default()
     }
 }

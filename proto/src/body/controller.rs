@@ -3,12 +3,18 @@
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// In the runtime information of a master that refuses sends: how many members its SyncStateSet needs.
+pub const MINIMUM_KEY: &str = "batonMinInSync";
+
 /// `SyncStateSet`: members and version of a broker set's in-sync set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SyncStateSet {
     pub sync_state_set: BTreeSet<i64>,
     pub sync_state_set_epoch: i32,
+    /// Baton: how many members this version needs to take writes, if the controllers decide that.
+    #[serde(rename = "batonMinInSync", skip_serializing_if = "Option::is_none")]
+    pub minimum: Option<usize>,
 }
 
 /// The addresses of a broker set (`BrokerMemberGroup`). The keys of `broker_addrs` are ids. They are written in quotes,
@@ -29,6 +35,9 @@ pub struct ElectMasterResponseBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub broker_member_group: Option<BrokerMemberGroup>,
     pub sync_state_set: BTreeSet<i64>,
+    /// See [`SyncStateSet::minimum`].
+    #[serde(rename = "batonMinInSync", skip_serializing_if = "Option::is_none")]
+    pub minimum: Option<usize>,
 }
 
 /// Body of the answer to CONTROLLER_GET_SYNC_STATE_DATA (1006), by broker set.

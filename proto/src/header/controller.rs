@@ -5,6 +5,9 @@
 
 use super::header;
 
+/// Stands for the `minInSyncReplicas` of a replica that obeys the minimum in each version of its SyncStateSet.
+pub const DERIVED_MINIMUM: i32 = 0;
+
 header! {
     /// CONTROLLER_ALTER_SYNC_STATE_SET (1001). Body: [`crate::body::SyncStateSet`] with the sender's current epoch.
     pub struct AlterSyncStateSetRequest {
@@ -164,7 +167,7 @@ header! {
         election_priority: Option<i32> = "electionPriority",
         /// Baton: the process of this replica, see [`RegisterBrokerToControllerRequest::boot_id`].
         boot_id: Option<String> = "bootId",
-        /// Baton: `minInSyncReplicas` of this replica, for eligibility (S7).
+        /// Baton: `minInSyncReplicas` of this replica, for eligibility (S7), or [`DERIVED_MINIMUM`].
         min_in_sync_replicas: Option<i32> = "minInSyncReplicas",
         /// Baton: milliseconds since the last append-and-fsync probe of the store's disk succeeded (S14).
         disk_probe_age_mills: Option<i64> = "diskProbeAgeMills",

@@ -180,7 +180,7 @@ impl Broker {
 
     /// This broker as the master of `epoch` that answers a consumer now.
     fn answerer(&self, ctx: &SimContext, epoch: Epoch) -> Answerer {
-        let minimum = ctx.profile.min_in_sync;
+        let minimum = ctx.profile.highest_minimum();
         let has_minimum = self.members_to_wait_for(minimum).is_some() && !ctx.truths[self.set.0].is_below(minimum);
         Answerer { epoch, binds_successors: has_minimum && ctx.profile.copies == 0 && ctx.profile.java.is_empty() }
     }

@@ -8,6 +8,7 @@ use crate::mutants::Mutant;
 use ha::replica::epochs::EpochHistory;
 use ha::replica::master::LinkId;
 use ha::replica::role::{BrokerSetView, ControllerRequest, Promise};
+use ha::replica::sync_state_set::CommittedSet;
 use ha::replica::sync_state_set::ProposalOutcome;
 use ha::replica::{Failure, ProposalPurpose, Replica, ReplicaEnvironment, ReplicaEvent};
 use ha::{MasterAddress, Role, RoleRequests, RoleState};
@@ -90,7 +91,7 @@ pub(super) fn claimed(
     version: i32,
 ) -> ReplicaEvent {
     let master = Some(MasterAddress { id: me, address, ha_address: None, boot_id: None });
-    ReplicaEvent::Notified(BrokerSetView { epoch, master, sync_state_set, sync_state_set_epoch: version })
+    ReplicaEvent::Notified(BrokerSetView { epoch, master, set: CommittedSet::new(sync_state_set, version) })
 }
 
 impl SimulatedEnvironment<'_> {

@@ -84,7 +84,7 @@ impl Broker {
     fn misread(&self, ctx: &SimContext, view: &mut BrokerSetView) {
         let Some(it) = self.process.as_ref().filter(|_| ctx.is(Mutant::StartsWithItselfAlone)) else { return };
         if view.epoch > it.published.heartbeats.promised() && view.master.as_ref().map(|it| it.id) == Some(it.id()) {
-            view.sync_state_set = [it.id()].into();
+            view.set.members = [it.id()].into();
         }
     }
 

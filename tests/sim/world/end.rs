@@ -173,7 +173,7 @@ impl World {
 
     fn strike_master(&mut self, set: SetId) {
         // A master that no other replica can replace is spared.
-        let needed = self.ctx.profile.min_in_sync.max(self.ctx.profile.copies).max(1);
+        let needed = self.ctx.profile.highest_minimum().max(self.ctx.profile.copies).max(1);
         let replaceable = self.ctx.profile.replicas > needed;
         let Some(master) = self.master(set).filter(|_| replaceable) else { return };
         let node = self.ctx.broker(master);

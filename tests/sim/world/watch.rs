@@ -44,7 +44,7 @@ impl World {
         let clients = self.clients.iter().enumerate().filter(|it| it.1.set == set).map(|it| self.ctx.client(it.0));
         let nodes: Vec<_> = all.iter().map(|it| it.node).chain(clients).collect();
         let cut = nodes.iter().any(|from| nodes.iter().any(|to| self.ctx.net.is_cut(*from, *to)));
-        let (epoch, members) = self.brokers[master].members_to_wait_for(self.ctx.profile.min_in_sync)?;
+        let (epoch, members) = self.brokers[master].members_to_wait_for(self.ctx.profile.highest_minimum())?;
         let copies = |id| all.iter().any(|it| it.identity() == Some(id) && it.copies_at() == Some(epoch));
         let connected = members.iter().all(|id| Some(*id) == self.brokers[master].identity() || copies(*id));
         (!cut && connected).then_some(master)

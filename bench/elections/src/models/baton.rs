@@ -83,7 +83,7 @@ impl Baton {
                 DropLinks => self.uplink = None,
                 PersistPromise(promise) => self.promise = promise,
                 StartEpoch(epoch) => self.epochs = self.epochs.begin(epoch, self.end()).expect("epochs grow"),
-                OpenWrites { epoch, sync_state_set: set, sync_state_set_epoch: set_epoch } => {
+                OpenWrites { epoch, set } => {
                     let config = MasterConfig {
                         me: broker_id(cx.me),
                         epoch,
@@ -93,13 +93,11 @@ impl Baton {
                         max_time_not_catchup_ms: millis(TIMEOUT),
                         suspects_slaves: false,
                     };
-                    self.master = Some(Master::new(millis(cx.now), config, set, set_epoch, self.end(), 0));
+                    self.master = Some(Master::new(millis(cx.now), config, set, self.end(), 0));
                     self.confirmed = 0;
                 }
                 Follow { master, .. } => self.connect(cx, node(master.id)),
-                Committed { sync_state_set: set, sync_state_set_epoch: set_epoch } => {
-                    self.step_master(cx, master::Input::Committed { set, set_epoch });
-                }
+                Committed(set) => self.step_master(cx, master::Input::Committed(set)),
                 Alarm(why) => panic!("{why}"),
                 // These are for clients, and for RocketMQ's controllers.
                 Publish(_) | SuspendHeartbeats(_) => {}
@@ -224,8 +222,7 @@ impl Model for Baton {
                 self.step_role(cx, role::Input::Answered(request, answer));
             }
             Message::Altered { asked, view } if self.proposing == Some(asked) => {
-                let accepted =
-                    |View(it)| ProposalOutcome::Accepted { set: it.sync_state_set, set_epoch: it.sync_state_set_epoch };
+                let accepted = |View(it)| ProposalOutcome::Accepted(it.set);
                 self.proposing = None;
                 self.step_master(cx, master::Input::Proposed(view.map_or(ProposalOutcome::Refused, accepted)));
             }

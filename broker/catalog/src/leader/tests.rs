@@ -99,5 +99,9 @@ fn set(names: &str) -> MaximalSet {
         };
         (name[..1].parse().expect("an id"), kind)
     };
-    MaximalSet { epoch: EPOCH, others: names.split_whitespace().map(member).collect(), committed: 1 }
+    MaximalSet {
+        epoch: EPOCH,
+        others: names.split_whitespace().map(member).collect(),
+        committed: ha::SetSize { members: 1, minimum: 1 },
+    }
 }

@@ -4,7 +4,7 @@ use super::RequestError;
 use crate::MasterAddress;
 use crate::replica::ProposalPurpose;
 use crate::replica::role::BrokerSetView;
-use crate::replica::sync_state_set::ProposalOutcome;
+use crate::replica::sync_state_set::{CommittedSet, ProposalOutcome};
 use proto::body::{ElectMasterResponseBody, SyncStateSet};
 use proto::code::response;
 use proto::header::*;
@@ -13,13 +13,13 @@ use tracing::{info, warn};
 
 /// The view in one of the four headers that name the master with the same fields.
 macro_rules! view {
-    ($header:ident, $members:expr, $set_epoch:expr) => {{
+    ($header:ident, $set:expr) => {{
         let id = $header.master_broker_id.filter(|it| *it >= 1);
         let address = $header.master_address.filter(|it| !it.is_empty());
         let (ha_address, boot_id) = ($header.master_ha_address.filter(|it| !it.is_empty()), $header.master_boot_id);
         let master = id.zip(address).map(|(id, address)| MasterAddress { id, address, ha_address, boot_id });
         let epoch = $header.master_epoch.unwrap_or(0);
-        BrokerSetView { epoch, master, sync_state_set: $members, sync_state_set_epoch: $set_epoch }
+        BrokerSetView { epoch, master, set: CommittedSet::from($set) }
     }};
 }
 
@@ -37,7 +37,7 @@ pub(super) fn registered(answer: &Frame) -> Result<Option<BrokerSetView>, Reques
     }
     let header: RegisterBrokerToControllerResponse = ok(answer)?.header()?;
     let set: SyncStateSet = body(answer)?;
-    Ok(Some(view!(header, set.sync_state_set, set.sync_state_set_epoch)))
+    Ok(Some(view!(header, set)))
 }
 
 pub(super) fn elected(answer: &Frame) -> Result<Option<BrokerSetView>, RequestError> {
@@ -48,8 +48,9 @@ pub(super) fn elected(answer: &Frame) -> Result<Option<BrokerSetView>, RequestEr
         ok(answer)?;
     }
     let header: ElectMasterResponse = answer.header()?;
-    let members: ElectMasterResponseBody = body(answer)?;
-    let view = view!(header, members.sync_state_set, header.sync_state_set_epoch.unwrap_or(0));
+    let ElectMasterResponseBody { sync_state_set, minimum, .. } = body(answer)?;
+    let sync_state_set_epoch = header.sync_state_set_epoch.unwrap_or(0);
+    let view = view!(header, SyncStateSet { sync_state_set, sync_state_set_epoch, minimum });
     if view.master.is_none() {
         return Err(RequestError::Answer("an election without a master".to_owned()));
     }
@@ -64,12 +65,13 @@ pub(super) fn replica_info(answer: &Frame) -> Result<Option<BrokerSetView>, Requ
     }
     let header: GetReplicaInfoResponse = ok(answer)?.header()?;
     let set: SyncStateSet = body(answer)?;
-    Ok(Some(view!(header, set.sync_state_set, set.sync_state_set_epoch)))
+    Ok(Some(view!(header, set)))
 }
 
 /// The view of the set that a notification (1008) carries.
 pub(crate) fn notified(header: NotifyBrokerRoleChangedRequest, set: SyncStateSet) -> BrokerSetView {
-    view!(header, set.sync_state_set, header.sync_state_set_epoch.unwrap_or(set.sync_state_set_epoch))
+    let sync_state_set_epoch = header.sync_state_set_epoch.unwrap_or(set.sync_state_set_epoch);
+    view!(header, SyncStateSet { sync_state_set_epoch, ..set })
 }
 
 /// The outcome of a proposal that was never sent. The controllers will not commit it. For a fence the answer is not
@@ -85,7 +87,7 @@ pub(super) fn never_sent(purpose: ProposalPurpose) -> ProposalOutcome {
 pub(super) fn altered(answer: &Frame) -> ProposalOutcome {
     match answer.code {
         response::SUCCESS => match body::<SyncStateSet>(answer) {
-            Ok(it) => ProposalOutcome::Accepted { set: it.sync_state_set, set_epoch: it.sync_state_set_epoch },
+            Ok(it) => ProposalOutcome::Accepted(it.into()),
             Err(e) => {
                 warn!(%e, "a SyncStateSet proposal was accepted by an unreadable answer");
                 ProposalOutcome::Unknown

@@ -16,6 +16,7 @@ use crate::links::transfer::{Next, Transfer};
 use crate::replica::ReplicaEvent;
 use crate::replica::epochs::EpochHistory;
 use crate::replica::master::LinkId;
+use crate::replica::maximal_set::SetSize;
 use crate::shared::Shared;
 use crate::slave_access::KnownReplicas;
 use anyhow::Context;
@@ -366,9 +367,10 @@ impl SlaveLink {
     /// Whether producers wait for this replica: it is in the SyncStateSet, or the set is too small to take messages.
     fn producers_wait_for(&self, slave: BrokerId) -> bool {
         let config = &self.shared.config;
-        let needed = config.acknowledgement.smallest_set(config.min_in_sync_replicas);
         // With fixed roles producers get SLAVE_NOT_AVAILABLE at once.
-        let is_too_small = |members| config.fixed_role.is_none() && members < needed;
+        let is_too_small = |SetSize { members, minimum }| {
+            config.fixed_role.is_none() && members < config.acknowledgement.smallest_set(minimum)
+        };
         let required = self.shared.published.required_replicas.borrow();
         required.as_ref().is_some_and(|set| set.others.contains_key(&slave) || is_too_small(set.committed))
     }

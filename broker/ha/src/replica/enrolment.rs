@@ -128,7 +128,7 @@ impl Enrolment {
             Input::Register(promised) => self.begin(Check::Registration { promised }),
             Input::Registered(view) => {
                 // An earlier process may have entered these controllers, and ended before their first election.
-                self.was_unknown |= view.is_some_and(|it| it.sync_state_set.is_empty());
+                self.was_unknown |= view.is_some_and(|it| it.set.members.is_empty());
                 self.step(now, Input::View(view))
             }
             Input::View(view) => match view.and_then(|it| it.master.clone()).filter(|_| self.checks_next_role()) {

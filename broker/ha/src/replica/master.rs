@@ -13,9 +13,10 @@
 
 use crate::Acknowledgement;
 use crate::replica::lease::Lease;
+use crate::replica::maximal_set::SetSize;
 use crate::replica::metadata_reports::MetadataState;
 use crate::replica::slave_probes::{SlaveProbe, Suspicion};
-use crate::replica::sync_state_set::{ProposalOutcome, SyncStateSetTracker};
+use crate::replica::sync_state_set::{CommittedSet, ProposalOutcome, SyncStateSetTracker};
 use proto::ha::SlaveKind;
 use proto::{BrokerId, Epoch, Millis, Offset};
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,10 +86,7 @@ pub enum Input {
         max_offset: Offset,
     },
     /// The committed set of this master epoch, as read from the controller.
-    Committed {
-        set: BTreeSet<BrokerId>,
-        set_epoch: i32,
-    },
+    Committed(CommittedSet),
     Proposed(ProposalOutcome),
     /// The controller leader has answered a heartbeat: the controllers elect no other master before `until` (S5).
     Lease {
@@ -204,16 +202,9 @@ enum Fence {
 
 impl Master {
     /// `confirm` is the confirm offset from before this mastership.
-    pub fn new(
-        now: Millis,
-        config: MasterConfig,
-        set: BTreeSet<BrokerId>,
-        set_epoch: i32,
-        own_end: Offset,
-        confirm: Offset,
-    ) -> Master {
+    pub fn new(now: Millis, config: MasterConfig, set: CommittedSet, own_end: Offset, confirm: Offset) -> Master {
         Master {
-            in_sync: SyncStateSetTracker::new(config.me, set, set_epoch),
+            in_sync: SyncStateSetTracker::new(config.me, set),
             config,
             slaves: BTreeMap::new(),
             links: BTreeMap::new(),
@@ -238,7 +229,7 @@ impl Master {
             Input::LinkUp { link, slave, kind } => self.on_link_up(now, link, slave, kind, out),
             Input::LinkDown { link } => self.on_link_down(now, link),
             Input::Ack { link, offset, max_offset } => self.on_ack(now, link, offset, max_offset, out),
-            Input::Committed { set, set_epoch } => self.on_committed(now, set, set_epoch, out),
+            Input::Committed(set) => self.on_committed(now, set, out),
             Input::Proposed(outcome) => self.on_outcome(now, outcome, out),
             Input::Lease { until } => self.lease.grant(until),
             Input::SuspendLease { until } => self.lease.suspend(until),
@@ -259,6 +250,15 @@ impl Master {
         self.in_sync.committed().len()
     }
 
+    /// How many members the committed set needs to take writes.
+    fn minimum(&self) -> usize {
+        self.config.min_in_sync_replicas.max(self.in_sync.version().minimum.unwrap_or(0))
+    }
+
+    pub fn size(&self) -> SetSize {
+        SetSize { members: self.in_sync_count(), minimum: self.minimum() }
+    }
+
     /// The other members of the maximal SyncStateSet (S3). The kind is known once a member has connected to this
     /// master.
     pub fn others(&self) -> impl Iterator<Item = (BrokerId, Option<SlaveKind>)> + '_ {
@@ -272,7 +272,7 @@ impl Master {
         needs_no_copy || self.others().next().is_none()
     }
 
-    /// As long as this version is the same, [`Master::others`] and [`Master::in_sync_count`] are too.
+    /// As long as this version is the same, [`Master::others`] and [`Master::size`] are too.
     pub fn members_version(&self) -> u64 {
         self.members_version
     }
@@ -362,7 +362,7 @@ impl Master {
     /// Only where a removal lets sends go on. RocketMQ's slaves cannot be called.
     fn probe_overdue(&mut self, now: Millis, out: &mut Vec<Output>) {
         let MasterConfig { epoch, acknowledgement, max_time_not_catchup_ms: limit, .. } = self.config;
-        let may_shrink = self.in_sync_count() > self.config.min_in_sync_replicas;
+        let may_shrink = self.in_sync_count() > self.minimum();
         if !self.config.suspects_slaves || acknowledgement != Acknowledgement::AllInSyncStateSet || !may_shrink {
             return;
         }
@@ -408,8 +408,9 @@ impl Master {
         }
     }
 
-    fn on_committed(&mut self, now: Millis, set: BTreeSet<BrokerId>, set_epoch: i32, out: &mut Vec<Output>) {
-        if self.in_sync.adopt(set, set_epoch) {
+    fn on_committed(&mut self, now: Millis, set: CommittedSet, out: &mut Vec<Output>) {
+        let set_epoch = set.set_epoch;
+        if self.in_sync.adopt(set) {
             self.members_version += 1;
             (self.fence, self.joining) = (Fence::Untried, Joining::Together);
             self.close_outsiders(now, out);
@@ -445,7 +446,7 @@ impl Master {
     }
 
     fn on_outcome(&mut self, now: Millis, outcome: ProposalOutcome, out: &mut Vec<Output>) {
-        let accepted = matches!(outcome, ProposalOutcome::Accepted { .. });
+        let accepted = matches!(outcome, ProposalOutcome::Accepted(_));
         if self.fence == Fence::Asked {
             self.fence = if outcome == ProposalOutcome::Refused { Fence::Refused } else { Fence::Untried };
         }
@@ -468,7 +469,7 @@ impl Master {
     fn confirm(&mut self, now: Millis, out: &mut Vec<Output>) {
         // With fewer members than the minimum nothing is acknowledged. A former member may then be elected, although it
         // lacks the newest messages (S7). So consumers must not see these either.
-        if self.in_sync_count() < self.config.min_in_sync_replicas {
+        if self.in_sync_count() < self.minimum() {
             return;
         }
         let reached = match self.config.acknowledgement {
@@ -584,7 +585,7 @@ impl Master {
     /// topics, and would stop all messages.
     fn enough_stay(&self, now: Millis) -> bool {
         let stays = |id: &&BrokerId| !self.is_lost(now, **id) && !self.lacks_metadata(now, **id);
-        let needed = self.config.acknowledgement.smallest_set(self.config.min_in_sync_replicas);
+        let needed = self.config.acknowledgement.smallest_set(self.minimum());
         self.in_sync.committed().iter().filter(stays).count() >= needed
     }
 

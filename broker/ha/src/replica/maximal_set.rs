@@ -1,5 +1,6 @@
 //! The replicas that must have what a master acknowledges (S3, S13). Pure.
 
+use crate::TooFewInSync;
 use crate::replica::master::Master;
 use proto::ha::SlaveKind;
 use proto::{BrokerId, Epoch};
@@ -11,12 +12,26 @@ pub struct MaximalSet {
     pub epoch: Epoch,
     /// The members without the master. The kind is known once a member has connected to this master.
     pub others: BTreeMap<BrokerId, Option<SlaveKind>>,
-    /// How many members the committed set has, the master included.
-    pub committed: usize,
+    pub committed: SetSize,
+}
+
+/// How many members a committed set has, the master included, and how many it needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SetSize {
+    pub members: usize,
+    pub minimum: usize,
+}
+
+impl SetSize {
+    /// Below the minimum neither messages nor topics may be acknowledged, because a former member may still be elected
+    /// (S7).
+    pub fn check(self) -> Result<(), TooFewInSync> {
+        if self.members < self.minimum { Err(TooFewInSync { have: self.members, want: self.minimum }) } else { Ok(()) }
+    }
 }
 
 impl MaximalSet {
     pub fn of(epoch: Epoch, core: &Master) -> MaximalSet {
-        MaximalSet { epoch, others: core.others().collect(), committed: core.in_sync_count() }
+        MaximalSet { epoch, others: core.others().collect(), committed: core.size() }
     }
 }

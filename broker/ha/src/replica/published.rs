@@ -2,10 +2,10 @@
 
 use crate::pending_acks::PendingAcks;
 use crate::replica::lease::Lease;
-use crate::replica::maximal_set::MaximalSet;
+use crate::replica::maximal_set::{MaximalSet, SetSize};
 use crate::replica::metadata_reports::MetadataReports;
 use crate::replica::slave_probes::SlaveProbes;
-use crate::{Refusal, RoleState, TooFewInSync, WritePermit};
+use crate::{Refusal, RoleState, WritePermit};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use proto::{BrokerId, Epoch, Millis};
@@ -32,7 +32,6 @@ pub struct Published {
     /// The replicas for which a change on this master waits. `None` unless this replica is the master.
     pub required_replicas: watch::Sender<Option<MaximalSet>>,
     pub heartbeats: Heartbeats,
-    min_in_sync_replicas: usize,
 }
 
 /// What heartbeats say besides the state of the log, and whether they are sent.
@@ -61,12 +60,12 @@ pub(crate) enum WriteGate {
     Held,
     Open {
         mastership_id: u64,
-        in_sync: usize,
+        in_sync: SetSize,
     },
 }
 
-impl Published {
-    pub fn new(min_in_sync_replicas: usize) -> Published {
+impl Default for Published {
+    fn default() -> Published {
         Published {
             pending_acks: PendingAcks::default(),
             gate: ArcSwap::from_pointee(WriteGate::Closed("no role yet".to_owned())),
@@ -78,41 +77,36 @@ impl Published {
             metadata_reports: Mutex::default(),
             required_replicas: watch::Sender::new(None),
             heartbeats: Heartbeats::default(),
-            min_in_sync_replicas,
         }
     }
+}
 
+impl Published {
     /// What later registrations report of the present role, which is that of `epoch`. It changes with each proposal and
     /// each published role.
     pub fn role_at(&self, epoch: Epoch) -> LastRole {
         let required = self.required_replicas.borrow();
         // Below the minimum, former members may be elected too (S7), and a master does not know them.
-        let maximal = required.as_ref().filter(|it| it.epoch == epoch && self.enough(it.committed).is_ok());
+        let maximal = required.as_ref().filter(|it| it.epoch == epoch && it.committed.check().is_ok());
         let sync_state_set = maximal.map(|it| it.others.keys().copied().chain([self.heartbeats.id()]).collect());
         LastRole { epoch, sync_state_set }
     }
 
-    /// Admits a write if this replica is the master and its set has at least `minInSyncReplicas` members.
+    /// Admits a write if this replica is the master and its set has its minimum of members.
     pub fn admit(&self) -> Result<WritePermit, Refusal> {
         match &**self.gate.load() {
             WriteGate::Closed(why) => Err(Refusal::NotMaster(why.clone())),
             WriteGate::Held => Err(Refusal::NotMaster("another replica is about to be master".to_owned())),
             WriteGate::Open { in_sync, mastership_id } => {
-                self.enough(*in_sync)?;
+                in_sync.check()?;
                 Ok(WritePermit { mastership_id: *mastership_id })
             }
         }
     }
 
-    /// Fails if `have` is less than `minInSyncReplicas`.
-    pub fn enough(&self, have: usize) -> Result<(), TooFewInSync> {
-        let want = self.min_in_sync_replicas;
-        if have < want { Err(TooFewInSync { have, want }) } else { Ok(()) }
-    }
-
     /// How many members the committed set has. 0 while no writes are admitted.
     pub(crate) fn in_sync_count(&self) -> usize {
-        if let WriteGate::Open { in_sync, .. } = &**self.gate.load() { *in_sync } else { 0 }
+        if let WriteGate::Open { in_sync, .. } = &**self.gate.load() { in_sync.members } else { 0 }
     }
 
     pub(crate) fn close_gate(&self, why: &str) {

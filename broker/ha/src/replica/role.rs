@@ -11,9 +11,9 @@
 //! The order of the outputs is the order of the steps. Before the replica serves anything at a new epoch, it has closed
 //! writes, ended the old connections, and written the epoch to disk.
 
+use crate::replica::sync_state_set::CommittedSet;
 use crate::{MasterAddress, RoleState};
 use proto::{BrokerId, EPOCH_LIMIT, Epoch, Millis};
-use std::collections::BTreeSet;
 
 /// First pause before a failed registration, election or poll is repeated. The pause doubles up to
 /// [`LONGEST_RETRY_MS`]. Both are short, because a set without a master waits for these requests.
@@ -55,8 +55,7 @@ impl Promise {
 pub struct BrokerSetView {
     pub epoch: Epoch,
     pub master: Option<MasterAddress>,
-    pub sync_state_set: BTreeSet<BrokerId>,
-    pub sync_state_set_epoch: i32,
+    pub set: CommittedSet,
 }
 
 /// A question to the controllers. Only one is under way at a time.
@@ -111,10 +110,7 @@ pub enum Input {
     /// registration arrived late.
     Unregistered,
     /// The master core has a new committed SyncStateSet.
-    SetChanged {
-        sync_state_set: BTreeSet<BrokerId>,
-        sync_state_set_epoch: i32,
-    },
+    SetChanged(CommittedSet),
     /// The view of the set may be outdated.
     PollNow,
     /// A step of the last change of role failed, and the steps after it were skipped.
@@ -138,18 +134,14 @@ pub enum Output {
     StartEpoch(Epoch),
     OpenWrites {
         epoch: Epoch,
-        sync_state_set: BTreeSet<BrokerId>,
-        sync_state_set_epoch: i32,
+        set: CommittedSet,
     },
     Follow {
         epoch: Epoch,
         master: MasterAddress,
     },
     /// The committed set, for the master core.
-    Committed {
-        sync_state_set: BTreeSet<BrokerId>,
-        sync_state_set_epoch: i32,
-    },
+    Committed(CommittedSet),
     Publish(RoleState),
     /// Send no heartbeats for this many milliseconds. A controller that takes this process for the previous one then
     /// notices that the previous one is gone. 0: send them again.
@@ -197,8 +189,7 @@ pub struct RoleMachine {
     change_again_at: Option<Millis>,
     /// The promise is on disk, or the change that keeps it is being carried out.
     promise_is_kept: bool,
-    set: BTreeSet<BrokerId>,
-    set_epoch: i32,
+    set: CommittedSet,
     registered: bool,
     /// The newest epoch in the controllers' answers since this process registered. While it is `None`, a notification
     /// about this replica may mean the previous process.
@@ -228,8 +219,7 @@ impl RoleMachine {
             stage: Stage::Unassigned,
             change_again_at: None,
             promise_is_kept: true,
-            set: BTreeSet::new(),
-            set_epoch: -1,
+            set: CommittedSet::new([], -1),
             registered: false,
             answered: None,
             wants_election: false,
@@ -269,9 +259,7 @@ impl RoleMachine {
                 self.answered = None;
                 self.ask_at = now;
             }
-            Input::SetChanged { sync_state_set, sync_state_set_epoch } => {
-                self.on_set(sync_state_set, sync_state_set_epoch, out)
-            }
+            Input::SetChanged(set) => self.on_set(set, out),
             Input::PollNow => self.ask_at = now,
             Input::ChangeFailed if self.stage == Stage::Leader => self.withdraw(now, out),
             Input::ChangeFailed => {
@@ -293,7 +281,7 @@ impl RoleMachine {
 
     /// Whether these epochs of master and SyncStateSet are newer than those of the last view.
     fn is_news(&self, epochs: (Epoch, i32)) -> bool {
-        epochs > (self.promise.epoch, self.set_epoch)
+        epochs > (self.promise.epoch, self.set.set_epoch)
     }
 
     fn may_ask_for_election(&self) -> bool {
@@ -411,7 +399,7 @@ impl RoleMachine {
                 self.alarm(&view, out)
             }
             Some(it) if it.id == me && is_new => self.lead(view, out),
-            Some(it) if it.id == me => self.on_set(view.sync_state_set, view.sync_state_set_epoch, out),
+            Some(it) if it.id == me => self.on_set(view.set, out),
             Some(it) => self.follow(view, it, view_epoch, out),
             None => self.without_master(view, view_epoch, out),
         }
@@ -455,7 +443,7 @@ impl RoleMachine {
         }
         let changed = self.stage != Stage::Slave(master.clone());
         if epoch == ViewEpoch::Promised && !changed {
-            return self.on_set(view.sync_state_set, view.sync_state_set_epoch, out);
+            return self.on_set(view.set, out);
         }
         self.step_down(out);
         if epoch == ViewEpoch::New {
@@ -470,7 +458,7 @@ impl RoleMachine {
     /// The set has no master. At an unchanged epoch a slave keeps its connection. A master steps down.
     fn without_master(&mut self, view: BrokerSetView, epoch: ViewEpoch, out: &mut Vec<Output>) {
         if epoch == ViewEpoch::Promised && self.stage != Stage::Leader {
-            return self.on_set(view.sync_state_set, view.sync_state_set_epoch, out);
+            return self.on_set(view.set, out);
         }
         self.step_down(out);
         if epoch == ViewEpoch::New {
@@ -497,9 +485,8 @@ impl RoleMachine {
             Stage::Unassigned => {}
             Stage::Slave(master) => out.push(Output::Follow { epoch, master: master.clone() }),
             Stage::Leader => {
-                let (sync_state_set, sync_state_set_epoch) = (self.set.clone(), self.set_epoch);
                 out.push(Output::StartEpoch(epoch));
-                out.push(Output::OpenWrites { epoch, sync_state_set, sync_state_set_epoch });
+                out.push(Output::OpenWrites { epoch, set: self.set.clone() });
             }
         }
         self.publish(out);
@@ -522,25 +509,23 @@ impl RoleMachine {
         }
     }
 
-    fn on_set(&mut self, sync_state_set: BTreeSet<BrokerId>, sync_state_set_epoch: i32, out: &mut Vec<Output>) {
+    fn on_set(&mut self, set: CommittedSet, out: &mut Vec<Output>) {
         if self.stage == Stage::Leader {
             // The controllers never remove a master from its set. Whoever says so is none of them.
-            if !self.me.is_some_and(|me| sync_state_set.contains(&me)) {
+            if !self.me.is_some_and(|me| set.members.contains(&me)) {
                 return;
             }
-            out.push(Output::Committed { sync_state_set: sync_state_set.clone(), sync_state_set_epoch });
+            out.push(Output::Committed(set.clone()));
         }
-        if sync_state_set_epoch > self.set_epoch {
-            self.set = sync_state_set;
-            self.set_epoch = sync_state_set_epoch;
+        if set.set_epoch > self.set.set_epoch {
+            self.set = set;
             self.publish(out);
         }
     }
 
     fn take_set(&mut self, view: &BrokerSetView) {
-        self.set = view.sync_state_set.clone();
-        self.set.extend(self.me.filter(|_| self.stage == Stage::Leader));
-        self.set_epoch = view.sync_state_set_epoch;
+        self.set = view.set.clone();
+        self.set.members.extend(self.me.filter(|_| self.stage == Stage::Leader));
     }
 
     fn publish(&self, out: &mut Vec<Output>) {
@@ -554,8 +539,8 @@ impl RoleMachine {
             broker_id: self.me.unwrap_or(0),
             role,
             master_epoch: self.promise.epoch,
-            sync_state_set: self.set.clone(),
-            sync_state_set_epoch: self.set_epoch,
+            sync_state_set: self.set.members.clone(),
+            sync_state_set_epoch: self.set.set_epoch,
         }));
     }
 

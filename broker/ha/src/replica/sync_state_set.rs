@@ -9,14 +9,35 @@
 //! refuse proposals against an older one.
 
 use proto::BrokerId;
+use proto::body::SyncStateSet;
 use std::collections::BTreeSet;
+
+/// One version of the SyncStateSet, as the controllers have committed it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommittedSet {
+    pub members: BTreeSet<BrokerId>,
+    /// The version. It only grows within a master epoch.
+    pub set_epoch: i32,
+    /// How many members it needs to take writes, if the controllers decide that.
+    pub minimum: Option<usize>,
+}
+
+impl CommittedSet {
+    pub fn new(members: impl IntoIterator<Item = BrokerId>, set_epoch: i32) -> CommittedSet {
+        CommittedSet { members: members.into_iter().collect(), set_epoch, minimum: None }
+    }
+}
+
+impl From<SyncStateSet> for CommittedSet {
+    fn from(body: SyncStateSet) -> CommittedSet {
+        CommittedSet { members: body.sync_state_set, set_epoch: body.sync_state_set_epoch, minimum: body.minimum }
+    }
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncStateSetTracker {
-    /// The committed members. They always include the master.
-    committed: BTreeSet<BrokerId>,
-    /// The version of `committed`. It only grows within a master epoch.
-    set_epoch: i32,
+    /// Its members always include the master.
+    committed: CommittedSet,
     /// Members of proposals against `set_epoch` whose refusal is not certain. Empty when none was sent.
     unresolved: BTreeSet<BrokerId>,
     /// Members of `committed` that one of those proposals leaves out. They may have left the set already.
@@ -31,10 +52,7 @@ pub struct SyncStateSetTracker {
 /// What became of a proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ProposalOutcome {
-    Accepted {
-        set: BTreeSet<BrokerId>,
-        set_epoch: i32,
-    },
+    Accepted(CommittedSet),
     /// The controllers refused the proposal and changed nothing.
     Refused,
     /// Timeout, closed connection, or an answer that proves nothing.
@@ -42,30 +60,34 @@ pub enum ProposalOutcome {
 }
 
 impl SyncStateSetTracker {
-    pub fn new(me: BrokerId, mut committed: BTreeSet<BrokerId>, set_epoch: i32) -> SyncStateSetTracker {
-        committed.insert(me);
+    pub fn new(me: BrokerId, mut committed: CommittedSet) -> SyncStateSetTracker {
+        committed.members.insert(me);
         let (unresolved, leaving) = Default::default();
-        SyncStateSetTracker { committed, set_epoch, unresolved, leaving, in_flight: None, unknown: false }
+        SyncStateSetTracker { committed, unresolved, leaving, in_flight: None, unknown: false }
     }
 
     pub fn committed(&self) -> &BTreeSet<BrokerId> {
+        &self.committed.members
+    }
+
+    pub fn version(&self) -> &CommittedSet {
         &self.committed
     }
 
     /// The version of the committed set.
     pub fn set_epoch(&self) -> i32 {
-        self.set_epoch
+        self.committed.set_epoch
     }
 
     /// The replicas that must have a byte before the master may acknowledge it (S3).
     pub fn maximal(&self) -> impl Iterator<Item = BrokerId> + '_ {
-        self.committed.union(&self.unresolved).copied()
+        self.committed().union(&self.unresolved).copied()
     }
 
     /// The members that no proposal leaves out. They stay in the set, whether the proposals are committed or not (S4).
     /// The others may no longer be electable.
     pub fn staying(&self) -> impl Iterator<Item = BrokerId> + '_ {
-        self.committed.difference(&self.leaving).copied()
+        self.committed().difference(&self.leaving).copied()
     }
 
     pub fn awaits_answer(&self) -> bool {
@@ -82,14 +104,14 @@ impl SyncStateSetTracker {
     pub fn propose(&mut self, set: BTreeSet<BrokerId>) {
         assert!(self.in_flight.is_none(), "proposed {set:?} while {:?} is under way", self.in_flight);
         self.unresolved.extend(&set);
-        self.leaving.extend(self.committed.difference(&set));
+        self.leaving.extend(self.committed.members.difference(&set));
         self.in_flight = Some(set);
     }
 
     pub fn on_outcome(&mut self, outcome: ProposalOutcome) {
         self.in_flight = None;
         match outcome {
-            ProposalOutcome::Accepted { set, set_epoch } => drop(self.adopt(set, set_epoch)),
+            ProposalOutcome::Accepted(set) => drop(self.adopt(set)),
             ProposalOutcome::Refused if !self.unknown => self.forget_proposals(),
             ProposalOutcome::Refused => {}
             // The proposal was against an older version, and can no longer be committed.
@@ -100,12 +122,11 @@ impl SyncStateSetTracker {
 
     /// Takes over a committed set of this master epoch if its version is newer, and returns whether it is. That ends
     /// all doubt, because proposals against an older version can no longer be committed.
-    pub fn adopt(&mut self, set: BTreeSet<BrokerId>, set_epoch: i32) -> bool {
-        if set_epoch <= self.set_epoch {
+    pub fn adopt(&mut self, set: CommittedSet) -> bool {
+        if set.set_epoch <= self.committed.set_epoch {
             return false;
         }
         self.committed = set;
-        self.set_epoch = set_epoch;
         self.forget_proposals();
         true
     }
@@ -137,7 +158,7 @@ mod tests {
 
     #[test]
     fn a_proposal_counts_from_the_moment_it_is_made_until_it_is_refused() {
-        let mut it = SyncStateSetTracker::new(1, set(&[1, 2]), 5);
+        let mut it = SyncStateSetTracker::new(1, CommittedSet::new([1, 2], 5));
         it.propose(set(&[1, 3]));
         assert_eq!((maximal(&it), staying(&it)), (vec![1, 2, 3], vec![1]));
         it.on_outcome(ProposalOutcome::Refused);
@@ -147,24 +168,24 @@ mod tests {
 
     #[test]
     fn a_lost_answer_keeps_the_union_even_when_a_repetition_is_refused() {
-        let mut it = SyncStateSetTracker::new(1, set(&[1]), 5);
+        let mut it = SyncStateSetTracker::new(1, CommittedSet::new([1], 5));
         it.propose(set(&[1, 2]));
         it.on_outcome(ProposalOutcome::Unknown);
         it.propose(set(&[1, 2]));
         it.on_outcome(ProposalOutcome::Refused); // "equal to the current set": the first one was committed
         assert_eq!(maximal(&it), [1, 2]);
         assert!(!it.is_certain());
-        assert!(!it.adopt(set(&[1]), 5), "the version before the proposal says nothing about it");
+        assert!(!it.adopt(CommittedSet::new([1], 5)), "the version before the proposal says nothing about it");
         assert_eq!(maximal(&it), [1, 2]);
-        assert!(it.adopt(set(&[1, 2]), 6));
+        assert!(it.adopt(CommittedSet::new([1, 2], 6)));
         assert_eq!((maximal(&it), it.is_certain()), (vec![1, 2], true));
     }
 
     #[test]
     fn a_set_that_the_controller_shrank_meanwhile_settles_the_doubt() {
-        let mut it = SyncStateSetTracker::new(1, set(&[1, 2]), 5);
+        let mut it = SyncStateSetTracker::new(1, CommittedSet::new([1, 2], 5));
         it.propose(set(&[1, 2, 3]));
-        it.adopt(set(&[1]), 6);
+        it.adopt(CommittedSet::new([1], 6));
         assert_eq!(maximal(&it), [1], "the proposal was against version 5");
         it.on_outcome(ProposalOutcome::Unknown);
         assert_eq!((maximal(&it), it.is_certain()), (vec![1], true));

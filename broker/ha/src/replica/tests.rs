@@ -57,11 +57,11 @@ async fn no_lease_from_before_the_machine_stood_still_counts() {
         max_time_not_catchup_ms: 15_000,
         suspects_slaves: false,
     };
-    let published = Arc::new(Published::new(1));
+    let published = Arc::new(Published::default());
     let mut replica = Replica::new(config, published.clone(), Promise::default());
     let mut env = Idle { now: 1_000 };
     let master = Some(MasterAddress { id: 1, address: "b1".into(), ha_address: None, boot_id: None });
-    let view = BrokerSetView { epoch: 1, master, sync_state_set: BTreeSet::from([1]), sync_state_set_epoch: 1 };
+    let view = BrokerSetView { epoch: 1, master, set: CommittedSet::new([1], 1) };
     let elected = ReplicaEvent::Answered(ControllerRequest::Elect, ControllerAnswer::View(view));
     let lease = |sent: Millis| {
         let answer = BrokerHeartbeatResponse { lease_mills: Some(1_800), ..Default::default() };

@@ -181,6 +181,7 @@ fn ha_config(controllers: Vec<String>, root: &Path) -> HaConfig {
         loss: ha::Loss::None,
         acknowledgement: Acknowledgement::AllInSyncStateSet,
         min_in_sync_replicas: 1,
+        derives_minimum: false,
         slave_timeout_ms: 15_000,
         ha_transfer_batch_size: 32 * 1024,
         ha_send_heartbeat_interval_ms: 5000,
@@ -329,7 +330,7 @@ impl Drop for FakeController {
 
 impl State {
     fn body(&self) -> SyncStateSet {
-        SyncStateSet { sync_state_set: self.set.clone(), sync_state_set_epoch: self.version }
+        SyncStateSet { sync_state_set: self.set.clone(), sync_state_set_epoch: self.version, minimum: None }
     }
 
     fn elect(&mut self, master: BrokerId, set: BTreeSet<BrokerId>) {
@@ -388,7 +389,8 @@ impl State {
             master_ha_address: info.master_ha_address,
             master_boot_id: info.master_boot_id,
         };
-        let body = ElectMasterResponseBody { broker_member_group: None, sync_state_set: self.set.clone() };
+        let body =
+            ElectMasterResponseBody { broker_member_group: None, sync_state_set: self.set.clone(), minimum: None };
         Frame::response(code).with_header(&header).with_body(proto::json::to_vec(&body))
     }
 

@@ -108,7 +108,7 @@ async fn a_notification_for_another_process_is_dropped() {
         broker_name: None,
         boot_id: Some("earlier".into()),
     };
-    let set = SyncStateSet { sync_state_set: [id + 1].into(), sync_state_set_epoch: 99 };
+    let set = SyncStateSet { sync_state_set: [id + 1].into(), sync_state_set_epoch: 99, minimum: None };
     a.replication.on_role_notification(header, set);
     controller.elect(id, [id]);
     controller.notify(&[&a]);
@@ -267,7 +267,7 @@ async fn a_slave_that_was_proposed_counts_for_topics_before_anybody_knows_the_ou
     let counts =
         |it: &Option<MaximalSet>| it.as_ref().is_some_and(|it| it.others.get(&id) == Some(&Some(SlaveKind::Baton)));
     let proposed = told("b is proposed", &mut required_replicas, counts).await;
-    assert_eq!((controller.set().len(), proposed.map(|it| it.committed)), (1, Some(1)), "and no member yet");
+    assert_eq!((controller.set().len(), proposed.map(|it| it.committed.members)), (1, Some(1)), "and no member yet");
     controller.elect(id, [id]);
     controller.notify(&[&a, &b]);
     told("a is deposed", &mut required_replicas, Option::is_none).await;

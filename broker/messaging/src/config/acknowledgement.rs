@@ -2,6 +2,7 @@
 
 use super::{Config, FlushDiskType};
 use ha::{Acknowledgement, FixedRole};
+use proto::weak_settings::WeakSetting;
 
 impl Config {
     /// Strict unless the file says otherwise, in controller mode and for a SYNC_MASTER. So a SYNC_MASTER without slaves
@@ -18,6 +19,12 @@ impl Config {
             true => Acknowledgement::AllInSyncStateSet,
             false => Acknowledgement::InSyncReplicas(self.in_sync_replicas.unwrap_or(1)),
         }
+    }
+
+    /// Whether the controllers set the minimum of in-sync replicas. Relaxed acknowledgement counts its copies itself.
+    pub(super) fn derives_minimum(&self) -> bool {
+        let is_strict = self.acknowledgement() == Acknowledgement::AllInSyncStateSet;
+        self.min_in_sync_replicas.is_none() && is_strict && self.has_controllers() && !self.enable_dledger_commit_log
     }
 
     /// Whether answers to consumers wait for the slaves (S13).
@@ -56,19 +63,28 @@ impl Config {
                 return format!("an acknowledged message is {disk} on this broker alone; slaves copy it afterwards");
             }
         }
-        let minimum = self.min_in_sync_replicas;
+        let refusal = match self.derives_minimum() {
+            true => "a set of three or more refuses writes while the master is its only member".to_owned(),
+            false => {
+                let minimum = self.effective_min_in_sync_replicas();
+                format!("writes are refused while the set has fewer than {minimum} member(s)")
+            }
+        };
         match self.acknowledgement() {
             Acknowledgement::AllInSyncStateSet => format!(
                 "strict: an acknowledged message is {disk} on every member of the SyncStateSet and survives while one \
-                 member does; \
-                 writes are refused while the set has fewer than {minimum} member(s)"
+                 member does; {refusal}"
             ),
             Acknowledgement::InSyncReplicas(copies) => format!(
                 "relaxed: an acknowledged message is {disk} on {copies} replica(s), under a valid lease; it \
-                 may be lost when those \
-                 fail together; writes are refused while the set has fewer than {minimum} member(s)"
+                 may be lost when those fail together; {refusal}"
             ),
         }
+    }
+
+    pub fn weak_settings(&self) -> Vec<&'static WeakSetting> {
+        let lines = self.lines();
+        WeakSetting::find(|key| lines.iter().find(|it| it.0 == key).map_or("", |it| it.1.as_str())).collect()
     }
 
     /// Names the keys of replication that a broker with a fixed role does not obey.
@@ -78,7 +94,7 @@ impl Config {
         let never_waits = role == FixedRole::AsyncMaster;
         let is_overridden = self.all_ack_in_sync_state_set == Some(true) && (never_waits || self.wants_second_copy());
         let keys = [
-            ("minInSyncReplicas", self.min_in_sync_replicas > 1, copies),
+            ("minInSyncReplicas", self.min_in_sync_replicas > Some(1), copies),
             ("allAckInSyncStateSet", is_overridden, copies),
             ("inSyncReplicas", never_waits && self.wants_second_copy(), "set brokerRole=SYNC_MASTER"),
             ("asyncLearner", self.async_learner, "a SYNC_MASTER counts each slave that keeps up"),

@@ -156,8 +156,8 @@ impl Config {
         (config.store_path_root_dir, config.store_path_commit_log) = (text(files.root), text(files.commit_log));
         config.ha_listen_port = config.ha_port();
         config.all_ack_in_sync_state_set = Some(config.acknowledgement() == Acknowledgement::AllInSyncStateSet);
-        if config.has_controllers() {
-            config.min_in_sync_replicas = config.effective_min_in_sync_replicas();
+        if config.has_controllers() && !config.derives_minimum() {
+            config.min_in_sync_replicas = Some(config.effective_min_in_sync_replicas());
         }
         config
     }

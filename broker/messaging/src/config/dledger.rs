@@ -88,7 +88,7 @@ impl Config {
     pub(super) fn effective_min_in_sync_replicas(&self) -> usize {
         match self.dledger_group() {
             Some(group) => group.majority(),
-            None if self.enable_controller_mode => self.min_in_sync_replicas,
+            None if self.enable_controller_mode => self.min_in_sync_replicas.unwrap_or(1),
             None => 1,
         }
     }

@@ -393,7 +393,7 @@ impl Config {
     fn check_acknowledgement(&self) -> Result<(), ConfigProblem> {
         match self.acknowledgement() {
             Acknowledgement::InSyncReplicas(want) if self.effective_min_in_sync_replicas() > want => {
-                Err(ConfigProblem::MinAboveInSync { min: self.min_in_sync_replicas, want })
+                Err(ConfigProblem::MinAboveInSync { min: self.effective_min_in_sync_replicas(), want })
             }
             _ => Ok(()),
         }
@@ -404,7 +404,7 @@ impl Config {
         // One of the largest requests has to fit.
         let request = proto::command::MAX_FRAME as i64;
         let least = [
-            ("minInSyncReplicas", self.min_in_sync_replicas as i64, 1, "at least 1"),
+            ("minInSyncReplicas", self.min_in_sync_replicas.unwrap_or(1) as i64, 1, "at least 1"),
             ("inSyncReplicas", self.in_sync_replicas.unwrap_or(1) as i64, 1, "at least 1"),
             ("defaultTopicQueueNums", self.default_topic_queue_nums.into(), 1, "at least 1"),
             ("maxMessageSize", self.max_message_size as i64, 1, "bytes, at least 1"),

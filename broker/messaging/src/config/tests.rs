@@ -102,8 +102,8 @@ fn each_mistake_names_the_key_and_the_cure() {
         ),
         (Config { store_path_root_dir: Some("~/store".into()), ..base() }, "storePathRootDir=~/store"),
         (Config { bind_address: "here".into(), ..base() }, "bindAddress=here"),
-        (Config { in_sync_replicas: Some(1), min_in_sync_replicas: 2, ..base() }, "minInSyncReplicas=2"),
-        (Config { min_in_sync_replicas: 0, ..base() }, "minInSyncReplicas=0"),
+        (Config { in_sync_replicas: Some(1), min_in_sync_replicas: Some(2), ..base() }, "minInSyncReplicas=2"),
+        (Config { min_in_sync_replicas: Some(0), ..base() }, "minInSyncReplicas=0"),
         (Config { ha_listen_port: 10911, ..base() }, "haListenPort"),
         (Config { broker_permission: 9, ..base() }, "brokerPermission=9"),
         (Config { delete_when: "25".into(), ..base() }, "deleteWhen=25"),
@@ -248,8 +248,12 @@ fn a_name_that_cannot_be_looked_up_is_handed_out_all_the_same() {
 
 #[test]
 fn all_problems_are_told() {
-    let config =
-        Config { broker_name: "a#b".into(), min_in_sync_replicas: 0, delete_when: "x".into(), ..controller_mode() };
+    let config = Config {
+        broker_name: "a#b".into(),
+        min_in_sync_replicas: Some(0),
+        delete_when: "x".into(),
+        ..controller_mode()
+    };
     assert_eq!(config.problems().len(), 3, "{:?}", config.problems());
     assert!(config.problems().iter().all(|it| it.to_string().starts_with('`')));
 }

@@ -336,7 +336,7 @@ fn write_permit(broker: &Broker) -> Result<WritePermit, OperationError> {
 fn not_admitted(refusal: Refusal) -> OperationError {
     match refusal {
         Refusal::NotMaster(_) => OperationError::NotMaster(format!("service not available now: {refusal}")),
-        Refusal::TooFewInSync(why) => OperationError::Failed(why.to_string()),
+        Refusal::TooFewInSync(why) => OperationError::Unavailable(format!("service not available now: {why}")),
     }
 }
 
@@ -375,7 +375,11 @@ impl Sent {
             };
             let copied = match ack {
                 Ack::Acknowledged => Durability::Confirmed,
-                Ack::Timeout => Durability::CopyTimeout,
+                // Java's client returns a timeout to its caller like a success, and throws only at a refusal.
+                Ack::Timeout => match broker.replication.admit() {
+                    Err(refusal @ Refusal::TooFewInSync(_)) => return Err(not_admitted(refusal)),
+                    _ => Durability::CopyTimeout,
+                },
                 Ack::SlaveNotAvailable => Durability::NoSlave,
                 // The flush does not matter then, because what this disk has may still be cut.
                 Ack::Deposed => return Ok(Durability::Deposed),

@@ -20,7 +20,7 @@ impl Broker {
         if let Some(set) = &*self.replication.required_replicas().borrow()
             && !changes.is_empty()
         {
-            self.replication.enough(set)?;
+            set.committed.check()?;
         }
         let mut versions = self.catalog.versions();
         if let Some(mastership) = self.own_mastership() {

@@ -4,8 +4,10 @@ use super::facts::{Controllers, Facts, Replica, Report, is_loopback};
 use crate::mqadmin::commands::group_differences;
 use crate::mqadmin::commands::values::Values;
 use client::AdminError;
+use proto::body::MINIMUM_KEY;
 use proto::body::{ClusterInfo, LAGGING_GROUPS_KEY, LaggingGroup, SKIPS_KEY, SkipReason, Skipped};
 use proto::code::response;
+use proto::weak_settings::WeakSetting;
 use std::collections::{BTreeMap, BTreeSet};
 
 const CLOCK_SKEW_MS: f64 = 1_000.0;
@@ -214,10 +216,12 @@ impl Findings {
                 };
                 self.add("out-of-sync", &format!("{name} {}", it.broker_address), problem, cure);
             }
-            let wanted = replicas.filter(|it| it.0.is_master).find_map(|it| it.1.number("minInSyncReplicas"));
+            let minimum = |it: &Values| it.number(MINIMUM_KEY).or(it.number("minInSyncReplicas"));
+            let wanted = replicas.filter(|it| it.0.is_master).find_map(|it| minimum(it.1));
             if let Some(wanted) = wanted.filter(|it| *it > set.in_sync_replicas.len() as f64) {
-                let problem = format!("it refuses sends: fewer replicas are in sync than `minInSyncReplicas={wanted}`");
-                self.add("below-minimum", name, problem, "start more replicas, or lower that key");
+                let problem = format!("it refuses sends: fewer than {wanted} replicas are in sync");
+                let cure = "start more replicas; see `When too few replicas are in sync` in ACKNOWLEDGEMENT.md";
+                self.add("below-minimum", name, problem, cure);
             }
         }
     }
@@ -232,6 +236,11 @@ impl Findings {
             self.add("controllers-differ", name, "its replicas name different controllers", "give all the same list");
         }
         let is_elected = groups.iter().any(|it| !it.is_empty());
+        let master = replicas.iter().filter(|it| it.is_master).find_map(Replica::values);
+        if !is_elected && replicas.len() > 1 && master.is_some_and(|it| it.text("brokerRole") == "ASYNC_MASTER") {
+            let problem = "its master waits for no slave, so the newest acknowledged messages are lost with its disk";
+            self.add("async-master", name, problem, "set `brokerRole=SYNC_MASTER` (DEPLOYMENT.md)");
+        }
         for key in EQUAL_IN_A_SET.iter().chain(EQUAL_IF_ELECTED.iter().filter(|_| is_elected)) {
             if let Some(values) = differing(replicas.iter(), key) {
                 let cure = format!("give all replicas the same `{key}`, or a failover changes it");
@@ -310,13 +319,8 @@ impl Findings {
             let cure = "give all servers a shared secret, with `controllerAclEnable=true` (SECURITY.md)";
             self.add("no-secret", subject, "anybody who reaches the port can pose as a controller or a slave", cure);
         }
-        if is_elected && values.text("allAckInSyncStateSet") == "false" {
-            let cure = "set `allAckInSyncStateSet=true` (GUARANTEES.md)";
-            self.add("relaxed", subject, "a failover can lose acknowledged messages", cure);
-        }
-        if values.is_on("cleanFileForciblyEnable") {
-            let problem = "on a full disk it deletes messages before their time, consumed or not";
-            self.add("forced-deletion", subject, problem, "set `cleanFileForciblyEnable=false`");
+        for weak in WeakSetting::find(|key| values.text(key)) {
+            self.add(weak.check, subject, weak.problem(), weak.cure());
         }
         if let Some(permission) = values.number("brokerPermission").filter(|it| *it as i32 & 6 != 6) {
             let problem = format!("`brokerPermission={permission}` keeps producers or consumers away");

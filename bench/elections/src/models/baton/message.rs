@@ -34,16 +34,16 @@ pub struct View(pub BrokerSetView);
 
 impl From<SetSummary> for View {
     fn from(set: SetSummary) -> View {
-        let SetSummary { master_epoch: epoch, sync_state_set, sync_state_set_epoch, master_boot_id: boot_id, .. } = set;
+        let (members, epoch, boot_id) = (set.members(), set.master_epoch, set.master_boot_id);
         let master = set.master.zip(set.master_address);
         let master = master.map(|(id, address)| MasterAddress { id, address, ha_address: None, boot_id });
-        View(BrokerSetView { epoch, master, sync_state_set, sync_state_set_epoch })
+        View(BrokerSetView { epoch, master, set: members.into() })
     }
 }
 
 impl fmt::Debug for View {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let set: Vec<_> = self.0.sync_state_set.iter().map(|it| node(*it)).collect();
+        let set: Vec<_> = self.0.set.members.iter().map(|it| node(*it)).collect();
         write!(f, "epoch: {}, master: {:?}, set: {set:?}", self.0.epoch, self.0.master.as_ref().map(|it| node(it.id)))
     }
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::MasterAddress;
+use crate::replica::sync_state_set::CommittedSet;
 use proto::body::ReplicaIdentity;
 use std::error::Error;
 use std::path::Path;
@@ -90,7 +91,7 @@ fn address(text: &str) -> Option<String> {
 
 fn view(master: &str) -> BrokerSetView {
     let master = address(master).map(|address| MasterAddress { id: 1, address, ha_address: None, boot_id: None });
-    BrokerSetView { epoch: 1, sync_state_set: master.iter().map(|it| it.id).collect(), master, sync_state_set_epoch: 1 }
+    BrokerSetView { epoch: 1, set: CommittedSet::new(master.iter().map(|it| it.id), 1), master }
 }
 
 fn outcome(name: &str) -> Outcome {

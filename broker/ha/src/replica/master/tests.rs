@@ -132,12 +132,10 @@ impl goldenscript::Runner for Stage {
                 self.input(Input::Ack { link: *link, offset: *offset, max_offset: self.end })?
             }
             Step::Committed { set, version } => {
-                self.input(Input::Committed { set: set.iter().copied().collect(), set_epoch: *version })?
+                self.input(Input::Committed(CommittedSet::new(set.iter().copied(), *version)))?
             }
-            Step::Accepted { set, version } => self.input(Input::Proposed(ProposalOutcome::Accepted {
-                set: set.iter().copied().collect(),
-                set_epoch: *version,
-            }))?,
+            Step::Accepted { set, version } => self
+                .input(Input::Proposed(ProposalOutcome::Accepted(CommittedSet::new(set.iter().copied(), *version))))?,
             Step::Refused => self.input(Input::Proposed(ProposalOutcome::Refused))?,
             Step::Unknown => self.input(Input::Proposed(ProposalOutcome::Unknown))?,
             Step::DistrustLease(until) => self.input(Input::SuspendLease { until: *until })?,
@@ -180,7 +178,7 @@ fn leader(acknowledgement: Acknowledgement, min: usize, set: &[i64], end: Offset
         max_time_not_catchup_ms: 1000,
         suspects_slaves: false,
     };
-    Master::new(0, config, set.iter().copied().collect(), 10, end, confirm)
+    Master::new(0, config, CommittedSet::new(set.iter().copied(), 10), end, confirm)
 }
 
 #[test]
@@ -300,7 +298,7 @@ impl World {
             Act::Accept => match self.proposed.take().filter(|it| !it.is_empty()) {
                 Some(set) => {
                     self.commit(set.clone());
-                    self.input(Input::Proposed(ProposalOutcome::Accepted { set, set_epoch: self.version }))
+                    self.input(Input::Proposed(ProposalOutcome::Accepted(CommittedSet::new(set, self.version))))
                 }
                 None => Ok(()),
             },
@@ -323,7 +321,7 @@ impl World {
                     // The proposal under way is now against an older version, so the controllers will refuse it.
                     self.proposed = self.proposed.take().map(|_| BTreeSet::new());
                 }
-                self.input(Input::Committed { set: self.committed.clone(), set_epoch: self.version })
+                self.input(Input::Committed(CommittedSet::new(self.committed.clone(), self.version)))
             }
             Act::Wait(ms) => {
                 self.now += ms;

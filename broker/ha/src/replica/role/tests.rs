@@ -69,8 +69,10 @@ impl std::str::FromStr for Seen {
                 ha_address: Some(format!("h{master}")),
                 boot_id: None,
             }),
-            sync_state_set: set.iter().map(|it| number(it)).collect::<Result<_, _>>()?,
-            sync_state_set_epoch: number(version)? as i32,
+            set: CommittedSet::new(
+                set.iter().map(|it| number(it)).collect::<Result<Vec<_>, _>>()?,
+                number(version)? as i32,
+            ),
         }))
     }
 }
@@ -157,6 +159,12 @@ fn text(output: &Output) -> String {
                 "Publish: {role} at {}, set {:?} version {}",
                 state.master_epoch, state.sync_state_set, state.sync_state_set_epoch
             )
+        }
+        Output::OpenWrites { epoch, set: CommittedSet { members, set_epoch, .. } } => {
+            format!("OpenWrites {{ epoch: {epoch}, sync_state_set: {members:?}, sync_state_set_epoch: {set_epoch} }}")
+        }
+        Output::Committed(CommittedSet { members, set_epoch, .. }) => {
+            format!("Committed {{ sync_state_set: {members:?}, sync_state_set_epoch: {set_epoch} }}")
         }
         other => format!("{other:?}"),
     }
