@@ -1,7 +1,7 @@
 //! Follows each acknowledged message from its producer to every group that is owed it, reported as `delivery`.
 //!
-//! Topics, queues and groups are created and deleted all through the run (`topic`), and files expire whatever the groups
-//! have read. The groups pull, pop or receive by gRPC (`consumer`), directly or through a proxy (`calls`). Their
+//! Topics, queues and groups are created and deleted all through the run (`topic`), and files expire whatever the
+//! groups have read. The groups pull, pop or receive by gRPC (`consumer`), directly or through a proxy (`calls`). Their
 //! consumers come late, go away, and start again. The ledger knows only what clients are told.
 
 mod calls;

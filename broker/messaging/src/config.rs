@@ -196,8 +196,8 @@ pub struct Config {
     pub store_path_root_dir: Option<String>,
     /// The broker keeps the commit log in this folder. Default: `storePathRootDir/commitlog`.
     pub store_path_commit_log: Option<String>,
-    /// The broker keeps a commit log file for this long after its last write, and beyond that while a group has not read
-    /// it. Unit: hours.
+    /// The broker keeps a commit log file for this long after its last write, and beyond that while a group has not
+    /// read it. Unit: hours.
     pub file_reserved_time: u64,
     /// Expired files are deleted in these hours of the day.
     pub delete_when: String,

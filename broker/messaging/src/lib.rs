@@ -8,8 +8,8 @@
 //! - `operation`, `error` say who calls an operation, and what comes of it.
 //! - `links` has the two traits through which the crate reaches clients and other brokers.
 //! - `produce` has sends, messages that consumers send back, recalls, ends of transactions.
-//! - `consume` has pulls, pops, their receipts, consumer offsets, lite topics. `consume/skips` is the one place at which
-//!   a group goes on without a delivery, and `consume/unread` keeps the log for those that are behind.
+//! - `consume` has pulls, pops, their receipts, consumer offsets, lite topics. `consume/skips` is the one place at
+//!   which a group goes on without a delivery, and `consume/unread` keeps the log for those that are behind.
 //! - `append` appends and confirms what the broker itself writes.
 //! - `mastership`, `promotion` own what only a master has (pops, timers, transactions), and go on where the last one
 //!   stopped (S13).

@@ -433,7 +433,7 @@
   test: conversion::a_longer_log_that_comes_while_the_first_master_is_down_is_not_cut
   edits:
     - file: broker/ha/src/controllers.rs
-      sound: 'it.sync_state_set.contains(&me)'
+      sound: 'it.set.members.contains(&me)'
       faulty: 'me > 0'
 
 - name: ElectedBesideFixedMaster
@@ -636,8 +636,8 @@
   what: a new group reads days of history because another broker set does not answer
   test: remoting::tests::new_groups::without_an_answer_of_the_other_sets_a_new_group_reads_only_a_young_history
   edits:
-    - file: broker/messaging/src/consume/pop/read.rs
-      sound: 'is_young()'
+    - file: broker/messaging/src/consume/new_groups.rs
+      sound: 'warm_beginning(&broker.store, topic, queue_id).is_some()'
       faulty: 'true'
 
 - name: OutageHidesFirstMessages
@@ -645,15 +645,15 @@
   test: remoting::tests::new_groups::a_consumer_that_returns_after_an_outage_gets_what_came_just_before_it
   edits:
     - file: broker/messaging/src/consume/new_groups.rs
-      sound: 'outage.unwrap_or(connected)'
-      faulty: 'connected'
+      sound: 'outage.unwrap_or(subscribed)'
+      faulty: 'subscribed'
 
 - name: ReconnectionHidesFirstMessages
   what: a consumer skips a new topic's first messages after it was cut off
   test: remoting::tests::new_groups::a_consumer_that_connects_again_gets_what_came_since_its_first_connection
   edits:
     - file: broker/messaging/src/clients.rs
-      sound: 'self.departed.add(group, topic, it.since)'
+      sound: 'self.departed.add(group, member.choices, member.client.seen, member.subscriptions)'
       faulty: '()'
 
 - name: QuotaQueueNeverEmpties

@@ -529,8 +529,8 @@
   test: left_behind::a_master_keeps_what_a_member_of_its_set_lacks
   edits:
     - file: broker/src/disk/retention.rs
-      sound: "needed_from.min(needed_by_members)"
-      faulty: "needed_from"
+      sound: 'members.min(others)'
+      faulty: 'others'
 
 - name: SecondMoveTrustsOldControllers
   what: DLedger's log is carried over under the controllers of an earlier move

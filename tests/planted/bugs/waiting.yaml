@@ -203,21 +203,6 @@
       sound: '!broker.has_queue(topic, *queue_id)'
       faulty: 'false'
 
-- name: NewGroupBeginsLateInQueuesBehindAFullPop
-  what: a new group skips messages that were acknowledged after its first pop
-  test: remoting::tests::pop::a_new_group_gets_all_that_follows_its_first_pop_also_in_queues_that_it_had_no_room_for
-  edits:
-    - file: broker/messaging/src/consume/pop/read.rs
-      sound: broker.catalog.offset(&queue.group, topic, queue_id).is_none()
-      faulty: 'false'
-    - file: broker/messaging/src/consume/pop/read.rs
-      sound: 0..self.from.queues
-      faulty: '*queue_id..queue_id + 1'
-    - file: broker/messaging/src/consume/pop/read.rs
-      after: fn begin(&self
-      sound: '!broker.catalog.has_offsets(group, topic)'
-      faulty: 'true'
-
 - name: MisdatedTimerKeepsTheLog
   what: a timer that was stored while the clock was far ahead keeps every later file of the log
   test: waiting::timers::schedule::tests::a_timer_is_moved_when_its_file_expires_or_when_many_came_after_it_and_it_is_not_new
@@ -295,8 +280,8 @@
   test: remoting::tests::pop::a_group_gets_all_of_a_queue_that_was_added_while_it_was_away
   edits:
     - file: broker/messaging/src/consume/pop/read.rs
-      sound: 'bounds(&broker.store, topic, *queue_id).0'
-      faulty: 'self.first_offset(&broker.live(), &broker.store, topic, *queue_id)'
+      sound: 'new_groups::first_offset(broker, topic, *queue_id)'
+      faulty: 'broker.store.queue_bounds(topic, *queue_id).map_or(0, |it| it.1)'
 
 - name: LateDeletionTakesNewLightMessages
   what: a deletion that is finished late deletes what a light queue has got since
@@ -383,7 +368,7 @@
   what: a group that pops skips what a new broker set has got before its first pop
   test: remoting::tests::new_groups::a_popping_group_with_progress_on_another_broker_set_skips_nothing
   edits:
-    - file: broker/messaging/src/consume/pop/read.rs
+    - file: broker/messaging/src/consume/new_groups.rs
       sound: 'may_be_known_elsewhere(broker, group, topic).await'
       faulty: 'false'
 

@@ -1,5 +1,5 @@
-//! The consumer of one group of the ledger, as a client that wants only new messages behaves. It has one request open at
-//! a time. Now and then it stops for a while, and forgets all that it knew.
+//! The consumer of one group of the ledger, as a client that wants only new messages behaves. It has one request open
+//! at a time. Now and then it stops for a while, and forgets all that it knew.
 
 use super::calls::{CallId, Calls, Outcome, Route, is_success};
 use crate::ctx::{NodeId, SimContext};

@@ -59,9 +59,9 @@ fn no_seed_lets_a_group_miss_a_message() {
         [sum(&|it| it.deleted_topics), sum(&|it| it.deleted_groups), sum(&|it| it.added_queues), sum(&|it| it.emptied)];
     let [topics, groups, queues, emptied] = changes;
     println!(
-        "{count} seeds of the ledger: {deliveries:?} owed messages were pulled, popped and received by gRPC, directly and \
-         through a proxy. {topics} topics and {groups} groups were deleted, {queues} queues added, and queues were empty \
-         after an expiry for {emptied} s"
+        "{count} seeds of the ledger: {deliveries:?} owed messages were pulled, popped and received by gRPC, directly \
+         and through a proxy. {topics} topics and {groups} groups were deleted, {queues} queues added, and queues were \
+         empty after an expiry for {emptied} s"
     );
     assert!(failures.is_empty(), "{failures}");
     // A seed that is repeated alone need not meet every case.

@@ -36,7 +36,8 @@ const LATE_US: u64 = 130_000_000;
 const LATE_GROUPS: u64 = 300;
 /// The brokers' wall clocks differ by less, and they compare a message's time with that of a group's creation.
 const CLOCK_SKEW_US: u64 = 5_000_000;
-/// After so long every replica has a group's first offset. Only here does a slave delete files without asking its master.
+/// After so long every replica has a group's first offset. Only here does a slave delete files without asking its
+/// master.
 const COPIED_WITHIN_US: u64 = 15_000_000;
 /// The first queue gets messages for so long in each such period.
 const BURSTS_US: (u64, u64) = (8_000_000, 70_000_000);

@@ -1,4 +1,5 @@
-//! A nameserver that routes the topic of message groups, and those of the ledger. It starts empty, and brokers register one after another.
+//! A nameserver that routes the topic of message groups, and those of the ledger. It starts empty, and brokers register
+//! one after another.
 //!
 //! Brokers remember a topic's sets only in memory. So while a whole set starts again, this one knows every live broker.
 

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// A fact is noted when it has held at two looks so far apart. Consumers that send no subscriptions come to their topics
-/// one after the other, and a deployment has moments in which all members agree.
+/// A fact is noted when it has held at two looks so far apart. Consumers that send no subscriptions come to their
+/// topics one after the other, and a deployment has moments in which all members agree.
 const PERIOD: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(broker: Arc<Broker>, stop: CancellationToken) {

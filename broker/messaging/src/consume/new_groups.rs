@@ -3,8 +3,8 @@
 //! A group that wants only new messages gets all since its creation, however late its first consumer comes. Once it has
 //! begun to read, it is an old group, and gets of a further topic what has come since shortly before it subscribed.
 //!
-//! A group begins in all queues of a topic at once. So a queue without an offset was added later, and the group gets all
-//! its messages.
+//! A group begins in all queues of a topic at once. So a queue without an offset was added later, and the group gets
+//! all its messages.
 
 use super::page_cache::warm_beginning;
 use crate::broker::Broker;

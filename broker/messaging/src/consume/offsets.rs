@@ -44,8 +44,8 @@ pub fn query_offset(broker: &Arc<Broker>, from: IpAddr, request: GroupQueue, may
 }
 
 /// Tells a group without an offset where to start. The broker decides for consumers that want only new messages
-/// ([`new_groups`]). Others start at the first message, if that is still there and likely in memory, or if the queue was
-/// added while the group was away. Otherwise their client decides.
+/// ([`new_groups`]). Others start at the first message, if that is still there and likely in memory, or if the queue
+/// was added while the group was away. Otherwise their client decides.
 async fn begin(
     broker: &Arc<Broker>,
     from: IpAddr,

@@ -1,7 +1,8 @@
 //! Keeps a consumer from passing a message that another member of its group wants.
 //!
-//! A group has one offset in a queue, and its members differ during each deployment that changes their filter. So a read
-//! ends before such a message. A pop leaves it to the other member, and a pulled queue waits for the deployment's end.
+//! A group has one offset in a queue, and its members differ during each deployment that changes their filter. So a
+//! read ends before such a message. A pop leaves it to the other member, and a pulled queue waits for the deployment's
+//! end.
 
 use super::pull_filter::PullFilter;
 use crate::broker::Broker;

@@ -67,7 +67,8 @@ fn append_all(broker: &Broker, below: Offset) -> (Vec<Unmoved>, Appends) {
         let first = queue.offset;
         while queue.position(broker) < below {
             if let Err(error) = append_next(broker, queue, &mut copies) {
-                tracing::warn!(topic = %queue.topic, %error, "dead letters cannot be appended again, and keep their files");
+                let topic = &queue.topic;
+                tracing::warn!(%topic, %error, "dead letters cannot be appended again, and keep their files");
                 break;
             }
         }

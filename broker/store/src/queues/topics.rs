@@ -307,8 +307,9 @@ impl Store {
         if end > 0 { Some((end, end)) } else { own }
     }
 
-    /// Like [`Store::queue_bounds`], with the end that the queue is known to reach: from its entries, or from the master
-    /// that this log was copied from. Before all copied records are in the queues, that may be beyond what consumers see.
+    /// Like [`Store::queue_bounds`], with the end that the queue is known to reach: from its entries, or from the
+    /// master that this log was copied from. Before all copied records are in the queues, that may be beyond what
+    /// consumers see.
     pub fn known_bounds(&self, topic: &str, queue_id: i32) -> (i64, i64) {
         let (min, max) = self.queues.get(topic, queue_id).map_or((0, 0), |queue| queue.bounds());
         let end = self.known_end(topic, queue_id, max);
