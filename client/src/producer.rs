@@ -112,7 +112,7 @@ pub struct SendResult {
     pub transaction_id: Option<String>,
     /// The address of the broker that has stored the message.
     pub address: String,
-    /// The number of attempts. With more than one, the message may be stored more than once.
+    /// The number of attempts. With more than one, RocketMQ's brokers or several sets may have stored it twice.
     pub attempts: u32,
 }
 
@@ -272,8 +272,10 @@ impl Producer {
                 }
             };
             attempts += 1;
-            let attempt =
-                attempt::run(&self.shared, &entry, prepared.command(&queue), &queue, &address, deadline).await;
+            // A first attempt needs no look-up.
+            let command = prepared.command(&queue);
+            let command = if maybe_stored { command.with_ext(proto::forward::UNIQUE_IDS, true) } else { command };
+            let attempt = attempt::run(&self.shared, &entry, command, &queue, &address, deadline).await;
             let (why, refusing) = match attempt {
                 Attempt::Stored(answer) => {
                     return answer.result(

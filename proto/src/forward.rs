@@ -20,6 +20,8 @@ pub const MAY_HAVE_EFFECT: &str = "batonMayHaveEffect";
 pub const REPEAT_AGE: &str = "batonRepeatAge";
 /// Beside [`REPEAT_AGE`]: how many earlier sends of the client look the same in the log.
 pub const EARLIER_TWINS: &str = "batonEarlierTwins";
+/// Marks a send whose message ids were made for one call of its producer. An equal message is then provably a repeat.
+pub const UNIQUE_IDS: &str = "batonUniqueIds";
 /// In place of a replica's id: a proxy, or a broker of another set.
 pub const BY_OUTSIDER: BrokerId = -1;
 /// A replica answers BATON_WATCH_ROLE after this time, even if nothing has changed.

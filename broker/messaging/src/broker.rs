@@ -11,6 +11,7 @@ use crate::counters::statistics::Statistics;
 use crate::error::OperationError;
 use crate::links::{ClientLinks, Peers};
 use crate::mastership::Mastership;
+use crate::produce::deduplication::AnsweredRepeats;
 use crate::quotas::Quotas;
 use crate::waiting::Waiting;
 use crate::waiting::pop::pops::HeldPops;
@@ -63,6 +64,7 @@ pub struct Broker {
     pub(crate) undeleting: tokio::sync::Mutex<()>,
     pub clients: Arc<Mutex<ClientTable>>,
     pub(crate) new_groups: Mutex<NewGroups>,
+    pub(crate) answered_repeats: Mutex<AnsweredRepeats>,
     pub(crate) skips: Mutex<RecentSkips>,
     /// As of the last look at the disks, the one that keeps most first.
     pub lagging_groups: ArcSwap<Vec<LaggingGroup>>,
@@ -115,6 +117,7 @@ impl Broker {
             undeleting: tokio::sync::Mutex::default(),
             clients: Arc::default(),
             new_groups: Mutex::default(),
+            answered_repeats: Mutex::default(),
             skips: Mutex::default(),
             lagging_groups: ArcSwap::default(),
             lite_topics: Mutex::default(),

@@ -316,8 +316,9 @@ pub struct Config {
     pub max_lmq_consume_queue_num: usize,
 
     // # Repeated sends
-    /// A send that its client repeats is [stored once](GUARANTEES.md#stored-once). A topic's attribute of this name
-    /// counts more.
+    /// Says that no client sends equal messages with one id on purpose. Then a repeat is
+    /// [stored once](GUARANTEES.md#stored-once) even if it cannot be proven. A topic's attribute of this name counts
+    /// more.
     pub deduplicate_sends: bool,
     /// Among how many of the last messages a repeat is found. Each takes 32 bytes of memory.
     pub deduplication_window_messages: usize,

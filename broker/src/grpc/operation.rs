@@ -13,7 +13,7 @@ use node::remoting::Connection;
 use proto::Millis;
 use proto::body::{GetConsumerListByGroupResponseBody, LiteSubscriptionRequest};
 use proto::code::{request, response};
-use proto::forward::{ForwardHeader, ForwardOutcome, REPEAT_AGE};
+use proto::forward::{ForwardHeader, ForwardOutcome, REPEAT_AGE, UNIQUE_IDS};
 use proto::grpc::v2::Status;
 use proto::header::*;
 use proto::pop::ReceiptHandle;
@@ -102,6 +102,9 @@ impl Operation for Append {
         let mut frame =
             Frame::request(code).with_header(&headers::of_plain_send(&self.send)).with_body(self.send.body.clone());
         self.forward_header.iter().for_each(|forwarded| forwarded.write(&mut frame.ext));
+        if self.send.has_unique_ids {
+            frame = frame.with_ext(UNIQUE_IDS, true);
+        }
         self.repeat_age.iter().fold(frame, |frame, age| frame.with_ext(REPEAT_AGE, age))
     }
 

@@ -51,7 +51,7 @@ pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v
     let _counted = session.connection.output.reserve(unpacked);
     let mut entries = Vec::with_capacity(messages.len());
     for batch in messages.chunk_by(is_one_append) {
-        match append(&session, topic, &sets, batch, arrival.relayed()).await {
+        match append(&session, topic, &sets, batch, &arrival).await {
             Ok((set, appended)) => entries.extend(batch.iter().zip(0..).map(|it| entry(set, &appended, it))),
             // No later message may overtake these.
             Err(status) => {
@@ -97,15 +97,15 @@ async fn append<'a>(
     topic: &str,
     sets: &'a [BrokerSet],
     messages: &[Incoming],
-    relayed: Relayed,
+    arrival: &Arrival,
 ) -> Result<(&'a str, Accepted), Status> {
-    let first = &messages[0];
+    let (first, relayed) = (&messages[0], arrival.relayed());
     let places = match &first.sharding_key {
         Some(key) => Vec::from_iter(placement::of_group(sets, key)),
         None => places_without_group(session, topic, sets, &first.id, relayed),
     };
-    let mut operation =
-        Append { send: as_one_send(topic, messages)?, forward_header: None, repeat_age: relayed.repeat_age };
+    let send = SendRequest { has_unique_ids: arrival.abilities().makes_ids_per_call, ..as_one_send(topic, messages)? };
+    let mut operation = Append { send, forward_header: None, repeat_age: relayed.repeat_age };
     let mut first_refusal = None;
     for Place { set, queue_id } in places {
         let target = Target { set, topic };
@@ -156,7 +156,7 @@ impl Drop for Trouble<'_> {
     }
 }
 
-/// Where a message is to be stored once, its id alone chooses the set, because only that set knows its first copy.
+/// With `deduplicateSends` a message's id alone chooses the set, because only that set knows its first copy.
 fn places_without_group<'a>(
     session: &Session,
     topic: &str,

@@ -28,6 +28,8 @@ pub struct Abilities {
     /// Whether its push consumer keeps a receive open for all its assignments at once, so that each may read one queue.
     pub receives_side_by_side: bool,
     pub digest: BodyDigest,
+    /// Whether each call of `send` makes new message ids. C++'s SDK and Rust's make them with the message.
+    pub makes_ids_per_call: bool,
 }
 
 /// How a route names the replicas of a set to a client that can reach them.
@@ -64,6 +66,7 @@ impl Abilities {
             repeats_receive_after: 0,
             receives_side_by_side: false,
             digest: BodyDigest::Md5,
+            makes_ids_per_call: matches!(sdk.language, "JAVA" | "GO" | "PYTHON" | "NODE_JS" | "DOTNET"),
         };
         let known = Abilities {
             message_types: &MessageType::ALL,

@@ -2,7 +2,6 @@
 //! process has to execute.
 
 use super::{header, refuse};
-use bytes::Bytes;
 use messaging::consume::{Polled, PopRequest, PoppedMessage, PullRequest, Pulled, TimeChange};
 use messaging::produce::{Accepted, CommitOrRollback, SendRequest, TopicTemplate, TransactionEnd};
 use proto::code::{request, response};
@@ -12,7 +11,7 @@ use proto::message::sys_flag::{TRANSACTION_COMMIT, TRANSACTION_ROLLBACK};
 use proto::pop::{INIT_MODE_MAX, INIT_MODE_MIN, OffsetInfo, ReceiptHandle};
 use proto::remoting::Frame;
 
-pub fn read_send(header: SendMessageRequest, body: Bytes) -> SendRequest {
+pub fn read_send(header: SendMessageRequest, frame: &Frame) -> SendRequest {
     let is_unit = header.unit_mode == Some(true);
     SendRequest {
         topic: header.topic,
@@ -21,8 +20,9 @@ pub fn read_send(header: SendMessageRequest, body: Bytes) -> SendRequest {
         sys_flag: header.sys_flag,
         born_timestamp: header.born_timestamp,
         properties: header.properties.unwrap_or_default(),
-        body,
+        body: frame.body.clone(),
         is_batch: header.batch == Some(true),
+        has_unique_ids: frame.ext.contains_key(proto::forward::UNIQUE_IDS),
         attempts: header.reconsume_times.unwrap_or(0),
         max_attempts: header.max_reconsume_times,
         group: header.producer_group,

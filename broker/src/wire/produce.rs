@@ -46,7 +46,7 @@ fn start(server: &Server, request: &ClientRequest) -> Outcome<Sent> {
     produce::admit(&server.broker, command.body.len())?;
     let mut header = send_header(command)?;
     let is_through_alias = alias::resolve(server, &mut header);
-    let sent = produce::send(&server.broker, headers::read_send(header, command.body.clone()), origin(request))?;
+    let sent = produce::send(&server.broker, headers::read_send(header, command), origin(request))?;
     // Not before: a send that has to wait comes here again.
     if is_through_alias {
         server.metrics.alias_sends.inc();
@@ -71,7 +71,7 @@ fn read_for_pipeline(server: &Server, connection: &Connection, command: &Frame) 
         return None;
     }
     let header = send_header(command).ok().filter(|header| alias::named_by(server, header).is_none())?;
-    Some(headers::read_send(header, command.body.clone()))
+    Some(headers::read_send(header, command))
 }
 
 fn origin(request: &ClientRequest) -> SendOrigin {

@@ -1,4 +1,4 @@
-//! Finds the first copy of a message among the recent ones of the log, for `deduplicateSends`.
+//! Finds the copies of a message among the recent ones of the log, so that a repeated send is stored once.
 //!
 //! A table in memory leads from fingerprints to records. It follows the log, so a successor and a restarted master know
 //! what the last master knew. A record counts as a copy only after its bytes are compared.
@@ -70,15 +70,10 @@ pub struct RecentMessages<'a> {
 }
 
 impl RecentMessages<'_> {
-    /// The record that `message` would repeat, if it still `counts`.
-    pub fn first_copy(
-        &self,
-        message: &Message,
-        fingerprint: Fingerprint,
-        counts: impl Fn(Record<'_>) -> bool,
-    ) -> Option<LogSlice> {
-        let copy_at = |at| self.store.copy_at(at, &Identity::of_message(message), node::clock::wall_ms());
-        self.table.find(fingerprint).filter_map(copy_at).find(|it| Record::decode(it).is_ok_and(&counts))
+    /// The records that equal `message`. Of more than two, it may know only the newest two.
+    pub fn copies(&self, message: &Message, fingerprint: Fingerprint) -> impl Iterator<Item = LogSlice> {
+        let copy_at = |at| self.store.copy_at(at, &Identity::of_message(message));
+        self.table.find(fingerprint).filter_map(copy_at)
     }
 
     /// Adds the messages of an append, and unlocks the table.
@@ -120,13 +115,6 @@ impl Store {
             self.recent.read_to.store(self.read_recent(&mut table, from), Ordering::Release);
             RecentMessages { store: self, table }
         })
-    }
-
-    /// Frees the table's memory.
-    pub fn forget_recent_messages(&self) {
-        let mut table = self.recent.table.lock();
-        *table = None;
-        self.recent.read_to.store(UNUSED, Ordering::Release);
     }
 
     /// Forgets what was cut, and returns where to go on.
@@ -183,34 +171,26 @@ impl Store {
         at
     }
 
+    /// Two copies show that an application sends equal messages. More would only make the table slow.
     fn remember(&self, table: &mut Table, (fingerprint, at): (Fingerprint, Offset)) {
-        let is_alike = |offset| self.is_record(offset, |it| self.recent.entry(&it).0 == fingerprint);
-        let first = table.find_newer(fingerprint).find(|it| is_alike(it.1));
-        match first {
+        let is_alike = |offset| {
+            let record = self.record_at(offset).ok().flatten();
+            record.is_some_and(|it| Record::decode(&it).is_ok_and(|it| self.recent.entry(&it).0 == fingerprint))
+        };
+        let mut alike = table.find_newer(fingerprint).filter(|it| is_alike(it.1));
+        let older_of_two = alike.next().zip(alike.next()).map(|(a, b)| if a.1 < b.1 { a.0 } else { b.0 });
+        drop(alike);
+        match older_of_two {
+            Some(slot) => table.replace(slot, fingerprint, at),
             None => table.insert(fingerprint, at),
-            Some((slot, first)) if self.supersedes(at, first) => table.replace(slot, fingerprint, at),
-            Some(_) => {}
         }
     }
 
-    fn is_record(&self, offset: Offset, that: impl FnOnce(Record<'_>) -> bool) -> bool {
-        self.record_at(offset).ok().flatten().is_some_and(|it| Record::decode(&it).is_ok_and(that))
-    }
-
-    /// Whether the record at `later` takes the place of one with the same fingerprint.
-    fn supersedes(&self, later: Offset, first: Offset) -> bool {
-        self.is_record(later, |it| {
-            // These are stored again only when their first copy was withdrawn.
-            matches!(it.topic, proto::topic::TRANS_HALF_TOPIC | proto::topic::TIMER_TOPIC)
-                || self.copy_at(first, &Identity::of_record(&it), it.store_timestamp).is_none()
-        })
-    }
-
-    /// The record at `offset`, if it is a copy that still counts at this time.
-    fn copy_at(&self, offset: Offset, wanted: &Identity<'_>, now: i64) -> Option<LogSlice> {
+    /// The record at `offset`, if it is a copy that still counts.
+    fn copy_at(&self, offset: Offset, wanted: &Identity<'_>) -> Option<LogSlice> {
         let slice = self.record_at(offset).ok()??;
         let record = Record::decode(&slice).ok()?;
-        let is_recent = record.store_timestamp.abs_diff(now) <= WINDOW_MS;
+        let is_recent = record.store_timestamp.abs_diff(node::clock::wall_ms()) <= WINDOW_MS;
         let is_deleted = offset < self.topics.get().deleted_below(wanted.topic);
         (is_recent && !is_deleted && Identity::of_record(&record) == *wanted).then_some(slice)
     }

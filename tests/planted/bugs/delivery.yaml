@@ -72,3 +72,19 @@
     - file: broker/messaging/src/consume/pop.rs
       sound: broker.undispatched()
       faulty: None::<i64>
+
+- name: SecondSendCountsAsRepeat
+  what: an object that is sent again on purpose is stored once, and each send gets SEND_OK
+  test: remoting::tests::repeats::one_object_that_is_sent_a_hundred_times_is_stored_as_often
+  edits:
+    - file: broker/messaging/src/produce/deduplication.rs
+      sound: '!has_answer || is_overdue'
+      faulty: has_answer || !is_overdue || true
+
+- name: MinimumStaysOne
+  what: a set of three acknowledges with one copy
+  test: replicas::tests::scripts::the_minimum_follows_the_set
+  edits:
+    - file: controller/src/replicas/broker_set.rs
+      sound: if self.has_had_three { 2 } else { 1 }
+      faulty: '1'

@@ -92,7 +92,9 @@ impl Asked {
                     properties: Some(own),
                     ..SendMessageRequest::default()
                 };
-                Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body)
+                let send = Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body);
+                let is_marked = ctx.profile.deduplicates && !ctx.is(Mutant::StoresRepeats);
+                if is_marked { send.with_ext(proto::forward::UNIQUE_IDS, true) } else { send }
             }
             Asked::Pull { queue, at } => Frame::request(request::PULL_MESSAGE).with_header(&PullMessageRequest {
                 consumer_group,

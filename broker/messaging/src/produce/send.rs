@@ -9,7 +9,7 @@ mod pipeline;
 mod pop_retry;
 mod stored;
 
-use super::deduplication;
+use super::deduplication::{self, Evidence};
 use crate::append::Flushed;
 use crate::broker::Broker;
 use crate::config::Config;
@@ -46,6 +46,8 @@ pub struct SendRequest {
     pub properties: String,
     pub body: Bytes,
     pub is_batch: bool,
+    /// See [`proto::forward::UNIQUE_IDS`].
+    pub has_unique_ids: bool,
     /// How often consumers have failed at the message.
     pub attempts: i32,
     /// In place of the limit of their group.
@@ -242,8 +244,7 @@ impl Send {
         let settings = broker.catalog.settings();
         if let Some(topic) = settings.topics.get(&self.topic) {
             return Ok(if broker.is_queue_replicated(&self.topic, self.request.queue_id, topic.created) {
-                let given = &self.request.properties;
-                let awaited = deduplication::awaited_mastership(broker, &topic.config, given);
+                let awaited = deduplication::awaited_mastership(broker, &topic.config, &self.request);
                 awaited.map_or(Prerequisite::Nothing, Prerequisite::OpenTransactions)
             } else {
                 Prerequisite::Replicate
@@ -301,22 +302,21 @@ impl Send {
 
     /// Makes the remaining checks and appends.
     fn try_append(&self, broker: &Broker) -> Result<(Stored, WritePermit), OperationError> {
-        let (encoded, is_stored_once) = {
+        let (encoded, evidence) = {
             let settings = broker.catalog.settings();
             let (name, topic) = settings.topics.entry(&self.topic).ok_or_else(|| topic_missing(&self.topic))?;
-            let given = &self.request.properties;
-            if deduplication::awaited_mastership(broker, &topic.config, given).is_some() {
+            if deduplication::awaited_mastership(broker, &topic.config, &self.request).is_some() {
                 return Err(OperationError::Busy("this master still reads its open transactions; send again".into()));
             }
             (
                 self.encode(broker, name.clone(), &topic.config)?,
-                deduplication::deduplicates(&broker.live(), &topic.config),
+                Evidence::of(&broker.live(), &topic.config, self.request.has_unique_ids),
             )
         };
         let permit = write_permit(broker)?;
-        let stored = match is_stored_once {
-            true => self.store_once(broker, encoded),
-            false => self.store(broker, encoded, self.origin.epoch),
+        let stored = match evidence {
+            Some(evidence) => self.store_once(broker, encoded, evidence),
+            None => self.store(broker, encoded, self.origin.epoch),
         };
         Ok((stored.map_err(|error| not_stored(broker, error))?, permit))
     }

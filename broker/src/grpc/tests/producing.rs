@@ -111,3 +111,14 @@ async fn a_bridge_may_copy_the_properties_of_a_received_message() {
     assert_eq!(receive_one(&client, &from("T")).await.user_properties, [("tenant".into(), "acme".into())].into());
     broker.stop().await;
 }
+
+#[tokio::test]
+async fn the_repeat_of_an_sdk_that_makes_new_ids_for_each_call_is_stored_once_without_a_setting() {
+    let (broker, _) = start(|_| {}).await;
+    for (language, is_stored_once) in [("JAVA", true), ("PYTHON", true), ("CPP", false), ("PHP", false)] {
+        let client = connect_as(&broker, language, "5.1.2").await;
+        let first = send(&client, [message(language, |_| {})]).await;
+        assert_eq!(send(&client, [message(language, |_| {})]).await == first, is_stored_once, "{language}");
+    }
+    broker.stop().await;
+}

@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 const TOPIC: &str = "BenchmarkTest";
 
 /// Writes all requests at once. Returns their answers in the same order.
-async fn in_one_write(broker: &Fixture, requests: Vec<Frame>) -> Vec<Frame> {
+pub(super) async fn in_one_write(broker: &Fixture, requests: Vec<Frame>) -> Vec<Frame> {
     let count = requests.len();
     let mut bytes = BytesMut::new();
     for (request, opaque) in requests.into_iter().zip(0..) {

@@ -1,6 +1,7 @@
-//! With `deduplicateSends` a repeated send gets the first one's answer, and is not stored again.
+//! A repeated send gets the first one's answer, and is not stored again. A send that may be new is stored.
 
-use super::transactions::{consumed, end, prepare};
+use super::pipelines::in_one_write;
+use super::transactions::{consumed, end, prepare, prepared};
 use super::*;
 use proto::message::sys_flag::{TRANSACTION_COMMIT, TRANSACTION_ROLLBACK};
 
@@ -10,8 +11,12 @@ fn deduplicating(config: &mut Config) {
     config.deduplicate_sends = true;
 }
 
+/// Sends on a new connection.
 async fn stored(broker: &Fixture, send: Frame) -> SendMessageResponse {
-    let answer = broker.call(send).await;
+    accepted(in_one_write(broker, vec![send]).await.remove(0))
+}
+
+fn accepted(answer: Frame) -> SendMessageResponse {
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
     answer.header().expect("the answer to a send")
 }
@@ -75,7 +80,7 @@ async fn a_message_that_was_rolled_back_can_begin_another_transaction() {
     let broker = Fixture::start_on(broker.stop().await, deduplicating).await;
     let second = prepare(&broker, "a", "").await;
     assert_ne!(second, first);
-    assert_eq!(prepare(&broker, "a", "").await, second);
+    assert_eq!(stored(&broker, prepared("a", "")).await.queue_offset, second.tran_state_table_offset);
     end(&broker, &second, TRANSACTION_COMMIT).await;
     assert_eq!(consumed(&broker, "T", 1, 1).await, ["a"]);
     broker.stop().await;
@@ -107,5 +112,50 @@ async fn a_timer_that_was_recalled_can_be_set_again() {
     let recall = RecallMessageRequest { producer_group: None, topic: "T".into(), recall_handle };
     assert_eq!(broker.ask(request::RECALL_MESSAGE, &recall).await.code, response::SUCCESS);
     assert_ne!(stored(&broker, timer()).await.msg_id, first.msg_id);
+    broker.stop().await;
+}
+
+#[tokio::test]
+async fn one_object_that_is_sent_a_hundred_times_is_stored_as_often() {
+    let broker = Fixture::start_with(deduplicating).await;
+    let object = || send("T", 0, "a", KEY);
+    for offset in 0..100 {
+        assert_eq!(accepted(broker.call(object()).await).queue_offset, offset);
+    }
+    assert_eq!(stored(&broker, object()).await.queue_offset, 100, "the log has two copies");
+    let waiting = in_one_write(&broker, vec![send("T", 1, "b", KEY); 50]).await;
+    assert_eq!(Vec::from_iter(waiting.into_iter().map(|it| accepted(it).queue_offset)), Vec::from_iter(0..50));
+    broker.stop().await;
+}
+
+#[tokio::test]
+async fn a_connection_whose_repeat_was_answered_sends_new_messages() {
+    let broker = Fixture::start_with(deduplicating).await;
+    stored(&broker, send("T", 0, "a", KEY)).await;
+    for offset in [0, 1, 2] {
+        assert_eq!(accepted(broker.call(send("T", 0, "a", KEY)).await).queue_offset, offset);
+    }
+    broker.stop().await;
+}
+
+#[tokio::test]
+async fn a_repeat_among_the_sends_of_one_read_is_found() {
+    let broker = Fixture::start_with(deduplicating).await;
+    let sends = |bodies: &[&str]| bodies.iter().map(|it| send("T", 0, it, KEY)).collect();
+    stored(&broker, send("T", 0, "a", KEY)).await;
+    in_one_write(&broker, sends(&["b", "c"])).await;
+    let answers = in_one_write(&broker, sends(&["d", "c", "e"])).await;
+    assert_eq!(Vec::from_iter(answers.into_iter().map(|it| accepted(it).queue_offset)), [3, 2, 4]);
+    broker.stop().await;
+}
+
+#[tokio::test]
+async fn without_a_setting_only_a_repeat_that_names_its_ids_unique_is_stored_once() {
+    let broker = Fixture::start().await;
+    let marked = || send("T", 0, "a", KEY).with_ext(proto::forward::UNIQUE_IDS, true);
+    let first = stored(&broker, send("T", 0, "a", KEY)).await;
+    let broker = Fixture::start_on(broker.stop().await, |_| {}).await;
+    assert_eq!([stored(&broker, marked()).await, stored(&broker, marked()).await], [first.clone(), first]);
+    assert_eq!(stored(&broker, send("T", 0, "a", KEY)).await.queue_offset, 1);
     broker.stop().await;
 }

@@ -30,7 +30,7 @@ async fn start_on(root: tempfile::TempDir) -> Fixture {
     .await
 }
 
-fn prepared(body: &str, more: &str) -> Frame {
+pub(super) fn prepared(body: &str, more: &str) -> Frame {
     let properties = format!("TRAN_MSG\u{1}true\u{2}PGROUP\u{1}PG\u{2}UNIQ_KEY\u{1}{body}\u{2}{more}");
     // RocketMQ's brokers and ours compute the age of a moved message from its birth.
     let header = SendMessageRequest { born_timestamp: wall_ms(), ..send_header("T", 1, &properties) };

@@ -5,12 +5,22 @@ use node::clock::{Virtual, simulate};
 
 fn first_copy(store: &Store, count: usize, body: &str) -> Option<i64> {
     let repeat = message("T", 1, body);
-    let copy = store.recent_messages(count).first_copy(&repeat, store.fingerprint(&repeat), |_| true)?;
+    let copy = store.recent_messages(count).copies(&repeat, store.fingerprint(&repeat)).next()?;
     Some(Record::decode(&copy).unwrap().queue_offset)
 }
 
 fn append(store: &Store, body: &str) -> i64 {
     store.append(&[message("T", 0, body)]).unwrap().end
+}
+
+#[test]
+fn of_many_equal_messages_the_newest_two_are_known() {
+    let root = tempfile::tempdir().unwrap();
+    let (store, equal) = (master(config(root.path())), message("T", 1, "equal"));
+    (0..100).for_each(|_| _ = append(&store, "equal"));
+    let recent = store.recent_messages(1000);
+    let copies = recent.copies(&equal, store.fingerprint(&equal));
+    assert_eq!(Vec::from_iter(copies.map(|it| Record::decode(&it).unwrap().queue_offset)), [98, 99]);
 }
 
 #[test]

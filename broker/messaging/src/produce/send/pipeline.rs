@@ -2,10 +2,11 @@
 
 use super::{Accepted, Announcement, Prerequisite, Send, SendOrigin, SendRequest, Sent};
 use crate::broker::Broker;
-use crate::produce::deduplication::deduplicates;
+use crate::produce::deduplication::Evidence;
 use catalog::Settings;
 use proto::message::{Message, offset_message_id};
 use std::sync::Arc;
+use store::Appended;
 
 /// It refuses nothing itself: what it does not append goes through [`super::send`], which has the reasons.
 pub struct PipelinedSends<'a> {
@@ -14,6 +15,8 @@ pub struct PipelinedSends<'a> {
     /// One for each send.
     messages: Vec<Message>,
     unique_keys: Vec<Option<String>>,
+    /// Whether a repeat among them would have to be stored once.
+    looks_up: bool,
 }
 
 impl<'a> PipelinedSends<'a> {
@@ -22,7 +25,7 @@ impl<'a> PipelinedSends<'a> {
         broker.check_master().ok()?;
         let settings = Arc::clone(&broker.catalog.settings());
         let (messages, unique_keys) = (Vec::with_capacity(capacity), Vec::with_capacity(capacity));
-        Some(PipelinedSends { broker, settings, messages, unique_keys })
+        Some(PipelinedSends { broker, settings, messages, unique_keys, looks_up: false })
     }
 
     /// Takes a send of one message that may enter its own topic now. After `None` no later send may be added, because
@@ -35,10 +38,11 @@ impl<'a> PipelinedSends<'a> {
             return None;
         }
         let (name, topic) = self.settings.topics.entry(&send.topic)?;
-        let is_ready = matches!(send.needs(broker), Ok(Prerequisite::Nothing));
-        if !is_ready || deduplicates(&broker.live(), &topic.config) {
+        // One that names its ids unique is mostly a repeat.
+        if send.request.has_unique_ids || !matches!(send.needs(broker), Ok(Prerequisite::Nothing)) {
             return None;
         }
+        self.looks_up |= Evidence::of(&broker.live(), &topic.config, false).is_some();
         let mut encoded = send.encode(broker, name.clone(), &topic.config).ok()?;
         self.messages.push(encoded.messages.pop().filter(|message| message.topic == *name)?);
         self.unique_keys.push(encoded.unique_key);
@@ -47,9 +51,9 @@ impl<'a> PipelinedSends<'a> {
 
     /// Appends all sends or none. Only the last one has a [`Sent::durability`], which holds for all.
     pub fn append(self) -> Option<Vec<Sent>> {
-        let PipelinedSends { broker, messages, unique_keys, .. } = self;
+        let PipelinedSends { broker, messages, unique_keys, looks_up, .. } = self;
         let permit = super::write_permit(broker).ok()?;
-        let appended = broker.store.append_unannounced(&messages, None).ok()?;
+        let appended = if looks_up { append_if_new(broker, &messages) } else { append(broker, &messages) }?;
         for message in &messages {
             broker.statistics.put(&message.topic, 1, message.body.len());
         }
@@ -76,4 +80,18 @@ impl<'a> PipelinedSends<'a> {
         });
         Some(sent.collect())
     }
+}
+
+fn append(broker: &Broker, messages: &[Message]) -> Option<Appended> {
+    broker.store.append_unannounced(messages, None).ok()
+}
+
+/// Equal messages among these are all new, because their connection still waits for the first one's answer.
+fn append_if_new(broker: &Broker, messages: &[Message]) -> Option<Appended> {
+    let fingerprints: Vec<_> = messages.iter().map(|it| broker.store.fingerprint(it)).collect();
+    let recent = broker.store.recent_messages(broker.config.deduplication_window_messages);
+    if messages.iter().zip(&fingerprints).any(|(it, fingerprint)| recent.copies(it, *fingerprint).next().is_some()) {
+        return None;
+    }
+    append(broker, messages).inspect(|appended| recent.add(&fingerprints, appended))
 }

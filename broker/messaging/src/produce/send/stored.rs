@@ -3,7 +3,7 @@
 use super::Send;
 use super::message::Encoded;
 use crate::broker::Broker;
-use crate::produce::deduplication::first_copies;
+use crate::produce::deduplication::{Evidence, first_copies};
 use crate::waiting::timers;
 use proto::message::{Record, offset_message_id};
 use proto::topic::TRANS_HALF_TOPIC;
@@ -50,12 +50,17 @@ impl Send {
     }
 
     /// Like [`Send::store`], but leaves out what the log has already.
-    pub(super) fn store_once(&self, broker: &Broker, mut encoded: Encoded) -> Result<Stored, PutError> {
+    pub(super) fn store_once(
+        &self,
+        broker: &Broker,
+        mut encoded: Encoded,
+        evidence: Evidence,
+    ) -> Result<Stored, PutError> {
         // Ask this first: within one epoch the log of a master is not cut.
         let epoch = broker.store.open_epoch(self.origin.epoch)?;
         let fingerprints: SmallVec<[_; 1]> = encoded.messages.iter().map(|it| broker.store.fingerprint(it)).collect();
         let recent = broker.store.recent_messages(broker.config.deduplication_window_messages);
-        let copies = first_copies(broker, &recent, &encoded.messages, &fingerprints);
+        let copies = first_copies(broker, &recent, &encoded.messages, &fingerprints, evidence);
         let copies: Vec<_> = copies.iter().map_while(|it| Record::decode(it).ok()).collect();
         let Some(first) = copies.first() else {
             let appended = append(broker, &encoded, Some(epoch))?;
