@@ -7,7 +7,9 @@ use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, htt
 fn a_set_of_any_size_fails_over_until_one_replica_is_left() {
     for replicas in [1, 2, 3, 5] {
         println!("a set of {replicas}");
-        let mut cluster = Cluster::start(ClusterSpec { brokers: replicas, ..ClusterSpec::default() });
+        let spec = ClusterSpec { brokers: replicas, ..ClusterSpec::default() };
+        // The last replica of a pair needs no key to go on.
+        let mut cluster = Cluster::start(if replicas > 2 { spec.broker_key("minInSyncReplicas=1") } else { spec });
         cluster.create_topic("orders", 2);
         let load = Load::start(cluster.nameserver(), "orders", 2);
         load.wait_progress(20);
@@ -30,6 +32,37 @@ fn a_set_of_any_size_fails_over_until_one_replica_is_left() {
         cluster.wait_whole();
         load.stop().check(cluster.nameserver());
     }
+}
+
+#[test]
+fn a_set_of_three_never_acknowledges_alone_until_it_is_a_pair() {
+    const SERVICE_NOT_AVAILABLE: i32 = 14;
+    let mut cluster = Cluster::start(ClusterSpec::one_controller());
+    cluster.create_topic("orders", 1);
+    let (before, master) = (cluster.wait_whole(), cluster.wait_master());
+    let slaves = [1, 2].map(|step| (master + step) % 3);
+    let send = |to: &str| wire::call(to, queries::send_request("orders", 0, "order"), TIMEOUT).ok();
+    let is_refused = |to: &str| {
+        let Some(answer) = send(to) else { return false };
+        assert_eq!(answer.code, SERVICE_NOT_AVAILABLE, "{answer:?}");
+        answer.remark.is_some_and(|it| it.ends_with("in-sync replicas not enough: 1 of 2"))
+    };
+
+    slaves.iter().for_each(|it| cluster.brokers[*it].pause());
+    assert!(is_refused(&before.master_address), "the send under way");
+    assert!(is_refused(&before.master_address), "a later send");
+
+    // The slaves lack nothing that was acknowledged, so they can do without the master's disk.
+    cluster.brokers[master].kill();
+    cluster.brokers[slaves[0]].kill();
+    cluster.brokers[slaves[1]].resume();
+    let successor = cluster.wait_master_after(before.master_epoch).master_address;
+    wait_until("the next master has the same minimum", TIMEOUT, || is_refused(&successor));
+
+    let mut remove = std::process::Command::new(baton_tests::process::binary("mqadmin"));
+    remove.args(["removeBroker", "-a", &cluster.controller_list(), "-b", BROKER_SET]);
+    assert!(remove.args(["-i", &before.master_id.to_string()]).status().expect("mqadmin").success());
+    wait_until("a pair goes on with one", TIMEOUT, || send(&successor).is_some_and(|it| it.code == queries::OK));
 }
 
 /// The learner starts first, and is the only replica that always lives.
