@@ -59,9 +59,7 @@ fn a_set_of_three_never_acknowledges_alone_until_it_is_a_pair() {
     let successor = cluster.wait_master_after(before.master_epoch).master_address;
     wait_until("the next master has the same minimum", TIMEOUT, || is_refused(&successor));
 
-    let mut remove = std::process::Command::new(baton_tests::process::binary("mqadmin"));
-    remove.args(["removeBroker", "-a", &cluster.controller_list(), "-b", BROKER_SET]);
-    assert!(remove.args(["-i", &before.master_id.to_string()]).status().expect("mqadmin").success());
+    cluster.mqadmin_says(&["removeBroker", "-b", BROKER_SET, "-i", &before.master_id.to_string()]);
     wait_until("a pair goes on with one", TIMEOUT, || send(&successor).is_some_and(|it| it.code == queries::OK));
 }
 
