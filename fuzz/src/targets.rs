@@ -41,7 +41,7 @@ pub fn grpc(data: &[u8]) {
     for mut sent in grpc::decode_send(bytes).unwrap_or_default().messages {
         let bounds = Bounds { body_bytes: 1 << 16, latest_delivery: 1 << 50 };
         let Ok(taken) = Incoming::new("T", sent.clone(), bounds) else { continue };
-        let host = ([127, 0, 0, 1], 1).into();
+        let (host, was_prepared) = (([127, 0, 0, 1], 1).into(), taken.kind == v2::MessageType::Transaction);
         let record = Record {
             size: 0,
             body_crc: 0,
@@ -49,7 +49,7 @@ pub fn grpc(data: &[u8]) {
             flag: 0,
             queue_offset: 0,
             physical_offset: 0,
-            sys_flag: 0,
+            sys_flag: if was_prepared { proto::message::sys_flag::TRANSACTION_COMMIT } else { 0 },
             born_timestamp: 0,
             born_host: host,
             store_timestamp: 0,
@@ -146,9 +146,11 @@ each_header!(
     ConsumerSendMsgBackRequest,
     CreateTopicRequest,
     DeleteKvConfigRequest,
+    DeleteOffsetsRequest,
     DeleteSubscriptionGroupRequest,
     DeleteTopicInNamesrvRequest,
     DeleteTopicRequest,
+    DeleteTopicResponse,
     DrainRequest,
     ElectMasterRequest,
     ElectMasterResponse,
@@ -243,6 +245,8 @@ each_header!(
     TriggerLiteDispatchRequest,
     TruncatedMessagesRequest,
     TruncatedMessagesResponse,
+    UndeleteTopicRequest,
+    UndeleteTopicResponse,
     UnregisterBrokerRequest,
     UnregisterClientRequest,
     UpdateConsumerOffsetRequest,
