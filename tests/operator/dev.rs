@@ -79,7 +79,9 @@ fn messages_are_sent_followed_and_counted() {
     assert_eq!(bodies, [r#"{"body":"one""#, r#"{"body":"two""#, r#"{"bodyBase64":"/w==""#]);
     assert_eq!(dev.topics(), json!({ "orders": { "queues": 4, "messages": 4 } }));
     assert!(dev.says("status").lines().all(|it| it.len() <= 60));
-    assert_eq!(printed(dev.command("mqadmin", "doctor").output().unwrap()), "");
+    let found = dev.command("mqadmin", "doctor -o json").output().unwrap().stdout;
+    let found = String::from_utf8_lossy(&found);
+    assert!(found.matches("\"check\"").count() == 1 && found.contains("async-flush"), "a temporary folder: {found}");
 }
 
 #[test]

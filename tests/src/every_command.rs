@@ -29,6 +29,8 @@ impl Scene {
     pub fn start() -> Scene {
         let mut spec = ClusterSpec::default();
         spec.broker_keys.extend(["enableLmq=true".into(), "enableMultiDispatch=true".into()]);
+        // One of the two that are left is drained.
+        spec.broker_keys.push("minInSyncReplicas=1".into());
         let mut cluster = Cluster::prepare(&spec);
         cluster.start_in_order();
         for topic in ["orders", "traces", "sent"] {

@@ -18,7 +18,10 @@ use std::collections::BTreeMap;
 impl Admin {
     /// UPDATE_AND_CREATE_TOPIC (17): creates the topic, or changes its settings.
     pub async fn create_topic(&self, broker: &str, topic: &TopicConfig) -> Result<()> {
-        let attributes: Vec<_> = topic.attributes.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        // A removal, such as `-key`, has no value.
+        let change =
+            |(key, value): (&String, _)| if key.starts_with('-') { key.clone() } else { format!("{key}={value}") };
+        let attributes: Vec<_> = topic.attributes.iter().map(change).collect();
         let header = CreateTopicRequest {
             topic: topic.topic_name.clone(),
             default_topic: Some(AUTO_CREATE_TOPIC_KEY_TOPIC.to_owned()),

@@ -765,8 +765,8 @@
   test: remoting::tests::undeleted_topics::an_undeletion_that_was_begun_is_finished_by_the_next_process
   edits:
     - file: broker/messaging/src/consume/pull/check.rs
-      sound: 'broker.check_undeleted(&settings, &topic)?;'
-      faulty: ''
+      sound: 'broker.check_undeleted(&settings, &topic)'
+      faulty: 'Ok::<(), OperationError>(())'
 
 - name: DeletedTopicExpiresEarly
   what: the messages of a deleted topic expire while its deletion can be undone

@@ -11,6 +11,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 const WINDOW: Limit<usize> = Limit { usual: 1_000, small: 2 };
+/// A transaction's claim to go first outlasts the checks that were in its way by this, in which it tries again.
+const CLAIM_LASTS: Millis = 1_500;
 
 #[derive(Debug)]
 struct Check {
@@ -60,7 +62,7 @@ impl CheckWindow {
         self.0.retain(|_, producers| {
             producers.retain(|_, Producer { checks, waiting }| {
                 checks.drain(..checks.partition_point(|it| it.sent < time));
-                waiting.take_if(|(_, since)| *since < time);
+                waiting.take_if(|(_, since)| *since + CLAIM_LASTS < time);
                 !checks.is_empty() || waiting.is_some()
             });
             !producers.is_empty()
@@ -94,9 +96,9 @@ mod tests {
     fn checks_that_are_never_answered_keep_no_other_transaction_waiting() {
         let mut window = CheckWindow::default();
         assert_eq!([(1, 5), (2, 5), (3, 9)].map(|(it, now)| window.admit(&due(it, 0), 1, now)), [true, true, false]);
-        window.expire(6);
-        assert_eq!([due(1, 1), due(2, 1), due(3, 0)].map(|it| window.admit(&it, 1, 10)), [false, false, true]);
         window.expire(10);
-        assert!(window.admit(&due(1, 1), 1, 14));
+        assert_eq!([due(1, 1), due(2, 1), due(3, 0)].map(|it| window.admit(&it, 1, 10)), [false, false, true]);
+        window.expire(10 + CLAIM_LASTS);
+        assert!(window.admit(&due(1, 1), 1, 14 + CLAIM_LASTS));
     }
 }
