@@ -1,5 +1,6 @@
 //! The tables on disk, in the store's folder `config`. Begin with [`writer`].
 
+mod journal_file;
 mod journal_line;
 pub mod json_file;
 pub(crate) mod lost;

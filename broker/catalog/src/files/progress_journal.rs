@@ -7,6 +7,7 @@
 //! Before the JSON file is written, the journal is *retired* under another name and a new one begins. So appends never
 //! wait for that file. The retired journal is removed when the file has its lines.
 
+use super::journal_file::JournalFile;
 use super::journal_line::{self, Replay};
 use super::json_file::{self, FileError};
 use crate::ledger::JournalEntry;
@@ -14,18 +15,39 @@ use crate::progress::update::Update;
 use node::atomic_file;
 use parking_lot::Mutex;
 use proto::Offset;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind, Write};
+use std::fs::{self, OpenOptions};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub(crate) struct ProgressJournal {
     path: PathBuf,
     retired_path: PathBuf,
-    /// `None` after a failed write, because no start would read the lines behind the gap.
-    file: Mutex<Option<Arc<File>>>,
-    /// The file, if it has lines that are not flushed.
-    unflushed: Mutex<Option<Arc<File>>>,
+    files: Mutex<Files>,
+}
+
+#[derive(Clone, Default)]
+struct Files {
+    /// `None` if it cannot be opened.
+    current: Option<Arc<JournalFile>>,
+    retired: Retired,
+}
+
+/// A start reads the current journal only behind all lines of the retired one.
+#[derive(Clone, Default)]
+enum Retired {
+    #[default]
+    NotNeeded,
+    Needed(Arc<JournalFile>),
+    /// Its lines had no file.
+    Lost,
+}
+
+impl Files {
+    fn open_ones(&self) -> impl Iterator<Item = &Arc<JournalFile>> {
+        let retired = if let Retired::Needed(file) = &self.retired { Some(file) } else { None };
+        retired.into_iter().chain(&self.current)
+    }
 }
 
 impl ProgressJournal {
@@ -33,8 +55,7 @@ impl ProgressJournal {
         ProgressJournal {
             path: folder.join("consumerOffset.json.journal"),
             retired_path: folder.join("consumerOffset.json.journal.old"),
-            file: Mutex::default(),
-            unflushed: Mutex::default(),
+            files: Mutex::default(),
         }
     }
 
@@ -74,7 +95,9 @@ impl ProgressJournal {
                 cut(path, kept).map_err(|error| json_file::failed(path, "shorten", error))?;
             }
         }
-        self.open();
+        let retired =
+            if self.retired_path.exists() { retired(self.open(&self.retired_path)) } else { Retired::NotNeeded };
+        *self.files.lock() = Files { current: self.open(&self.path), retired };
         Ok(replay)
     }
 
@@ -88,33 +111,32 @@ impl ProgressJournal {
     /// Appends what `take` returns, which is called under the file's lock so that lines keep their order. A disk that
     /// takes nothing is no error for the caller, because consumers have to drain a full one.
     pub(crate) fn append(&self, take: impl FnOnce() -> Vec<JournalEntry>) {
-        let mut current = self.file.lock();
+        let files = self.files.lock();
         let entries = take();
-        let Some(file) = current.as_ref().filter(|_| !entries.is_empty()) else { return };
-        match entries.iter().try_for_each(|entry| file.as_ref().write_all(&journal_line::encode(entry))) {
-            Ok(()) => *self.unflushed.lock() = Some(file.clone()),
-            Err(error) => {
-                *current = None;
-                self.log_failure(&error);
-            }
+        let Some(file) = &files.current else { return };
+        if let Err(error) = entries.iter().try_for_each(|entry| file.append(&journal_line::encode(entry))) {
+            self.log_failure(&error);
         }
     }
 
-    /// Waits until the disk has what was appended. Only one task may call this at a time.
+    /// Waits until the disk has what was appended, or has failed.
     pub(crate) async fn flush(&self) {
-        let Some(file) = self.unflushed.lock().take() else { return };
-        self.sync(file).await;
+        self.save().await;
     }
 
-    /// Like [`ProgressJournal::flush`], for any task. Returns whether the journal works, and is on disk.
+    /// Like [`ProgressJournal::flush`]. Returns whether a start would find every line.
     pub(crate) async fn save(&self) -> bool {
-        let Some(file) = self.file.lock().clone() else { return false };
-        self.sync(file).await
-    }
-
-    async fn sync(&self, file: Arc<File>) -> bool {
-        let synced = node::task::blocking(move || file.sync_data()).await;
-        synced.is_ok_and(|synced| synced.inspect_err(|error| self.log_failure(error)).is_ok())
+        let files = self.files.lock().clone();
+        for file in files.open_ones().filter(|file| file.needs_sync()) {
+            let file = file.clone();
+            match node::task::blocking(move || file.sync()).await {
+                Ok(Ok(())) => {}
+                Ok(Err(error)) => self.log_failure(&error),
+                Err(_) => return false,
+            }
+        }
+        let has_files = files.current.is_some() && !matches!(files.retired, Retired::Lost);
+        has_files && files.open_ones().all(|file| !file.has_failed())
     }
 
     /// Begins a new journal, unless the last retired one is still needed. Returns whether it has.
@@ -122,21 +144,22 @@ impl ProgressJournal {
         let is_free =
             !self.retired_path.exists() && (!self.path.exists() || fs::rename(&self.path, &self.retired_path).is_ok());
         if is_free {
-            self.open();
+            let current = self.open(&self.path);
+            let mut files = self.files.lock();
+            *files = Files { retired: retired(files.current.take()), current };
         }
         is_free
     }
 
     /// Call this when the JSON file has all lines of the retired journal.
     pub(super) fn remove_retired(&self) {
+        self.files.lock().retired = Retired::NotNeeded;
         // If it stays or returns, a start skips its lines.
         let _removed = fs::remove_file(&self.retired_path);
     }
 
-    fn open(&self) {
-        let opened = OpenOptions::new().append(true).create(true).open(&self.path);
-        let durable = opened.and_then(|file| atomic_file::sync_folder(&self.path).map(|()| Arc::new(file)));
-        *self.file.lock() = durable.inspect_err(|error| self.log_failure(error)).ok();
+    fn open(&self, path: &Path) -> Option<Arc<JournalFile>> {
+        JournalFile::open(path).inspect_err(|error| self.log_failure(error)).ok().map(Arc::new)
     }
 
     fn log_failure(&self, error: &io::Error) {
@@ -145,8 +168,44 @@ impl ProgressJournal {
     }
 }
 
+fn retired(file: Option<Arc<JournalFile>>) -> Retired {
+    file.map_or(Retired::Lost, Retired::Needed)
+}
+
 fn cut(path: &Path, length: usize) -> io::Result<()> {
     let file = OpenOptions::new().write(true).open(path)?;
     file.set_len(length as u64)?;
     file.sync_data()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_failed_sync_counts_until_the_table_has_the_lines() {
+        let folder = tempfile::tempdir().unwrap();
+        let journal = ProgressJournal::new(folder.path());
+        journal.replay(&mut 0, 0, |_| {}).unwrap();
+        assert!(journal.save().await);
+        let file = journal.files.lock().current.clone().unwrap();
+        file.append(b"line\n").unwrap();
+        file.sync_by(|_| Err(ErrorKind::StorageFull.into())).unwrap_err();
+        assert!(!journal.save().await, "the kernel reports an error only once");
+        assert!(journal.retire());
+        assert!(!journal.save().await, "a replay would stop in the retired journal");
+        journal.remove_retired();
+        assert!(journal.save().await);
+    }
+
+    #[tokio::test]
+    async fn the_retired_journal_is_flushed_too() {
+        let folder = tempfile::tempdir().unwrap();
+        let journal = ProgressJournal::new(folder.path());
+        journal.replay(&mut 0, 0, |_| {}).unwrap();
+        let file = journal.files.lock().current.clone().unwrap();
+        file.append(b"line\n").unwrap();
+        assert!(journal.retire() && file.needs_sync());
+        assert!(journal.save().await && !file.needs_sync());
+    }
 }
