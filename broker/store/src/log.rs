@@ -18,6 +18,7 @@ mod retention;
 pub(crate) mod scan;
 mod scrub;
 pub(crate) mod truncate;
+mod uncached;
 
 use crate::disk::blank::has_data_after;
 use crate::disk::{At, Disk};

@@ -7,7 +7,7 @@
 use crate::disk::At;
 use crate::log::disk_reader::{DiskReader, is_whole};
 use crate::log::filler::Filler;
-use crate::log::mapped_file::{MappedFile, pieces};
+use crate::log::mapped_file::{MappedFile, PAGE, pieces};
 use crate::log::scan::{Step, Verify, record_size};
 use crate::sync::Mutex;
 use crate::{Store, StoreError};
@@ -68,7 +68,7 @@ impl std::fmt::Display for Damage {
 pub struct DamageCounts {
     /// Places that wait for a repair.
     pub open: usize,
-    /// Places that were repaired with another replica's bytes.
+    /// Places that were repaired with another replica's bytes, or from memory.
     pub repaired: u64,
     /// Places in which messages are lost, because no replica had them.
     pub lost: u64,
@@ -250,6 +250,30 @@ impl Store {
         info!(%damage, "the commit log is repaired with the bytes of another replica");
         self.wakes.dispatch.wake();
         Ok(RepairResult::Done)
+    }
+
+    /// Writes verified parts of a file again, which the disk has changed or lost. If that fails, they count as damage,
+    /// so that another replica leads.
+    pub(crate) fn repair_from_memory(&self, file: &MappedFile, pages: &[Range<usize>]) {
+        let writer = self.writer.lock();
+        let written = pages.iter().try_for_each(|page| {
+            file.populate(page.clone())?;
+            // The kernel must not copy a page onto itself.
+            let bytes = file.bytes(page.clone()).to_vec();
+            file.replace(page.start, &bytes)
+        });
+        drop(writer);
+        let has_worked = written.and_then(|()| self.log.sync_file(file)).is_ok();
+        for page in pages {
+            let position = page.start - page.start % PAGE;
+            if has_worked {
+                self.damages.repaired.fetch_add(1, Ordering::Relaxed);
+                let file = file.path.display();
+                warn!(%file, position, "the disk has changed or lost a page of the commit log; it is repaired from memory");
+            } else {
+                self.report_damage(file, position, PAGE.min(file.size() - position), DamageKind::Unreadable);
+            }
+        }
     }
 
     /// Puts a filler in the place of damaged messages that no replica has, so that readers go on behind them. What is

@@ -2,14 +2,19 @@
 //! be found before anybody reads that place. The broker decides when, and how fast.
 
 use crate::log::disk_reader::DiskReader;
+use crate::log::mapped_file::MappedFile;
 use crate::log::readable::EntryCache;
 use crate::log::scan::{Step, Verify};
+use crate::log::uncached;
 use crate::queues::offsets::{QueueOffsets, has_queue_offset};
 use crate::{LogSlice, Store, StoreError};
+use node::log_limiter::LogLimiter;
 use proto::message::{BLANK_SIZE, Record};
 use proto::{Offset, light_queue};
+use std::io::ErrorKind;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
+use tracing::warn;
 
 impl Store {
     /// Lets the next [`Store::scrub`] begin at the log's beginning.
@@ -23,7 +28,7 @@ impl Store {
         let position = || self.positions.scrubbed.load(Ordering::Acquire).max(self.log.min());
         // A cut must not wait for the disk. A page that cannot be read is noted.
         let _is_readable = self.read_log(position(), bytes);
-        let _no_cut = self.checkpoint_lock.lock();
+        let no_cut = self.checkpoint_lock.lock();
         let until = until.min(self.dispatched_offset());
         let mut at = position();
         let file = self.log.find(at).filter(|_| at < until)?;
@@ -31,6 +36,11 @@ impl Store {
         let mut reader = DiskReader::default();
         let mut entries = EntryCache::default();
         let mut numbers = QueueOffsets::default();
+        let mut intact: Vec<Range<Offset>> = Vec::new();
+        let mut note_intact = |part: Range<Offset>| match intact.last_mut() {
+            Some(last) if last.end == part.start => last.end = part.end,
+            _ => intact.push(part),
+        };
         while at < end {
             let verify = self.verification_at(at);
             at = match reader.step(&file, at, file.size(), verify) {
@@ -40,9 +50,13 @@ impl Store {
                     } else if !entries.has(&self.queues, &record) && self.is_misnumbered(&record, &mut numbers) {
                         self.report_no_record(at);
                     }
+                    note_intact(at..at + record.size as Offset);
                     at + record.size as Offset
                 }
-                Step::NextFile(next) => next,
+                Step::NextFile(next) => {
+                    note_intact(at..next.min(at + BLANK_SIZE as Offset));
+                    next
+                }
                 Step::Partial | Step::Unwritten | Step::Invalid(_) => {
                     self.report_no_record(at);
                     reader.next_intact(&file, at, until).unwrap_or(until.min(file.end()))
@@ -50,7 +64,30 @@ impl Store {
             };
         }
         self.positions.scrubbed.store(at, Ordering::Release);
+        drop(no_cut);
+        intact.into_iter().for_each(|part| self.compare_with_disk(&file, part));
         Some(at)
+    }
+
+    /// Writes those pages of a verified part again that are intact only in memory.
+    fn compare_with_disk(&self, file: &MappedFile, part: Range<Offset>) {
+        static UNCHECKED: LogLimiter = LogLimiter::new();
+        let flushed = self.log.flushed().clamp(part.start, part.end);
+        let pages = match uncached::differences(file, file.position(part.start)..file.position(flushed)) {
+            Ok(pages) if pages.is_empty() => return,
+            Ok(pages) => pages,
+            // It has expired meanwhile.
+            Err(error) if error.kind() == ErrorKind::NotFound => return,
+            Err(error) => {
+                let (file, what) = (file.path.display(), "the scrubber cannot read past the page cache");
+                return UNCHECKED.log(|_| warn!(%file, %error, "{what}, so it misses damage of what is in memory"));
+            }
+        };
+        let _no_cut = self.checkpoint_lock.lock();
+        // A cut has begun the pass again, and explains the difference.
+        if self.positions.scrubbed.load(Ordering::Acquire) >= part.end {
+            self.repair_from_memory(file, &pages);
+        }
     }
 
     /// Corrects each entry that should lead to this verified record.

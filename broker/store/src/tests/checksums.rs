@@ -127,6 +127,41 @@ fn an_entry_that_leads_to_its_neighbours_record_is_corrected() {
     assert_eq!(store.corrected_entries(), 1);
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn the_scrubber_reads_the_disk_although_the_log_is_in_memory() {
+    let read_from_disk = || {
+        let counters = std::fs::read_to_string("/proc/thread-self/io").unwrap();
+        counters.lines().find_map(|line| line.strip_prefix("read_bytes: ")).unwrap().parse::<Offset>().unwrap()
+    };
+    // The usual folder for temporary files may have no disk.
+    let dir = tempfile::tempdir_in(std::env::current_exe().unwrap().parent().unwrap()).unwrap();
+    let store = writer(dir.path());
+    (0..100).for_each(|_| drop(store.append(&[message("T", 0, [b'x'; 500])]).unwrap()));
+    store.run_task(BackgroundTask::Dispatch);
+    store.run_task(BackgroundTask::Flush);
+    scrub(&store);
+    let before = read_from_disk();
+    scrub(&store);
+    assert!(read_from_disk() - before >= store.max_offset());
+    assert_eq!(store.damage_counts(), DamageCounts::default());
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_scrubber_writes_again_what_is_intact_only_in_memory() {
+    let stopped = Stopped::new();
+    let store = stopped.open();
+    // The store keeps its map of the first file, so only a read by name meets the changed copy.
+    let [path, copy] = ["commitlog/00000000000000000000", "copy"].map(|name| stopped.dir.path().join(name));
+    std::fs::copy(&path, &copy).unwrap();
+    flip(&copy, stopped.changed_record().start + 90, 0x04);
+    std::fs::rename(&copy, &path).unwrap();
+    scrub(&store);
+    assert_eq!(store.damage_counts(), DamageCounts { repaired: 1, ..DamageCounts::default() });
+    assert_eq!(log_bytes(&store), stopped.log);
+}
+
 #[test]
 fn the_scrubber_finds_each_changed_byte_that_nobody_reads() {
     let stopped = Stopped::new();
