@@ -1,9 +1,11 @@
 #!/bin/sh
-# Builds the image from the program and this machine's busybox and C libraries, as a file for `docker load`.
+# Builds the image from the program and this machine's busybox, C libraries and authorities, for `docker load`.
 set -eu
 . dist/stage.sh
 need buildah buildah
 need busybox busybox-static
+authorities=/usr/share/ca-certificates/mozilla
+[ -d "$authorities" ] || need update-ca-certificates ca-certificates
 
 rocketmq=5.5.0
 root=$work/root
@@ -25,7 +27,10 @@ ln -s ../bin "$root/usr/bin"
 printf '#!/bin/sh\nexec sh "$@"\n' | install /dev/stdin "$root/bin/bash"
 ldd "$program" "$root/bin/busybox" 2>/dev/null | sed -n 's|.*[[:space:]]\(/[^ ]*\) (0x.*|\1|p' |
     xargs -I{} install -D {} "$root{}"
-for package in busybox busybox-static libc6 libstdc++6; do
+# For buckets with https. The bundle in this machine's /etc may have its owner's private authorities too.
+mkdir -p "$root/etc/ssl/certs"
+awk 1 "$authorities"/*.crt >"$root/etc/ssl/certs/ca-certificates.crt"
+for package in busybox busybox-static ca-certificates libc6 libstdc++6; do
     notice=/usr/share/doc/$package/copyright
     [ ! -f "$notice" ] || install -D -m 644 "$notice" "$root$notice"
 done

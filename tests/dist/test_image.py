@@ -29,6 +29,15 @@ class Image(IsolatedTest):
         self.run_python_example(f"127.0.0.1:{self.network.publish(dev.host, 8081)}")
         self.assertEqual(dev.stop(), 0)
 
+    def test_it_has_authorities_for_a_bucket_with_https(self) -> None:
+        dev = Container(self.engine, "dev")
+        dev.wait_for("boot success")
+        # Nothing listens there in the container. Without authorities the command would not even connect.
+        bucket = ["objectStoreEndpoint=https://127.0.0.1:9000", "objectStoreBucket=backup"]
+        keys = ["objectStoreAccessKey=key", "objectStoreSecretKey=secret"]
+        said = dev.exec("sh", "-c", " ".join(["mqbroker restore --list", *bucket, *keys, "2>&1"]), status=1)
+        self.assertIn("Connection refused", said)
+
     def test_a_volume_keeps_the_messages_of_dev(self) -> None:
         volumes = {STORE: self.engine.volume("store", STORE)}
         first = Container(self.engine, "dev", "brokerIP1=127.0.0.1:20911", volumes=volumes, read_only=True)
