@@ -9,7 +9,7 @@ mod tables;
 mod target;
 
 use anyhow::{Context, ensure};
-use archive::{Bucket, History, Location, Records, S3Bucket, Uploader};
+use archive::{Bucket, History, Location, Marker, Records, S3Bucket, Uploader};
 use catalog::sync::SyncVersion;
 use ha::replica::epochs::EpochHistory;
 use messaging::config::Config;
@@ -124,7 +124,7 @@ impl Master {
                 }
                 sleep(self.period()).await;
             };
-            self.upload_rounds(uploader, || _ = with_point.set(history.clone())).await;
+            self.upload_rounds(uploader, &history, &with_point).await;
         };
         tokio::join!(biased; keeping_up, self.look_after(&with_point));
     }
@@ -145,6 +145,7 @@ impl Master {
         let open = open.clone();
         let bucket = node::task::blocking(move || open()).await??;
         if !has_history {
+            Marker::new(bucket.clone(), &config.broker_cluster_name, &config.broker_name).write().await?;
             self.begin_history().await?;
         }
         let id = self.history_id().context("the tables name no history")?;
@@ -184,10 +185,11 @@ impl Master {
         Ok(())
     }
 
-    async fn upload_rounds(&self, mut uploader: Uploader, has_point: impl Fn()) {
+    async fn upload_rounds(&self, mut uploader: Uploader, history: &History, with_point: &SetOnce<History>) {
         let mut versions = self.broker.catalog.versions();
         let mut uploaded = None;
         let mut trusted_until = Instant::now();
+        let mut expires_at = Instant::now();
         loop {
             let began = Instant::now();
             // A bucket that has failed may be back empty, and a failed round may have replaced the settings.
@@ -200,11 +202,17 @@ impl Master {
             match self.round(&mut uploader, uploaded).await {
                 Ok(now) => {
                     uploaded = Some(now);
-                    has_point();
+                    _ = with_point.set(history.clone());
                 }
                 Err(error) => {
                     uploaded = None;
                     self.note_failure(&error);
+                    // The archive may be full. Until a point names the log that this master needs, expiry may delete
+                    // some of it, so it runs only before a round that doubts the bucket.
+                    if with_point.get().is_none() && began >= expires_at {
+                        self.expire(history).await;
+                        expires_at = began + EXPIRY_PERIOD;
+                    }
                 }
             }
             let earliest = began + (10 * began.elapsed()).max(SHORTEST_PERIOD);
@@ -220,6 +228,7 @@ impl Master {
     }
 
     async fn round(&self, uploader: &mut Uploader, last: Option<Uploaded>) -> anyhow::Result<Uploaded> {
+        uploader.check_place().await?;
         let time_ms = wall_ms();
         let versions = Versions::of(&self.broker);
         let still_true = last.filter(|last| last.versions == versions && last.at.elapsed() < IDLE_PERIOD);

@@ -1,5 +1,6 @@
 //! A site is lost with all its disks, and its broker set comes back from the archive (docs/BACKUP.md).
 
+mod outages;
 mod refusals;
 pub(super) mod site;
 
@@ -8,7 +9,10 @@ use baton_tests::process::Process;
 use baton_tests::queries::{self, OK};
 use baton_tests::s3::S3Server;
 use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, wait_for, wait_until};
-use site::{in_folder, now_ms, restore, restore_command, restored, spec, status, wait_archived};
+use site::{
+    history_folder, in_folder, now_ms, restore, restore_command, restored, self_signed, spec, status, wait_archived,
+};
+use std::process::Command;
 use std::sync::atomic::Ordering::Relaxed;
 
 fn master_address(cluster: &Cluster) -> &str {
@@ -71,9 +75,9 @@ fn kill_masters(cluster: &mut Cluster, load: &Load, times: usize) {
 }
 
 #[test]
-fn a_lost_site_comes_back_from_a_bucket_that_has_hung_meanwhile() {
-    let Some(mut server) = S3Server::start() else { return };
-    lose_the_site(&spec(server.broker_keys()), |cluster, load| {
+fn a_lost_site_comes_back_from_a_bucket_with_tls_that_has_hung_meanwhile() {
+    let Some(mut server) = S3Server::start_with(Some(self_signed(rcgen::IsCa::NoCa))) else { return };
+    lose_the_site(&spec(server.tls_keys()), |cluster, load| {
         kill_masters(cluster, load, 2);
         wait_archived(cluster);
         let failed = load.failed.load(Relaxed);
@@ -126,12 +130,21 @@ fn a_restore_to_the_moment_before_a_deletion_has_the_topic_and_leaves_the_origin
 #[test]
 fn a_standby_follows_through_a_failover_and_takes_over() {
     let folder = tempfile::tempdir().expect("temporary folder");
-    let spec = in_folder(folder.path());
-    let mut original = start(&spec);
+    follow_through_a_failover(&in_folder(folder.path()));
+}
+
+#[test]
+fn a_standby_follows_a_bucket() {
+    let Some(server) = S3Server::start() else { return };
+    follow_through_a_failover(&spec(server.broker_keys()));
+}
+
+fn follow_through_a_failover(spec: &ClusterSpec) {
+    let mut original = start(spec);
     let load = Load::start(original.nameserver(), "orders", 1);
     load.wait_progress(50);
     wait_archived(&original);
-    let mut copy = Cluster::prepare(&spec);
+    let mut copy = Cluster::prepare(spec);
     let command = restore_command(&copy.brokers[0], &["--follow"]);
     let mut standby = Process::start("standby", command, &copy.folder().join("standby.log"));
     standby.wait_for_output("standby at", TIMEOUT);
@@ -149,4 +162,45 @@ fn a_standby_follows_through_a_failover_and_takes_over() {
     assert!(standby.terminate(TIMEOUT).success(), "{}", standby.output());
     copy.start_in_order();
     history.check(copy.nameserver());
+}
+
+/// A deletion reads the log from its place to the end of the queues, so it must not wait until all is copied.
+#[test]
+fn a_restore_deletes_a_topic_as_it_passes_the_deletion() {
+    let folder = tempfile::tempdir().expect("temporary folder");
+    let spec = in_folder(folder.path());
+    let original = start(&spec);
+    let send = |topic, count| {
+        original.create_topic(topic, 1);
+        let load = Load::start(original.nameserver(), topic, 1);
+        load.wait_progress(count);
+        load.stop()
+    };
+    send("scratch", 20);
+    original.mqadmin_line(&format!("deleteTopic -c {CLUSTER_NAME} -t scratch")).unwrap();
+    wait_archived(&original);
+    let history = send("orders", 50);
+    wait_archived(&original);
+    drop(original);
+
+    // A pipe without a writer stops the restore at the last chunk.
+    let chunks = std::fs::read_dir(history_folder(folder.path()).join("log")).expect("the archive");
+    let last = chunks.flatten().map(|entry| entry.path()).max().expect("a chunk");
+    let kept = folder.path().join("kept");
+    std::fs::rename(&last, &kept).expect("the folder is ours");
+    assert!(Command::new("mkfifo").arg(&last).status().expect("mkfifo runs").success());
+    let mut copy = Cluster::prepare(&spec);
+    let command = restore_command(&copy.brokers[0], &[]);
+    let mut restoring = Process::start("restore", command, &copy.folder().join("restore.log"));
+    wait_until("the restore has deleted the topic", TIMEOUT, || {
+        let limits = std::fs::read(copy.brokers[0].store().join("topicLimits")).unwrap_or_default();
+        String::from_utf8_lossy(&limits).contains("scratch")
+    });
+    restoring.kill();
+    std::fs::rename(&kept, &last).expect("the folder is ours");
+    restore(&copy.brokers[0], &[]).unwrap();
+    copy.start_in_order();
+    history.check(copy.nameserver());
+    copy.create_topic("scratch", 1);
+    assert_eq!(queries::read_queue(master_address(&copy), "scratch", 0), Some(Vec::new()));
 }

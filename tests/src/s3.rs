@@ -16,33 +16,46 @@ const SECRET_KEY: &str = "a/secret+key";
 pub struct S3Server {
     pub process: Process,
     address: String,
+    /// Where it serves TLS, if it has a certificate.
+    tls_port: u16,
     filer_port: u16,
     /// SeaweedFS puts these into `/tmp`, whatever it is told.
     sockets: Vec<PathBuf>,
     // This is the last field, so the folder is removed after the process has ended.
-    _folder: TempDir,
+    folder: TempDir,
 }
 
 impl S3Server {
     /// `None`, after a warning, if this machine cannot have the server.
     pub fn start() -> Option<S3Server> {
-        let server = S3Server::launch(&install()?);
+        S3Server::start_with(None)
+    }
+
+    /// Also serves TLS, with this certificate and key in PEM.
+    pub fn start_with(identity: Option<[String; 2]>) -> Option<S3Server> {
+        let server = S3Server::launch(&install()?, identity);
         server.wait_answering();
         server.create_bucket();
         Some(server)
     }
 
-    fn launch(program: &Path) -> S3Server {
+    fn launch(program: &Path, tls: Option<[String; 2]>) -> S3Server {
         let folder = tempfile::Builder::new().prefix("baton-s3-").tempdir().expect("temporary folder");
         let credentials = serde_json::json!([{ "accessKey": ACCESS_KEY, "secretKey": SECRET_KEY }]);
         let identity = serde_json::json!({ "name": ACCESS_KEY, "credentials": credentials, "actions": ["Admin"] });
         let identities = serde_json::json!({ "identities": [identity] });
         std::fs::write(folder.path().join("s3.json"), identities.to_string()).expect("the folder is ours");
-        let [master, volume, filer, s3] = [(); 4].map(|()| free_port());
+        let [master, volume, filer, s3, tls_port] = [(); 5].map(|()| free_port());
         let mut command = Command::new(program);
         command.args(["server", "-s3", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir=.", "-master.telemetry=false"]);
         command.args(["-s3.config=s3.json", "-s3.port.iceberg=0", "-master.volumeSizeLimitMB=256", "-volume.max=64"]);
         command.args(["-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock", "-volume.minFreeSpace=0"]);
+        if let Some([certificate, key]) = tls {
+            std::fs::write(folder.path().join("certificate.pem"), certificate).expect("the folder is ours");
+            std::fs::write(folder.path().join("key.pem"), key).expect("the folder is ours");
+            command.args(["-s3.cert.file=certificate.pem", "-s3.key.file=key.pem"]);
+            command.arg(format!("-s3.port.https={tls_port}"));
+        }
         let mut sockets = Vec::new();
         for (service, port) in [("master", master), ("volume", volume), ("filer", filer), ("s3", s3)] {
             let grpc_port = free_port();
@@ -51,7 +64,7 @@ impl S3Server {
         }
         command.current_dir(folder.path()).env_clear().env("HOME", folder.path()).env("TMPDIR", folder.path());
         let process = Process::start("SeaweedFS", command, &folder.path().join("output.log"));
-        S3Server { process, address: format!("127.0.0.1:{s3}"), filer_port: filer, sockets, _folder: folder }
+        S3Server { process, address: format!("127.0.0.1:{s3}"), tls_port, filer_port: filer, sockets, folder }
     }
 
     fn wait_answering(&self) {
@@ -73,6 +86,14 @@ impl S3Server {
             format!("objectStoreAccessKey={ACCESS_KEY}"),
             format!("objectStoreSecretKey={SECRET_KEY}"),
         ]
+    }
+
+    /// The same with TLS. The brokers trust the server's own certificate.
+    pub fn tls_keys(&self) -> Vec<String> {
+        let mut keys = self.broker_keys();
+        keys[0] = format!("objectStoreEndpoint=https://127.0.0.1:{}", self.tls_port);
+        keys.push(format!("objectStoreTrustCertPath={}", self.folder.path().join("certificate.pem").display()));
+        keys
     }
 }
 

@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use proto::Offset;
+use std::path::Path;
 
 /// The parts of a name are separated by `/`.
 #[async_trait]
@@ -20,6 +21,11 @@ pub trait Bucket: Send + Sync {
 
     /// Succeeds if the object is missing.
     async fn delete(&self, name: &str) -> Result<(), ArchiveError>;
+
+    /// Where the objects are, if they are files. A folder may lose its disk, and can only be listed whole.
+    fn path(&self) -> Option<&Path> {
+        None
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

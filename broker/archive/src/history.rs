@@ -2,7 +2,8 @@
 
 use crate::bucket::{ArchiveError, Bucket};
 use crate::envelope;
-use crate::names::{self, ChunkName, PointName};
+use crate::marker::Marker;
+use crate::names::{self, ChunkName, News, PointName};
 use crate::plan::{self, LONGEST_CHUNK, Piece};
 use crate::users::StoredUsers;
 use ha::replica::epochs::EpochHistory;
@@ -15,6 +16,7 @@ use std::sync::Arc;
 pub(crate) const LOG: &str = "log";
 pub(crate) const POINTS: &str = "points";
 pub(crate) const SETTINGS: &str = "settings";
+const NEWS: &str = "news";
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -22,6 +24,7 @@ pub struct History {
     bucket: Arc<dyn Bucket>,
     /// `<cluster>/<set>/<history>`
     folder: Arc<str>,
+    pub(crate) marker: Marker,
 }
 
 /// A moment to which a set can be restored.
@@ -57,7 +60,8 @@ pub struct Settings {
 
 impl History {
     pub fn new(bucket: Arc<dyn Bucket>, cluster: &str, broker_set: &str, id: &str) -> History {
-        History { bucket, folder: format!("{cluster}/{broker_set}/{id}").into() }
+        let marker = Marker::new(bucket.clone(), cluster, broker_set);
+        History { bucket, folder: format!("{cluster}/{broker_set}/{id}").into(), marker }
     }
 
     /// An id that begins with `time`, so that operators can tell their histories apart.
@@ -121,6 +125,14 @@ impl History {
         self.check_whole(&pieces, from..point.log_end).map(|()| pieces)
     }
 
+    /// Gives `point` the epochs that `later` has after its own, so that its log goes on through the failovers between
+    /// them. Returns false instead if an unclean election has cut that log.
+    pub async fn continue_to(&self, point: &mut Point, later: &Point) -> Result<bool, ArchiveError> {
+        let behind = plan::pieces(&self.chunks_from(point.log_end).await?, &point.epochs, point.log_end..Offset::MAX);
+        let end = behind.last().map_or(point.log_end, |piece| piece.to);
+        Ok(plan::joined(&point.epochs, end, &later.epochs).map(|epochs| point.epochs = epochs).is_some())
+    }
+
     pub async fn read(&self, piece: Piece) -> Result<Vec<u8>, ArchiveError> {
         let mut bytes = self.get(&format!("{LOG}/{}", piece.chunk)).await?;
         // The unused rest of a log file is not stored.
@@ -136,7 +148,11 @@ impl History {
 
     /// The chunks that may have bytes at `from` or later, in order.
     pub(crate) async fn chunks_from(&self, from: Offset) -> Result<Vec<ChunkName>, ArchiveError> {
-        let after = ChunkName { from: (from - LONGEST_CHUNK).max(0), to: 0, epoch: 0 };
+        self.chunks_beginning_from((from - LONGEST_CHUNK).max(0)).await
+    }
+
+    pub(crate) async fn chunks_beginning_from(&self, from: Offset) -> Result<Vec<ChunkName>, ArchiveError> {
+        let after = ChunkName { from, to: 0, epoch: 0 };
         Ok(self
             .list(LOG, &after.to_string(), usize::MAX)
             .await?
@@ -148,6 +164,26 @@ impl History {
     /// Oldest first.
     pub(crate) async fn all_settings(&self) -> Result<Vec<String>, ArchiveError> {
         Ok(self.list(SETTINGS, "", usize::MAX).await?.into_iter().filter(|name| names::is_settings(name)).collect())
+    }
+
+    /// Whether a master has completed a round here. One put that an unmount has overtaken does not look like that.
+    pub(crate) async fn is_written(&self) -> Result<bool, ArchiveError> {
+        Ok(self.newest_point().await?.is_some() && !self.all_settings().await?.is_empty())
+    }
+
+    /// `None` if there are none that can be read.
+    pub(crate) async fn news(&self) -> Result<Option<News>, ArchiveError> {
+        if self.bucket.path().is_none() {
+            return Ok(None);
+        }
+        match self.get(NEWS).await {
+            Err(ArchiveError::Missing(_) | ArchiveError::Damaged { .. }) => Ok(None),
+            read => Ok(Some(News::parse(&String::from_utf8_lossy(&read?)))),
+        }
+    }
+
+    pub(crate) async fn put_news(&self, news: &News) -> Result<(), ArchiveError> {
+        if self.bucket.path().is_some() { self.put(NEWS.to_owned(), news.to_string().into()).await } else { Ok(()) }
     }
 
     pub(crate) async fn put_point(&self, point: Point) -> Result<(), ArchiveError> {
@@ -164,7 +200,10 @@ impl History {
     pub(crate) async fn put(&self, name: String, content: Vec<u8>) -> Result<(), ArchiveError> {
         let full_name = self.full_name(&name);
         let object = computing(move || envelope::wrap(&name, &content)).await?;
-        self.bucket.put(&full_name, object).await
+        self.marker.demand().await?;
+        self.bucket.put(&full_name, object).await?;
+        // If the disk has gone meanwhile, the object may be below its mount point.
+        self.marker.demand().await
     }
 
     pub(crate) async fn get(&self, name: &str) -> Result<Vec<u8>, ArchiveError> {

@@ -6,6 +6,7 @@ use futures_util::future::BoxFuture;
 use http_body_util::BodyExt;
 use hyper::Uri;
 use hyper::rt::{Read, ReadBufCursor, Write};
+use hyper_timeout::TimeoutConnector;
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -23,8 +24,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// For a whole request and its answer, which have some megabytes at most.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a connection may carry no byte. A request has no limit, because a slow line may need minutes for a chunk.
+const LONGEST_SILENCE: Duration = Duration::from_secs(60);
 /// Where Debian, Red Hat, SUSE and macOS keep their authorities.
 const SYSTEM_AUTHORITIES: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
@@ -34,16 +35,24 @@ const SYSTEM_AUTHORITIES: [&str; 4] = [
 ];
 
 #[derive(Clone, Debug)]
-pub(crate) struct Http(Client<Connector, HttpRequestBody>);
+pub(crate) struct Http(Client<TimeoutConnector<Connector>, HttpRequestBody>);
 
 impl Http {
     /// With `trust_path` all connections use TLS. An empty one stands for this system's authorities.
     pub(crate) fn new(trust_path: Option<&str>) -> Result<Http, ArchiveError> {
         let tls = trust_path.map(tls).transpose()?.flatten();
-        Ok(Http(Client::builder(TokioExecutor::new()).build(Connector { tls })))
+        let mut connector = TimeoutConnector::new(Connector { tls });
+        connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
+        connector.set_read_timeout(Some(LONGEST_SILENCE));
+        connector.set_write_timeout(Some(LONGEST_SILENCE));
+        connector.set_reset_reader_on_write(true);
+        Ok(Http(Client::builder(TokioExecutor::new()).build(connector)))
     }
+}
 
-    async fn exchange(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+#[async_trait]
+impl HttpService for Http {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let answer = self.0.request(request).await.map_err(|error| {
             failed(if error.is_connect() { HttpErrorKind::Connect } else { HttpErrorKind::Request }, &error)
         })?;
@@ -75,14 +84,6 @@ impl HttpConnector for Http {
     }
 }
 
-#[async_trait]
-impl HttpService for Http {
-    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let answer = tokio::time::timeout(REQUEST_TIMEOUT, self.exchange(request)).await;
-        answer.map_err(|elapsed| HttpError::new(HttpErrorKind::Timeout, elapsed))?
-    }
-}
-
 #[derive(Clone, Debug)]
 struct Connector {
     tls: Option<ClientTls>,
@@ -101,7 +102,7 @@ impl tower::Service<Uri> for Connector {
         let tls = self.tls.clone();
         let port = uri.port_u16().unwrap_or(if tls.is_some() { 443 } else { 80 });
         let address = format!("{}:{port}", uri.host().unwrap_or_default());
-        let connecting = async move {
+        Box::pin(async move {
             let stream = node::resolver::connect(&address).await?;
             stream.set_nodelay(true)?;
             let socket = match tls {
@@ -109,8 +110,7 @@ impl tower::Service<Uri> for Connector {
                 None => Socket::Plain(stream),
             };
             Ok(Stream(TokioIo::new(socket)))
-        };
-        Box::pin(async move { tokio::time::timeout(CONNECT_TIMEOUT, connecting).await? })
+        })
     }
 }
 

@@ -4,35 +4,45 @@
 //! <cluster>/<set>/<history>/log/<from>-<to>-<epoch>             a chunk: whole records of one epoch and one log file
 //!                           settings/<epoch>-<number>-<time>    topics, groups and users
 //!                           points/<…>-<time>-<log begin>       consumers' progress, and the log and settings for it
+//!                           news                                in a folder: the names of the newest objects
+//! <cluster>.<set>.archive                                       in a folder: shows that its disk is mounted
 //! ```
-//! A *point* is written last, so each one can be restored. No object is ever changed, and nothing needs a lock or a
-//! conditional put: confirmed bytes are the same on all replicas, so a replaced master that uploads late writes the
-//! same bytes under the same name. A *history* belongs to one life of a set. A restored set begins a new one, so it can
-//! never harm the set that it was copied from.
+//! A *point* is written last, so each one can be restored. Nothing that a restore needs is ever changed, and nothing
+//! needs a lock or a conditional put: confirmed bytes are the same on all replicas, so a replaced master that uploads
+//! late writes the same bytes under the same name. A *history* belongs to one life of a set. A restored set begins a
+//! new one, so it can never harm the set that it was copied from.
 //!
 //! - `names`, `plan` say what an object is called, which chunks make up a log, and what has expired. Pure.
 //! - `envelope`, `users` compress, check and encrypt the objects. Pure.
-//! - `history` reads and writes them, through a [`Bucket`]. `location` opens one, and `http` carries its requests.
-//! - `uploader` adds to a history, and `upkeep` expires and verifies it.
+//! - `history` reads and writes them, through a [`Bucket`]. `location` opens a `folder`, or a bucket of `s3`, whose
+//!   requests `http` carries. `marker` notices a folder that is not mounted.
+//! - `uploader` adds to a history, `upkeep` expires and verifies it, and `follower` finds what is new in it.
 //!
 //! This crate does not look into the tables. The broker encodes them, and makes a store of them again.
 
 mod bucket;
 mod envelope;
+mod folder;
+mod follower;
 mod history;
 mod http;
 mod location;
+mod marker;
 mod names;
 mod plan;
+mod s3;
 mod upkeep;
 mod uploader;
 mod users;
 
 pub use bucket::{ArchiveError, Bucket};
+pub use follower::Follower;
 pub use history::{History, Point, Settings};
-pub use location::{Location, S3Bucket};
+pub use location::Location;
+pub use marker::Marker;
 pub use names::{ChunkName, PointName};
 pub use plan::Piece;
+pub use s3::S3Bucket;
 pub use uploader::{Log, Records, Snapshot, Uploader};
 pub use users::StoredUsers;
 

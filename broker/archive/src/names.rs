@@ -29,6 +29,29 @@ pub struct PointName {
     pub log_begin: Offset,
 }
 
+/// The newest objects of a history in a folder. It is stored as one name a line.
+#[derive(Debug, Default)]
+pub(crate) struct News {
+    /// The last one may not be written yet.
+    pub points: Vec<PointName>,
+    pub chunks: Vec<ChunkName>,
+}
+
+impl fmt::Display for News {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.points.iter().try_for_each(|point| writeln!(f, "{point}"))?;
+        self.chunks.iter().try_for_each(|chunk| writeln!(f, "{chunk}"))
+    }
+}
+
+impl News {
+    pub(crate) fn parse(text: &str) -> News {
+        let mut chunks: Vec<_> = text.lines().filter_map(ChunkName::parse).collect();
+        chunks.sort_unstable();
+        News { points: text.lines().filter_map(PointName::parse).collect(), chunks }
+    }
+}
+
 impl fmt::Display for ChunkName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:020}-{:020}-{:010}", self.from, self.to, self.epoch)

@@ -56,6 +56,13 @@ pub(crate) fn pieces(chunks: &[ChunkName], epochs: &EpochHistory, wanted: Range<
     pieces
 }
 
+/// The epochs of a log that ends at `end`, and those with which `later` goes on. `None` unless `later` has all that log.
+pub(crate) fn joined(own: &EpochHistory, end: Offset, later: &EpochHistory) -> Option<EpochHistory> {
+    own.common_point(end, later, Offset::MAX).filter(|common| common.at >= end)?;
+    let added = later.entries().iter().filter(|entry| entry.epoch > own.last_epoch());
+    EpochHistory::from_entries(own.entries().iter().chain(added).copied()).ok()
+}
+
 /// What counts as archived for a master that has `log`, if `archived` did before. A restore gives what the set had, so
 /// it begins no earlier than that log. If the log has expired before its upload, the archive begins anew.
 pub(crate) fn continued(archived: Range<Offset>, log: Range<Offset>) -> Range<Offset> {
@@ -105,6 +112,14 @@ mod tests {
         assert_eq!(plan(&chunks, &[(1, 0), (3, 20)], 0), [(0, 1, 20), (20, 3, 25), (25, 3, 40)]);
         assert_eq!(plan(&chunks, &[(1, 0)], 0), [(0, 1, 30), (30, 1, 50)], "before that election");
         assert_eq!(plan(&chunks, &[(3, 20)], 0)[0], (0, 1, 20), "on a replica that has come later");
+    }
+
+    #[test]
+    fn a_log_goes_on_with_later_epochs_unless_they_have_cut_it() {
+        let (own, later) = (epochs(&[(1, 0), (2, 10)]), epochs(&[(2, 10), (3, 30)]));
+        assert_eq!(joined(&own, 30, &later), Some(epochs(&[(1, 0), (2, 10), (3, 30)])));
+        assert_eq!(joined(&own, 31, &later), None);
+        assert_eq!(joined(&own, 99, &own).as_ref(), Some(&own));
     }
 
     #[test]

@@ -1,12 +1,17 @@
 //! Masters upload to a folder, and the result is read again. The simulation adds the faults of a bucket.
 
 use crate::*;
+use async_trait::async_trait;
+use bytes::Bytes;
 use ha::replica::epochs::EpochHistory;
 use proto::ha::EpochEntry;
 use proto::{Epoch, Offset};
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
+
+const MARKER: &str = "c.a.archive";
 
 /// Each byte is a record, and a file has four.
 struct Text(&'static str);
@@ -26,6 +31,7 @@ struct Folder {
 impl Folder {
     fn new() -> Folder {
         let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join(MARKER), "").unwrap();
         let history = History::new(Location::Folder(dir.path().into()).open().unwrap(), "c", "a", "h");
         Folder { dir, history }
     }
@@ -64,9 +70,14 @@ impl Folder {
 }
 
 async fn upload(master: &mut Uploader, time_ms: i64, log: Range<Offset>) {
+    round(master, time_ms, log).await.unwrap();
+}
+
+async fn round(master: &mut Uploader, time_ms: i64, log: Range<Offset>) -> Result<(), ArchiveError> {
+    master.check_place().await?;
     let settings = Some(Settings { tables: b"{}".into(), users: StoredUsers::new(Vec::new(), None) });
     let snapshot = Snapshot { time_ms, log, log_file_size: 4, settings, progress: Vec::new() };
-    master.upload(snapshot, |_| {}).await.unwrap();
+    master.upload(snapshot, |_| {}).await
 }
 
 #[tokio::test]
@@ -136,4 +147,119 @@ async fn verification_and_restore_name_each_object_that_is_missing_or_damaged() 
             assert_eq!(folder.problems().await, [error]);
         }
     }
+}
+
+#[tokio::test]
+async fn a_mount_point_without_its_disk_takes_nothing_and_is_not_verified() {
+    let folder = Folder::new();
+    let mut master = folder.master("abcdefg", &[(1, 0)]).await.unwrap();
+    upload(&mut master, 1, 0..3).await;
+    let elsewhere = tempfile::tempdir().unwrap();
+    std::fs::rename(&folder.dir, &elsewhere).unwrap();
+    std::fs::create_dir(&folder.dir).unwrap();
+    let error = round(&mut master, 2, 0..7).await.unwrap_err();
+    assert!(error.to_string().contains(MARKER), "{error}");
+    assert_eq!(folder.history.put("log/late".into(), Vec::new()).await.as_ref(), Err(&error));
+    assert_eq!(folder.master("abcdefg", &[(1, 0), (2, 7)]).await.err().as_ref(), Some(&error));
+    assert_eq!(folder.problems().await, [error.to_string()]);
+    // This fails unless the mount point is still empty.
+    std::fs::rename(&elsewhere, &folder.dir).unwrap();
+    upload(&mut master, 3, 0..7).await;
+    assert_eq!(folder.newest().await.unwrap(), "abcdefg");
+}
+
+#[tokio::test]
+async fn a_folder_of_format_4_is_restored_and_continued() {
+    let folder = Folder::new();
+    upload(&mut folder.master("abcde", &[(1, 0)]).await.unwrap(), 1, 0..5).await;
+    for file in [MARKER, "c/a/h/news"] {
+        std::fs::remove_file(folder.dir.path().join(file)).unwrap();
+    }
+    assert_eq!(folder.newest().await.unwrap(), "abcde");
+    upload(&mut folder.master("abcdeFG", &[(1, 0), (2, 5)]).await.unwrap(), 2, 0..7).await;
+    assert_eq!(folder.newest().await.unwrap(), "abcdeFG");
+    assert!(folder.dir.path().join(MARKER).exists());
+}
+
+/// Counts the names that listings touch: all of a folder, or those that a bucket sends.
+struct Counting {
+    bucket: Arc<dyn Bucket>,
+    is_folder: bool,
+    names: AtomicUsize,
+}
+
+#[async_trait]
+impl Bucket for Counting {
+    async fn put(&self, name: &str, content: Bytes) -> Result<(), ArchiveError> {
+        self.bucket.put(name, content).await
+    }
+
+    async fn get(&self, name: &str) -> Result<Bytes, ArchiveError> {
+        self.bucket.get(name).await
+    }
+
+    async fn list(&self, folder: &str, after: &str, most: usize) -> Result<Vec<String>, ArchiveError> {
+        let listed = self.bucket.list(folder, after, most).await?;
+        let touched = if self.is_folder { self.bucket.list(folder, "", usize::MAX).await?.len() } else { listed.len() };
+        self.names.fetch_add(touched, Relaxed);
+        Ok(listed)
+    }
+
+    async fn folders(&self, folder: &str) -> Result<Vec<String>, ArchiveError> {
+        self.bucket.folders(folder).await
+    }
+
+    async fn delete(&self, name: &str) -> Result<(), ArchiveError> {
+        self.bucket.delete(name).await
+    }
+
+    fn path(&self) -> Option<&Path> {
+        self.bucket.path().filter(|_| self.is_folder)
+    }
+}
+
+#[tokio::test]
+async fn a_follower_touches_no_more_names_as_the_archive_grows() {
+    const LOG: &str = "abcdefghijklmnopqrstuvwx";
+    for (is_folder, most_names) in [(true, 0), (false, 2 * 16 + 1)] {
+        let folder = Folder::new();
+        let bucket = Location::Folder(folder.dir.path().into()).open().unwrap();
+        let counting = Arc::new(Counting { bucket, is_folder, names: AtomicUsize::new(0) });
+        let mut follower = Follower::new(History::new(counting.clone(), "c", "a", "h"));
+        let mut master = folder.master(LOG, &[(1, 0)]).await.unwrap();
+        upload(&mut master, 1, 0..1).await;
+        let mut known = folder.history.newest_point().await.unwrap().unwrap();
+        assert_eq!(follower.point_after(known).await, Ok(None));
+        for end in 2..=LOG.len() as Offset {
+            counting.names.store(0, Relaxed);
+            upload(&mut master, end, 0..end).await;
+            let point = follower.point_after(known).await.unwrap().unwrap();
+            let pieces = follower.log_of(&point, end - 1).await.unwrap();
+            assert_eq!(pieces.iter().map(|piece| (piece.from, piece.to)).collect::<Vec<_>>(), [(end - 1, end)]);
+            known = point.name;
+            assert_eq!(follower.point_after(known).await, Ok(None));
+            assert!(counting.names.load(Relaxed) <= most_names, "{:?} names at {end}", counting.names);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_follower_gets_past_news_that_are_not_renewed() {
+    let folder = Folder::new();
+    let mut follower = Follower::new(folder.history.clone());
+    upload(&mut folder.master("abc", &[(1, 0)]).await.unwrap(), 1, 0..3).await;
+    let known = folder.history.newest_point().await.unwrap().unwrap();
+    assert_eq!(follower.point_after(known).await, Ok(None));
+    let path = folder.dir.path().join("c/a/h/news");
+    let stale = std::fs::read(&path).unwrap();
+    upload(&mut folder.master("abcDE", &[(1, 0), (2, 3)]).await.unwrap(), 2, 0..5).await;
+    std::fs::write(path, stale).unwrap();
+    for _ in 0..100 {
+        if let Some(point) = follower.point_after(known).await.unwrap() {
+            // It has ended within a chunk.
+            assert_eq!(follower.log_of(&point, 2).await.unwrap().last().unwrap().to, 5);
+            return;
+        }
+    }
+    panic!("the follower still believes the news");
 }

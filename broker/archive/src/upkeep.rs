@@ -54,8 +54,15 @@ impl History {
         verification: &mut ArchiveVerification,
         report: &impl Fn(&ArchiveVerification),
     ) -> Result<(), ArchiveError> {
+        self.marker.demand().await?;
         // Points first: all that they need was uploaded before them.
         let points = self.points().await?;
+        if points.is_empty() {
+            return Err(ArchiveError::Unavailable(format!(
+                "{} is empty: nothing can be restored",
+                self.full_name(POINTS)
+            )));
+        }
         let chunks = self.chunks_from(0).await?;
         let settings = self.all_settings().await?;
         verification.total_objects = (points.len() + chunks.len() + settings.len()) as u64;

@@ -6,7 +6,7 @@
 
 use crate::bucket::ArchiveError;
 use crate::history::{History, LOG, Point, Settings, computing};
-use crate::names::{ChunkName, PointName};
+use crate::names::{ChunkName, News, PointName};
 use crate::plan;
 use futures_util::future::try_join_all;
 use ha::replica::epochs::EpochHistory;
@@ -18,6 +18,8 @@ use std::sync::Arc;
 const CHUNK_BYTES: Offset = 4 << 20;
 /// Chunks that are under way at a time. One connection to a distant bucket is slower than a busy set.
 const PARALLEL_CHUNKS: usize = 4;
+/// Chunks that the news name. A standby that lacks more lists them.
+const CHUNKS_IN_NEWS: usize = 64;
 
 /// The master's commit log.
 pub trait Log: Send + Sync {
@@ -55,6 +57,9 @@ pub struct Uploader {
     is_in_doubt: bool,
     last_number: i64,
     settings: String,
+    news: News,
+    /// A folder that a master of format 4 has written has no marker yet.
+    has_seen_marker: bool,
 }
 
 impl Uploader {
@@ -66,6 +71,11 @@ impl Uploader {
         epochs: EpochHistory,
         confirmed: Range<Offset>,
     ) -> Result<Uploader, ArchiveError> {
+        if let Err(error) = history.marker.demand().await
+            && !history.is_written().await?
+        {
+            return Err(error);
+        }
         let newest = history.newest_point().await?;
         let point = match newest {
             Some(name) if name.epoch > epochs.last_epoch() => {
@@ -85,7 +95,29 @@ impl Uploader {
         });
         let archived = plan::continued(shared.unwrap_or(confirmed.start..confirmed.start), confirmed);
         let last_number = newest.map_or(0, |name| name.number);
-        Ok(Uploader { history, log, epochs, archived, is_in_doubt: true, last_number, settings: String::new() })
+        let news = News { points: newest.into_iter().collect(), chunks: Vec::new() };
+        let settings = String::new();
+        Ok(Uploader {
+            history,
+            log,
+            epochs,
+            archived,
+            is_in_doubt: true,
+            last_number,
+            settings,
+            news,
+            has_seen_marker: false,
+        })
+    }
+
+    /// Fails if the archive is a folder without its disk. Begin each round with this, also one that uploads nothing.
+    pub async fn check_place(&mut self) -> Result<(), ArchiveError> {
+        match self.history.marker.demand().await {
+            Err(_) if !self.has_seen_marker && self.history.is_written().await? => self.history.marker.write().await?,
+            found => found?,
+        }
+        self.has_seen_marker = true;
+        Ok(())
     }
 
     /// Lets the next round upload again what the bucket has lost of the log. Give that round the settings.
@@ -103,6 +135,7 @@ impl Uploader {
             // It may also have more: the last master may have died before it wrote the point for its chunks.
             present = self.history.chunks_from(self.archived.start).await?;
             self.archived.end = self.archived.start;
+            self.news.chunks.clear();
             self.is_in_doubt = false;
         }
         loop {
@@ -123,12 +156,16 @@ impl Uploader {
             self.settings = name.of_settings();
         }
         let (epochs, settings) = (self.epochs.clone(), self.settings.clone());
-        self.history.put_point(Point { name, log_end: log.end, log_file_size, epochs, settings, progress }).await
+        let points = self.news.points.iter().copied().chain([name]).collect();
+        self.history.put_news(&News { points, chunks: self.news.chunks.clone() }).await?;
+        self.history.put_point(Point { name, log_end: log.end, log_file_size, epochs, settings, progress }).await?;
+        self.news.points = vec![name];
+        Ok(())
     }
 
     /// Uploads the first few chunks of `lacking`, and returns where they end.
-    async fn upload_chunks(&self, lacking: Range<Offset>) -> Result<Offset, ArchiveError> {
-        let mut uploads = Vec::new();
+    async fn upload_chunks(&mut self, lacking: Range<Offset>) -> Result<Offset, ArchiveError> {
+        let (mut uploads, mut names) = (Vec::new(), Vec::new());
         let mut from = lacking.start;
         while from < lacking.end && uploads.len() < PARALLEL_CHUNKS {
             let (epoch, epoch_end) = plan::epoch_at(&self.epochs, from);
@@ -137,8 +174,12 @@ impl Uploader {
             let records = computing(move || log.records(part).map_err(ArchiveError::Unavailable)).await?;
             let name = ChunkName { from, to: records.end, epoch };
             uploads.push(self.history.put(format!("{LOG}/{name}"), records.bytes));
+            names.push(name);
             from = name.to;
         }
-        try_join_all(uploads).await.map(|_| from)
+        try_join_all(uploads).await?;
+        self.news.chunks.extend(names);
+        self.news.chunks.drain(..self.news.chunks.len().saturating_sub(CHUNKS_IN_NEWS));
+        Ok(from)
     }
 }

@@ -10,7 +10,7 @@ use crate::disk::store_format;
 use crate::peers::queue_tables::from_table;
 use crate::peers::sync::delete_topics;
 use anyhow::{Context, bail, ensure};
-use archive::{ArchiveError, History, Piece, Point, PointName};
+use archive::{ArchiveError, Follower, History, Piece, Point, PointName};
 use catalog::sync::SyncBody;
 use catalog::{Catalog, Update};
 use futures_util::{StreamExt, stream};
@@ -19,8 +19,10 @@ use jiff::Timestamp;
 use messaging::config::Config;
 use messaging::disk_space::human;
 use proto::Offset;
+use proto::ha::EpochEntry;
 use proto::message::records;
 use proto::release::JOURNAL_FORMAT;
+use std::collections::BTreeMap;
 use std::mem::take;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -65,10 +67,14 @@ pub async fn restore(config: &Config, options: &Options, say: Say<'_>, stop: &Ca
     let empty = mark.is_none().then(|| EmptyTarget::check(config)).transpose()?;
     let history = choose_history(config, options, mark.as_ref()).await?;
     let source = Source { config, options, history, say };
-    let reading = async { source.tables(choose_point(&source.history, options.until_ms).await?).await };
-    let tables = stop.run_until_cancelled(reading).await.context("interrupted")??;
+    let reading = async {
+        let (point, whole_at) = choose_point(&source.history, options.until_ms).await?;
+        anyhow::Ok((source.tables(point).await?, whole_at))
+    };
+    let (tables, whole_at) = stop.run_until_cancelled(reading).await.context("interrupted")??;
+    let point = tables.point.name;
     let mut replica = Replica::open(&source, &tables.point, mark.is_none()).await?;
-    let mut time_ms = match stop.run_until_cancelled(replica.advance(&source, tables)).await {
+    let mut time_ms = match stop.run_until_cancelled(replica.advance(&source, tables, None)).await {
         Some(Ok(time_ms)) => time_ms,
         None => bail!("interrupted: run it again to go on"),
         Some(Err(error)) if matches!(error.downcast_ref(), Some(ArchiveError::Unavailable(_))) => {
@@ -80,10 +86,16 @@ pub async fn restore(config: &Config, options: &Options, say: Say<'_>, stop: &Ca
             return Err(error);
         }
     };
+    if let Some(until_ms) = options.until_ms {
+        if whole_at.is_some_and(|end| replica.store.max_offset() >= end) {
+            time_ms = time_ms.max(until_ms);
+        }
+        say(&format!("topics, groups and offsets are those of {}", time(point.time_ms)));
+    }
     Mark { is_complete: true, ..source.mark() }.write(&config.root())?;
     if options.follows {
         say(&format!("standby at {}: stop it, and start the broker to take over", time(time_ms)));
-        time_ms = replica.follow(&source, time_ms, stop).await;
+        time_ms = replica.follow(&source, point, time_ms, stop).await;
     }
     replica.catalog.renew_backups().await;
     let bytes = human((replica.store.max_offset() - tables::log_begin(&replica.store)) as u64);
@@ -94,6 +106,14 @@ pub async fn restore(config: &Config, options: &Options, say: Say<'_>, stop: &Ca
         time(time_ms),
         config.root().display()
     ));
+    if let Some(until_ms) = options.until_ms.filter(|until_ms| time_ms < *until_ms) {
+        bail!(
+            "the archive does not reach {}: the store lacks whatever was sent after {}. If that will do, start the \
+             broker. If `mqadmin archiveStatus` shows that the archive is behind, run this again when it has caught up",
+            time(until_ms),
+            time(time_ms)
+        );
+    }
     Ok(())
 }
 
@@ -123,13 +143,27 @@ async fn choose_history(config: &Config, options: &Options, mark: Option<&Mark>)
     bail!("choose one of the set's histories with --history: {}", list(config).await?.join("; "))
 }
 
-async fn choose_point(history: &History, until_ms: Option<i64>) -> anyhow::Result<PointName> {
-    let Some(until_ms) = until_ms else { return history.newest_point().await?.context("the history has no point") };
+/// The last point before `until_ms`, and an offset below which the log has all messages up to that time, if the archive
+/// tells one. After an outage the next point may be hours and several masters later.
+async fn choose_point(history: &History, until_ms: Option<i64>) -> anyhow::Result<(Point, Option<Offset>)> {
+    let Some(until_ms) = until_ms else {
+        let newest = history.newest_point().await?.context("the history has no point")?;
+        return Ok((history.point(newest).await?, None));
+    };
     let points = history.points().await?;
-    let before = points.iter().rev().find(|point| point.time_ms <= until_ms);
-    before
-        .copied()
-        .with_context(|| format!("{} is before the archive, which restores {}", time(until_ms), span(&points)))
+    let before = points.iter().rposition(|point| point.time_ms <= until_ms);
+    let before = before
+        .with_context(|| format!("{} is before the archive, which restores {}", time(until_ms), span(&points)))?;
+    let mut point = history.point(points[before]).await?;
+    for name in &points[before + 1..] {
+        let later = match history.point(*name).await {
+            Err(ArchiveError::Damaged { .. }) => continue,
+            read => read?,
+        };
+        let whole_at = history.continue_to(&mut point, &later).await?.then_some(later.log_end);
+        return Ok((point, whole_at));
+    }
+    Ok((point, None))
 }
 
 fn time(millis: i64) -> String {
@@ -160,8 +194,7 @@ impl Source<'_> {
         Mark { history: self.history.id().to_owned(), until_ms: self.options.until_ms, is_complete: false }
     }
 
-    async fn tables(&self, name: PointName) -> anyhow::Result<Tables> {
-        let point = self.history.point(name).await?;
+    async fn tables(&self, point: Point) -> anyhow::Result<Tables> {
         let stored = self.history.settings(&point.settings).await?;
         let settings = tables::decode_settings(self.config, &stored, !self.options.without_users)?;
         Ok(Tables { progress: tables::decode_progress(&point)?, point, settings })
@@ -171,9 +204,7 @@ impl Source<'_> {
 struct Replica {
     store: StoreThreads,
     catalog: Catalog,
-    /// The point whose tables it has.
-    point: Option<PointName>,
-    /// The name of that point's settings.
+    /// The name of the settings that it has.
     settings: String,
 }
 
@@ -189,18 +220,27 @@ impl Replica {
             mark.iter().try_for_each(|mark| mark.write(&config.root()))?;
             store_format::raise(&config.root(), JOURNAL_FORMAT)?;
             let catalog = Catalog::open(config.catalog(store.max_offset())?)?;
-            Ok(Replica { store, catalog, point: None, settings: String::new() })
+            Ok(Replica { store, catalog, settings: String::new() })
         })
         .await?
     }
 
     /// Brings the store to a point, and takes the messages behind it too. Returns the time that it has then reached.
-    async fn advance(&mut self, source: &Source<'_>, tables: Tables) -> anyhow::Result<i64> {
+    async fn advance(
+        &mut self,
+        source: &Source<'_>,
+        tables: Tables,
+        follower: Option<&mut Follower>,
+    ) -> anyhow::Result<i64> {
         let Tables { point, mut settings, progress } = tables;
         self.take_epochs(source.config, &point).await?;
-        let pieces = source.history.log_of(&point, self.store.max_offset()).await?;
-        let last_stored_ms = self.copy_log(source, &point, pieces).await?;
+        let pieces = match follower {
+            Some(follower) => follower.log_of(&point, self.store.max_offset()).await?,
+            None => source.history.log_of(&point, self.store.max_offset()).await?,
+        };
+        let last_stored_ms = self.copy_log(source, &point, pieces, &settings.deleted_topics).await?;
         self.wait_for_queues().await?;
+        self.drop_unreached_epochs(source.config, &point).await?;
         let is_new = self.settings != point.settings;
         if is_new {
             delete_topics(&self.store, &take(&mut settings.deleted_topics)).await?;
@@ -221,7 +261,7 @@ impl Replica {
         let store = self.store.clone();
         node::task::blocking(move || store.clean_expired_before(i64::MAX, point.name.log_begin, AgeOf::Messages))
             .await??;
-        (self.point, self.settings) = (Some(point.name), point.settings);
+        self.settings = point.settings;
         Ok(last_stored_ms.max(point.name.time_ms))
     }
 
@@ -245,12 +285,31 @@ impl Replica {
         .await?
     }
 
+    /// `--until` may end the log before a failover whose epoch [`choose_point`] has added.
+    async fn drop_unreached_epochs(&self, config: &Config, point: &Point) -> anyhow::Result<()> {
+        let is_reached = |entry: &EpochEntry| entry.epoch <= point.name.epoch || entry.start < self.store.max_offset();
+        let reached = EpochHistory::from_entries(point.epochs.entries().iter().copied().filter(is_reached))?;
+        if reached != point.epochs {
+            let replica = config.ha(config.listen_port)?;
+            node::task::blocking(move || ha::files::save_epochs(&replica, &reached)).await??;
+        }
+        Ok(())
+    }
+
     /// Returns when the last message behind the point was stored, or 0.
-    async fn copy_log(&self, source: &Source<'_>, point: &Point, pieces: Vec<Piece>) -> anyhow::Result<i64> {
+    async fn copy_log(
+        &self,
+        source: &Source<'_>,
+        point: &Point,
+        pieces: Vec<Piece>,
+        deleted: &BTreeMap<String, Offset>,
+    ) -> anyhow::Result<i64> {
         let until_ms = source.options.until_ms.unwrap_or(i64::MAX);
         let begin = self.store.max_offset();
         let mut said_at = Instant::now();
         let mut last_stored_ms = 0;
+        let mut deletions: Vec<_> = deleted.clone().into_iter().filter(|(_, below)| *below > begin).collect();
+        deletions.sort_by_key(|(_, below)| *below);
         let download = async |piece: Piece| source.history.read(piece).await.map(|bytes| (piece, bytes));
         let mut downloads = stream::iter(pieces).map(download).buffered(PARALLEL_DOWNLOADS);
         while let Some(download) = downloads.next().await {
@@ -270,11 +329,8 @@ impl Replica {
             });
             let end = too_late.map_or(piece.to, |record| record.physical_offset);
             bytes.truncate((end - piece.from) as usize);
-            let store = self.store.clone();
-            node::task::blocking(move || {
-                store.append_replicated(piece.from, &bytes).map(|end| store.set_confirm_offset(end))
-            })
-            .await??;
+            let due = deletions.drain(..deletions.partition_point(|(_, below)| *below <= end)).collect();
+            self.append(piece.from, bytes, due).await?;
             if end < piece.to {
                 break;
             }
@@ -285,6 +341,19 @@ impl Replica {
             }
         }
         Ok(last_stored_ms)
+    }
+
+    /// Appends a piece, and deletes the topics that were deleted within it. A deletion reads the log between its place
+    /// and the end of the queues, so later it would cost as much as the whole restore.
+    async fn append(&self, at: Offset, bytes: Vec<u8>, deleted: BTreeMap<String, Offset>) -> anyhow::Result<()> {
+        if !deleted.is_empty() {
+            self.wait_for_queues().await?;
+        }
+        let store = self.store.clone();
+        let end = node::task::blocking(move || store.append_replicated(at, &bytes)).await??;
+        delete_topics(&self.store, &deleted).await?;
+        self.store.set_confirm_offset(end);
+        Ok(())
     }
 
     async fn wait_for_queues(&self) -> anyhow::Result<()> {
@@ -300,22 +369,33 @@ impl Replica {
     }
 
     /// Takes each new point until `stop`. Returns the time that it has reached.
-    async fn follow(&mut self, source: &Source<'_>, mut time_ms: i64, stop: &CancellationToken) -> i64 {
+    async fn follow(
+        &mut self,
+        source: &Source<'_>,
+        mut known: PointName,
+        mut time_ms: i64,
+        stop: &CancellationToken,
+    ) -> i64 {
         let mut said_at = Instant::now();
         let mut said_error = String::new();
+        let mut follower = Follower::new(source.history.clone());
         while !stopped(stop, FOLLOW_PERIOD).await {
-            let known = self.point;
             let newer = async {
-                let name = source.history.newest_point().await?.filter(|name| Some(*name) > known);
-                let Some(name) = name else { return anyhow::Ok(None) };
-                source.tables(name).await.map(Some)
+                let Some(point) = follower.point_after(known).await? else { return anyhow::Ok(None) };
+                source.tables(point).await.map(Some)
             };
             // Once the store changes, the point is finished, so that a broker can start on it.
             let advanced = match stop.run_until_cancelled(newer).await {
                 None | Some(Ok(None)) => continue,
-                Some(Ok(Some(tables))) => self.advance(source, tables).await,
+                Some(Ok(Some(tables))) => {
+                    let name = tables.point.name;
+                    self.advance(source, tables, Some(&mut follower)).await.inspect(|_| known = name)
+                }
                 Some(Err(error)) => Err(error),
             };
+            if advanced.is_err() {
+                follower = Follower::new(source.history.clone());
+            }
             match advanced.map_err(|error| format!("{error:#}")) {
                 Ok(reached_ms) => {
                     time_ms = reached_ms;

@@ -1,6 +1,6 @@
 //! What keeps a restore from working is named, and the store stays as it was.
 
-use super::site::{in_folder, restore, spec, status, wait_archived};
+use super::site::{history_folder, in_folder, restore, self_signed, spec, status, wait_archived};
 use super::start;
 use baton_tests::cluster::{CLUSTER_NAME, Node};
 use baton_tests::s3::S3Server;
@@ -41,6 +41,14 @@ fn wrong_credentials_stop_no_send_and_are_named_everywhere() {
 }
 
 #[test]
+fn a_certificate_that_is_not_accepted_is_named_with_its_cure() {
+    let of_authority = self_signed(rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained));
+    let Some(server) = S3Server::start_with(Some(of_authority)) else { return };
+    let site = Cluster::prepare(&spec(server.tls_keys()));
+    assert_refused(&site.brokers[0], &[], "give the service one with `basicConstraints=CA:FALSE`");
+}
+
+#[test]
 fn a_store_with_files_and_an_object_that_is_damaged_or_missing_are_named() {
     let folder = tempfile::tempdir().expect("temporary folder");
     let spec = in_folder(folder.path());
@@ -63,7 +71,7 @@ fn a_store_with_files_and_an_object_that_is_damaged_or_missing_are_named() {
         let said = cluster.mqadmin_line(&format!("archiveStatus -c {CLUSTER_NAME} -v")).unwrap_err();
         assert!(said.contains(words), "{said}");
     };
-    let chunk = first_in(&first_in(&folder.path().join("test-cluster/broker-a")).join("log"));
+    let chunk = first_in(&history_folder(folder.path()).join("log"));
     let mut bytes = std::fs::read(&chunk).expect("a chunk");
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;

@@ -5,7 +5,7 @@ use baton_tests::java::text;
 use baton_tests::process::binary;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, wait_until};
 use serde_json::Value;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -19,6 +19,20 @@ pub fn spec(place: Vec<String>) -> ClusterSpec {
 
 pub fn in_folder(folder: &Path) -> ClusterSpec {
     spec(vec![format!("tieredStoreFilePath={}", folder.display())])
+}
+
+/// The set's only history in an archive's folder.
+pub fn history_folder(folder: &Path) -> PathBuf {
+    let mut histories = std::fs::read_dir(folder.join(CLUSTER_NAME).join("broker-a")).expect("an archive");
+    histories.next().expect("a history").expect("a folder").path()
+}
+
+/// A certificate for loopback, and its key.
+pub fn self_signed(is_ca: rcgen::IsCa) -> [String; 2] {
+    let key = rcgen::KeyPair::generate().expect("a key");
+    let mut wanted = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).expect("an address");
+    wanted.is_ca = is_ca;
+    [wanted.self_signed(&key).expect("a certificate").pem(), key.serialize_pem()]
 }
 
 pub fn now_ms() -> i64 {
