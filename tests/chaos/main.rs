@@ -48,6 +48,7 @@ mod slave_reads;
 mod stub;
 mod supervised;
 mod suspicion;
+mod system_calls;
 mod tail_diverges;
 mod timers;
 mod untrusted_peers;

@@ -32,6 +32,20 @@ pub fn shellcheck() -> Option<Command> {
     command(&find("shellcheck", "usr/bin/shellcheck", &[&["download", "shellcheck"]]), "no shell script was checked")
 }
 
+/// Runs strace. `None`, after a warning, if this machine cannot have it.
+pub fn strace() -> Option<Command> {
+    let download: &[&str] = &["install", "--download-only", "--no-install-recommends", "strace"];
+    command(&find("strace", "usr/bin/strace", &[download]), "no server ran under its unit's filter")
+}
+
+/// Runs systemd's tool for units. `None`, after a warning, if this machine cannot have it.
+pub fn systemd_analyze() -> Option<Command> {
+    static FOUND: OnceLock<Result<Program, String>> = OnceLock::new();
+    let download: &[&str] = &["install", "--download-only", "--no-install-recommends", "systemd"];
+    let found = FOUND.get_or_init(|| find("systemd-analyze", "usr/bin/systemd-analyze", &[download]));
+    command(found, "no server ran under its unit's filter")
+}
+
 /// Runs nginx. `None`, after a warning, if this machine cannot have it.
 pub fn nginx() -> Option<Command> {
     command(&find_server("nginx"), "no client came through nginx")
@@ -89,8 +103,8 @@ fn find_by(version_option: &str, name: &str, file: &str, downloads: &[&[&str]]) 
         })?;
         let folder = format!("lib/{}-linux-gnu", std::env::consts::ARCH);
         let libraries = root.join("usr").join(&folder);
-        // PulseAudio's library looks for another one at a fixed place.
-        let libraries = format!("{0}:{0}/pulseaudio:{1}", libraries.display(), root.join(folder).display());
+        // PulseAudio and systemd look for their own libraries at fixed places.
+        let libraries = format!("{0}:{0}/pulseaudio:{0}/systemd:{1}", libraries.display(), root.join(folder).display());
         let fetched = Program { file: root.join(file), libraries: Some(libraries) };
         fetched.if_it_runs(version_option).map_err(|why| format!("{why}; delete {} to fetch it again", root.display()))
     })
