@@ -75,7 +75,7 @@ fn kill_masters(cluster: &mut Cluster, load: &Load, times: usize) {
 }
 
 #[test]
-fn a_lost_site_comes_back_from_a_bucket_with_tls_that_has_hung_meanwhile() {
+fn a_lost_site_comes_back_from_a_bucket_that_has_hung_meanwhile() {
     let Some(mut server) = S3Server::start_with(Some(self_signed(rcgen::IsCa::NoCa))) else { return };
     lose_the_site(&spec(server.tls_keys()), |cluster, load| {
         kill_masters(cluster, load, 2);
