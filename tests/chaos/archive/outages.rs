@@ -54,6 +54,10 @@ fn an_unmounted_folder_is_named_and_a_moment_of_that_outage_is_restored() {
     kill_masters(&mut cluster, &load, 1);
     wait_for_error(&cluster, "mount its disk");
     let history = load.stop();
+    cluster.create_topic("new", 1);
+    let load = Load::start(cluster.nameserver(), "new", 1);
+    load.wait_progress(5);
+    let of_new_topic = load.stop();
     let moment = (now_ms() + 1).to_string();
     let until = ["--until", moment.as_str()];
 
@@ -74,6 +78,8 @@ fn an_unmounted_folder_is_named_and_a_moment_of_that_outage_is_restored() {
     drop(cluster);
     let copy = restored(&spec, &until);
     history.check(copy.nameserver());
+    copy.create_topic("new", 1);
+    of_new_topic.check(copy.nameserver());
     copy.assert_one_log();
 
     restore(&early.brokers[0], &[&until[..], &[&format!("tieredStoreFilePath={}", share.path().display())]].concat())
