@@ -56,7 +56,7 @@ pub(crate) fn pieces(chunks: &[ChunkName], epochs: &EpochHistory, wanted: Range<
     pieces
 }
 
-/// The epochs of a log that ends at `end`, and those with which `later` goes on. `None` unless `later` has all that log.
+/// The epochs of a log that ends at `end`, and those with which `later` goes on. `None` if `later` has cut that log.
 pub(crate) fn joined(own: &EpochHistory, end: Offset, later: &EpochHistory) -> Option<EpochHistory> {
     own.common_point(end, later, Offset::MAX).filter(|common| common.at >= end)?;
     let added = later.entries().iter().filter(|entry| entry.epoch > own.last_epoch());

@@ -269,7 +269,7 @@ impl Store {
             if has_worked {
                 self.damages.repaired.fetch_add(1, Ordering::Relaxed);
                 let file = file.path.display();
-                warn!(%file, position, "the disk has changed or lost a page of the commit log; it is repaired from memory");
+                warn!(%file, position, "a page of the commit log was damaged on the disk, and is repaired from memory");
             } else {
                 self.report_damage(file, position, PAGE.min(file.size() - position), DamageKind::Unreadable);
             }
