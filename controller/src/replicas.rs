@@ -60,6 +60,9 @@ pub const LARGEST_GAP: BrokerId = 1 << 20;
 pub struct Replicas {
     /// Chooses the rules of [`Replicas::apply`], and what processes may write.
     version: FormatVersion,
+    /// What leaders raise the version to without an operator's order (`leader/version`). It chooses no rule.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    wanted_version: Option<FormatVersion>,
     sets: BTreeMap<String, BrokerSet>,
     /// Sets that operators have erased, by name.
     erased: BTreeMap<String, Erased>,
@@ -68,7 +71,7 @@ pub struct Replicas {
 impl Default for Replicas {
     /// An empty log has the same version in every release. A new cluster raises it with an entry (`leader/version`).
     fn default() -> Replicas {
-        Replicas { version: LAST_UNMARKED_FORMAT, sets: BTreeMap::new(), erased: BTreeMap::new() }
+        Replicas { version: LAST_UNMARKED_FORMAT, wanted_version: None, sets: BTreeMap::new(), erased: BTreeMap::new() }
     }
 }
 
@@ -107,7 +110,12 @@ impl Replicas {
 
     fn change(&mut self, index: u64, command: RaftCommand) -> Result<Outcome, Refusal> {
         Ok(match command {
-            RaftCommand::ApplyBrokerId(it) => self.apply_broker_id(index, it)?,
+            RaftCommand::ApplyBrokerId(it) => {
+                if self.is_blank() {
+                    self.wanted_version = it.wanted_version;
+                }
+                self.apply_broker_id(index, it)?
+            }
             RaftCommand::Register(it) => self.register(index, it)?,
             RaftCommand::Elect(it) => self.elect(index, it)?,
             RaftCommand::ReportEpoch(it) => self.report_epoch(index, it),
@@ -119,10 +127,13 @@ impl Replicas {
             RaftCommand::Freeze(it) => self.freeze(index, it)?,
             RaftCommand::Pause(it) => self.pause(index, it)?,
             RaftCommand::Retire(it) => self.retire(index, it)?,
-            RaftCommand::Barrier { .. } => Outcome::Unchanged,
+            RaftCommand::Barrier { keeps_version, .. } => {
+                self.wanted_version.take_if(|_| keeps_version);
+                Outcome::Unchanged
+            }
             RaftCommand::RaiseVersion { to } if to <= self.version => Outcome::Unchanged,
             RaftCommand::RaiseVersion { to } => {
-                self.version = to;
+                (self.version, self.wanted_version) = (to, None);
                 Outcome::Changed
             }
             RaftCommand::RecordRefusal(it) => {
@@ -179,6 +190,10 @@ impl Replicas {
 
     pub fn version(&self) -> FormatVersion {
         self.version
+    }
+
+    pub(crate) fn wanted_version(&self) -> Option<FormatVersion> {
+        self.wanted_version
     }
 
     /// Sets the version for the entries of a release that has marked none.

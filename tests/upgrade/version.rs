@@ -83,6 +83,19 @@ fn a_new_cluster_has_the_newest_version_once_all_controllers_are_heard_and_after
 }
 
 #[test]
+fn a_new_cluster_gets_the_newest_version_although_its_first_leader_restarts() {
+    let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 1, ..ClusterSpec::default() });
+    let early = cluster.nameservers.iter_mut().chain(&mut cluster.controllers[..2]).chain(&mut cluster.brokers);
+    early.for_each(Node::start);
+    cluster.wait_whole();
+    cluster.controllers[..2].iter_mut().for_each(Node::kill);
+    cluster.controllers[..2].iter_mut().for_each(Node::start);
+    assert_eq!(version(&cluster), 2, "the third controller may be of an earlier release");
+    cluster.controllers[2].start();
+    wait_until("the version rises", TIMEOUT, || version(&cluster) == NEWEST_FORMAT);
+}
+
+#[test]
 fn an_existing_cluster_keeps_its_version_although_its_controllers_lose_their_disks() {
     let mut cluster = founded_by_an_earlier_release(&ClusterSpec { brokers: 2, ..ClusterSpec::one_controller() });
     wipe_controllers(&mut cluster);

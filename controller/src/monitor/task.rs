@@ -224,7 +224,10 @@ impl Task {
                 self.unheard.remove(&broker_set);
                 self.step(Input::Removed { broker_set });
             }
-            RaftEvent::Leading => drop(self.step(Input::Leading)),
+            RaftEvent::Leading => {
+                self.step(Input::Leading);
+                self.env.leader.pursue_wanted_version();
+            }
             RaftEvent::Following => drop(self.step(Input::Following)),
             // `run` handles this event.
             RaftEvent::Stopped(_) => {}

@@ -121,6 +121,7 @@ fn take_id(id: i64) -> RaftCommand {
         id,
         check_code,
         max_sets: None,
+        wanted_version: None,
         promised: None,
         at_ms: 0,
     })

@@ -25,9 +25,12 @@ pub enum RaftCommand {
     #[serde(rename = "Note")]
     RecordRefusal(RecordRefusal),
     Retire(Retire),
-    /// Changes nothing. Once it is decided, so are all earlier entries of the log.
+    /// Changes no set. Once it is decided, so are all earlier entries of the log.
     Barrier {
         broker_set: String,
+        /// Ends [`ApplyBrokerId::wanted_version`]. The older release that is the reason would not read a new command.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        keeps_version: bool,
     },
     /// Later commands follow the rules of this format. Programs that do not know it cannot go on with the log.
     RaiseVersion {
@@ -49,6 +52,9 @@ pub struct ApplyBrokerId {
     /// The newest epoch that the store has promised, if it has had this id under other controllers. 0 for a new store.
     #[serde(default)]
     pub promised: Option<Epoch>,
+    /// The version that a new cluster gets once all its processes are heard. Releases before format 5 skip this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wanted_version: Option<FormatVersion>,
     #[serde(default)]
     pub at_ms: i64,
 }
@@ -275,7 +281,7 @@ impl RaftCommand {
             RaftCommand::RecordRefusal(it) => &it.broker_set,
             RaftCommand::Retire(it) => &it.broker_set,
             RaftCommand::Promoted(it) => &it.broker_set,
-            RaftCommand::Barrier { broker_set } => broker_set,
+            RaftCommand::Barrier { broker_set, .. } => broker_set,
             RaftCommand::RaiseVersion { .. } => "",
         }
     }

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 #[derive(Deserialize)]
 pub(super) struct Stored {
     version: Option<FormatVersion>,
+    wanted_version: Option<FormatVersion>,
     sets: BTreeMap<String, BrokerSet>,
     #[serde(default)]
     erased: BTreeMap<String, Erased>,
@@ -19,13 +20,13 @@ pub(super) struct Stored {
 
 impl From<Stored> for Replicas {
     fn from(stored: Stored) -> Replicas {
-        let Stored { version, mut sets, erased, memories } = stored;
+        let Stored { version, wanted_version, mut sets, erased, memories } = stored;
         let version = version.unwrap_or(if memories.is_some() { 1 } else { LAST_UNMARKED_FORMAT });
         for (name, events) in memories.into_iter().flatten() {
             if let Some(set) = sets.get_mut(&name) {
                 set.events = events.completed();
             }
         }
-        Replicas { version, sets, erased }
+        Replicas { version, wanted_version, sets, erased }
     }
 }

@@ -85,6 +85,7 @@ async fn apply_id(raft: &Raft, broker_set: &str, id: i64) {
         id,
         check_code,
         max_sets: None,
+        wanted_version: None,
         promised: None,
         at_ms: 0,
     };
