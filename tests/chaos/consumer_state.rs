@@ -1,6 +1,6 @@
 //! The next master of a strict set knows all that consumers were told: commits, pops, acknowledgements and locks.
 
-mod client;
+pub mod client;
 mod load;
 
 use baton_tests::cluster::Node;

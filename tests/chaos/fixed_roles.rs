@@ -1,5 +1,6 @@
 //! A master and its slave without controllers (`conf/2m-2s-sync`).
 
+use crate::consumer_state::client::{COMMITTING_GROUP, Client, INVISIBLE_MS, POPPING_GROUP, QUEUES, TOPIC};
 use crate::damaged_log::{change, change_before_body, wait_places};
 use crate::left_behind::expiring_at_once;
 use baton_tests::cluster::{BROKER_SET, Node};
@@ -83,6 +84,89 @@ fn a_master_that_waits_for_no_slave_waits_for_a_hanging_disk_only_as_long_as_its
     wait_until("the disk keeps up", TIMEOUT, || send(&master.address, "flushed") == Some(queries::OK));
     master.interposed().set_disk(Disk::Slow(2 * TIMEOUT));
     assert_eq!(send(&master.address, "not flushed"), Some(FLUSH_DISK_TIMEOUT));
+}
+
+/// rocketmq-spring up to 2.2.1 sets `waitStoreMsgOK=false` unless it is told otherwise.
+#[test]
+fn a_send_that_asks_for_no_wait_is_not_acknowledged_without_the_slave() {
+    let mut cluster = pair(&[]);
+    cluster.brokers[1].kill();
+    let master = &cluster.brokers[0].address;
+    wait_until("the slave is missed", TIMEOUT, || send(master, "alone") == Some(SLAVE_NOT_AVAILABLE));
+    let request = queries::send_request("orders", 0, "spring").with_ext("i", "WAIT\u{1}false\u{2}");
+    let answer = wire::call(master, request, TIMEOUT);
+    assert_eq!(answer.expect("an answer").code, SLAVE_NOT_AVAILABLE);
+}
+
+/// A broker that has answered 20 sends, pops, acknowledgements of the even numbers, a commit and locks.
+fn lone_broker_with_consumers() -> Cluster {
+    let spec = ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() };
+    let mut cluster = Cluster::prepare(&spec.broker_key("flushConsumerOffsetInterval=600000"));
+    cluster.brokers[0].interpose();
+    cluster.launch_all();
+    let broker = &cluster.brokers[0].address;
+    assert_eq!(queries::create_topic(broker, TOPIC, QUEUES).expect("an answer").code, queries::OK);
+    for group in [POPPING_GROUP, COMMITTING_GROUP] {
+        assert_eq!(queries::create_group(broker, group).expect("an answer").code, queries::OK);
+    }
+    let (mut client, mut popped) = (Client::of(broker), Vec::new());
+    (0..20).try_for_each(|number| client.send(number)).expect("the broker takes sends");
+    wait_until("all messages are delivered", TIMEOUT, || {
+        popped.extend(client.pop_all());
+        popped.len() == 20
+    });
+    popped.iter().filter(|it| it.number % 2 == 0).try_for_each(|it| client.ack(it)).expect("acknowledged");
+    assert_eq!(client.commit(0, 3), Ok(()));
+    assert_eq!(client.lock("owner"), Ok(QUEUES as usize));
+    cluster
+}
+
+fn assert_that_its_next_process_knows_the_answers(broker: &mut Node) {
+    broker.start();
+    let (mut client, mut again) = (Client::of(&broker.address), Vec::new());
+    assert_eq!(client.committed(0), Ok(Some(3)));
+    assert_eq!(client.lock("rival"), Ok(0));
+    assert_eq!(client.pop_all().len(), 0, "all are acknowledged or invisible");
+    broker.interposed().set_clock(2 * INVISIBLE_MS);
+    wait_until("the others come again", TIMEOUT, || {
+        again.extend(client.pop_all().iter().map(|it| it.number));
+        again.len() >= 10
+    });
+    again.sort_unstable();
+    assert_eq!(again, Vec::from_iter((1..20).step_by(2)));
+}
+
+#[test]
+fn a_killed_lone_broker_forgets_no_answer_to_a_consumer() {
+    let mut cluster = lone_broker_with_consumers();
+    cluster.brokers[0].kill();
+    assert_that_its_next_process_knows_the_answers(&mut cluster.brokers[0]);
+}
+
+/// RocketMQ and earlier releases read only the table.
+#[test]
+fn a_clean_stop_folds_the_journal_into_the_table() {
+    let mut cluster = lone_broker_with_consumers();
+    let broker = &mut cluster.brokers[0];
+    let journal = broker.store().join("config/consumerOffset.json.journal");
+    assert_ne!(std::fs::read(&journal).expect("a journal"), b"");
+    assert!(broker.stop().success());
+    assert_eq!(std::fs::read(&journal).expect("a journal"), b"");
+    assert!(!journal.with_extension("journal.old").exists());
+    assert_eq!(std::fs::read_to_string(broker.store().join("format")).expect("a mark"), "3\n");
+    assert_that_its_next_process_knows_the_answers(broker);
+}
+
+#[test]
+fn a_changed_byte_outside_the_body_is_found_and_comes_from_the_slave() {
+    /// From the last byte of a record's `flag`, which consumers get, to its body.
+    const FLAG: usize = 69;
+    let (mut cluster, _) = pair_with_stopped_master();
+    change_before_body(&cluster.brokers[0], &[5], FLAG);
+    cluster.brokers[0].start();
+    let master = &cluster.brokers[0];
+    wait_until("the master serves", TIMEOUT, || queries::read_queue(&master.address, "orders", 0).is_some());
+    wait_places(master, "repaired", 1.0);
 }
 
 #[test]

@@ -247,7 +247,7 @@ impl Catalog {
 
     // ---- files
 
-    /// Whether format 4 is in use here.
+    /// Whether the progress has a journal: with a fixed role, and with controllers from format 4 on.
     pub fn has_journal(&self) -> bool {
         self.shared.has_journal.load(Ordering::Acquire)
     }

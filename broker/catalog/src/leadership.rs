@@ -21,11 +21,23 @@ use tokio::time::{Instant, MissedTickBehavior};
 /// How often slaves get the edits for which no answer waits. This is half of the 100 ms that S13 allows them to lag.
 const PUBLISH_PERIOD: Duration = Duration::from_millis(50);
 
+/// Who has to have stored an update before consumers get the answers that rely on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StoredBy {
+    Nobody,
+    /// With fixed roles no slave succeeds a master by itself, so its own next process has to know the answers.
+    Master,
+    /// Every replica that could succeed the master.
+    Members,
+}
+
 #[derive(Clone, Copy, Debug)]
 pub struct LeadershipOptions {
     pub epoch: Epoch,
-    /// Whether answers to consumers wait for the slaves, once format 4 is in use.
-    pub confirms_updates: bool,
+    /// What answers to consumers wait for, once there is a journal.
+    pub stored_by: StoredBy,
+    /// Whether another broker may have given out queue locks of which these tables know nothing.
+    pub has_stand_in: bool,
     /// How long a member may keep these answers waiting.
     pub member_timeout: Millis,
 }
@@ -79,8 +91,8 @@ impl Leadership {
         store: Arc<Store>,
         options: LeadershipOptions,
     ) -> Leadership {
-        catalog
-            .lead(options.epoch, options.confirms_updates && catalog.has_journal(), || store.confirmed_records_end());
+        let knows_locks = options.stored_by != StoredBy::Nobody && catalog.has_journal() && !options.has_stand_in;
+        catalog.lead(options.epoch, knows_locks, || store.confirmed_records_end());
         Leadership {
             options,
             catalog,
@@ -111,15 +123,15 @@ impl Leadership {
 
     /// Whether answers to consumers wait for the slaves.
     pub fn confirms_updates(&self) -> bool {
-        self.options.confirms_updates && self.catalog.has_journal()
+        self.options.stored_by == StoredBy::Members && self.catalog.has_journal()
     }
 
-    /// Ends when every possible successor has all edits from before this call. `None` if answers do not wait.
+    /// Ends when all edits from before this call are [stored](StoredBy). `None` if answers do not wait.
     ///
     /// An answer without an edit of its own waits too. It may rely on another's edit, and a replaced master must not
     /// refresh a lock.
     pub fn confirmation(&self) -> Option<impl Future<Output = Result<(), NotReplicated>> + Send + use<>> {
-        if !self.confirms_updates() {
+        if self.options.stored_by == StoredBy::Nobody || !self.catalog.has_journal() {
             return None;
         }
         let mut rounds = self.rounds.lock();
@@ -234,7 +246,10 @@ impl Leadership {
             collect();
             let sequence = self.catalog.publish(|| self.store.confirmed_records_end());
             self.catalog.store_updates().await;
-            self.step(Input::Await(sequence));
+            match self.options.stored_by {
+                StoredBy::Members => self.step(Input::Await(sequence)),
+                StoredBy::Master | StoredBy::Nobody => self.end_round(Ok(())),
+            }
         }
     }
 

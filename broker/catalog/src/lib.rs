@@ -36,7 +36,7 @@ pub use error::{CatalogError, NotReplicated};
 pub use files::writer::{Applied, CatalogOptions, CatalogWriter};
 pub use files::{json_file, missing_tables, table_sizes, timer_checkpoint};
 pub use handle::Catalog;
-pub use leadership::{Leadership, LeadershipOptions};
+pub use leadership::{Leadership, LeadershipOptions, StoredBy};
 pub use limit::{Limit, use_small_limits};
 pub use progress::locks::LockedQueue;
 pub use progress::pops::{InFlight, InFlightRun, PopChange, PopProgress};

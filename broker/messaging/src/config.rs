@@ -154,9 +154,10 @@ pub struct Config {
     /// In controller mode the master refuses writes while the SyncStateSet has fewer members. Default: 2 in a strict
     /// set that has had three members, until replicas are removed; else 1. RocketMQ: 1.
     pub min_in_sync_replicas: Option<usize>,
-    /// In a strict set with controllers, a pop, its acknowledgement, a change of its invisible time, a commit and a
-    /// queue lock are answered only when every in-sync replica has stored them. It needs format version 4. With `false`
-    /// they save that round trip, and a failover forgets those of the last 100 ms, and all locks.
+    /// A pop, its acknowledgement, a change of its invisible time, a commit and a queue lock are answered only when they
+    /// are stored: with fixed roles by the master, and in a strict set with controllers by every in-sync replica, from
+    /// format version 4 on. With `false` they save that wait, and a crash or a failover forgets those of the last
+    /// 100 ms, and all locks.
     pub wait_for_consumer_state: bool,
     /// `SYNC_FLUSH` acknowledges a message only when it is on disk. `ASYNC_FLUSH` writes it to disk within half a
     /// second.
@@ -219,7 +220,7 @@ pub struct Config {
     /// parts until it is in sync. Unit: bytes.
     pub max_truncated_bytes: u64,
     /// Each new message gets a [checksum over all its bytes](INTEGRITY.md), the property `__CRC32#`. Set it alike on
-    /// all replicas. Default: `true` with controllers from format version 4 on, else `false`.
+    /// all replicas. Default: `true`, but with controllers only from format version 4 on.
     #[serde(rename = "enabledAppendPropCRC")]
     pub enabled_append_prop_crc: Option<bool>,
     /// The broker verifies its whole log and its queues at this interval, first an hour after its start. With 0 it does

@@ -40,7 +40,8 @@ impl Broker {
     fn begin_mastership(&self, epoch: Epoch) -> Arc<Mastership> {
         let options = LeadershipOptions {
             epoch,
-            confirms_updates: self.config.confirms_consumer_state(),
+            stored_by: self.config.consumer_state_stored_by(),
+            has_stand_in: self.config.acting_master_enabled(),
             member_timeout: self.config.ha_max_time_slave_not_catchup,
         };
         let tables = Leadership::begin(self.catalog.clone(), self.replication.clone(), self.store.clone(), options);

@@ -124,8 +124,7 @@ pub(crate) fn send_pipelined(
 
 fn acknowledge(server: &Arc<Server>, mut request: ClientRequest, sent: Result<Sent, OperationError>) -> Reply {
     let sent = match sent {
-        Ok(sent) if sent.is_awaited() => sent,
-        Ok(sent) => return Reply::Now(accepted(&server.broker, sent.response)),
+        Ok(sent) => sent,
         Err(error) => return forward::not_appended(server, request, error),
     };
     request.await_confirmation();

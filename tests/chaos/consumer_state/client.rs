@@ -9,6 +9,7 @@ use proto::code::{request, response};
 use proto::header::{AckMessageRequest, PopMessageRequest, PopMessageResponse};
 use proto::pop::ReceiptHandle;
 use proto::remoting::Frame;
+use std::time::Duration;
 
 pub const TOPIC: &str = "orders";
 pub const QUEUES: i32 = 4;
@@ -30,7 +31,11 @@ pub struct Client(Connection);
 
 impl Client {
     pub fn of(broker: &str) -> Client {
-        Client(Connection::open(broker, TIMEOUT).expect("the broker listens"))
+        Client::try_of(broker).expect("the broker listens")
+    }
+
+    pub fn try_of(broker: &str) -> Option<Client> {
+        Connection::open(broker, TIMEOUT).ok().map(Client)
     }
 
     fn call(&mut self, request: Frame, expected: &[i32]) -> Answered<Frame> {
@@ -61,7 +66,7 @@ impl Client {
         let PopMessageResponse { pop_time, revive_queue_id, .. } = answer.header().unwrap_or_default();
         let handle = ReceiptHandle { pop_time, invisible_ms: INVISIBLE_MS, revive_queue_id };
         let popped = |Record { body, queue_id, queue_offset: offset, .. }| Popped {
-            number: String::from_utf8_lossy(&body).parse().expect("a number"),
+            number: number(&body),
             ack: AckMessageRequest {
                 consumer_group: POPPING_GROUP.to_owned(),
                 topic: TOPIC.to_owned(),
@@ -89,6 +94,31 @@ impl Client {
         self.call(commit.with_ext("commitOffset", offset), &[response::SUCCESS]).map(drop)
     }
 
+    pub fn committed(&mut self, queue_id: i32) -> Answered<Option<i64>> {
+        let question = queries::offset_request(request::QUERY_CONSUMER_OFFSET, COMMITTING_GROUP, TOPIC, queue_id);
+        let answer = self.call(question, &[response::SUCCESS, response::QUERY_NOT_FOUND])?;
+        Ok(answer.ext.get("offset").and_then(|it| it.parse().ok()))
+    }
+
+    /// Returns the numbers of some messages from `offset` on, and the next offset.
+    pub fn pull(&mut self, queue_id: i32, offset: i64) -> Answered<(Vec<i64>, i64)> {
+        let pull = queries::pull_request(COMMITTING_GROUP, TOPIC, queue_id, offset, Duration::ZERO);
+        let (records, next) = queries::pulled(&self.0.call(pull, TIMEOUT).map_err(|error| format!("pull: {error}"))?)?;
+        Ok((records.iter().map(|record| number(&record.body)).collect(), next))
+    }
+
+    pub fn pull_all(&mut self, queue_id: i32) -> Vec<i64> {
+        let (mut all, mut offset) = (Vec::new(), 0);
+        loop {
+            let (numbers, next) = self.pull(queue_id, offset).expect("the master serves");
+            if next <= offset {
+                return all;
+            }
+            all.extend(numbers);
+            offset = next;
+        }
+    }
+
     /// Asks for all queues, and returns how many it has got.
     pub fn lock(&mut self, client_id: &str) -> Answered<usize> {
         let queue = |queue_id| MessageQueue { broker_name: BROKER_SET.to_owned(), queue_id, topic: TOPIC.to_owned() };
@@ -103,4 +133,8 @@ impl Client {
         let granted: LockBatchResponseBody = proto::json::from_slice(&answer.body).expect("a list of queues");
         Ok(granted.lock_ok_mq_set.len())
     }
+}
+
+fn number(body: &[u8]) -> i64 {
+    String::from_utf8_lossy(body).parse().expect("a number")
 }

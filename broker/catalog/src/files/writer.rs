@@ -43,6 +43,8 @@ pub struct CatalogOptions {
     pub may_be_slave: bool,
     /// Whether an update counts as stored only when it is on disk.
     pub sync_flush: bool,
+    /// Whether the progress has a journal from the start. Otherwise [`crate::Catalog::begin_journal`] begins one.
+    pub begins_journal: bool,
     /// Where the recovered commit log ends.
     pub log_end: Offset,
 }
@@ -161,7 +163,18 @@ impl CatalogWriter {
         writer.save(&settings, touched, None)?;
         writer.owned = OwnedSettings::new(settings.clone());
         writer.shared.settings.store(Arc::new(settings));
+        if options.begins_journal && !writer.shared.has_journal.load(Ordering::Acquire) {
+            writer.progress_files.begin_journal();
+            // A start replays only a journal that the file names. On a full disk a later save names it.
+            let _is_named = writer.save_offsets();
+        }
         Ok(writer)
+    }
+
+    /// Returns whether the file has the offsets. It does not wait for the log.
+    fn save_offsets(&mut self) -> bool {
+        let offsets = self.progress_files.take_offsets(self.stamp());
+        offsets.is_none_or(|offsets| self.progress_files.save_offsets(&offsets))
     }
 
     fn perform(&mut self, job: Job) {
@@ -268,9 +281,7 @@ impl CatalogWriter {
     /// ([`crate::Catalog::save_offsets`]).
     fn replace_lost_files(&mut self) {
         let delays = self.shared.ledger.lock().progress.delays().clone();
-        let offsets = self.progress_files.take_offsets(self.stamp());
-        let has_offsets = offsets.is_none_or(|offsets| self.progress_files.save_offsets(&offsets));
-        if has_offsets && self.progress_files.save_delays(delays, None) {
+        if self.save_offsets() && self.progress_files.save_delays(delays, None) {
             self.lost.is_made_good();
         }
     }

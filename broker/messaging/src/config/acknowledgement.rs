@@ -1,6 +1,7 @@
 //! What the keys of a broker's file make an acknowledgement worth.
 
 use super::{Config, FlushDiskType};
+use catalog::StoredBy;
 use ha::{Acknowledgement, FixedRole};
 use proto::weak_settings::WeakSetting;
 
@@ -27,10 +28,14 @@ impl Config {
         self.min_in_sync_replicas.is_none() && is_strict && self.has_controllers() && !self.enable_dledger_commit_log
     }
 
-    /// Whether answers to consumers wait for the slaves (S13).
-    pub(crate) fn confirms_consumer_state(&self) -> bool {
-        let is_strict = self.acknowledgement() == Acknowledgement::AllInSyncStateSet;
-        self.wait_for_consumer_state && self.has_controllers() && is_strict
+    /// What answers to consumers wait for (S13).
+    pub(crate) fn consumer_state_stored_by(&self) -> StoredBy {
+        match self.acknowledgement() {
+            _ if !self.wait_for_consumer_state => StoredBy::Nobody,
+            _ if !self.has_controllers() => StoredBy::Master,
+            Acknowledgement::AllInSyncStateSet => StoredBy::Members,
+            Acknowledgement::InSyncReplicas(_) => StoredBy::Nobody,
+        }
     }
 
     /// What an acknowledgement promises, for the log and the status page.

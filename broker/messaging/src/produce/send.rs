@@ -96,8 +96,7 @@ pub struct Sent {
     pub response: Accepted,
     /// The epoch that has appended it, and its bytes in the log.
     pub position: (Epoch, Range<Offset>),
-    /// `None` if the producer waits for neither disk nor replicas.
-    permit: Option<WritePermit>,
+    permit: WritePermit,
     is_retry: bool,
     announcement: Option<Announcement>,
 }
@@ -285,15 +284,8 @@ impl Send {
                 broker.statistics.put_failed.fetch_add(1, Ordering::Relaxed);
             }
         })?;
-        let permit = (!self.is_answered_at_once(broker)).then_some(permit);
         let announcement = Some(Announcement(broker.clone()));
         Ok(Sent { response, position, permit, is_retry: self.is_retry(), announcement })
-    }
-
-    fn is_answered_at_once(&self, broker: &Broker) -> bool {
-        // With controllers a successor might cut this message (S9). And many producers set `waitStoreMsgOK=false`
-        // without knowing it: rocketmq-spring does so by default up to version 2.2.1.
-        !broker.config.has_controllers() && !properties::waits_for_store(&self.request.properties)
     }
 
     fn is_retry(&self) -> bool {
@@ -355,15 +347,12 @@ fn not_stored(broker: &Broker, error: PutError) -> OperationError {
 }
 
 impl Sent {
-    /// Whether the producer waits for disk and replicas.
-    pub fn is_awaited(&self) -> bool {
-        self.permit.is_some()
-    }
-
-    /// Waits for disk and replicas. Call it once, right after the append. `None` if the producer does not wait.
+    /// Waits for disk and replicas. Call it once, right after the append. `None` if a later send of its pipeline waits.
+    ///
+    /// `waitStoreMsgOK=false` changes nothing, because rocketmq-spring up to 2.2.1 sets it without being asked.
     pub fn durability(&mut self) -> Option<impl Future<Output = Result<Durability, OperationError>> + use<>> {
         let (end, is_retry, announcement) = (self.position.1.end, self.is_retry, self.announcement.take()?);
-        let acknowledged = announcement.0.replication.acknowledged(self.permit?, end);
+        let acknowledged = announcement.0.replication.acknowledged(self.permit, end);
         Some(async move {
             let broker = announcement.0.clone();
             drop(announcement);

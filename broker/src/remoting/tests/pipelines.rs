@@ -56,7 +56,7 @@ async fn a_send_that_goes_alone_keeps_its_place_and_fails_no_other() {
         (send(TOPIC, 0, "the store refuses it", "a\u{1}\0\u{2}"), response::MESSAGE_ILLEGAL, vec![]),
         (send(TOPIC, 0, "delayed", "DELAY\u{1}18\u{2}"), response::SUCCESS, vec![]),
         (send("New", 0, "creates its topic", ""), response::SUCCESS, vec![]),
-        (send(TOPIC, 0, "does not wait", "WAIT\u{1}false\u{2}"), response::SUCCESS, vec!["does not wait"]),
+        (send(TOPIC, 0, "would not wait", "WAIT\u{1}false\u{2}"), response::SUCCESS, vec!["would not wait"]),
     ];
     let mut offset = 0;
     for (unusual, code, between) in cases {

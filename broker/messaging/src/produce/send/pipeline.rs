@@ -34,7 +34,7 @@ impl<'a> PipelinedSends<'a> {
         let broker = self.broker;
         super::check_size(&broker.live(), request.body.len()).ok()?;
         let send = Send::new(broker, request, origin).ok()?;
-        if send.request.is_batch || send.is_retry() || send.is_answered_at_once(broker) {
+        if send.request.is_batch || send.is_retry() {
             return None;
         }
         let (name, topic) = self.settings.topics.entry(&send.topic)?;
@@ -73,7 +73,7 @@ impl<'a> PipelinedSends<'a> {
             Sent {
                 response,
                 position: (appended.epoch, begin..next.unwrap_or(appended.end)),
-                permit: Some(permit),
+                permit,
                 is_retry: false,
                 announcement: next.is_none().then(|| Announcement(broker.clone())),
             }
