@@ -33,6 +33,7 @@ mod observers;
 mod others_die;
 mod partition;
 mod planned_change;
+mod power;
 mod preferred;
 mod proxy;
 mod proxy_as_broker;

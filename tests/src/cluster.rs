@@ -16,7 +16,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 pub use configuration::{FIXED_HEARTBEATS, broker_config, controller_config};
-pub use node::Node;
+pub use node::{Node, cut_power_together};
 pub use ports::{free_broker_port, free_port, free_proxy_port};
 
 pub const BROKER_SET: &str = "broker-a";
@@ -193,6 +193,17 @@ impl Cluster {
     pub fn launch_all(&mut self) {
         self.nodes_mut().for_each(Node::launch);
         self.nodes_mut().for_each(Node::wait_booted);
+    }
+
+    /// Gives each process a [disk that can lose its power](Node::use_volatile_disk).
+    pub fn use_volatile_disks(&mut self) -> Option<()> {
+        self.nodes_mut().try_for_each(Node::use_volatile_disk)
+    }
+
+    /// All hosts lose power. No process gets the time to notice the end of another one.
+    #[track_caller]
+    pub fn cut_power(&mut self) {
+        cut_power_together(self.nodes_mut().collect());
     }
 
     /// Starts the brokers one after the other, so that the first one is master and has id 1.

@@ -32,6 +32,7 @@ pub mod s3;
 pub mod sdk;
 pub mod small_disk;
 pub mod supervised;
+pub mod volatile_disk;
 pub mod wire;
 
 use std::time::{Duration, Instant};

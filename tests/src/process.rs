@@ -154,11 +154,16 @@ impl Process {
     /// Sends SIGSTOP, and waits until every thread has stopped. The kernel may take a while to deliver the signal.
     #[track_caller]
     pub fn pause(&mut self) {
-        self.signal(Signal::STOP);
+        self.begin_pause();
         let tasks = format!("/proc/{}/task", self.child.id());
         wait_until("all threads have stopped", Duration::from_secs(10), || {
             std::fs::read_dir(&tasks).is_ok_and(|it| it.flatten().all(|task| is_stopped(&task.path())))
         });
+    }
+
+    /// Sends SIGSTOP, and does not wait.
+    pub fn begin_pause(&mut self) {
+        self.signal(Signal::STOP);
     }
 
     pub fn resume(&mut self) {

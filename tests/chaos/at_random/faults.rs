@@ -2,7 +2,7 @@
 
 use super::Chaos;
 use super::servers::Servers;
-use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Node};
+use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Node, cut_power_together};
 use baton_tests::interposed::Disk;
 use baton_tests::{TIMEOUT, holds_within, loudly, queries, wait_for};
 use rand_xoshiro::rand_core::RngCore;
@@ -15,7 +15,7 @@ pub struct Fault {
     pub name: &'static str,
     /// Strikes, and adds to [`Chaos::undo`] how the fault ends.
     pub strike: fn(&mut Chaos, &Roles),
-    /// Whether only Baton's controllers know the command.
+    /// Whether it needs a command or a promise that only Baton's servers have.
     pub only_ours: bool,
 }
 
@@ -84,6 +84,14 @@ pub static FAULTS: &[Fault] = &[
     any("slow master disk", |chaos, at| chaos.slow_down(&at.master)),
     any("slow slave disk", |chaos, at| chaos.slow_down(&at.slave)),
     any("slow controller leader disk", |chaos, at| chaos.slow_down(&at.leader)),
+    any("slow every broker disk", |chaos, at| at.brokers.iter().for_each(|it| chaos.slow_down(it))),
+    of_ours("cut power of master", |chaos, at| chaos.cut_power(from_ref(&at.master))),
+    of_ours("cut power of slave", |chaos, at| chaos.cut_power(from_ref(&at.slave))),
+    of_ours("cut power of controller leader", |chaos, at| chaos.cut_power(from_ref(&at.leader))),
+    of_ours("cut power of every broker", |chaos, at| chaos.cut_power(&at.brokers)),
+    of_ours("cut power of every host", |chaos, at| {
+        chaos.cut_power(&[&at.brokers[..], &at.controllers, &["namesrv-0".to_owned()]].concat());
+    }),
     of_ours("switchover", |chaos, _| chaos.order(&format!("switchover -b {BROKER_SET}"))),
     any("elect master", |chaos, at| {
         let id = chaos.id_of(&at.slave).unwrap_or(1);
@@ -149,6 +157,12 @@ impl Chaos {
                 self.undo.push(Undo::Start(name.clone()));
             }
         }
+    }
+
+    fn cut_power(&mut self, names: &[String]) {
+        let taken: Vec<_> = names.iter().filter(|name| self.takes(name)).cloned().collect();
+        cut_power_together(self.cluster.nodes_mut().filter(|node| taken.contains(&node.name)).collect());
+        self.undo.extend(taken.into_iter().map(Undo::Start));
     }
 
     fn pause(&mut self, name: &str) {
@@ -221,7 +235,7 @@ impl Chaos {
     fn wipe(&mut self, name: &str) {
         if !self.struck.contains(name) {
             self.kill(&[name.to_owned()]);
-            std::fs::remove_dir_all(self.node(name).store()).expect("a killed broker's store");
+            self.node(name).wipe();
         }
     }
 
@@ -256,6 +270,7 @@ impl Chaos {
             std::fs::remove_dir_all(&log).expect("an empty log");
         }
         std::fs::rename(&away, &log).expect("the broker's log");
+        node.sync_store();
         if !refused {
             self.report(&format!("{name} ran without its log"));
         }
@@ -269,7 +284,7 @@ impl Chaos {
         }
         self.kill(controllers);
         for name in controllers {
-            std::fs::remove_dir_all(self.node(name).store()).expect("a killed controller's store");
+            self.node(name).wipe();
         }
     }
 

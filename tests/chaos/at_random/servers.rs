@@ -40,6 +40,9 @@ impl Servers {
         let spec = keys.iter().fold(spec, |spec, key| spec.broker_key(key)).on_a_network()?;
         let mut cluster = Cluster::prepare(&spec);
         cluster.nodes_mut().for_each(Node::interpose);
+        if java.is_none() {
+            cluster.use_volatile_disks()?;
+        }
         let late = if java.is_none() { cluster.brokers.pop() } else { None };
         match java {
             Some(java) => {

@@ -4,6 +4,7 @@ use crate::interposed::Interposed;
 use crate::java::JAVA_TIMEOUT;
 use crate::netns::Network;
 use crate::process::{Process, binary, written};
+use crate::volatile_disk::VolatileDisk;
 use crate::{TIMEOUT, holds_within, started_again};
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -30,6 +31,8 @@ pub struct Node {
     /// Whether the last run has printed its boot line. Then its output need not be searched again.
     booted: Cell<bool>,
     interposed: Option<Interposed>,
+    /// Behind `process`, so that the process ends first.
+    disk: Option<VolatileDisk>,
     /// The network on which the process has a host with its own name.
     pub(super) network: Option<Arc<Network>>,
 }
@@ -58,6 +61,7 @@ impl Node {
             log_start: 0,
             booted: Cell::new(false),
             interposed: None,
+            disk: None,
             network: None,
         }
     }
@@ -134,6 +138,40 @@ impl Node {
     #[track_caller]
     pub fn interposed(&self) -> &Interposed {
         self.interposed.as_ref().unwrap_or_else(|| panic!("{} was started as it is", self.name))
+    }
+
+    /// Puts the store, which must not exist yet, on a disk that can lose its power. Returns `None`, after a warning, if
+    /// the machine does not allow that.
+    pub fn use_volatile_disk(&mut self) -> Option<()> {
+        self.disk = Some(VolatileDisk::at(&self.store())?);
+        Some(())
+    }
+
+    /// Kills the process, and leaves its store as a host finds it after a power failure.
+    #[track_caller]
+    pub fn cut_power(&mut self) {
+        self.kill();
+        self.disk.as_ref().unwrap_or_else(|| panic!("{} has no volatile disk", self.name)).cut_power();
+        // A broker notices a restart of its host by the kernel's boot id, which a test cannot change.
+        let (noted, current) = (self.store().join("hostBootId"), "/proc/sys/kernel/random/boot_id");
+        if std::fs::read(&noted).is_ok_and(|it| it == std::fs::read(current).expect("the kernel's boot id")) {
+            std::fs::write(noted, "an earlier boot").expect("room for a file");
+            self.sync_store();
+        }
+    }
+
+    /// Keeps a power cut from undoing what the test has changed in the store.
+    pub fn sync_store(&self) {
+        self.disk.iter().for_each(VolatileDisk::sync);
+    }
+
+    /// Empties the store of a process that has ended.
+    #[track_caller]
+    pub fn wipe(&self) {
+        match &self.disk {
+            Some(disk) => disk.wipe(),
+            None => std::fs::remove_dir_all(self.store()).expect("a store"),
+        }
     }
 
     /// The file with the output of all runs.
@@ -225,6 +263,13 @@ impl Node {
     pub fn commit_log(&self) -> PathBuf {
         self.store().join("commitlog")
     }
+}
+
+/// Cuts the power of these hosts at one moment.
+#[track_caller]
+pub fn cut_power_together(mut nodes: Vec<&mut Node>) {
+    nodes.iter_mut().for_each(|node| node.process().begin_pause());
+    nodes.into_iter().for_each(Node::cut_power);
 }
 
 #[cfg(test)]
