@@ -98,6 +98,32 @@ fn a_send_that_asks_for_no_wait_is_not_acknowledged_without_the_slave() {
     assert_eq!(answer.expect("an answer").code, SLAVE_NOT_AVAILABLE);
 }
 
+/// A slave with a message that its master has lost would copy nothing more, until an operator chooses a log.
+#[test]
+fn a_message_that_the_masters_disk_lacks_reaches_neither_consumer_nor_slave() {
+    let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 0, ..ClusterSpec::default() });
+    let keys = ["brokerRole=SYNC_MASTER", "brokerId=0", "inSyncReplicas=2", "slaveTimeout=500", "syncFlushTimeout=500"];
+    cluster.brokers.push(broker(&cluster, "master", &keys));
+    cluster.brokers.push(broker(&cluster, "slave", &["brokerRole=SLAVE", "brokerId=1"]));
+    let Some(()) = cluster.brokers[0].use_volatile_disk() else { return };
+    cluster.brokers[0].interpose();
+    cluster.launch_all();
+    let [master, slave] = [0, 1].map(|it: usize| cluster.brokers[it].address.clone());
+    assert_eq!(queries::create_topic(&master, "orders", 1).expect("an answer").code, queries::OK);
+    assert_eq!(queries::create_group(&master, queries::TEST_GROUP).expect("an answer").code, queries::OK);
+    wait_until("the slave counts", TIMEOUT, || send(&master, "probe") == Some(queries::OK));
+    let seen = || (queries::read_queue(&master, "orders", 0).map(|it| it.len()), queries::log_end(&slave));
+    let before = seen();
+
+    cluster.brokers[0].interposed().set_disk(Disk::Slow(2 * TIMEOUT));
+    assert_ne!(send(&master, "not on disk"), Some(queries::OK));
+    assert_eq!(seen(), before);
+    cluster.brokers[0].cut_power();
+    cluster.brokers[0].interposed().set_disk(Disk::Works);
+    cluster.brokers[0].start();
+    wait_until("the slave follows again", TIMEOUT, || send(&master, "after the cut") == Some(queries::OK));
+}
+
 /// A broker that has answered 20 sends, pops, acknowledgements of the even numbers, a commit and locks.
 fn lone_broker_with_consumers() -> Cluster {
     let spec = ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() };

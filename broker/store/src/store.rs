@@ -373,7 +373,19 @@ impl Store {
     /// The offset up to which records may be dispatched.
     pub fn confirm_offset(&self) -> Offset {
         let max = self.log.max();
-        if self.config.replicated { self.positions.confirm.load(Ordering::Acquire).min(max) } else { max }
+        if self.config.replicated {
+            self.positions.confirm.load(Ordering::Acquire).min(max)
+        } else if self.confirms_by_flush() {
+            self.log.flushed().min(max)
+        } else {
+            max
+        }
+    }
+
+    /// S11: whether this is the store of a master with a fixed role that shows only what is on its disk. After a power
+    /// failure other messages get the offsets of the lost ones, and a consumer that had read those would skip them.
+    pub fn confirms_by_flush(&self) -> bool {
+        !self.config.replicated && !self.config.has_master && self.config.flush == FlushDiskType::SyncFlush
     }
 
     /// The end of the last confirmed record. The confirm offset may lie inside the next one, which a start would cut.

@@ -301,7 +301,10 @@ impl SlaveLink {
         let (store, protocol) = (&self.shared.store, self.protocol());
         let (heartbeat_ms, history) = (self.shared.config.ha_send_heartbeat_interval_ms, self.set.history.clone());
         let mut transfer = Transfer::new(store, history, slave, request.await?, heartbeat_ms, monotonic_ms());
-        let (mut max, mut limiter, mut ahead) = (store.watch_max(), RateLimiter::default(), ReadAhead::default());
+        // A slave with a fixed role cuts nothing. With bytes that a power failure takes here, it would copy no more.
+        let is_held_back = store.confirms_by_flush();
+        let mut max = if is_held_back { store.watch_flushed() } else { store.watch_max() };
+        let (mut limiter, mut ahead) = (RateLimiter::default(), ReadAhead::default());
         let mut window = CongestionWindow::new(store.max_offset());
         // A timer that is only moved to later costs less than a new one for each packet.
         let mut timer = Box::pin(tokio::time::sleep(Duration::ZERO));
@@ -317,6 +320,7 @@ impl SlaveLink {
                 true => packet_size(limit),
                 false => behind,
             };
+            let most = if is_held_back { most.min(behind) } else { most };
             ahead.check(store, transfer.offset(), most).await?;
             let confirm_moved = self.shared.confirm_moved.notified();
             match transfer.next(monotonic_ms(), store, most)? {

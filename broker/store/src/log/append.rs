@@ -274,7 +274,7 @@ impl Store {
             self.wakes.flush.wake();
         }
         // With replication only confirmed messages are dispatched, so the confirm offset wakes the dispatcher.
-        if !self.config.replicated {
+        if !self.config.replicated && !self.confirms_by_flush() {
             self.wakes.dispatch.wake();
         }
     }

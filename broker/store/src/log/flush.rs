@@ -108,6 +108,9 @@ impl Store {
                 self.log.dir.display()
             ));
         }
+        if self.confirms_by_flush() {
+            self.wakes.dispatch.wake();
+        }
     }
 
     /// Refuses appends until a restart. Logs only the first reason.

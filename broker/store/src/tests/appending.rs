@@ -262,6 +262,19 @@ async fn a_flush_is_waited_for() {
     }
 }
 
+#[test]
+fn a_master_without_controllers_shows_only_what_is_on_its_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = StoreConfig { flush: FlushDiskType::SyncFlush, ..config(dir.path()) };
+    let store = master_by_hand(config, std::sync::Arc::new(crate::NoObserver));
+    store.append(&[message("T", 0, "new")]).unwrap();
+    store.run_task(crate::BackgroundTask::Dispatch);
+    assert_eq!(store.dispatched_offset(), 0);
+    store.run_task(crate::BackgroundTask::Flush);
+    store.run_task(crate::BackgroundTask::Dispatch);
+    assert_eq!(bodies(&store, "T", 0), ["new"]);
+}
+
 /// The kernel drops pages that it could not write, and reports the next sync as a success. Even if the disk works
 /// again, these pages are gone (S11).
 #[tokio::test]
