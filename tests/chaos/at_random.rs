@@ -39,7 +39,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The seed and the number of rounds in `make test`.
-const SEED: u64 = 2510;
+const SEED: u64 = 28001;
 const ROUNDS: usize = 8;
 /// How long each producer pauses after an acknowledgement. There is always a message under way, but an hour's messages
 /// fit on the disk, and a wiped replica can copy them all.
