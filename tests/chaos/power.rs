@@ -1,5 +1,4 @@
-//! What it takes to have answers on disk: all hosts lose power under sends and pops, or all disks sync slowly. No test
-//! sets a key for safety.
+//! With default settings all hosts lose power under sends, pops and pulls, or all disks sync slowly.
 
 mod load;
 
@@ -12,7 +11,7 @@ use load::{Clients, Told};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Numbers of messages.
+/// The lists name messages by their numbers.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Harm {
     lost: Vec<i64>,
@@ -23,12 +22,20 @@ struct Harm {
     forgotten_commits: usize,
 }
 
-fn one_broker() -> ClusterSpec {
-    ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() }
+fn one_broker() -> Cluster {
+    Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() })
 }
 
-fn three_replicas() -> ClusterSpec {
-    ClusterSpec { adaptive_heartbeats: true, ..ClusterSpec::default() }
+/// As in `conf/2m-2s-sync`.
+fn fixed_pair() -> Cluster {
+    let cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 2, ..ClusterSpec::default() });
+    cluster.brokers[0].set_keys(&["brokerRole=SYNC_MASTER", "brokerId=0", "inSyncReplicas=2"]);
+    cluster.brokers[1].set_keys(&["brokerRole=SLAVE", "brokerId=1"]);
+    cluster
+}
+
+fn three_replicas() -> Cluster {
+    Cluster::prepare(&ClusterSpec { adaptive_heartbeats: true, ..ClusterSpec::default() })
 }
 
 fn wait_master(cluster: &Cluster) -> String {
@@ -57,8 +64,7 @@ fn set_disks(cluster: &mut Cluster, disk: Disk) {
 }
 
 /// `None` if this machine has no disks whose power can be cut.
-fn harm_of_cuts(spec: &ClusterSpec, cuts: usize) -> Option<Harm> {
-    let mut cluster = Cluster::prepare(spec);
+fn harm_of_cuts(mut cluster: Cluster, cuts: usize) -> Option<Harm> {
     cluster.use_volatile_disks()?;
     let clients = launch_with_clients(&mut cluster);
     for cut in 0..cuts {
@@ -106,37 +112,44 @@ fn harm(cluster: &Cluster, master: &str, told: &Told) -> Harm {
 }
 
 #[track_caller]
-fn assert_harmless(spec: &ClusterSpec, cuts: usize) {
-    let Some(harm) = harm_of_cuts(spec, cuts) else { return };
+fn assert_harmless(cluster: Cluster, cuts: usize) {
+    let Some(harm) = harm_of_cuts(cluster, cuts) else { return };
     assert_eq!(harm, Harm::default());
 }
 
 #[test]
 fn a_few_cuts_take_nothing_from_one_broker() {
-    assert_harmless(&one_broker(), 3);
+    assert_harmless(one_broker(), 3);
 }
 
 #[test]
 fn a_few_cuts_take_nothing_from_three_replicas() {
-    assert_harmless(&three_replicas(), 3);
+    assert_harmless(three_replicas(), 3);
 }
 
 /// Shows that the cuts lose data, and that the check notices it.
 #[test]
 fn a_few_cuts_take_messages_with_asynchronous_flush() {
     expect_skips();
-    let Some(harm) = harm_of_cuts(&one_broker().broker_key("flushDiskType=ASYNC_FLUSH"), 3) else { return };
+    let cluster = one_broker();
+    cluster.brokers[0].set_keys(&["flushDiskType=ASYNC_FLUSH"]);
+    let Some(harm) = harm_of_cuts(cluster, 3) else { return };
     assert!(!harm.lost.is_empty(), "{harm:?}");
 }
 
 #[test]
 fn twenty_cuts_take_nothing_from_one_broker() {
-    assert_harmless(&one_broker(), 20);
+    assert_harmless(one_broker(), 20);
 }
 
 #[test]
 fn twenty_cuts_take_nothing_from_three_replicas() {
-    assert_harmless(&three_replicas(), 20);
+    assert_harmless(three_replicas(), 20);
+}
+
+#[test]
+fn twenty_cuts_take_nothing_from_a_pair_with_fixed_roles() {
+    assert_harmless(fixed_pair(), 20);
 }
 
 #[test]
