@@ -133,10 +133,6 @@ fn the_version_rises_when_all_are_heard_and_then_keeps_earlier_releases_out() {
     ];
     let refusal = ask_leader(&cluster, &frame(request::CONTROLLER_REGISTER_BROKER, &fields));
     let why = refusal.remark.unwrap_or_default();
-    assert!(
-        refusal.code != OK
-            && why.contains(&format!("format {} is in use", proto::release::NEWEST_FORMAT))
-            && why.contains("formats 1 to 2"),
-        "{why}"
-    );
+    let in_use = format!("format {NEWEST_FORMAT} is in use");
+    assert!(refusal.code != OK && why.contains(&in_use) && why.contains("formats 1 to 2"), "{why}");
 }

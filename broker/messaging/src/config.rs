@@ -154,9 +154,9 @@ pub struct Config {
     /// In controller mode the master refuses writes while the SyncStateSet has fewer members. Default: 2 in a strict
     /// set that has had three members, until replicas are removed; else 1. RocketMQ: 1.
     pub min_in_sync_replicas: Option<usize>,
-    /// A pop, its acknowledgement, a change of its invisible time, a commit and a queue lock are answered only when they
-    /// are stored: with fixed roles by the master, and in a strict set with controllers by every in-sync replica, from
-    /// format version 4 on. With `false` they save that wait, and a crash or a failover forgets those of the last
+    /// A pop, its acknowledgement, a change of its invisible time, a commit and a queue lock are answered only when
+    /// they are stored: with fixed roles by the master, and in a strict set with controllers by every in-sync replica,
+    /// from format version 4 on. With `false` they save that wait, and a crash or a failover forgets those of the last
     /// 100 ms, and all locks.
     pub wait_for_consumer_state: bool,
     /// `SYNC_FLUSH` acknowledges a message only when it is on disk. `ASYNC_FLUSH` writes it to disk within half a

@@ -82,8 +82,8 @@ pub struct StoreConfig {
     /// `enableLmq` and `enableMultiDispatch`: whether new messages also appear in the light queues that they name.
     pub light_queues: bool,
     /// Whether the broker is in controller mode. Dispatch and recovery then go only as far as the confirm offset that
-    /// replication sets. Otherwise everything in the log counts as confirmed, on a master with synchronous flush once it
-    /// is on disk.
+    /// replication sets. Otherwise everything in the log counts as confirmed, on a master with synchronous flush once
+    /// it is on disk.
     pub replicated: bool,
     /// Whether another broker has what this log lacks: in controller mode, and on a slave with a fixed role.
     pub has_master: bool,

@@ -621,10 +621,10 @@
   test: master_hangs::a_resumed_master_acknowledges_only_what_its_successor_stores
   edits:
     - file: broker/messaging/src/produce/send.rs
-      sound: let announcement = Some(Announcement(broker.clone()));
+      sound: Some(Announcement(broker.clone()))
       faulty: >-
-        let announcement = Some(Announcement(broker.clone()))
-        .filter(|_| properties::get(&self.request.properties, properties::WAIT) != Some("false"));
+        Some(Announcement(broker.clone()))
+        .filter(|_| properties::get(&self.request.properties, properties::WAIT) != Some("false"))
 
 - name: PartOfMessageCountsAsConfirmed
   what: a slave of RocketMQ's master takes a part of a message for a confirmed one, and waits for ten minutes
