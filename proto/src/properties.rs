@@ -246,11 +246,6 @@ fn is_stored(name: &str) -> bool {
     ![WAIT, POP_CK, CRC32].contains(&name) && !name.starts_with(TRANSIENT_PREFIX)
 }
 
-/// Whether the producer waits for the flush and for replicas. It does not if `WAIT` is `false`.
-pub fn waits_for_store(properties: &str) -> bool {
-    !get(properties, WAIT).is_some_and(|value| value.eq_ignore_ascii_case("false"))
-}
-
 /// The pairs whose names `keep` accepts.
 pub fn retain<'a>(properties: &'a str, keep: impl Fn(&str) -> bool) -> Cow<'a, str> {
     if pairs(properties).all(|(name, _)| keep(name)) {

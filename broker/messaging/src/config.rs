@@ -262,7 +262,7 @@ pub struct Config {
     pub object_store_access_key: String,
     /// The secret of that key. Default: none.
     pub object_store_secret_key: String,
-    /// The bucket's name goes into the host's name instead of the path, as Alibaba's OSS demands.
+    /// The bucket's name goes into the host's name instead of the path, as Alibaba's OSS and Tencent's COS demand.
     pub object_store_virtual_hosted: bool,
     /// The service's certificate must have been issued by one in this PEM file. Default: the system's authorities.
     pub object_store_trust_cert_path: String,

@@ -25,8 +25,6 @@ fn wait_and_transient_hints_are_not_stored() {
     let text = "WAIT\u{1}true\u{2}TAGS\u{1}a\u{2}__RMQ.TRANSIENT.GROUP_SYS_FLAG\u{1}0\u{2}";
     assert_eq!(stored(text), "TAGS\u{1}a\u{2}");
     assert!(matches!(stored("TAGS\u{1}a\u{2}"), Cow::Borrowed(_)));
-    assert!(waits_for_store(text));
-    assert!(!waits_for_store("WAIT\u{1}false\u{2}"));
 }
 
 #[test]
@@ -49,7 +47,7 @@ proptest! {
 
     #[test]
     fn no_text_makes_it_panic(text in "[\u{0}-\u{3}A-C\u{fffd}]{0,40}", name in "[A-C]{0,2}") {
-        let _ = (get(&text, &name), stored(&text).len(), waits_for_store(&text));
+        let _ = (get(&text, &name), stored(&text).len());
         prop_assert_eq!(Pairs::of(&text).get(&name), get(&text, &name));
         let without = remove(&text, &name);
         prop_assert!(name.is_empty() || get(&without, &name).is_none());

@@ -94,8 +94,8 @@
   test: remoting::tests::consumers::an_old_java_client_gives_up_before_its_offset_is_refused
   edits:
     - file: broker/forwarding/src/refused_query.rs
-      sound: 'tokio::time::sleep(self.delay).await;'
-      faulty: ''
+      sound: 'tokio::time::sleep(self.delay).await'
+      faulty: '()'
 
 - name: CutOffSlaveKeepsItsAlias
   what: producers keep sending through a slave that cannot reach its master

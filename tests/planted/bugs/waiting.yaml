@@ -482,8 +482,9 @@
   test: remoting::tests::transactions::no_transaction_is_given_up_while_its_producer_is_silent
   edits:
     - file: broker/messaging/src/waiting/transactions.rs
-      sound: 'Ok(true) => open.asked(due.half_offset, policy, wall_ms()),'
-      faulty: 'Ok(true) => _ = (open.answered(due.half_offset), open.asked(due.half_offset, policy, wall_ms())),'
+      sound: 'open.asked(due.half_offset, policy, wall_ms())'
+      after: 'Ok(true) =>'
+      faulty: 'drop((open.answered(due.half_offset), open.asked(due.half_offset, policy, wall_ms())))'
 
 - name: CutDeliveryEndsTimer
   what: a master that is elected again skips a timer whose delivery it has cut
