@@ -2,6 +2,9 @@
 
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
 use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, http, queries, wait_until, wire};
+use proto::code::request;
+use proto::header::PopMessageRequest;
+use proto::remoting::Frame;
 
 #[test]
 fn a_set_of_any_size_fails_over_until_one_replica_is_left() {
@@ -48,6 +51,9 @@ fn a_set_of_three_never_acknowledges_alone_until_it_is_a_pair() {
         answer.remark.is_some_and(|it| it.ends_with("in-sync replicas not enough: 1 of 2"))
     };
 
+    queries::create_group(&before.master_address, queries::TEST_GROUP).expect("an answer");
+    // With each message the slaves learn that the one before is confirmed.
+    (0..2).for_each(|_| assert_eq!(send(&before.master_address).map(|it| it.code), Some(queries::OK)));
     slaves.iter().for_each(|it| cluster.brokers[*it].pause());
     assert!(is_refused(&before.master_address), "the send under way");
     assert!(is_refused(&before.master_address), "a later send");
@@ -58,6 +64,13 @@ fn a_set_of_three_never_acknowledges_alone_until_it_is_a_pair() {
     cluster.brokers[slaves[1]].resume();
     let successor = cluster.wait_master_after(before.master_epoch).master_address;
     wait_until("the next master has the same minimum", TIMEOUT, || is_refused(&successor));
+    wait_until("its consumers go on", TIMEOUT, || {
+        let (consumer_group, topic) = (queries::TEST_GROUP.into(), "orders".into());
+        let pop =
+            PopMessageRequest { consumer_group, topic, max_msg_nums: 1, invisible_time: 60_000, ..Default::default() };
+        let answer = wire::call(&successor, Frame::request(request::POP_MESSAGE).with_header(&pop), TIMEOUT);
+        answer.is_ok_and(|it| !it.body.is_empty())
+    });
 
     cluster.mqadmin_says(&["removeBroker", "-b", BROKER_SET, "-i", &before.master_id.to_string()]);
     wait_until("a pair goes on with one", TIMEOUT, || send(&successor).is_some_and(|it| it.code == queries::OK));

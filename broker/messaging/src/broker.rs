@@ -2,6 +2,7 @@
 
 use crate::clients::ClientTable;
 use crate::config::Config;
+use crate::consume::lite_pull::UnwantedMessages;
 use crate::consume::lite_topics::LiteSubscriptions;
 use crate::consume::long_polling::LongPolling;
 use crate::consume::new_groups::NewGroups;
@@ -64,6 +65,9 @@ pub struct Broker {
     pub(crate) undeleting: tokio::sync::Mutex<()>,
     pub clients: Arc<Mutex<ClientTable>>,
     pub(crate) new_groups: Mutex<NewGroups>,
+    pub(crate) unwanted: Mutex<UnwantedMessages>,
+    /// Notified when a read meets members that differ, and the group's settings do not say so yet.
+    pub(crate) filters_differ: tokio::sync::Notify,
     pub(crate) answered_repeats: Mutex<AnsweredRepeats>,
     pub(crate) skips: Mutex<RecentSkips>,
     /// As of the last look at the disks, the one that keeps most first.
@@ -117,6 +121,8 @@ impl Broker {
             undeleting: tokio::sync::Mutex::default(),
             clients: Arc::default(),
             new_groups: Mutex::default(),
+            unwanted: Mutex::default(),
+            filters_differ: Default::default(),
             answered_repeats: Mutex::default(),
             skips: Mutex::default(),
             lagging_groups: ArcSwap::default(),

@@ -3,6 +3,7 @@
 mod assignment;
 mod commit;
 pub(crate) mod group_facts;
+pub(crate) mod lite_pull;
 pub(crate) mod lite_topics;
 mod locks;
 pub(crate) mod long_polling;

@@ -3,13 +3,16 @@
 use crate::broker::Broker;
 use crate::error::OperationError;
 use crate::mastership::Mastership;
+use catalog::StoredBy;
 use catalog::{Clamped, Leadership, LeadershipOptions, Progress};
+use ha::Refusal;
 use ha::Role;
 use node::clock::wall_ms;
 use proto::Epoch;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 impl Broker {
@@ -187,10 +190,29 @@ async fn catch_up(broker: Arc<Broker>, mastership: Arc<Mastership>, revision: u6
         () = stop.cancelled() => return,
         () = mastership.ended.cancelled() => return,
         () = broker.store.until_dispatched(mastership.log_end) => {}
+        () = serve_backlog(&broker, &mastership) => {}
     }
     if broker.lasts(&mastership) {
         broker.clamp_offsets(revision);
-        broker.load_pops(&mastership);
+        if mastership.pops.load().is_none() {
+            broker.load_pops(&mastership);
+        }
         broker.long_polling.wake_all();
     }
+}
+
+/// A set that is too small confirms nothing, perhaps for hours, and its consumers have to drain it meanwhile. Where
+/// answers wait for the members, no offset is beyond the log, so none has to be moved back first. Never returns.
+async fn serve_backlog(broker: &Broker, mastership: &Mastership) {
+    /// A slave that runs has joined by then.
+    const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+    if broker.config.consumer_state_stored_by() == StoredBy::Members && broker.catalog.has_journal() {
+        loop {
+            tokio::time::sleep(LOOK_INTERVAL).await;
+            if matches!(broker.replication.admit(), Err(Refusal::TooFewInSync(_))) {
+                break broker.load_pops(mastership);
+            }
+        }
+    }
+    std::future::pending().await
 }

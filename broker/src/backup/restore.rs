@@ -73,7 +73,8 @@ pub async fn restore(config: &Config, options: &Options, say: Say<'_>, stop: &Ca
     };
     let (tables, whole_at) = stop.run_until_cancelled(reading).await.context("interrupted")??;
     let point = tables.point.name;
-    let mut replica = Replica::open(&source, &tables.point, mark.is_none()).await?;
+    // A standby stays ready to take over, because its archive may fail with the site.
+    let mut replica = Replica::open(&source, &tables.point, mark.is_none() || !options.follows).await?;
     let mut time_ms = match stop.run_until_cancelled(replica.advance(&source, tables, None)).await {
         Some(Ok(time_ms)) => time_ms,
         None => bail!("interrupted: run it again to go on"),
@@ -209,9 +210,9 @@ struct Replica {
 }
 
 impl Replica {
-    async fn open(source: &Source<'_>, point: &Point, is_new: bool) -> anyhow::Result<Replica> {
+    async fn open(source: &Source<'_>, point: &Point, marks_incomplete: bool) -> anyhow::Result<Replica> {
         let config = source.config.clone();
-        let mark = is_new.then(|| source.mark());
+        let mark = marks_incomplete.then(|| source.mark());
         let files = StoreConfig { commit_log_file_size: point.log_file_size, ..config.store() };
         node::task::blocking(move || {
             store_format::check(&files.root)?;

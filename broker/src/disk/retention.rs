@@ -326,8 +326,8 @@ pub fn clean(broker: &Broker, cleaning: Cleaning) -> Result<usize, StoreError> {
 /// Removes the offsets of lite topics that have neither messages nor readers. Applications have one for each session,
 /// so the table would fill up. A group without an offset begins with a lite topic's oldest message, and misses none.
 fn forget_expired_lite_topics(broker: &Broker) {
-    // A new master's queues may look empty until it serves pops.
-    if !broker.is_master() || !broker.serves_pops() {
+    // A new master's queues may look empty until it has caught up.
+    if !broker.has_caught_up() {
         return;
     }
     let settings = broker.catalog.settings().clone();

@@ -27,6 +27,9 @@ use std::time::Instant;
 /// For so long a set without a master still gets the repeats of its messages, where they are to be stored once. An SDK
 /// has used up its attempts by then.
 const REPEATS_END: Millis = 10_000;
+/// Has a hash of the client's id. Producers with one MAC address and process id make equal message ids, and the message
+/// of one is no repeat of the other's.
+const PRODUCER: &str = "BATON_PRODUCER";
 
 pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v2::SendMessageResponse, Status> {
     let (resource, began) = (request.messages.first().and_then(|it| it.topic.clone()), Instant::now());
@@ -43,7 +46,11 @@ pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v
     };
     let arrived: usize = request.messages.iter().map(|it| it.body.len()).sum();
     let only_type = cluster.message_type(topic, &sets).await?;
-    let messages = checked(&cluster.broker().live(), topic, only_type, request.messages)?;
+    let mut messages = checked(&cluster.broker().live(), topic, only_type, request.messages)?;
+    if arrival.abilities().makes_ids_per_call {
+        let producer = format!("{:08X}", proto::message::body_crc(session.id.as_bytes()));
+        messages.iter_mut().for_each(|it| proto::properties::push(&mut it.properties, PRODUCER, &producer));
+    }
     let unpacked = messages.iter().map(|it| it.body.len()).sum::<usize>().saturating_sub(arrived);
     if !session.connection.output.admits(unpacked) {
         return Err(Code::TooManyRequests.because("the bodies of this address take too much memory; try again"));

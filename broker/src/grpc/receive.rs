@@ -214,12 +214,14 @@ impl Receive<'_> {
         if source.is_lite {
             Box::pin(lite::tell_new_master(self.session, source.target())).await;
         }
+        let is_concurrent = self.request.auto_renew && self.session.began_in_order.get() == Some(&false);
+        let most = if is_concurrent && self.settings.consume_message_orderly { 1 } else { MOST_MESSAGES };
         let pop = PopRequest {
             group: source.group.clone(),
             topic: source.topic.clone(),
             queue_id: self.queue_id.max(ANY_QUEUE),
             lite_client: source.is_lite.then(|| self.session.id.clone()),
-            max_messages: self.request.batch_size.clamp(1, MOST_MESSAGES),
+            max_messages: self.request.batch_size.clamp(1, most),
             invisible_ms: self.invisible_time,
             poll_time,
             born_time: Some(wall_ms()),

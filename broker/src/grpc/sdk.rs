@@ -29,6 +29,7 @@ pub struct Abilities {
     pub receives_side_by_side: bool,
     pub digest: BodyDigest,
     /// Whether each call of `send` makes new message ids. C++'s SDK and Rust's make them with the message.
+    /// Python's keeps them in the caller's object, where each attempt reads the id of the newest call.
     pub makes_ids_per_call: bool,
 }
 
@@ -66,7 +67,7 @@ impl Abilities {
             repeats_receive_after: 0,
             receives_side_by_side: false,
             digest: BodyDigest::Md5,
-            makes_ids_per_call: matches!(sdk.language, "JAVA" | "GO" | "PYTHON" | "NODE_JS" | "DOTNET"),
+            makes_ids_per_call: matches!(sdk.language, "JAVA" | "GO" | "NODE_JS" | "DOTNET"),
         };
         let known = Abilities {
             message_types: &MessageType::ALL,

@@ -41,6 +41,8 @@ pub struct Session {
     pub lite: Mutex<Option<KnownSubscription>>,
     /// Whether its routes lead it to each broker set, so that it spreads its messages itself.
     pub chooses_sets: AtomicBool,
+    /// Whether its first settings said `fifo`. An SDK chooses its way to consume by these, and never again.
+    pub began_in_order: std::sync::OnceLock<bool>,
     pub has_terminated: AtomicBool,
     pub ended: CancellationToken,
     contact: Mutex<Contact>,
@@ -85,6 +87,7 @@ impl Session {
             renewals: Renewals::new(invisible_time),
             lite: Mutex::default(),
             chooses_sets: AtomicBool::new(false),
+            began_in_order: Default::default(),
             has_terminated: AtomicBool::new(false),
             ended,
             contact: Contact::new(monotonic_ms(), invisible_time / 2).into(),

@@ -172,6 +172,7 @@ async fn subscribe(
             Arc::make_mut(&mut group).consume_message_orderly = true;
         }
     }
+    session.began_in_order.get_or_init(|| group.consume_message_orderly);
     Ok((session, settings::complete_subscription(subscription, &group, arrival.abilities())))
 }
 

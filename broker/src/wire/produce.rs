@@ -163,6 +163,11 @@ async fn settle(
         Ok(Durability::Confirmed) => return Ok(sent.response),
         Ok(Durability::FlushTimeout) => with_code(response::FLUSH_DISK_TIMEOUT, sent.response),
         Ok(Durability::CopyTimeout) => with_code(response::FLUSH_SLAVE_TIMEOUT, sent.response),
+        Ok(Durability::TooFewCopies(why)) => {
+            let why = format!("service not available now, and the message may have been stored: {why}");
+            let refused = Frame::error(response::SERVICE_NOT_AVAILABLE, why);
+            with_send_fields(broker, refused.with_ext(proto::forward::MAY_HAVE_EFFECT, true))
+        }
         Ok(Durability::NoSlave) => with_code(response::SLAVE_NOT_AVAILABLE, sent.response),
         Ok(Durability::Deposed) => {
             let if_kept = accepted(broker, sent.response);

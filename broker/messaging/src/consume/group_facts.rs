@@ -17,8 +17,30 @@ const PERIOD: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(broker: Arc<Broker>, stop: CancellationToken) {
     let mut facts = GroupFacts::default();
-    while stop.run_until_cancelled(tokio::time::sleep(PERIOD)).await.is_some() {
-        stop.run_until_cancelled(facts.look(&broker)).await;
+    let periodically = async {
+        loop {
+            tokio::time::sleep(PERIOD).await;
+            facts.look(&broker).await;
+        }
+    };
+    stop.run_until_cancelled(async { tokio::join!(biased; periodically, note_differences(&broker)) }).await;
+}
+
+/// Without a second look, because a successor that does not know of a difference passes the messages that wait.
+async fn note_differences(broker: &Broker) {
+    const PAUSE: Duration = Duration::from_secs(1);
+    loop {
+        broker.filters_differ.notified().await;
+        let settings = broker.catalog.settings().clone();
+        let differs = |name: &str| broker.clients.lock().consumers(name).is_some_and(|it| it.differs());
+        let groups = settings.groups.iter().filter(|it| !it.filters_differ && differs(&it.group_name));
+        let changes =
+            Vec::from_iter(groups.map(|it| Change::NoteGroup(it.group_name.clone(), GroupFact::FiltersDiffer)));
+        if !changes.is_empty() {
+            // After a failure the next read notifies again.
+            let _is_changed = broker.change(changes).await;
+        }
+        tokio::time::sleep(PAUSE).await;
     }
 }
 

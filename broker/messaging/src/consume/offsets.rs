@@ -1,5 +1,6 @@
 //! Tells consumers their offsets, and takes new ones.
 
+use super::lite_pull;
 use super::new_groups::{self, YoungQueues};
 use super::page_cache::warm_beginning;
 use crate::broker::Broker;
@@ -115,7 +116,7 @@ pub fn update_offset(broker: &Broker, request: Commit<'_>, by: CommittedBy) -> O
     }
     // Only a pull shows that the group has followed a reset. It may have stood at this offset before, and read ahead.
     let is_ignored = by != CommittedBy::Pull && broker.catalog.is_reset(group, topic, queue_id);
-    if !is_ignored && !commit(broker, group, topic, queue_id, offset) {
+    if !is_ignored && !commit(broker, group, topic, queue_id, lite_pull::behind_unwanted(broker, request)) {
         return Err(OperationError::Failed("the broker has no room for more consumer offsets".into()));
     }
     let confirming = mastership.filter(|_| by == CommittedBy::Request);

@@ -35,6 +35,9 @@ impl OtherMembers {
                 false => clients.other_subscriptions(connection, group, topic),
             }
         };
+        if !did_differ && broker.is_master() && !matches!(&others, OtherSubscriptions::These(it) if it.is_empty()) {
+            broker.filters_differ.notify_one();
+        }
         // Expressions are compiled without the lock. A member whose expression is refused gets no message.
         OtherMembers(match others {
             OtherSubscriptions::These(subscriptions) => {

@@ -5,6 +5,7 @@
 
 mod check;
 
+use super::lite_pull;
 use super::long_polling::{self, NewestPull};
 use super::offsets::Commit;
 use super::other_members::OtherMembers;
@@ -226,6 +227,9 @@ impl Pull {
         }
         let end = || broker.store.queue_bounds(&self.topic, request.queue_id).map_or(0, |(_, end)| end);
         if !broker.is_master() || request.offset <= end() {
+            if request.commit.is_none() {
+                lite_pull::note_beginning(broker, request);
+            }
             return self.read(broker);
         }
         // The consumer may have read on at a successor, of which this master knows nothing (S5).

@@ -40,7 +40,11 @@ impl UnreadMessages {
         let settings = broker.catalog.settings().clone();
         let oldest = |((topic, group), committed): ((String, String), BTreeMap<i32, i64>)| {
             let in_queue = |id| first_unread(&broker.store, &topic, id, committed.get(&id).copied());
-            let position = broker.store.queues_with_messages(&topic).into_iter().filter_map(in_queue).min()?;
+            // No group can begin in a queue that a lower `readQueueNums` hides.
+            let readable = settings.topics.config(&topic).map_or(i32::MAX, |it| it.read_queue_nums);
+            let queues = broker.store.queues_with_messages(&topic).into_iter();
+            let queues = queues.filter(|id| *id < readable || committed.contains_key(id));
+            let position = queues.filter_map(in_queue).min()?;
             (!is_free_to_expire(broker, &settings, &topic, position)).then_some(Oldest { position, group, topic })
         };
         let mut all: Vec<Oldest> = readers(broker, &settings).into_iter().filter_map(oldest).collect();

@@ -118,6 +118,8 @@ pub enum Durability {
     FlushTimeout,
     /// Whether the required replicas have the message is unknown.
     CopyTimeout,
+    /// The set has become too small. It confirms the message if a slave returns.
+    TooFewCopies(ha::TooFewInSync),
     /// Too few slaves keep up to copy it.
     NoSlave,
     /// The mastership has ended. Only the successor's log tells whether the message survives.
@@ -366,7 +368,7 @@ impl Sent {
                 Ack::Acknowledged => Durability::Confirmed,
                 // Java's client returns a timeout to its caller like a success, and throws only at a refusal.
                 Ack::Timeout => match broker.replication.admit() {
-                    Err(refusal @ Refusal::TooFewInSync(_)) => return Err(not_admitted(refusal)),
+                    Err(Refusal::TooFewInSync(why)) => return Ok(Durability::TooFewCopies(why)),
                     _ => Durability::CopyTimeout,
                 },
                 Ack::SlaveNotAvailable => Durability::NoSlave,

@@ -45,7 +45,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 static FULL: LogLimiter = LogLimiter::new();
 
 impl Broker {
-    /// A new master knows its queues' ends. From now on it serves pops.
+    /// From now on this master serves pops.
     pub fn load_pops(&self, mastership: &Mastership) {
         // Under the lock of the progress, so that a reset either is in the table or finds it.
         self.catalog.read(|progress| {

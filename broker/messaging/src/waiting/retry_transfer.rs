@@ -55,7 +55,7 @@ impl Kind for Transfers {
 
     async fn round(&mut self, broker: &Arc<Broker>, mastership: &Arc<Mastership>) -> Duration {
         let mut pause = INTERVAL;
-        if !broker.is_master() || !broker.serves_pops() {
+        if !broker.has_caught_up() || !broker.serves_pops() {
             return pause;
         }
         for (group, reading) in broker.waiting.retry_readers.present(monotonic_ms()) {

@@ -115,10 +115,14 @@ async fn a_bridge_may_copy_the_properties_of_a_received_message() {
 #[tokio::test]
 async fn the_repeat_of_an_sdk_that_makes_new_ids_for_each_call_is_stored_once_without_a_setting() {
     let (broker, _) = start(|_| {}).await;
-    for (language, is_stored_once) in [("JAVA", true), ("PYTHON", true), ("CPP", false), ("PHP", false)] {
+    for (language, is_stored_once) in [("JAVA", true), ("GO", true), ("PYTHON", false), ("CPP", false), ("PHP", false)]
+    {
         let client = connect_as(&broker, language, "5.1.2").await;
         let first = send(&client, [message(language, |_| {})]).await;
         assert_eq!(send(&client, [message(language, |_| {})]).await == first, is_stored_once, "{language}");
     }
+    let [one, other] = [connect_as(&broker, "JAVA", "5.2.1").await, connect_as(&broker, "JAVA", "5.2.2").await];
+    let tick = || [message("tick", |_| {})];
+    assert_ne!(send(&one, tick()).await, send(&other, tick()).await, "two producers have made one id");
     broker.stop().await;
 }

@@ -69,3 +69,17 @@ async fn a_client_hears_that_another_has_taken_its_lite_topic() {
     assert_eq!(receive_one(&winner, &from("T")).await.body, "0");
     broker.stop().await;
 }
+
+#[tokio::test]
+async fn a_push_consumer_that_began_without_order_gets_one_ordered_message_at_a_time() {
+    let (broker, client) = start(|_| {}).await;
+    let mut stream = open_telemetry(&client, consumer_of("T")).await;
+    next_command(&mut stream).await;
+    create_group(&broker, SubscriptionGroupConfig { consume_message_orderly: true, ..Default::default() }).await;
+    let push = v2::ReceiveMessageRequest { auto_renew: true, batch_size: 32, ..from("T") };
+    assert_eq!(receive(&client, &briefly(push.clone(), 0)).await, []);
+    send(&client, [in_queue(0, "created"), in_queue(0, "paid")]).await;
+    broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
+    assert_eq!(receive_one(&client, &push).await.body, "created");
+    broker.stop().await;
+}

@@ -255,3 +255,43 @@ async fn a_new_master_passes_nothing_of_a_group_that_differed_until_it_has_heard
     assert_eq!(next_offset(&broker.call(pull("T", 0, 1, 0)).await), 1);
     broker.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_difference_is_written_down_as_soon_as_a_read_meets_it() {
+    let (broker, [old, _new]) = during_a_deployment().await;
+    let noted = async {
+        while !broker.broker().catalog.settings().groups.get("CG").is_some_and(|it| it.filters_differ) {
+            old.call(&broker.address, pull("T", 2, 1, 0), DEADLINE).await.expect("an answer");
+        }
+    };
+    tokio::time::timeout(DEADLINE, noted).await.expect("before the first periodic look");
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lite_pull_consumers_commit_passes_what_its_tags_do_not_want() {
+    let broker = Fixture::start().await;
+    let send_all = async |tags: &[&str]| {
+        for tag in tags {
+            broker.succeed(send("T", 0, tag, &format!("TAGS\u{1}{tag}\u{2}"))).await;
+        }
+        broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
+    };
+    send_all(&["refund", "paid", "paid"]).await;
+    let consumer = ConsumerData {
+        group_name: "CG".into(),
+        consume_type: "CONSUME_ACTIVELY".into(),
+        subscription_data_set: vec![subscription("T", "TAG", "refund", 1)],
+        ..Default::default()
+    };
+    let data = HeartbeatData { client_id: "c".into(), consumer_data_set: vec![consumer], ..Default::default() };
+    broker.succeed(Frame::request(request::HEART_BEAT).with_body(proto::json::to_vec(&data))).await;
+    let stored_after = async |offset| {
+        broker.commit("T", 0, offset).await;
+        broker.broker().catalog.offset("CG", "T", 0)
+    };
+    assert_eq!([stored_after(0).await, stored_after(1).await], [Some(0), Some(3)]);
+    send_all(&["paid", "refund", "paid"]).await;
+    assert_eq!([stored_after(1).await, stored_after(5).await], [Some(4), Some(6)]);
+    broker.stop().await;
+}

@@ -157,3 +157,28 @@ async fn dead_letters_stay_once_and_keep_no_file() {
     assert_eq!(broker.broker().store.queue_bounds(DEAD, 0), Some((6, 6)));
     broker.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_has_an_offset_in_a_queue_that_it_pulls_and_never_commits() {
+    let broker = Fixture::start().await;
+    assert_eq!(broker.send("Orders", 0, "history").await.code, response::SUCCESS);
+    broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
+    let offset_after_a_pull = async || {
+        read(&broker, "Orders", 1).await;
+        broker.broker().catalog.offset("CG", "Orders", 0)
+    };
+    assert_eq!(offset_after_a_pull().await, None, "it may keep its progress elsewhere");
+    broker.commit("Orders", 1, 0).await;
+    assert_eq!(offset_after_a_pull().await, Some(1));
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_queue_that_no_group_can_read_any_more_keeps_nothing() {
+    let broker = with_backlog(expiring).await;
+    commit(&broker, "Orders", 1).await;
+    let hidden = proto::message::Message { queue_id: 7, ..crate::tests::message("Orders", "") };
+    broker.broker().put(hidden).expect("appended");
+    assert!(!broker.keeps_first_file().await);
+    broker.stop().await;
+}

@@ -182,7 +182,11 @@ fn copy(broker: &Broker, due: &DueMessage, retry: RetryQueue) -> Result<Option<I
     let Some((retry, queue_id)) = retry else { return Ok(None) };
     let (topic, queue) = (&due.queue.topic, due.queue.queue_id);
     let not_now = |error: store::StoreError| InternalAppendError::NotNow(error.to_string());
+    let is_complete = !broker.is_master() || broker.has_caught_up();
     let entries = broker.store.entries(topic, queue, due.offset, 1).map_err(not_now)?;
+    if entries.is_empty() && !is_complete {
+        return Err(InternalAppendError::NotNow("this master's log is not confirmed yet".to_owned()).into());
+    }
     let offsets = due.offset..due.offset + 1;
     let Some(entry) = entries.first() else {
         let min = broker.store.queue_bounds(topic, queue).map_or(0, |it| it.0);

@@ -1,0 +1,65 @@
+//! Completes the offsets of Java's lite pull consumer, which commits only behind a message that it has polled.
+
+use super::offsets::Commit;
+use super::pull::PullRequest;
+use crate::broker::Broker;
+use crate::filter::subscription::{TagFilter, is_tag};
+use crate::waiting::pop::table::GroupQueue;
+use proto::light_queue;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// Entries that one commit looks at. The client repeats it every 5 s.
+const MOST_ENTRIES: i64 = 65_536;
+const MOST_QUEUES: usize = 100_000;
+
+/// Gives a group its offset in a queue in which it has not got a message yet. Otherwise its next consumer would begin
+/// at the queue's end. A group without any offset in the topic may keep its progress elsewhere.
+pub(super) fn note_beginning(broker: &Broker, pull: &PullRequest) {
+    let PullRequest { group, topic, queue_id, offset, .. } = pull;
+    let is_missing = broker.is_master() && *offset >= 0 && broker.catalog.offset(group, topic, *queue_id).is_none();
+    if is_missing && !light_queue::is_light(topic) && broker.catalog.has_offsets(group, topic) {
+        let _has_room = broker.commit_first(group, topic, *queue_id, *offset);
+    }
+}
+
+/// The offsets behind each group's last commit that have no message for these tags.
+#[derive(Debug, Default)]
+pub(crate) struct UnwantedMessages(BTreeMap<GroupQueue, (TagFilter, Range<i64>)>);
+
+/// Moves a commit past the messages that the group's tags do not want. A rare tag would otherwise keep the whole log.
+pub(super) fn behind_unwanted(broker: &Broker, commit: Commit<'_>) -> i64 {
+    let Commit { group, topic, queue_id, offset } = commit;
+    let Some(tags) = common_tags(broker, group, topic) else { return offset };
+    let queue = GroupQueue { topic: topic.into(), group: group.into(), queue_id };
+    let known = broker.unwanted.lock().0.remove(&queue).filter(|it| it.0 == tags && it.1.start == offset);
+    let (min, _) = broker.store.queue_bounds(topic, queue_id).unwrap_or_default();
+    // What has expired since an earlier master has passed it.
+    let passed = broker.catalog.offset(group, topic, queue_id).map_or(0, |stored| stored.min(min));
+    let mut next = known.map_or(offset, |it| it.1.end).max(passed);
+    let until = next.saturating_add(MOST_ENTRIES);
+    while (min..until).contains(&next) {
+        let entries = broker.store.entries(topic, queue_id, next, until - next).unwrap_or_default();
+        let unwanted = entries.iter().take_while(|it| !it.is_pre_blank() && !tags.wants(it.tags_code)).count();
+        next += unwanted as i64;
+        if unwanted == 0 || unwanted < entries.len() {
+            break;
+        }
+    }
+    let mut all = broker.unwanted.lock();
+    if all.0.len() >= MOST_QUEUES {
+        all.0.clear();
+    }
+    all.0.insert(queue, (tags, offset..next));
+    next
+}
+
+/// The tags of a group whose members pull by themselves, and all want the same.
+fn common_tags(broker: &Broker, group: &str, topic: &str) -> Option<TagFilter> {
+    let clients = broker.clients.lock();
+    let consumers = clients.consumers(group).filter(|it| it.consume_type == "CONSUME_ACTIVELY")?;
+    let did_differ = broker.catalog.settings().groups.get(group).is_some_and(|it| it.filters_differ);
+    let agree = !did_differ && !clients.has_seen_difference(group);
+    let subscription = consumers.newest_subscription(topic).filter(|it| agree && is_tag(Some(&it.expression_type)))?;
+    TagFilter::parse(&subscription.sub_string).filter(|it| *it != TagFilter::All)
+}
