@@ -18,9 +18,10 @@ fn no_first_message_of_a_queue_is_skipped() {
     pop_and_pull(3, 5_000);
 }
 
+/// On several brokers in turn, because each keeps the offsets of all its deleted topics.
 #[test]
 fn none_of_a_million_is_skipped() {
-    pop_and_pull(1, 1_000_000);
+    (0..20).for_each(|_| pop_and_pull(1, 50_000));
 }
 
 fn pop_and_pull(replicas: usize, messages: i32) {

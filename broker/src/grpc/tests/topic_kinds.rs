@@ -80,6 +80,6 @@ async fn a_push_consumer_that_began_without_order_gets_one_ordered_message_at_a_
     assert_eq!(receive(&client, &briefly(push.clone(), 0)).await, []);
     send(&client, [in_queue(0, "created"), in_queue(0, "paid")]).await;
     broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
-    assert_eq!(receive_one(&client, &push).await.body, "created");
+    assert_eq!(bodies(&receive(&client, &push).await), ["created"]);
     broker.stop().await;
 }
