@@ -9,7 +9,16 @@ use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, wait_until, wire};
 
 /// Starts three replicas and two producers. The test can change the clock and the disk of every process.
 fn loaded() -> (Cluster, Load, Replicas) {
-    let mut cluster = Cluster::prepare(&ClusterSpec::default());
+    loaded_with(ClusterSpec::default())
+}
+
+/// The same, for a set whose master goes on alone.
+fn loaded_without_minimum() -> (Cluster, Load, Replicas) {
+    loaded_with(ClusterSpec::default().broker_key("minInSyncReplicas=1"))
+}
+
+fn loaded_with(spec: ClusterSpec) -> (Cluster, Load, Replicas) {
+    let mut cluster = Cluster::prepare(&spec);
     cluster.nodes_mut().for_each(Node::interpose);
     cluster.launch_all();
     let before = cluster.wait_whole();
@@ -112,7 +121,7 @@ fn a_slave_that_cannot_write_a_new_epoch_names_its_own_disk() {
 
 #[test]
 fn a_slave_that_returns_succeeds_a_lone_master_whose_disk_is_full() {
-    let (mut cluster, load, before) = loaded();
+    let (mut cluster, load, before) = loaded_without_minimum();
     let master = cluster.wait_master();
     let slaves = [(master + 1) % 3, (master + 2) % 3];
     slaves.iter().for_each(|it| cluster.brokers[*it].kill());
@@ -206,7 +215,7 @@ fn a_slow_read_for_one_slave_holds_up_nobody_else() {
 /// Each slave is elected and has no room to begin its epoch. The old master has room, and every acknowledged message.
 #[test]
 fn the_old_master_leads_again_if_no_slave_can_begin_an_epoch() {
-    let (mut cluster, load, before) = loaded();
+    let (mut cluster, load, before) = loaded_without_minimum();
     let old = cluster.wait_master();
     let slaves = [(old + 1) % 3, (old + 2) % 3];
     let set_slaves = |cluster: &Cluster, disk| slaves.map(|it| cluster.brokers[it].interposed().set_disk(disk));

@@ -102,7 +102,8 @@ const OTHER_BROKER: &str = "another broker answers at this replica's address";
 /// A copied file keeps `brokerIP1`. The controllers can connect there, but clients and slaves reach the other replica.
 #[test]
 fn a_replica_with_the_address_of_another_one_is_elected_last() {
-    let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, ..ClusterSpec::default() });
+    // In the end the owner has no slave that it can reach.
+    let mut cluster = Cluster::prepare(&ClusterSpec::one_controller().broker_key("minInSyncReplicas=1"));
     let copied = format!("brokerIP1={}", cluster.brokers[2].address);
     cluster.brokers[1].set_keys(&[&copied, "brokerElectionPriority=1"]);
     cluster.nameservers[0].start();

@@ -189,7 +189,11 @@ struct ForwardingClients {
 
 impl ForwardingClients {
     fn start() -> ForwardingClients {
-        let cluster = Cluster::start(ClusterSpec::default().broker_key("forwardHoldMillis=60000"));
+        ForwardingClients::start_with(ClusterSpec::default())
+    }
+
+    fn start_with(spec: ClusterSpec) -> ForwardingClients {
+        let cluster = Cluster::start(spec.broker_key("forwardHoldMillis=60000"));
         cluster.create_topic("orders", 3);
         let through = a_slave(&cluster);
         let load = (0..3).map(|it| Pipeline::start(&cluster.brokers[through], "orders", it)).collect();
@@ -279,7 +283,7 @@ fn pipelined_sends_to_a_master_that_is_replaced_are_stored_once_and_in_order() {
 
 #[test]
 fn two_elections_in_a_row_lose_and_repeat_nothing_that_waits() {
-    let mut passing = ForwardingClients::start();
+    let mut passing = ForwardingClients::start_with(ClusterSpec::default().broker_key("minInSyncReplicas=1"));
     for _ in 0..3 {
         let (first, epoch) = passing.another_master();
         passing.cluster.brokers[first].kill();

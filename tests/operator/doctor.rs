@@ -52,7 +52,7 @@ fn it_is_silent_on_a_sound_cluster_and_follows_its_decay() {
 fn it_finds_mistakes_in_settings_and_machines() {
     let spec = ClusterSpec { nameservers: 2, brokers: 2, ..ClusterSpec::one_controller() };
     let mut cluster = Cluster::prepare(&spec.controller_key("enableElectUncleanMaster=true"));
-    cluster.brokers[0].set_keys(&["allAckInSyncStateSet=false", "maxMessageSize=1000000"]);
+    cluster.brokers[0].set_keys(&["allAckInSyncStateSet=false", "minInSyncReplicas=1", "maxMessageSize=1000000"]);
     cluster.brokers[0].run_with(|| with_file_limit("mqbroker", 1024));
     cluster.brokers[1].interpose();
     cluster.launch_all();

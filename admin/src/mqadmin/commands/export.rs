@@ -100,6 +100,8 @@ async fn topics(admin: &Admin, address: &str) -> anyhow::Result<BTreeMap<String,
 async fn groups(admin: &Admin, address: &str) -> anyhow::Result<BTreeMap<String, SubscriptionGroupConfig>> {
     let mut groups = admin.all_group_config(address).await?.subscription_group_table;
     groups.retain(|name, _| !is_system_group(name));
+    // These are no settings, but what this set has seen of a group.
+    groups.values_mut().for_each(|it| (it.begins_at, it.filters_differ) = (None, false));
     Ok(groups)
 }
 
