@@ -152,7 +152,7 @@ impl Fixture {
         self.call(Frame::request(code).with_header(header)).await
     }
 
-    fn broker(&self) -> std::sync::Arc<messaging::Broker> {
+    pub(crate) fn broker(&self) -> std::sync::Arc<messaging::Broker> {
         self.running.as_ref().and_then(|it| it.broker.upgrade()).expect("the broker runs")
     }
 

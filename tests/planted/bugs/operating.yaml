@@ -677,8 +677,9 @@
   test: roles::a_slave_that_does_not_fit_its_master_says_what_to_change
   edits:
     - file: broker/src/lib.rs
-      sound: .decide(&config, store.max_offset() > 0)
-      faulty: .decide(&config, false)
+      after: .decide(&config,
+      sound: store.max_offset() > 0
+      faulty: 'false'
 
 - name: MissingUsersAreNoUsers
   what: a store that has lost users.json starts without users

@@ -80,7 +80,8 @@ async fn a_transaction_is_ended_only_in_its_own_topic() {
 
 #[tokio::test]
 async fn a_repeated_send_is_stored_once() {
-    let (broker, first) = start(|it| it.deduplicate_sends = true).await;
+    let (broker, _) = start(|_| {}).await;
+    let first = connect_as(&broker, "JAVA", "5.2.2").await;
     // An SDK chooses connection, queue and time anew for each attempt.
     let attempt = |body, number: i32| {
         message(body, |it| {
@@ -89,7 +90,7 @@ async fn a_repeated_send_is_stored_once() {
         })
     };
     let stored = send(&first, [attempt("paid", 1)]).await;
-    let second = connect(&broker, "one").await;
+    let second = connect_as(&broker, "JAVA", "5.2.2").await;
     assert_eq!(send(&second, [attempt("paid", 2)]).await, stored);
     send(&second, [attempt("shipped", 3)]).await;
     let mut bodies = Vec::new();
@@ -115,14 +116,16 @@ async fn a_bridge_may_copy_the_properties_of_a_received_message() {
 #[tokio::test]
 async fn the_repeat_of_an_sdk_that_makes_new_ids_for_each_call_is_stored_once_without_a_setting() {
     let (broker, _) = start(|_| {}).await;
-    for (language, is_stored_once) in [("JAVA", true), ("GO", true), ("PYTHON", false), ("CPP", false), ("PHP", false)]
-    {
+    let is_stored = async |client: &Client, id: &str| {
+        let before = broker.broker().store.max_offset();
+        send(client, [message(id, |_| {})]).await;
+        broker.broker().store.max_offset() > before
+    };
+    for (language, is_proven) in [("JAVA", true), ("GO", true), ("PYTHON", false), ("CPP", false), ("PHP", false)] {
         let client = connect_as(&broker, language, "5.1.2").await;
-        let first = send(&client, [message(language, |_| {})]).await;
-        assert_eq!(send(&client, [message(language, |_| {})]).await == first, is_stored_once, "{language}");
+        assert_eq!([is_stored(&client, language).await, is_stored(&client, language).await], [true, !is_proven]);
     }
-    let [one, other] = [connect_as(&broker, "JAVA", "5.2.1").await, connect_as(&broker, "JAVA", "5.2.2").await];
-    let tick = || [message("tick", |_| {})];
-    assert_ne!(send(&one, tick()).await, send(&other, tick()).await, "two producers have made one id");
+    let other = connect_as(&broker, "JAVA", "5.2.2").await;
+    assert!(is_stored(&other, "JAVA").await, "another producer has made the same id");
     broker.stop().await;
 }

@@ -157,7 +157,7 @@ async fn a_repeat_at_another_set_finds_its_first_copy() {
     let in_a = stored_in(&a).await;
     assert_eq!(in_a + stored_in(&b).await, 16);
     b.stop().await;
-    let client = connect(&a, "one").await;
+    let client = connect_as(&a, "JAVA", "5.2.2").await;
     for number in 0..16 {
         try_send(&client, message(&format!("message-{number}"), |_| {})).await;
     }

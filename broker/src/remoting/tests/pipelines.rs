@@ -32,6 +32,7 @@ async fn each_answer_names_the_place_of_its_own_message() {
     let broker = Fixture::start().await;
     let numbered = |number: i32| send(TOPIC, number % 3, &number.to_string(), &format!("UNIQ_KEY\u{1}k{number}\u{2}"));
     let answers = in_one_write(&broker, (0..90).map(numbered).collect()).await;
+    broker.broker().until_queues_are_complete().await;
     let (pulled, _) = broker.pull(TOPIC, 0, "*", Duration::ZERO).await;
     let of_first_queue: Vec<_> = records(&pulled.body).map(|record| record.expect("a whole record")).collect();
     assert_eq!(of_first_queue.len(), 30);
