@@ -134,7 +134,7 @@ fn requests_stay_within_their_allocations() {
         ("replicated send", replicated, [33, 18]),
         ("32 sends at once", pipeline, [545, 595]),
         ("batch of 32", batch, [135, 89]),
-        ("pull of 32", pull, [28, 114]),
+        ("pull of 32", pull, [26, 114]),
         ("pop of 32", pop, [56, 7]),
     ];
     for (what, counted, limits) in table {

@@ -2,7 +2,7 @@
 
 use crate::clients::ClientTable;
 use crate::config::Config;
-use crate::consume::lite_pull::UnwantedMessages;
+use crate::consume::lite_pull::{FirstPulls, UnwantedMessages};
 use crate::consume::lite_topics::LiteSubscriptions;
 use crate::consume::long_polling::LongPolling;
 use crate::consume::new_groups::NewGroups;
@@ -65,6 +65,7 @@ pub struct Broker {
     pub(crate) undeleting: tokio::sync::Mutex<()>,
     pub clients: Arc<Mutex<ClientTable>>,
     pub(crate) new_groups: Mutex<NewGroups>,
+    pub(crate) first_pulls: Mutex<FirstPulls>,
     pub(crate) unwanted: Mutex<UnwantedMessages>,
     /// Notified when a read meets members that differ, and the group's settings do not say so yet.
     pub(crate) filters_differ: tokio::sync::Notify,
@@ -121,6 +122,7 @@ impl Broker {
             undeleting: tokio::sync::Mutex::default(),
             clients: Arc::default(),
             new_groups: Mutex::default(),
+            first_pulls: Mutex::default(),
             unwanted: Mutex::default(),
             filters_differ: Default::default(),
             answered_repeats: Mutex::default(),

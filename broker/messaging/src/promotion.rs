@@ -121,8 +121,8 @@ impl Broker {
     }
 
     /// S13: moves consumer offsets back that are beyond what their queue had at the promotion. [`Broker::commit`]
-    /// checks those that were committed since, after the revision `until`.
-    fn clamp_offsets(&self, until: u64) {
+    /// checks those that were committed since, after the revision `until`. Returns whether any was too high.
+    fn clamp_offsets(&self, until: u64) -> bool {
         let limit = |topic: &str, queue_id, offset: i64| {
             let (min, end) = self.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
             let own = self.first_appended(topic, queue_id, offset).unwrap_or(end);
@@ -139,7 +139,7 @@ impl Broker {
         });
         let lowered = lowered.into_inner();
         if lowered.is_empty() {
-            return;
+            return false;
         }
         let limit = |topic: &str, queue_id: i32, offset: i64| {
             lowered.get(&(topic.to_owned(), queue_id, offset)).copied().unwrap_or(offset)
@@ -148,6 +148,7 @@ impl Broker {
         for Clamped { key: queue, queue_id: id, from, to } in clamped {
             tracing::warn!(queue, id, from, to, "a consumer offset was beyond its queue's end and was moved back");
         }
+        true
     }
 
     /// The offset of the first message in a queue that this mastership has appended, if it is below `offset`. A
@@ -193,8 +194,7 @@ async fn catch_up(broker: Arc<Broker>, mastership: Arc<Mastership>, revision: u6
         () = serve_backlog(&broker, &mastership) => {}
     }
     if broker.lasts(&mastership) {
-        broker.clamp_offsets(revision);
-        if mastership.pops.load().is_none() {
+        if broker.clamp_offsets(revision) || mastership.pops.load().is_none() {
             broker.load_pops(&mastership);
         }
         broker.long_polling.wake_all();
@@ -202,7 +202,7 @@ async fn catch_up(broker: Arc<Broker>, mastership: Arc<Mastership>, revision: u6
 }
 
 /// A set that is too small confirms nothing, perhaps for hours, and its consumers have to drain it meanwhile. Where
-/// answers wait for the members, no offset is beyond the log, so none has to be moved back first. Never returns.
+/// answers wait for the members, only an unclean election leaves offsets beyond the log. Never returns.
 async fn serve_backlog(broker: &Broker, mastership: &Mastership) {
     /// A slave that runs has joined by then.
     const LOOK_INTERVAL: Duration = Duration::from_secs(1);

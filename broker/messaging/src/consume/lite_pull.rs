@@ -5,7 +5,6 @@ use super::pull::PullRequest;
 use crate::broker::Broker;
 use crate::filter::subscription::{TagFilter, is_tag};
 use crate::waiting::pop::table::GroupQueue;
-use proto::light_queue;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -13,13 +12,31 @@ use std::ops::Range;
 const MOST_ENTRIES: i64 = 65_536;
 const MOST_QUEUES: usize = 100_000;
 
+/// Where consumers have begun that were told of no offset: the offset of their first pull. Later pulls read ahead.
+#[derive(Debug, Default)]
+pub(crate) struct FirstPulls(BTreeMap<GroupQueue, Option<i64>>);
+
+impl FirstPulls {
+    pub(super) fn expect(&mut self, queue: &GroupQueue) {
+        if self.0.len() >= MOST_QUEUES {
+            self.0.clear();
+        }
+        self.0.entry(queue.clone()).or_default();
+    }
+}
+
 /// Gives a group its offset in a queue in which it has not got a message yet. Otherwise its next consumer would begin
 /// at the queue's end. A group without any offset in the topic may keep its progress elsewhere.
 pub(super) fn note_beginning(broker: &Broker, pull: &PullRequest) {
     let PullRequest { group, topic, queue_id, offset, .. } = pull;
-    let is_missing = broker.is_master() && *offset >= 0 && broker.catalog.offset(group, topic, *queue_id).is_none();
-    if is_missing && !light_queue::is_light(topic) && broker.catalog.has_offsets(group, topic) {
-        let _has_room = broker.commit_first(group, topic, *queue_id, *offset);
+    if broker.first_pulls.lock().0.is_empty() || !broker.is_master() {
+        return;
+    }
+    let queue = GroupQueue { topic: topic.as_str().into(), group: group.as_str().into(), queue_id: *queue_id };
+    let first = broker.first_pulls.lock().0.get_mut(&queue).map(|first| *first.get_or_insert(*offset));
+    if let Some(first) = first.filter(|_| broker.catalog.has_offsets(group, topic)) {
+        let _has_room = broker.commit_first(group, topic, *queue_id, first.max(0));
+        broker.first_pulls.lock().0.remove(&queue);
     }
 }
 
@@ -30,12 +47,15 @@ pub(crate) struct UnwantedMessages(BTreeMap<GroupQueue, (TagFilter, Range<i64>)>
 /// Moves a commit past the messages that the group's tags do not want. A rare tag would otherwise keep the whole log.
 pub(super) fn behind_unwanted(broker: &Broker, commit: Commit<'_>) -> i64 {
     let Commit { group, topic, queue_id, offset } = commit;
-    let Some(tags) = common_tags(broker, group, topic) else { return offset };
+    if broker.clients.lock().consumers(group).is_none_or(|it| it.consume_type != "CONSUME_ACTIVELY") {
+        return offset;
+    }
+    let (min, _) = broker.store.queue_bounds(topic, queue_id).unwrap_or_default();
+    // What has expired since an earlier commit has passed it.
+    let passed = broker.catalog.offset(group, topic, queue_id).map_or(0, |stored| stored.min(min));
+    let Some(tags) = common_tags(broker, group, topic) else { return offset.max(passed) };
     let queue = GroupQueue { topic: topic.into(), group: group.into(), queue_id };
     let known = broker.unwanted.lock().0.remove(&queue).filter(|it| it.0 == tags && it.1.start == offset);
-    let (min, _) = broker.store.queue_bounds(topic, queue_id).unwrap_or_default();
-    // What has expired since an earlier master has passed it.
-    let passed = broker.catalog.offset(group, topic, queue_id).map_or(0, |stored| stored.min(min));
     let mut next = known.map_or(offset, |it| it.1.end).max(passed);
     let until = next.saturating_add(MOST_ENTRIES);
     while (min..until).contains(&next) {
@@ -54,10 +74,10 @@ pub(super) fn behind_unwanted(broker: &Broker, commit: Commit<'_>) -> i64 {
     next
 }
 
-/// The tags of a group whose members pull by themselves, and all want the same.
+/// The tags of a group whose members all want the same.
 fn common_tags(broker: &Broker, group: &str, topic: &str) -> Option<TagFilter> {
     let clients = broker.clients.lock();
-    let consumers = clients.consumers(group).filter(|it| it.consume_type == "CONSUME_ACTIVELY")?;
+    let consumers = clients.consumers(group)?;
     let did_differ = broker.catalog.settings().groups.get(group).is_some_and(|it| it.filters_differ);
     let agree = !did_differ && !clients.has_seen_difference(group);
     let subscription = consumers.newest_subscription(topic).filter(|it| agree && is_tag(Some(&it.expression_type)))?;

@@ -66,6 +66,9 @@ async fn begin(
         }
         Some(new_groups::first_offset(broker, topic, *queue_id))
     } else {
+        if broker.is_master() && !is_brokers_group(group) && !light_queue::is_light(topic) {
+            broker.first_pulls.lock().expect(&request);
+        }
         let (reader, asked) = (broker.clone(), request.clone());
         // This may read old messages from the disk.
         let first = move || first_offset(&reader.catalog, &reader.store, &asked);

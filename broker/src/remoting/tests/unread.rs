@@ -163,13 +163,16 @@ async fn a_group_has_an_offset_in_a_queue_that_it_pulls_and_never_commits() {
     let broker = Fixture::start().await;
     assert_eq!(broker.send("Orders", 0, "history").await.code, response::SUCCESS);
     broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
-    let offset_after_a_pull = async || {
-        read(&broker, "Orders", 1).await;
+    let offset_after_a_pull = async |offset| {
+        read(&broker, "Orders", offset).await;
         broker.broker().catalog.offset("CG", "Orders", 0)
     };
-    assert_eq!(offset_after_a_pull().await, None, "it may keep its progress elsewhere");
+    let (consumer_group, topic) = ("CG".into(), "Orders".into());
+    let query = QueryConsumerOffsetRequest { consumer_group, topic, ..Default::default() };
+    broker.ask(request::QUERY_CONSUMER_OFFSET, &query).await;
+    assert_eq!(offset_after_a_pull(0).await, None, "it may keep its progress elsewhere");
     broker.commit("Orders", 1, 0).await;
-    assert_eq!(offset_after_a_pull().await, Some(1));
+    assert_eq!(offset_after_a_pull(1).await, Some(0), "it has only read ahead");
     broker.stop().await;
 }
 
