@@ -10,7 +10,7 @@ use messaging::settings::{self, LiteExpiry};
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
 use proto::light_queue::is_light;
-use proto::release::{FormatVersion, JOURNAL_FORMAT};
+use proto::release::{FormatVersion, LOWEST_VERSION};
 use proto::topic::{TRACE_TOPIC, group_of, is_system_topic};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -133,13 +133,14 @@ pub async fn replicate_progress(broker: Arc<Broker>, stop: CancellationToken) {
     stop.run_until_cancelled(broker.replicate_progress()).await;
 }
 
-/// Begins the journal of the progress as soon as the cluster's format allows one, and flushes it.
+/// Begins the journal of the progress as soon as the controllers name a format version, which RocketMQ's never do, and
+/// flushes it.
 pub async fn keep_journal(broker: Arc<Broker>, stop: CancellationToken) {
     let mut format = broker.replication.format_version();
     let mut marked = 0;
     loop {
         let version = *format.borrow_and_update();
-        if version > marked && version >= JOURNAL_FORMAT && adopt_format(&broker, version).await {
+        if version > marked && version >= LOWEST_VERSION && adopt_format(&broker, version).await {
             marked = version;
         }
         if !broker.serves_groups() {

@@ -139,9 +139,9 @@ impl Master {
         let inherited = replication.epochs().last().map_or(0, |epoch| epoch.start);
         let caught_up = tokio::time::timeout(self.period(), store.until_dispatched(inherited)).await;
         caught_up.ok().context("this master's log is not confirmed yet")?;
-        let mut format = replication.format_version();
-        let is_raised = catalog.has_journal() || *format.borrow_and_update() >= proto::release::JOURNAL_FORMAT;
-        ensure!(is_raised, "the archive needs format version 4: run `mqadmin raiseFormatVersion`");
+        let version = *replication.format_version().borrow();
+        let has_journal = catalog.has_journal() || version >= proto::release::LOWEST_VERSION;
+        ensure!(has_journal, "the archive needs Baton's controllers, of this release");
         let open = open.clone();
         let bucket = node::task::blocking(move || open()).await??;
         if !has_history {

@@ -28,6 +28,7 @@ mod suspicion;
 
 pub use election_backoff::IndirectHeartbeat;
 pub use lost_metadata::LastRole;
+pub(crate) use lost_metadata::version_limit;
 pub use pace::Pace;
 pub use replica_status::{Heartbeat, Profile, RaftLease, ReplicaStatus};
 pub use suspicion::{Inquiry, InquiryResult, Testimony};

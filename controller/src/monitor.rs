@@ -352,6 +352,7 @@ mod tests {
             disk_probe_age: None,
             impairments: Default::default(),
             release: None,
+            remembered_version: 0,
             min_offset: None,
             zone: None,
             is_learner: false,

@@ -17,7 +17,6 @@ mod peer_check;
 mod peer_connector;
 mod reads;
 mod refusals;
-mod replay;
 mod second_group;
 mod thread;
 pub mod transport;

@@ -5,7 +5,7 @@
 //! may be elected). It keeps the controllers' half of S2: a restarted process is no longer master.
 //!
 //! A log is applied again at each start, so a command must have the same effect in every later release. To change a
-//! rule, give it the next format version, and keep the present one for the versions before, as `format1` does.
+//! rule, give it the next format version, and keep the present one for the versions before, as `migrate` does.
 
 mod broker_set;
 mod candidate;
@@ -15,16 +15,15 @@ mod command;
 mod elect;
 pub mod event_log;
 pub mod explain;
-mod format1;
 mod impairment;
 mod log_comparison;
 mod lost_metadata;
+pub(crate) mod migrate;
 mod outcome;
 mod planned;
 mod record_events;
 mod register;
 mod retire;
-mod stored;
 mod sync_state_set;
 mod withdraw;
 
@@ -46,7 +45,7 @@ pub use planned::{NoSuccessor, Successor};
 use event_log::EventKind;
 use lost_metadata::{Erased, LOST_EPOCHS};
 use proto::BrokerId;
-use proto::release::{FormatVersion, LAST_UNMARKED_FORMAT};
+use proto::release::{FormatVersion, LOWEST_VERSION};
 use record_events::Request;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -56,7 +55,7 @@ pub const LARGEST_GAP: BrokerId = 1 << 20;
 
 /// All broker sets by name. RocketMQ keys them by brokerName alone, whatever the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "stored::Stored")]
+#[serde(from = "migrate::Stored")]
 pub struct Replicas {
     /// Chooses the rules of [`Replicas::apply`], and what processes may write.
     version: FormatVersion,
@@ -69,9 +68,10 @@ pub struct Replicas {
 }
 
 impl Default for Replicas {
-    /// An empty log has the same version in every release. A new cluster raises it with an entry (`leader/version`).
+    /// The state of an empty log. The first leader raises its version with an entry.
     fn default() -> Replicas {
-        Replicas { version: LAST_UNMARKED_FORMAT, wanted_version: None, sets: BTreeMap::new(), erased: BTreeMap::new() }
+        let version = migrate::UNMARKED_VERSION;
+        Replicas { version, wanted_version: None, sets: BTreeMap::new(), erased: BTreeMap::new() }
     }
 }
 
@@ -92,9 +92,7 @@ impl Replicas {
     pub fn apply(&mut self, index: u64, command: RaftCommand) -> Outcome {
         let (name, request) = (command.broker_set().to_owned(), Request::of(&command));
         let before = self.get(&name).map(|it| it.sync_state_set.clone()).unwrap_or_default();
-        let outcome =
-            if self.version == 1 { format1::change(self, index, command) } else { self.change(index, command) };
-        let outcome = outcome.unwrap_or_else(Outcome::Refused);
+        let outcome = migrate::change(self, index, command).unwrap_or_else(Outcome::Refused);
         let sets = self.sets.len();
         if let Some(set) = self.sets.get_mut(&name) {
             debug_assert_eq!(set.check(), Ok(()), "{name} after command {index}");
@@ -128,7 +126,9 @@ impl Replicas {
             RaftCommand::Pause(it) => self.pause(index, it)?,
             RaftCommand::Retire(it) => self.retire(index, it)?,
             RaftCommand::Barrier { keeps_version, .. } => {
-                self.wanted_version.take_if(|_| keeps_version);
+                if keeps_version {
+                    self.wanted_version = None;
+                }
                 Outcome::Unchanged
             }
             RaftCommand::RaiseVersion { to } if to <= self.version => Outcome::Unchanged,
@@ -161,8 +161,8 @@ impl Replicas {
     /// Raises all epochs after a restore. The controllers may have lost elections, so each epoch jumps above all
     /// that they can have given (S1). Every set must elect its master anew.
     pub fn bump_epochs_after_restore(&mut self, index: u64, from: RestoredFrom) {
-        // No entry of format 1 follows.
-        self.version = self.version.max(LAST_UNMARKED_FORMAT);
+        // The new log has no entry that a lower version has written.
+        self.version = self.version.max(LOWEST_VERSION);
         for set in self.sets.values_mut().filter(|it| it.master_epoch > 0) {
             set.master_epoch = set.master_epoch.saturating_add(LOST_EPOCHS);
             set.sync_state_set_epoch = set.sync_state_set_epoch.saturating_add(LOST_EPOCHS);
@@ -194,11 +194,6 @@ impl Replicas {
 
     pub(crate) fn wanted_version(&self) -> Option<FormatVersion> {
         self.wanted_version
-    }
-
-    /// Sets the version for the entries of a release that has marked none.
-    pub(crate) fn assume_version(&mut self, version: FormatVersion) {
-        self.version = version;
     }
 
     pub fn get(&self, broker_set: &str) -> Option<&BrokerSet> {

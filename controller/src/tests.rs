@@ -57,7 +57,8 @@ impl Broker {
     }
 
     fn request(&self, code: i32) -> Frame {
-        Frame::request(code)
+        proto::release::Release::own()
+            .added_to(Frame::request(code))
             .with_ext("clusterName", "c")
             .with_ext("brokerName", "a")
             .with_ext("brokerAddr", &self.address)

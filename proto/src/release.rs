@@ -11,15 +11,16 @@ pub type FormatVersion = u32;
 /// The oldest format that this build reads, and the newest that it can write.
 pub const OLDEST_FORMAT: FormatVersion = 1;
 pub const NEWEST_FORMAT: FormatVersion = 5;
-/// The last format whose programs report none, and mark none of their files.
-pub const LAST_UNMARKED_FORMAT: FormatVersion = 2;
-/// From this format on, brokers keep a journal of their consumers' progress, and answers to consumers wait for the
-/// in-sync replicas.
-pub const JOURNAL_FORMAT: FormatVersion = 4;
+/// No cluster of Baton's controllers runs below this version, and no process that lacks it takes part in one.
+pub const LOWEST_VERSION: FormatVersion = 4;
 /// From this format on, `topics.json` keeps deleted topics, and each replica can undo their deletion.
 pub const UNDELETE_FORMAT: FormatVersion = 5;
 /// From this format on, a replica may leave its minimum of in-sync replicas to the controllers.
 pub const DERIVED_MINIMUM_FORMAT: FormatVersion = 5;
+
+/// Why a process that lacks [`LOWEST_VERSION`] is refused.
+pub const TOO_OLD: &str =
+    "programs of formats 1 to 3 cannot run beside this release: follow `From formats 1 to 3` in docs/UPGRADING.md";
 
 const OLDEST_FIELD: &str = "batonOldestFormat";
 const NEWEST_FIELD: &str = "batonNewestFormat";
@@ -54,19 +55,16 @@ impl Release {
         Release { oldest_format: OLDEST_FORMAT, newest_format: NEWEST_FORMAT, build }
     }
 
-    /// What a process has reported. One that reports no newest format is from before there were such reports.
+    /// What a process has reported.
     pub fn reported(oldest_format: FormatVersion, newest_format: FormatVersion, build: &str) -> Release {
-        match newest_format {
-            0 => Release { oldest_format: OLDEST_FORMAT, newest_format: LAST_UNMARKED_FORMAT, build: "unknown".into() },
-            _ => Release { oldest_format, newest_format, build: crate::printable(build) },
-        }
+        Release { oldest_format, newest_format, build: crate::printable(build) }
     }
 
-    /// The release of the Baton process that has applied for an id, or sent a registration or a heartbeat.
-    pub fn of_sender(request: &Frame) -> Release {
-        let number = |name| request.ext.get(name).and_then(|it| it.parse().ok()).unwrap_or(0);
-        let build = request.ext.get(BUILD_FIELD).unwrap_or("");
-        Release::reported(number(OLDEST_FIELD), number(NEWEST_FIELD), build)
+    /// The release of the process that has applied for an id, or sent a registration or a heartbeat. RocketMQ's brokers
+    /// report none.
+    pub fn of_sender(request: &Frame) -> Option<Release> {
+        let number = |name| request.ext.get(name)?.parse().ok();
+        Some(Release::reported(number(OLDEST_FIELD)?, number(NEWEST_FIELD)?, request.ext.get(BUILD_FIELD)?))
     }
 
     /// Adds the fields that [`Release::of_sender`] reads.
@@ -79,6 +77,14 @@ impl Release {
     pub fn check(&self, format: FormatVersion) -> Result<(), UnknownFormat> {
         let is_known = (self.oldest_format..=self.newest_format).contains(&format);
         if is_known { Ok(()) } else { Err(UnknownFormat { format, release: self.clone() }) }
+    }
+
+    /// Fails, with the reason, if a process of this release cannot take part in a cluster of this version.
+    pub fn check_peer(&self, version: FormatVersion) -> Result<(), String> {
+        if self.newest_format < LOWEST_VERSION {
+            return Err(TOO_OLD.to_owned());
+        }
+        self.check(version).map_err(|unknown| unknown.to_string())
     }
 }
 
@@ -103,14 +109,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sender_that_reports_nothing_knows_the_unmarked_formats() {
-        let silent = Release::of_sender(&Frame::request(904));
-        assert_eq!([0, 1, 2, 3].map(|it| silent.check(it).is_ok()), [false, true, true, false]);
+    fn a_request_names_its_senders_release() {
+        assert_eq!(Release::of_sender(&Frame::request(904)), None);
+        assert_eq!(Release::of_sender(&Release::own().added_to(Frame::request(904))), Some(Release::own()));
+    }
+
+    #[test]
+    fn a_peer_needs_the_lowest_version_and_the_clusters() {
+        let check = |newest, version| Release::reported(1, newest, "0.1.0").check_peer(version);
+        assert_eq!([check(4, 2), check(4, 4), check(3, 2)], [Ok(()), Ok(()), Err(TOO_OLD.to_owned())]);
         expect_test::expect![
-            "format 3 is in use, which this program (build unknown, formats 1 to 2) does not know: run a release that \
+            "format 5 is in use, which this program (build 0.1.0, formats 1 to 4) does not know: run a release that \
              does, see docs/UPGRADING.md"
         ]
-        .assert_eq(&silent.check(3).unwrap_err().to_string());
-        assert_eq!(Release::of_sender(&Release::own().added_to(Frame::request(904))), Release::own());
+        .assert_eq(&check(4, 5).unwrap_err());
     }
 }

@@ -128,7 +128,7 @@ fn strangers_who_ask_for_all_tables_as_slaves_do_take_no_memory() {
     let mut flood = bytes::BytesMut::new();
     for _ in 0..ASKS {
         let has = [("masterEpoch", -1), ("settingsVersion", 0), ("offsetsVersion", 0)];
-        let ask = Frame::request(31001).with_ext("brokerId", 2).with_ext("waitMills", 0).with_ext("compressed", true);
+        let ask = Frame::request(31001).with_ext("brokerId", 2).with_ext("waitMills", 0).with_ext("appliedUpdate", 0);
         has.into_iter().fold(ask, |ask, (name, value)| ask.with_ext(name, value)).encode(&mut flood);
     }
     let mut greedy = Connection::open(&broker.address, SECOND).expect("connects");

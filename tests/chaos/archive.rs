@@ -114,7 +114,6 @@ fn a_restore_to_the_moment_before_a_deletion_has_the_topic_and_leaves_the_origin
     assert_eq!(queries::committed_offset(master_address(&copy), "billing", "orders", 0), Some(7));
 
     // The copy writes to the same folder, as a drill with the production's file would.
-    copy.mqadmin_says(&["raiseFormatVersion"]);
     wait_archived(&copy);
     let own_history = status(&original)["history"].as_str().expect("a history").to_owned();
     assert_ne!(status(&copy)["history"], own_history.as_str());

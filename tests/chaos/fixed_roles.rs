@@ -179,7 +179,7 @@ fn a_clean_stop_folds_the_journal_into_the_table() {
     assert!(broker.stop().success());
     assert_eq!(std::fs::read(&journal).expect("a journal"), b"");
     assert!(!journal.with_extension("journal.old").exists());
-    assert_eq!(std::fs::read_to_string(broker.store().join("format")).expect("a mark"), "3\n");
+    assert_eq!(std::fs::read_to_string(broker.store().join("format")).expect("a mark"), "4\n");
     assert_that_its_next_process_knows_the_answers(broker);
 }
 

@@ -291,6 +291,7 @@ impl Process {
             disk_probe_age: None,
             impairments: Default::default(),
             release: None,
+            remembered_version: 0,
             min_offset: None,
             zone: None,
             is_learner: false,

@@ -1,10 +1,10 @@
-//! Checks the two promises of docs/UPGRADING.md: what a release has offered still works, and what it has stored opens.
+//! Checks the two promises of docs/UPGRADING.md: what the last release has offered works, and stored data opens.
 //!
-//! `releases/` has what each release has written and offered. `make release-fixtures` adds a folder to it.
+//! `releases/` has what each release has written, and what the last one has offered. `make release-fixtures` adds a
+//! folder to it.
 
 mod api;
 mod names;
-mod own_requests;
 mod record;
 mod rolling;
 mod stored;
@@ -34,11 +34,9 @@ impl Programs {
         Programs { folder: built.join("bin"), source: built.join("source") }
     }
 
-    /// The newest format that these programs know. Formats 1 and 2 do not name themselves.
+    /// The newest format that these programs know.
     fn format(&self) -> u32 {
-        let Ok(source) = std::fs::read_to_string(self.source.join("proto/src/release.rs")) else {
-            return if self.source.join("proto/src/signature.rs").exists() { 2 } else { 1 };
-        };
+        let source = std::fs::read_to_string(self.source.join("proto/src/release.rs")).expect("the source");
         let line = source.lines().find_map(|line| line.strip_prefix("pub const NEWEST_FORMAT: FormatVersion = "));
         line.and_then(|number| number.trim_end_matches(';').parse().ok()).expect("the newest format")
     }

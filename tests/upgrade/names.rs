@@ -1,4 +1,4 @@
-//! Lists what programs offer, a line for each name, and checks that today's list has all of each release's.
+//! Lists what programs offer, a line for each name, and checks that today's list has all of the last release's.
 
 use crate::{Programs, api, fixtures, record, released_formats};
 use baton_tests::cluster::Node;
@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 type Names = BTreeSet<String>;
 
-/// What format 2 has changed so that it cannot work both ways. docs/UPGRADING.md tells upgraders.
-const SUPERSEDED: [&str; 1] = ["api Admin::elect_master(&self, &str, &ElectMasterRequest) async -> Result<Elected>"];
+/// The names that are gone. CHANGELOG.md has the upgrade step for each.
+const SUPERSEDED: [&str; 0] = [];
 /// The paths of docs/OBSERVABILITY.md.
 const ROUTES: [&str; 10] = [
     "/",
@@ -25,9 +25,9 @@ const ROUTES: [&str; 10] = [
 ];
 
 #[test]
-fn all_that_a_release_has_offered_is_still_there() {
-    let read = |format| std::fs::read_to_string(fixtures(format).join("names.txt")).expect("a list of names");
-    let lists: String = released_formats().map(read).collect();
+fn all_that_the_last_release_has_offered_is_still_there() {
+    let last = fixtures(released_formats().last().expect("a release"));
+    let lists = std::fs::read_to_string(last.join("names.txt")).expect("a list of names");
     let mut missing: BTreeSet<_> = lists.lines().filter(|it| !SUPERSEDED.contains(it)).collect();
     assert!(missing.len() > 1_000, "{} names", missing.len());
     let (programs, scene) = (of_programs(&Programs::today()), Scene::start(&Programs::today()));
@@ -42,13 +42,9 @@ fn all_that_a_release_has_offered_is_still_there() {
 
 /// Commands, flags, request codes and the public API of `client`.
 pub fn of_programs(programs: &Programs) -> Names {
-    let mut lines = vec!["mqbroker".to_owned(), "mqnamesrv".to_owned(), "mqcontroller".to_owned()];
+    let mut lines = Vec::from(["mqbroker", "mqnamesrv", "mqcontroller", "mqproxy"].map(str::to_owned));
     lines.extend(["backup", "restore", "force-new-cluster"].map(|it| format!("mqcontroller {it}")));
-    let mut tools = vec![("mqadmin", "mqadmin", 3), ("mqbench", "mqbench --help", 2)];
-    if programs.format() >= 3 {
-        lines.push("mqproxy".to_owned());
-        tools.push(("baton", "baton --help", 2));
-    }
+    let tools = [("mqadmin", "mqadmin", 3), ("mqbench", "mqbench --help", 2), ("baton", "baton --help", 2)];
     for (program, overview, indent) in tools {
         let text = programs.try_run(overview, None).1;
         let is_command =

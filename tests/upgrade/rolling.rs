@@ -1,11 +1,11 @@
 //! The steps of docs/UPGRADING.md on a cluster under load. `make upgrade` runs those that need a release's programs.
 
 use crate::Programs;
-use crate::version::check_that_a_commit_writes_no_journal;
+use crate::version::{apply_as_founder, version};
 use baton_tests::cluster::Node;
 use baton_tests::queries;
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, skipped, wait_for, wait_until};
-use proto::release::JOURNAL_FORMAT;
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, wait_for, wait_until};
+use proto::release::{FormatVersion, LOWEST_VERSION};
 use std::sync::atomic::Ordering::Relaxed;
 
 const SECRET: [&str; 3] = ["controllerAclEnable=true", "controllerAccessKey=baton", "controllerSecretKey=12345678"];
@@ -13,19 +13,23 @@ const SECRET: [&str; 3] = ["controllerAclEnable=true", "controllerAccessKey=bato
 #[test]
 #[ignore = "`make upgrade` runs this"]
 fn a_rolling_upgrade_fails_no_send() {
-    upgrade_under_load(&[]);
+    upgrade_under_load(&[], None);
 }
 
 #[test]
 #[ignore = "`make upgrade` runs this"]
 fn a_rolling_upgrade_with_a_secret_fails_no_send() {
-    if Programs::released().format() == 1 {
-        return skipped("with a secret, format 1 cannot run beside a later release");
-    }
-    upgrade_under_load(&SECRET);
+    upgrade_under_load(&SECRET, None);
 }
 
-fn upgrade_under_load(keys: &[&str]) {
+#[test]
+#[ignore = "`make upgrade` runs this"]
+fn a_rolling_upgrade_from_below_the_lowest_version_fails_no_send() {
+    upgrade_under_load(&[], Some(2));
+}
+
+/// With `founders_format`, a broker that knows no newer format has founded the cluster.
+fn upgrade_under_load(keys: &[&str], founders_format: Option<FormatVersion>) {
     let (released, today) = (Programs::released(), Programs::today());
     let keys: Vec<_> = keys.iter().map(|it| (*it).to_owned()).collect();
     let spec = ClusterSpec {
@@ -39,7 +43,15 @@ fn upgrade_under_load(keys: &[&str]) {
     std::fs::write(cluster.folder().join("conf/tools.yml"), "accessKey: baton\nsecretKey: \"12345678\"\n")
         .expect("written");
     cluster.nodes_mut().for_each(|it| released.install(it));
-    cluster.start_in_order();
+    if let Some(format) = founders_format {
+        cluster.nameservers.iter_mut().chain(&mut cluster.controllers).for_each(Node::start);
+        apply_as_founder(&cluster, format);
+        cluster.brokers.iter_mut().for_each(Node::start);
+        cluster.wait_whole();
+        assert_eq!(version(&cluster), format);
+    } else {
+        cluster.start_in_order();
+    }
     cluster.create_topic("orders", 2);
     let load = Load::with_our_client(cluster.nameserver(), "orders", 2);
 
@@ -50,19 +62,14 @@ fn upgrade_under_load(keys: &[&str]) {
         assert!(!is_raised && why.contains(&format!("formats 1 to {}", released.format())), "{why}");
     }
     roll_the_rest(&mut cluster, &today, &load);
-    if released.format() < JOURNAL_FORMAT {
-        check_that_a_commit_writes_no_journal(&cluster);
-    }
-    // Format 1 has no way back.
-    if released.format() > 1 {
-        roll_the_rest(&mut cluster, &released, &load);
-        roll_controllers(&mut cluster, &released, &load);
-        roll_the_rest(&mut cluster, &today, &load);
-        roll_controllers(&mut cluster, &today, &load);
-    }
-    if released.format() < JOURNAL_FORMAT {
-        check_that_a_commit_writes_no_journal(&cluster);
-    }
+    // A controller of today raises a lower version only as the leader, and all three are today's by now.
+    let kept = if founders_format.is_some() { LOWEST_VERSION } else { released.format() };
+    assert_eq!(version(&cluster), kept);
+    roll_the_rest(&mut cluster, &released, &load);
+    roll_controllers(&mut cluster, &released, &load);
+    roll_the_rest(&mut cluster, &today, &load);
+    roll_controllers(&mut cluster, &today, &load);
+    assert_eq!(version(&cluster), kept);
     wait_until("the version is raised", TIMEOUT, || raise(&cluster).0);
     if is_format_new {
         check_that_the_release_stays_out(&mut cluster, &released, &today);
@@ -90,10 +97,7 @@ fn check_that_the_release_stays_out(cluster: &mut Cluster, released: &Programs, 
     released.install(follower);
     follower.launch();
     assert!(!follower.process().wait_for_end(TIMEOUT).success());
-    let refusal = match released.format() {
-        ..=2 => "of this version".to_owned(),
-        _ => format!("format {} is in use", today.format()),
-    };
+    let refusal = format!("format {} is in use", today.format());
     assert!(follower.output().contains(&refusal), "{}", follower.output());
 }
 

@@ -1,8 +1,10 @@
 //! Today's programs open what each release has stored. [`crate::record`] tells the story of that data.
 
 use crate::record::{ARCHIVE, ORDERS, spec};
+use crate::version::version;
 use crate::{Programs, fixtures, released_formats, shell};
 use baton_tests::{Cluster, TIMEOUT, queries, wait_for};
+use proto::release::LOWEST_VERSION;
 use serde_json::Value;
 use std::path::Path;
 
@@ -98,6 +100,7 @@ fn a_cluster_goes_on_with_every_acknowledged_message_and_no_deleted_one() {
         assert!(!cluster.brokers[master].output().contains("rebuilding"), "format {format}: the queues were sound");
         cluster.brokers.iter_mut().filter(|it| !it.runs()).for_each(|it| it.start());
         cluster.wait_whole();
+        assert_eq!(version(&cluster), format.max(LOWEST_VERSION), "format {format}");
         cluster.create_topic("deleted", 1);
         check_messages(&cluster, format);
 

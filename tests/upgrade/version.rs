@@ -1,11 +1,12 @@
 //! When the format version rises: by an operator's order, in a new cluster, and after the controllers have lost it.
 
+use crate::Programs;
 use crate::rolling::raise;
-use baton_tests::cluster::{Node, free_port};
+use baton_tests::cluster::Node;
 use baton_tests::queries::OK;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, wait_for, wait_until, wire};
 use proto::code::{request, response};
-use proto::release::{FormatVersion, NEWEST_FORMAT};
+use proto::release::{FormatVersion, LOWEST_VERSION, NEWEST_FORMAT, Release};
 use proto::remoting::Frame;
 
 fn frame(code: i32, fields: &[(&'static str, &str)]) -> Frame {
@@ -19,17 +20,16 @@ fn ask_leader(cluster: &Cluster, question: &Frame) -> Frame {
     })
 }
 
-fn version(cluster: &Cluster) -> FormatVersion {
+pub fn version(cluster: &Cluster) -> FormatVersion {
+    let line = format!("mqadmin getFormatVersion -a {}", cluster.controller_list());
     wait_for("the leader names the version", TIMEOUT, || {
-        let said = String::from_utf8(cluster.mqadmin(&["getFormatVersion"]).stdout).ok()?;
-        said.lines().next()?.strip_prefix("format version ")?.parse().ok()
+        let (_, said) = Programs::today().try_run(&line, Some(cluster.folder()));
+        said.lines().find_map(|line| line.strip_prefix("format version "))?.parse().ok()
     })
 }
 
-/// A cluster in which a broker of an earlier release was the first to apply for an id.
-fn founded_by_an_earlier_release(spec: &ClusterSpec) -> Cluster {
-    let mut cluster = Cluster::prepare(spec);
-    cluster.nameservers.iter_mut().chain(&mut cluster.controllers).for_each(Node::start);
+/// Applies for an id as a broker that knows no newer format than this one.
+pub fn apply_as_founder(cluster: &Cluster, format: FormatVersion) {
     let fields = [
         ("clusterName", "c"),
         ("brokerName", "founder"),
@@ -37,7 +37,14 @@ fn founded_by_an_earlier_release(spec: &ClusterSpec) -> Cluster {
         ("registerCheckCode", "h:1;1"),
         ("promisedEpoch", "0"),
     ];
-    assert_eq!(ask_leader(&cluster, &frame(request::CONTROLLER_APPLY_BROKER_ID, &fields)).code, OK);
+    let request = Release::reported(1, format, "0.1.0").added_to(frame(request::CONTROLLER_APPLY_BROKER_ID, &fields));
+    assert_eq!(ask_leader(cluster, &request).code, OK);
+}
+
+fn founded_by_an_earlier_release(spec: &ClusterSpec) -> Cluster {
+    let mut cluster = Cluster::prepare(spec);
+    cluster.nameservers.iter_mut().chain(&mut cluster.controllers).for_each(Node::start);
+    apply_as_founder(&cluster, LOWEST_VERSION);
     cluster.brokers.iter_mut().for_each(Node::start);
     cluster.wait_whole();
     cluster
@@ -52,27 +59,13 @@ fn wipe_controllers(cluster: &mut Cluster) {
     cluster.wait_whole();
 }
 
-/// Needs the topic `orders`.
-pub fn check_that_a_commit_writes_no_journal(cluster: &Cluster) {
-    let fields = [("consumerGroup", "TOOLS_CONSUMER"), ("topic", "orders"), ("queueId", "0"), ("commitOffset", "0")];
-    let master = &cluster.brokers[cluster.wait_master()].address;
-    let answer = wire::call(master, frame(request::UPDATE_CONSUMER_OFFSET, &fields), TIMEOUT).expect("an answer");
-    assert_eq!(answer.code, OK, "{:?}", answer.remark);
-    for broker in &cluster.brokers {
-        for file in std::fs::read_dir(broker.store().join("config")).expect("its tables").flatten() {
-            assert!(!file.file_name().to_string_lossy().starts_with("consumerOffset.json.journal"), "{file:?}");
-        }
-        assert_eq!(std::fs::read_to_string(broker.store().join("format")).expect("a mark"), "3\n");
-    }
-}
-
 #[test]
 fn a_new_cluster_has_the_newest_version_once_all_controllers_are_heard_and_after_they_lose_their_disks() {
     let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 2, ..ClusterSpec::default() });
     let early = cluster.nameservers.iter_mut().chain(&mut cluster.controllers[..2]).chain(&mut cluster.brokers);
     early.for_each(Node::start);
     cluster.wait_whole();
-    assert_eq!(version(&cluster), 2, "the third controller may be of an earlier release");
+    assert_eq!(version(&cluster), LOWEST_VERSION, "the third controller may be of an earlier release");
     cluster.controllers[2].start();
     wait_until("the version rises", TIMEOUT, || version(&cluster) == NEWEST_FORMAT);
     wait_until("the brokers know it", TIMEOUT, || {
@@ -90,7 +83,7 @@ fn a_new_cluster_gets_the_newest_version_although_its_first_leader_restarts() {
     cluster.wait_whole();
     cluster.controllers[..2].iter_mut().for_each(Node::kill);
     cluster.controllers[..2].iter_mut().for_each(Node::start);
-    assert_eq!(version(&cluster), 2, "the third controller may be of an earlier release");
+    assert_eq!(version(&cluster), LOWEST_VERSION, "the third controller may be of an earlier release");
     cluster.controllers[2].start();
     wait_until("the version rises", TIMEOUT, || version(&cluster) == NEWEST_FORMAT);
 }
@@ -99,21 +92,24 @@ fn a_new_cluster_gets_the_newest_version_although_its_first_leader_restarts() {
 fn an_existing_cluster_keeps_its_version_although_its_controllers_lose_their_disks() {
     let mut cluster = founded_by_an_earlier_release(&ClusterSpec { brokers: 2, ..ClusterSpec::one_controller() });
     wipe_controllers(&mut cluster);
-    assert_eq!(version(&cluster), 2);
-    cluster.create_topic("orders", 1);
-    check_that_a_commit_writes_no_journal(&cluster);
-    let add_observer = format!("addController --observer -i n1 -s 127.0.0.1:{}", free_port());
-    for line in ["switchover -b broker-a --freeze 1h", &add_observer] {
-        let output = cluster.mqadmin(&Vec::from_iter(line.split(' ')));
-        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert!(said.contains("needs format version 3"), "{line}: {said}");
-    }
+    assert_eq!(version(&cluster), LOWEST_VERSION);
+}
+
+#[test]
+fn stores_that_come_to_new_controllers_get_the_newest_version() {
+    let mut cluster = founded_by_an_earlier_release(&ClusterSpec { brokers: 2, ..ClusterSpec::one_controller() });
+    cluster.brokers.iter_mut().for_each(Node::kill);
+    cluster.controllers[0].kill();
+    std::fs::remove_dir_all(cluster.controllers[0].store()).expect("removed");
+    cluster.controllers.iter_mut().chain(&mut cluster.brokers).for_each(Node::start);
+    cluster.wait_whole();
+    assert_eq!(version(&cluster), NEWEST_FORMAT);
 }
 
 #[test]
 fn the_version_rises_when_all_are_heard_and_then_keeps_earlier_releases_out() {
     let mut cluster = founded_by_an_earlier_release(&ClusterSpec { brokers: 2, ..ClusterSpec::default() });
-    assert!(cluster.mqadmin_says(&["getFormatVersion"]).starts_with("format version 2\ncontroller n0 "));
+    assert!(cluster.mqadmin_says(&["getFormatVersion"]).starts_with("format version 4\ncontroller n0 "));
     let slave = 1 - cluster.wait_master();
     cluster.brokers[slave].stop();
     cluster.wait_whole();
@@ -131,8 +127,9 @@ fn the_version_rises_when_all_are_heard_and_then_keeps_earlier_releases_out() {
         ("brokerAddress", "h:1"),
         ("bootId", "b"),
     ];
-    let refusal = ask_leader(&cluster, &frame(request::CONTROLLER_REGISTER_BROKER, &fields));
+    let earlier = Release::reported(1, LOWEST_VERSION, "0.1.0");
+    let refusal = ask_leader(&cluster, &earlier.added_to(frame(request::CONTROLLER_REGISTER_BROKER, &fields)));
     let why = refusal.remark.unwrap_or_default();
     let in_use = format!("format {NEWEST_FORMAT} is in use");
-    assert!(refusal.code != OK && why.contains(&in_use) && why.contains("formats 1 to 2"), "{why}");
+    assert!(refusal.code != OK && why.contains(&in_use) && why.contains("formats 1 to 4"), "{why}");
 }

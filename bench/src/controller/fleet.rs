@@ -14,6 +14,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use proto::Command;
 use proto::code::request;
 use proto::header::ElectMasterResponse;
+use proto::release::Release;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicU64};
 use std::time::Duration;
@@ -205,7 +206,10 @@ impl Fleet {
 
     fn register(&self, set: usize, id: i64) -> Command {
         let host = &self.hosts[self.host_of(set, id)];
-        self.request(request::CONTROLLER_REGISTER_BROKER, set)
+        let formats = Command::from(Release::own().added_to(proto::remoting::Frame::request(0)));
+        let mut request = self.request(request::CONTROLLER_REGISTER_BROKER, set);
+        request.ext.extend(formats.ext);
+        request
             .with_ext("brokerId", id)
             .with_ext("brokerAddress", &host.address)
             .with_ext("haAddress", &host.address)

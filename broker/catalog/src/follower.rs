@@ -14,7 +14,6 @@ mod pending;
 
 pub use pending::PendingUpdates;
 
-use crate::entries;
 use crate::progress::update::Update;
 use crate::sync::{QueueOffsets, SyncBody, SyncVersion};
 use proto::{Millis, Offset};
@@ -55,8 +54,8 @@ pub enum Output {
         settings: Option<Box<SyncBody>>,
         updates: Vec<Arc<Update>>,
     },
-    /// Let all queues go on at the master's numbers. `None` if the master has to be asked for them.
-    RaiseQueueEnds(Option<QueueOffsets>),
+    /// Let all queues go on at the master's numbers.
+    RaiseQueueEnds(QueueOffsets),
     /// The same for topics that were deleted and created again.
     KeepQueueEnds(QueueOffsets),
     /// Bring the progress to the disk. A successor that lacks a group would let it begin at the queues' ends.
@@ -140,8 +139,7 @@ impl Follower {
             *known = below.max(*known);
         }
         if !is_idle {
-            let updates = body.updates.take().unwrap_or_else(|| vec![Arc::new(entries::into_update(&mut body))]);
-            self.pending.push(version.offsets, updates);
+            self.pending.push(version.offsets, body.updates.take().unwrap_or_default());
         }
         let queue_begins = take(&mut body.queue_begins);
         self.answer = Some(Received { version, at: now, body: Some(body), queue_begins });
@@ -169,7 +167,7 @@ impl Follower {
         // Also without anything to apply, because this fails once the master is replaced.
         out.push(Output::Apply { settings: Some(body).filter(|body| body.has_settings()), updates });
         if is_first {
-            out.push(Output::RaiseQueueEnds(masters_end.map(|_| queue_ends)));
+            out.push(Output::RaiseQueueEnds(queue_ends));
             // A log that begins after the master's end is yet to be cut. It must not ask again and again.
             self.covered_to = masters_end.unwrap_or(log.end).max(log.begin);
         } else if !queue_ends.is_empty() {

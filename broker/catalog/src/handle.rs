@@ -5,7 +5,6 @@
 
 mod queries;
 
-use crate::entries;
 use crate::error::CatalogError;
 use crate::files::json_file::FileError;
 use crate::files::writer::{Applied, CatalogOptions, CatalogWriter, Job, QUEUE};
@@ -194,10 +193,6 @@ impl Catalog {
         let ledger = self.shared.ledger.lock();
         let snapshot = || vec![Arc::new(Update { needs: confirm_offset(), edits: ledger.progress.snapshot() })];
         body.updates = Some(has.and_then(|has| ledger.since(has.offsets)).unwrap_or_else(snapshot));
-        if request.applied.is_none() {
-            entries::from_updates(&mut body, &ledger.progress);
-            body.confirm_offset = Some(confirm_offset());
-        }
         Some((SyncVersion { offsets: ledger.sequence(), ..version }, body))
     }
 
@@ -247,12 +242,12 @@ impl Catalog {
 
     // ---- files
 
-    /// Whether the progress has a journal: with a fixed role, and with controllers from format 4 on.
+    /// Whether the progress has a journal: with a fixed role, and once Baton's controllers have named the version.
     pub fn has_journal(&self) -> bool {
         self.shared.has_journal.load(Ordering::Acquire)
     }
 
-    /// Begins to use format 4. A start reads the journal only after the next [`Catalog::save_offsets`].
+    /// Begins the journal. A start reads it only after the next [`Catalog::save_offsets`].
     pub async fn begin_journal(&self) {
         let _stopped = self.ask(|done| Job::BeginJournal { done }).await;
     }

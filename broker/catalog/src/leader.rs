@@ -18,7 +18,7 @@
 //! RocketMQ's slaves copy the tables at their own pace, and are not waited for. Settings also need a set that is large
 //! enough for sends. Updates do not, because consumers have to drain a set that takes no sends. A former member that is
 //! elected in such a set may therefore lack some. Answers to consumers wait for slaves only in a strict set with
-//! controllers, from format 4 on.
+//! Baton's controllers.
 
 use crate::error::NotReplicated;
 use crate::sync::SyncVersion;

@@ -210,8 +210,7 @@ impl Leadership {
 
     /// Takes a poll as the acknowledgement of what it names.
     pub fn on_poll(&self, request: &SyncRequest) {
-        let applied = request.applied.unwrap_or(request.has.offsets);
-        let position = SlavePosition { has: request.has, applied, is_learner: request.is_learner };
+        let position = SlavePosition { has: request.has, applied: request.applied, is_learner: request.is_learner };
         self.step(Input::Published(self.catalog.version()));
         self.step(Input::Polled(request.broker_id, position));
         self.slave_has_polled.notify_waiters();

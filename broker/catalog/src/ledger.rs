@@ -23,7 +23,7 @@ pub(crate) struct Ledger {
     /// The updates up to `sequence` that a slave may lack.
     backlog: VecDeque<Arc<Update>>,
     backlog_weight: usize,
-    /// The number of the journal's last line. `None` before format 4.
+    /// The number of the journal's last line. `None` without a journal.
     pub(crate) journal_line: Option<u64>,
     unwritten: Vec<JournalEntry>,
 }
@@ -95,7 +95,7 @@ impl Ledger {
         std::mem::take(&mut self.unwritten)
     }
 
-    /// The content of `consumerOffset.json`, with nothing that is new in format 4 before that is in use.
+    /// The content of `consumerOffset.json`. Without a journal its locks would be outdated, so it has none.
     pub(crate) fn to_file(&self) -> OffsetFile {
         let file = self.progress.to_file();
         match self.journal_line {

@@ -15,10 +15,9 @@
 //! - [`follower`] decides what a slave may apply and acknowledge. Pure.
 //! - `ledger` numbers the updates, keeps them for the slaves, and refuses those of a replaced master. Pure.
 //! - `handle` is the [`Catalog`], and `leadership` adds what only a master may do. They own locks, clocks and waits.
-//! - [`sync`] has the request with which slaves copy the tables, and `entries` their form before format 4.
+//! - [`sync`] has the request with which slaves copy the tables.
 //! - `files` writes RocketMQ's JSON files and their journals, and deals with damaged ones.
 
-mod entries;
 mod error;
 mod files;
 pub mod follower;

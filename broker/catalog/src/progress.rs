@@ -69,7 +69,6 @@ impl Progress {
             Edit::FirstOffset { key, queue, .. } if self.offsets.at(key, *queue).is_some() => {}
             Edit::FirstOffset { key, queue, offset } => self.offsets.put(key, *queue, *offset, None, self.revision),
             Edit::Reset { key, queue, pending } => self.offsets.set_reset(key, *queue, *pending),
-            Edit::Resets(queues) => self.offsets.set_resets(queues.clone()),
             Edit::Remove(keys) => keys.iter().for_each(|key| self.offsets.remove(key)),
             Edit::Lock { queue, holder } => self.locks.set(queue, holder.as_deref()),
             Edit::ArchiveHistory(id) => self.archive_history.clone_from(id),

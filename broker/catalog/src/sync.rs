@@ -5,8 +5,6 @@
 //! The master answers as soon as it has something newer, or after `waitMills` with nothing. A Java master answers 3
 //! (not supported).
 
-use crate::progress::pops::PopProgress;
-use crate::progress::snapshot::{ByQueue, ResetQueues};
 use crate::progress::update::Update;
 use crate::settings::Settings;
 use crate::settings::delta::Delta;
@@ -15,7 +13,7 @@ use auth::Directory;
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::read::{ZlibDecoder, ZlibEncoder};
-use proto::body::{DelayOffsetTable, MessageRequestModeTable, SubscriptionGroupWrapper};
+use proto::body::{MessageRequestModeTable, SubscriptionGroupWrapper};
 use proto::command::MAX_FRAME;
 use proto::header::{HeaderError, Member, PackedFields, PackedHeader};
 use proto::{BrokerId, Epoch, Millis, Offset};
@@ -50,15 +48,12 @@ pub struct SyncVersion {
 pub struct SyncRequest {
     pub broker_id: BrokerId,
     pub has: SyncVersion,
-    /// The last update that the slave has applied and stored. `None` from a slave before format 4, which reads no
-    /// [`SyncBody::updates`].
-    pub applied: Option<u64>,
+    /// The last update that the slave has applied and stored.
+    pub applied: u64,
     /// A learner is never elected, so no answer waits for it.
     pub is_learner: bool,
     pub wait: Millis,
-    /// Whether the slave reads a compressed body. Without compression some 14,000 topics fill a frame.
-    pub takes: Packing,
-    /// Whether the slave reads [`SyncBody::delta`]. An older Baton does not.
+    /// Whether [`SyncBody::delta`] is enough. A slave that has lost its tables needs whole ones.
     pub takes_delta: bool,
     pub wants: Wanted,
 }
@@ -66,20 +61,17 @@ pub struct SyncRequest {
 /// The part that a slave asks for of an answer that may need more than one frame.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Wanted {
-    /// The whole answer, which is refused if it needs more than one frame. An older Baton knows only this.
-    #[default]
-    Whole,
     /// The beginning of a new answer.
+    #[default]
     Beginning,
     /// The bytes of `answer` that begin at `from`.
     Rest { answer: i64, from: i64 },
 }
 
 /// How a body is encoded.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Packing {
-    /// Plain JSON. An older Baton knows only this.
-    #[default]
+    /// Plain JSON, for a small body.
     Plain,
     /// JSON in one zlib stream.
     Zlib,
@@ -115,33 +107,17 @@ pub struct SyncBody {
     pub topics: Option<TopicFile>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub groups: Option<SubscriptionGroupWrapper>,
-    /// `None` from an older Baton, which knows no modes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request_modes: Option<MessageRequestModeTable>,
-    /// Users and policies. `None` from an older Baton, which has none.
+    /// Users and policies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub directory: Option<Arc<Directory>>,
     /// The users whose password is the shared secret. `directory` has a random one for them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub users_with_secret: Vec<String>,
-    /// What the slave lacks of the progress. If master or slave is older than format 4, the next five fields and
-    /// `confirm_offset` stand for this.
+    /// What the slave lacks of the progress. Each answer that brings anything has this list.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub updates: Option<Vec<Arc<Update>>>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub offsets: ByQueue<i64>,
-    /// What is in flight in queues that are popped. It belongs to `offsets`, and an offset without it has none.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub popped: ByQueue<PopProgress>,
-    /// `offsets` replaces the slave's table instead of adding to it.
-    pub whole_offsets: bool,
-    /// Queues whose offset an operator has reset, and whose consumers have not followed yet. This is always the whole
-    /// table.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub reset_queues: Option<ResetQueues>,
-    /// How far each delay level is delivered. This is always the whole table.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub delays: Option<DelayOffsetTable>,
     /// Topic → queue → offset of its next message. A new replica needs it, because its log may lack the beginning.
     /// The first answer of a mastership has all queues, later ones those of topics that were deleted and created again.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -153,21 +129,16 @@ pub struct SyncBody {
     /// created again.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub deleted_topics: BTreeMap<String, Offset>,
-    /// Where the master's log ended before it read these tables. `None` from an older Baton, which sends neither queue
-    /// ends nor deleted topics.
+    /// Where the master's log ended before it read these tables. It comes with the settings.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log_end: Option<Offset>,
     /// Where the master's log begins. It has forgotten the deletions before that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log_begin: Option<Offset>,
     /// Bytes of each of the master's commit log files. A slave's files must have the same size, because records never
-    /// cross their borders. `None` from an older Baton.
+    /// cross their borders.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log_file_size: Option<u64>,
-    /// The master's confirm offset after it read these tables. It may have passed a waiting message because the log has
-    /// its copy below this offset. `None` from an older Baton.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub confirm_offset: Option<Offset>,
 }
 
 impl SyncBody {
@@ -226,9 +197,9 @@ const WORTH_PACKING: usize = 64 << 10;
 pub const MAX_UNPACKED: u64 = 16 * MAX_FRAME as u64;
 
 impl Packing {
-    /// Encodes a body for a slave that takes this packing. Returns the packing that was used.
-    pub fn pack(self, body: Vec<u8>) -> io::Result<(Packing, Bytes)> {
-        if self == Packing::Plain || body.len() < WORTH_PACKING {
+    /// Compresses a large body. Otherwise some 14,000 topics would fill a frame.
+    pub fn pack(body: Vec<u8>) -> io::Result<(Packing, Bytes)> {
+        if body.len() < WORTH_PACKING {
             return Ok((Packing::Plain, body.into()));
         }
         let mut packed = Vec::new();
@@ -263,14 +234,14 @@ const REQUEST: &str = "MetadataSyncRequest";
 const RESPONSE: &str = "MetadataSyncResponse";
 const BROKER_ID: &str = "brokerId";
 const WAIT: &str = "waitMills";
-const APPLIED: &str = "appliedUpdate";
+/// Each slave that may follow this master names this field.
+pub const APPLIED: &str = "appliedUpdate";
 const LEARNER: &str = "learner";
 const TAKES_DELTA: &str = "takesDelta";
 /// In a request: the answer may be compressed. In an answer: the body is.
 const COMPRESSED: &str = "compressed";
 
-/// The id of an answer in parts. In a request, 0 asks for the beginning of a new one. Without this field the answer
-/// does not come in parts.
+/// The id of an answer in parts. In a request, 0 asks for the beginning of a new one.
 const ANSWER: &str = "longAnswer";
 const FROM: &str = "longAnswerFrom";
 const SIZE: &str = "longAnswerSize";
@@ -280,15 +251,13 @@ impl Wanted {
         let (answer, from): (Option<i64>, Option<i64>) =
             (Member::get(ext, REQUEST, ANSWER)?, Member::get(ext, REQUEST, FROM)?);
         Ok(match answer {
-            None => Wanted::Whole,
-            Some(0) => Wanted::Beginning,
+            None | Some(0) => Wanted::Beginning,
             Some(answer) => Wanted::Rest { answer, from: from.unwrap_or(0) },
         })
     }
 
     fn put(self, ext: &mut PackedFields) {
         match self {
-            Wanted::Whole => {}
             Wanted::Beginning => 0_i64.put(ext, ANSWER),
             Wanted::Rest { answer, from } => {
                 answer.put(ext, ANSWER);
@@ -320,15 +289,14 @@ impl PackedHeader for SyncRequest {
     fn unpack(ext: &PackedFields) -> Result<Self, HeaderError> {
         let wait: i64 = Member::get(ext, REQUEST, WAIT)?;
         let takes_delta: Option<bool> = Member::get(ext, REQUEST, TAKES_DELTA)?;
-        let applied: Option<i64> = Member::get(ext, REQUEST, APPLIED)?;
+        let applied: i64 = Member::get(ext, REQUEST, APPLIED)?;
         let is_learner: Option<bool> = Member::get(ext, REQUEST, LEARNER)?;
         Ok(SyncRequest {
             broker_id: Member::get(ext, REQUEST, BROKER_ID)?,
             has: SyncVersion::get(ext, REQUEST)?,
-            applied: applied.map(|number| number.max(0) as u64),
+            applied: applied.max(0) as u64,
             is_learner: is_learner == Some(true),
             wait: wait.max(0) as Millis,
-            takes: Packing::get(ext, REQUEST)?,
             takes_delta: takes_delta == Some(true),
             wants: Wanted::get(ext)?,
         })
@@ -337,10 +305,11 @@ impl PackedHeader for SyncRequest {
     fn pack(&self, ext: &mut PackedFields) {
         self.broker_id.put(ext, BROKER_ID);
         self.has.put(ext);
-        self.applied.map(|number| number as i64).put(ext, APPLIED);
+        (self.applied as i64).put(ext, APPLIED);
         self.is_learner.then_some(true).put(ext, LEARNER);
         (self.wait as i64).put(ext, WAIT);
-        self.takes.put(ext);
+        // A master of format 4 compresses only if it is asked to.
+        Packing::Zlib.put(ext);
         self.takes_delta.then_some(true).put(ext, TAKES_DELTA);
         self.wants.put(ext);
     }
@@ -383,10 +352,9 @@ mod tests {
             topics.topic_config_table.keys().map(|it| (it.clone(), (0..8).map(|id| (id, 7_654_321)).collect()));
         let queue_ends = queue_ends.collect();
         let plain = proto::json::to_vec(&SyncBody { topics: Some(topics), queue_ends, ..SyncBody::default() });
-        let (packing, body) = Packing::Zlib.pack(plain.clone()).expect("packed");
+        let (packing, body) = Packing::pack(plain.clone()).expect("packed");
         assert_eq!(packing, Packing::Zlib);
         assert!(body.len() < MAX_FRAME / 4, "{} bytes of {}", body.len(), plain.len());
         assert!(packing.unpack(body).expect("unpacked") == plain);
-        assert_eq!(Packing::Plain.pack(plain.clone()).expect("as it is").1.len(), plain.len(), "an older slave's");
     }
 }

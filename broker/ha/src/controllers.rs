@@ -180,6 +180,11 @@ impl Controllers {
         here.and_then(|it| it.boot_id.as_ref()).is_some_and(|it| *it != self.boot_ids.own)
     }
 
+    /// A request that names this program's release, and the format version that this process has learnt.
+    fn request_with_formats(&self, code: i32) -> Frame {
+        with_format_version(Release::own().added_to(Frame::request(code)), *self.format_version.borrow())
+    }
+
     /// Takes the format version from an answer of controllers that have registered this process.
     fn learn_format_version(&self, answer: &Frame) {
         let told = format_version_in(answer);
@@ -378,7 +383,7 @@ impl Controllers {
             register_check_code: check_code.to_owned(),
             promised_epoch,
         };
-        let request = Release::own().added_to(Frame::request(request::CONTROLLER_APPLY_BROKER_ID));
+        let request = self.request_with_formats(request::CONTROLLER_APPLY_BROKER_ID);
         let answer = self.ask(request.with_header(&header)).await?;
         ok(&answer).map(drop)
     }
@@ -437,8 +442,7 @@ impl Controllers {
         let may_lack_messages = self.config.loss != Loss::None || refused_for.is_some();
         let last_role = self.enrolment.lock().last_role.clone();
         let list = |ids: BTreeSet<BrokerId>| ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(";");
-        let request = Release::own().added_to(Frame::request(request::CONTROLLER_REGISTER_BROKER));
-        let request = with_format_version(request, *self.format_version.borrow());
+        let request = self.request_with_formats(request::CONTROLLER_REGISTER_BROKER);
         request.with_header(&RegisterBrokerToControllerRequest {
             cluster_name: self.config.cluster_name.clone(),
             broker_name: self.config.broker_name.clone(),
@@ -600,7 +604,7 @@ impl Controllers {
     }
 
     fn heartbeat_request(&self, heartbeat: &Heartbeat) -> Frame {
-        Release::own().added_to(Frame::request(request::BROKER_HEARTBEAT)).with_header(&BrokerHeartbeatRequest {
+        self.request_with_formats(request::BROKER_HEARTBEAT).with_header(&BrokerHeartbeatRequest {
             cluster_name: self.config.cluster_name.clone(),
             broker_addr: self.config.broker_address.clone(),
             broker_name: self.config.broker_name.clone(),

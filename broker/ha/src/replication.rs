@@ -224,7 +224,7 @@ impl Replication {
     }
 
     /// The cluster's format version, which never decreases. Baton's controllers tell it before they give a role. It is
-    /// 0 until then, with fixed roles, and with controllers of RocketMQ's or of formats up to 3.
+    /// 0 until then, with fixed roles, and with RocketMQ's controllers.
     pub fn format_version(&self) -> watch::Receiver<FormatVersion> {
         self.format_version.subscribe()
     }

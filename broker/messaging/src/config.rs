@@ -155,9 +155,9 @@ pub struct Config {
     /// set that has had three members, until replicas are removed; else 1. RocketMQ: 1.
     pub min_in_sync_replicas: Option<usize>,
     /// A pop, its acknowledgement, a change of its invisible time, a commit and a queue lock are answered only when
-    /// they are stored: with fixed roles by the master, and in a strict set with controllers by every in-sync replica,
-    /// from format version 4 on. With `false` they save that wait, and a crash or a failover forgets those of the last
-    /// 100 ms, and all locks.
+    /// they are stored: with fixed roles by the master, and in a strict set with Baton's controllers by every in-sync
+    /// replica. With `false` they save that wait, and a crash or a failover forgets those of the last 100 ms, and all
+    /// locks.
     pub wait_for_consumer_state: bool,
     /// `SYNC_FLUSH` acknowledges a message only when it is on disk. `ASYNC_FLUSH` writes it to disk within half a
     /// second.
@@ -220,7 +220,7 @@ pub struct Config {
     /// parts until it is in sync. Unit: bytes.
     pub max_truncated_bytes: u64,
     /// Each new message gets a [checksum over all its bytes](INTEGRITY.md), the property `__CRC32#`. Set it alike on
-    /// all replicas. Default: `true`, but with controllers only from format version 4 on.
+    /// all replicas. Default: `true`, but `false` with RocketMQ's controllers.
     #[serde(rename = "enabledAppendPropCRC")]
     pub enabled_append_prop_crc: Option<bool>,
     /// The broker verifies its whole log and its queues at this interval, first an hour after its start. With 0 it does
@@ -248,7 +248,7 @@ pub struct Config {
 
     // # Archive
     /// With `NOT_IN_DISK` the master keeps a [backup](BACKUP.md) of the set in a folder or a bucket. `NOT_IN_MEM` and
-    /// `FORCE` count as that. Needs controllers and format version 4. RocketMQ: consumers also read from there.
+    /// `FORCE` count as that. Needs Baton's controllers. RocketMQ: consumers also read from there.
     pub tiered_storage_level: TieredStorageLevel,
     /// The archive is in this folder, which all replicas share. Default: none.
     pub tiered_store_file_path: String,

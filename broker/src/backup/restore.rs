@@ -21,7 +21,7 @@ use messaging::disk_space::human;
 use proto::Offset;
 use proto::ha::EpochEntry;
 use proto::message::records;
-use proto::release::JOURNAL_FORMAT;
+use proto::release::LOWEST_VERSION;
 use std::collections::BTreeMap;
 use std::mem::take;
 use std::sync::Arc;
@@ -219,7 +219,7 @@ impl Replica {
             let (store, _) = Store::open(messaging::config::keep_file_sizes(files))?;
             // Not before the store is locked: another process may have come first.
             mark.iter().try_for_each(|mark| mark.write(&config.root()))?;
-            store_format::raise(&config.root(), JOURNAL_FORMAT)?;
+            store_format::raise(&config.root(), LOWEST_VERSION)?;
             let catalog = Catalog::open(config.catalog(store.max_offset())?)?;
             Ok(Replica { store, catalog, settings: String::new() })
         })

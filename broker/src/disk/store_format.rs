@@ -1,16 +1,14 @@
 //! The file `format`: the newest of Baton's formats in which a store may have been written.
 //!
-//! RocketMQ's stores have no such file, nor do those of formats 1 and 2.
+//! RocketMQ's stores have no such file.
 
 use anyhow::Context;
 use catalog::json_file::{self, FileError};
-use proto::release::{FormatVersion, Release};
+use proto::release::{FormatVersion, LOWEST_VERSION, Release};
 use std::io::ErrorKind;
 use std::path::Path;
 
 const FILE: &str = "format";
-/// What a broker writes whatever the format version is. The programs of format 2 open it after a clean stop.
-const FORMAT_AT_START: FormatVersion = 3;
 
 /// Fails if this program does not know the store's format. Call this before anything is written there.
 pub fn check(root: &Path) -> anyhow::Result<()> {
@@ -21,7 +19,7 @@ pub fn check(root: &Path) -> anyhow::Result<()> {
 /// Notes that this program writes the store.
 pub fn mark(root: &Path) {
     // A broker with a full disk has to start. Its next start tries again.
-    let _noted = raise(root, FORMAT_AT_START);
+    let _noted = raise(root, LOWEST_VERSION);
 }
 
 /// Keeps the releases before `format` away from the store. Call this before anything is written in that format.
@@ -48,15 +46,15 @@ fn read(root: &Path) -> anyhow::Result<Option<FormatVersion>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::release::JOURNAL_FORMAT;
+    use proto::release::NEWEST_FORMAT;
 
     #[test]
     fn a_start_does_not_lower_the_mark() {
         let root = tempfile::tempdir().expect("temp dir");
         mark(root.path());
-        raise(root.path(), JOURNAL_FORMAT).expect("written");
+        raise(root.path(), NEWEST_FORMAT).expect("written");
         mark(root.path());
-        assert_eq!(read(root.path()).expect("readable"), Some(JOURNAL_FORMAT));
+        assert_eq!(read(root.path()).expect("readable"), Some(NEWEST_FORMAT));
     }
 
     #[test]
@@ -64,7 +62,7 @@ mod tests {
         let root = tempfile::tempdir().expect("temp dir");
         check(root.path()).expect("an unmarked store");
         mark(root.path());
-        assert_eq!(read(root.path()).expect("readable"), Some(3));
+        assert_eq!(read(root.path()).expect("readable"), Some(LOWEST_VERSION));
         check(root.path()).expect("its own store");
         for (text, words) in [("99\n", "format 99 is in use, which this program (build"), ("", "want the number")] {
             std::fs::write(root.path().join(FILE), text).expect("written");

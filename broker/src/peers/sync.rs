@@ -15,7 +15,7 @@ use catalog::Update;
 use catalog::follower::{Follower, Input, Log, Next, Output};
 use catalog::sync::{Long, MASTER_BOOT_ID, MAX_UNPACKED, Packing, SyncBody, SyncRequest, SyncResponse, Wanted};
 use ha::{MasterAddress, Role};
-use java::{ask_queue_ends, follow_java};
+use java::follow_java;
 use messaging::Broker;
 use node::clock::monotonic_ms;
 use node::remoting::Client;
@@ -173,10 +173,9 @@ impl<'a> Session<'a> {
                 let request = SyncRequest {
                     broker_id: self.following.own,
                     has,
-                    applied: Some(applied),
+                    applied,
                     is_learner: config.async_learner,
                     wait: if may_be_held { WAIT.as_millis() as u64 } else { 0 },
-                    takes: Packing::Zlib,
                     takes_delta: !catalog.is_lost(),
                     wants: Wanted::Beginning,
                 };
@@ -223,6 +222,10 @@ impl<'a> Session<'a> {
             return Err(SyncError::NoCopy);
         }
         let mut body = decode(packing, packed).await?;
+        // This replica would acknowledge progress that it does not have.
+        if version != request.has && body.updates.is_none() {
+            return Err(SyncError::Unreadable(proto::release::TOO_OLD.to_owned()));
+        }
         if !body.users_with_secret.is_empty() {
             let lacks_secret = || SyncError::Unreadable("its users need the shared secret".to_owned());
             body.put_secret(&config.credentials().ok().flatten().ok_or_else(lacks_secret)?.1);
@@ -237,15 +240,12 @@ impl<'a> Session<'a> {
     }
 
     async fn carry_out(&self, output: Output) -> Result<(), SyncError> {
-        let Session { broker, client, following, .. } = *self;
+        let Session { broker, following, .. } = *self;
         let store = &broker.store;
         match output {
             Output::DeleteTopics(deleted) => delete_topics(store, &not_undone(broker, deleted)).await,
             Output::Apply { settings, updates } => apply(broker, following.epoch, settings, updates).await.map(drop),
-            Output::RaiseQueueEnds(Some(ends)) => raise_queue_ends(broker, from_table(ends)).await,
-            Output::RaiseQueueEnds(None) => {
-                raise_queue_ends(broker, ask_queue_ends(broker, client, following).await?).await
-            }
+            Output::RaiseQueueEnds(ends) => raise_queue_ends(broker, from_table(ends)).await,
             Output::KeepQueueEnds(ends) => in_store(store, |store| store.keep_queue_ends(&from_table(ends))).await,
             Output::KeepQueueBegins(begins) => {
                 in_store(store, |store| store.keep_queue_begins(from_table(begins))).await

@@ -5,8 +5,8 @@
 use crate::peers::long_answers::PART;
 use crate::peers::queue_tables::describe_store;
 use crate::server::{MOST_SLAVES, Server};
-use crate::wire::{Handled, HandledNow, header, json, later, refusal, refuse, success};
-use catalog::sync::{Long, MASTER_BOOT_ID, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted};
+use crate::wire::{Handled, HandledNow, json, later, refusal, refuse, success};
+use catalog::sync::{APPLIED, Long, MASTER_BOOT_ID, Packing, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted};
 use catalog::timer_checkpoint;
 use catalog::{Progress, WITH_POPS};
 use messaging::{Broker, LongWork, Mastership, waiting};
@@ -14,7 +14,8 @@ use node::clock::{monotonic_ms, wall_ms};
 use node::remoting::{Connection, Reply};
 use proto::body::{DataVersion, TimerMetrics, TimingCount};
 use proto::code::response;
-use proto::remoting::{Frame, MAX_FRAME};
+use proto::header::HeaderError;
+use proto::remoting::Frame;
 use proto::timer::TimerCheckpoint;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +30,10 @@ const LONGEST_TIMER_MS: i64 = 7 * 86_400_000;
 /// BATON_METADATA_SYNC: records what the slave has, and answers what it lacks.
 pub(super) fn baton(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let broker = &server.broker;
-    let request: SyncRequest = header(&command)?;
+    let request: SyncRequest = command.header().map_err(|error| match error {
+        HeaderError::Missing { field: APPLIED, .. } => refuse(response::SYSTEM_ERROR, proto::release::TOO_OLD),
+        _ => refuse(response::SYSTEM_ERROR, error.to_string()),
+    })?;
     let mastership = broker.own_mastership().ok_or_else(|| refusal(broker.not_master()))?;
     // A process with a store from other controllers may lead at the same epoch. Its tables must replace nobody's (S13).
     if command.ext.get(MASTER_BOOT_ID).is_some_and(|it| Some(it) != broker.replication.boot_id()) {
@@ -71,7 +75,7 @@ async fn answer(server: Arc<Server>, mastership: &Arc<Mastership>, request: Sync
         let log_end = broker.store.max_offset();
         if let Some((version, mut body)) = mastership.tables.lacking(&request) {
             if body.is_small() {
-                return packed(&server, &body, version, &request);
+                return packed(&server, &body, version);
             }
             if body.has_settings() {
                 // The slave has this secret, or only the former one. Then it must not learn this one.
@@ -83,7 +87,7 @@ async fn answer(server: Arc<Server>, mastership: &Arc<Mastership>, request: Sync
             }
             // Encode on a blocking thread, because some 14,000 topics take a while.
             let server = server.clone();
-            let packed = node::task::computing(move || (packed(&server, &body, version, &request), permit)).await;
+            let packed = node::task::computing(move || (packed(&server, &body, version), permit)).await;
             return packed.map(|it| it.0).unwrap_or_else(|error| refuse(response::SYSTEM_ERROR, error.to_string()));
         }
         drop(permit);
@@ -92,35 +96,23 @@ async fn answer(server: Arc<Server>, mastership: &Arc<Mastership>, request: Sync
             _ = versions.changed() => {}
             _ = role.changed() => {}
             () = tokio::time::sleep_until(deadline) => {
-                return packed(&server, &SyncBody::default(), request.has, &request);
+                return packed(&server, &SyncBody::default(), request.has);
             }
         }
     }
 }
 
-/// Encodes an answer. One that is longer than [`PART`] is sent in parts. A slave that does not know parts gets an error
-/// if the answer does not fit one frame. Otherwise the slave would close the connection.
-fn packed(server: &Server, body: &SyncBody, version: SyncVersion, request: &SyncRequest) -> Frame {
-    /// Bytes for everything but the body.
-    const HEADER: usize = 4096;
-    let (packing, body) = match request.takes.pack(proto::json::to_vec(body)) {
+/// Encodes an answer. One that is longer than [`PART`] is sent in parts.
+fn packed(server: &Server, body: &SyncBody, version: SyncVersion) -> Frame {
+    let (packing, body) = match Packing::pack(proto::json::to_vec(body)) {
         Ok(packed) => packed,
         Err(error) => return refuse(response::SYSTEM_ERROR, format!("topics, groups and offsets: {error}")),
     };
-    if request.wants == Wanted::Beginning && body.len() > PART {
+    if body.len() > PART {
         let (beginning, size) = (body.slice(..PART), body.len() as i64);
         let answer = server.long_answers.lock().keep(monotonic_ms(), body);
         let header = SyncResponse { version, packing, begins: Some(Long { answer, size }) };
         return success().with_body(beginning).with_header(&header);
-    }
-    if body.len() > MAX_FRAME - HEADER {
-        let remark = format!(
-            "topics, groups and offsets take {} bytes, a frame has at most {MAX_FRAME}; delete unused topics, \
-             and run the same version on all replicas",
-            body.len()
-        );
-        tracing::error!(remark, "no slave can join the SyncStateSet");
-        return refuse(response::SYSTEM_ERROR, remark);
     }
     success().with_body(body).with_header(&SyncResponse { version, packing, begins: None })
 }

@@ -13,12 +13,13 @@
 //!   lost.
 //! - `disk` reports every disk access to an observer. The simulation uses it to crash the store at any access.
 //! - `sync` has the locks and positions that threads share, so that tests can try the orders of their steps.
-//! - `dledger` carries the messages of RocketMQ's DLedger over.
+//! - `dledger` carries the messages of RocketMQ's DLedger over, and `migrate` reads stores of earlier formats.
 
 mod disk;
 pub mod dledger;
 mod index;
 mod log;
+mod migrate;
 mod queues;
 mod recent;
 mod recovery;

@@ -9,7 +9,6 @@
 //!   inside the log. Then RocketMQ has written the checkpoint, or a part of the log is gone.
 
 pub(crate) mod checkpoint;
-mod format1;
 pub(crate) mod host_boot;
 pub(crate) mod log_end;
 pub(crate) mod log_folder;

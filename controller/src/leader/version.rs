@@ -1,15 +1,15 @@
-//! Who keeps the format version from rising, and the two cases in which it rises without an operator's order: a new
-//! cluster, and controllers that have forgotten a raise.
+//! Who keeps the format version from rising, and the two cases in which it rises above the lowest one without an
+//! operator's order: controllers that begin empty, and controllers that have forgotten a raise.
 //!
-//! A new cluster's wish is in the Raft log, so that each leader goes on with it. A controller that is not heard yet may
-//! be of any release, so the wish and its end are fields of old commands, which such a controller skips.
+//! The wish of empty controllers is in the Raft log, so that each leader goes on with it. A controller that is not
+//! heard yet may be of the last release, so the wish and its end are fields of old commands, which that release skips.
 
 use super::{Leader, LeaderEnvironment};
 use crate::liveness::Liveness;
 use crate::raft::RaftError;
 use crate::replicas::{RaftCommand, Replicas};
 use proto::Millis;
-use proto::release::{FormatVersion, Release};
+use proto::release::{FormatVersion, NEWEST_FORMAT, Release};
 use tracing::warn;
 
 /// Time between two looks whether all participants are heard.
@@ -67,17 +67,20 @@ impl<E: LeaderEnvironment> Leader<E> {
         self.env.controllers()
     }
 
-    /// Gives a new cluster its version. `founder` is the release of a replica without a past that applies for its id.
-    /// Returns the version if it has to wait for a participant. It then belongs into the founder's entry.
-    pub(crate) async fn choose_first_version(&self, founder: &Release) -> Result<Option<FormatVersion>, RaftError> {
-        // Controllers that have lost their disks are blank too, but hear the replicas of their cluster.
-        let is_new = self.env.read(Replicas::is_blank).await?
-            && !self.env.query(|now, monitor| monitor.liveness.hears_forgotten_replicas(now)).await?;
-        if !is_new {
+    /// Gives empty controllers the newest version that all processes allow. A replica applies for its id, and allows
+    /// `founders_limit`. Returns the version if it has to wait for a participant. It then belongs into that entry.
+    pub(crate) async fn choose_first_version(
+        &self,
+        founders_limit: Option<FormatVersion>,
+    ) -> Result<Option<FormatVersion>, RaftError> {
+        if !self.env.read(Replicas::is_blank).await? {
             return Ok(None);
         }
+        // Controllers that have lost their disks are empty too, but hear the replicas of their cluster.
+        let others_limit = self.env.query(|now, monitor| monitor.liveness.version_limit_of_unregistered(now)).await?;
         let releases = self.controllers().into_iter().filter_map(|controller| controller.release);
-        let newest = releases.map(|release| release.newest_format).fold(founder.newest_format, FormatVersion::min);
+        let limits = releases.map(|release| release.newest_format).chain(founders_limit).chain(others_limit);
+        let newest = limits.fold(NEWEST_FORMAT, FormatVersion::min);
         Ok((self.try_raise(newest).await? == Support::Open).then_some(newest))
     }
 

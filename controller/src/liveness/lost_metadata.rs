@@ -5,6 +5,7 @@
 use super::replica_status::{Heartbeat, ReplicaStatus};
 use super::{Liveness, MonitoredSet, Output, Settings};
 use crate::replicas::{BrokerSet, Candidate, LARGEST_GAP, Register, newest_epoch};
+use proto::release::{FormatVersion, Release};
 use proto::{BrokerId, Epoch, Millis};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,20 +50,35 @@ struct UnregisteredReplica {
     newest_epoch: Epoch,
     /// 0, except for [`OLDER_LOG`].
     log_end: i64,
+    /// See [`version_limit`].
+    version_limit: Option<FormatVersion>,
+}
+
+/// The highest format version that a replica allows empty controllers to choose. A replica that remembers a version
+/// belongs to a running cluster, which keeps its way back. RocketMQ's brokers set no limit.
+pub(crate) fn version_limit(release: Option<&Release>, remembered: FormatVersion) -> Option<FormatVersion> {
+    if remembered > 0 { Some(remembered) } else { release.map(|release| release.newest_format) }
 }
 
 impl Unregistered {
     pub(super) fn heard(&mut self, now: Millis, heartbeat: &Heartbeat) {
-        self.add(now, (heartbeat.broker_set.clone(), heartbeat.id), newest_epoch(heartbeat.promised, heartbeat.epoch));
+        let replica = UnregisteredReplica {
+            heard: now,
+            newest_epoch: newest_epoch(heartbeat.promised, heartbeat.epoch),
+            log_end: 0,
+            version_limit: version_limit(heartbeat.release.as_ref(), heartbeat.remembered_version),
+        };
+        self.insert(now, (heartbeat.broker_set.clone(), heartbeat.id), replica);
     }
 
     pub(super) fn add(&mut self, now: Millis, key: (String, BrokerId), newest_epoch: Epoch) {
-        self.insert(now, key, UnregisteredReplica { heard: now, newest_epoch, log_end: 0 });
+        self.insert(now, key, UnregisteredReplica { heard: now, newest_epoch, log_end: 0, version_limit: None });
     }
 
     pub(super) fn add_older_log(&mut self, now: Millis, broker_set: String, log_end: i64) {
         if log_end >= self.older_log_end(now, &broker_set) {
-            self.insert(now, (broker_set, OLDER_LOG), UnregisteredReplica { heard: now, newest_epoch: 0, log_end });
+            let replica = UnregisteredReplica { heard: now, newest_epoch: 0, log_end, version_limit: None };
+            self.insert(now, (broker_set, OLDER_LOG), replica);
         }
     }
 
@@ -99,10 +115,10 @@ impl Unregistered {
 }
 
 impl Liveness {
-    /// Whether a replica speaks that has had controllers, and that these do not know.
-    pub fn hears_forgotten_replicas(&self, now: Millis) -> bool {
-        let mut replicas = self.unregistered.replicas.values();
-        replicas.any(|replica| replica.newest_epoch > 0 && now <= replica.heard + UNREGISTERED_FOR)
+    /// The lowest [`version_limit`] of the replicas that speak, and that these controllers do not know.
+    pub(crate) fn version_limit_of_unregistered(&self, now: Millis) -> Option<FormatVersion> {
+        let speaking = self.unregistered.replicas.values().filter(|replica| now <= replica.heard + UNREGISTERED_FOR);
+        speaking.filter_map(|replica| replica.version_limit).min()
     }
 
     /// Takes a replica's report, with the set's epoch. A new process has none, and the old one's no longer counts.

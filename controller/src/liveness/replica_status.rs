@@ -2,7 +2,7 @@
 
 use super::{Pace, Probed, Settings};
 use crate::replicas::{Impairments, Replica, newest_epoch};
-use proto::release::Release;
+use proto::release::{FormatVersion, Release};
 use proto::{BrokerId, Epoch, Millis, Offset};
 use std::collections::BTreeSet;
 
@@ -44,6 +44,8 @@ pub struct Heartbeat {
     pub boot_id: Option<String>,
     /// `None` from RocketMQ's brokers.
     pub release: Option<Release>,
+    /// The format version that the process has learnt from any controllers, or 0.
+    pub remembered_version: FormatVersion,
     pub min_in_sync: Option<i32>,
     /// How long the disk has taken no write, if the replica reports it.
     pub disk_probe_age: Option<Millis>,

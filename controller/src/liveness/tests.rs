@@ -520,6 +520,7 @@ impl goldenscript::Runner for Table {
                 disk_probe_age: if *failed == Some(true) { Some(FAILED_DISK_AGE) } else { *disk },
                 impairments: crate::replicas::Impairments { has_damage: *damage == Some(true), ..Default::default() },
                 release: None,
+                remembered_version: 0,
                 min_offset: None,
                 zone: zone.clone(),
                 is_learner: *learner == Some(true),

@@ -8,20 +8,18 @@ use super::data_directory::{DataDirectory, Identity};
 use super::disk::{Batch, Disk, Durability};
 use super::log::Log;
 use super::members::{Members, MembershipChange};
-use super::replay::Replay;
 use super::thread::{self, State};
+use crate::replicas::migrate::Replay;
 use crate::replicas::{BrokerSet, Replicas, RestoredFrom};
 use ::raft::eraftpb::{ConfChangeV2, ConfState, EntryType, HardState, Snapshot};
 use anyhow::{Context, ensure};
 use database::{Engine, Redb};
-use proto::release::{FormatVersion, LAST_UNMARKED_FORMAT, Release};
+use proto::release::{FormatVersion, Release};
 use protobuf::Message as _;
 use serde::{Deserialize, Serialize};
 use std::io::Write;
 use std::path::Path;
 
-/// What a backup of formats 1 and 2 calls its format. Their programs take no other.
-const UNMARKED: FormatVersion = 1;
 /// The first term of a new group.
 const FIRST_TERM: u64 = 1;
 /// An operator is shown so many broker sets. A backup has all of them.
@@ -138,8 +136,7 @@ fn read(disk: &mut DataDirectory) -> anyhow::Result<Backup> {
     }
     let term = log.hard_state.term.max(log.term_of(index).unwrap_or(0));
     let (group, self_id) = (identity.group, identity.self_id);
-    let format = Some(replicas.version()).filter(|it| *it > LAST_UNMARKED_FORMAT).unwrap_or(UNMARKED);
-    Ok(Backup { format, group, self_id, index, term, members, replicas })
+    Ok(Backup { format: replicas.version(), group, self_id, index, term, members, replicas })
 }
 
 fn begin(

@@ -189,12 +189,7 @@ impl VerifyingInterceptor {
     fn check(&self, request: &mut Request<()>) -> Result<(), String> {
         const CURE: &str = "controllerAccessKey and controllerSecretKey must be the same on all controllers";
         let Some(secret) = &self.connector.wanted else { return Ok(()) };
-        let Some(signed) = Signed::read(request.metadata()) else {
-            return Err(match request.metadata().contains_key(KEY_FIELD) {
-                true => "it signs as format 1 does: follow `From format 1` in docs/UPGRADING.md".to_owned(),
-                false => format!("it is not signed: {CURE}"),
-            });
-        };
+        let signed = Signed::read(request.metadata()).ok_or_else(|| format!("it is not signed: {CURE}"))?;
         if signed.access_key != secret.access_key || !secret.accepted().any(|it| self.connector.is_good(it, &signed)) {
             return Err(format!("its signature does not fit this group's secret: {CURE}"));
         }

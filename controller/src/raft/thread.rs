@@ -12,8 +12,8 @@ use super::members::{Member, Members, MembershipChange};
 use super::metrics::RaftMetrics;
 use super::reads::Reads;
 use super::refusals::Refusals;
-use super::replay::Replay;
 use super::{Input, Leadership, QUEUE, Raft, RaftError, Versions};
+use crate::replicas::migrate::Replay;
 use crate::replicas::{BrokerSet, Outcome, RaftCommand, Replicas};
 use ::raft::eraftpb::{Entry, Message, MessageType};
 use ::raft::{RawNode, StateRole};
@@ -331,6 +331,7 @@ impl<D: Disk> Driver<D> {
         self.start_reads();
         while self.node.has_ready() {
             self.on_ready()?;
+            self.raise_to_lowest_version();
         }
         self.observe();
         self.after_round()?;
@@ -393,11 +394,8 @@ impl<D: Disk> Driver<D> {
     fn on_tick(&mut self, now: Millis) {
         self.choose_election_timeout();
         let is_leader = self.node.raft.state == StateRole::Leader;
-        if !is_leader && !self.may_campaign() {
-            // Its promise to the last leader still has to run out, so that it votes for others.
-            self.node.raft.election_elapsed += 1;
-        } else if is_leader || !self.may_have_lost_log() {
-            // A follower that may have lost what it acknowledged calls no election.
+        // A follower that may have lost what it acknowledged calls no election.
+        if is_leader || !self.may_have_lost_log() {
             self.node.tick();
         }
         self.ticks += 1;

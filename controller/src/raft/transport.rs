@@ -530,7 +530,7 @@ impl Inbox {
             ));
         }
         let release = Release::reported(hello.oldest_format, hello.newest_format, &hello.build);
-        if let Err(why) = release.check(self.raft.versions.current()) {
+        if let Err(why) = release.check_peer(self.raft.versions.current()) {
             return Err(Status::permission_denied(format!("controller {}: {why}", hello.name)));
         }
         let (name, address) = (hello.name.clone(), hello.address.clone());

@@ -46,7 +46,7 @@ pub struct ApplyBrokerId {
     pub id: BrokerId,
     /// `<brokerAddr>;<millis>`. A broker that has lost the answer repeats it, and gets the same id again.
     pub check_code: String,
-    /// `maxBrokerSets` of the leader. `None` in entries of older versions, which knew no limit.
+    /// `maxBrokerSets` of the leader. `None` stands for no limit.
     #[serde(default)]
     pub max_sets: Option<usize>,
     /// The newest epoch that the store has promised, if it has had this id under other controllers. 0 for a new store.
@@ -218,7 +218,7 @@ pub enum Drained {
     No,
 }
 
-/// An operator keeps mastership from moving to a replica for a while. Since format 3.
+/// An operator keeps mastership from moving to a replica for a while.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Freeze {
     pub broker_set: String,

@@ -197,15 +197,8 @@ impl EventLog {
         })
     }
 
-    /// Completes the events of format 1, whose role changes do not repeat the time of their proposal.
-    pub(super) fn completed(mut self) -> EventLog {
-        for event in self.events.iter_mut().map(Arc::make_mut) {
-            if let EventKind::Role(change) = &mut event.what {
-                change.proposed_ms = event.at_ms;
-            }
-        }
-        self.bytes = self.events.iter().map(|it| size(&it.what)).sum();
-        self
+    pub(super) fn of(events: VecDeque<Arc<Event>>) -> EventLog {
+        EventLog { bytes: events.iter().map(|event| size(&event.what)).sum(), events }
     }
 
     pub(super) fn record(&mut self, index: u64, at_ms: i64, what: EventKind) {

@@ -3,7 +3,7 @@
 use super::{Failure, Service, json, refused, unexpected};
 use crate::config::Config;
 use crate::leader::{Leader, LeaderEnvironment, Registration};
-use crate::liveness::{Heartbeat, Pace, Profile, RaftLease};
+use crate::liveness::{Heartbeat, Pace, Profile, RaftLease, version_limit};
 use crate::replicas::{ApplyBrokerId, Impairments, Outcome, newest_epoch};
 use node::clock::wall_ms;
 use node::remoting::Reply;
@@ -13,7 +13,7 @@ use proto::header::{
     GetNextBrokerIdResponse, GetReplicaInfoRequest, GetReplicaInfoResponse, HeaderError,
     RegisterBrokerToControllerRequest, RegisterBrokerToControllerResponse,
 };
-use proto::release::{Release, format_version_in, with_format_version};
+use proto::release::{Release, TOO_OLD, format_version_in, with_format_version};
 use proto::remoting::Frame;
 use std::sync::Arc;
 
@@ -94,7 +94,7 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
 
     async fn apply_broker_id(&self, request: &Frame) -> Result<Frame, Failure> {
         self.leader.term()?;
-        let release = Release::of_sender(request);
+        let founders_limit = version_limit(Release::of_sender(request).as_ref(), format_version_in(request));
         let request: ApplyBrokerIdRequest = request.header()?;
         let header = ApplyBrokerIdResponse {
             cluster_name: Some(request.cluster_name.clone()),
@@ -104,8 +104,7 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
             let text = format!("names of clusters and broker sets have at most {LONGEST_NAME} bytes");
             return Err(Failure::Text(response::CONTROLLER_INVALID_REQUEST, text));
         }
-        let is_founder = request.promised_epoch == Some(0);
-        let wanted_version = if is_founder { self.leader.choose_first_version(&release).await? } else { None };
+        let wanted_version = self.leader.choose_first_version(founders_limit).await?;
         let change = ApplyBrokerId {
             cluster: request.cluster_name,
             broker_set: request.broker_name,
@@ -134,8 +133,8 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
         // RocketMQ's brokers name no process, and have none of Baton's formats.
         let version = if request.boot_id.is_some() { Some(self.leader.version().await?) } else { None };
         if let Some(version) = version {
-            let refuse = |why| Failure::Text(response::CONTROLLER_BROKER_ID_INVALID, format!("{why}"));
-            release.check(version).map_err(refuse)?;
+            let checked = release.map_or_else(|| Err(TOO_OLD.to_owned()), |release| release.check_peer(version));
+            checked.map_err(|why| Failure::Text(response::CONTROLLER_BROKER_ID_INVALID, why))?;
         }
         let mut header = RegisterBrokerToControllerResponse {
             cluster_name: Some(request.cluster_name.clone()),
@@ -222,7 +221,8 @@ pub fn decode_heartbeat(
         max_offset: it.max_offset.unwrap_or(-1),
         confirm_offset: it.confirm_offset.unwrap_or(-1),
         priority: it.election_priority.unwrap_or(NO_PRIORITY),
-        release: it.boot_id.is_some().then(|| Release::of_sender(request)),
+        release: Release::of_sender(request),
+        remembered_version: format_version_in(request),
         boot_id: it.boot_id,
         min_in_sync: it.min_in_sync_replicas,
         disk_probe_age: it.disk_probe_age_mills.map(|age| age.max(0) as u64),

@@ -1,7 +1,6 @@
 //! Freezes and thaws a replica (31020), and freezes a master that steps down (31004 with `forMills`).
 
 use super::planned::LONGEST_PAUSE_MS;
-use super::version::OBSERVERS_AND_FREEZES;
 use super::{Failure, Service, code_of};
 use crate::leader::Switched;
 use crate::leader::planned_change::{Reason, SwitchError};
@@ -15,7 +14,6 @@ impl Service {
     /// For how many milliseconds the request freezes a replica, if it does.
     pub(super) fn freeze_time(&self, request: &Frame) -> Result<Option<i64>, Failure> {
         let Some(text) = request.ext.get("forMills") else { return Ok(None) };
-        self.require_version(OBSERVERS_AND_FREEZES, "a freeze")?;
         text.parse().ok().filter(|it| (0..=LONGEST_PAUSE_MS).contains(it)).map(Some).ok_or_else(|| {
             let text = format!("freeze: forMills is `{text}`: want 0 to {LONGEST_PAUSE_MS} (30 days)");
             Failure::Text(response::CONTROLLER_INVALID_REQUEST, text)

@@ -1,6 +1,5 @@
 //! Operators' requests about the controllers themselves (31020): their roles, the leadership, and the list.
 
-use super::version::OBSERVERS_AND_FREEZES;
 use super::{Failure, Service};
 use crate::raft::MembershipRequest;
 use proto::code::response;
@@ -19,7 +18,6 @@ impl Service {
             "list" => None,
             "version" => return self.show_version().await,
             "raise" => return self.raise_version().await,
-            // An older release refuses an unknown action, but would take a drain with an end for one without.
             "freeze" => return self.freeze(command).await,
             "add" => Some(MembershipRequest::Add { address: address()?, name: name()? }),
             "observe" => Some(MembershipRequest::AddObserver { address: address()?, name: name()? }),
@@ -33,9 +31,6 @@ impl Service {
             }
         };
         if let Some(ask) = ask {
-            if matches!(ask, MembershipRequest::AddObserver { .. } | MembershipRequest::Demote { .. }) {
-                self.require_version(OBSERVERS_AND_FREEZES, "an observer")?;
-            }
             // A controller that has lost its disk has two Raft ids until it has caught up. Each is removed by itself.
             let changes = match &ask {
                 MembershipRequest::Remove { name } => self.raft.members().ids_of(name).count().max(1),

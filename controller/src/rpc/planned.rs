@@ -69,7 +69,7 @@ impl Service {
         if request.dry_run.unwrap_or(false) {
             let plan = self.leader.successor(&set, wanted).await?;
             let answer = Frame::response(response::SUCCESS).with_header(&planned(&set, &plan));
-            // The echo tells this release from one that would ignore the freeze.
+            // The `mqadmin` of format 4 freezes only after this echo.
             return Ok(match freeze {
                 Some(ms) => answer.with_ext("forMills", ms),
                 None => answer,

@@ -7,6 +7,7 @@ mod served;
 
 use crate::config::Config;
 use node::remoting::{Client, ClientOptions};
+use proto::release::{Release, TOO_OLD, with_format_version};
 use proto::remoting::Frame;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -53,6 +54,8 @@ impl Rig {
     /// Sends a request. Returns the answer as `code remark {ext} body`.
     async fn told(&self, code: i32, ext: &[(&str, &str)], body: &str) -> String {
         let request = ext.iter().fold(Frame::request(code), |it, (key, value)| it.with_ext(key, value));
+        let is_batons = request.ext.contains_key("bootId");
+        let request = if is_batons { Release::own().added_to(request) } else { request };
         let request = request.with_body(body.as_bytes().to_vec());
         let it = self.client.call(&self.address, request, TIMEOUT).await.expect("answers");
         let ext = it.ext.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ");
@@ -148,7 +151,7 @@ async fn a_session_is_answered_as_rocketmq_answers_it() {
         0 | brokerName=a clusterName=c | {"syncStateSet":[],"syncStateSetEpoch":0}
         0 | masterEpoch=0 | {"syncStateSet":[],"syncStateSetEpoch":0}
         2008 | Broker metadata is not existed
-        0 | Heart beat success | batonFormatVersion=2 leaseMills=0 masterEpoch=0 syncStateSetEpoch=0
+        0 | Heart beat success | batonFormatVersion=5 leaseMills=0 masterEpoch=0 syncStateSetEpoch=0
         0 | masterAddress=10.0.0.1:1 masterBrokerId=1 masterEpoch=1 syncStateSetEpoch=1 | {"brokerMemberGroup":{"brokerAddrs":{"1":"10.0.0.1:1","2":"10.0.0.2:1"},"brokerName":"a","cluster":"c"},"syncStateSet":[1]}
         2011 | The old master 1 is still alive, not need to elect new master for broker a | masterAddress=10.0.0.1:1 masterBrokerId=1 masterEpoch=1 syncStateSetEpoch=1 | {"syncStateSet":[1]}
         2006 | Rejecting alter syncStateSet request because the replicas {2} don't alive | newSyncStateSetEpoch=0
@@ -162,6 +165,41 @@ async fn a_session_is_answered_as_rocketmq_answers_it() {
         2011 | The old master 2 is still alive, not need to elect new master for broker a | masterAddress=10.0.0.2:1 masterBrokerId=2 masterEpoch=2 syncStateSetEpoch=3 | {"syncStateSet":[2]}
     "#]]
     .assert_eq(&(told.join("\n") + "\n"));
+    rig.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn empty_controllers_choose_the_newest_version_that_the_replicas_know_unless_one_remembers_another() {
+    let replica = of(&[("brokerId", "1"), ("brokerAddr", "h:1"), ("appliedBrokerId", "1"), ("registerCheckCode", "c")]);
+    let request = |code, (newest, remembered)| {
+        let request = replica.iter().fold(Frame::request(code), |request, (key, value)| request.with_ext(key, value));
+        let request = Release::reported(1, newest, "0.1.0").added_to(request.with_ext("promisedEpoch", 7));
+        with_format_version(request, remembered)
+    };
+    // Each replica has its newest format, and the version that it remembers.
+    for (heard, founder, version) in
+        [((5, 0), (5, 0), 5), ((5, 0), (5, 4), 4), ((5, 4), (5, 0), 4), ((4, 0), (5, 0), 4), ((5, 2), (5, 2), 4)]
+    {
+        let rig = Rig::start().await;
+        for request in [request(904, heard), request(1013, founder)] {
+            assert_eq!(rig.client.call(&rig.address, request, TIMEOUT).await.expect("answers").code, 0);
+        }
+        let told = rig.told(31020, &[("action", "version")], "").await;
+        assert!(told.starts_with(&format!("0 | format version {version}\n")), "{heard:?} {founder:?}: {told}");
+        rig.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_serves_at_the_lowest_version_and_refuses_a_broker_that_lacks_it() {
+    let rig = Rig::start().await;
+    assert!(rig.told(31020, &[("action", "version")], "").await.starts_with("0 | format version 4\n"));
+    let fields = of(&[("brokerId", "1"), ("brokerAddress", "h:1"), ("bootId", "b")]);
+    let silent = fields.iter().fold(Frame::request(1003), |request, (key, value)| request.with_ext(key, value));
+    for request in [Release::reported(1, 3, "0.1.0").added_to(silent.clone()), silent] {
+        let answer = rig.client.call(&rig.address, request, TIMEOUT).await.expect("answers");
+        assert_eq!(answer.remark.as_deref(), Some(TOO_OLD));
+    }
     rig.stop().await;
 }
 

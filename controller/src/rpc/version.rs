@@ -10,23 +10,7 @@ use proto::remoting::Frame;
 /// So many processes are named that keep the version from rising.
 const MOST_NAMED: usize = 10;
 
-/// The first format whose log may have observers and freezes.
-pub(super) const OBSERVERS_AND_FREEZES: FormatVersion = 3;
-
 impl Service {
-    /// Refuses `what` while the group may have controllers that cannot read its entry.
-    pub(super) fn require_version(&self, needed: FormatVersion, what: &str) -> Result<(), Failure> {
-        let current = self.raft.versions.current();
-        if current >= needed {
-            return Ok(());
-        }
-        let text = format!(
-            "{what} needs format version {needed}, and the cluster has {current}: run `mqadmin raiseFormatVersion` \
-             first; see docs/UPGRADING.md"
-        );
-        Err(Failure::Text(response::CONTROLLER_INVALID_REQUEST, text))
-    }
-
     /// The version, and a line for each process.
     pub(super) async fn show_version(&self) -> Result<Frame, Failure> {
         let mut text = format!("format version {}\n", self.raft.read(|it| it.version()).await?);
@@ -80,10 +64,10 @@ mod tests {
         let all = [
             process("n0", Some(Release::own())),
             process("n1", None),
-            process("r1", Some(Release::reported(0, 0, ""))),
+            process("r1", Some(Release::reported(1, 4, "0.1.0"))),
         ];
         assert_eq!(check_raise(NEWEST_FORMAT, &all[..1]), Ok(()));
         let why = check_raise(NEWEST_FORMAT, &all).unwrap_err();
-        assert!(why.contains(": n1 is not heard; r1 has build unknown, formats 1 to 2. Start"), "{why}");
+        assert!(why.contains(": n1 is not heard; r1 has build 0.1.0, formats 1 to 4. Start"), "{why}");
     }
 }

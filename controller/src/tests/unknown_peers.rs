@@ -26,6 +26,7 @@ impl Stranger {
             address: self.address.clone(),
             directory: self.directory,
             founders,
+            newest_format: proto::release::NEWEST_FORMAT,
             ..Hello::default()
         };
         Envelope { from: self.from, to, group: "group1".into(), hello: Some(hello), ..Default::default() }

@@ -29,13 +29,6 @@ pub fn surplus(request: &Frame) -> Option<String> {
     };
     let known =
         |name: &str| [ACCESS_KEY, SIGNATURE].contains(&name) || (fields.contains(&name) && !BATONS.contains(&name));
-    if request.ext.contains_key("bootId") {
-        return Some(
-            "its field `bootId` is Baton's: if the sender is a broker of format 1, follow `From format 1` in \
-             docs/UPGRADING.md"
-                .to_owned(),
-        );
-    }
     if let Some(name) = request.ext.keys().find(|it| !known(it)) {
         return Some(format!("it carries a field `{}`, which this code does not have", crate::printable(name)));
     }
@@ -101,7 +94,6 @@ mod tests {
         let with_ours = heartbeat.clone().with_ext("promisedEpoch", i32::MAX);
         expect_test::expect!["it carries a field `promisedEpoch`, which this code does not have"]
             .assert_eq(&surplus(&with_ours).unwrap());
-        assert!(surplus(&heartbeat.clone().with_ext("bootId", "b")).unwrap().contains("a broker of format 1"));
         let with_body = Frame::request(CLEAN_BROKER_DATA).with_ext("brokerName", "broker-a").with_body("3");
         expect_test::expect!["it carries a body, which this code does not have"]
             .assert_eq(&surplus(&with_body).unwrap());

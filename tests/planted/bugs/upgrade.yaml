@@ -4,16 +4,16 @@
   what: a log of format 1 is applied by the rules of format 2, and another replica counts as in sync
   test: stored::a_log_and_a_snapshot_give_the_state_that_their_release_has_read_in_them
   edits:
-    - file: controller/src/replicas.rs
-      sound: self.version == 1
+    - file: controller/src/replicas/migrate.rs
+      sound: state.version == 1
       faulty: 'false'
 
 - name: Format1EventsAreDropped
   what: the history in a backup of format 1 is forgotten
   test: stored::a_backup_is_restored_with_its_history
   edits:
-    - file: controller/src/replicas/stored.rs
-      sound: events.completed()
+    - file: controller/src/replicas/migrate/stored.rs
+      sound: completed(events)
       faulty: EventLog::default()
 
 - name: Format1DeletionsAreForgotten

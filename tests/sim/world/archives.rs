@@ -6,7 +6,7 @@ use crate::faults::Fault;
 use crate::packet::SetId;
 use crate::tasks::Tasks;
 use futures_util::FutureExt;
-use proto::release::JOURNAL_FORMAT;
+use proto::release::LOWEST_VERSION;
 
 impl World {
     pub(super) fn restore_regularly(&mut self) {
@@ -33,7 +33,7 @@ impl World {
     pub(super) fn is_archive_behind(&self, set: SetId) -> bool {
         let master = self.master(set).and_then(|master| self.brokers[master].process.as_ref());
         let version = master.map(|master| *master.service.embedded.replication().format_version().borrow());
-        let is_written = self.ctx.profile.has_archive && version >= Some(JOURNAL_FORMAT);
+        let is_written = self.ctx.profile.has_archive && version >= Some(LOWEST_VERSION);
         is_written && !self.ctx.truths[set.0].has_archived(self.to_archive[set.0])
     }
 }

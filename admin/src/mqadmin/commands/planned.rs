@@ -110,19 +110,14 @@ async fn switchover(context: &Context, given: &Given) -> anyhow::Result<()> {
     print(&format!("replica {} of {broker_set}: frozen for {} s\n", answer.old_master_broker_id, time.as_secs()))
 }
 
-/// Begins with a dry run, because an older release would switch over and ignore the freeze.
 async fn step_down(
     context: &Context,
     leader: &str,
     what: &SwitchoverRequest,
     freeze: Duration,
 ) -> anyhow::Result<SwitchoverResponse> {
-    let request = || {
-        proto::Command::request(request::BATON_SWITCHOVER).with_header(what).with_ext("forMills", freeze.as_millis())
-    };
-    let plan = context.admin.succeed(leader, request().with_ext("dryRun", true)).await?;
-    ensure!(plan.ext.contains_key("forMills"), "controller {leader} knows no freeze: upgrade it first");
-    Ok(context.admin.succeed(leader, request()).await?.header()?)
+    let request = proto::Command::request(request::BATON_SWITCHOVER).with_header(what);
+    Ok(context.admin.succeed(leader, request.with_ext("forMills", freeze.as_millis())).await?.header()?)
 }
 
 async fn freeze(context: &Context, given: &Given, time: Duration) -> anyhow::Result<()> {

@@ -42,6 +42,7 @@ fn hello(from: u64, to: u64) -> Envelope {
         address: "127.0.0.1:9".to_owned(),
         directory: from,
         founders,
+        newest_format: proto::release::NEWEST_FORMAT,
         ..Hello::default()
     };
     Envelope { from, to, group: GROUP.to_owned(), hello: Some(hello), ..Envelope::default() }

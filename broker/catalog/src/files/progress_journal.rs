@@ -1,4 +1,4 @@
-//! The updates that `consumerOffset.json` lacks, from format 4 on.
+//! The updates that `consumerOffset.json` lacks.
 //!
 //! Each line has a number and an [`Update`]. The JSON file names the last line that it contains, and a start replays
 //! only the lines that follow that one without a gap. So a journal is never replayed onto another table, such as one

@@ -43,7 +43,7 @@ fn options(folder: &TempDir) -> CatalogOptions {
 
 impl Catalog {
     fn newer_than(&self, has: SyncVersion) -> Option<(SyncVersion, SyncBody)> {
-        self.lacking(&SyncRequest { has, applied: Some(has.offsets), ..SyncRequest::default() }, || 0)
+        self.lacking(&SyncRequest { has, applied: has.offsets, ..SyncRequest::default() }, || 0)
     }
 
     fn delta_since(&self, has: SyncVersion) -> Option<(SyncVersion, SyncBody)> {
@@ -53,7 +53,7 @@ impl Catalog {
     /// As a slave whose log keeps up.
     async fn take(&self, version: SyncVersion, body: SyncBody) -> Result<Vec<String>, CatalogError> {
         let mut body: Box<SyncBody> = proto::json::from_slice(&proto::json::to_vec(&body)).expect("readable");
-        let updates = body.updates.take().unwrap_or_else(|| vec![Arc::new(entries::into_update(&mut body))]);
+        let updates = body.updates.take().expect("the updates");
         self.apply(version.master_epoch, Some(body).filter(|body| body.has_settings()), updates).await
     }
 }

@@ -27,13 +27,13 @@ pub struct OffsetFile {
     /// The queues in which an operator has moved the group, and in which it has not begun to read there.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub reset_queues: ResetQueues,
-    /// Each locked queue with its holder. From format 4 on.
+    /// Each locked queue with its holder.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lock_table: Vec<(LockedQueue, String)>,
-    /// See [`super::update::Edit::ArchiveHistory`]. From format 4 on.
+    /// See [`super::update::Edit::ArchiveHistory`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub archive_history: Option<String>,
-    /// The last line of the journal that this file contains. From format 4 on.
+    /// The last line of the journal that this file contains.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub journal_line: Option<u64>,
     /// Where RocketMQ keeps the offsets of groups named `%LMQ%…`, by `topic@group`. Baton has them in `offset_table`.

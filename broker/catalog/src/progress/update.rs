@@ -2,7 +2,7 @@
 
 use super::locks::LockedQueue;
 use super::pops::PopChange;
-use super::snapshot::{OffsetFile, ResetQueues};
+use super::snapshot::OffsetFile;
 use proto::Offset;
 use proto::body::DelayOffsetTable;
 use serde::{Deserialize, Serialize};
@@ -36,8 +36,6 @@ pub enum Edit {
     FirstOffset { key: String, queue: i32, offset: i64 },
     /// Whether an operator has moved the group, and it has yet to begin at its new offset.
     Reset { key: String, queue: i32, pending: bool },
-    /// All pending resets, as a master before format 4 names them.
-    Resets(ResetQueues),
     /// Removes the offsets of these keys.
     Remove(Vec<String>),
     /// Which client may consume a queue in order.
@@ -68,7 +66,6 @@ impl Update {
     pub fn has_reset(&self) -> bool {
         self.edits.iter().any(|edit| match edit {
             Edit::Reset { pending, .. } => *pending,
-            Edit::Resets(queues) => !queues.is_empty(),
             Edit::Snapshot(file) => !file.reset_queues.is_empty(),
             _ => false,
         })

@@ -17,7 +17,7 @@ impl Config {
             system: system_settings(self)?,
             may_be_slave: self.may_be_slave(),
             sync_flush: self.flush_disk_type == FlushDiskType::SyncFlush,
-            // Without controllers there is no format version to wait for. Older releases read a folded journal's table.
+            // Without controllers there is no format version to wait for.
             begins_journal: !self.has_controllers(),
             log_end,
         })

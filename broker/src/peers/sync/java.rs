@@ -264,7 +264,7 @@ fn with_timers(
 }
 
 /// Asks a master for its queue ends, if its answers do not have them: GET_TOPIC_STATS_INFO for each topic.
-pub(super) async fn ask_queue_ends(
+async fn ask_queue_ends(
     broker: &Arc<Broker>,
     client: &Client,
     following: &FollowedMaster,

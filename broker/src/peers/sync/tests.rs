@@ -220,7 +220,8 @@ async fn a_slave_keeps_its_tables_until_its_log_from_the_time_of_fixed_roles_has
     let master = MasterAddress { id: 1, address, ha_address: None, boot_id: None };
     let end = send(&broker.store, "T");
     let deleted_topics = [("T".to_owned(), end)].into();
-    let body = SyncBody { topics: Some(Default::default()), deleted_topics, log_end: Some(end), ..SyncBody::default() };
+    let (topics, updates) = (Some(Default::default()), Some(Vec::new()));
+    let body = SyncBody { topics, updates, deleted_topics, log_end: Some(end), ..SyncBody::default() };
     let master_ends =
         tokio::spawn(baton_master(listener, SyncVersion { master_epoch: 1, settings: 1, offsets: 0 }, body));
     let following = FollowedMaster { own: 2, master, epoch: 1 };
@@ -232,6 +233,25 @@ async fn a_slave_keeps_its_tables_until_its_log_from_the_time_of_fixed_roles_has
     };
     assert_eq!([deleted(None).await, deleted(Some(end)).await], [(false, 0); 2]);
     assert_eq!(deleted(Some(0)).await, (true, 1), "an epoch has written this log");
+    master_ends.abort();
+    broker.replication.shutdown().await;
+    stop.cancel();
+    store.shutdown().expect("a clean end");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slave_refuses_a_master_that_sends_no_updates() {
+    let (root, stop) = (tempfile::tempdir().expect("temp dir"), CancellationToken::new());
+    let (broker, store) = slave(root.path(), &stop).await;
+    let client = Client::new(ClientOptions::default());
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = listener.local_addr().expect("bound").to_string();
+    let master = MasterAddress { id: 1, address, ha_address: None, boot_id: None };
+    let version = SyncVersion { master_epoch: 1, settings: 1, offsets: 5 };
+    let master_ends = tokio::spawn(baton_master(listener, version, SyncBody::default()));
+    let following = FollowedMaster { own: 2, master, epoch: 1 };
+    let why = poll(&mut Session::new(&broker, &client, &following)).await.expect_err("refused").to_string();
+    assert!(why.ends_with(proto::release::TOO_OLD), "{why}");
     master_ends.abort();
     broker.replication.shutdown().await;
     stop.cancel();
@@ -251,8 +271,9 @@ async fn a_slave_takes_no_progress_that_is_ahead_of_its_log() {
         ha_address: None,
         boot_id: None,
     };
-    let delays = Some(DelayOffsetTable { offset_table: [(3, 7)].into(), ..DelayOffsetTable::default() });
-    let body = SyncBody { delays, log_end: Some(1), confirm_offset: Some(1), ..SyncBody::default() };
+    let delays = Box::new(DelayOffsetTable { offset_table: [(3, 7)].into(), ..DelayOffsetTable::default() });
+    let update = Arc::new(Update { needs: 1, edits: vec![catalog::Edit::Delays(delays)] });
+    let body = SyncBody { updates: Some(vec![update]), log_end: Some(1), ..SyncBody::default() };
     let master_ends =
         tokio::spawn(baton_master(listener, SyncVersion { master_epoch: 1, settings: 1, offsets: 5 }, body));
     let following = FollowedMaster { own: 2, master, epoch: 1 };

@@ -1,7 +1,8 @@
 //! Users and accounts on a real broker: who gets in, what they may do, and how operators change it.
 
 use super::*;
-use catalog::sync::{Packing, SyncBody, SyncRequest, SyncVersion, Wanted};
+use crate::peers::sync::ask_master;
+use catalog::sync::{SyncBody, SyncRequest, SyncVersion};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
@@ -337,19 +338,11 @@ async fn a_user_without_rights_stores_nothing_by_a_reply() {
 async fn the_users_travel_to_a_slave_without_the_shared_secret() {
     let broker = Fixture::start_with(with_users).await;
     let has = SyncVersion { master_epoch: -1, settings: 0, offsets: 0 };
-    let header = SyncRequest {
-        broker_id: 2,
-        has,
-        wait: DEADLINE.as_millis() as u64,
-        takes: Packing::Plain,
-
-        wants: Wanted::Whole,
-        ..SyncRequest::default()
-    };
-    let poll = Frame::request(request::BATON_METADATA_SYNC).with_header(&header);
+    let header = SyncRequest { broker_id: 2, has, wait: DEADLINE.as_millis() as u64, ..SyncRequest::default() };
     let credentials = Some(("inner".to_owned(), "inner-secret".to_owned()));
     let slave = Client::new(ClientOptions { credentials, signing: Signing::Challenge, ..ClientOptions::default() });
-    let (_, text) = ask(&slave, &broker, poll).await;
+    let (_, body) = ask_master(&slave, &broker.as_master(), "broker-a", header).await.expect("an answer");
+    let text = String::from_utf8_lossy(&body);
     assert!(!text.contains("inner-secret"), "{text}");
     let mut body: SyncBody = proto::json::from_slice(text.as_bytes()).expect(&text);
     body.put_secret("inner-secret");

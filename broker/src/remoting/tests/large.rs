@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::peers::sync::ask_master;
-use catalog::sync::{Packing, SyncBody, SyncRequest, SyncVersion, Wanted};
+use catalog::sync::{SyncBody, SyncRequest, SyncVersion, Wanted};
 
 fn group(name: String) -> ConsumerData {
     ConsumerData { group_name: name, ..Default::default() }
@@ -50,28 +50,12 @@ async fn a_slave_puts_together_what_does_not_fit_one_frame() {
     let broker = Fixture::start().await;
     heartbeat(&broker, (0..400).map(|it| format!("group-{}", it * 7919 % 10_007))).await;
     let has = SyncVersion { master_epoch: -1, settings: 0, offsets: 0 };
-    let mut answers = Vec::new();
-    for (takes, wants) in
-        [(Packing::Plain, Wanted::Whole), (Packing::Plain, Wanted::Beginning), (Packing::Zlib, Wanted::Beginning)]
-    {
-        let request = SyncRequest { broker_id: 2, has, wait: 0, takes, wants, ..SyncRequest::default() };
-        let (header, body) =
-            ask_master(&broker.client, &broker.as_master(), "broker-a", request).await.expect("an answer");
-        assert_eq!(header.begins.is_some(), wants == Wanted::Beginning, "{takes:?}");
-        let body = header.packing.unpack(body).expect("unpacked");
-        answers.push(proto::json::from_slice::<SyncBody>(&body).expect("readable").groups.expect("all groups"));
-    }
-    assert!(answers[0].subscription_group_table.len() >= 400);
-    assert!(answers.iter().all(|it| *it == answers[0]));
-    let gone = SyncRequest {
-        broker_id: 2,
-        has,
-        wait: 0,
-        takes: Packing::Zlib,
-
-        wants: Wanted::Rest { answer: 99, from: 0 },
-        ..SyncRequest::default()
-    };
+    let request = SyncRequest { broker_id: 2, has, ..SyncRequest::default() };
+    let (header, body) = ask_master(&broker.client, &broker.as_master(), "broker-a", request).await.expect("an answer");
+    assert!(header.begins.is_some());
+    let body: SyncBody = proto::json::from_slice(&header.packing.unpack(body).expect("unpacked")).expect("readable");
+    assert!(body.groups.expect("all groups").subscription_group_table.len() >= 400);
+    let gone = SyncRequest { wants: Wanted::Rest { answer: 99, from: 0 }, ..request };
     assert!(ask_master(&broker.client, &broker.as_master(), "broker-a", gone).await.is_err());
     broker.stop().await;
 }

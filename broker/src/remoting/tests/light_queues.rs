@@ -6,7 +6,7 @@ mod mqtt;
 
 use super::*;
 use crate::peers::sync::ask_master;
-use catalog::sync::{Packing, SyncBody, SyncRequest, SyncVersion, Wanted};
+use catalog::sync::{SyncBody, SyncRequest, SyncVersion};
 use catalog::topics::TopicFile;
 use node::clock::wall_ms;
 use proto::{light_queue, properties};
@@ -85,14 +85,7 @@ async fn what_a_light_queue_leaves_behind_can_be_deleted_and_is_no_metric() {
     let read = UpdateConsumerOffsetRequest { consumer_group, topic: topic.clone(), queue_id: 0, commit_offset: 1 };
     assert_eq!(broker.ask(request::UPDATE_CONSUMER_OFFSET, &read).await.code, response::SUCCESS);
     let sync = async |has| {
-        let ask = SyncRequest {
-            broker_id: 2,
-            has,
-            wait: 0,
-            takes: Packing::Plain,
-            wants: Wanted::Whole,
-            ..SyncRequest::default()
-        };
+        let ask = SyncRequest { broker_id: 2, has, wait: 0, ..SyncRequest::default() };
         let (header, body) = ask_master(&broker.client, &broker.as_master(), "broker-a", ask).await.expect("an answer");
         (header.version, proto::json::from_slice::<SyncBody>(&body).expect("readable"))
     };

@@ -1,7 +1,9 @@
 //! Topics, groups, offsets of groups, clients, and what operators ask.
 
 use super::*;
-use catalog::sync::{Packing, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted};
+use crate::peers::sync::ask_master;
+use catalog::Edit;
+use catalog::sync::{SyncBody, SyncRequest, SyncVersion};
 use catalog::topics::TopicFile;
 
 pub(crate) fn topic(name: &str, queues: i32, attributes: &str) -> CreateTopicRequest {
@@ -320,14 +322,7 @@ async fn invented_slaves_are_limited() {
     let broker = Fixture::start().await;
     let poll = async |broker_id| {
         let has = SyncVersion { master_epoch: -1, settings: 0, offsets: 0 };
-        let header = SyncRequest {
-            broker_id,
-            has,
-            wait: 0,
-            takes: Packing::Plain,
-            wants: Wanted::Whole,
-            ..SyncRequest::default()
-        };
+        let header = SyncRequest { broker_id, has, wait: 0, ..SyncRequest::default() };
         broker.ask(request::BATON_METADATA_SYNC, &header).await.code
     };
     for id in (2..).take(crate::server::MOST_SLAVES) {
@@ -337,32 +332,37 @@ async fn invented_slaves_are_limited() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slave_that_reads_no_updates_is_refused() {
+    let broker = Fixture::start().await;
+    let answer = broker.call(Frame::request(request::BATON_METADATA_SYNC).with_ext("waitMills", 0)).await;
+    assert_eq!(answer.remark.as_deref(), Some(proto::release::TOO_OLD));
+    broker.stop().await;
+}
+
+/// The answer to a slave's poll, with the version that it brings.
+async fn poll_as_slave(broker: &Fixture, has: SyncVersion) -> (SyncVersion, SyncBody) {
+    let request = SyncRequest { broker_id: 2, has, wait: DEADLINE.as_millis() as u64, ..SyncRequest::default() };
+    let (header, body) = ask_master(&broker.client, &broker.as_master(), "broker-a", request).await.expect("an answer");
+    (header.version, proto::json::from_slice(&header.packing.unpack(body).expect("unpacked")).expect("readable"))
+}
+
+fn edits(body: &SyncBody) -> impl Iterator<Item = &Edit> {
+    body.updates.iter().flatten().flat_map(|update| &update.edits)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slaves_poll_brings_everything_first_and_then_what_changes() {
     let broker = Fixture::start().await;
-    let poll = |has| {
-        let header = SyncRequest {
-            broker_id: 2,
-            has,
-            wait: DEADLINE.as_millis() as u64,
-            takes: Packing::Plain,
-
-            wants: Wanted::Whole,
-            ..SyncRequest::default()
-        };
-        broker.call(Frame::request(request::BATON_METADATA_SYNC).with_header(&header))
-    };
-    let first = poll(SyncVersion { master_epoch: -1, settings: 0, offsets: 0 }).await;
-    let body: SyncBody = parsed(&first);
-    assert!(body.whole_offsets && body.groups.is_some());
+    let poll = |has| poll_as_slave(&broker, has);
+    let (mut has, body) = poll(SyncVersion::NOTHING).await;
+    assert!(matches!(edits(&body).next(), Some(Edit::Snapshot(_))) && body.groups.is_some());
     assert!(body.topics.is_some_and(|it| it.topic_config_table.contains_key("TBW102")));
-    let mut has = first.header::<SyncResponse>().expect("a version").version;
     let create = topic("New", 1, "");
     // The version may rise once before the topic is created, because a new master raises it.
     let brings_it = async {
         loop {
-            let answer = poll(has).await;
-            has = answer.header::<SyncResponse>().expect("a version").version;
-            let body: SyncBody = parsed(&answer);
+            let (version, body) = poll(has).await;
+            has = version;
             if body.topics.is_some_and(|it| it.topic_config_table.contains_key("New")) {
                 break has;
             }
@@ -378,11 +378,11 @@ async fn a_slaves_poll_brings_everything_first_and_then_what_changes() {
         queue_id: 0,
         commit_offset: 0,
     };
-    let (answer, committed) = tokio::join!(poll(has), broker.ask(request::UPDATE_CONSUMER_OFFSET, &commit));
+    let ((_, body), committed) = tokio::join!(poll(has), broker.ask(request::UPDATE_CONSUMER_OFFSET, &commit));
     assert_eq!(committed.code, response::SUCCESS);
-    let body: SyncBody = parsed(&answer);
     assert!(body.topics.is_none(), "only the offsets changed");
-    assert_eq!(body.offsets.get("New@TOOLS_CONSUMER").and_then(|it| it.get(&0)), Some(&0));
+    let committed = Edit::Offset { key: "New@TOOLS_CONSUMER".into(), queue: 0, offset: 0, popped: None };
+    assert!(edits(&body).any(|edit| *edit == committed), "{body:?}");
     broker.stop().await;
 }
 
@@ -544,17 +544,7 @@ async fn a_slave_hears_first_where_queues_go_on_and_what_was_deleted() {
     }
     let delete = DeleteTopicRequest { topic: "Deleted".into() };
     assert_eq!(broker.ask(request::DELETE_TOPIC_IN_BROKER, &delete).await.code, response::SUCCESS);
-    let has = SyncVersion { master_epoch: -1, settings: 0, offsets: 0 };
-    let poll = SyncRequest {
-        broker_id: 2,
-        has,
-        wait: 0,
-        takes: Packing::Plain,
-        wants: Wanted::Whole,
-        ..SyncRequest::default()
-    };
-    let first = broker.ask(request::BATON_METADATA_SYNC, &poll).await;
-    let body: SyncBody = parsed(&first);
+    let (_, body) = poll_as_slave(&broker, SyncVersion::NOTHING).await;
     let ends = [("Deleted".to_owned(), [(1, 1)].into()), ("T".to_owned(), [(1, 3)].into())];
     assert_eq!(body.queue_ends, ends.into());
     assert!(body.deleted_topics.get("Deleted").is_some_and(|it| *it > 0 && Some(*it) <= body.log_end), "{body:?}");

@@ -110,7 +110,7 @@ impl Store {
         self.disk.sync(&file, path)
     }
 
-    /// Removes a kept tail. Earlier versions of Baton kept it as one file.
+    /// Removes a kept tail, be it a folder or a file.
     fn remove_tail(&self, path: &Path) -> io::Result<()> {
         let Some(found) = unless_missing(path.symlink_metadata().map(Some))? else { return Ok(()) };
         if found.is_dir() { self.disk.remove_dir_all(path) } else { self.disk.remove_file(path) }
@@ -226,7 +226,7 @@ impl Store {
 }
 
 fn parse_tail(path: PathBuf) -> Option<TruncatedTail> {
-    // Earlier versions of Baton also wrote the epoch −1, so only the last two signs separate.
+    // The epoch may be −1, so only the last two signs separate.
     let mut parts = path.file_name()?.to_str()?.rsplitn(3, '-');
     let (to, from, epoch) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
     Some(TruncatedTail { path, epoch, from, to })
@@ -234,9 +234,8 @@ fn parse_tail(path: PathBuf) -> Option<TruncatedTail> {
 
 /// The files of a tail that have bytes, each with the log offset of its first one.
 fn files_of(tail: &TruncatedTail) -> io::Result<Vec<(Offset, PathBuf)>> {
-    // Earlier versions of Baton kept a tail as one file.
-    if tail.path.is_file() {
-        return Ok(vec![(tail.from, tail.path.clone())]);
+    if let Some(file) = crate::migrate::tail_as_one_file(tail) {
+        return Ok(vec![file]);
     }
     let mut files = numbered_files(&tail.path)?;
     files.retain(|(_, path)| path.symlink_metadata().is_ok_and(|it| it.len() > 0));

@@ -54,11 +54,11 @@ pub(crate) enum TailStop {
     Damaged(String),
 }
 
-/// Returns the two numbers of an intent. Earlier versions of Baton wrote only the first.
+/// Returns the two numbers of an intent.
 fn parse_intent(text: &str) -> Option<(Offset, i64)> {
     match text.trim().split_once(' ') {
         Some((to, timestamp)) => to.parse().ok().zip(timestamp.parse().ok()),
-        None => Some((text.trim().parse().ok()?, i64::MAX)),
+        None => crate::migrate::intent_without_timestamp(text.trim()),
     }
 }
 

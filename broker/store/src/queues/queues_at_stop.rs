@@ -29,8 +29,8 @@ pub(crate) struct QueuesAtStop {
     pub queues: BTreeMap<String, BTreeMap<i32, QueueState>>,
 }
 
-/// The checkpoint and the log to which the queues belong. An older release leaves the file as it is, and may have put
-/// other messages of the same length in the place of those that it has cut (S9).
+/// The checkpoint and the log to which the queues belong. A program that does not know this file leaves it as it is,
+/// and may have put other messages of the same length in the place of those that it has cut (S9).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct StoppedAt {

@@ -6,7 +6,7 @@
 //! offset  40     48          56       64                                                               (Baton)
 //!         magic  dispatched  entries  crc
 //!         i64    i64         i64      u32 over bytes 0..32 and 40..64
-//! offset  68                 76               84                                                       (format 4)
+//! offset  68                 76               84                                                       (Baton)
 //!         checksummed_begin  checksummed_end  crc
 //!         i64                i64              u32 over bytes 0..32, 40..64 and 68..84
 //! ```
@@ -14,7 +14,7 @@
 //! [`weighted_sum`] of the queues' ends.
 //!
 //! RocketMQ rewrites only its own positions. So a wrong checksum shows that RocketMQ has run since, and recovery goes
-//! by RocketMQ's timestamps. The second checksum shows the same of an earlier release of Baton.
+//! by RocketMQ's timestamps. The second checksum shows the same of a program that knows no whole checksums.
 
 use crate::StoreError;
 use crate::disk::{At, Disk, open_or_create};

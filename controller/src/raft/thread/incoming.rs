@@ -35,10 +35,6 @@ impl<D: Disk> Driver<D> {
         if message.get_msg_type() == MessageType::MsgReadIndex && self.node.raft.state != StateRole::Leader {
             return;
         }
-        if message.get_msg_type() == MessageType::MsgTimeoutNow && !self.may_campaign() {
-            let advice = "upgrade most controllers first";
-            return warn!(advice, "the leadership is not taken: it would end the controllers of format 1");
-        }
         if self.has_what_is_named(&message) && !self.outranks(&message) {
             // A message that raft-rs refuses (a stale one) is dropped by design.
             let _ = self.node.step(message);
@@ -84,11 +80,6 @@ impl<D: Disk> Driver<D> {
         !vote || (monotonic_ms() >= self.votes_from && !self.may_have_lost_log())
     }
 
-    /// See [`Versions::may_campaign`](super::super::versions::Versions::may_campaign).
-    pub(super) fn may_campaign(&self) -> bool {
-        self.versions.may_campaign(&self.node.store().conf_state.voters)
-    }
-
     /// Whether the log may have lost acknowledged entries. Meanwhile this controller neither votes nor calls elections.
     /// Otherwise two controllers whose disks were lost could begin a new group while the others are down.
     pub(super) fn may_have_lost_log(&self) -> bool {
@@ -122,38 +113,5 @@ impl<D: Disk> Driver<D> {
             error!(by = message.from, "{why}. This controller takes no part until another one confirms or denies that");
         }
         false
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::raft::disk::MemoryDisk;
-    use crate::raft::{Members, Options};
-    use proto::release::Release;
-    use tokio::sync::{mpsc, watch};
-
-    #[test]
-    fn a_leader_of_format_1_can_hand_over_only_once_most_controllers_are_upgraded() {
-        let founders = Members::founders((0..3).map(|it| (format!("n{it}"), format!("h{it}:1"))));
-        let (members, (events, _listening)) = (watch::Sender::new(founders.clone()), mpsc::channel(16));
-        let options = Options {
-            id: 1,
-            election_timeout: 300,
-            snapshot_entries: 1_000,
-            snapshot_bytes: 1 << 20,
-            founders,
-            address: String::new(),
-        };
-        let disk = MemoryDisk::new(&[1, 2, 3]);
-        let mut driver = Driver::new(options, disk, Box::new(|_| true), events, members).expect("starts");
-        driver.versions.set_current(1);
-        let mut handover = Message { from: 2, to: 1, term: 1, ..Message::default() };
-        handover.set_msg_type(MessageType::MsgTimeoutNow);
-        driver.on_message(handover.clone());
-        assert_eq!(driver.node.raft.state, StateRole::Follower);
-        driver.versions.note(3, Release::own());
-        driver.on_message(handover);
-        assert_eq!(driver.node.raft.state, StateRole::Candidate);
     }
 }

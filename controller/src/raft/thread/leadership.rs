@@ -8,7 +8,7 @@ use crate::replicas::RaftCommand;
 use ::raft::StateRole;
 use node::clock::monotonic_ms;
 use proto::Millis;
-use proto::release::LAST_UNMARKED_FORMAT;
+use proto::release::LOWEST_VERSION;
 use tokio::sync::oneshot;
 use tracing::info;
 
@@ -42,7 +42,6 @@ impl<D: Disk> Driver<D> {
     }
 
     pub(super) fn after_round(&mut self) -> anyhow::Result<()> {
-        self.end_format_1();
         self.publish_leadership()?;
         self.lease.set(self.reads.lease_until, &self.pause_detector);
         self.metrics.at(self.node.store().last(), self.node.raft.raft_log.committed, self.applied);
@@ -51,11 +50,13 @@ impl<D: Disk> Driver<D> {
         self.compact()
     }
 
-    /// This release decides nothing by the rules of format 1. So a new leader ends that format before it serves.
-    fn end_format_1(&mut self) {
+    /// A leader serves only from [`LOWEST_VERSION`] on. The raise is an entry, because the entries before it have to
+    /// keep their rules.
+    pub(super) fn raise_to_lowest_version(&mut self) {
         let is_idle = self.applied == self.node.raft.raft_log.last_index() && self.pending.proposed.is_empty();
-        if self.replicas.version() == 1 && self.has_applied_all() && is_idle {
-            self.propose(&RaftCommand::RaiseVersion { to: LAST_UNMARKED_FORMAT }, oneshot::channel().0);
+        if self.replicas.version() < LOWEST_VERSION && self.has_applied_all() && is_idle {
+            self.propose(&RaftCommand::RaiseVersion { to: LOWEST_VERSION }, oneshot::channel().0);
+            self.propose_batch();
         }
     }
 
@@ -75,7 +76,7 @@ impl<D: Disk> Driver<D> {
         let before = *self.publish.borrow();
         let raft = &self.node.raft;
         let is_leader = raft.state == StateRole::Leader;
-        let leading = self.has_applied_all() && self.replicas.version() > 1
+        let leading = self.has_applied_all() && self.replicas.version() >= LOWEST_VERSION
             || is_leader && before.leading && before.term == raft.term;
         let leader = Some(raft.leader_id).filter(|it| *it != 0 && (leading || !is_leader));
         let now = Leadership { leader, leading, term: raft.term };

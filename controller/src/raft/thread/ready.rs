@@ -1,9 +1,9 @@
 //! Carries out what raft-rs demands: sends messages, writes entries and applies commands, in that order.
 
 use super::super::disk::{Batch, Disk, Durability};
-use super::super::replay::Replay;
 use super::snapshots::{State, decode};
 use super::{Driver, ELECTION_TICKS, RaftEvent, Report};
+use crate::replicas::migrate::Replay;
 use ::raft::SnapshotStatus;
 use ::raft::eraftpb::{Entry, EntryType, Message, MessageType, Snapshot};
 use anyhow::Context;

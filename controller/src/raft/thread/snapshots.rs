@@ -3,18 +3,18 @@
 //! The Raft thread only copies the state. Another thread encodes it, so that the leader's heartbeats do not wait.
 //!
 //! ```text
-//! data   from format 3 on: "BATON", the format as u32, zstd(JSON of State). Older programs cannot read that
-//!        before:           zstd(JSON of State), or plain JSON
+//! data   "BATON", the format as u32, zstd(JSON of State)
 //! ```
 
 use super::super::disk::{Batch, Disk};
 use super::super::members::Members;
 use super::Driver;
 use crate::replicas::Replicas;
+use crate::replicas::migrate::{self, Replay};
 use ::raft::StateRole;
 use ::raft::eraftpb::Snapshot;
 use anyhow::Context;
-use proto::release::{FormatVersion, LAST_UNMARKED_FORMAT, Release};
+use proto::release::{FormatVersion, Release};
 use serde::{Deserialize, Serialize};
 use std::io::Write;
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
@@ -29,7 +29,6 @@ const KEEP_FOR_SLOW: u64 = 50_000;
 const SHARE_OF_STATE: usize = 2;
 /// The fastest level, at which JSON already shrinks to a tenth.
 const COMPRESSION: i32 = 1;
-const ZSTD_MAGIC: [u8; 4] = [0x28, 0xB5, 0x2F, 0xFD];
 const MAGIC: &[u8] = b"BATON";
 
 /// The newest snapshot and the next one.
@@ -73,8 +72,7 @@ impl<D: Disk> Driver<D> {
         let grown = self.applied - log.snapshot_index();
         let large = grown >= self.options.snapshot_entries || log.grown_bytes() >= self.options.snapshot_bytes;
         let worth_it = log.grown_bytes() >= self.snapshots.state_bytes / SHARE_OF_STATE;
-        // A snapshot has no place for what `Replay` remembers of format 1.
-        grown > 0 && self.replicas.version() > 1 && (self.snapshots.due || large && worth_it)
+        grown > 0 && Replay::allows_snapshot(&self.replicas) && (self.snapshots.due || large && worth_it)
     }
 
     fn take(&mut self) -> anyhow::Result<()> {
@@ -150,8 +148,7 @@ pub(in crate::raft) fn encode(replicas: &Replicas, members: &Members) -> anyhow:
 
 /// Returns the compressed state, and its size in bytes before.
 fn compress(replicas: &Replicas, members: &Members) -> anyhow::Result<(Vec<u8>, usize)> {
-    let version = replicas.version();
-    let head = if version > LAST_UNMARKED_FORMAT { [MAGIC, &version.to_be_bytes()].concat() } else { Vec::new() };
+    let head = [MAGIC, &replicas.version().to_be_bytes()].concat();
     let mut out = Counting { inner: zstd::Encoder::new(head, COMPRESSION)?, bytes: 0 };
     serde_json::to_writer(std::io::BufWriter::with_capacity(64 * 1024, &mut out), &Borrowed { members, replicas })?;
     Ok((out.inner.finish()?, out.bytes))
@@ -179,15 +176,14 @@ pub(in crate::raft) fn decode(snapshot: &Snapshot, founders: &Members) -> anyhow
     if snapshot.data.is_empty() {
         return Ok(State { members: founders.clone(), replicas: Replicas::default() });
     }
-    let mut data = &snapshot.data[..];
-    if let Some((version, rest)) = data.strip_prefix(MAGIC).and_then(|it| it.split_first_chunk()) {
-        Release::own().check(FormatVersion::from_be_bytes(*version)).context("the raft snapshot")?;
-        data = rest;
-    }
-    let state = match data.starts_with(&ZSTD_MAGIC) {
-        true => serde_json::from_slice(&zstd::decode_all(data).context("the raft snapshot is damaged")?),
-        false => serde_json::from_slice(data),
+    let json = match snapshot.data.strip_prefix(MAGIC).and_then(<[u8]>::split_first_chunk) {
+        Some((format, packed)) => {
+            Release::own().check(FormatVersion::from_be_bytes(*format)).context("the raft snapshot")?;
+            zstd::decode_all(packed)
+        }
+        None => migrate::unpack_unmarked_snapshot(&snapshot.data),
     };
+    let state = serde_json::from_slice(&json.context("the raft snapshot is damaged")?);
     state.context("the raft snapshot is not one of this version")
 }
 
@@ -196,13 +192,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn snapshots_of_either_form_are_read() {
+    fn snapshots_of_each_form_are_read() {
         let founders = Members::founders((0..3).map(|i| (format!("n{i}"), format!("h{i}:9878"))));
         let plain = serde_json::to_vec(&Borrowed { members: &founders, replicas: &Replicas::default() }).unwrap();
         let packed = encode(&Replicas::default(), &founders).unwrap();
-        assert!(packed.starts_with(&ZSTD_MAGIC));
+        let unmarked = zstd::encode_all(&*plain, COMPRESSION).unwrap();
         let read = |data: Vec<u8>| decode(&Snapshot { data: data.into(), ..Default::default() }, &Members::default());
-        for data in [plain, packed.clone()] {
+        for data in [plain, unmarked, packed.clone()] {
             assert_eq!(read(data).unwrap().members, founders);
         }
         let why = read(packed[..packed.len() - 5].to_vec()).err().unwrap().to_string();
@@ -211,13 +207,13 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_names_its_format_once_the_version_is_raised() {
+    fn a_snapshot_names_its_format() {
         let mut replicas = Replicas::default();
-        replicas.apply(1, crate::replicas::RaftCommand::RaiseVersion { to: 3 });
+        replicas.apply(1, crate::replicas::RaftCommand::RaiseVersion { to: 4 });
         let mut data = encode(&replicas, &Members::default()).unwrap();
-        assert!(data.starts_with(b"BATON\0\0\0\x03"));
+        assert!(data.starts_with(b"BATON\0\0\0\x04"));
         let read = |data: Vec<u8>| decode(&Snapshot { data: data.into(), ..Default::default() }, &Members::default());
-        assert_eq!(read(data.clone()).unwrap().replicas.version(), 3);
+        assert_eq!(read(data.clone()).unwrap().replicas.version(), 4);
         data[8] = 99;
         let why = format!("{:#}", read(data).err().unwrap());
         assert!(why.contains("format 99 is in use") && why.contains("formats 1 to "), "{why}");

@@ -37,7 +37,7 @@ impl<D: Disk> Driver<D> {
         info!(leader = dead, term, "the leader's connection has closed, and its address refuses: it counts as dead");
         self.metrics.leader_deaths.inc();
         let voters = &self.node.store().conf_state.voters;
-        if voters.contains(&own) && self.versions.may_campaign(voters) && !self.may_have_lost_log() {
+        if voters.contains(&own) && !self.may_have_lost_log() {
             let (now, rank) = (monotonic_ms(), voters.iter().filter(|it| **it != dead && **it < own).count());
             let (next_turn, until) = (now + rank as Millis * TURN, now + self.options.election_timeout / 2);
             self.succession = Some(Succession { term, next_turn, until });

@@ -78,7 +78,7 @@ async fn a_slave_gets_whole_tables_unless_it_asks_for_a_delta_and_lacks_only_rec
     master.add(["A"]).await;
     assert_eq!(master.read(JOURNAL), None, "a small table is written whole");
     assert!(!is_whole(master.catalog.delta_since(first)));
-    assert!(is_whole(master.catalog.newer_than(first)), "an older release");
+    assert!(is_whole(master.catalog.newer_than(first)), "a slave that has lost its tables");
     assert!(is_whole(master.catalog.delta_since(SyncVersion { master_epoch: 0, ..first })));
     let removed = master.catalog.change(vec![Change::RemoveGroup("A".into())]).await.expect("changed").version;
     master.add(["B"]).await;
@@ -149,7 +149,7 @@ async fn a_journal_is_replayed_only_onto_the_table_that_it_continues() {
     old.catalog.follow(2).await.expect("running");
     old.sync(&new, NOTHING).await.expect("everything");
     assert_eq!(old.read(JOURNAL), None);
-    // A crash before its removal leaves the journal beside the master's table. So does an older release.
+    // A crash before its removal leaves the journal beside the master's table.
     for table in [&old.read(FILE).expect("a table"), &restored, "damaged", "{}"] {
         old.write(FILE, table);
         old.write("topics.json.bak", &restored);

@@ -66,13 +66,12 @@ async fn master_and_slave_have_each_stored_update_after_a_kill() {
     }
 }
 
-/// Later releases have to read these lines, and slaves of format 3 these answers.
+/// Later releases have to read these lines.
 #[tokio::test]
-async fn the_formats_of_an_update() {
+async fn the_format_of_an_update() {
     let master = Replica::master().await;
     master.catalog.shared.ledger.lock().journal_line = Some(100);
     let master = master.journaling().await;
-    let has = master.catalog.version();
     master.store(900, edit_each_table).await;
     expect![[r#"
         90434a2e{"line":101,"update":{"needs":900,"edits":[{"offset":{"key":"T@P","queue":0,"offset":3,"popped":{"progress":{"next":7,"inFlight":[{"o":3,"n":4,"pt":0,"v":0}]}}}},
@@ -81,16 +80,10 @@ async fn the_formats_of_an_update() {
         {"reset":{"key":"T@G","queue":0,"pending":true}},
         {"lock":{"queue":{"group":"G","topic":"T","queueId":0},"holder":"client"}}]}}
     "#]].assert_eq(&master.read(JOURNAL).expect("a journal").replace("}},{", "}},\n{"));
-    let (_, for_format_3) = master.catalog.lacking(&SyncRequest { has, ..Default::default() }, || 900).expect("news");
-    expect![[r#"
-        {"offsets":{"T@G":{"0":5},"T@P":{"0":3}},
-        "popped":{"T@P":{"0":{"next":7,"inFlight":[{"o":3,"n":1,"pt":0,"v":0},{"o":5,"n":1,"pt":0,"v":0}]}}},
-        "wholeOffsets":false,"resetQueues":{"T@G":[0]},"confirmOffset":900}"#]]
-    .assert_eq(&String::from_utf8_lossy(&proto::json::to_vec(&for_format_3)).replace("}},", "}},\n"));
 }
 
 #[tokio::test]
-async fn nothing_new_is_written_before_format_4() {
+async fn a_file_without_a_journal_has_no_locks() {
     let master = Replica::master().await;
     master.store(0, edit_each_table).await;
     assert!(master.catalog.save_offsets(async { true }).await);
@@ -175,13 +168,13 @@ async fn a_successor_takes_no_update_of_the_master_that_it_has_replaced() {
 }
 
 #[tokio::test]
-async fn slaves_of_both_formats_follow_however_seldom_they_ask() {
+async fn slaves_follow_however_seldom_they_ask() {
     let master = Replica::master().await;
     let mut slaves = Vec::new();
     // The last period is longer than the master's backlog.
-    for (period, applied) in [1, 4, 37].into_iter().flat_map(|period| [(period, None), (period, Some(0))]) {
+    for period in [1, 4, 37] {
         let (slave, has) = master.slave().await;
-        slaves.push((period, slave, SyncRequest { has, applied, ..SyncRequest::default() }));
+        slaves.push((period, slave, SyncRequest { has, ..SyncRequest::default() }));
     }
     for step in 1..120 {
         let group = ["G", "H", "P"][step as usize % 3];
@@ -197,9 +190,7 @@ async fn slaves_of_both_formats_follow_however_seldom_they_ask() {
             let (version, body) = master.catalog.lacking(request, || 0).expect("an update");
             slave.catalog.take(version, body).await.expect("taken");
             request.has = version;
-            let mut wanted = master.progress();
-            wanted.lock_table.retain(|_| request.applied.is_some());
-            assert_eq!(slave.progress(), wanted, "step {step}");
+            assert_eq!(slave.progress(), master.progress(), "step {step}");
             assert_eq!(slave.catalog.delay_offset(1), master.catalog.delay_offset(1));
         }
     }

@@ -1,14 +1,16 @@
 //! Reads the replicated state from the JSON of a snapshot or backup, whichever release has written it.
 
-use super::event_log::EventLog;
-use super::lost_metadata::Erased;
-use super::{BrokerSet, Replicas};
-use proto::release::{FormatVersion, LAST_UNMARKED_FORMAT};
+use super::UNMARKED_VERSION;
+use crate::replicas::event_log::{EventKind, EventLog};
+use crate::replicas::lost_metadata::Erased;
+use crate::replicas::{BrokerSet, Replicas};
+use proto::release::FormatVersion;
 use serde::Deserialize;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 #[derive(Deserialize)]
-pub(super) struct Stored {
+pub(in crate::replicas) struct Stored {
     version: Option<FormatVersion>,
     wanted_version: Option<FormatVersion>,
     sets: BTreeMap<String, BrokerSet>,
@@ -21,12 +23,22 @@ pub(super) struct Stored {
 impl From<Stored> for Replicas {
     fn from(stored: Stored) -> Replicas {
         let Stored { version, wanted_version, mut sets, erased, memories } = stored;
-        let version = version.unwrap_or(if memories.is_some() { 1 } else { LAST_UNMARKED_FORMAT });
+        let version = version.unwrap_or(if memories.is_some() { 1 } else { UNMARKED_VERSION });
         for (name, events) in memories.into_iter().flatten() {
             if let Some(set) = sets.get_mut(&name) {
-                set.events = events.completed();
+                set.events = completed(events);
             }
         }
         Replicas { version, wanted_version, sets, erased }
     }
+}
+
+/// Completes the events of format 1, whose role changes do not repeat the time of their proposal.
+fn completed(mut log: EventLog) -> EventLog {
+    for event in log.events.iter_mut().map(Arc::make_mut) {
+        if let EventKind::Role(change) = &mut event.what {
+            change.proposed_ms = event.at_ms;
+        }
+    }
+    EventLog::of(log.events)
 }

@@ -3,14 +3,14 @@
 //! These rules never change. Changes of the SyncStateSet, drains and pauses are not here, because they do the same in
 //! format 2. Whoever changes one of those for a new format keeps the present rule for the older ones.
 
-use super::broker_set::{BrokerSet, Replica};
-use super::candidate::{Candidate, ElectMode, Eligibility, UncleanElection};
-use super::cause::Cause;
-use super::command::{ApplyBrokerId, Clean, CleanLiving, Elect, Register};
-use super::elect::{Choice, Order};
-use super::event_log::{EventKind, Operation, RoleChange};
-use super::outcome::{ELECT_FAILED, Outcome, Refusal, SetSummary};
-use super::{RaftCommand, Replicas};
+use crate::replicas::broker_set::{BrokerSet, Replica};
+use crate::replicas::candidate::{Candidate, ElectMode, Eligibility, UncleanElection};
+use crate::replicas::cause::Cause;
+use crate::replicas::command::{ApplyBrokerId, Clean, CleanLiving, Elect, Register};
+use crate::replicas::elect::{Choice, Order};
+use crate::replicas::event_log::{EventKind, Operation, RoleChange};
+use crate::replicas::outcome::{ELECT_FAILED, Outcome, Refusal, SetSummary};
+use crate::replicas::{RaftCommand, Replicas};
 use proto::BrokerId;
 use std::collections::BTreeSet;
 

@@ -1,11 +1,24 @@
-//! Takes over a store of format 1, whose checkpoint has another sum of the queues, and which has no `topicLimits`.
+//! Reads what the stores of earlier formats have in another form.
+//!
+//! The checkpoint of format 1 has another sum of the queues, and its store has no `topicLimits`.
 
 use crate::queues::offsets::has_queue_offset;
 use crate::recovery::checkpoint::Verified;
-use crate::{Store, StoreError};
+use crate::{Store, StoreError, TruncatedTail};
 use proto::Offset;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use tracing::info;
+
+/// Reads an intent to cut the log that has no timestamp. No later message overtakes such a cut.
+pub(crate) fn intent_without_timestamp(text: &str) -> Option<(Offset, i64)> {
+    Some((text.parse().ok()?, i64::MAX))
+}
+
+/// A tail that was kept as one file instead of a folder, with the log offset of its first byte.
+pub(crate) fn tail_as_one_file(tail: &TruncatedTail) -> Option<(Offset, PathBuf)> {
+    tail.path.is_file().then(|| (tail.from, tail.path.clone()))
+}
 
 impl Store {
     /// Whether format 1 has written this checkpoint for these queues. It adds up their ends without weights.

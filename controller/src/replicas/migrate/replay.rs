@@ -8,16 +8,17 @@
 //! format 1 on, the state is computed by both rules. If there is a sign that format 2 has run on the log, and the two
 //! states differ, nobody can tell which one the brokers have followed. The controller then ends.
 
+use super::UNMARKED_VERSION;
 use crate::replicas::{BrokerSet, Outcome, RaftCommand, Replicas};
 use anyhow::{Context, bail};
-use proto::release::{LAST_UNMARKED_FORMAT, Release};
+use proto::release::Release;
 use raft::eraftpb::Entry;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
 
 /// What has to be remembered between the entries of format 1.
 #[derive(Default)]
-pub(super) struct Replay {
+pub(crate) struct Replay {
     by_format_2: Option<Replicas>,
     /// The last term whose leader is known to have been of format 1.
     term_of_format_1: u64,
@@ -32,9 +33,14 @@ enum Author {
 }
 
 impl Replay {
+    /// Whether a snapshot of this state has all that later entries need. It has no place for a second reading.
+    pub(crate) fn allows_snapshot(state: &Replicas) -> bool {
+        state.version > 1
+    }
+
     /// Applies an entry that has a command. Returns the broker set that it names, and the outcome. Fails if its effect
     /// is not certain.
-    pub(super) fn apply(&mut self, state: &mut Replicas, entry: &Entry) -> anyhow::Result<(String, Outcome)> {
+    pub(crate) fn apply(&mut self, state: &mut Replicas, entry: &Entry) -> anyhow::Result<(String, Outcome)> {
         let index = entry.index;
         let command: RaftCommand = serde_json::from_slice(&entry.data).with_context(|| {
             format!("raft entry {index}: not a command of this version; run the version that wrote it")
@@ -45,17 +51,16 @@ impl Replay {
             self.by_format_2 = None;
             return Ok((broker_set, state.apply(index, command)));
         }
-        let author =
-            if state.version() > LAST_UNMARKED_FORMAT { Author::Format2OrLater } else { author(entry, &command) };
+        let author = if state.version() > UNMARKED_VERSION { Author::Format2OrLater } else { author(entry, &command) };
         if author == Author::Format1 {
-            state.assume_version(1);
+            state.version = 1;
             self.term_of_format_1 = entry.term;
         }
         if state.version() > 1 {
             return Ok((broker_set, state.apply(index, command)));
         }
         let mut other = self.by_format_2.take().unwrap_or_else(|| state.clone());
-        other.assume_version(2);
+        other.version = 2;
         if author == Author::Format2OrLater {
             check_agreement(index, state, &other)?;
             *state = other;
