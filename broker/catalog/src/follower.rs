@@ -8,7 +8,7 @@
 //! Updates and deletions each name a position in the log, and wait until the log is there. Settings need no log,
 //! because a new replica has none, and sends to new queues wait for them.
 //!
-//! The caller carries out the outputs of a step in their order. If one fails, it begins again with a new follower.
+//! The caller carries out the outputs of a step in their order. After a failure it begins with a new follower.
 
 mod pending;
 
@@ -49,17 +49,15 @@ pub enum Input {
 pub enum Output {
     /// Delete each topic's messages below its offset in the log.
     DeleteTopics(BTreeMap<String, Offset>),
-    /// Store and apply both, so that no promotion comes between them.
-    Apply {
-        settings: Option<Box<SyncBody>>,
-        updates: Vec<Arc<Update>>,
-    },
+    /// Store and apply settings and updates together, so that no promotion comes between them.
+    Apply { settings: Option<Box<SyncBody>>, updates: Vec<Arc<Update>> },
     /// Let all queues go on at the master's numbers.
     RaiseQueueEnds(QueueOffsets),
-    /// The same for topics that were deleted and created again.
+    /// Let the queues of topics that were deleted and created again go on at the master's numbers.
     KeepQueueEnds(QueueOffsets),
     /// Bring the progress to the disk. A successor that lacks a group would let it begin at the queues' ends.
     SaveProgress,
+    /// Note where queues have begun anew. A group without an offset begins there.
     KeepQueueBegins(QueueOffsets),
 }
 
@@ -68,33 +66,59 @@ pub enum Output {
 pub enum Next {
     /// Ask for what is newer than `has`. The master must not hold the poll while updates wait here for the log.
     Poll { has: SyncVersion, applied: u64, may_be_held: bool },
-    /// Wait until the log grows to `end`, or without one until it has the master's epoch.
+    /// Wait until the log grows to `end`. Without an `end`, wait until the log has the master's epoch.
     AwaitLog { end: Option<Offset>, until: Millis },
 }
 
 /// What this replica has from one mastership.
 #[derive(Debug, Default)]
 pub struct Follower {
-    /// `None` asks for everything.
-    has: Option<SyncVersion>,
-    answer: Option<Received>,
+    acknowledged: Acknowledged,
+    phase: Phase,
     pending: PendingUpdates,
-    /// The queue ends that the master has sent cover its log up to here. A log that begins later needs newer ones.
-    covered_to: Offset,
+    /// The queue ends that the master has sent fit a log that begins here or before. Another log needs newer ends.
+    queue_ends_valid_to: Offset,
     /// Deleted topics, each with the end of the master's log at its deletion.
     deletions: BTreeMap<String, Offset>,
     /// The deletions up to here are carried out.
     deleted_to: Offset,
 }
 
+/// What the next poll names.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Acknowledged {
+    /// The poll asks for everything, and its answer counts as the first.
+    #[default]
+    Nothing,
+    Version(SyncVersion),
+}
+
+/// How far the master's last answer is dealt with.
+#[derive(Debug, Default)]
+enum Phase {
+    /// The last answer is done, and the next poll is due or under way.
+    #[default]
+    Polling,
+    /// The body waits for the log.
+    Received(Answer, Box<SyncBody>),
+    /// The body is applied. The acknowledgement waits for deletions that the log has yet to reach.
+    Applied(Answer),
+}
+
 /// An answer that is not acknowledged yet.
 #[derive(Debug)]
-struct Received {
+struct Answer {
     version: SyncVersion,
-    at: Millis,
-    /// `None` once it is applied.
-    body: Option<Box<SyncBody>>,
+    received_at: Millis,
     queue_begins: QueueOffsets,
+}
+
+impl Answer {
+    /// The wait until the log has the master's bytes up to `end`. `None` once `timeout` has passed since the answer.
+    fn await_log(&self, now: Millis, log: Log, end: Offset, timeout: Millis) -> Option<Next> {
+        let until = self.received_at + timeout;
+        (now < until).then_some(Next::AwaitLog { end: (end > log.end).then_some(end), until })
+    }
 }
 
 impl Follower {
@@ -103,33 +127,52 @@ impl Follower {
             self.receive(now, version, body);
         }
         let next_deletion = self.delete_reached(log, out);
-        let Some(mut answer) = self.answer.take() else { return self.poll(log) };
-        let wait_for = |end: Option<Offset>, timeout: Millis| {
-            let until = answer.at + timeout;
-            end.filter(|_| now < until).map(|end| Next::AwaitLog { end: (end > log.end).then_some(end), until })
+        let answer = match take(&mut self.phase) {
+            Phase::Polling => return self.poll(log),
+            Phase::Received(answer, body) => {
+                if let Some(wait) = self.wait_before_applying(now, log, &answer, next_deletion) {
+                    self.phase = Phase::Received(answer, body);
+                    return wait;
+                }
+                self.apply(log, body, out);
+                answer
+            }
+            Phase::Applied(answer) => answer,
         };
-        // The old settings mark the topics that are being deleted, and the new ones do not. A successor with the new
-        // ones would not know that it has to finish these deletions.
-        let before_applying = wait_for(next_deletion, SETTINGS_TIMEOUT_MS)
-            .or(wait_for(self.pending.needs().filter(|needs| *needs > log.shared_end()), UPDATES_TIMEOUT_MS));
-        let wait = before_applying.or(wait_for(next_deletion, DELETIONS_TIMEOUT_MS));
-        if let Some(body) = answer.body.take_if(|_| before_applying.is_none()) {
-            self.apply(log, body, out);
-        }
-        if let Some(wait) = wait {
-            self.answer = Some(answer);
-            return wait;
-        }
-        self.has = next_deletion.is_none().then_some(answer.version);
-        if self.has.is_some() && !answer.queue_begins.is_empty() {
-            out.push(Output::KeepQueueBegins(answer.queue_begins));
+        match next_deletion {
+            Some(deletion) => {
+                if let Some(wait) = answer.await_log(now, log, deletion, DELETIONS_TIMEOUT_MS) {
+                    self.phase = Phase::Applied(answer);
+                    return wait;
+                }
+                self.acknowledged = Acknowledged::Nothing;
+            }
+            None => self.acknowledge(log, answer, out),
         }
         self.poll(log)
     }
 
+    fn wait_before_applying(&self, now: Millis, log: Log, answer: &Answer, deletion: Option<Offset>) -> Option<Next> {
+        // The old settings mark the topics that are being deleted, and the new settings do not. A successor with the
+        // new settings would not know that it has to finish these deletions.
+        let for_deletion = deletion.and_then(|end| answer.await_log(now, log, end, SETTINGS_TIMEOUT_MS));
+        let missing_end = self.pending.needs().filter(|needs| *needs > log.shared_end());
+        for_deletion.or(missing_end.and_then(|end| answer.await_log(now, log, end, UPDATES_TIMEOUT_MS)))
+    }
+
+    fn acknowledge(&mut self, log: Log, answer: Answer, out: &mut Vec<Output>) {
+        let has_reached_deletions = self.deletions.values().all(|below| *below <= log.end);
+        assert!(has_reached_deletions, "S13: {:?} is acknowledged before its deletions", answer.version);
+        self.acknowledged = Acknowledged::Version(answer.version);
+        if !answer.queue_begins.is_empty() {
+            out.push(Output::KeepQueueBegins(answer.queue_begins));
+        }
+    }
+
     fn receive(&mut self, now: Millis, version: SyncVersion, mut body: Box<SyncBody>) {
-        let is_idle = self.has == Some(version);
-        // A cut of the log may have undone a deletion, so all are checked now and then.
+        assert!(matches!(self.phase, Phase::Polling), "{version:?} answers no poll");
+        let is_idle = self.acknowledged == Acknowledged::Version(version);
+        // A cut of the log may have undone a deletion, so all deletions are checked now and then.
         if is_idle || body.has_settings() {
             self.deleted_to = 0;
         }
@@ -142,12 +185,12 @@ impl Follower {
             self.pending.push(version.offsets, body.updates.take().unwrap_or_default());
         }
         let queue_begins = take(&mut body.queue_begins);
-        self.answer = Some(Received { version, at: now, body: Some(body), queue_begins });
+        self.phase = Phase::Received(Answer { version, received_at: now, queue_begins }, body);
     }
 
     /// Returns the position of the next deletion that the log has yet to reach.
     fn delete_reached(&mut self, log: Log, out: &mut Vec<Output>) -> Option<Offset> {
-        // Nothing of the others is left in the log.
+        // A deletion below the beginning of the log has nothing left to delete.
         self.deletions.retain(|_, below| *below > log.begin);
         let reached = self.deletions.iter().filter(|(_, below)| (self.deleted_to + 1..=log.end).contains(below));
         let reached: BTreeMap<String, Offset> = reached.map(|(topic, below)| (topic.clone(), *below)).collect();
@@ -159,17 +202,17 @@ impl Follower {
     }
 
     fn apply(&mut self, log: Log, mut body: Box<SyncBody>, out: &mut Vec<Output>) {
-        let is_first = self.has.is_none();
+        let is_first = self.acknowledged == Acknowledged::Nothing;
         let queue_ends = take(&mut body.queue_ends);
         let masters_end = body.log_end;
         let updates = self.pending.take_reached(log.shared_end());
         let must_save = is_first || updates.iter().any(|update| update.must_be_saved());
-        // Also without anything to apply, because this fails once the master is replaced.
+        // The output comes also without anything to apply, because it fails once the master is replaced.
         out.push(Output::Apply { settings: Some(body).filter(|body| body.has_settings()), updates });
         if is_first {
             out.push(Output::RaiseQueueEnds(queue_ends));
-            // A log that begins after the master's end is yet to be cut. It must not ask again and again.
-            self.covered_to = masters_end.unwrap_or(log.end).max(log.begin);
+            // A log that begins after the master's end is yet to be cut, and must not cause poll after poll.
+            self.queue_ends_valid_to = masters_end.unwrap_or(log.end).max(log.begin);
         } else if !queue_ends.is_empty() {
             out.push(Output::KeepQueueEnds(queue_ends));
         }
@@ -179,12 +222,20 @@ impl Follower {
     }
 
     fn poll(&mut self, log: Log) -> Next {
-        self.has.take_if(|_| log.begin > self.covered_to);
-        // A snapshot replaces the updates that have piled up.
-        if let Some(has) = self.has.as_mut().filter(|_| self.pending.is_full()) {
-            has.offsets = 0;
+        if log.begin > self.queue_ends_valid_to {
+            // The queue ends are too old for this log, and only a first answer has all of them.
+            self.acknowledged = Acknowledged::Nothing;
         }
-        let has = self.has.unwrap_or(SyncVersion::NOTHING);
+        let has = match &mut self.acknowledged {
+            Acknowledged::Nothing => SyncVersion::NOTHING,
+            Acknowledged::Version(version) => {
+                if self.pending.is_full() {
+                    // Update 0 asks for a snapshot, which replaces the updates that have piled up.
+                    version.offsets = 0;
+                }
+                *version
+            }
+        };
         Next::Poll { has, applied: self.pending.applied(), may_be_held: self.pending.needs().is_none() }
     }
 }

@@ -32,7 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) const CONFIRMATION_TIMEOUT_MS: Millis = 3_000;
 /// How long answers wait for a candidate. The log allows a joining slave the same round trip.
 const CANDIDATE_TIMEOUT_MS: Millis = 500;
-/// How long a slave is no candidate after it was too slow as one. It would otherwise delay every answer.
+/// How long a slave is no candidate after it was too slow as one. A slow candidate would delay every answer.
 const CANDIDATE_PAUSE_MS: Millis = 5_000;
 /// A slave that has not polled for this long gets no updates. The master holds a poll for 5 s at most.
 const POLL_TIMEOUT_MS: Millis = 10_000;
@@ -44,7 +44,7 @@ pub(crate) enum Input {
     /// Answers wait for the update of this number, which the master has stored. One update is awaited at a time.
     Await(u64),
     Polled(BrokerId, SlavePosition),
-    /// The slave was sent something that it writes to its files before it polls again.
+    /// The slave was sent an update that it writes to its files before it polls again.
     Saving(BrokerId),
     /// The slave's next process may have lost its tables, so its last poll does not count.
     Disconnected(BrokerId),
@@ -64,9 +64,9 @@ pub(crate) enum Output {
 /// What a slave names in a poll.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SlavePosition {
-    /// Its settings, and the last update that it has received.
+    /// The slave's settings, and the last update that it has received.
     pub(crate) has: SyncVersion,
-    /// The last update that it has applied and stored. The later ones wait for its log.
+    /// The last update that the slave has applied and stored. Later updates wait for its log.
     pub(crate) applied: u64,
     pub(crate) is_learner: bool,
 }
@@ -76,14 +76,23 @@ pub(crate) struct Leader {
     newest: SyncVersion,
     /// The last update for which answers were given.
     confirmed: u64,
+    /// The update for which answers wait now. Never older than `confirmed`.
     awaited: Option<Awaited>,
-    /// The possible members that are not known to be RocketMQ's. `None` unless this replica leads this epoch.
-    members: Option<BTreeSet<BrokerId>>,
+    members: Members,
     slaves: BTreeMap<BrokerId, Slave>,
     /// How long a member may keep answers waiting (`haMaxTimeSlaveNotCatchup`).
     member_timeout: Millis,
 }
 
+#[derive(Debug)]
+enum Members {
+    /// This replica is not the master of the leader's epoch, so nothing is confirmed.
+    NotLeading,
+    /// The possible members that are not known to be RocketMQ's.
+    Possible(BTreeSet<BrokerId>),
+}
+
+/// An update, and since when answers wait for it.
 #[derive(Clone, Copy, Debug)]
 struct Awaited {
     sequence: u64,
@@ -92,40 +101,63 @@ struct Awaited {
 
 #[derive(Debug, Default)]
 struct Slave {
-    /// All zero until it has something of this mastership.
+    /// All zero until the slave has something of this mastership.
     position: SlavePosition,
-    /// `None` while it is not connected.
-    polled_at: Option<Millis>,
+    connection: Connection,
+    /// Whether the slave writes its files before its next poll.
     is_saving: bool,
-    /// The oldest update that answers have waited for, and that it lacks.
-    owes: Option<Awaited>,
-    /// How long answers wait for it outside the set. `None` unless it is a candidate.
-    patience: Option<Millis>,
+    /// The oldest update that answers have waited for, and that the slave lacks.
+    oldest_missing: Option<Awaited>,
+    standing: Standing,
     no_candidate_until: Millis,
+    /// What `ha` was last told about the slave.
     reported: Option<MetadataState>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Connection {
+    #[default]
+    Closed,
+    Open {
+        polled_at: Millis,
+    },
+}
+
+/// Whether answers wait for a slave even if it is no member (step 3). Each poll decides that anew.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Standing {
+    /// The slave is disconnected, behind or a learner. It may not join the SyncStateSet.
+    #[default]
+    NoCandidate,
+    /// The slave keeps up. Answers wait for it for up to [`CANDIDATE_TIMEOUT_MS`].
+    Candidate,
+    /// A candidate has left the SyncStateSet since its last poll. The first update that it lacks ends its candidacy.
+    JustRemoved,
 }
 
 impl Leader {
     pub(crate) fn new(epoch: Epoch, member_timeout: Millis) -> Leader {
         // Earlier masters have confirmed the tables that this one begins with, and any first answer has them.
         let newest = SyncVersion { master_epoch: epoch, settings: 1, offsets: 1 };
-        Leader { newest, confirmed: 1, awaited: None, members: None, slaves: BTreeMap::new(), member_timeout }
+        let members = Members::NotLeading;
+        Leader { newest, confirmed: 1, awaited: None, members, slaves: BTreeMap::new(), member_timeout }
     }
 
     pub(crate) fn step(&mut self, now: Millis, input: Input, out: &mut Vec<Output>) {
         match input {
             Input::Published(version) => self.on_published(version),
-            Input::Await(sequence) => self.awaited = Some(Awaited { sequence, since: now }),
+            Input::Await(sequence) => self.on_await(now, sequence),
             Input::Polled(id, position) => self.on_polled(now, id, position),
             Input::Saving(id) => self.slaves.entry(id).or_default().is_saving = true,
             Input::Disconnected(id) => {
                 let slave = self.slaves.entry(id).or_default();
-                *slave = Slave { owes: slave.owes, ..Slave::default() };
+                *slave = Slave { oldest_missing: slave.oldest_missing, ..Slave::default() };
             }
             Input::Members(set) => self.on_members(set),
             Input::Tick => {}
         }
         let has_reported = self.report(now, out);
+        // Step 4: after a report the members may be outdated.
         if !has_reported {
             self.answer(now, out);
         }
@@ -133,12 +165,15 @@ impl Leader {
 
     /// Fails unless all members have the settings and the updates of `version`.
     pub(crate) fn check_members(&self, version: SyncVersion) -> Result<(), NotReplicated> {
-        let members = self.members.as_ref().filter(|_| version.master_epoch == self.newest.master_epoch);
+        let Members::Possible(members) = &self.members else { return Err(NotReplicated::Deposed) };
+        if version.master_epoch != self.newest.master_epoch {
+            return Err(NotReplicated::Deposed);
+        }
         let has_all = |id: &BrokerId| {
             let position = self.slaves.get(id).map(|slave| slave.position).unwrap_or_default();
             position.has.settings >= version.settings && position.applied >= version.offsets
         };
-        let lacking = members.ok_or(NotReplicated::Deposed)?.iter().find(|id| !has_all(id));
+        let lacking = members.iter().find(|id| !has_all(id));
         lacking.map_or(Ok(()), |id| Err(NotReplicated::ReplicaBehind(*id)))
     }
 
@@ -155,32 +190,44 @@ impl Leader {
         self.newest.offsets = self.newest.offsets.max(version.offsets);
     }
 
+    fn on_await(&mut self, now: Millis, sequence: u64) {
+        assert!(self.awaited.is_none(), "update {sequence} is awaited beside {:?}", self.awaited);
+        assert!(sequence >= self.confirmed, "update {sequence} is awaited after update {}", self.confirmed);
+        self.awaited = Some(Awaited { sequence, since: now });
+    }
+
     fn on_polled(&mut self, now: Millis, id: BrokerId, position: SlavePosition) {
         let is_of_this_mastership = position.has.master_epoch == self.newest.master_epoch;
         let wanted = self.awaited.map_or(self.confirmed, |awaited| awaited.sequence);
-        // It has applied what answers wait for, or at least all that it was sent.
+        // The slave has applied what answers wait for, or at least all that it was sent.
         let keeps_up = is_of_this_mastership && position.applied >= wanted.min(position.has.offsets.max(1));
         let slave = self.slaves.entry(id).or_default();
         slave.position = if is_of_this_mastership { position } else { SlavePosition::default() };
-        slave.polled_at = Some(now);
+        slave.connection = Connection::Open { polled_at: now };
         slave.is_saving = false;
-        // With all updates it may join at any moment, so it has to be waited for.
+        // A slave with all updates may join at any moment, so answers have to wait for it even in its pause.
         let may_try = now >= slave.no_candidate_until || position.applied >= wanted;
-        slave.patience = (keeps_up && may_try && !position.is_learner).then_some(CANDIDATE_TIMEOUT_MS);
+        let is_candidate = keeps_up && may_try && !position.is_learner;
+        slave.standing = if is_candidate { Standing::Candidate } else { Standing::NoCandidate };
     }
 
     fn on_members(&mut self, set: Option<MaximalSet>) {
-        // A member that has not named its kind yet may be Baton's.
-        let batons = |set: MaximalSet| set.others.into_iter().filter(|(_, kind)| *kind != Some(SlaveKind::Java));
-        let set = set.filter(|set| set.epoch == self.newest.master_epoch);
-        let members: Option<BTreeSet<BrokerId>> = set.map(|set| batons(set).map(|(id, _)| id).collect());
-        for id in members.iter().flatten() {
-            self.slaves.entry(*id).or_default();
-        }
-        // A slave that had to leave is not waited for a second time, unless it polls again.
+        let members = match set {
+            Some(set) if set.epoch == self.newest.master_epoch => {
+                // A member that has not named its kind yet may be Baton's.
+                let batons = set.others.into_iter().filter(|(_, kind)| *kind != Some(SlaveKind::Java));
+                let ids: BTreeSet<BrokerId> = batons.map(|(id, _)| id).collect();
+                for id in &ids {
+                    self.slaves.entry(*id).or_default();
+                }
+                Members::Possible(ids)
+            }
+            _ => Members::NotLeading,
+        };
         for (id, slave) in &mut self.slaves {
-            if contains(&self.members, id) && !contains(&members, id) {
-                slave.patience = slave.patience.map(|_| 0);
+            // A slave that had to leave is not waited for a second time, unless it polls again.
+            if slave.standing == Standing::Candidate && self.members.contains(id) && !members.contains(id) {
+                slave.standing = Standing::JustRemoved;
             }
         }
         self.members = members;
@@ -190,21 +237,16 @@ impl Leader {
     fn report(&mut self, now: Millis, out: &mut Vec<Output>) -> bool {
         let before = out.len();
         for (id, slave) in &mut self.slaves {
+            slave.update_standing(now, self.awaited);
             let SlavePosition { has, applied, .. } = slave.position;
-            slave.owes = slave.owes.into_iter().chain(self.awaited).find(|awaited| applied < awaited.sequence);
-            let owes = slave.owes;
-            let is_overdue = |timeout| owes.is_some_and(|awaited| now >= awaited.since + timeout);
-            if slave.patience.take_if(|patience| is_overdue(*patience)) == Some(CANDIDATE_TIMEOUT_MS) {
-                slave.no_candidate_until = now + CANDIDATE_PAUSE_MS;
-            }
             let lacks_settings = has.settings < self.newest.settings;
-            let is_silent = slave.polled_at.is_some_and(|at| now >= at + POLL_TIMEOUT_MS);
             let time_for_files = if lacks_settings || slave.is_saving { METADATA_STALL_MS } else { 0 };
-            let state = if contains(&self.members, id) && is_overdue(self.member_timeout.max(time_for_files)) {
+            let stalls_answers = slave.is_overdue(now, self.member_timeout.max(time_for_files));
+            let state = if self.members.contains(id) && stalls_answers {
                 MetadataState::Stalled
-            } else if lacks_settings || (is_silent && has.offsets < self.newest.offsets) {
+            } else if lacks_settings || (slave.is_silent(now) && has.offsets < self.newest.offsets) {
                 MetadataState::Behind(has.settings)
-            } else if applied < self.confirmed || slave.patience.is_none() {
+            } else if applied < self.confirmed || slave.standing == Standing::NoCandidate {
                 MetadataState::LacksUpdates
             } else {
                 MetadataState::Complete
@@ -213,27 +255,68 @@ impl Leader {
                 out.push(Output::Report(*id, state));
             }
         }
-        self.slaves.retain(|id, slave| slave.polled_at.is_some() || contains(&self.members, id));
+        self.slaves.retain(|id, slave| slave.connection != Connection::Closed || self.members.contains(id));
         out.len() > before
     }
 
     /// Step 2.
     fn answer(&mut self, now: Millis, out: &mut Vec<Output>) {
         let Some(Awaited { sequence, since }) = self.awaited else { return };
-        let awaits_candidate = self.slaves.values().any(|slave| slave.patience.is_some() && slave.owes.is_some());
+        let awaits_candidate = self.slaves.values().any(Slave::is_awaited_as_candidate);
         let outcome = self.check_members(SyncVersion { settings: 0, offsets: sequence, ..self.newest });
         match outcome {
-            Ok(()) if !awaits_candidate => self.confirmed = sequence,
+            Ok(()) if !awaits_candidate => self.confirm(sequence),
             Err(_) if now >= since + CONFIRMATION_TIMEOUT_MS => {}
             _ => return,
         }
         self.awaited = None;
         out.push(Output::Answer(outcome));
     }
+
+    fn confirm(&mut self, sequence: u64) {
+        for (id, slave) in &self.slaves {
+            let may_join = slave.reported == Some(MetadataState::Complete);
+            assert!(!may_join || slave.position.applied >= sequence, "S13: {id} may join without update {sequence}");
+        }
+        self.confirmed = sequence;
+    }
 }
 
-fn contains(members: &Option<BTreeSet<BrokerId>>, id: &BrokerId) -> bool {
-    members.as_ref().is_some_and(|members| members.contains(id))
+impl Members {
+    fn contains(&self, id: &BrokerId) -> bool {
+        matches!(self, Members::Possible(ids) if ids.contains(id))
+    }
+}
+
+impl Slave {
+    /// Notes which update the slave lacks, and ends its candidacy if answers have waited long enough.
+    fn update_standing(&mut self, now: Millis, awaited: Option<Awaited>) {
+        let is_candidate = self.standing != Standing::NoCandidate;
+        assert!(!is_candidate || self.connection != Connection::Closed, "only a poll makes a candidate");
+        let is_missing = |update: &Awaited| self.position.applied < update.sequence;
+        self.oldest_missing = self.oldest_missing.into_iter().chain(awaited).find(is_missing);
+        match self.standing {
+            Standing::Candidate if self.is_overdue(now, CANDIDATE_TIMEOUT_MS) => {
+                self.standing = Standing::NoCandidate;
+                self.no_candidate_until = now + CANDIDATE_PAUSE_MS;
+            }
+            Standing::JustRemoved if self.is_overdue(now, 0) => self.standing = Standing::NoCandidate,
+            _ => {}
+        }
+    }
+
+    /// Whether the slave lacks an update for which answers began to wait at least `timeout` ago.
+    fn is_overdue(&self, now: Millis, timeout: Millis) -> bool {
+        self.oldest_missing.is_some_and(|update| now >= update.since + timeout)
+    }
+
+    fn is_silent(&self, now: Millis) -> bool {
+        matches!(self.connection, Connection::Open { polled_at } if now >= polled_at + POLL_TIMEOUT_MS)
+    }
+
+    fn is_awaited_as_candidate(&self) -> bool {
+        self.standing != Standing::NoCandidate && self.oldest_missing.is_some()
+    }
 }
 
 #[cfg(test)]

@@ -317,8 +317,8 @@ impl Replica {
 
     fn on_heartbeat(&mut self, env: &mut impl ReplicaEnvironment, sent: Millis, answer: &BrokerHeartbeatResponse) {
         // S5: the lease counts from when the heartbeat was sent, not from when the answer came.
-        let lease = answer.lease_mills.filter(|_| self.leases_after.is_none_or(|it| sent > it));
-        if let Some(lease) = lease.and_then(|it| u64::try_from(it).ok()) {
+        let may_grant_lease = self.leases_after.is_none_or(|after| sent > after);
+        if may_grant_lease && let Some(lease) = answer.lease_mills.and_then(|mills| u64::try_from(mills).ok()) {
             self.lease_until = self.lease_until.max(sent.saturating_add(lease));
             self.step_lease(env, master::Input::Lease { until: self.lease_until });
             if lease > 0 {

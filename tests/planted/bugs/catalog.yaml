@@ -29,7 +29,7 @@
   test: leader::tests::scripts::a_member_that_takes_no_updates_has_to_leave
   edits:
     - file: broker/catalog/src/leader.rs
-      sound: is_overdue(self.member_timeout.max(time_for_files))
+      sound: slave.is_overdue(now, self.member_timeout.max(time_for_files))
       faulty: 'false'
 
 - name: SuccessorAcknowledgesOldMaster

@@ -393,8 +393,8 @@
   test: replica::role::tests::scripts::a_restarted_slave_finds_a_master_that_its_registration_did_not_name
   edits:
     - file: broker/ha/src/replica/role.rs
-      sound: 'self.is_news(it)'
-      faulty: 'it.0 > self.promise.epoch'
+      sound: 'self.is_news(hinted)'
+      faulty: 'hinted.0 > self.promise.epoch'
 
 - name: LongTopicEndsTheRegistration
   what: a client's question about a long topic makes the nameserver drop this broker

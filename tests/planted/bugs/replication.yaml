@@ -173,16 +173,16 @@
   test: replica::slave::tests::scripts::a_log_of_unknown_origin_is_set_aside_whole
   edits:
     - file: broker/ha/src/replica/slave.rs
-      after: None if self.facts.is_empty() =>
-      sound: Some(0)
-      faulty: Some(self.facts.max)
+      after: Reported::Nothing if self.facts.is_empty() =>
+      sound: '0'
+      faulty: self.facts.max
 
 - name: RefusedSlaveNeverPauses
   what: a slave that is refused connects again every 10 ms
   test: replica::slave::tests::scripts::a_slave_that_is_not_served_asks_ever_less_often
   edits:
     - file: broker/ha/src/replica/slave.rs
-      sound: (self.pause * 2).min(LAST_RETRY_MS)
+      sound: (self.pause * 2).min(LONGEST_RETRY_MS)
       faulty: FIRST_RETRY_MS
 
 - name: CutTailIsCopiedWhole
@@ -248,7 +248,7 @@
   test: leader::tests::scripts::a_slave_that_stops_polling_is_behind_once_the_progress_has_moved
   edits:
     - file: broker/catalog/src/leader.rs
-      sound: now >= at + POLL_TIMEOUT_MS
+      sound: now >= polled_at + POLL_TIMEOUT_MS
       faulty: 'false'
 
 - name: FixedSlaveMissesADeletion
@@ -420,7 +420,7 @@
   test: replica::role::tests::scripts::a_refused_store_follows_no_notification
   edits:
     - file: broker/ha/src/replica/role.rs
-      sound: '!self.registered && self.stage == Stage::Unassigned'
+      sound: 'self.registration == Registration::Missing && self.stage == Stage::Unassigned'
       faulty: 'false'
 
 - name: LostListMakesAnotherStore
@@ -549,7 +549,7 @@
   test: replica::master::tests::scripts::a_learner_acknowledges_for_no_member
   edits:
     - file: broker/ha/src/replica/master.rs
-      sound: 'it.kind != SlaveKind::Learner'
+      sound: 'slave.kind != SlaveKind::Learner'
       faulty: 'true'
 
 - name: StrictKeyEndsDoubleWrite

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 #[derive(Debug, Default)]
 pub struct PendingUpdates {
-    /// Oldest first.
+    /// Oldest first. A batch needs at least as much log as the batch before it.
     batches: VecDeque<Batch>,
     applied: u64,
 }
@@ -23,14 +23,14 @@ struct Batch {
     needs: Offset,
     weight: usize,
     updates: Vec<Arc<Update>>,
-    /// Whether the tables have an offset for each of its groups.
+    /// Whether the tables have an offset for each group of this batch.
     has_first_offsets: bool,
 }
 
 impl PendingUpdates {
     /// Adds the updates up to the number `sequence`.
     pub fn push(&mut self, sequence: u64, updates: Vec<Arc<Update>>) {
-        // The oldest batch stays, or a log that is always behind would never reach one.
+        // The oldest batch stays, or a log that is always behind would never reach a batch.
         if updates.iter().any(|update| update.is_snapshot()) {
             self.batches.truncate(1);
         }
@@ -39,8 +39,8 @@ impl PendingUpdates {
         self.batches.push_back(Batch { sequence, needs, weight, updates, has_first_offsets: false });
     }
 
-    /// The updates to apply now that the log equals the master's up to `log_end`. Of the others, only a group without
-    /// an offset gets one, because it would otherwise begin at the end of its queues.
+    /// The updates to apply now that the log equals the master's up to `log_end`. The other updates only give a
+    /// first offset to a group without any, because that group would otherwise begin at the end of its queues.
     pub fn take_reached(&mut self, log_end: Offset) -> Vec<Arc<Update>> {
         let mut reached = Vec::new();
         while let Some(batch) = self.batches.pop_front_if(|batch| batch.needs <= log_end) {
@@ -62,7 +62,7 @@ impl PendingUpdates {
         self.applied
     }
 
-    /// How much log all of them need. `None` if none waits.
+    /// How much log all waiting updates need. `None` if no update waits.
     pub(super) fn needs(&self) -> Option<Offset> {
         self.batches.back().map(|batch| batch.needs)
     }

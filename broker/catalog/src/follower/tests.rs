@@ -85,7 +85,7 @@ impl goldenscript::Runner for Stage {
             }
         };
         // Nothing wakes a slave while it polls.
-        if matches!(input, Input::Woken) && self.follower.answer.is_none() {
+        if matches!(input, Input::Woken) && matches!(self.follower.phase, Phase::Polling) {
             return Ok(String::new());
         }
         let mut outputs = Vec::new();

@@ -13,12 +13,12 @@ use proto::header::HoldWritesRequest;
 use proto::{BrokerId, Millis, Offset};
 
 /// Longest drain and longest hold in milliseconds. A mistaken request must not stop writes for long.
-const LONGEST_MS: i64 = 10_000;
+const LONGEST_HOLD_MS: i64 = 10_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DrainProgress {
     Waits,
-    /// The target has the whole log, which ends here. Returned once.
+    /// The target has the whole log, which ends here. [`Drain::step`] says so once.
     Drained(Offset),
     /// The planned change is cancelled, and appends go on.
     Cancelled(String),
@@ -31,19 +31,26 @@ pub struct Drain {
     end: Offset,
     drain_until: Millis,
     hold: Millis,
-    /// Since when the target has everything.
-    drained: Option<Millis>,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Stage {
+    /// The target lacks a part of the log, or a part is not confirmed.
+    Draining,
+    /// The target has everything, and the master waits for the election.
+    Drained { since: Millis },
 }
 
 impl Drain {
     pub fn new(now: Millis, request: &HoldWritesRequest, end: Offset) -> Drain {
-        let bounded = |ms: i64| ms.clamp(0, LONGEST_MS) as Millis;
+        let bounded = |ms: i64| ms.clamp(0, LONGEST_HOLD_MS) as Millis;
         Drain {
             target: request.target_broker_id,
             end,
             drain_until: now + bounded(request.drain_mills),
             hold: bounded(request.hold_mills),
-            drained: None,
+            stage: Stage::Draining,
         }
     }
 
@@ -51,29 +58,29 @@ impl Drain {
     /// Until then the master acknowledges only what its whole set has, in the relaxed profile too. The target belongs
     /// to that set.
     ///
-    /// A controller that was paused might commit the election even later. It grants no lease before it knows the
-    /// outcome.
+    /// A controller that was paused might commit the election even later. That controller grants no lease before it
+    /// knows the outcome.
     pub fn lease_suspended_until(&self) -> Millis {
         self.drain_until + self.hold + IN_DOUBT_MS
     }
 
     /// `acked` is what the target has acknowledged, or `None` if it is not connected.
     pub fn step(&mut self, now: Millis, acked: Option<Offset>, confirmed: Offset) -> DrainProgress {
-        match self.drained {
-            None if acked.is_some_and(|it| it >= self.end) && confirmed >= self.end => {
-                self.drained = Some(now);
+        match self.stage {
+            Stage::Draining if acked >= Some(self.end) && confirmed >= self.end => {
+                self.stage = Stage::Drained { since: now };
                 DrainProgress::Drained(self.end)
             }
-            None if now >= self.drain_until => DrainProgress::Cancelled(format!(
+            Stage::Draining if now >= self.drain_until => DrainProgress::Cancelled(format!(
                 "replica {} did not get the whole log in time: the log ends at {}, it has {}, confirmed is {confirmed}",
                 self.target,
                 self.end,
-                acked.map_or("no connection".to_owned(), |it| it.to_string()),
+                acked.map_or("no connection".to_owned(), |offset| offset.to_string()),
             )),
-            Some(since) if now >= since + self.hold => {
+            Stage::Drained { since } if now >= since + self.hold => {
                 DrainProgress::Cancelled("no other master was elected in time".to_owned())
             }
-            None | Some(_) => DrainProgress::Waits,
+            Stage::Draining | Stage::Drained { .. } => DrainProgress::Waits,
         }
     }
 }

@@ -8,28 +8,51 @@ use super::published::LastRole;
 use super::role::BrokerSetView;
 use proto::body::ReplicasInfo;
 use proto::{Epoch, Millis};
+use std::mem::replace;
 
 #[derive(Default)]
 pub(crate) struct Enrolment {
     address: String,
     /// Only nameservers can tell of a master with other controllers.
     nameservers: usize,
-    /// Whether the controllers have accepted this process.
-    has_registered: bool,
+    registration: Registration,
     /// Whether the controllers did not know this replica's id, or any master of its set, when this process came.
     was_unknown: bool,
     /// Whether the log already says that the controllers refuse this replica's id.
     is_refusal_logged: bool,
-    /// The address of the master with other controllers that this replica waits for.
-    master_elsewhere: Option<String>,
-    /// Like `master_elsewhere`, for the first role. A registration does not clear it.
-    master_beside_elected: Option<String>,
-    /// The address of a master that other controllers had elected when these elected this process. It is never
-    /// cleared, because that master acknowledges messages that this election has not counted.
-    second_master: Option<String>,
+    last_seen: LastSeen,
+    election: Election,
     /// Since when the controllers refuse to register this process.
     pub refused_since: Option<Millis>,
+    /// `None` until this process has taken its first role.
     pub last_role: Option<LastRole>,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Registration {
+    /// Each attempt to register needs a search first.
+    #[default]
+    NeverAccepted,
+    /// The controllers have accepted this process, so later registrations need no search.
+    Accepted,
+}
+
+/// The address of the master with other controllers that the last search of each kind has found.
+#[derive(Default)]
+struct LastSeen {
+    before_registration: Option<String>,
+    /// A registration does not clear this address.
+    before_first_role: Option<String>,
+}
+
+/// Whether this replica was elected beside another master.
+#[derive(Default)]
+enum Election {
+    #[default]
+    Undisputed,
+    /// Other controllers had elected the master at this address when the controllers of this replica elected it. This
+    /// state is final, because that master acknowledges messages that the second election has not counted.
+    BesideMaster(String),
 }
 
 /// What the replica is about to do.
@@ -43,11 +66,11 @@ pub(crate) enum Check {
 pub(crate) enum Input<'a> {
     /// The replica wants to apply for its id.
     Apply,
-    /// It wants to register, and has promised this epoch.
+    /// The replica wants to register, and has promised this epoch.
     Register(Epoch),
-    /// It wants to act upon the answer to its registration.
+    /// The replica wants to act upon the answer to its registration.
     Registered(Option<&'a BrokerSetView>),
-    /// It wants to act upon another answer.
+    /// The replica wants to act upon another answer.
     View(Option<&'a BrokerSetView>),
     Outcome(Outcome),
     TookRole(LastRole),
@@ -64,7 +87,7 @@ pub(crate) enum Outcome {
     Accepted,
     /// The controllers do not know this replica.
     Unknown,
-    /// Nor does it get its id again.
+    /// The controllers do not know this replica, and do not give it its id again.
     IdWithheld,
     /// Another broker has this id, or another history.
     Refused,
@@ -76,14 +99,15 @@ pub(crate) enum Output {
     Proceed,
     /// Proceed: the controllers have accepted this process for the first time.
     Enrolled,
-    /// Comes once, though the replica goes on asking: an operator may let it join, or stop the other broker.
+    /// Log the refusal. The replica goes on asking, because an operator may let it join, or stop the other broker.
     LogRefusal,
     Wait(Obstacle),
     /// Ask the controllers for the address of their master.
     AskMaster(Check),
-    /// Look for a master that they do not hear. The one seen last counts if nobody answers: it may be starting.
+    /// Look for a master that the controllers do not hear. If nobody answers, the master at the given address counts:
+    /// it was seen last, and may be starting.
     Search(Check, Option<String>),
-    /// Ask them for the set's replicas. This has the promised epoch, and the master that was found.
+    /// Ask the controllers for the set's replicas. The fields are the promised epoch, and the master that was found.
     AskSet(Epoch, String),
 }
 
@@ -123,30 +147,29 @@ impl Enrolment {
     pub fn step(&mut self, now: Millis, input: Input<'_>) -> Output {
         match input {
             Input::Apply => self.begin(Check::Application),
-            Input::Register(_) if self.has_registered => Output::Proceed,
+            Input::Register(_) if self.registration == Registration::Accepted => Output::Proceed,
             // Controllers from a backup know this replica, so it does not apply for its id there.
             Input::Register(promised) => self.begin(Check::Registration { promised }),
             Input::Registered(view) => {
                 // An earlier process may have entered these controllers, and ended before their first election.
-                self.was_unknown |= view.is_some_and(|it| it.set.members.is_empty());
+                self.was_unknown |= view.is_some_and(|view| view.set.members.is_empty());
                 self.step(now, Input::View(view))
             }
-            Input::View(view) => match view.and_then(|it| it.master.clone()).filter(|_| self.checks_next_role()) {
-                Some(it) => Output::Search(Check::Role { elected: it.address }, self.master_beside_elected.clone()),
-                None => self.unless_second_master(Output::Proceed),
-            },
+            Input::View(Some(BrokerSetView { master: Some(master), .. })) if self.checks_next_role() => {
+                let check = Check::Role { elected: master.address.clone() };
+                Output::Search(check, self.last_seen.before_first_role.clone())
+            }
+            Input::View(_) => self.unless_second_master(Output::Proceed),
             Input::Outcome(outcome) => self.on_outcome(now, outcome),
             Input::TookRole(role) => {
                 self.last_role = Some(role);
                 Output::Proceed
             }
-            // A master at this address is an earlier process, whose mastership ends with the registration.
-            Input::Master(check, Some(master)) if master != self.address => self.on_found(check, None),
-            Input::Master(check, _) => Output::Search(check, self.master_elsewhere.clone()),
+            Input::Master(check, master) => self.on_master(check, master),
             Input::Found(check, master) => self.on_found(check, master),
             Input::Set(promised, master, set) => {
-                if set.is_some_and(|it| self.has_refused_election(&it, promised, &master)) {
-                    self.second_master.get_or_insert_with(|| master.clone());
+                if set.is_some_and(|set| self.has_refused_election(&set, promised, &master)) {
+                    self.note_second_master(&master);
                 }
                 self.unless_second_master(Output::Wait(Obstacle::MasterElsewhere(master)))
             }
@@ -157,10 +180,20 @@ impl Enrolment {
         if self.nameservers == 0 { self.on_found(check, None) } else { Output::AskMaster(check) }
     }
 
+    /// Takes the address of the master that the controllers name.
+    fn on_master(&mut self, check: Check, master: Option<String>) -> Output {
+        assert!(!matches!(check, Check::Role { .. }), "the view that brings a role names the master itself");
+        // A master at this address is an earlier process, whose mastership ends with the registration.
+        if master.is_some_and(|master| master != self.address) {
+            return self.on_found(check, None);
+        }
+        Output::Search(check, self.last_seen.before_registration.clone())
+    }
+
     fn on_found(&mut self, check: Check, master: Option<String>) -> Output {
         match check {
-            Check::Role { .. } => self.master_beside_elected.clone_from(&master),
-            Check::Application | Check::Registration { .. } => self.master_elsewhere.clone_from(&master),
+            Check::Role { .. } => self.last_seen.before_first_role.clone_from(&master),
+            Check::Application | Check::Registration { .. } => self.last_seen.before_registration.clone_from(&master),
         }
         match (check, master) {
             (Check::Application, None) => Output::Proceed,
@@ -168,43 +201,56 @@ impl Enrolment {
             (Check::Application, Some(master)) => Output::Wait(Obstacle::MasterElsewhere(master)),
             (Check::Registration { promised }, Some(master)) => Output::AskSet(promised, master),
             (Check::Role { elected }, Some(master)) if elected == self.address => {
-                Output::Wait(Obstacle::SecondMaster(self.second_master.get_or_insert(master).clone()))
+                self.note_second_master(&master);
+                self.unless_second_master(Output::Wait(Obstacle::SecondMaster(master)))
             }
-            // As a slave this replica could be elected next, without another look.
+            // As a slave this replica could be elected next, without another search.
             (Check::Role { elected }, Some(other)) => Output::Wait(Obstacle::TwoMasters { elected, other }),
         }
     }
 
     fn on_outcome(&mut self, now: Millis, outcome: Outcome) -> Output {
-        let (was_logged, had_registered) = (self.is_refusal_logged, self.has_registered);
         match outcome {
             Outcome::Unknown => self.was_unknown = true,
             Outcome::Failed => self.is_refusal_logged = false,
-            Outcome::IdWithheld => self.is_refusal_logged = true,
+            Outcome::IdWithheld => return self.log_refusal_once(),
             Outcome::Refused => {
-                self.is_refusal_logged = true;
                 self.refused_since.get_or_insert(now);
+                return self.log_refusal_once();
             }
             Outcome::Accepted => {
                 (self.is_refusal_logged, self.refused_since) = (false, None);
-                self.has_registered = true;
+                if replace(&mut self.registration, Registration::Accepted) == Registration::NeverAccepted {
+                    return Output::Enrolled;
+                }
             }
         }
-        if self.has_registered && !had_registered {
-            return Output::Enrolled;
-        }
-        if self.is_refusal_logged && !was_logged { Output::LogRefusal } else { Output::Proceed }
+        Output::Proceed
     }
 
-    /// Whether the controllers have elected an earlier process without knowing `master`, and it never began that epoch.
+    fn log_refusal_once(&mut self) -> Output {
+        if replace(&mut self.is_refusal_logged, true) { Output::Proceed } else { Output::LogRefusal }
+    }
+
+    /// Whether the controllers, without knowing `master`, have elected an earlier process that never began its epoch.
     fn has_refused_election(&self, set: &ReplicasInfo, promised: Epoch, master: &str) -> bool {
-        let is_alone = matches!(&set.in_sync_replicas[..], [it] if it.broker_address == self.address);
-        let knows_master = set.not_in_sync_replicas.iter().any(|it| it.broker_address == master);
+        let is_alone = matches!(&set.in_sync_replicas[..], [member] if member.broker_address == self.address);
+        let knows_master = set.not_in_sync_replicas.iter().any(|replica| replica.broker_address == master);
         is_alone && !knows_master && set.master_epoch > promised
     }
 
+    /// The first master that is found beside this replica's election stays the one that errors name.
+    fn note_second_master(&mut self, master: &str) {
+        if let Election::Undisputed = self.election {
+            self.election = Election::BesideMaster(master.to_owned());
+        }
+    }
+
     fn unless_second_master(&self, output: Output) -> Output {
-        self.second_master.clone().map_or(output, |it| Output::Wait(Obstacle::SecondMaster(it)))
+        match &self.election {
+            Election::Undisputed => output,
+            Election::BesideMaster(master) => Output::Wait(Obstacle::SecondMaster(master.clone())),
+        }
     }
 }
 

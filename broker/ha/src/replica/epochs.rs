@@ -32,9 +32,9 @@ pub struct NotAfterLast {
 pub struct CommonPoint {
     /// Both logs hold the same bytes below this offset, by what the histories prove.
     pub at: Offset,
-    /// How many entries of this history are in common. They stay.
+    /// How many entries of this history are in common. These entries stay.
     pub mine: usize,
-    /// How many entries of the other history are in common. This history adopts the later ones.
+    /// How many entries of the other history are in common. This history adopts the later entries.
     pub theirs: usize,
 }
 
@@ -123,19 +123,19 @@ impl EpochHistory {
         master: &EpochHistory,
         master_end: Offset,
     ) -> Option<CommonPoint> {
-        let shared = |it: &(usize, &EpochEntry)| {
-            let theirs = master.0.iter().position(|theirs| theirs.epoch == it.1.epoch)?;
-            (master.0[theirs].start >= it.1.start).then_some((it.0, theirs))
+        let shared = |(mine, entry): (usize, &EpochEntry)| {
+            let theirs = master.0.iter().position(|theirs| theirs.epoch == entry.epoch)?;
+            (master.0[theirs].start >= entry.start).then_some((mine, theirs))
         };
-        let (mine, theirs) = self.0.iter().enumerate().rev().find_map(|it| shared(&it))?;
+        let (mine, theirs) = self.0.iter().enumerate().rev().find_map(shared)?;
         if master.0[theirs] == self.0[mine] {
             return self.common_point(end, master, master_end);
         }
         Some(CommonPoint { at: master.0[theirs].start.min(self.end_of(mine, end)), mine, theirs })
     }
 
-    /// The history after this log was cut to `point`, and before any byte of `master` arrives. Entries up to the common
-    /// one stay. The later ones are the master's, empty ones included, as far as they start within this log.
+    /// The history after this log was cut to `point`, and before any byte of `master` arrives. The common entries stay.
+    /// The later entries are the master's, empty epochs included, as far as they start within this log.
     pub fn adopt(&self, point: Option<CommonPoint>, master: &EpochHistory, end: Offset) -> EpochHistory {
         let (mine, theirs) = point.map_or((0, 0), |it| (it.mine, it.theirs));
         let mut adopted = EpochHistory(self.0[..mine].to_vec());

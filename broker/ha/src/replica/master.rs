@@ -24,11 +24,11 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How long a member may be disconnected before the master proposes its removal. A reconnect takes about 10 ms. Strict
 /// writes wait in this time, so it is a large part of the pause after a slave's death (target: 200 ms).
 pub const DISCONNECT_GRACE_MS: Millis = 100;
-/// The same for a member that has not connected since this replica became master. It needs longer, because it hears of
-/// the new master no earlier than the master itself.
+/// The grace for a member that has not connected since this replica became master. Such a member needs longer, because
+/// it hears of the new master no earlier than the master itself.
 pub const FIRST_LINK_GRACE_MS: Millis = 500;
 /// Pause between a refused or lost proposal and the next one.
-pub const PROPOSE_AGAIN_MS: Millis = 100;
+pub const PROPOSAL_PAUSE_MS: Millis = 100;
 /// A Baton member leaves the set if it lacks topics or groups and gets no newer ones for this long. Until then each
 /// change of topics or groups waits for it (S13), and fails after 3 s.
 pub const METADATA_STALL_MS: Millis = 5_000;
@@ -39,13 +39,15 @@ pub const IN_DOUBT_MS: Millis = 10_000;
 
 /// How many times `max_time_not_catchup_ms` a member may lag behind while it makes progress. A slave joins only if it
 /// lags less than once this time. The distance keeps a slow slave from leaving and joining in turn.
-pub const LAG_LIMIT: u64 = 10;
+pub const LAG_LIMIT_FACTOR: u64 = 10;
 
 /// A master that is alone confirms each append at once, so under steady load no slave ever has everything. Before it
-/// confirms more, the master therefore waits for a slave that lags less than this. Then the slave can join. It waits
-/// longer for a slave that has stopped gaining, because that one's round trip is longer.
+/// confirms more, the master therefore waits for a slave that lags less than this. Then the slave can join. The master
+/// waits longer for a slave that has stopped gaining, because the round trip of such a slave is longer.
 pub const JOIN_LAG_MS: Millis = 100;
 const LONGEST_JOIN_LAG_MS: Millis = 1_000;
+/// The duration of a round that has not been measured. No slave with such a round counts as steady.
+const UNMEASURED_ROUND: Millis = Millis::MAX;
 
 /// Identifies one connection of a slave. A reconnect gets a new id.
 pub type LinkId = u64;
@@ -129,28 +131,54 @@ pub enum Output {
     Probe(SlaveProbe),
 }
 
-/// What the master knows of one slave. It is kept until the mastership ends, so that a disconnected member still
+/// What the master knows of one slave. The entry stays until the mastership ends, so that a disconnected member still
 /// counts.
 #[derive(Clone, Debug)]
 struct SlaveProgress {
-    link: Option<LinkId>,
+    connection: Connection,
     kind: SlaveKind,
-    /// What the slave has acknowledged on its current connection. `None` counts as 0.
-    ack: Option<Offset>,
     /// The highest offset that the slave has acknowledged on any connection.
     highest_ack: Option<Offset>,
     /// When the slave last had everything, or acknowledged more than ever before. A reconnect alone is no progress.
     progress_at: Millis,
+    suspicion: Suspicion,
+}
+
+/// Acknowledgements end with their connection, because the slave may cut its log or restart before the next one.
+#[derive(Clone, Copy, Debug)]
+enum Connection {
+    Closed {
+        since: Millis,
+    },
+    /// The slave has sent its handshake, and has acknowledged nothing yet.
+    Opened(LinkId),
+    Copying(LinkId, Copied),
+}
+
+/// How far a slave has come on its current connection.
+#[derive(Clone, Copy, Debug)]
+struct Copied {
+    ack: Offset,
     /// The latest time for which the slave has everything that the log had then.
     caught_up_at: Option<Millis>,
-    /// The end of the master's log at an earlier acknowledgement, and the time of that. Both stay until the slave has
-    /// reached this end, so the age of the entry is the slave's lag. The offset is [`Offset::MAX`] before the first
-    /// acknowledgement of a connection.
-    catch_up_target: (Offset, Millis),
-    /// How long the slave has needed for its last two targets, the older one first.
+    /// The target stays until the slave has reached it, so its age is the slave's lag.
+    target: Target,
+    /// How long the slave has needed for its last two targets, the older round first.
     rounds: [Millis; 2],
-    gone_since: Millis,
-    suspicion: Suspicion,
+}
+
+/// The end of the master's log at an earlier acknowledgement, and the time of that acknowledgement.
+#[derive(Clone, Copy, Debug)]
+struct Target {
+    end: Offset,
+    set_at: Millis,
+}
+
+/// Which version of the topics and groups a slave that is behind has, and since when.
+#[derive(Clone, Copy, Debug)]
+struct MetadataLag {
+    version: u64,
+    since: Millis,
 }
 
 #[derive(Debug)]
@@ -158,18 +186,20 @@ pub struct Master {
     config: MasterConfig,
     in_sync: SyncStateSetTracker,
     slaves: BTreeMap<BrokerId, SlaveProgress>,
+    /// The open connections. Each is the current connection of its slave.
     links: BTreeMap<LinkId, BrokerId>,
     /// Grows whenever `others` or `in_sync_count` may have changed.
     members_version: u64,
     /// Baton slaves that have confirmed all metadata of this mastership. They stay here when they disconnect, because
     /// the metadata is on their disks.
     synced_metadata: BTreeSet<BrokerId>,
-    /// The other Baton slaves, with the version that each has, and since when.
-    metadata_behind: BTreeMap<BrokerId, (u64, Millis)>,
+    /// The Baton slaves that lack topics or groups.
+    metadata_behind: BTreeMap<BrokerId, MetadataLag>,
     /// The members that keep answers to consumers waiting, and when that was reported.
     stalled: BTreeMap<BrokerId, Millis>,
     started: Millis,
     own_end: Offset,
+    /// The confirm offset. It never falls, and never passes `own_end`.
     confirm: Offset,
     lease: Lease,
     propose_after: Millis,
@@ -239,6 +269,7 @@ impl Master {
         }
         self.confirm(now, out);
         self.propose(now, out);
+        assert!(self.fence != Fence::Asked || self.in_sync.awaits_answer(), "a fence is a proposal under way");
     }
 
     pub fn in_sync(&self) -> &SyncStateSetTracker {
@@ -262,8 +293,8 @@ impl Master {
     /// The other members of the maximal SyncStateSet (S3). The kind is known once a member has connected to this
     /// master.
     pub fn others(&self) -> impl Iterator<Item = (BrokerId, Option<SlaveKind>)> + '_ {
-        let others = self.in_sync.maximal().filter(|it| *it != self.config.me);
-        others.map(|id| (id, self.slaves.get(&id).map(|it| it.kind)))
+        let others = self.in_sync.maximal().filter(|id| *id != self.config.me);
+        others.map(|id| (id, self.slaves.get(&id).map(|slave| slave.kind)))
     }
 
     /// Whether an append alone can move the confirm offset. Otherwise a slave has to acknowledge it first.
@@ -272,7 +303,7 @@ impl Master {
         needs_no_copy || self.others().next().is_none()
     }
 
-    /// As long as this version is the same, [`Master::others`] and [`Master::size`] are too.
+    /// [`Master::others`] and [`Master::size`] change only together with this version.
     pub fn members_version(&self) -> u64 {
         self.members_version
     }
@@ -288,13 +319,13 @@ impl Master {
 
     /// The acknowledged offset of each connected slave, with its connection.
     pub fn acks(&self) -> impl Iterator<Item = (BrokerId, LinkId, Offset)> + '_ {
-        self.slaves.iter().filter_map(|(id, it)| Some((*id, it.link?, it.ack.unwrap_or(0))))
+        self.slaves.iter().filter_map(|(id, slave)| Some((*id, slave.link()?, slave.ack().unwrap_or(0))))
     }
 
     fn on_appended(&mut self, now: Millis, end: Offset) {
         // A slave that had everything until now is behind from this moment on, not since its last acknowledgement.
-        for it in self.slaves.values_mut().filter(|it| it.highest_ack >= Some(self.own_end)) {
-            it.progress_at = now;
+        for slave in self.slaves.values_mut().filter(|slave| slave.highest_ack >= Some(self.own_end)) {
+            slave.progress_at = now;
         }
         self.own_end = self.own_end.max(end);
     }
@@ -305,16 +336,16 @@ impl Master {
         }
         self.links.insert(link, id);
         let slave = self.slaves.entry(id).or_insert_with(|| SlaveProgress::unknown(now));
-        if let Some(old) = slave.link.replace(link) {
+        if let Some(old) = slave.link() {
             self.links.remove(&old);
             out.push(Output::CloseLink { link: old, why: format!("replica {id} has connected anew") });
         }
+        slave.connection = Connection::Opened(link);
         slave.kind = kind;
         self.members_version += 1;
         if kind == SlaveKind::Baton && !self.synced_metadata.contains(&id) {
-            self.metadata_behind.entry(id).or_insert((0, now));
+            self.metadata_behind.entry(id).or_insert(MetadataLag { version: 0, since: now });
         }
-        slave.forget_acknowledged();
         // Only a slave that has missed nothing gets new time. Otherwise a slave that cannot write could stay by
         // connecting again and again.
         if slave.highest_ack >= Some(self.own_end) {
@@ -326,40 +357,28 @@ impl Master {
     /// stay in the set.
     fn on_link_down(&mut self, now: Millis, link: LinkId) {
         let Some(id) = self.links.remove(&link) else { return };
-        if let Some(slave) = self.slaves.get_mut(&id).filter(|it| it.link == Some(link)) {
-            slave.on_disconnected(now);
-        }
+        let slave = self.slaves.get_mut(&id).expect("each connection has its slave");
+        assert_eq!(slave.link(), Some(link), "replica {id} has two connections");
+        slave.connection = Connection::Closed { since: now };
     }
 
     fn on_ack(&mut self, now: Millis, link: LinkId, offset: Offset, max_offset: Offset, out: &mut Vec<Output>) {
-        let Some(slave) = self.links.get(&link).and_then(|id| self.slaves.get_mut(id)) else { return };
+        let Some(id) = self.links.get(&link) else { return };
+        let slave = self.slaves.get_mut(id).expect("each connection has its slave");
+        assert_eq!(slave.link(), Some(link), "replica {id} acknowledges on a replaced connection");
         if offset > max_offset {
             return out
                 .push(Output::CloseLink { link, why: format!("acknowledged {offset}, the log ends at {max_offset}") });
         }
-        slave.ack = Some(offset);
         if slave.highest_ack < Some(offset) {
             slave.highest_ack = Some(offset);
             slave.suspicion.on_progress(now.saturating_sub(slave.progress_at), self.config.max_time_not_catchup_ms);
             slave.progress_at = now;
         }
-        if offset >= max_offset {
-            slave.caught_up_at = Some(now);
-            slave.progress_at = now;
-            slave.rounds = [Millis::MAX; 2];
-        } else if offset >= slave.catch_up_target.0 {
-            // The slave now has everything that the log had at the target's time.
-            slave.caught_up_at = slave.caught_up_at.max(Some(slave.catch_up_target.1));
-            slave.progress_at = slave.progress_at.max(slave.catch_up_target.1);
-            slave.rounds = [slave.rounds[1], now.saturating_sub(slave.catch_up_target.1)];
-        } else if slave.catch_up_target.0 < Offset::MAX {
-            // The slave has not reached its target. The target stays, because its age is the slave's lag.
-            return;
-        }
-        slave.catch_up_target = (max_offset, now);
+        slave.on_ack(now, link, offset, max_offset);
     }
 
-    /// Only where a removal lets sends go on. RocketMQ's slaves cannot be called.
+    /// Calls overdue members, but only where a removal lets sends go on. RocketMQ's slaves cannot be called.
     fn probe_overdue(&mut self, now: Millis, out: &mut Vec<Output>) {
         let MasterConfig { epoch, acknowledgement, max_time_not_catchup_ms: limit, .. } = self.config;
         let may_shrink = self.in_sync_count() > self.minimum();
@@ -396,13 +415,14 @@ impl Master {
                 self.synced_metadata.insert(slave);
                 self.metadata_behind.remove(&slave);
             }
-            // Its time begins when it connects. Anybody may have invented this id.
+            // A slave's time begins when it connects. Anybody may have invented this id.
             MetadataState::Behind(_) if !self.slaves.contains_key(&slave) => _ = self.synced_metadata.remove(&slave),
             MetadataState::Behind(version) => {
                 self.synced_metadata.remove(&slave);
-                let known = self.metadata_behind.entry(slave).or_insert((version, now));
-                if known.0 < version {
-                    *known = (version, now);
+                let lag = MetadataLag { version, since: now };
+                let known = self.metadata_behind.entry(slave).or_insert(lag);
+                if known.version < version {
+                    *known = lag;
                 }
             }
         }
@@ -433,10 +453,11 @@ impl Master {
     /// open: these slaves report no such loss, and need seconds to connect again.
     fn close_outsiders(&mut self, now: Millis, out: &mut Vec<Output>) {
         let committed = self.in_sync.committed();
-        for (id, it) in self.slaves.iter_mut().filter(|it| !committed.contains(it.0)) {
-            if let Some(link) = it.link.filter(|_| it.kind == SlaveKind::Baton) {
+        for (id, slave) in &mut self.slaves {
+            let is_batons_outsider = slave.kind == SlaveKind::Baton && !committed.contains(id);
+            if is_batons_outsider && let Some(link) = slave.link() {
                 self.links.remove(&link);
-                it.on_disconnected(now);
+                slave.connection = Connection::Closed { since: now };
                 out.push(Output::CloseLink {
                     link,
                     why: format!("replica {id} is outside the set, by the controllers"),
@@ -461,20 +482,20 @@ impl Master {
             out.push(Output::SetChanged);
         }
         if !accepted {
-            self.propose_after = now + PROPOSE_AGAIN_MS;
+            self.propose_after = now + PROPOSAL_PAUSE_MS;
             out.push(Output::Reread);
         }
     }
 
     fn confirm(&mut self, now: Millis, out: &mut Vec<Output>) {
         // With fewer members than the minimum nothing is acknowledged. A former member may then be elected, although it
-        // lacks the newest messages (S7). So consumers must not see these either.
+        // lacks the newest messages (S7). So consumers must not see these messages either.
         if self.in_sync_count() < self.minimum() {
             return;
         }
         let reached = match self.config.acknowledgement {
             Acknowledgement::AllInSyncStateSet => self.held_by_all(),
-            // S4: a member that a proposal leaves out may have left the set already. It does not count as a copy.
+            // S4: a member that a proposal leaves out may have left the set already. So it counts as no copy.
             Acknowledgement::InSyncReplicas(copies) if self.lease.holds(now) => {
                 self.held_by(copies, self.in_sync.staying())
             }
@@ -497,8 +518,8 @@ impl Master {
     fn about_to_join(&self, now: Millis) -> impl Iterator<Item = BrokerId> + '_ {
         let proposes = !self.in_sync.awaits_answer() && now >= self.propose_after;
         let limit = self.config.max_time_not_catchup_ms;
-        let is_near = move |id, it: &SlaveProgress| proposes && self.has_caught_up(now, id, it.join_lag(limit));
-        self.slaves.iter().filter(move |(id, it)| is_near(**id, it)).map(|it| *it.0)
+        let is_near = move |id, slave: &SlaveProgress| proposes && self.has_caught_up(now, id, slave.join_lag(limit));
+        self.slaves.iter().filter(move |(id, slave)| is_near(**id, slave)).map(|(id, _)| *id)
     }
 
     fn held_by_all(&self) -> Offset {
@@ -513,10 +534,16 @@ impl Master {
         held.get(copies.max(1) - 1).copied().unwrap_or(0).min(self.own_end)
     }
 
+    /// Up to where a replica counts as having the log.
     fn held(&self, id: BrokerId) -> Offset {
-        // A learner is never elected. Its handshake names no set, so it may even be another set's with a member's id.
-        let slave = || self.slaves.get(&id).filter(|it| it.kind != SlaveKind::Learner);
-        if id == self.config.me { self.own_end } else { slave().and_then(|it| it.ack).unwrap_or(0) }
+        if id == self.config.me {
+            return self.own_end;
+        }
+        match self.slaves.get(&id) {
+            // A learner is never elected. Its handshake names no set, so it may be another set's, with a member's id.
+            Some(slave) if slave.kind != SlaveKind::Learner => slave.ack().unwrap_or(0),
+            _ => 0,
+        }
     }
 
     /// Proposes a change of the SyncStateSet if one is due, or a fence if an earlier proposal is in doubt.
@@ -539,12 +566,15 @@ impl Master {
         match set == *self.in_sync.committed() {
             // A proposal is in doubt, and the controllers take no fence. Only a read of the set can help.
             true if self.fence == Fence::Refused => {
-                self.propose_after = now + PROPOSE_AGAIN_MS;
+                self.propose_after = now + PROPOSAL_PAUSE_MS;
                 return out.push(Output::Reread);
             }
             // The same set again is a fence. It ends the doubt about the earlier proposal.
             true => self.fence = Fence::Asked,
             false => self.proposed_at = now,
+        }
+        for id in set.difference(self.in_sync.committed()) {
+            assert!(self.held(*id) >= self.confirm, "S3: replica {id} would join without all that is confirmed");
         }
         self.in_sync.propose(set.clone());
         self.members_version += 1;
@@ -567,7 +597,7 @@ impl Master {
 
     fn must_leave(&self, now: Millis, id: BrokerId) -> bool {
         // A member may come back as a learner. It cannot be elected then, so it must not count as a copy.
-        let is_learner = self.slaves.get(&id).is_some_and(|it| it.kind == SlaveKind::Learner);
+        let is_learner = self.slaves.get(&id).is_some_and(|slave| slave.kind == SlaveKind::Learner);
         // Consumers have to drain the set, even at the price of its sends. But a short delay is not worth that price.
         let stops_consumers = self.stalled.get(&id).is_some_and(|since| now >= since + METADATA_STALL_MS);
         is_learner || stops_consumers || self.is_lost(now, id) || self.lacks_metadata(now, id) && self.enough_stay(now)
@@ -577,7 +607,7 @@ impl Master {
     /// master's listen port.
     fn lacks_metadata(&self, now: Millis, id: BrokerId) -> bool {
         let is_batons = self.slaves.get(&id).is_some_and(|slave| slave.kind == SlaveKind::Baton);
-        let lacks_settings = self.metadata_behind.get(&id).is_some_and(|it| now >= it.1 + METADATA_STALL_MS);
+        let lacks_settings = self.metadata_behind.get(&id).is_some_and(|lag| now >= lag.since + METADATA_STALL_MS);
         is_batons && (lacks_settings || self.stalled.contains_key(&id))
     }
 
@@ -594,15 +624,13 @@ impl Master {
         if id == self.config.me {
             return false;
         }
-        match self.slaves.get(&id) {
-            None => now >= self.started + FIRST_LINK_GRACE_MS,
-            Some(it) if it.link.is_none() => now >= it.gone_since + DISCONNECT_GRACE_MS,
-            Some(it) => {
-                let limit = self.config.max_time_not_catchup_ms;
-                let is_stuck = it.suspicion.is_confirmed() || now >= it.progress_at + limit;
-                it.ack < Some(self.own_end) && (is_stuck || it.lag(now) >= LAG_LIMIT * limit)
-            }
+        let Some(slave) = self.slaves.get(&id) else { return now >= self.started + FIRST_LINK_GRACE_MS };
+        if let Connection::Closed { since } = slave.connection {
+            return now >= since + DISCONNECT_GRACE_MS;
         }
+        let limit = self.config.max_time_not_catchup_ms;
+        let is_stuck = slave.suspicion.is_confirmed() || now >= slave.progress_at + limit;
+        slave.ack() < Some(self.own_end) && (is_stuck || slave.lag(now) >= LAG_LIMIT_FACTOR * limit)
     }
 
     fn may_join(&self, now: Millis, id: BrokerId) -> bool {
@@ -610,13 +638,14 @@ impl Master {
     }
 
     /// Whether a slave outside the set had the whole log less than `within` ago, and has all else that joining needs.
-    /// It may lack what has been confirmed since then.
+    /// The slave may lack what has been confirmed since then.
     fn has_caught_up(&self, now: Millis, id: BrokerId, within: Millis) -> bool {
-        let Some(it) = self.slaves.get(&id) else { return false };
-        let (Some(ack), Some(caught_up_at)) = (it.ack, it.caught_up_at) else { return false };
-        it.link.is_some()
-            && !self.in_sync.committed().contains(&id)
-            && self.has_metadata(id, it.kind)
+        let Some(slave) = self.slaves.get(&id) else { return false };
+        let Connection::Copying(_, Copied { ack, caught_up_at: Some(caught_up_at), .. }) = slave.connection else {
+            return false;
+        };
+        !self.in_sync.committed().contains(&id)
+            && self.has_metadata(id, slave.kind)
             && ack >= self.config.epoch_start
             && now < caught_up_at + within
     }
@@ -636,47 +665,62 @@ impl Master {
 impl SlaveProgress {
     fn unknown(now: Millis) -> SlaveProgress {
         SlaveProgress {
-            link: None,
+            connection: Connection::Closed { since: now },
             kind: SlaveKind::Java,
-            ack: None,
             highest_ack: None,
             progress_at: now,
-            caught_up_at: None,
-            catch_up_target: (Offset::MAX, now),
-            rounds: [Millis::MAX; 2],
-            gone_since: now,
             suspicion: Suspicion::default(),
         }
     }
 
-    fn on_disconnected(&mut self, now: Millis) {
-        self.link = None;
-        self.gone_since = now;
-        self.forget_acknowledged();
+    fn link(&self) -> Option<LinkId> {
+        match self.connection {
+            Connection::Closed { .. } => None,
+            Connection::Opened(link) | Connection::Copying(link, _) => Some(link),
+        }
     }
 
-    /// Discards the acknowledgements of this connection. The slave may cut its log or restart before the next one.
-    fn forget_acknowledged(&mut self) {
-        self.ack = None;
-        self.caught_up_at = None;
-        self.catch_up_target.0 = Offset::MAX;
-        self.rounds = [Millis::MAX; 2];
+    /// What the slave has acknowledged on its current connection.
+    fn ack(&self) -> Option<Offset> {
+        if let Connection::Copying(_, copied) = self.connection { Some(copied.ack) } else { None }
+    }
+
+    /// Measures the slave's lag. The master's log ends at `max_offset`.
+    fn on_ack(&mut self, now: Millis, link: LinkId, ack: Offset, max_offset: Offset) {
+        let target = Target { end: max_offset, set_at: now };
+        let unmeasured = Copied { ack, caught_up_at: None, target, rounds: [UNMEASURED_ROUND; 2] };
+        let copied = match self.connection {
+            _ if ack >= max_offset => {
+                self.progress_at = now;
+                Copied { caught_up_at: Some(now), ..unmeasured }
+            }
+            // The slave now has everything that the log had when the target was set.
+            Connection::Copying(_, before) if ack >= before.target.end => {
+                let set_at = before.target.set_at;
+                self.progress_at = self.progress_at.max(set_at);
+                let rounds = [before.rounds[1], now.saturating_sub(set_at)];
+                Copied { ack, caught_up_at: before.caught_up_at.max(Some(set_at)), target, rounds }
+            }
+            Connection::Copying(_, before) => Copied { ack, ..before },
+            Connection::Opened(_) | Connection::Closed { .. } => unmeasured,
+        };
+        self.connection = Connection::Copying(link, copied);
     }
 
     /// For how long after `caught_up_at` the confirm offset waits for this slave, so that it can join. One round has
-    /// passed when the master learns of that time, and the slave needs a second one. `limit` is a member's longest lag.
+    /// passed when the master learns of that time, and the slave needs a second round. `limit` is a member's longest
+    /// lag.
     fn join_lag(&self, limit: Millis) -> Millis {
-        let [older, last] = self.rounds;
+        let Connection::Copying(_, Copied { rounds: [older, last], .. }) = self.connection else { return JOIN_LAG_MS };
         let is_steady = last < limit.min(LONGEST_JOIN_LAG_MS) / 2 && last >= older - older / 4;
         if is_steady { (3 * last).clamp(JOIN_LAG_MS, LONGEST_JOIN_LAG_MS) } else { JOIN_LAG_MS }
     }
 
     /// How many milliseconds, at least, the slave has lacked bytes of the log.
     fn lag(&self, now: Millis) -> Millis {
-        if self.ack.is_some_and(|ack| ack < self.catch_up_target.0) {
-            now.saturating_sub(self.catch_up_target.1)
-        } else {
-            0
+        match self.connection {
+            Connection::Copying(_, Copied { ack, target, .. }) if ack < target.end => now.saturating_sub(target.set_at),
+            _ => 0,
         }
     }
 }

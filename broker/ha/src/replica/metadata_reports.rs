@@ -1,6 +1,6 @@
 //! Reports of which topics and groups the slaves have (S13). The master core takes them before its next step. Pure.
 //!
-//! A report may arrive late. It carries the master epoch, and one for an older epoch never replaces a newer one.
+//! A report may arrive late. So it carries the master epoch, and never replaces a report about a newer epoch.
 
 use proto::{BrokerId, Epoch};
 use std::collections::BTreeMap;
@@ -22,10 +22,10 @@ pub enum MetadataState {
 pub struct MetadataReports(BTreeMap<BrokerId, (Epoch, MetadataState)>);
 
 impl MetadataReports {
-    /// Adds a report about the mastership at `epoch`. A report about a newer one stays.
+    /// Adds a report about the mastership at `epoch`. A report about a newer mastership stays.
     pub fn add(&mut self, epoch: Epoch, slave: BrokerId, state: MetadataState) {
-        let known = self.0.get(&slave).map(|it| it.0);
-        if known.is_none_or(|it| it <= epoch) {
+        let known = self.0.get(&slave).map(|(known, _)| *known);
+        if known.is_none_or(|known| known <= epoch) {
             self.0.insert(slave, (epoch, state));
         }
     }
@@ -34,7 +34,7 @@ impl MetadataReports {
     /// master proves nothing.
     pub fn take(&mut self, epoch: Epoch) -> impl Iterator<Item = (BrokerId, MetadataState)> + use<> {
         let all = std::mem::take(&mut self.0).into_iter();
-        all.filter(move |it| it.1.0 == epoch).map(|(slave, (_, state))| (slave, state))
+        all.filter(move |(_, (reported, _))| *reported == epoch).map(|(slave, (_, state))| (slave, state))
     }
 }
 

@@ -5,7 +5,7 @@
 //!                                       │ no master, or us at the promised epoch (this process has restarted)
 //!                                       └──▶ Elect, until a newer epoch comes
 //! ```
-//! Each answer and notification is a view of the whole set, and the newest view counts. A lost one costs at most one
+//! Each answer and notification is a view of the whole set, and the newest view counts. A lost view costs at most one
 //! poll (S14).
 //!
 //! The order of the outputs is the order of the steps. Before the replica serves anything at a new epoch, it has closed
@@ -17,14 +17,14 @@ use proto::{BrokerId, EPOCH_LIMIT, Epoch, Millis};
 
 /// First pause before a failed registration, election or poll is repeated. The pause doubles up to
 /// [`LONGEST_RETRY_MS`]. Both are short, because a set without a master waits for these requests.
-const RETRY_MS: Millis = 50;
+const FIRST_RETRY_MS: Millis = 50;
 const LONGEST_RETRY_MS: Millis = 250;
 /// A promise that the disk refused is written again after this long.
-const CHANGE_AGAIN_MS: Millis = 200;
+const REPEAT_CHANGE_MS: Millis = 200;
 
 /// How much longer than the heartbeat timeout a silence must last until RocketMQ's controllers notice it. They look for
 /// silent brokers every 5 s.
-const SILENCE_IS_NOTICED_MS: Millis = 6_000;
+const SILENCE_MARGIN_MS: Millis = 6_000;
 
 /// The epoch of a view, compared with the promise.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -58,12 +58,12 @@ pub struct BrokerSetView {
     pub set: CommittedSet,
 }
 
-/// A question to the controllers. Only one is under way at a time.
+/// A question to the controllers. Only one question is under way at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ControllerRequest {
     /// CONTROLLER_REGISTER_BROKER (1003).
     Register,
-    /// The same, and gives back this epoch: the replica was elected for it, and could not begin it.
+    /// A registration that gives back this epoch, for which the replica was elected, and which it could not begin.
     Withdraw(Epoch),
     /// CONTROLLER_ELECT_MASTER (1002), after a heartbeat.
     Elect,
@@ -89,7 +89,7 @@ pub enum ControllerAnswer {
     Unregistered,
     /// The controller refuses to register this process: its id is another's or retired, or its set has another history.
     Refused,
-    /// The master of this epoch is another process at this one's address. This one can neither lead nor follow (S2).
+    /// The master of this epoch is another process at this address. This process can neither lead nor follow (S2).
     AddressTaken(Epoch),
     /// There is no answer, or an error, for example because no replica could be elected.
     Failed,
@@ -166,7 +166,28 @@ impl Output {
 enum Stage {
     Unassigned,
     Slave(MasterAddress),
-    Leader,
+    Master,
+}
+
+/// What the controllers know of this process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Registration {
+    /// The next question to the controllers is a registration.
+    Missing,
+    /// The controllers have accepted this process. A notification that names this replica as master may still mean
+    /// the previous process.
+    Fresh,
+    /// An answer since the registration has named a master, so later views are about this process.
+    Settled,
+}
+
+/// How far the change to the present [`Stage`] has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Change {
+    /// The steps of the change are carried out, or are among the outputs that the caller is carrying out.
+    Made,
+    /// The promise was not written. This replica has no role until it repeats the change.
+    Failed { repeat_at: Millis },
 }
 
 #[derive(Clone, Debug)]
@@ -182,32 +203,32 @@ pub struct RoleConfig {
 #[derive(Debug)]
 pub struct RoleMachine {
     config: RoleConfig,
+    /// `None` until the replica has its id. It asks nothing and takes no role before.
     me: Option<BrokerId>,
+    /// The epoch of the promise never falls. In a role, the promise names the master of that role.
     promise: Promise,
     stage: Stage,
-    /// When to repeat the change to this stage, if its promise was not written. Until then this replica has no role.
-    change_again_at: Option<Millis>,
+    change: Change,
     /// The promise is on disk, or the change that keeps it is being carried out.
     promise_is_kept: bool,
     set: CommittedSet,
-    registered: bool,
-    /// The newest epoch in the controllers' answers since this process registered. While it is `None`, a notification
-    /// about this replica may mean the previous process.
-    answered: Option<Epoch>,
+    registration: Registration,
     /// The set has no master, or has this replica's previous process as its master.
     wants_election: bool,
     /// The epochs of master and SyncStateSet in the answers to heartbeats, until a question about the set has been
-    /// answered. While this replica knows only older ones, the controllers may refuse an election.
+    /// answered. While this replica knows only older epochs, the controllers may refuse an election.
     hinted: Option<(Epoch, i32)>,
     /// The epoch that this replica could not begin, until the controllers know of it.
     withdrawn: Option<Epoch>,
     /// Until this time the controllers must hear no heartbeat. So the replica does not ask for an election either,
     /// because a heartbeat precedes that question.
     silent_until: Millis,
+    /// The question whose answer is awaited.
     asking: Option<ControllerRequest>,
     ask_at: Millis,
     retry_ms: Millis,
-    alarmed: Option<String>,
+    /// The last alarm, which is not repeated.
+    last_alarm: Option<String>,
 }
 
 impl RoleMachine {
@@ -217,29 +238,31 @@ impl RoleMachine {
             me: None,
             promise,
             stage: Stage::Unassigned,
-            change_again_at: None,
+            change: Change::Made,
             promise_is_kept: true,
             set: CommittedSet::new([], -1),
-            registered: false,
-            answered: None,
+            registration: Registration::Missing,
             wants_election: false,
             hinted: None,
             withdrawn: None,
             silent_until: 0,
             asking: None,
             ask_at: 0,
-            retry_ms: RETRY_MS,
-            alarmed: None,
+            retry_ms: FIRST_RETRY_MS,
+            last_alarm: None,
         }
     }
 
     pub fn step(&mut self, now: Millis, input: Input, out: &mut Vec<Output>) {
+        let promised_before = self.promise.epoch;
         match input {
             Input::Identified(id) => self.me = Some(id),
             Input::Answered(ask, answer) => self.on_answer(now, ask, answer, out),
             Input::Notified(view) if self.may_mean_another_process(&view) => self.ask_at = now,
-            // The controllers may refuse this store. It must then neither promise nor cut its log (S9).
-            Input::Notified(_) if !self.registered && self.stage == Stage::Unassigned => self.ask_at = now,
+            // The controllers may refuse this store. This replica must then neither promise nor cut its log (S9).
+            Input::Notified(_) if self.registration == Registration::Missing && self.stage == Stage::Unassigned => {
+                self.ask_at = now
+            }
             Input::Notified(view) => {
                 self.on_view(view, out);
                 if self.may_ask_for_election() {
@@ -255,24 +278,41 @@ impl RoleMachine {
             // A heartbeat that was sent before the registration was asked for may be answered after it.
             Input::Unregistered if self.asking.is_some_and(ControllerRequest::registers) => {}
             Input::Unregistered => {
-                self.registered = false;
-                self.answered = None;
+                self.registration = Registration::Missing;
                 self.ask_at = now;
             }
             Input::SetChanged(set) => self.on_set(set, out),
             Input::PollNow => self.ask_at = now,
-            Input::ChangeFailed if self.stage == Stage::Leader => self.withdraw(now, out),
+            Input::ChangeFailed if self.stage == Stage::Master => self.withdraw(now, out),
             Input::ChangeFailed => {
-                self.change_again_at = Some(now + CHANGE_AGAIN_MS);
+                self.change = Change::Failed { repeat_at: now + REPEAT_CHANGE_MS };
                 self.promise_is_kept = false;
                 out.push(Output::EndMastership);
                 out.push(Output::DropLinks);
                 self.publish(out);
             }
-            Input::Tick if self.change_again_at.is_some_and(|at| now >= at) => self.change(out),
-            Input::Tick => {}
+            Input::Tick => match self.change {
+                Change::Failed { repeat_at } if now >= repeat_at => self.change(out),
+                Change::Failed { .. } | Change::Made => {}
+            },
         }
         self.ask(now, out);
+        assert!(self.promise.epoch >= promised_before, "S2: promised {promised_before}, and then {:?}", self.promise);
+        self.assert_role_fits_promise();
+    }
+
+    fn assert_role_fits_promise(&self) {
+        let promise = self.promise;
+        match &self.stage {
+            Stage::Unassigned => {}
+            Stage::Slave(master) => assert!(promise.master == Some(master.id), "S2: follows {master:?}, {promise:?}"),
+            Stage::Master => {
+                let me = self.me.expect("only a replica with an id leads");
+                assert!(promise.master == Some(me), "S2: replica {me} leads in spite of {promise:?}");
+                assert!(self.set.members.contains(&me), "master {me} is outside its own {:?}", self.set);
+                assert!(self.change == Change::Made, "a master gives back an epoch that it cannot begin");
+            }
+        }
     }
 
     pub fn promise(&self) -> Promise {
@@ -292,15 +332,17 @@ impl RoleMachine {
         if self.me.is_none() || self.asking.is_some() || now < self.ask_at {
             return;
         }
-        let ask = match (self.withdrawn, self.registered, self.may_ask_for_election()) {
-            (Some(epoch), ..) => ControllerRequest::Withdraw(epoch),
-            (None, false, _) => ControllerRequest::Register,
-            // S14: a refused election says nothing about the set. Only a poll tells of an epoch whose notification is
-            // lost, or of a master whose disk had stalled when this replica registered.
-            (None, true, true) if now >= self.silent_until && !self.hinted.is_some_and(|it| self.is_news(it)) => {
-                ControllerRequest::Elect
-            }
-            (None, true, _) => ControllerRequest::Poll,
+        // S14: a refused election says nothing about the set. Only a poll tells of an epoch whose notification is lost,
+        // or of a master whose disk had stalled when this replica registered.
+        let is_view_outdated = self.hinted.is_some_and(|hinted| self.is_news(hinted));
+        let ask = if let Some(epoch) = self.withdrawn {
+            ControllerRequest::Withdraw(epoch)
+        } else if self.registration == Registration::Missing {
+            ControllerRequest::Register
+        } else if self.may_ask_for_election() && now >= self.silent_until && !is_view_outdated {
+            ControllerRequest::Elect
+        } else {
+            ControllerRequest::Poll
         };
         self.asking = Some(ask);
         out.push(Output::Ask(ask));
@@ -312,23 +354,27 @@ impl RoleMachine {
     ///
     /// A registration ends such a mastership, so later answers are about this process.
     fn may_mean_another_process(&self, view: &BrokerSetView) -> bool {
-        self.answered.is_none() && view.master.as_ref().is_some_and(|it| Some(it.id) == self.me)
+        let names_me = view.master.as_ref().is_some_and(|master| Some(master.id) == self.me);
+        names_me && self.registration != Registration::Settled
     }
 
     fn on_answer(&mut self, now: Millis, ask: ControllerRequest, answer: ControllerAnswer, out: &mut Vec<Output>) {
         self.asking = None;
         match answer {
             ControllerAnswer::View(view) => {
-                self.registered = true;
                 self.hinted = None;
-                self.withdrawn.take_if(|it| ask.withdrawn() == Some(*it));
-                let names_another = view.master.as_ref().is_some_and(|it| Some(it.id) != self.me);
-                if names_another || (!ask.registers() && view.master.is_some()) {
-                    self.answered = self.answered.max(Some(view.epoch));
+                if ask.withdrawn() == self.withdrawn {
+                    self.withdrawn = None;
                 }
-                if ask.registers() && !names_another && self.stage != Stage::Leader {
-                    // S2: a view that names this replica means the previous process, whose last messages this one may
-                    // lack, or an epoch that this process has given back.
+                let names_another = view.master.as_ref().is_some_and(|master| Some(master.id) != self.me);
+                if names_another || (!ask.registers() && view.master.is_some()) {
+                    self.registration = Registration::Settled;
+                } else if self.registration == Registration::Missing {
+                    self.registration = Registration::Fresh;
+                }
+                if ask.registers() && !names_another && self.stage != Stage::Master {
+                    // S2: a view that names this replica means the previous process, whose last messages this process
+                    // may lack, or an epoch that this process has given back.
                     self.wants_election = true;
                 } else {
                     self.on_view(view, out);
@@ -341,8 +387,7 @@ impl RoleMachine {
                 self.retry(now);
             }
             ControllerAnswer::Unregistered | ControllerAnswer::AddressTaken(_) => {
-                self.registered = false;
-                self.answered = None;
+                self.registration = Registration::Missing;
                 self.retry(now);
             }
             ControllerAnswer::Refused => {
@@ -356,13 +401,13 @@ impl RoleMachine {
     fn after_answer(&mut self, now: Millis, ask: ControllerRequest, out: &mut Vec<Output>) {
         match (ask, self.may_ask_for_election()) {
             (_, false) => {
-                self.retry_ms = RETRY_MS;
+                self.retry_ms = FIRST_RETRY_MS;
                 self.ask_at = now + self.config.poll_ms;
             }
             (ControllerRequest::Elect, true) => {
                 // The controllers answer with the epoch of the previous process. A controller that knows no boot ids
-                // takes this process for that one.
-                let silence = self.config.heartbeat_timeout_ms + SILENCE_IS_NOTICED_MS;
+                // takes this process for the previous process.
+                let silence = self.config.heartbeat_timeout_ms + SILENCE_MARGIN_MS;
                 self.silent_until = now + silence;
                 out.push(Output::SuspendHeartbeats(silence));
                 self.retry(now);
@@ -379,18 +424,18 @@ impl RoleMachine {
 
     fn on_view(&mut self, view: BrokerSetView, out: &mut Vec<Output>) {
         let Some(me) = self.me else { return };
-        let master = view.master.as_ref().map(|it| it.id);
+        let master = view.master.as_ref().map(|master| master.id);
         if view.epoch < self.promise.epoch || view.epoch >= EPOCH_LIMIT {
             return; // an old answer, or controllers that have lost their data: the promise excludes older epochs
         }
-        if view.master.as_ref().is_some_and(|it| it.id == me && it.address != self.config.address) {
+        if view.master.as_ref().is_some_and(|master| master.id == me && master.address != self.config.address) {
             return self.leave(out);
         }
-        let names_first = self.promise.master.is_none() && master.is_some_and(|it| it != me);
+        let names_first = self.promise.master.is_none() && master.is_some_and(|id| id != me);
         let view_epoch =
             if view.epoch > self.promise.epoch || names_first { ViewEpoch::New } else { ViewEpoch::Promised };
         let is_new = view_epoch == ViewEpoch::New;
-        self.wants_election = master.is_none() || (master == Some(me) && !is_new && self.stage != Stage::Leader);
+        self.wants_election = master.is_none() || (master == Some(me) && !is_new && self.stage != Stage::Master);
         if is_new || master != Some(me) {
             self.resume_heartbeats(out);
         }
@@ -398,18 +443,17 @@ impl RoleMachine {
             Some(_) if !is_new && self.promise.master.is_some() && self.promise.master != master => {
                 self.alarm(&view, out)
             }
-            Some(it) if it.id == me && is_new => self.lead(view, out),
-            Some(it) if it.id == me => self.on_set(view.set, out),
-            Some(it) => self.follow(view, it, view_epoch, out),
+            Some(named) if named.id == me && is_new => self.lead(view, out),
+            Some(named) if named.id == me => self.on_set(view.set, out),
+            Some(named) => self.follow(view, named, view_epoch, out),
             None => self.without_master(view, view_epoch, out),
         }
     }
 
-    /// Gives up its role until it has registered again, because the controllers do not count this process as the
-    /// replica. As a master it would be the second one. As a slave it would acknowledge for another process (S7).
+    /// Gives up the role until the next registration, because the controllers do not count this process as the replica.
+    /// As a master this process would be a second master. As a slave it would acknowledge for another process (S7).
     fn leave(&mut self, out: &mut Vec<Output>) {
-        self.registered = false;
-        self.answered = None;
+        self.registration = Registration::Missing;
         if self.stage != Stage::Unassigned {
             self.step_down(out);
             self.stage = Stage::Unassigned;
@@ -425,12 +469,13 @@ impl RoleMachine {
     }
 
     fn lead(&mut self, view: BrokerSetView, out: &mut Vec<Output>) {
-        if self.stage == Stage::Leader {
+        assert!(view.epoch > self.promise.epoch, "S2: epoch {} begins after {:?}", view.epoch, self.promise);
+        if self.stage == Stage::Master {
             out.push(Output::PauseWrites);
         }
         self.promise = Promise { epoch: view.epoch, master: self.me };
         self.withdrawn = None;
-        self.stage = Stage::Leader;
+        self.stage = Stage::Master;
         self.take_set(&view);
         self.change(out);
     }
@@ -457,7 +502,7 @@ impl RoleMachine {
 
     /// The set has no master. At an unchanged epoch a slave keeps its connection. A master steps down.
     fn without_master(&mut self, view: BrokerSetView, epoch: ViewEpoch, out: &mut Vec<Output>) {
-        if epoch == ViewEpoch::Promised && self.stage != Stage::Leader {
+        if epoch == ViewEpoch::Promised && self.stage != Stage::Master {
             return self.on_set(view.set, out);
         }
         self.step_down(out);
@@ -472,10 +517,10 @@ impl RoleMachine {
 
     /// Carries out, or repeats, the change to the present stage.
     fn change(&mut self, out: &mut Vec<Output>) {
-        self.change_again_at = None;
+        self.change = Change::Made;
         let epoch = self.promise.epoch;
         // A new master's entry in the epoch history is its promise.
-        if !std::mem::replace(&mut self.promise_is_kept, true) && self.stage != Stage::Leader {
+        if !std::mem::replace(&mut self.promise_is_kept, true) && self.stage != Stage::Master {
             out.push(Output::PersistPromise(self.promise));
         }
         // Close the connections even if this replica was master before. The slaves must learn the new epoch. Their
@@ -484,7 +529,7 @@ impl RoleMachine {
         match &self.stage {
             Stage::Unassigned => {}
             Stage::Slave(master) => out.push(Output::Follow { epoch, master: master.clone() }),
-            Stage::Leader => {
+            Stage::Master => {
                 out.push(Output::StartEpoch(epoch));
                 out.push(Output::OpenWrites { epoch, set: self.set.clone() });
             }
@@ -493,7 +538,7 @@ impl RoleMachine {
     }
 
     /// Gives back the epoch that this replica cannot begin, so that the replicas that were in sync before the election
-    /// count again (S7). It keeps the promise: this process begins only a newer epoch, and so does the next one (S2).
+    /// count again (S7). The promise stays: this process and its successors begin only a newer epoch (S2).
     fn withdraw(&mut self, now: Millis, out: &mut Vec<Output>) {
         self.step_down(out);
         self.stage = Stage::Unassigned;
@@ -504,14 +549,14 @@ impl RoleMachine {
     }
 
     fn step_down(&mut self, out: &mut Vec<Output>) {
-        if self.stage == Stage::Leader {
+        if self.stage == Stage::Master {
             out.push(Output::EndMastership);
         }
     }
 
     fn on_set(&mut self, set: CommittedSet, out: &mut Vec<Output>) {
-        if self.stage == Stage::Leader {
-            // The controllers never remove a master from its set. Whoever says so is none of them.
+        if self.stage == Stage::Master {
+            // The controllers never remove a master from its set. So such a set does not come from them.
             if !self.me.is_some_and(|me| set.members.contains(&me)) {
                 return;
             }
@@ -525,15 +570,17 @@ impl RoleMachine {
 
     fn take_set(&mut self, view: &BrokerSetView) {
         self.set = view.set.clone();
-        self.set.members.extend(self.me.filter(|_| self.stage == Stage::Leader));
+        if self.stage == Stage::Master {
+            self.set.members.extend(self.me);
+        }
     }
 
     fn publish(&self, out: &mut Vec<Output>) {
         let role = match &self.stage {
-            _ if self.change_again_at.is_some() => crate::Role::Unassigned,
+            _ if self.change != Change::Made => crate::Role::Unassigned,
             Stage::Unassigned => crate::Role::Unassigned,
             Stage::Slave(master) => crate::Role::Slave { master: master.clone() },
-            Stage::Leader => crate::Role::Master,
+            Stage::Master => crate::Role::Master,
         };
         out.push(Output::Publish(RoleState {
             broker_id: self.me.unwrap_or(0),
@@ -549,11 +596,11 @@ impl RoleMachine {
         let text = format!(
             "epoch {} has master {:?} by the controller, this replica promised itself to {:?}",
             view.epoch,
-            view.master.as_ref().map(|it| it.id),
+            view.master.as_ref().map(|master| master.id),
             self.promise.master
         );
-        if self.alarmed.as_ref() != Some(&text) {
-            self.alarmed = Some(text.clone());
+        if self.last_alarm.as_ref() != Some(&text) {
+            self.last_alarm = Some(text.clone());
             out.push(Output::Alarm(text));
         }
     }

@@ -25,16 +25,16 @@ use proto::{BrokerId, Epoch, Millis, Offset};
 /// How many times a RocketMQ master may answer with an older epoch than the promised one. After that the slave assumes
 /// that the master's history lacks its last, empty entry.
 pub const JAVA_BEHIND_TRIES: u32 = 20;
-/// The same if that assumption would cut confirmed messages. These tries take ten minutes. The master is then most
+/// The tries if that assumption would cut confirmed messages. These tries take ten minutes. The master is then most
 /// likely slow to begin its epoch, because a strict set loses such messages only in an unclean election.
 const JAVA_BEHIND_TRIES_BEFORE_LOSS: u32 = 1_200;
 
 /// First pause between two connections. A new master opens its HA port within milliseconds after its slaves hear of it.
 pub const FIRST_RETRY_MS: Millis = 10;
+const LONGEST_RETRY_MS: Millis = 500;
 /// How many of the last bytes are compared with the master's. They contain some messages, whose timestamps and ids no
 /// other log has.
 pub(crate) const COMPARED_BYTES: usize = 4096;
-const LAST_RETRY_MS: Millis = 500;
 /// Pause when this log cannot go on with the master's bytes. Only an operator or another master can change that.
 const OPERATOR_RETRY_MS: Millis = 30_000;
 
@@ -151,7 +151,7 @@ pub enum Trouble {
     /// The log ends at `end`, and the master's oldest byte is at `oldest`. The bytes between them are gone, so the
     /// slave sets its log aside.
     LeftBehind { end: Offset, oldest: Offset },
-    /// The same under a master of RocketMQ's or with a fixed role. An operator decides what becomes of the log.
+    /// Like `LeftBehind`, under a master of RocketMQ's or with a fixed role. An operator decides about the log.
     OutOfRange { end: Offset, oldest: Offset },
     /// At this offset the log differs from the master's, although their epoch histories agree. The slave sets its
     /// log aside. It may have acknowledged the master's log up to `end`.
@@ -169,6 +169,15 @@ enum State {
     Transfer,
 }
 
+/// What the slave has told the master on this connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reported {
+    /// The first acknowledgement is yet to be sent. It tells the master where to start.
+    Nothing,
+    /// The last acknowledged offset, which each heartbeat repeats.
+    UpTo(Offset),
+}
+
 #[derive(Debug)]
 pub struct Slave {
     config: SlaveConfig,
@@ -176,7 +185,7 @@ pub struct Slave {
     facts: LogFacts,
     /// The master's history, by its handshake.
     master: EpochHistory,
-    /// The offset of the master's next byte. It is below the log's end while bytes are compared.
+    /// The offset of the master's next byte. In a transfer it is the log's end, or less while bytes are compared.
     next_offset: Offset,
     /// The master's oldest byte, as far as the master has told it.
     oldest: Offset,
@@ -190,9 +199,7 @@ pub struct Slave {
     body_left: usize,
     /// Up to where the slave may acknowledge, by the last [`Input::Reportable`].
     may_acknowledge: Offset,
-    /// The last acknowledged offset, never above the log's end. `None` until the first acknowledgement, which tells the
-    /// master where to start.
-    reported: Option<Offset>,
+    reported: Reported,
     sent_at: Millis,
     received_at: Millis,
     /// How many handshakes have shown an older epoch than the promised one.
@@ -218,7 +225,7 @@ impl Slave {
             may_ask_at: 0,
             body_left: 0,
             may_acknowledge: 0,
-            reported: None,
+            reported: Reported::Nothing,
             sent_at: 0,
             received_at: 0,
             behind_tries: 0,
@@ -244,6 +251,8 @@ impl Slave {
             (_, Input::Reportable(offset)) => self.on_reportable(now, offset, out),
             (_, Input::Tick) => self.on_tick(now, out),
         }
+        let (next, end) = (self.next_offset, self.facts.max);
+        assert!(!self.in_transfer() || next <= end, "the master's byte {next} would leave a gap behind {end}");
     }
 
     pub fn body_left(&self) -> usize {
@@ -287,7 +296,7 @@ impl Slave {
         self.pause = match why {
             _ if self.needs_operator => OPERATOR_RETRY_MS,
             DisconnectCause::ByConnection if self.is_served => FIRST_RETRY_MS,
-            DisconnectCause::ByConnection | DisconnectCause::ByStore => (self.pause * 2).min(LAST_RETRY_MS),
+            DisconnectCause::ByConnection | DisconnectCause::ByStore => (self.pause * 2).min(LONGEST_RETRY_MS),
         };
         self.is_served = false;
         self.pause
@@ -304,7 +313,7 @@ impl Slave {
         self.master = EpochHistory::default();
         self.body_left = 0;
         self.may_acknowledge = 0;
-        self.reported = None;
+        self.reported = Reported::Nothing;
         self.sent_at = now;
         self.received_at = now;
         if self.config.protocol() == HaProtocol::WithEpochs {
@@ -312,7 +321,7 @@ impl Slave {
         }
     }
 
-    /// Checks by the ends of both logs that this one can be a part of the master's. The comparison of the last bytes
+    /// Checks by the ends of both logs that this log can be a part of the master's. The comparison of the last bytes
     /// follows.
     fn on_master_log(&mut self, now: Millis, master: MasterLog, out: &mut Vec<Output>) {
         let (end, masters_end) = (self.facts.max, master.max);
@@ -341,7 +350,7 @@ impl Slave {
         }
     }
 
-    /// Ends the connection. The next one compares only what the master still has.
+    /// Ends the connection. The next connection compares only what the master still has.
     fn compare_from(&mut self, oldest: Offset, out: &mut Vec<Output>) {
         self.oldest = oldest;
         self.disconnect("the master has fewer bytes to compare".to_owned(), out);
@@ -354,6 +363,7 @@ impl Slave {
             Err(e) => return self.disconnect(format!("the master's history is none: {e}"), out),
         };
         let Some(master) = self.of_promised_epoch(master, out) else { return };
+        assert_eq!(master.last_epoch(), self.config.promised, "S2: only the promised master may cut this log");
         self.master = master;
         self.master_end = handshake.max_offset;
         self.cut(handshake.max_offset, out);
@@ -373,7 +383,7 @@ impl Slave {
             return Some(master);
         }
         self.behind_tries += 1;
-        let start = master.last().map_or(0, |it| it.start);
+        let start = master.last().map_or(0, |entry| entry.start);
         let would_lose = self.facts.confirm > start && self.facts.history.last_epoch() < promised;
         let tries = if would_lose { JAVA_BEHIND_TRIES_BEFORE_LOSS } else { JAVA_BEHIND_TRIES };
         if self.config.peer == Peer::Baton || self.behind_tries < tries {
@@ -393,9 +403,10 @@ impl Slave {
         let point = self.common_point(master_end);
         let to = match point {
             _ if facts.is_empty() => facts.max,
-            Some(it) => it.at.max(facts.min),
+            Some(point) => point.at.max(facts.min),
             None => facts.min,
         };
+        assert!(to <= facts.max, "S9: the common part ends at {to}, behind the end of the log at {}", facts.max);
         if to < facts.max {
             out.push(Output::Truncate { to, epoch: facts.history.last_epoch() });
         }
@@ -427,8 +438,8 @@ impl Slave {
         if self.facts.history.last_epoch() >= self.config.promised {
             return self.facts.max;
         }
-        // It sends no bytes from before its first epoch.
-        self.facts.confirm.max(self.master.entries().first().map_or(0, |it| it.start))
+        // RocketMQ's master sends no bytes from before its first epoch.
+        self.facts.confirm.max(self.master.entries().first().map_or(0, |entry| entry.start))
     }
 
     fn common_point(&self, master_end: Offset) -> Option<CommonPoint> {
@@ -473,7 +484,7 @@ impl Slave {
         let lacks_bytes = match self.config.peer {
             Peer::Baton => false,
             Peer::Java => self.master_end.max(header.confirm_offset) > self.next_offset,
-            // Its packets have no confirm offset.
+            // The packets of a master with a fixed role have no confirm offset.
             Peer::Fixed => self.master_end > self.next_offset,
         };
         if header.body_size == 0 && !self.facts.is_empty() && lacks_bytes && now >= self.may_ask_at {
@@ -536,10 +547,11 @@ impl Slave {
         self.received_at = now;
         self.needs_operator = false;
         // The next byte may be the first one of a later epoch, whose entry has to be saved before it.
-        let reached = |it: &&EpochEntry| it.epoch > self.facts.history.last_epoch() && it.start <= self.facts.max;
+        let reached =
+            |entry: &&EpochEntry| entry.epoch > self.facts.history.last_epoch() && entry.start <= self.facts.max;
         let mut history = self.facts.history.clone();
-        for it in self.master.entries().iter().filter(reached) {
-            if let Err(e) = history.push(*it) {
+        for entry in self.master.entries().iter().filter(reached) {
+            if let Err(e) = history.push(*entry) {
                 return self.disconnect(e.to_string(), out);
             }
         }
@@ -567,9 +579,9 @@ impl Slave {
     }
 
     /// Sets the whole log aside, as if the histories had nothing in common (S9). Without epochs either log may be the
-    /// right one, so this one stays.
+    /// right one, so this log stays.
     fn on_different(&mut self, out: &mut Vec<Output>) {
-        let is_before_epochs = self.master.entries().first().is_some_and(|it| self.facts.max <= it.start);
+        let is_before_epochs = self.master.entries().first().is_some_and(|entry| self.facts.max <= entry.start);
         if self.config.peer == Peer::Fixed || (self.config.peer == Peer::Baton && is_before_epochs) {
             let why = "this log is no copy of the master's".to_owned();
             return self.wait_for_operator(Output::Alarm(Trouble::OtherLog { at: self.next_offset }), why, out);
@@ -578,7 +590,7 @@ impl Slave {
         self.set_log_aside("this log is not the master's", out);
     }
 
-    /// Empties the log and ends the connection. The next one copies from the master's oldest byte on.
+    /// Empties the log and ends the connection. The next connection copies from the master's oldest byte on.
     fn set_log_aside(&mut self, why: &str, out: &mut Vec<Output>) {
         let (to, epoch) = (self.facts.min, self.facts.history.last_epoch());
         out.push(Output::Truncate { to, epoch });
@@ -601,33 +613,40 @@ impl Slave {
         }
     }
 
-    /// Sends an acknowledgement if one is due. The first one tells the master where to start, so it waits until the
-    /// whole log may be acknowledged. Later ones follow when more may be acknowledged, but not before the comparison is
-    /// done.
+    /// Sends an acknowledgement if one is due. The first acknowledgement tells the master where to start, so it waits
+    /// until the whole log may be acknowledged. Others follow when more may be acknowledged, but not before the
+    /// comparison is done.
     ///
     /// An empty log asks for the master's oldest byte, wherever the log ended before it was emptied. For 0 RocketMQ's
     /// masters with fixed roles send only their last file, so they are asked for that byte by its offset. If it is 0,
     /// this slave gets only the last file, too.
     fn report(&mut self, now: Millis, out: &mut Vec<Output>) {
-        let due = match self.reported {
-            None if self.facts.is_empty() && self.config.peer == Peer::Fixed => Some(self.oldest),
-            None if self.facts.is_empty() => Some(0),
-            None => Some(self.next_offset).filter(|_| self.may_acknowledge == self.facts.max),
-            Some(_) if self.facts.is_empty() => None,
-            Some(reported) => Some(self.may_acknowledge).filter(|it| self.to_compare() == 0 && *it > reported),
+        let offset = match self.reported {
+            Reported::Nothing if self.facts.is_empty() && self.config.peer == Peer::Fixed => self.oldest,
+            Reported::Nothing if self.facts.is_empty() => 0,
+            Reported::Nothing if self.may_acknowledge == self.facts.max => self.next_offset,
+            Reported::UpTo(reported) if self.has_only_masters_bytes() && self.may_acknowledge > reported => {
+                self.may_acknowledge
+            }
+            Reported::Nothing | Reported::UpTo(_) => return,
         };
-        if let Some(offset) = due {
-            self.reported = Some(offset);
-            self.sent_at = now;
-            out.push(Output::SendAck(offset));
-        }
+        self.reported = Reported::UpTo(offset);
+        self.sent_at = now;
+        out.push(Output::SendAck(offset));
+    }
+
+    /// Whether the log has bytes, and none of them is still to be compared with the master's.
+    fn has_only_masters_bytes(&self) -> bool {
+        !self.facts.is_empty() && self.to_compare() == 0
     }
 
     fn on_tick(&mut self, now: Millis, out: &mut Vec<Output>) {
         if now >= self.received_at + self.config.housekeeping_ms {
             return self.disconnect(format!("nothing from the master for {} ms", self.config.housekeeping_ms), out);
         }
-        if let Some(reported) = self.reported.filter(|_| now >= self.sent_at + self.config.heartbeat_ms) {
+        if let Reported::UpTo(reported) = self.reported
+            && now >= self.sent_at + self.config.heartbeat_ms
+        {
             self.sent_at = now;
             out.push(Output::SendAck(reported));
         }

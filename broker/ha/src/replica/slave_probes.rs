@@ -14,13 +14,13 @@ use tokio::sync::Notify;
 
 /// An acknowledgement is overdue after so many thousandths of `haMaxTimeSlaveNotCatchup`, and twice the usual wait.
 const OVERDUE_THOUSANDTHS: Millis = 175;
-/// With each acknowledgement the longest wait counts for one part in so many less.
-const FADING: Millis = 16;
+/// Each acknowledgement shortens the usual wait by that wait divided by this number.
+const WAIT_FADING_DIVISOR: Millis = 16;
 
 /// What a master thinks of one slave's silence.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Suspicion {
-    /// The longest recent wait for an acknowledgement. `None` before the first.
+    /// The longest recent wait for an acknowledgement. `None` before the first acknowledgement.
     usual_wait: Option<Millis>,
     state: State,
 }
@@ -38,17 +38,18 @@ enum State {
 impl Suspicion {
     /// The slave has acknowledged more, after this `wait`. `limit` is `haMaxTimeSlaveNotCatchup`.
     pub(super) fn on_progress(&mut self, wait: Millis, limit: Millis) {
-        let faded = self.usual_wait.map_or(0, |usual| usual - usual.div_ceil(FADING));
+        let faded = self.usual_wait.map_or(0, |usual| usual - usual.div_ceil(WAIT_FADING_DIVISOR));
         *self = Suspicion { usual_wait: Some(wait.min(limit).max(faded)), state: State::Trusted };
     }
 
-    /// How long to wait for an answer, if the slave is to be called now. It has been behind for `silence`.
+    /// How long to wait for an answer, if the slave is to be called now. The slave has been behind for `silence`.
     pub(super) fn probe(&mut self, now: Millis, silence: Millis, limit: Millis) -> Option<Millis> {
         let overdue = limit * OVERDUE_THOUSANDTHS / 1_000 + 2 * self.usual_wait?;
-        (self.state == State::Trusted && silence >= overdue).then(|| {
-            self.state = State::Probed { at: now };
-            overdue / 2
-        })
+        if self.state != State::Trusted || silence < overdue {
+            return None;
+        }
+        self.state = State::Probed { at: now };
+        Some(overdue / 2)
     }
 
     pub(super) fn on_silence(&mut self, probed_at: Millis) {

@@ -16,9 +16,9 @@ use std::collections::BTreeSet;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedSet {
     pub members: BTreeSet<BrokerId>,
-    /// The version. It only grows within a master epoch.
+    /// The version, which only grows within a master epoch.
     pub set_epoch: i32,
-    /// How many members it needs to take writes, if the controllers decide that.
+    /// How many members the set needs to take writes, if the controllers decide that.
     pub minimum: Option<usize>,
 }
 
@@ -36,17 +36,24 @@ impl From<SyncStateSet> for CommittedSet {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncStateSetTracker {
-    /// Its members always include the master.
+    /// The members include the master.
     committed: CommittedSet,
     /// Members of proposals against `set_epoch` whose refusal is not certain. Empty when none was sent.
     unresolved: BTreeSet<BrokerId>,
     /// Members of `committed` that one of those proposals leaves out. They may have left the set already.
     leaving: BTreeSet<BrokerId>,
-    /// The proposal whose answer is awaited.
-    in_flight: Option<BTreeSet<BrokerId>>,
+    last_proposal: LastProposal,
     /// A proposal against `set_epoch` got no answer, and may still be committed at any time. The refusal of a later
-    /// proposal proves nothing about it.
-    unknown: bool,
+    /// proposal proves nothing about the unanswered one. `unresolved` is not empty then.
+    has_lost_answer: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum LastProposal {
+    /// The last proposal has its [`ProposalOutcome`], or there was none.
+    Ended,
+    /// The outcome is awaited, and no other proposal may be made.
+    UnderWay,
 }
 
 /// What became of a proposal.
@@ -63,7 +70,13 @@ impl SyncStateSetTracker {
     pub fn new(me: BrokerId, mut committed: CommittedSet) -> SyncStateSetTracker {
         committed.members.insert(me);
         let (unresolved, leaving) = Default::default();
-        SyncStateSetTracker { committed, unresolved, leaving, in_flight: None, unknown: false }
+        SyncStateSetTracker {
+            committed,
+            unresolved,
+            leaving,
+            last_proposal: LastProposal::Ended,
+            has_lost_answer: false,
+        }
     }
 
     pub fn committed(&self) -> &BTreeSet<BrokerId> {
@@ -91,33 +104,35 @@ impl SyncStateSetTracker {
     }
 
     pub fn awaits_answer(&self) -> bool {
-        self.in_flight.is_some()
+        self.last_proposal == LastProposal::UnderWay
     }
 
     /// Whether no proposal is in doubt, so that `committed` is certain.
     pub fn is_certain(&self) -> bool {
-        self.in_flight.is_none() && !self.unknown
+        !self.awaits_answer() && !self.has_lost_answer
     }
 
     /// Records a proposal. Its members count from now on until the outcome is known. Only one proposal may be under
     /// way.
     pub fn propose(&mut self, set: BTreeSet<BrokerId>) {
-        assert!(self.in_flight.is_none(), "proposed {set:?} while {:?} is under way", self.in_flight);
+        assert!(!self.awaits_answer(), "proposed {set:?} while another proposal is under way");
         self.unresolved.extend(&set);
         self.leaving.extend(self.committed.members.difference(&set));
-        self.in_flight = Some(set);
+        self.last_proposal = LastProposal::UnderWay;
     }
 
     pub fn on_outcome(&mut self, outcome: ProposalOutcome) {
-        self.in_flight = None;
+        self.last_proposal = LastProposal::Ended;
         match outcome {
             ProposalOutcome::Accepted(set) => drop(self.adopt(set)),
-            ProposalOutcome::Refused if !self.unknown => self.forget_proposals(),
+            ProposalOutcome::Refused if !self.has_lost_answer => self.forget_proposals(),
             ProposalOutcome::Refused => {}
             // The proposal was against an older version, and can no longer be committed.
             ProposalOutcome::Unknown if self.unresolved.is_empty() => {}
-            ProposalOutcome::Unknown => self.unknown = true,
+            ProposalOutcome::Unknown => self.has_lost_answer = true,
         }
+        assert!(!self.has_lost_answer || !self.unresolved.is_empty(), "S3: a proposal in doubt has no members");
+        assert!(self.leaving.is_subset(self.committed()), "{:?} leave {:?}", self.leaving, self.committed);
     }
 
     /// Takes over a committed set of this master epoch if its version is newer, and returns whether it is. That ends
@@ -134,7 +149,7 @@ impl SyncStateSetTracker {
     /// Forgets all proposals against this version, so that `committed` is certain. Call this when none of them can be
     /// committed any more.
     pub fn forget_proposals(&mut self) {
-        self.unknown = false;
+        self.has_lost_answer = false;
         self.unresolved.clear();
         self.leaving.clear();
     }

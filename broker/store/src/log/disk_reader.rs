@@ -1,5 +1,5 @@
-//! Examines parts of the log that may be on disk only. It asks the kernel first whether the disk can read them, because
-//! access to a bad page would end the process (`bus_error`).
+//! Examines parts of the log that may be on disk only. The reader first asks the kernel whether the disk can read
+//! them, because access to a bad page would end the process (`bus_error`).
 
 use crate::disk::blank::is_blank;
 use crate::log::mapped_file::{MappedFile, PAGE};
@@ -10,28 +10,37 @@ use proto::message::{AT_PHYSICAL_OFFSET, BLANK_SIZE, MIN_SIZE, Record, end_of_bo
 use std::ops::Range;
 
 /// Most bytes in one question to the kernel. One question for each record would cost more than the record's checksum.
-const WINDOW: Offset = 1 << 20;
+const MOST_BYTES_PER_QUESTION: Offset = 1 << 20;
 /// Damaged records after which a check for a slave searches no more. Thousands of false headers in a body may each
-/// claim the rest of the file. Recovery and repair have no limit, because they discard what they do not find.
-const MOST_VAIN_CHECKS: usize = 16;
+/// claim the rest of the file.
+const MOST_FALSE_HEADERS: usize = 16;
 
 /// Remembers which part of the log the disk has just read.
 #[derive(Default)]
 pub(crate) struct DiskReader {
     readable: Range<Offset>,
-    /// How far to ask ahead. It is small behind a bad page, because a disk may try each of them for seconds.
+    /// How many bytes to ask for ahead. Few behind a bad page, because a disk may try each bad page for seconds.
     ahead: Offset,
-    /// See [`MOST_VAIN_CHECKS`].
-    vain_checks_left: Option<usize>,
+    search: Search,
+}
+
+/// How long a search for an intact record goes on.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Search {
+    /// Recovery and repair discard what they do not find, so they never give up.
+    #[default]
+    Exhaustive,
+    /// See [`MOST_FALSE_HEADERS`].
+    Limited { false_headers_left: usize },
 }
 
 impl DiskReader {
     /// A reader that checks bytes for a slave. The caller has just asked the kernel for this part of the log.
     pub fn for_slave(readable: Range<Offset>) -> DiskReader {
-        DiskReader { readable, ahead: 0, vain_checks_left: Some(MOST_VAIN_CHECKS) }
+        DiskReader { readable, ahead: 0, search: Search::Limited { false_headers_left: MOST_FALSE_HEADERS } }
     }
 
-    /// Whether the disk can read `size` bytes of the file from offset `at` on. They must be within the file.
+    /// Whether the disk can read `size` bytes of the file from offset `at` on. These bytes must be within the file.
     pub fn can_read(&mut self, file: &MappedFile, at: Offset, size: usize) -> bool {
         let end = at + size as Offset;
         if self.readable.start <= at && end <= self.readable.end {
@@ -41,31 +50,32 @@ impl DiskReader {
         let window = end.max(at + self.ahead).min(file.end());
         if populates(window) {
             self.readable = at..window;
-            self.ahead = (self.ahead * 2).clamp(PAGE as Offset, WINDOW);
+            self.ahead = (self.ahead * 2).clamp(PAGE as Offset, MOST_BYTES_PER_QUESTION);
             return true;
         }
         self.ahead = 0;
         window > end && populates(end)
     }
 
-    /// The size in the header of the record at `at`. `None` if there is none, or if the disk cannot read it.
+    /// The size in the header of the record at `at`. `None` if no record begins there, or if the disk cannot read it.
     pub fn record_size(&mut self, file: &MappedFile, at: Offset) -> Option<usize> {
         let has_header = file.end() - at >= BLANK_SIZE as Offset && self.can_read(file, at, BLANK_SIZE);
         let position = file.position(at);
         if has_header { record_size(file.bytes(position..position + BLANK_SIZE)) } else { None }
     }
 
-    /// What the end of the record at `at` says about it, if its size field is right.
+    /// The state of the checksum at the end of the record at `at`, if the size field of that record is right.
     pub fn checksum(&mut self, file: &MappedFile, at: Offset) -> Checksum {
-        let size = self.record_size(file, at).filter(|size| *size as Offset <= file.end() - at);
-        match size.filter(|size| self.can_read(file, at, *size)) {
-            Some(size) => Checksum::of(file.bytes(file.position(at)..file.position(at) + size)),
-            None => Checksum::Absent,
+        match self.record_size(file, at) {
+            Some(size) if size as Offset <= file.end() - at && self.can_read(file, at, size) => {
+                Checksum::of(file.bytes(file.position(at)..file.position(at) + size))
+            }
+            _ => Checksum::Absent,
         }
     }
 
     /// The size of the record at `at` by its other lengths, which a changed size field does not affect. `None` if there
-    /// is no record, if one of these lengths ends behind `until`, or if the disk cannot read it.
+    /// is no record, if one of these lengths ends behind `until`, or if the disk cannot read them.
     pub fn size_by_lengths(&mut self, file: &MappedFile, at: Offset, until: Offset) -> Option<usize> {
         size_by_lengths(self.numbers(file, at, until)?)
     }
@@ -89,8 +99,10 @@ impl DiskReader {
             let is_there = from + width <= readable && self.can_read(file, at + from as Offset, width);
             is_there.then(|| file.bytes(begin + from..begin + from + width))
         };
-        bytes(0, BLANK_SIZE).filter(|head| has_magic(head))?;
-        Some(move |from, width| Some(bytes(from, width)?.iter().fold(0, |sum, it| sum << 8 | usize::from(*it))))
+        if !has_magic(bytes(0, BLANK_SIZE)?) {
+            return None;
+        }
+        Some(move |from, width| Some(bytes(from, width)?.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte))))
     }
 
     /// Like [`MappedFile::step`]. What the disk cannot read is no record.
@@ -103,13 +115,16 @@ impl DiskReader {
         }
     }
 
-    /// The first intact record behind a damaged one at `at` that ends at `until` or before.
+    /// The first intact record that begins behind the damaged record at `at`, and ends at `until` or before.
     pub fn next_intact(&mut self, file: &MappedFile, at: Offset, until: Offset) -> Option<Offset> {
         let until = until.min(file.end());
-        // Usually the damaged record's size is right, and leads to the next one. A wrong size may skip intact records.
-        let size = self.record_size(file, at).filter(|size| self.lengths_agree(file, at, *size));
-        let named = size.map(|size| at + size as Offset);
-        if let Some(next) = named.filter(|next| *next < until && self.is_intact(file, *next, until)) {
+        // Usually the damaged record's size is right, and leads to the next record. A wrong size may skip records.
+        if let Some(size) = self.record_size(file, at)
+            && self.lengths_agree(file, at, size)
+            && let next = at + size as Offset
+            && next < until
+            && self.is_intact(file, next, until)
+        {
             return Some(next);
         }
         let behind_bodies = self.skip_bodies(file, at, until);
@@ -121,6 +136,7 @@ impl DiskReader {
     pub fn skip_bodies(&mut self, file: &MappedFile, mut at: Offset, until: Offset) -> Offset {
         let mut from = at + 1;
         while let Some((body_end, size)) = self.end_of_body(file, at).zip(self.record_size(file, at)) {
+            assert!(body_end > at, "the body of the record at {at} ends at {body_end}");
             from = body_end;
             match self.first_header(file, from, until.min(at + size as Offset + 1)) {
                 Some(next) if !self.is_intact(file, next, until) => at = next,
@@ -130,7 +146,7 @@ impl DiskReader {
         from
     }
 
-    /// Whether the other lengths in a record agree with its size, as far as the disk can read it.
+    /// Whether the other lengths in a record agree with its size, as far as the disk can read the record.
     fn lengths_agree(&mut self, file: &MappedFile, at: Offset, size: usize) -> bool {
         let has_room = size >= MIN_SIZE && size as Offset <= file.end() - at;
         let agree = || Record::decode(file.bytes(file.position(at)..file.position(at + size as Offset))).is_ok();
@@ -140,18 +156,21 @@ impl DiskReader {
     /// The first intact record that begins at `from` or later, and ends at `until` or before.
     pub fn first_intact(&mut self, file: &MappedFile, mut from: Offset, until: Offset) -> Option<Offset> {
         let until = until.min(file.end());
-        while self.vain_checks_left != Some(0) {
+        while self.search != (Search::Limited { false_headers_left: 0 }) {
             let at = self.first_header(file, from, until)?;
+            assert!((from..until).contains(&at), "a search from {from} to {until} has found {at}");
             if self.is_intact(file, at, until) {
                 return Some(at);
             }
-            self.vain_checks_left = self.vain_checks_left.map(|it| it - 1);
+            if let Search::Limited { false_headers_left } = &mut self.search {
+                *false_headers_left -= 1;
+            }
             from = at + 1;
         }
         None
     }
 
-    /// The first record that begins between `from` and `until`, and names its own place. It may be damaged.
+    /// The first record that begins between `from` and `until`, and names its own place. That record may be damaged.
     fn first_header(&mut self, file: &MappedFile, mut from: Offset, until: Offset) -> Option<Offset> {
         while from < until {
             let page_end = from + (PAGE - file.position(from) % PAGE) as Offset;
@@ -164,17 +183,18 @@ impl DiskReader {
         None
     }
 
-    /// The same in this part of a page.
+    /// Like [`DiskReader::first_header`], in a part of one page.
     fn header_in(&mut self, file: &MappedFile, part: Range<Offset>) -> Option<Offset> {
         if !self.can_read(file, part.start, (part.end - part.start) as usize) {
             return None;
         }
-        // Nearly all of a file may be blank. A record's magic number, its second field, is not. It may stand in the
-        // next page.
+        // Nearly all of a file may be blank. A record's magic number, its second field, is never blank, but it may
+        // stand in the next page.
         let bytes = file.bytes(file.position(part.start)..file.position(part.end));
         let first = if is_blank(bytes) { (part.end - BLANK_SIZE as Offset + 1).max(part.start) } else { part.start };
         (first..part.end).find(|at| {
-            self.numbers(file, *at, file.end()).and_then(|mut it| it(AT_PHYSICAL_OFFSET, 8)) == Some(*at as usize)
+            let named_place = self.numbers(file, *at, file.end()).and_then(|mut read| read(AT_PHYSICAL_OFFSET, 8));
+            named_place == Some(*at as usize)
         })
     }
 
@@ -259,7 +279,7 @@ mod tests {
     fn only_the_check_for_a_slave_gives_up_at_many_false_headers() {
         let folder = tempfile::tempdir().unwrap();
         let (file, begins) = file(folder.path());
-        for at in (begins[2]..).step_by(40).take(MOST_VAIN_CHECKS) {
+        for at in (begins[2]..).step_by(40).take(MOST_FALSE_HEADERS) {
             let mut forged = Vec::new();
             message("T", 0, "x").encode_into(&mut forged, 0, at, 1).unwrap();
             file.write(at as usize, &forged[..40]);
