@@ -6,10 +6,8 @@
 mod kinds;
 mod silence;
 
-pub use kinds::Kind;
-
-use crate::args::AttackArgs;
-use crate::figures::resident_mib;
+use crate::measuring::resident_mib;
+use admin::mqbench::args::{Programs, ResultFormat, duration};
 use admin::mqbench::demo::{self, BROKER_SET};
 use admin::mqbench::load::{self, Load};
 use admin::mqbench::meter::Meter;
@@ -17,9 +15,8 @@ use admin::mqbench::quick_start::{Form, Lifetime, Node, Ports, Process, QuickSta
 use admin::mqbench::report::{latencies, millis, record};
 use admin::mqbench::topic;
 use anyhow::{Context, bail};
-use client::routing::Aliases;
 use client::{Admin, AdminOptions};
-use kinds::Target;
+use kinds::{Kind, Target};
 use serde::Serialize;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -37,6 +34,20 @@ const LOOKUP_EVERY: Duration = Duration::from_millis(20);
 
 /// The time for caches, files and connections before anything is measured.
 const WARM_UP: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Clone, clap::Args)]
+pub struct AttackArgs {
+    #[command(flatten)]
+    pub programs: Programs,
+    /// Only these; may be repeated
+    #[arg(long, value_name = "ATTACK")]
+    pub only: Vec<Kind>,
+    /// Length of each attack, such as 10s
+    #[arg(long, value_parser = duration, default_value = "10s")]
+    pub duration: Duration,
+    #[command(flatten)]
+    pub format: ResultFormat,
+}
 
 /// The measurements of one phase.
 #[derive(Clone, Debug, Serialize)]
@@ -146,7 +157,6 @@ impl Phase {
             rate: Some(RATE),
             send_timeout: Duration::from_secs(3),
             queues: Vec::new(),
-            aliases: Aliases::Ignored,
         };
         let sending = tokio::spawn(load::run(load, meter.clone(), stop.clone()));
         let silence = tokio::spawn(silence::longest(self.target.controller.clone(), length));

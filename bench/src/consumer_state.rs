@@ -3,17 +3,18 @@
 
 mod pops;
 
-use crate::args::ConsumerStateArgs;
-use crate::features::broker::Clients;
-use crate::features::requests::create_groups;
-use crate::features::sending::{PRODUCERS_AT_WORK, Sends};
+use crate::clients::Clients;
 use crate::figures::{FIRST_WRITE, LONGEST_GAP, LOST, Round, Scenario};
 use crate::pair::{Cluster, Variant, start_both};
 use crate::rate::{self, Work};
+use crate::requests::create_groups;
+use crate::sends::{PRODUCERS_AT_WORK, Sends};
 use crate::table::Figures;
+use admin::mqbench::args::Programs;
 use admin::mqbench::demo;
 use anyhow::{Context, bail};
 use pops::{Acknowledging, Pops};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -24,6 +25,27 @@ const IN_FLIGHT: &str = "pops with acknowledgements in flight";
 const ONE_BY_ONE: &str = "one consumer that acknowledges one by one";
 const SENDS: &str = "sends";
 const SENT_TOPIC: &str = "consumer-state-sends";
+
+#[derive(Debug, Clone, clap::Args)]
+pub struct ConsumerStateArgs {
+    #[command(flatten)]
+    pub programs: Programs,
+    /// The folder of the programs to compare with [default: the same programs with waitForConsumerState=false]
+    #[arg(long, value_name = "FOLDER")]
+    pub baseline: Option<PathBuf>,
+    /// How often the rates are measured, each time on new clusters
+    #[arg(long, default_value_t = 3, value_name = "N")]
+    pub rounds: u32,
+    /// How many consumers have 32 acknowledgements in flight each
+    #[arg(long, default_value_t = 8, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=128))]
+    pub consumers: u16,
+    /// How often each cluster's master is killed
+    #[arg(long, default_value_t = 5, value_name = "N")]
+    pub kills: u32,
+    /// Add this line to each broker's file, in both clusters; may be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    pub broker_key: Vec<String>,
+}
 
 /// Creates topics and groups, and sends the messages to pop. Returns clients of the master.
 async fn fill(cluster: &Cluster) -> anyhow::Result<Clients> {

@@ -1,6 +1,7 @@
 //! `baton-bench controller`: measures how much load a group of controllers handles. Without `--controllers` it starts
 //! three of its own on this machine, and kills some of them. With `--controllers` it puts load on a running group.
 
+mod args;
 mod connection;
 mod death;
 mod fleet;
@@ -12,11 +13,8 @@ mod scenarios;
 mod set;
 mod toggles;
 
-pub use group::processor_seconds;
+pub use args::ControllerArgs;
 
-pub use scenarios::Scenario;
-
-use crate::args::ControllerArgs;
 use crate::table::Figures;
 use admin::mqbench::demo;
 use anyhow::{Context, bail};

@@ -1,80 +1,55 @@
 //! `baton-bench figures`: measures the figures of docs/BENCHMARKS.md on the quick-start cluster. Every fault strikes
 //! several times.
 
-mod alias_cost;
 mod cut_off;
 mod java_producer;
 mod round;
+mod scenario;
 
-pub use java_producer::JavaProducer;
-pub use round::{FIRST_WRITE, LONGEST_GAP, Round, setup};
+pub use round::{FIRST_WRITE, LONGEST_GAP, LOST, Round};
+pub use scenario::Scenario;
 
-use crate::args::FiguresArgs;
-use crate::hosts::Hosts;
+use crate::measuring::{add_broker_keys, admin, resident_mib, until};
 use crate::table::Figures;
+use admin::mqbench::args::{Programs, ResultFormat};
 use admin::mqbench::demo;
 use admin::mqbench::quick_start::{Form, Lifetime, Node, Ports, QuickStart, REPLICAS, Supervision};
 use admin::mqbench::report::millis;
-use alias_cost::AliasCost;
 use anyhow::{Context, bail, ensure};
-use client::{Admin, AdminOptions, Message, Producer, ProducerOptions};
+use client::{Message, Producer, ProducerOptions};
+use cut_off::Hosts;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
-/// Waiting longer than this for anything is an error.
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// The time after which a whole cluster counts as idle.
 const IDLE: Duration = Duration::from_secs(3);
-const POLL: Duration = Duration::from_millis(2);
 
-/// What is done to the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Scenario {
-    /// Start it, and look at it idle
-    Start,
-    /// SIGKILL the master
-    KillMaster,
-    /// SIGSTOP the master
-    HangMaster,
-    /// Cut the master's host off the network; needs root
-    CutMaster,
-    /// SIGKILL the controller leader
-    KillLeader,
-    /// SIGKILL both
-    KillBoth,
-    /// Send with and without failover aliases
-    Aliases,
+#[derive(Debug, Clone, clap::Args)]
+pub struct FiguresArgs {
+    #[command(flatten)]
+    pub programs: Programs,
+    /// How often each is measured
+    #[arg(long, default_value_t = 20, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    pub rounds: u32,
+    /// Only these; may be repeated [default: all but cut-master]
+    #[arg(long, value_name = "SCENARIO")]
+    pub only: Vec<Scenario>,
+    /// Start the brokers with `mqbroker --supervised`: a killed one comes back by itself
+    #[arg(long)]
+    pub supervised: bool,
+    /// Add this line to each broker's file; may be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    pub broker_key: Vec<String>,
+    #[command(flatten)]
+    pub format: ResultFormat,
 }
 
 /// The scenarios of docs/BENCHMARKS.md.
 const USUAL: [Scenario; 5] =
     [Scenario::Start, Scenario::KillMaster, Scenario::HangMaster, Scenario::KillLeader, Scenario::KillBoth];
-
-impl Scenario {
-    fn label(self) -> &'static str {
-        match self {
-            Scenario::Start => "start",
-            Scenario::KillMaster => "kill -9 of the master",
-            Scenario::HangMaster => "SIGSTOP of the master",
-            Scenario::CutMaster => "the master's host is cut off",
-            Scenario::KillLeader => "kill -9 of the controller leader",
-            Scenario::KillBoth => "kill -9 of controller leader and master",
-            Scenario::Aliases => "aliases while nothing fails",
-        }
-    }
-}
-
-impl From<Scenario> for &'static str {
-    fn from(scenario: Scenario) -> Self {
-        scenario.label()
-    }
-}
-
-/// The figure that must be 0.
-pub const LOST: &str = "acknowledged and lost";
 
 pub async fn run(args: FiguresArgs) -> anyhow::Result<ExitCode> {
     let programs = demo::programs(&args.programs)?;
@@ -120,13 +95,8 @@ async fn measure(
     }
     let cluster = lay_out(args, folder, programs)?;
     let mut processes = demo::start(&cluster, Lifetime::WithUs).await?;
-    let alias_cost = if scenario == Scenario::Aliases { Some(AliasCost::new(&cluster).await?) } else { None };
     for round in 0..rounds {
         eprintln!("{}: round {} of {rounds}", scenario.label(), round + 1);
-        if let Some(alias_cost) = &alias_cost {
-            alias_cost.round(round, figures).await?;
-            continue;
-        }
         let label = scenario.label();
         Round { scenario, label, cluster: &cluster, processes: &mut processes, figures, interrupt }.run(round).await?;
     }
@@ -137,17 +107,6 @@ fn lay_out(args: &FiguresArgs, folder: &Path, programs: &Path) -> anyhow::Result
     let cluster = QuickStart::lay_out(folder, programs, Ports::free()?, Form::Controllers)?;
     add_broker_keys(&cluster, &args.broker_key)?;
     Ok(QuickStart { supervision: Supervision::supervised(args.supervised), ..cluster })
-}
-
-/// Appends these lines to the file of each broker.
-pub fn add_broker_keys(cluster: &QuickStart, lines: &[String]) -> std::io::Result<()> {
-    let mut files = (0..REPLICAS).map(|it| cluster.conf_file(Node::Broker(it)));
-    files.try_for_each(|file| std::fs::write(&file, std::fs::read_to_string(&file)? + &lines.join("\n") + "\n"))
-}
-
-pub fn admin(cluster: &QuickStart) -> Admin {
-    let namesrv = vec![cluster.ports.namesrv_address()];
-    Admin::new(AdminOptions { namesrv, timeout: Duration::from_millis(300), ..AdminOptions::default() })
 }
 
 const SUPERVISOR: &str = "supervisor";
@@ -204,30 +163,6 @@ async fn start(cluster: &QuickStart, figures: &mut Figures) -> anyhow::Result<()
     }
     for process in processes.iter_mut().rev() {
         process.stop()?;
-    }
-    Ok(())
-}
-
-pub fn resident_mib(pid: u32) -> anyhow::Result<f64> {
-    status_mib(pid, "VmRSS:")
-}
-
-/// Reads the line of a process's status that begins with `label`.
-pub fn status_mib(pid: u32, label: &str) -> anyhow::Result<f64> {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status.lines().find_map(|it| it.strip_prefix(label)).with_context(|| format!("/proc has no {label}"))?;
-    let kib: f64 =
-        line.trim().trim_end_matches("kB").trim().parse().with_context(|| format!("{label} is no number"))?;
-    Ok(kib / 1024.0)
-}
-
-pub async fn until(what: &str, condition: impl AsyncFn() -> bool) -> anyhow::Result<()> {
-    let deadline = Instant::now() + TIMEOUT;
-    while !condition().await {
-        if Instant::now() > deadline {
-            bail!("not within {} s: {what}", TIMEOUT.as_secs());
-        }
-        tokio::time::sleep(POLL).await;
     }
     Ok(())
 }

@@ -1,9 +1,9 @@
 //! Two clusters of three strict replicas, which differ in their programs or keys, and are measured in turn.
 
-use crate::features::broker::Clients;
-use crate::features::requests::create_topics;
-use crate::features::sending::QUEUES;
-use crate::figures;
+use crate::clients::Clients;
+use crate::measuring::{add_broker_keys, admin};
+use crate::requests::create_topics;
+use crate::sends::QUEUES;
 use admin::mqbench::demo;
 use admin::mqbench::quick_start::{Form, Lifetime, Ports, Process, QuickStart};
 use anyhow::Context;
@@ -31,14 +31,14 @@ impl Cluster {
     async fn start(variant: &Variant) -> anyhow::Result<Cluster> {
         let folder = tempfile::Builder::new().prefix("baton-bench-").tempdir().context("cannot make a folder")?;
         let files = QuickStart::lay_out(folder.path(), &variant.programs, Ports::free()?, Form::Controllers)?;
-        figures::add_broker_keys(&files, &variant.broker_keys)?;
+        add_broker_keys(&files, &variant.broker_keys)?;
         let processes = demo::start(&files, Lifetime::WithUs).await?;
         Ok(Cluster { label: variant.label, processes, files, _folder: folder })
     }
 
     /// Creates the topics, and returns clients of the master.
     pub async fn master_with_topics(&self, topics: &[&str]) -> anyhow::Result<Clients> {
-        let master = figures::admin(&self.files).master_address(self.files.form.broker_set()).await?;
+        let master = admin(&self.files).master_address(self.files.form.broker_set()).await?;
         let clients = Clients::new(&master.context("the set has no master")?, &ClientOptions::default());
         clients.succeed(0, create_topics(topics.iter().map(|topic| (*topic).to_owned()), QUEUES)).await?;
         Ok(clients)

@@ -1,12 +1,12 @@
 //! `baton-bench protection`: measures what checksums, TLS between replicas and the archive cost in sends. For each, two
 //! clusters take turns: one with it, and one without. A send that fails ends the run.
 
-use crate::args::ProtectionArgs;
-use crate::features::sending::{PRODUCERS_AT_WORK, Sends};
-use crate::figures::status_mib;
+use crate::measuring::status_mib;
 use crate::pair::{Cluster, Variant, start_both};
 use crate::rate;
+use crate::sends::{PRODUCERS_AT_WORK, Sends};
 use crate::table::Figures;
+use admin::mqbench::args::Programs;
 use admin::mqbench::demo;
 use anyhow::bail;
 use clap::ValueEnum;
@@ -20,6 +20,18 @@ const TOPIC: &str = "protection-sends";
 const SECRET: &str = "controllerAccessKey=bench\ncontrollerSecretKey=not-a-secret";
 /// The turns are short, so a longer interval would put the uploads into those of the other cluster.
 const ARCHIVED: &str = "tieredStorageLevel=NOT_IN_DISK\ntieredStoreGroupCommitTimeout=100";
+
+#[derive(Debug, Clone, clap::Args)]
+pub struct ProtectionArgs {
+    #[command(flatten)]
+    pub programs: Programs,
+    /// How often each is measured, each time on new clusters
+    #[arg(long, default_value_t = 3, value_name = "N")]
+    pub rounds: u32,
+    /// Only these; may be repeated [default: all]
+    #[arg(long, value_name = "PROTECTION")]
+    pub only: Vec<Protection>,
+}
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum Protection {

@@ -1,6 +1,6 @@
 //! Measures for how long the leading controller hears nothing from a master.
 
-use super::BROKER_SET;
+use admin::mqbench::demo::BROKER_SET;
 use admin::mqbench::http;
 use serde_json::Value;
 use std::time::{Duration, Instant};

@@ -1,9 +1,9 @@
 //! Consumers that each pop one queue, and acknowledge each message with a request of its own.
 
-use crate::features::broker::Clients;
-use crate::features::requests::{pop, popped};
-use crate::features::sending::QUEUES;
+use crate::clients::Clients;
 use crate::rate::Work;
+use crate::requests::{pop, popped};
+use crate::sends::QUEUES;
 use anyhow::bail;
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;

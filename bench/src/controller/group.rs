@@ -123,7 +123,7 @@ fn folder_size(path: &Path) -> std::io::Result<u64> {
 }
 
 /// Returns the processor time that a process has used so far, in seconds.
-pub fn processor_seconds(pid: u32) -> anyhow::Result<f64> {
+pub(super) fn processor_seconds(pid: u32) -> anyhow::Result<f64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
     // The name may contain any characters, so the fields are counted from its end.
     let fields = stat.rsplit_once(')').map(|it| it.1.split_whitespace().collect::<Vec<_>>()).unwrap_or_default();

@@ -1,7 +1,7 @@
 //! Puts load on a running group of controllers. It applies for the ids of simulated replicas, each with a committed
 //! command. Then it sends heartbeats for all of them each second, and finally removes them.
 
-use crate::args::ControllerArgs;
+use super::args::ControllerArgs;
 use anyhow::{Context, ensure};
 use client::{Admin, AdminOptions};
 use proto::Command;

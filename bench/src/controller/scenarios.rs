@@ -1,11 +1,11 @@
 //! The faults and loads for three controllers, and what is measured with each.
 
+use super::args::{ControllerArgs, Scenario};
 use super::death::Death;
 use super::fleet::{Fleet, HeartbeatTargets, Spec};
 use super::group::{GROUP_TIMEOUT, Group, processor_seconds};
 use super::toggles;
-use crate::args::ControllerArgs;
-use crate::figures::resident_mib;
+use crate::measuring::resident_mib;
 use crate::table::Figures;
 use admin::mqbench::report::{latencies, millis, record};
 use anyhow::{bail, ensure};
@@ -17,20 +17,6 @@ use std::time::{Duration, Instant};
 /// The pause until a new or repaired group has settled.
 const CALM: Duration = Duration::from_secs(2);
 const MIB: f64 = 1024.0 * 1024.0;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Scenario {
-    /// 10,000 broker sets heartbeat as often as the leader asks them to, or else each second
-    Heartbeats,
-    /// The masters of 1,000 sets are killed at once
-    MastersKilled,
-    /// The masters of 1,000 sets fall silent at once
-    MastersSilent,
-    /// SIGKILL the controller leader
-    LeaderKilled,
-    /// A million commands as fast as they are committed; then what they left on disk, and a restart
-    Commands,
-}
 
 pub(super) const ALL: [Scenario; 5] = [
     Scenario::Heartbeats,

@@ -1,6 +1,6 @@
 //! A client that keeps using one broker's address, and repeats its requests after the broker was killed.
 
-use super::TIMEOUT;
+use crate::measuring::TIMEOUT;
 use admin::mqbench::{quick_start::Ports, topic};
 use anyhow::bail;
 use client::{Admin, AdminOptions};

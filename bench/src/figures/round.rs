@@ -1,6 +1,8 @@
 //! One fault of a running cluster: strikes under load, and measures how long clients wait.
 
-use super::{JavaProducer, LOST, Scenario, TIMEOUT, until};
+use super::java_producer::JavaProducer;
+use super::scenario::Scenario;
+use crate::measuring::{TIMEOUT, admin, until};
 use crate::table::Figures;
 use admin::mqbench::demo;
 use admin::mqbench::failover::{Fault, Report, Setup, Trial};
@@ -20,12 +22,14 @@ use tokio_util::sync::CancellationToken;
 pub(super) const BEFORE: Duration = Duration::from_millis(2500);
 pub(super) const AFTER: Duration = Duration::from_millis(500);
 
+/// The figure that must be 0.
+pub const LOST: &str = "acknowledged and lost";
 pub const FIRST_WRITE: &str = "kill → first acknowledged write";
 pub const LONGEST_GAP: &str = "longest time without an acknowledgement";
 
 /// One fault of a running cluster.
 pub struct Round<'a> {
-    /// Any but [`Scenario::Start`], [`Scenario::CutMaster`] and [`Scenario::Aliases`].
+    /// Any but [`Scenario::Start`] and [`Scenario::CutMaster`].
     pub scenario: Scenario,
     /// What the table calls it.
     pub label: &'static str,
@@ -43,7 +47,7 @@ impl Round<'_> {
         let trial = Trial::start(setup(namesrv, controllers.join(";"), self.cluster.form.broker_set())).await?;
         trial.live_until(Instant::now() + BEFORE, self.interrupt).await?;
         let master = trial.observer.view().route.unwrap_or_else(|| trial.old_master.clone());
-        let leader = super::admin(self.cluster).controller_leader(&controllers.join(";")).await?;
+        let leader = admin(self.cluster).controller_leader(&controllers.join(";")).await?;
         let broker = position(&self.cluster.ports.broker_addresses(), &master).map(Node::Broker)?;
         let controller = position(&controllers, &leader).map(Node::Controller)?;
 
@@ -115,7 +119,7 @@ impl Round<'_> {
 
     /// Waits until a controller commits a write, which any controller may get: the first broker id of a new set.
     async fn next_write(&mut self, round: u32, since: Instant) -> anyhow::Result<()> {
-        let admin = super::admin(self.cluster);
+        let admin = admin(self.cluster);
         let header = ApplyBrokerIdRequest {
             cluster_name: "figures".to_owned(),
             broker_name: format!("figures-{round}"),
@@ -140,7 +144,7 @@ impl Round<'_> {
 }
 
 /// The load under which a fault strikes.
-pub fn setup(namesrv: String, controllers: String, broker_set: &str) -> Setup {
+pub(super) fn setup(namesrv: String, controllers: String, broker_set: &str) -> Setup {
     Setup {
         namesrv: vec![namesrv],
         controllers,

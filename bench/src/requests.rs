@@ -5,15 +5,14 @@ use bytes::Bytes;
 use node::clock::wall_ms;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
 use proto::code::request;
-use proto::header::{PopMessageRequest, PopMessageResponse, PullMessageRequest, SendMessageRequest, pull_sys_flag};
+use proto::header::{PopMessageRequest, PopMessageResponse, SendMessageRequest};
 use proto::remoting::Frame;
 use serde_json::json;
-use std::time::Duration;
 
 /// The group of all producers.
-pub(super) const PRODUCERS: &str = "features-producers";
+const PRODUCERS: &str = "bench-producers";
 /// Most messages that one request returns.
-pub(super) const BATCH: i32 = 32;
+const BATCH: i32 = 32;
 const INVISIBLE_MS: i64 = 60_000;
 
 /// SEND_MESSAGE_V2 (310). `properties` has RocketMQ's form.
@@ -29,28 +28,6 @@ pub fn send(topic: &str, queue_id: i32, properties: &str, body: impl Into<Bytes>
         ..SendMessageRequest::default()
     };
     Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body)
-}
-
-/// The properties of a timer.
-pub fn deliver_at(due: i64) -> String {
-    format!("TIMER_DELIVER_MS\u{1}{due}\u{2}")
-}
-
-/// PULL_MESSAGE (11). Without a message the broker waits for `hold`.
-pub fn pull(group: &str, topic: &str, queue_id: i32, queue_offset: i64, hold: Duration) -> Frame {
-    let suspend = if hold.is_zero() { 0 } else { pull_sys_flag::SUSPEND };
-    let header = PullMessageRequest {
-        consumer_group: group.into(),
-        topic: topic.into(),
-        queue_id,
-        queue_offset,
-        max_msg_nums: BATCH,
-        sys_flag: pull_sys_flag::SUBSCRIPTION | suspend,
-        suspend_timeout_millis: hold.as_millis() as i64,
-        subscription: Some("*".into()),
-        ..PullMessageRequest::default()
-    };
-    Frame::request(request::PULL_MESSAGE).with_header(&header)
 }
 
 /// POP_MESSAGE (200050), which does not wait for messages.
