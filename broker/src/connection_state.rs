@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use proto::header::RelayHelloRequest;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicUsize;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 
 #[derive(Default)]
 pub struct ConnectionState {
@@ -20,8 +20,6 @@ pub struct ConnectionState {
     pub doubt: Doubt,
     /// Of the sends that this replica passes on.
     pub twins: Mutex<Twins>,
-    /// Set once the client has sent through the failover alias at this slave.
-    pub alias_user: OnceLock<watch::Receiver<()>>,
     /// Set if a proxy, or a broker of another set, passes the requests on.
     pub relay: OnceLock<RelayHelloRequest>,
 }

@@ -242,13 +242,10 @@ fn enqueue(
     }
     let origin = match forward_header {
         _ if !is_send => Origin::default(),
-        Some(_) => Origin {
-            earlier_twins: command.ext.get(EARLIER_TWINS).and_then(|it| it.parse().ok()).unwrap_or(0),
-            port: None,
-        },
+        Some(_) => Origin { earlier_twins: command.ext.get(EARLIER_TWINS).and_then(|it| it.parse().ok()).unwrap_or(0) },
         None => {
             let earlier_twins = ConnectionState::of(&connection).twins.lock().count(&command);
-            Origin { earlier_twins, port: Some(connection.peer.port()) }
+            Origin { earlier_twins }
         }
     };
     let permit = server.forward.permit(connection.id);

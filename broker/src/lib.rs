@@ -14,7 +14,7 @@
 //! - `router` decides for both whether this replica executes a request, and lets the next master repeat it.
 //! - `forward` sends clients' requests on to the master, by the rules of the crate `forwarding`.
 //! - `peers/sync` copies topics, groups, users and offsets from the master (S13).
-//! - `peers/registration` registers the broker, and the set's alias, with the nameservers.
+//! - `peers/registration` registers the broker with the nameservers.
 //! - `peers/repair` replaces what this disk has lost or changed of the log with the bytes of another replica.
 //! - `peers/silent_slaves` calls a slave whose acknowledgement is overdue.
 //! - `peers/acting` lets a slave with a fixed role act for its master while that is away.
@@ -52,7 +52,7 @@ use crate::access_control::AccessControl;
 use crate::disk::provenance::{self, Provenance, loss};
 use crate::disk::{dledger_store, retention, scrubber, store_format};
 use crate::observe::{status, trends};
-use crate::peers::{acting, address_check, alias, registration, repair, silent_slaves, sync, topology};
+use crate::peers::{acting, address_check, registration, repair, silent_slaves, sync, topology};
 use crate::remoting::Rpc;
 use crate::remoting::reply::pass_on;
 use crate::server::Server;
@@ -429,9 +429,6 @@ async fn run(
     let failed = *failed.borrow();
     tracing::info!("stopping");
     server.presence.leaving.store(true, Ordering::Release);
-    if failed.is_none() {
-        alias::hand_on(&server).await;
-    }
     // Another replica takes over before the ports close, so that writes go on (S10).
     if failed.is_none()
         && let Err(why) = broker.replication.hand_over(HAND_OVER).await

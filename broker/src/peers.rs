@@ -2,7 +2,6 @@
 
 pub(crate) mod acting;
 pub(crate) mod address_check;
-pub(crate) mod alias;
 pub(crate) mod copies;
 pub(crate) mod long_answers;
 pub(crate) mod other_brokers;

@@ -3,7 +3,6 @@
 
 use crate::connection_state::ConnectionState;
 use crate::forward::{self, ClientRequest, Forwarding, Hop, OrderGuard, Route};
-use crate::peers::alias;
 use crate::remoting::quirks::{refused_query, waiting_pop};
 use crate::remoting::requests::{self, Handler, RequestRow};
 use crate::remoting::users;
@@ -30,7 +29,6 @@ pub fn serve(server: &Arc<Server>, connection: &Arc<Connection>, frame: Frame) -
         return Ok(dispatch(server, connection, frame, None));
     };
     users::check_forwarded(&server.broker, &frame)?;
-    alias::note_use(server, connection, &frame);
     Ok(pass_on(server, ClientRequest::new(server, connection, frame, None)?, forwarding))
 }
 

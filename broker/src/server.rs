@@ -74,8 +74,6 @@ pub struct Presence {
     pub is_address_taken: AtomicBool,
     /// The nameservers that have answered the last registration.
     pub reached_nameservers: Mutex<BTreeSet<String>>,
-    /// Has a receiver for each open connection that has sent through the failover alias at this slave.
-    pub alias_users: watch::Sender<()>,
     /// Set as soon as the process is told to end, so that load balancers look elsewhere. It still serves.
     pub leaving: AtomicBool,
 }

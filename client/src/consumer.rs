@@ -6,7 +6,6 @@
 use crate::RETRY_SAME_ADDRESS_AFTER;
 use crate::message::{CorruptMessage, MessageView};
 use crate::routes::{RouteError, Routes, Urgency};
-use crate::routing::Aliases;
 use node::remoting::{CallError, Client, ClientOptions};
 use node::tls::ClientTls;
 use proto::body::MessageQueue;
@@ -135,7 +134,7 @@ impl PullConsumer {
             tls: options.tls.clone(),
             ..ClientOptions::default()
         });
-        let routes = Routes::new(client.clone(), options.namesrv.clone(), None, Aliases::Ignored);
+        let routes = Routes::new(client.clone(), options.namesrv.clone(), None);
         PullConsumer { options, client, routes }
     }
 

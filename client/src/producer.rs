@@ -18,7 +18,7 @@ mod request;
 use crate::RETRY_SAME_ADDRESS_AFTER;
 use crate::message::Message;
 use crate::routes::{RouteError, Routes, Snapshot, Topic, Urgency};
-use crate::routing::{Aliases, Successor, pick};
+use crate::routing::{Successor, pick};
 use attempt::Attempt;
 use node::remoting::{Client, ClientOptions, Signing};
 use node::tls::ClientTls;
@@ -53,7 +53,6 @@ pub struct ProducerOptions {
     pub compress_over: usize,
     /// Bodies with more bytes are refused before they are sent.
     pub max_message_size: usize,
-    pub aliases: Aliases,
     /// Access key and secret. `None`: requests are not signed.
     pub credentials: Option<(String, String)>,
     pub signing: Signing,
@@ -80,7 +79,6 @@ impl Default for ProducerOptions {
             patience: RETRY_SAME_ADDRESS_AFTER,
             compress_over: 4096,
             max_message_size: 4 * 1024 * 1024,
-            aliases: Aliases::Ignored,
             credentials: None,
             signing: Signing::RocketMq,
             tls: None,
@@ -176,7 +174,7 @@ impl Producer {
             ..ClientOptions::default()
         });
         let default_topic = Some(AUTO_CREATE_TOPIC_KEY_TOPIC.into());
-        let routes = Routes::new(client.clone(), options.namesrv.clone(), default_topic, options.aliases);
+        let routes = Routes::new(client.clone(), options.namesrv.clone(), default_topic);
         Producer {
             shared: Arc::new(Shared {
                 options,

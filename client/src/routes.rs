@@ -7,10 +7,10 @@
 
 mod error;
 
-use crate::routing::{Aliases, TopicRoute};
+use crate::routing::TopicRoute;
 use node::remoting::{CallError, Client};
 use parking_lot::Mutex;
-use proto::body::{MessageQueue, TopicRouteData};
+use proto::body::{CREATES_TOPIC, MessageQueue, TopicRouteData};
 use proto::code::{request, response};
 use proto::header::GetRouteInfoRequest;
 use proto::remoting::Frame;
@@ -65,7 +65,6 @@ struct Shared {
     nameservers: Vec<String>,
     /// The topic whose queues a new topic will get. Consumers have none.
     default_topic: Option<String>,
-    aliases: Aliases,
     topics: Mutex<BTreeMap<String, Arc<Topic>>>,
     stop: CancellationToken,
     /// Ends the tasks when the last handle is dropped.
@@ -90,16 +89,11 @@ impl Drop for Demand<'_> {
 }
 
 impl Routes {
-    pub(crate) fn new(
-        client: Client,
-        nameservers: Vec<String>,
-        default_topic: Option<String>,
-        aliases: Aliases,
-    ) -> Routes {
+    pub(crate) fn new(client: Client, nameservers: Vec<String>, default_topic: Option<String>) -> Routes {
         let stop = CancellationToken::new();
         let _guard = stop.clone().drop_guard();
         let topics = Mutex::default();
-        Routes { shared: Arc::new(Shared { client, nameservers, default_topic, aliases, topics, stop, _guard }) }
+        Routes { shared: Arc::new(Shared { client, nameservers, default_topic, topics, stop, _guard }) }
     }
 
     /// Returns the topic's entry. The first caller starts the task of the topic.
@@ -120,7 +114,6 @@ impl Routes {
             client: self.shared.client.clone(),
             nameservers: self.shared.nameservers.clone(),
             default_topic: self.shared.default_topic.clone(),
-            aliases: self.shared.aliases,
             preferred: 0,
         };
         tokio::spawn(keep_fresh(client, topic.clone(), self.shared.stop.clone()));
@@ -238,7 +231,6 @@ struct RouteClient {
     client: Client,
     nameservers: Vec<String>,
     default_topic: Option<String>,
-    aliases: Aliases,
     preferred: usize,
 }
 
@@ -258,7 +250,7 @@ impl RouteClient {
         for turn in 0..self.nameservers.len() {
             let at = (self.preferred + turn) % self.nameservers.len();
             let nameserver = &self.nameservers[at];
-            match ask_one(&self.client, nameserver, topic, self.aliases).await {
+            match ask_one(&self.client, nameserver, topic).await {
                 // The master may be unable to reach this nameserver.
                 Ok(Ok(route)) if route.publish_queues(topic).is_empty() => {
                     without_master = without_master.or(Some(route))
@@ -289,22 +281,13 @@ impl RouteClient {
 }
 
 /// The inner error is the remark of a nameserver that does not know the topic.
-async fn ask_one(
-    client: &Client,
-    nameserver: &str,
-    topic: &str,
-    aliases: Aliases,
-) -> Result<Result<TopicRoute, String>, String> {
+async fn ask_one(client: &Client, nameserver: &str, topic: &str) -> Result<Result<TopicRoute, String>, String> {
     let header = GetRouteInfoRequest {
         topic: Some(topic.to_owned()),
         accept_standard_json_only: Some(true),
         ..Default::default()
     };
-    let mut request = Frame::request(request::GET_ROUTEINFO_BY_TOPIC).with_header(&header);
-    if aliases == Aliases::Ignored {
-        // With aliases a slave may stand in for a missing master.
-        request = request.with_ext(proto::alias::WITH_ALIASES, false);
-    }
+    let request = Frame::request(request::GET_ROUTEINFO_BY_TOPIC).with_header(&header).with_ext(CREATES_TOPIC, false);
     // This timeout includes connecting, so an unreachable host does not delay the search.
     let answer = timeout(LOOKUP, client.call(nameserver, request, LOOKUP)).await.unwrap_or_else(|_| {
         Err(CallError::Timeout {
@@ -318,7 +301,7 @@ async fn ask_one(
         response::SUCCESS => {
             let data: TopicRouteData =
                 proto::json::from_slice(&answer.body).map_err(|e| format!("{nameserver}: route: {e}"))?;
-            Ok(Ok(TopicRoute::new(data, aliases)))
+            Ok(Ok(TopicRoute::new(data)))
         }
         response::TOPIC_NOT_EXIST => Ok(Err(answer.remark.unwrap_or_default())),
         code => Err(format!("{nameserver}: code {code}: {}", answer.remark.unwrap_or_default())),

@@ -9,17 +9,6 @@ use proto::body::{BrokerData, MessageQueue, QueueData, TopicRouteData};
 const PERM_WRITE: i32 = 2;
 const PERM_READ: i32 = 4;
 
-/// What a producer does with failover aliases ([`proto::alias`]). These are write-only brokers that stand for live
-/// slaves.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Aliases {
-    /// Ignores them. This client finds a new master faster without them, and saves the forwarding.
-    #[default]
-    Ignored,
-    /// Uses them like other brokers, as RocketMQ's clients do.
-    Used,
-}
-
 /// The route of one topic. It is sorted, so two routes differ only if something has changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TopicRoute {
@@ -27,10 +16,7 @@ pub struct TopicRoute {
 }
 
 impl TopicRoute {
-    pub fn new(mut data: TopicRouteData, aliases: Aliases) -> TopicRoute {
-        if aliases == Aliases::Ignored {
-            data.leave_out_aliases();
-        }
+    pub fn new(mut data: TopicRouteData) -> TopicRoute {
         data.broker_datas.sort_by(|a, b| a.broker_name.cmp(&b.broker_name));
         data.queue_datas.sort_by(|a, b| a.broker_name.cmp(&b.broker_name));
         TopicRoute { data }

@@ -20,7 +20,6 @@ mod route;
 mod rpc;
 mod saved;
 mod status;
-mod tools;
 mod users;
 mod warm_up;
 

@@ -67,7 +67,6 @@ fn write_gauges(gauges: &mut Gauges, status: &Status) {
     let failing = status.namesrv_peers.iter().filter(|it| it.error.is_some()).count();
     gauges.one("baton_namesrv_peers", "Other nameservers in namesrvPeers", status.namesrv_peers.len() as f64);
     gauges.one("baton_namesrv_peers_failing", "Peers that tell no routes", failing as f64);
-    gauges.one("baton_namesrv_aliases", "Failover aliases registered", status.aliases as f64);
     gauges.one("baton_namesrv_topics", "Topics routed", status.topics as f64);
     gauges.one("baton_namesrv_broker_sets", "Broker sets registered", sets.len() as f64);
     gauges.one("baton_namesrv_broker_sets_without_master", "Broker sets without a master's route", headless as f64);

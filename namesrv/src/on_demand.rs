@@ -4,7 +4,7 @@
 use crate::registry::Registry;
 use node::remoting::{Client, Connection, Handler, Reply};
 use proto::MASTER_ID;
-use proto::alias::WITH_ALIASES;
+use proto::body::CREATES_TOPIC;
 use proto::code::{request, response};
 use proto::header::CreateTopicRequest;
 use proto::remoting::Frame;
@@ -50,6 +50,6 @@ fn creation(question: &Frame) -> Option<Frame> {
         topic_filter_type: Some("SINGLE_TAG".to_owned()),
         ..Default::default()
     };
-    let is_of_tool = question.ext.contains_key(WITH_ALIASES);
+    let is_of_tool = question.ext.contains_key(CREATES_TOPIC);
     (!is_of_tool).then(|| Frame::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&header))
 }

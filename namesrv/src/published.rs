@@ -6,7 +6,6 @@ use crate::route::Asker;
 use crate::rpc::Nameserver;
 use parking_lot::Mutex;
 use proto::Millis;
-use proto::alias::WITH_ALIASES;
 use proto::code::request::*;
 use proto::remoting::Frame;
 use std::collections::BTreeMap;
@@ -51,12 +50,11 @@ impl Published {
         let field = |key: &str| request.ext.get(key).map(str::to_owned).unwrap_or_default();
         let view = || if self.depends_on_asker { self.nameserver.table.view_of(asker) } else { String::new() };
         let of = match request.code {
-            GET_SYSTEM_TOPIC_LIST_FROM_NS => view(),
+            GET_SYSTEM_TOPIC_LIST_FROM_NS | GET_BROKER_CLUSTER_INFO => view(),
             GET_ALL_TOPIC_LIST_FROM_NAMESERVER
             | GET_UNIT_TOPIC_LIST
             | GET_HAS_UNIT_SUB_TOPIC_LIST
             | GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST => String::new(),
-            GET_BROKER_CLUSTER_INFO => format!("{} {}", field(WITH_ALIASES) == "true", view()),
             GET_KVLIST_BY_NAMESPACE => {
                 Some(field("namespace")).filter(|it| self.nameserver.kv.namespace(it).is_some())?
             }

@@ -13,7 +13,6 @@ use crate::route::{ConnectionId, Extent, Member, Registration};
 use flate2::read::ZlibDecoder;
 use node::properties::list;
 use proto::Millis;
-use proto::alias::{ALIAS_OF, HAS_ALIAS};
 use proto::body::{
     ALL_TOPICS, DataVersion, PART_OF_REGISTRATION, RegisterBrokerBody, TopicConfig, TopicConfigSerializeWrapper,
     TopicQueueMappingInfo,
@@ -97,8 +96,6 @@ impl Registration {
                 [_, true] => Extent::Exact,
                 _ => Extent::Whole,
             },
-            alias_of: request.ext.get(ALIAS_OF).map(str::to_owned),
-            has_alias: request.ext.contains_key(HAS_ALIAS),
             connection,
         })
     }

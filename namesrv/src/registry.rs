@@ -6,10 +6,9 @@ mod owner;
 use crate::metrics::Metrics;
 use crate::proxies::Proxies;
 use crate::published::Published;
-use crate::route::{Aliases, Asker, ConnectionId, Known, Member, Registration, Round};
+use crate::route::{Asker, ConnectionId, Known, Member, Registration, Round};
 use crate::rpc::{Nameserver, Peer, Registering};
 use crate::status::Status;
-use crate::tools::{Tools, is_of_tool};
 use arc_swap::ArcSwap;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -18,14 +17,13 @@ use node::log_limiter::LogLimiter;
 use node::remoting::{Connection, Handler, Reply};
 pub(crate) use owner::run;
 use parking_lot::RwLock;
-use proto::alias::WITH_ALIASES;
 use proto::body::PROXY_REPORT;
 use proto::code::{request, response};
 use proto::header::CheckReplicaRequest;
 use proto::remoting::Frame;
-use proto::{BrokerId, Millis};
+use proto::BrokerId;
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tracing::warn;
@@ -73,8 +71,6 @@ pub(crate) struct Registry {
     published: Arc<ArcSwap<Published>>,
     metrics: Arc<Metrics>,
     decoders: Arc<Semaphore>,
-    /// Routes without aliases are for them.
-    tools: Arc<RwLock<Tools>>,
     proxies: Arc<RwLock<Proxies>>,
 }
 
@@ -94,7 +90,6 @@ pub(crate) fn channel(nameserver: Nameserver) -> (Registry, Inbox) {
         published: published_here,
         metrics: Arc::default(),
         decoders,
-        tools: Arc::default(),
         proxies: Arc::default(),
     };
     (registry, Inbox { inputs, published })
@@ -117,7 +112,7 @@ impl Registry {
 
     /// The addresses of each broker set's replicas, by their ids.
     pub(crate) fn replicas(&self) -> BTreeMap<String, BTreeMap<BrokerId, String>> {
-        let all = self.published.load().nameserver.table.cluster_info(Aliases::Hidden);
+        let all = self.published.load().nameserver.table.cluster_info();
         all.broker_addr_table.into_iter().map(|(set, it)| (set, it.broker_addrs)).collect()
     }
 
@@ -268,18 +263,9 @@ fn taken(holder: &str, registration: &Registration) -> Frame {
 }
 
 impl Handler for Registry {
-    fn handle(&self, connection: &Arc<Connection>, mut request: Frame) -> Reply {
+    fn handle(&self, connection: &Arc<Connection>, request: Frame) -> Reply {
         let (code, began, now) = (request.code, Instant::now(), monotonic_ms());
         let asker = asker(connection);
-        if is_of_tool(&request) {
-            self.tools.write().insert(asker, request.language);
-        } else if code == request::GET_ROUTEINFO_BY_TOPIC {
-            let first = *connection.state::<OnceLock<Millis>>().get_or_init(|| now);
-            if self.tools.read().may_include(asker, request.language, now.saturating_sub(first)) {
-                let wanted = request.ext.remove(WITH_ALIASES);
-                request.ext.insert(WITH_ALIASES, wanted.as_deref().unwrap_or("false"));
-            }
-        }
         if let Some(report) = request.ext.get(PROXY_REPORT).filter(|_| code == request::GET_BROKER_CLUSTER_INFO) {
             self.proxies.write().on_report(now, asker, report);
         }
@@ -307,7 +293,6 @@ impl Handler for Registry {
     }
 
     fn closed(&self, connection: &Arc<Connection>) {
-        self.tools.write().remove(asker(connection));
         self.proxies.write().on_closed(connection.id);
         // This input must not be lost: a dead master would stay in its route until it expires.
         if let Err(mpsc::error::TrySendError::Full(input)) = self.owner.try_send(Input::Closed(connection.id)) {

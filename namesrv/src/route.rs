@@ -14,11 +14,8 @@
 //! - It does not grow beyond [`size::LARGEST`].
 //! - Clients get the address that the broker has for their network, if it has several. Brokers, tables and lists for
 //!   other servers have the registered one.
-//! - A failover alias ([`proto::alias`]) is in the routes of its set's topics. Lists and counts omit it, unless aliases
-//!   are asked for.
 //! - A set whose write permission is wiped is writable in no route until it is added again, whatever registers.
 
-mod alias;
 mod copy;
 mod lookup;
 mod preservation;
@@ -35,7 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-pub(crate) use lookup::{Aliases, UnitTopics, Zone};
+pub(crate) use lookup::{UnitTopics, Zone};
 pub(crate) use preservation::{Known, Report, Round};
 
 /// The number of a connection, unique in the process.
@@ -63,10 +60,6 @@ pub(crate) struct Registration {
     pub(crate) filter_servers: Vec<String>,
     /// Whether the request lists all topics of the broker.
     pub(crate) extent: Extent,
-    /// The broker set for which this is a failover alias.
-    pub(crate) alias_of: Option<String>,
-    /// Whether the set wants an alias in the routes of its topics.
-    pub(crate) has_alias: bool,
     pub(crate) connection: ConnectionId,
 }
 
@@ -157,8 +150,7 @@ struct BrokerSet {
     addresses: BTreeMap<BrokerId, String>,
     zone: Option<String>,
     enable_acting_master: bool,
-    alias_of: Option<String>,
-    /// As the replica says whose topics count.
+    /// Always false. A peer of format 4 reads no copy without this field.
     has_alias: bool,
 }
 
@@ -286,21 +278,13 @@ impl RouteTable {
         self.live_in(broker_set, &set.cluster, set.addresses.get(&id)?)?.connection()
     }
 
-    /// The number of replicas that have registered here. Aliases do not count.
+    /// The number of replicas that have registered here.
     pub(crate) fn live_replicas(&self) -> usize {
-        self.replicas().filter(|it| it.connection().is_some()).count()
+        self.live.values().filter(|it| it.connection().is_some()).count()
     }
 
     pub(crate) fn count_replicas(&self, source: Source) -> usize {
-        self.replicas().filter(|it| it.source == source).count()
-    }
-
-    fn replicas(&self) -> impl Iterator<Item = &Live> {
-        self.live.values().filter(|it| !self.is_alias(&it.broker_set))
-    }
-
-    fn is_alias(&self, broker_set: &str) -> bool {
-        self.sets.get(broker_set).is_some_and(|it| it.alias_of.is_some())
+        self.live.values().filter(|it| it.source == source).count()
     }
 
     fn member(&self, key: &Key) -> Option<Member> {

@@ -96,7 +96,7 @@ impl Nameserver {
             GET_KV_CONFIG => self.get_kv(command),
             GET_KVLIST_BY_NAMESPACE => self.list_kv(command),
             GET_BROKER_MEMBER_GROUP => self.broker_member_group(command),
-            GET_BROKER_CLUSTER_INFO => Ok(self.cluster_info(asker, command)),
+            GET_BROKER_CLUSTER_INFO => Ok(self.cluster_info(asker)),
             GET_ALL_TOPIC_LIST_FROM_NAMESERVER => Ok(self.all_topics()),
             GET_TOPICS_BY_CLUSTER => self.topics_by_cluster(command),
             GET_SYSTEM_TOPIC_LIST_FROM_NS => Ok(self.system_topics(asker)),

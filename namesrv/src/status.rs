@@ -2,7 +2,7 @@
 
 use crate::metrics::metrics;
 use crate::registry::Registry;
-use crate::route::{Aliases, Source};
+use crate::route::Source;
 use crate::rpc::{Nameserver, Peer};
 use axum::Router;
 use axum::http::{StatusCode, header::CONTENT_TYPE};
@@ -29,8 +29,6 @@ pub(crate) struct Status {
     pub(crate) copied_replicas: usize,
     pub(crate) preserved_replicas: usize,
     pub(crate) namesrv_peers: Vec<Peer>,
-    /// Failover aliases. No other figure here includes them.
-    pub(crate) aliases: usize,
     pub(crate) topics: usize,
     pub(crate) cluster: ClusterInfo,
     /// Some of the proxies, those with problems first.
@@ -52,9 +50,8 @@ impl Status {
             copied_replicas: nameserver.table.count_replicas(Source::Peer),
             preserved_replicas: nameserver.table.count_replicas(Source::Preserved),
             namesrv_peers: nameserver.peers.clone(),
-            aliases: nameserver.table.aliases(),
             topics: nameserver.table.topics().len(),
-            cluster: nameserver.table.cluster_info(Aliases::Hidden),
+            cluster: nameserver.table.cluster_info(),
             proxies,
             proxy_count,
         }

@@ -98,36 +98,6 @@ async fn a_master_whose_connection_closes_leaves_the_route_at_once() {
     ns.stop().await;
 }
 
-/// The Dashboard says "Broker not found: broker-a@2" for a broker that is in a route and not in the table. It asks for
-/// the table on one connection, and for the route on another.
-#[tokio::test]
-async fn tools_find_each_broker_of_a_route_in_the_table() {
-    let ns = Fixture::start(Config::default()).await;
-    let (one, two, producer, tool, other) = (client(), client(), client(), client(), client());
-    register(&one, &ns.address, registration(0, "10.0.0.1:10911", 1, None)).await;
-    let names = [("clusterName", "c@alias"), ("brokerName", "broker-a@2"), ("batonAliasOf", "broker-a")];
-    let alias = registration(0, "10.0.0.2:10911", 1, None);
-    let alias = names.iter().fold(alias, |it, (key, value)| it.with_ext(key, value));
-    register(&two, &ns.address, alias).await;
-    let java = |code| Frame { language: proto::remoting::Language::JAVA, ..Frame::request(code) };
-    let route = async |client: &Client, request: Frame| -> Vec<String> {
-        let answer = client.call(&ns.address, request.with_ext("topic", "T"), LONG).await.unwrap();
-        let route: TopicRouteData = proto::json::from_slice(&answer.body).unwrap();
-        let queues = route.queue_datas.into_iter().map(|it| it.broker_name);
-        route.broker_datas.into_iter().map(|it| it.broker_name).chain(queues).collect()
-    };
-    let both = ["broker-a", "broker-a@2"].repeat(2);
-    assert_eq!(route(&tool, java(105)).await, both, "no tool has asked for the table yet");
-    let table = tool.call(&ns.address, java(106), LONG).await.unwrap();
-    let table: ClusterInfo = proto::json::from_slice(&table.body).unwrap();
-    for tool in [&tool, &other] {
-        let found = route(tool, java(105)).await;
-        assert!(found.iter().all(|it| table.broker_addr_table.contains_key(it)) && !found.is_empty(), "{found:?}");
-    }
-    assert_eq!(route(&producer, Frame::request(105)).await, both);
-    ns.stop().await;
-}
-
 #[tokio::test]
 async fn an_sdk_is_told_the_right_endpoint() {
     let ns = Fixture::start(Config::default()).await;

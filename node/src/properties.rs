@@ -5,13 +5,15 @@
 //! ```
 //! The syntax is that of `java.util.Properties`. The types of the struct's fields define the allowed values. All
 //! mistakes of a file are reported at once, each with its line. An unknown key is no mistake, because programs of
-//! several kinds may share a file. Only one that begins with `tls.` is. Begin with [`Sources`].
+//! several kinds may share a file. Only one that begins with `tls.` is, or one that Baton has removed. Begin with
+//! [`Sources`].
 
 mod change;
 mod edit;
 mod lines;
 mod mistake;
 mod print;
+mod removed;
 mod spelling;
 mod text;
 mod value;
@@ -24,6 +26,7 @@ pub use spelling::nearest;
 pub use value::{list, path_problem};
 
 use lines::Setting;
+use removed::RemovedKey;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 use std::os::unix::fs::FileTypeExt;
@@ -176,6 +179,14 @@ impl Sources {
             }
             entries.push(entry);
         }
+        entries.retain(|entry| {
+            let Some(removed) = RemovedKey::named(&entry.key) else { return true };
+            match removed.check(entry) {
+                Ok(remark) => remarks.push(remark),
+                Err(mistake) => mistakes.push(mistake),
+            }
+            false
+        });
         (entries, remarks)
     }
 }

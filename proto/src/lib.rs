@@ -6,7 +6,6 @@
 //! (modules `remoting`, `store` and `common`).
 
 pub mod acl;
-pub mod alias;
 pub mod audit;
 pub mod batch;
 pub mod body;

@@ -77,7 +77,7 @@ async fn adopt(proxy: &Arc<Proxy>, found: FoundSets) {
 }
 
 fn add(proxy: &Proxy, found: &mut FoundSets, set: &BrokerData) {
-    if proxy.config.uses_cluster(&set.cluster) && !proto::alias::is_alias(&set.cluster, &set.broker_name) {
+    if proxy.config.uses_cluster(&set.cluster) {
         let known = found.entry(set.broker_name.clone()).or_default();
         known.replicas.extend(set.broker_addrs.values().cloned());
         known.master = known.master.take().or_else(|| set.broker_addrs.get(&MASTER_ID).cloned());

@@ -67,9 +67,8 @@ pub async fn check(proxy: &Proxy, topic: &str) -> Result<(), String> {
     let answers = proxy.nameservers.ask_each(&question).await.into_iter().flatten();
     let routes = answers.filter(|answer| answer.code == response::SUCCESS);
     let routes = routes.filter_map(|answer| proto::json::from_slice::<TopicRouteData>(&answer.body).ok());
-    let mut route =
+    let route =
         TopicRouteData { broker_datas: routes.flat_map(|route| route.broker_datas).collect(), ..Default::default() };
-    route.leave_out_aliases();
     if route.broker_datas.is_empty() {
         proxy.own_topics.note(topic, true);
         return Ok(());

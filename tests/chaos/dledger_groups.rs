@@ -268,8 +268,7 @@ fn says(program: &str, arguments: &[&str]) -> String {
 /// Lets a broker take messages as a master with a fixed role, and stops it.
 fn store_without_group(broker: &mut Node, messages: usize) {
     let file = std::fs::read_to_string(broker.config()).expect("its file");
-    let alone =
-        with_values(&file, &["enableDLegerCommitLog", "enableFailoverAlias"].map(|it| (it, "false".to_owned())));
+    let alone = with_values(&file, &[("enableDLegerCommitLog", "false".to_owned())]);
     std::fs::write(broker.config(), alone).expect("room for a file");
     broker.start();
     assert_eq!(queries::create_topic(&broker.address, "orders", 1).expect("an answer").code, OK);

@@ -3,7 +3,6 @@
 //! Each test starts its own cluster. Most have three controllers, a nameserver and three replicas of one broker set.
 
 mod acting;
-mod aliases;
 mod archive;
 mod at_random;
 mod comes_back;

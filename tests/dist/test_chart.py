@@ -206,7 +206,7 @@ class Cluster(IsolatedTest):
         proxy.exec(*sidecar["startupProbe"]["exec"]["command"])
         start(application).wait_for("SEND_OK")
 
-    def test_a_release_keeps_the_aliases_that_it_has_and_a_new_one_has_none(self) -> None:
+    def test_a_release_with_aliases_is_upgraded_only_once_they_are_off(self) -> None:
         self.kubelet.unschedulable |= {f"baton-{it}-{i}" for it in (*SERVERS, "broker-a") for i in range(3)}
         self.apply()
         path = f"{CORE}/configmaps/baton-broker-a"
@@ -214,8 +214,10 @@ class Cluster(IsolatedTest):
         self.assertNotIn("enableFailoverAlias", text)
         older = re.sub("(controllerAddr=.*)", r"\1\nenableFailoverAlias=true", text)
         self.api.call("PATCH", f"{path}?fieldManager=helm", {"data": {"server.conf": older}})
+        self.assertIn("failover aliases were removed", self.apply(status=1))
+        turned_off = older + "\nenableFailoverAlias=false\n"
+        self.api.call("PATCH", f"{path}?fieldManager=helm", {"data": {"server.conf": turned_off}})
         self.apply()
-        self.assertEqual(self.api.call("GET", path)["data"]["server.conf"], older)
 
     def evict(self, pod: str) -> None:
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}

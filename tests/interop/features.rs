@@ -103,7 +103,6 @@ pub const FEATURES: &[Feature] = &[
 pub fn spec() -> ClusterSpec {
     let keys = [
         "autoCreateSubscriptionGroup=true",
-        "enableFailoverAlias=true",
         "enableLmq=true",
         "enableMultiDispatch=true",
         "enablePropertyFilter=true",

@@ -12,7 +12,7 @@ use baton_tests::{Cluster, ClusterSpec, SECOND};
 /// Which servers a row measures.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Servers {
-    Ours { aliases: bool, supervised: bool },
+    Ours { supervised: bool },
     Java,
 }
 
@@ -28,15 +28,14 @@ struct Row {
     rate: u32,
 }
 
-const ALIASES: Servers = Servers::Ours { aliases: true, supervised: false };
-const SUPERVISED: Servers = Servers::Ours { aliases: false, supervised: true };
-const BOTH: Servers = Servers::Ours { aliases: true, supervised: true };
+const UNSUPERVISED: Servers = Servers::Ours { supervised: false };
+const SUPERVISED: Servers = Servers::Ours { supervised: true };
 
-const ROWS: [Row; 9] = [
+const ROWS: [Row; 8] = [
     Row {
         name: "kill",
-        what: "kill -9 of the master, aliases",
-        servers: ALIASES,
+        what: "kill -9 of the master",
+        servers: UNSUPERVISED,
         fault: Fault::Kill,
         producers: &["sync", "async"],
         consumers: &[],
@@ -44,7 +43,7 @@ const ROWS: [Row; 9] = [
     },
     Row {
         name: "kill-supervised",
-        what: "kill -9 of the master, supervisor, no aliases",
+        what: "kill -9 of the master, supervisor",
         servers: SUPERVISED,
         fault: Fault::KillSupervised,
         producers: &["sync", "async"],
@@ -52,18 +51,9 @@ const ROWS: [Row; 9] = [
         rate: 200,
     },
     Row {
-        name: "kill-both",
-        what: "kill -9 of the master, supervisor and aliases",
-        servers: BOTH,
-        fault: Fault::KillSupervised,
-        producers: &["sync", "async"],
-        consumers: &[],
-        rate: 200,
-    },
-    Row {
         name: "consumers",
-        what: "kill -9 of the master, supervisor and aliases",
-        servers: BOTH,
+        what: "kill -9 of the master, supervisor",
+        servers: SUPERVISED,
         fault: Fault::KillSupervised,
         producers: &["sync"],
         consumers: &["push", "lite"],
@@ -72,7 +62,7 @@ const ROWS: [Row; 9] = [
     Row {
         name: "switchover",
         what: "switchover at full load",
-        servers: ALIASES,
+        servers: UNSUPERVISED,
         fault: Fault::Switchover,
         producers: &["sync"],
         consumers: &["push"],
@@ -81,7 +71,7 @@ const ROWS: [Row; 9] = [
     Row {
         name: "rolling",
         what: "rolling restart of three brokers, full load",
-        servers: BOTH,
+        servers: SUPERVISED,
         fault: Fault::RollingRestart,
         producers: &["sync"],
         consumers: &["push"],
@@ -201,8 +191,8 @@ impl Row {
     }
 
     fn start(&self, java: &Java) -> Cluster {
-        if let Servers::Ours { aliases, supervised } = self.servers {
-            return cluster(aliases, supervised);
+        if let Servers::Ours { supervised } = self.servers {
+            return cluster(supervised);
         }
         let spec = JAVA_KEYS.iter().fold(ClusterSpec::default(), |spec, key| spec.broker_key(key));
         let mut cluster = Cluster::prepare(&spec);

@@ -5,7 +5,6 @@ mod access_control;
 mod addresses;
 mod admin_commands;
 mod admin_tool;
-mod aliases;
 mod client;
 mod compatibility;
 mod consumers;

@@ -38,8 +38,6 @@ pub enum Fault {
     Switchover,
     /// Restarts each broker gracefully, one after the other.
     RollingRestart,
-    /// Stops each slave gracefully, and leaves its port closed for a while.
-    StopSlaves,
     /// Freezes the master's process for 15 s.
     Hang,
 }
@@ -71,14 +69,6 @@ impl Fault {
                 std::thread::sleep(15 * SECOND);
                 cluster.brokers[master].resume();
             }
-            Fault::StopSlaves => {
-                for slave in (0..cluster.brokers.len()).filter(|it| *it != master) {
-                    cluster.brokers[slave].stop();
-                    std::thread::sleep(2 * SECOND);
-                    cluster.brokers[slave].start();
-                    cluster.wait_whole();
-                }
-            }
             Fault::RollingRestart => {
                 for broker in 0..cluster.brokers.len() {
                     if cluster.brokers[broker].is_supervised() {
@@ -95,13 +85,9 @@ impl Fault {
     }
 }
 
-/// Starts three replicas, with or without aliases and supervisors.
-pub fn cluster(aliases: bool, supervised: bool) -> Cluster {
-    let spec = ClusterSpec::default()
-        .broker_key(&format!("enableFailoverAlias={aliases}"))
-        // These tests stop brokers only under a supervisor, which keeps the port open.
-        .broker_key("failoverAliasDrainMillis=0")
-        .broker_key("autoCreateSubscriptionGroup=true");
+/// Starts three replicas, with or without supervisors.
+pub fn cluster(supervised: bool) -> Cluster {
+    let spec = ClusterSpec::default().broker_key("autoCreateSubscriptionGroup=true");
     let mut cluster = Cluster::prepare(&spec);
     if supervised {
         cluster.brokers.iter_mut().for_each(|it| it.supervise());
@@ -187,26 +173,27 @@ fn nothing_is_lost(cluster: &Cluster, told: &Told) {
 }
 
 #[test]
-fn nobody_notices_a_killed_master_whose_slaves_have_aliases() {
-    let Some(java) = Java::find() else { return };
-    // No process has the address of those sends until the broker is back.
-    nobody_notices(&java, cluster(true, false), Fault::Kill, u64::MAX);
-}
-
-#[test]
 fn nobody_notices_a_killed_master_whose_supervisor_restarts_it() {
     let Some(java) = Java::find() else { return };
     // Each thread may have one such send under way when the connection breaks.
-    nobody_notices(&java, cluster(true, true), Fault::KillSupervised, most_in_flight("ordered"));
+    nobody_notices(&java, cluster(true), Fault::KillSupervised, most_in_flight("ordered"));
 }
 
 #[test]
 fn what_a_producer_repeats_after_a_failover_is_stored_once() {
     let Some(java) = Java::find() else { return };
-    let spec = ClusterSpec::default().broker_key("enableFailoverAlias=true").broker_key("deduplicateSends=true");
+    let spec = ClusterSpec::default().broker_key("deduplicateSends=true");
     // A paused slave stays in the set, so that the master acknowledges nothing more.
     let spec = spec.broker_key("haMaxTimeSlaveNotCatchup=15000").broker_key("controllerHeartBeatTimeoutMills=15000");
-    let (mut cluster, modes) = (Cluster::start(spec), ["sync", "async", "batch"]);
+    let (mut cluster, modes) = (Cluster::prepare(&spec), ["sync", "async", "batch"]);
+    // The producers repeat their sends at the same address, which a supervisor keeps open.
+    // The slaves have no supervisor, because a pause would stop only that.
+    cluster.brokers[0].supervise();
+    cluster.launch_all();
+    cluster.wait_whole();
+    if cluster.wait_master() != 0 {
+        cluster.switch_to(0);
+    }
     modes.iter().for_each(|it| cluster.create_topic(it, QUEUES));
     let mut producers = Application::produces(&java, &cluster.nameserver_list(), RATE, &modes);
     producers.wait_undisturbed();
@@ -217,10 +204,9 @@ fn what_a_producer_repeats_after_a_failover_is_stored_once() {
     cluster.brokers[paused].pause();
     let acknowledged_end = wait_for("the master tells its log's end", TIMEOUT, || log_end(&cluster, master));
     wait_until("a slave has sends that get no answer", TIMEOUT, || log_end(&cluster, copying) > Some(acknowledged_end));
-    cluster.brokers[master].kill();
+    cluster.brokers[master].kill_supervised();
     cluster.brokers[paused].resume();
     cluster.wait_master_after(before.master_epoch);
-    cluster.brokers[master].start();
     producers.wait_undisturbed();
     let repeats = metric(&cluster.brokers[cluster.wait_master()].address, "baton_deduplicated_messages_total");
     assert!(repeats > Some(0.0), "the successor has met no repeat");
@@ -234,20 +220,11 @@ fn what_a_producer_repeats_after_a_failover_is_stored_once() {
 #[test]
 fn nobody_notices_a_switchover() {
     let Some(java) = Java::find() else { return };
-    nobody_notices(&java, cluster(true, false), Fault::Switchover, 0);
+    nobody_notices(&java, cluster(false), Fault::Switchover, 0);
 }
 
 #[test]
 fn nobody_notices_a_rolling_restart() {
     let Some(java) = Java::find() else { return };
-    nobody_notices(&java, cluster(true, true), Fault::RollingRestart, 0);
-}
-
-/// The keys of the ordered producer keep their queues, and none of its sends fails.
-#[test]
-#[ignore = "each carrier of the alias serves for half a minute more"]
-fn nobody_notices_that_the_carrier_of_the_alias_stops() {
-    let Some(java) = Java::find() else { return };
-    let cluster = Cluster::start(ClusterSpec::default().broker_key("enableFailoverAlias=true"));
-    nobody_notices(&java, cluster, Fault::StopSlaves, 0);
+    nobody_notices(&java, cluster(true), Fault::RollingRestart, 0);
 }

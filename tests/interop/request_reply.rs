@@ -21,11 +21,11 @@ fn ask(application: &mut Process, answered: usize) -> usize {
     attempts.and_then(|it| it.parse().ok()).expect("a number of attempts")
 }
 
-/// With failover aliases a producer is connected to every replica. So the new master can give it the reply.
+/// The requester learns of the new master with its next route, and is known there after its next heartbeat.
 #[test]
 fn java_requests_are_answered_before_and_after_the_master_dies() {
     let Some(java) = Java::find() else { return };
-    let mut cluster = Cluster::start(ClusterSpec::one_controller().broker_key("enableFailoverAlias=true"));
+    let mut cluster = Cluster::start(ClusterSpec::one_controller());
     cluster.create_topic("questions", 2);
     let before = cluster.wait_whole();
     let mut application = start(&java, &cluster);

@@ -119,8 +119,7 @@ pub fn knows_topic(broker: &str, topic: &str) -> bool {
 /// GET_ROUTEINFO_BY_TOPIC (105): returns the addresses of a broker set that has the topic, by broker id.
 pub fn route(nameserver: &str, topic: &str, broker_set: &str) -> Option<BTreeMap<i64, String>> {
     let request = Frame::request(105).with_ext("topic", topic).with_ext("acceptStandardJsonOnly", true);
-    // In a route with aliases a slave may stand in for a missing master.
-    let answer = ask(nameserver, request.with_ext("batonAliases", broker_set.contains('@')))?;
+    let answer = ask(nameserver, request.with_ext(proto::body::CREATES_TOPIC, false))?;
     let all: Value = serde_json::from_slice(&answer.body).ok()?;
     let set = all["brokerDatas"].as_array()?.iter().find(|it| it["brokerName"] == broker_set)?.clone();
     let addresses = set["brokerAddrs"].as_object()?.iter();

@@ -8,8 +8,23 @@ use std::collections::BTreeSet;
 
 type Names = BTreeSet<String>;
 
-/// What format 2 has changed so that it cannot work both ways. docs/UPGRADING.md tells upgraders.
-const SUPERSEDED: [&str; 1] = ["api Admin::elect_master(&self, &str, &ElectMasterRequest) async -> Result<Elected>"];
+/// The beginnings of names that a later release has changed or removed. CHANGELOG.md has their upgrade steps.
+const REMOVED: &[&str] = &[
+    "api Admin::elect_master(&self, &str, &ElectMasterRequest) async -> Result<Elected>",
+    "api Admin::cluster_info_with_aliases(",
+    "api Admin::topic_route_with_aliases(",
+    "api Aliases::",
+    "api ProducerOptions.aliases:",
+    "api TopicRoute::new(TopicRouteData, Aliases)",
+    "field mqnamesrv .aliases",
+    "flag mqadmin clusterList --aliases",
+    "flag mqadmin topicRoute --aliases",
+    "flag mqbench send --aliases",
+    "key mqbroker enableFailoverAlias",
+    "key mqbroker failoverAliasDrainMillis",
+    "metric mqbroker baton_alias_sends_total",
+    "metric mqnamesrv baton_namesrv_aliases",
+];
 /// The paths of docs/OBSERVABILITY.md.
 const ROUTES: [&str; 10] = [
     "/",
@@ -28,7 +43,8 @@ const ROUTES: [&str; 10] = [
 fn all_that_a_release_has_offered_is_still_there() {
     let read = |format| std::fs::read_to_string(fixtures(format).join("names.txt")).expect("a list of names");
     let lists: String = released_formats().map(read).collect();
-    let mut missing: BTreeSet<_> = lists.lines().filter(|it| !SUPERSEDED.contains(it)).collect();
+    let mut missing: BTreeSet<_> =
+        lists.lines().filter(|it| !REMOVED.iter().any(|gone| it.starts_with(gone))).collect();
     assert!(missing.len() > 1_000, "{} names", missing.len());
     let (programs, scene) = (of_programs(&Programs::today()), Scene::start(&Programs::today()));
     // Some metrics appear a moment after what they count.

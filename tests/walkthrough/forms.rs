@@ -117,7 +117,7 @@ fn a_slave_becomes_master(machines: &mut [Machine], here: &Here) {
     left.until(read, |said| said.contains("BODY: before") && said.contains("BODY: after"));
 }
 
-/// Whether a line of `clusterList` shows a broker, and not an alias of one.
+/// Whether a line of `clusterList` shows a broker.
 fn is_broker(line: &str) -> bool {
     let mut cells = line.split_whitespace();
     cells.next() == Some("DefaultCluster") && cells.next().is_some_and(|it| ["broker-a", "broker-b"].contains(&it))

@@ -6,7 +6,7 @@ use super::messages::{self, Place};
 use super::topology::Kind;
 use crate::mqadmin::commands::{find_message, planned, reset_offset};
 use axum::http::StatusCode;
-use client::routing::{Aliases, TopicRoute};
+use client::routing::TopicRoute;
 use client::{Admin, AdminOptions, Message, MessageQueue, Signing};
 use node::audit::{self, Admission};
 use proto::code::response::{NO_PERMISSION, SUCCESS, SYSTEM_ERROR};
@@ -90,8 +90,7 @@ pub(super) async fn audited(caller: &Caller, change: &Change) -> Answer {
 
 /// As with a producer, the first message creates its topic if the brokers allow that.
 async fn send(caller: &Caller, message: &Message) -> Answer {
-    let route =
-        async |topic: &str| caller.admin.topic_route(topic).await.map(|it| TopicRoute::new(it, Aliases::Ignored));
+    let route = async |topic: &str| caller.admin.topic_route(topic).await.map(TopicRoute::new);
     let route = match route(&message.topic).await {
         Err(error) if Admin::is_no_topic(&error) => route(AUTO_CREATE_TOPIC_KEY_TOPIC).await?.inherited(1),
         found => found?,

@@ -65,7 +65,6 @@ use proto::body::{BrokerData, TopicRouteData};
 const CONTROLLER: Opt = Opt::value("a", "controllerAddress", "the address of controller").required();
 /// What an option with the id of a replica wants.
 const REPLICA: &str = "the number of a replica, see `mqadmin getSyncStateSet`";
-const ALIASES: Opt = Opt::flag("aliases", "aliases", "Baton: show failover aliases too");
 /// For commands that print a table.
 const JSON: Opt = Opt::value("o", "output", "Baton: json prints the data as JSON");
 /// For those of them with another `-o`.

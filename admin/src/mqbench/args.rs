@@ -94,11 +94,8 @@ pub struct SendArgs {
     pub common: Common,
     #[command(flatten)]
     pub sending: Sending,
-    /// Send to the queues of failover aliases as well, as RocketMQ's own clients do
-    #[arg(long)]
-    pub aliases: bool,
     /// Send by gRPC, to the masters that the topic has at the start
-    #[arg(long, conflicts_with = "aliases")]
+    #[arg(long)]
     pub grpc: bool,
     /// Messages in each send. --rate and the results count messages, --inflight counts sends
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10_000))]

@@ -13,7 +13,6 @@ use super::report::{Summary, millis};
 use super::timeline::{Phase, Timeline};
 use super::{status, topic};
 use anyhow::{Context, bail};
-use client::routing::Aliases;
 use client::{Admin, AdminOptions, MessageQueue};
 use rustix::process::Signal;
 use serde::Serialize;
@@ -120,7 +119,6 @@ impl Trial {
             rate: setup.rate,
             send_timeout: setup.send_timeout,
             queues,
-            aliases: Aliases::Ignored,
         };
         let meter = Arc::new(Meter::start());
         let stop = CancellationToken::new();

@@ -3,7 +3,6 @@
 use super::account::Sent;
 use super::body::{MARK_SIZE, MessageId};
 use super::meter::Meter;
-use client::routing::Aliases;
 use client::{Message, MessageQueue, Producer, ProducerOptions, SendStatus};
 use futures_util::StreamExt;
 use futures_util::future::try_join_all;
@@ -31,7 +30,6 @@ pub struct Load {
     /// The queue of each producer, by its number modulo their count. If empty, each message goes to the next queue in
     /// turn.
     pub queues: Vec<MessageQueue>,
-    pub aliases: Aliases,
 }
 
 /// One producer, with connections of its own.
@@ -71,7 +69,6 @@ pub(super) fn producers(load: &Load) -> Vec<Remoting> {
         namesrv: load.namesrv.clone(),
         group: "mqbench".into(),
         send_timeout: load.send_timeout,
-        aliases: load.aliases,
         compress_over: 0, // compression would shrink the filling to almost nothing
         ..ProducerOptions::default()
     };

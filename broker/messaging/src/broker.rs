@@ -175,10 +175,10 @@ impl Broker {
         OperationError::NotMaster(format!("service not available now: this replica is not the master{master}"))
     }
 
-    /// Fails unless `named` is this broker set, one of its aliases, or empty.
+    /// Fails unless `named` is this broker set, or empty.
     pub fn check_set(&self, named: &str) -> Result<(), String> {
         let own = &self.config.broker_name;
-        if named.is_empty() || named == own || proto::alias::parse(named).is_some_and(|it| it.0 == own) {
+        if named.is_empty() || named == own {
             return Ok(());
         }
         Err(format!("the request is for {}, and this is {own}: look up the route again", proto::printable(named)))

@@ -119,12 +119,6 @@ pub struct Config {
     /// zone. Clients with `ROCKETMQ_ZONE_MODE=true` see only the sets of their zone: for them, give all replicas of a
     /// set the same one. Default: the environment's `ROCKETMQ_ZONE`.
     pub broker_zone: Option<String>,
-    /// The set also registers as a write-only broker at a slave's address, so that producers find a live replica when
-    /// the master dies. Applications see one more queue (FAILOVER.md).
-    pub enable_failover_alias: bool,
-    /// A slave that is told to stop goes on for this long while producers that have used its alias are connected. They
-    /// read their routes every 30 s. Unit: ms.
-    pub failover_alias_drain_millis: u64,
     /// The broker asks the controllers who is master at this interval, in case a notification was lost. Unit: ms.
     pub sync_broker_metadata_period: u64,
 

@@ -11,7 +11,7 @@ use proto::forward::ForwardOutcome;
 use proto::header::{SendMessageRequest, SendMessageResponse};
 use proto::message::{Record, body_crc, offset_message_id};
 use proto::remoting::Frame;
-use proto::{Epoch, Offset, alias, batch, properties, topic};
+use proto::{Epoch, Offset, batch, properties, topic};
 use std::collections::BTreeMap;
 
 /// Identifies a message in the log, no matter which master appended it.
@@ -46,16 +46,12 @@ pub struct SendIdentity {
     pub queue_id: Option<i32>,
     /// How many records with the key `first` belong to its earlier [twins](forwarding::twins).
     pub of_twins: usize,
-    /// Set for a send to an alias, which has no queue. Its twin may have gone to the master, from another port.
-    pub born_port: Option<u16>,
 }
 
 /// What is known of a send beside its frame.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Origin {
     pub earlier_twins: u32,
-    /// The port of the connection on which the client has sent it.
-    pub port: Option<u16>,
 }
 
 /// The header of a send, with full or with shortened field names.
@@ -82,10 +78,9 @@ pub fn identity(command: &Frame, origin: Origin) -> Option<SendIdentity> {
             (only.clone(), only, 1, 1)
         }
     };
-    let is_alias = header.broker_name.as_deref().and_then(alias::parse).is_some();
-    let queue_id = Some(header.queue_id).filter(|it| *it >= 0 && !is_alias);
-    let (of_twins, born_port) = (like_first * origin.earlier_twins as usize, origin.port.filter(|_| is_alias));
-    Some(SendIdentity { first, last, count, topic: header.topic, queue_id, of_twins, born_port })
+    let queue_id = Some(header.queue_id).filter(|it| *it >= 0);
+    let of_twins = like_first * origin.earlier_twins as usize;
+    Some(SendIdentity { first, last, count, topic: header.topic, queue_id, of_twins })
 }
 
 /// The part of the log that may have a send.
@@ -228,11 +223,7 @@ impl LogSearch {
             message_id: offset_message_id(&record.store_host, record.physical_offset),
             recall_handle: waiting::recall_handle(record.topic, record.properties, &self.broker_name),
         };
-        let within = |it: &WantedSend| {
-            (it.from..it.to).contains(&record.physical_offset)
-                && is_of(record, &it.what)
-                && it.what.born_port.is_none_or(|port| port == record.born_host.port())
-        };
+        let within = |it: &WantedSend| (it.from..it.to).contains(&record.physical_offset) && is_of(record, &it.what);
         self.wanted.get_mut(&key).into_iter().flatten().for_each(|it| it.seen += usize::from(within(it)));
         // The further messages of a batch follow its first one without a gap.
         let follows = |it: &&mut WantedSend| {

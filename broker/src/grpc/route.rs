@@ -9,7 +9,6 @@ use super::session::Session;
 use crate::peers::topology::{BrokerSet, Sets};
 use auth::Check;
 use messaging::consume::BOUND_TO;
-use proto::alias;
 use proto::body::SubscriptionGroupConfig;
 use proto::code::request;
 use proto::grpc::v2::{self, Code, Endpoints, MessageType, Permission, Resource, Status};
@@ -86,10 +85,10 @@ pub fn has_assignment_for_each_queue(set: &BrokerSet, group: &SubscriptionGroupC
     is_ordered_by_queue(group) && set.read_queues <= MOST_QUEUES
 }
 
-/// The set that a broker of a route stands for.
+/// The set that a broker of a route stands for. [`each_replica`] names brokers `SET@NUMBER`.
 pub fn set_named<'a>(sets: &'a Sets, broker: &str) -> Option<&'a BrokerSet> {
     let named = |name| sets.iter().find(|it| it.name == name);
-    named(broker).or_else(|| named(alias::parse(broker)?.0))
+    named(broker).or_else(|| named(broker.rsplit_once('@')?.0))
 }
 
 fn queue(
@@ -150,7 +149,7 @@ async fn brokers<'a>(
 fn each_replica(set: &BrokerSet) -> Vec<v2::Broker> {
     let named = |address: &String| {
         let number = i64::from(proto::properties::java_hash(address) as u32) + 1;
-        Some(broker(alias::name(&set.name, number), address_list::single(address)?))
+        Some(broker(format!("{}@{number}", set.name), address_list::single(address)?))
     };
     set.replicas.iter().collect::<BTreeSet<_>>().into_iter().filter_map(named).collect()
 }

@@ -5,7 +5,6 @@ use messaging::config::Config;
 use messaging::counters::millis;
 use node::metrics::{Latencies, Registry, as_micros, micros};
 use parking_lot::RwLock;
-use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
 use proto::code::response;
 use proto::grpc::v2::Code;
@@ -17,7 +16,6 @@ pub struct ServerMetrics {
     pub registry: Registry,
     pub(super) constant: [(&'static str, String); 3],
     pub forward: ForwardMetrics,
-    pub alias_sends: Counter,
     rpc_latency: Latencies,
     /// The series of `rpc_latency`, so that a request builds no labels.
     rpc_series: RwLock<BTreeMap<(ResponseCode, &'static str), Histogram>>,
@@ -33,10 +31,8 @@ impl ServerMetrics {
         let constant = [("cluster", cluster), ("node_type", "broker".to_owned()), ("node_id", set)];
         let mut registry = Registry::with_labels(constant.iter().map(|(k, v)| ((*k).into(), v.clone().into())));
         let forward = ForwardMetrics::new(&mut registry);
-        let (alias_sends, registration_bytes) = (Counter::default(), AtomicUsize::new(0));
+        let registration_bytes = AtomicUsize::new(0);
         let (rpc_latency, put_latency) = (Latencies::new_with_constructor(millis), micros());
-        let help = "Sends that came through a failover alias";
-        registry.register("baton_alias_sends", help, alias_sends.clone());
         let help = "Time to answer a request; pulls and pops, which may be held, are left out";
         registry.register("rocketmq_rpc_latency_milliseconds", help, rpc_latency.clone());
         let help = "From a send's arrival to its answer, the wait for disks and replicas included";
@@ -45,7 +41,6 @@ impl ServerMetrics {
             registry,
             constant,
             forward,
-            alias_sends,
             rpc_latency,
             rpc_series: RwLock::default(),
             put_latency,

@@ -18,7 +18,7 @@ use proto::message::{Message, sys_flag};
 use proto::pop::popped_topic;
 use proto::remoting::Frame;
 use proto::topic::{AUTO_CREATE_TOPIC_KEY_TOPIC, perm};
-use proto::{MASTER_ID, alias, properties};
+use proto::{MASTER_ID, properties};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -132,8 +132,7 @@ impl OtherBrokers {
         let Ok(Some(route)) = self.routes.route(config, topic).await else {
             return !config.nameservers().is_empty();
         };
-        let is_other = |name: &str| *name != *config.broker_name && alias::parse(name).is_none();
-        for set in route.broker_datas.iter().filter(|it| is_other(&it.broker_name)) {
+        for set in route.broker_datas.iter().filter(|it| it.broker_name != config.broker_name) {
             let Some((_, address)) = set.broker_addrs.first_key_value() else { return true };
             let topics = self.topics_with_progress(address, group).await.inspect_err(|why| {
                 let advice = "with access control, give all brokers the same `innerClientAuthenticationCredentials`";
@@ -149,8 +148,7 @@ impl OtherBrokers {
 
     async fn settings_in_other_sets(&self, config: &Config, group: &str, topic: &str) -> Vec<SubscriptionGroupConfig> {
         let route = tokio::time::timeout(QUESTION_TIMEOUT, self.routes.route(config, topic)).await;
-        let Ok(Ok(Some(mut route))) = route else { return Vec::new() };
-        route.leave_out_aliases();
+        let Ok(Ok(Some(route))) = route else { return Vec::new() };
         let ask = async |set: BrokerData| {
             let address = set.broker_addrs.values().next().filter(|_| set.broker_name != config.broker_name)?;
             let header = GetSubscriptionGroupConfigRequest { group: group.to_owned() };
@@ -206,8 +204,7 @@ fn command(config: &Config, message: &Message, popped_by: Option<&str>) -> Frame
 }
 
 /// The masters of a route that take messages, except those of the set `own`.
-fn writable(mut route: TopicRouteData, own: &str) -> Vec<String> {
-    route.leave_out_aliases();
+fn writable(route: TopicRouteData, own: &str) -> Vec<String> {
     let takes = |name: &str| {
         let mut queues = route.queue_datas.iter().filter(|it| it.broker_name == name);
         queues.any(|it| perm::is_writeable(it.perm) && it.write_queue_nums > 0)

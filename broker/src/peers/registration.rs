@@ -1,5 +1,5 @@
 //! Registers this broker and its topics with the nameservers. Begin with [`run`]. `addresses` resolves the configured
-//! names, `alias` registers the set's alias (`enableFailoverAlias`), and `requests` encodes a registration.
+//! names, and `requests` encodes a registration.
 //! `triggers` decides when a change is registered.
 //!
 //! Each nameserver has a task of its own, so that an unreachable one delays no other. The task registers in each
@@ -8,7 +8,6 @@
 //! use it yet.
 
 mod addresses;
-mod alias;
 mod requests;
 mod triggers;
 
@@ -18,7 +17,6 @@ use messaging::Broker;
 use messaging::config::Config;
 use node::remoting::{CallError, Client, ClientConnection};
 use proto::MASTER_ID;
-use proto::alias::HAS_ALIAS;
 use proto::code::{request, response};
 use proto::header::{
     BrokerHeartbeatRequest, CheckReplicaRequest, RegisterBrokerRequest, RegisterBrokerResponse, UnregisterBrokerRequest,
@@ -72,11 +70,7 @@ pub async fn run(
             let reported = report_departures(server.broker.clone(), client.clone(), nameserver.clone());
             let reported = stop.clone().run_until_cancelled_owned(reported);
             let registered = keep_registered(server.clone(), client, nameserver.clone(), stop.clone());
-            let registered = async { tokio::join!(registered, reported) };
-            match server.broker.config.enable_failover_alias {
-                true => drop(tokio::join!(registered, alias::keep_announced(server, apart, nameserver, stop))),
-                false => drop(tokio::join!(registered, keep_alive(server.broker.clone(), apart, nameserver, stop))),
-            }
+            tokio::join!(registered, reported, keep_alive(server.broker.clone(), apart, nameserver, stop));
         }
     };
     let mut followed = BTreeMap::<String, CancellationToken>::new();
@@ -301,8 +295,7 @@ fn registration(server: &Server) -> Option<Requests> {
         topic.perm &= broker_permission | !6;
     }
     let mut all = requests(&header, settings.topics.version, topics, LARGEST);
-    let with_alias = |it: Frame| if config.enable_failover_alias { it.with_ext(HAS_ALIAS, true) } else { it };
-    all.commands = all.commands.into_iter().map(|it| with_alias(with_addresses(broker, it))).collect();
+    all.commands = all.commands.into_iter().map(|it| with_addresses(broker, it)).collect();
     Some(all)
 }
 

@@ -130,8 +130,7 @@ fn own_queues(broker: &Broker, topic: &str) -> Option<Queues> {
     Some(Arc::new(QueueCounts(vec![(broker.config.broker_name.clone(), config.read_queue_nums)])))
 }
 
-fn readable(mut route: TopicRouteData) -> QueueCounts {
-    route.leave_out_aliases();
+fn readable(route: TopicRouteData) -> QueueCounts {
     let readable = route.queue_datas.into_iter().filter(|it| perm::is_readable(it.perm));
     QueueCounts(readable.map(|it| (it.broker_name, it.read_queue_nums)).collect())
 }

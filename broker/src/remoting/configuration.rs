@@ -52,7 +52,7 @@ async fn change(server: Arc<Server>, command: Frame) -> HandledNow {
         server.namesrv_addr.send_replace(new.namesrv_addr.clone());
     }
     broker.set_live(new);
-    // A slave's alias depends on its permission.
+    // A slave's registration has its permission too.
     broker.register_soon();
     // The value is in force now. So nothing may keep it from the file, or make the answer say otherwise.
     if let Err(why) = broker.change_locally(changes).await {

@@ -5,7 +5,6 @@
 
 use super::{Handled, answered, header, headers, later, refusal, success, with_send_fields};
 use crate::forward::{self, ClientRequest, Hop, OrderGuard};
-use crate::peers::alias;
 use crate::router::refuse_or_repeat;
 use crate::server::Server;
 use futures_util::future::{OptionFuture, join_all};
@@ -44,14 +43,7 @@ pub(crate) fn send(
 fn start(server: &Server, request: &ClientRequest) -> Outcome<Sent> {
     let command = &request.command;
     produce::admit(&server.broker, command.body.len())?;
-    let mut header = send_header(command)?;
-    let is_through_alias = alias::resolve(server, &mut header);
-    let sent = produce::send(&server.broker, headers::read_send(header, command), origin(request))?;
-    // Not before: a send that has to wait comes here again.
-    if is_through_alias {
-        server.metrics.alias_sends.inc();
-    }
-    Ok(sent)
+    produce::send(&server.broker, headers::read_send(send_header(command)?, command), origin(request))
 }
 
 fn send_header(command: &Frame) -> Result<SendMessageRequest, OperationError> {
@@ -65,12 +57,12 @@ fn send_header(command: &Frame) -> Result<SendMessageRequest, OperationError> {
     Ok(header)
 }
 
-/// `None` if the send goes alone: it names an alias, or an epoch because a replica or proxy has passed it on.
-fn read_for_pipeline(server: &Server, connection: &Connection, command: &Frame) -> Option<SendRequest> {
+/// `None` if the send goes alone: it names an epoch, because a replica or proxy has passed it on.
+fn read_for_pipeline(connection: &Connection, command: &Frame) -> Option<SendRequest> {
     if !matches!(Hop::of(connection, command), Ok(None)) {
         return None;
     }
-    let header = send_header(command).ok().filter(|header| alias::named_by(server, header).is_none())?;
+    let header = send_header(command).ok()?;
     Some(headers::read_send(header, command))
 }
 
@@ -95,7 +87,7 @@ pub(crate) fn send_pipelined(
     for command in &commands[..most] {
         let origin =
             SendOrigin { born_host: connection.peer, from: connection.source.ip(), epoch: None, may_wait: false };
-        if read_for_pipeline(server, connection, command).and_then(|send| sends.add(send, origin)).is_none() {
+        if read_for_pipeline(connection, command).and_then(|send| sends.add(send, origin)).is_none() {
             break;
         }
     }

@@ -2,8 +2,9 @@
 
 use super::{Admin, AdminError, Result};
 use proto::Command;
-use proto::alias::WITH_ALIASES;
-use proto::body::{BrokerMemberGroup, ClusterInfo, GetBrokerMemberGroupResponseBody, TopicList, TopicRouteData};
+use proto::body::{
+    BrokerMemberGroup, CREATES_TOPIC, ClusterInfo, GetBrokerMemberGroupResponseBody, TopicList, TopicRouteData,
+};
 use proto::code::{request, response};
 use proto::header::{
     DeleteTopicInNamesrvRequest, GetBrokerMemberGroupRequest, GetRouteInfoRequest, GetTopicsByClusterRequest,
@@ -19,28 +20,15 @@ fn route_request(topic: &str) -> Command {
 }
 
 impl Admin {
-    /// GET_BROKER_CLUSTER_INFO (106): returns all clusters and brokers without failover aliases. These are removed
-    /// here, because RocketMQ's nameservers return them like other brokers.
+    /// GET_BROKER_CLUSTER_INFO (106): returns all clusters and brokers.
     pub async fn cluster_info(&self) -> Result<ClusterInfo> {
-        let mut info: ClusterInfo = self.namesrv_body(Command::request(request::GET_BROKER_CLUSTER_INFO)).await?;
-        info.leave_out_aliases();
-        Ok(info)
+        self.namesrv_body(Command::request(request::GET_BROKER_CLUSTER_INFO)).await
     }
 
-    pub async fn cluster_info_with_aliases(&self) -> Result<ClusterInfo> {
-        self.namesrv_body(Command::request(request::GET_BROKER_CLUSTER_INFO).with_ext(WITH_ALIASES, true)).await
-    }
-
-    /// GET_ROUTEINFO_BY_TOPIC (105): returns the route of a topic without failover aliases. For a topic without a route
-    /// the error is [`AdminError::Refused`] with code 17.
+    /// GET_ROUTEINFO_BY_TOPIC (105): returns the route of a topic. For a topic without a route the error is
+    /// [`AdminError::Refused`] with code 17.
     pub async fn topic_route(&self, topic: &str) -> Result<TopicRouteData> {
-        let mut route: TopicRouteData = self.namesrv_body(route_request(topic).with_ext(WITH_ALIASES, false)).await?;
-        route.leave_out_aliases();
-        Ok(route)
-    }
-
-    pub async fn topic_route_with_aliases(&self, topic: &str) -> Result<TopicRouteData> {
-        self.namesrv_body(route_request(topic)).await
+        self.namesrv_body(route_request(topic).with_ext(CREATES_TOPIC, false)).await
     }
 
     /// GET_ALL_TOPIC_LIST_FROM_NAMESERVER (206): returns all topics.

@@ -68,7 +68,6 @@ impl RouteError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::routing::Aliases;
     use expect_test::expect;
     use proto::body::{BrokerData, QueueData, TopicRouteData};
 
@@ -93,7 +92,7 @@ mod tests {
                 queue_datas: vec![QueueData { broker_name: "a".into(), perm, ..QueueData::default() }],
                 ..TopicRouteData::default()
             };
-            RouteError::no_queue("T", Some(&TopicRoute::new(data, Aliases::Ignored))).to_string()
+            RouteError::no_queue("T", Some(&TopicRoute::new(data))).to_string()
         };
         assert!(told(4).starts_with("topic T is read-only on broker set a: "), "{}", told(4));
         assert!(told(6).starts_with("topic T has no such queue"), "{}", told(6));

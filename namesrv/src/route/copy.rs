@@ -40,8 +40,8 @@ pub(super) struct ReplicaCopy {
     filter_servers: Vec<String>,
 }
 
-/// Read queues, write queues, permission and flags; whether the alias serves the topic; its static mapping. The fields
-/// have no names, because all topics must fit into one frame.
+/// Read queues, write queues, permission and flags; a place that is always false, and that a peer of format 4 expects;
+/// the static mapping. The fields have no names, because all topics must fit into one frame.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct TopicCopy([i32; 4], bool, Option<Box<TopicQueueMappingInfo>>);
 
@@ -84,7 +84,7 @@ impl RouteTable {
                     let Some(topics) = copies.get_mut(set).and_then(|it| it.topics.as_mut()) else { continue };
                     let numbers = [it.read_queue_nums, it.write_queue_nums, it.perm, it.topic_sys_flag];
                     let mapping = self.mappings.get(&**topic).and_then(|it| it.get(set)).cloned().map(Box::new);
-                    topics.insert(topic.clone(), TopicCopy(numbers, queues.has_alias(set), mapping));
+                    topics.insert(topic.clone(), TopicCopy(numbers, false, mapping));
                 }
             }
         }
@@ -175,14 +175,13 @@ impl RouteTable {
 
     fn put_topics(&mut self, name: &str, topics: &BTreeMap<Arc<str>, TopicCopy>) {
         self.retain_queues(|topic, set| set != name || topics.contains_key(topic));
-        for (topic, TopicCopy(numbers, has_alias, mapping)) in topics {
+        for (topic, TopicCopy(numbers, _, mapping)) in topics {
             let [read_queue_nums, write_queue_nums, perm, topic_sys_flag] = *numbers;
             let queues =
                 QueueData { broker_name: name.into(), read_queue_nums, write_queue_nums, perm, topic_sys_flag };
             let all = self.topics.entry(topic.clone()).or_default();
-            if all.get(name) != Some(&queues) || all.has_alias(name) != *has_alias {
+            if all.get(name) != Some(&queues) {
                 Arc::make_mut(all).put(queues);
-                Arc::make_mut(all).set_has_alias(name, *has_alias);
             }
             if let Some(mapping) = mapping.as_deref() {
                 let of_topic = Arc::make_mut(&mut self.mappings).entry(topic.to_string()).or_default();

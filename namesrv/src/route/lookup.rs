@@ -19,13 +19,6 @@ const SYNC_MEMBER_GROUP_PREFIX: &str = "rmq_sys_SYNC_BROKER_MEMBER_";
 #[derive(Clone, Debug)]
 pub(crate) struct Zone(pub(crate) String);
 
-/// Whether a list of broker sets contains failover aliases.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Aliases {
-    Hidden,
-    Shown,
-}
-
 /// Selects topics by their unit flags (311, 312, 313).
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum UnitTopics {
@@ -45,14 +38,11 @@ impl Asker {
 }
 
 impl RouteTable {
-    /// GET_ROUTEINFO_BY_TOPIC. `None` if the topic or all its broker sets are unknown, unless a new group asks. Aliases
-    /// alone make no route: the topic was deleted, or its set has not registered it yet.
-    pub(crate) fn route(&self, topic: &str, rules: Rules, aliases: Aliases) -> Option<TopicRouteData> {
+    /// GET_ROUTEINFO_BY_TOPIC. `None` if the topic or all its broker sets are unknown, unless a new group asks.
+    pub(crate) fn route(&self, topic: &str, rules: Rules) -> Option<TopicRouteData> {
         let Some(queues) = self.topics.get(topic) else { return self.route_of_new_group(topic) };
-        let is_shown = |name: &str| !self.is_alias(name) || (aliases == Aliases::Shown && !self.is_carrier(name));
-        let sets = queues.sets().filter(|it| is_shown(it));
-        let sets: Vec<_> = sets.filter_map(|name| self.sets.get_key_value(name)).collect();
-        if sets.iter().all(|(_, set)| set.alias_of.is_some()) {
+        let sets: Vec<_> = queues.sets().filter_map(|name| self.sets.get_key_value(name)).collect();
+        if sets.is_empty() {
             return None;
         }
         let mut broker_datas: Vec<_> = sets.iter().map(|(name, set)| broker_data(name, set)).collect();
@@ -62,36 +52,24 @@ impl RouteTable {
         let addresses =
             sets.iter().flat_map(|(_, set)| set.addresses.values().map(|it| (set.cluster.clone(), it.clone())));
         let filter_servers = addresses.filter_map(|key| Some((key.1.clone(), self.filter_servers.get(&key)?.clone())));
-        let queue_datas = sets.iter().filter_map(|(name, _)| queues.get(name)).map(|it| self.shown(it, queues));
-        let mut route = TopicRouteData {
+        let queue_datas = sets.iter().filter_map(|(name, _)| queues.get(name)).map(|it| self.shown(it));
+        Some(TopicRouteData {
             broker_datas,
             filter_server_table: filter_servers.collect(),
             queue_datas: queue_datas.collect(),
             topic_queue_mapping_by_broker: self.mappings.get(topic).filter(|it| !it.is_empty()).cloned(),
             ..Default::default()
-        };
-        if aliases == Aliases::Shown {
-            self.add_aliases(&mut route, queues);
-        }
-        Some(route)
+        })
     }
 
     /// What is left of a set's permission after `wipeWritePerm`.
     fn permitted(&self, broker_set: &str, perm: i32) -> i32 {
-        let behind_alias = self.sets.get(broker_set).and_then(|it| it.alias_of.as_deref());
-        let is_wiped = behind_alias.into_iter().chain([broker_set]).any(|it| self.wiped.contains(it));
-        if is_wiped { perm & !PERM_WRITE } else { perm }
+        if self.wiped.contains(broker_set) { perm & !PERM_WRITE } else { perm }
     }
 
-    /// The queues of one broker set as a route has them. An alias is another way to write to its set, so it is writable
-    /// only while the set is. The slave behind it does not know its master's `brokerPermission`.
-    fn shown(&self, queues: &QueueData, of_topic: &Queues) -> QueueData {
-        let behind_alias = self.sets.get(&queues.broker_name).and_then(|it| it.alias_of.as_ref());
-        // Such a set is read-only just because it has no master, and that is when producers need its aliases.
-        let has_acting_master = |it: &BrokerSet| it.enable_acting_master && !it.addresses.contains_key(&MASTER_ID);
-        let behind_alias = behind_alias.filter(|it| !self.sets.get(*it).is_some_and(has_acting_master));
-        let withheld = behind_alias.and_then(|it| of_topic.get(it)).map_or(0, |it| !it.perm & PERM_WRITE);
-        QueueData { perm: self.permitted(&queues.broker_name, queues.perm & !withheld), ..queues.clone() }
+    /// The queues of one broker set as a route has them.
+    fn shown(&self, queues: &QueueData) -> QueueData {
+        QueueData { perm: self.permitted(&queues.broker_name, queues.perm), ..queues.clone() }
     }
 
     /// The route of a retry topic that does not exist yet: every broker set, with one queue each.
@@ -101,12 +79,11 @@ impl RouteTable {
     /// several clusters, because the consumer would connect to all of them.
     fn route_of_new_group(&self, topic: &str) -> Option<TopicRouteData> {
         topic.strip_prefix(RETRY_PREFIX).filter(|group| !group.is_empty())?;
-        let sets = || self.sets.iter().filter(|(_, it)| it.alias_of.is_none());
-        let cluster = &sets().next()?.1.cluster;
-        if sets().any(|(_, it)| it.cluster != *cluster) {
+        let cluster = &self.sets.values().next()?.cluster;
+        if self.sets.values().any(|it| it.cluster != *cluster) {
             return None;
         }
-        let broker_datas: Vec<_> = sets()
+        let broker_datas: Vec<_> = self.sets.iter()
             .filter(|(_, it)| it.addresses.contains_key(&MASTER_ID))
             .map(|(name, set)| broker_data(name, set))
             .collect();
@@ -122,13 +99,11 @@ impl RouteTable {
     }
 
     /// GET_BROKER_CLUSTER_INFO.
-    pub(crate) fn cluster_info(&self, aliases: Aliases) -> ClusterInfo {
+    pub(crate) fn cluster_info(&self) -> ClusterInfo {
         let mut info = ClusterInfo::default();
         for (name, set) in &self.sets {
-            if set.alias_of.is_none() || aliases == Aliases::Shown {
                 info.cluster_addr_table.entry(set.cluster.clone()).or_default().insert(name.clone());
                 info.broker_addr_table.insert(name.clone(), broker_data(name, set));
-            }
         }
         info
     }
@@ -150,9 +125,7 @@ impl RouteTable {
         if self.connections.contains_key(&asker.connection) {
             return None;
         }
-        let live = |cluster: &str| self.live.get(&(cluster.to_owned(), registered.to_owned()));
-        // A master may stand behind an alias that it has not registered.
-        asker.chooses(&live(cluster).or_else(|| live(proto::alias::parse_cluster(cluster)?))?.address_by_network)
+        asker.chooses(&self.live.get(&(cluster.to_owned(), registered.to_owned()))?.address_by_network)
     }
 
     /// Whether answers depend on the asker.
@@ -169,10 +142,6 @@ impl RouteTable {
         several.map(|it| asker.chooses(it).unwrap_or_default() + ";").collect()
     }
 
-    pub(crate) fn aliases(&self) -> usize {
-        self.sets.values().filter(|it| it.alias_of.is_some()).count()
-    }
-
     /// GET_BROKER_MEMBER_GROUP. The answer repeats `cluster` without checking it. An unknown set has no members.
     pub(crate) fn members(&self, cluster: &str, broker_set: &str) -> BrokerMemberGroup {
         BrokerMemberGroup {
@@ -183,13 +152,12 @@ impl RouteTable {
     }
 
     pub(crate) fn topics(&self) -> Vec<String> {
-        let own = |queues: &Queues| queues.sets().any(|it| !self.is_alias(it));
-        self.topics.iter().filter(|(_, queues)| own(queues)).map(|(topic, _)| topic.to_string()).collect()
+        self.topics.keys().map(ToString::to_string).collect()
     }
 
     pub(crate) fn topics_of_cluster(&self, cluster: &str) -> Vec<String> {
         let in_cluster =
-            |set: &str| self.sets.get(set).is_some_and(|it| it.cluster == cluster && it.alias_of.is_none());
+            |set: &str| self.sets.get(set).is_some_and(|it| it.cluster == cluster);
         let topics = self.topics.iter().filter(|(_, queues)| queues.sets().any(in_cluster));
         topics.map(|(topic, _)| topic.to_string()).collect()
     }
@@ -198,10 +166,9 @@ impl RouteTable {
         self.sets.values().any(|it| it.cluster == cluster)
     }
 
-    /// The cluster of a broker set. That of an alias is the one of its set.
+    /// The cluster of a broker set.
     pub(crate) fn cluster_of(&self, broker_set: &str) -> Option<&str> {
-        let set = self.sets.get(broker_set)?;
-        Some(&set.alias_of.as_ref().and_then(|it| self.sets.get(it)).unwrap_or(set).cluster)
+        Some(&self.sets.get(broker_set)?.cluster)
     }
 
     /// Selects topics by the flag of their first broker set. Java takes that of an arbitrary one.
@@ -212,7 +179,7 @@ impl RouteTable {
             UnitTopics::UnitSubButNotUnit => flag & UNIT_SUB != 0 && flag & UNIT == 0,
         };
         let flag = |queues: &Queues| {
-            queues.iter().find(|it| !self.is_alias(&it.broker_name)).map_or(0, |it| it.topic_sys_flag)
+            queues.iter().next().map_or(0, |it| it.topic_sys_flag)
         };
         self.topics.iter().filter(|(_, queues)| wanted(flag(queues))).map(|(topic, _)| topic.to_string()).collect()
     }
@@ -220,12 +187,11 @@ impl RouteTable {
     /// GET_SYSTEM_TOPIC_LIST_FROM_NS: the names of clusters and broker sets, which are also topics, and the address of
     /// a broker.
     pub(crate) fn system_topics(&self, asker: Asker) -> (Vec<String>, Option<String>) {
-        let sets = || self.sets.iter().filter(|(_, it)| it.alias_of.is_none());
-        let clusters: BTreeSet<_> = sets().map(|(_, it)| it.cluster.clone()).collect();
-        let registered = sets().find_map(|(_, it)| Some((&it.cluster, it.addresses.values().next()?)));
+        let clusters: BTreeSet<_> = self.sets.values().map(|it| it.cluster.clone()).collect();
+        let registered = self.sets.values().find_map(|it| Some((&it.cluster, it.addresses.values().next()?)));
         let address =
             registered.map(|(cluster, it)| self.address_for(asker, cluster, it).unwrap_or_else(|| it.clone()));
-        (clusters.into_iter().chain(sets().map(|(name, _)| name.clone())).collect(), address)
+        (clusters.into_iter().chain(self.sets.keys().cloned()).collect(), address)
     }
 
     /// Replaces the sets whose write permission is wiped. The table keeps each topic's own permission.
@@ -239,22 +205,20 @@ impl RouteTable {
         self.topics.values().filter(|it| it.get(broker_set).is_some()).count()
     }
 
-    /// How many broker sets have topics, and no write permission for any of them. Aliases do not count.
+    /// How many broker sets have topics, and no write permission for any of them.
     pub(crate) fn read_only_sets(&self) -> usize {
         let mut is_writable = BTreeMap::new();
         for queues in self.topics.values().flat_map(|it| it.iter()) {
             let has_permission = queues.perm & PERM_WRITE != 0 && !self.wiped.contains(&queues.broker_name);
             *is_writable.entry(&queues.broker_name).or_insert(false) |= has_permission;
         }
-        let is_own = |name: &String| self.sets.get(name).is_some_and(|it| it.alias_of.is_none());
-        is_writable.into_iter().filter(|(name, is_writable)| !is_writable && is_own(name)).count()
+        is_writable.into_iter().filter(|(name, is_writable)| !is_writable && self.sets.contains_key(*name)).count()
     }
 
-    /// DELETE_TOPIC_IN_NAMESRV: removes the topic from the sets of one cluster and their aliases, or from all sets.
+    /// DELETE_TOPIC_IN_NAMESRV: removes the topic from the sets of one cluster, or from all sets.
     pub(crate) fn delete_topic(&mut self, topic: &str, cluster: Option<&str>) {
         let sets = &self.sets;
-        let own = |set: &BrokerSet| set.alias_of.as_ref().and_then(|it| sets.get(it)).unwrap_or(set).cluster.clone();
-        let goes = |set: &str| cluster.is_none_or(|it| sets.get(set).is_some_and(|set| own(set) == it));
+        let goes = |set: &str| cluster.is_none_or(|it| sets.get(set).is_some_and(|set| set.cluster == it));
         self.revision += 1;
         if let Some(mappings) = self.mappings.contains_key(topic).then(|| Arc::make_mut(&mut self.mappings)) {
             mappings.entry(topic.to_owned()).and_modify(|it| it.retain(|set, _| !goes(set)));

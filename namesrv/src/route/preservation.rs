@@ -169,11 +169,11 @@ impl RouteTable {
 
     /// Overdue replicas count, because the leases of brokers that fall silent together end at different times.
     fn has_lost_most(&self, now: Millis) -> bool {
-        let recent = self.losses.iter().flat_map(|it| &it.recent).filter(|it| it.1.set.alias_of.is_none());
+        let recent = self.losses.iter().flat_map(|it| &it.recent);
         let recent = recent.flat_map(|it| &it.1.replicas).map(|it| &it.key);
         let removed = recent.filter(|it| !self.live.contains_key(it)).collect::<BTreeSet<_>>().len();
-        let unheard = self.replicas().filter(|it| it.source == Source::Preserved || it.is_overdue(now)).count();
-        2 * (removed + unheard) > removed + self.replicas().count()
+        let unheard = self.live.values().filter(|it| it.source == Source::Preserved || it.is_overdue(now)).count();
+        2 * (removed + unheard) > removed + self.live.len()
     }
 
     fn first_replica(&self, name: &str) -> Option<&Live> {

@@ -4,44 +4,27 @@
 use proto::body::QueueData;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Queues(Vec<OfSet>);
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct OfSet {
-    queues: QueueData,
-    /// Whether the set's alias serves the topic.
-    has_alias: bool,
-}
+pub(crate) struct Queues(Vec<QueueData>);
 
 impl Queues {
     fn index_of(&self, broker_set: &str) -> Result<usize, usize> {
-        self.0.binary_search_by(|it| it.queues.broker_name.as_str().cmp(broker_set))
+        self.0.binary_search_by(|it| it.broker_name.as_str().cmp(broker_set))
     }
 
     pub(crate) fn get(&self, broker_set: &str) -> Option<&QueueData> {
-        self.index_of(broker_set).ok().map(|at| &self.0[at].queues)
+        self.index_of(broker_set).ok().map(|at| &self.0[at])
     }
 
     /// Replaces the queues that the set had.
     pub(crate) fn put(&mut self, queues: QueueData) {
         match self.index_of(&queues.broker_name) {
-            Ok(at) => self.0[at].queues = queues,
-            Err(at) => self.0.insert(at, OfSet { queues, has_alias: false }),
-        }
-    }
-
-    pub(crate) fn has_alias(&self, broker_set: &str) -> bool {
-        self.index_of(broker_set).is_ok_and(|at| self.0[at].has_alias)
-    }
-
-    pub(crate) fn set_has_alias(&mut self, broker_set: &str, has_alias: bool) {
-        if let Ok(at) = self.index_of(broker_set) {
-            self.0[at].has_alias = has_alias;
+            Ok(at) => self.0[at] = queues,
+            Err(at) => self.0.insert(at, queues),
         }
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &QueueData> {
-        self.0.iter().map(|it| &it.queues)
+        self.0.iter()
     }
 
     /// Names of the broker sets.
@@ -50,7 +33,7 @@ impl Queues {
     }
 
     pub(crate) fn retain(&mut self, keep: impl Fn(&str) -> bool) {
-        self.0.retain(|it| keep(&it.queues.broker_name));
+        self.0.retain(|it| keep(&it.broker_name));
     }
 
     pub(crate) fn is_empty(&self) -> bool {

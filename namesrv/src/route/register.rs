@@ -45,15 +45,11 @@ impl RouteTable {
         }
         set.enable_acting_master = registration.enable_acting_master == Some(true);
         set.zone.clone_from(&registration.zone);
-        set.alias_of.clone_from(&registration.alias_of);
         set.addresses.insert(broker_id, member.address.clone());
         let prime_slave = broker_id != MASTER_ID
             && registration.enable_acting_master.is_some()
             && set.addresses.first_key_value().is_some_and(|(first, _)| *first == broker_id);
         let brings_topics = broker_id == MASTER_ID || prime_slave;
-        if brings_topics {
-            set.has_alias = registration.has_alias;
-        }
         self.revision += u64::from(before.as_ref() != Some(&*set));
 
         if brings_topics {
@@ -91,7 +87,7 @@ impl RouteTable {
     /// The address that holds the wanted id in the same epoch or for another cluster, if any. Either two brokers were
     /// given one name, or this one has moved.
     fn conflicting_broker(&self, registration: &Registration) -> Option<(String, ConnectionId)> {
-        let set = self.sets.get(&registration.member.broker_set).filter(|set| set.alias_of.is_none())?;
+        let set = self.sets.get(&registration.member.broker_set)?;
         let holder =
             set.addresses.get(&registration.broker_id).filter(|holder| **holder != registration.member.address)?;
         let live = self.live_in(&registration.member.broker_set, &set.cluster, holder)?;
@@ -138,11 +134,6 @@ impl RouteTable {
             }
             if known != Some(&queues) {
                 self.put_queues(topic, queues);
-            }
-            let has_alias = proto::alias::serves(&registration.member.cluster, broker_set, config);
-            if let Some(all) = self.topics.get_mut(topic.as_str()).filter(|it| it.has_alias(broker_set) != has_alias) {
-                Arc::make_mut(all).set_has_alias(broker_set, has_alias);
-                self.revision += 1;
             }
         }
         if changed && !registration.mappings.is_empty() {

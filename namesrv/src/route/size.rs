@@ -53,13 +53,13 @@ impl Registration {
         let Member { cluster, address, broker_set } = &self.member;
         let by_network = self.address_by_network.to_string();
         let texts = [cluster, address, broker_set, &self.ha_address, &by_network].into_iter();
-        let texts = texts.chain(&self.zone).chain(&self.alias_of).chain(&self.filter_servers);
+        let texts = texts.chain(&self.zone).chain(&self.filter_servers);
         REPLICA + texts.map(|it| entry(it)).sum::<usize>()
     }
 }
 
 fn set_size(name: &str, set: &BrokerSet) -> usize {
-    let texts = set.addresses.values().chain([&set.cluster]).chain(&set.zone).chain(&set.alias_of);
+    let texts = set.addresses.values().chain([&set.cluster]).chain(&set.zone);
     REPLICA + name.len() + texts.map(|it| entry(it)).sum::<usize>()
 }
 

@@ -42,10 +42,6 @@ enum Step {
         #[arg(key, optional)]
         part: bool,
         #[arg(key)]
-        alias_of: Option<String>,
-        #[arg(key, optional)]
-        has_alias: bool,
-        #[arg(key)]
         by_network: Option<String>,
     },
     Heartbeat {
@@ -79,10 +75,7 @@ enum Step {
         #[arg(key, optional)]
         acting_masters: bool,
     },
-    Cluster {
-        #[arg(key, optional)]
-        aliases: bool,
-    },
+    Cluster,
     Members {
         set: String,
     },
@@ -167,8 +160,6 @@ impl goldenscript::Runner for Nameserver {
                 zone,
                 replaces_topics,
                 part,
-                alias_of,
-                has_alias,
                 by_network,
             } => {
                 let by_network = by_network.iter().flat_map(|it| it.split(';'));
@@ -184,8 +175,6 @@ impl goldenscript::Runner for Nameserver {
                     version: DataVersion { state_version: *version, ..DataVersion::default() },
                     topics: topics.iter().flat_map(|it| it.split('.')).map(|it| topic(it, *perm)).collect(),
                     extent: if *part { Extent::Part } else { Extent::Whole },
-                    alias_of: alias_of.clone(),
-                    has_alias: *has_alias,
                     connection: conn.map_or(number, Ok)?,
                     ..Registration::default()
                 };
@@ -232,7 +221,7 @@ impl goldenscript::Runner for Nameserver {
             }
             Step::Route { topic, from, conn, zone, acting_masters } => {
                 let rules = Rules { support_acting_master: *acting_masters, ..Rules::default() };
-                let Some(mut route) = self.table.route(topic, rules, Aliases::Shown) else { return Ok("none".into()) };
+                let Some(mut route) = self.table.route(topic, rules) else { return Ok("none".into()) };
                 if let Some(from) = from {
                     let asker =
                         Asker { ip: from.parse()?, reached: [10, 0, 0, 1].into(), connection: conn.unwrap_or(NOBODYS) };
@@ -248,8 +237,8 @@ impl goldenscript::Runner for Nameserver {
                     .map(|it| format!("{} w{} perm {}", it.broker_name, it.write_queue_nums, it.perm));
                 lines(sets.chain(queues))
             }
-            Step::Cluster { aliases } => {
-                let info = self.table.cluster_info(if *aliases { Aliases::Shown } else { Aliases::Hidden });
+            Step::Cluster => {
+                let info = self.table.cluster_info();
                 let sets = info
                     .broker_addr_table
                     .values()
@@ -303,7 +292,7 @@ impl goldenscript::Runner for Nameserver {
     }
 }
 
-/// `T` or, with the unit flag, `T/1`. The topics `fifo` and `ordered` promise an order.
+/// `T` or, with the unit flag, `T/1`.
 fn topic(text: &str, perm: Option<i32>) -> (String, TopicConfig) {
     let (name, flag) = text.split_once('/').unwrap_or((text, "0"));
     let config = TopicConfig {
@@ -312,8 +301,6 @@ fn topic(text: &str, perm: Option<i32>) -> (String, TopicConfig) {
         write_queue_nums: 4,
         perm: perm.unwrap_or(6),
         topic_sys_flag: flag.parse().unwrap(),
-        order: name == "ordered",
-        attributes: (name == "fifo").then(|| ("message.type".into(), "FIFO".into())).into_iter().collect(),
         ..TopicConfig::default()
     };
     (name.into(), config)

@@ -2,8 +2,7 @@
 
 use super::{Answer, Keeping, Nameserver, Result, success};
 use crate::kv::{ORDER_TOPIC_CONFIG, WRITE_PERM_WIPED};
-use crate::route::{Aliases, Asker, UnitTopics};
-use proto::alias::WITH_ALIASES;
+use crate::route::{Asker, UnitTopics};
 use proto::body::TopicList;
 use proto::code::{request, response};
 use proto::header::{
@@ -14,10 +13,8 @@ use proto::remoting::Frame;
 use tracing::info;
 
 impl Nameserver {
-    pub(super) fn cluster_info(&self, asker: Asker, request: &Frame) -> Frame {
-        let asked = request.ext.get(WITH_ALIASES).is_some_and(|it| it == "true");
-        let aliases = if asked { Aliases::Shown } else { Aliases::Hidden };
-        let mut info = self.table.cluster_info(aliases);
+    pub(super) fn cluster_info(&self, asker: Asker) -> Frame {
+        let mut info = self.table.cluster_info();
         self.table.replace_addresses(info.broker_addr_table.values_mut(), asker);
         success().with_body(proto::json::to_vec(&info))
     }
@@ -82,7 +79,7 @@ impl Nameserver {
         let DeleteTopicInNamesrvRequest { topic, cluster_name } = request.header()?;
         self.table.delete_topic(&topic, cluster_name.as_deref().filter(|it| !it.is_empty()));
         info!(topic, cluster = cluster_name, "topic deleted from routes");
-        let is_left = self.table.route(&topic, self.rules(), Aliases::Hidden).is_some();
+        let is_left = self.table.route(&topic, self.rules()).is_some();
         if is_left || self.kv.get(ORDER_TOPIC_CONFIG, &topic).is_none() {
             return Ok(success().into());
         }

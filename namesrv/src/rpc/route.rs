@@ -2,9 +2,8 @@
 
 use super::{Nameserver, Result, success};
 use crate::kv::ORDER_TOPIC_CONFIG;
-use crate::route::{Aliases, Asker, Zone};
+use crate::route::{Asker, Zone};
 use proto::Millis;
-use proto::alias::WITH_ALIASES;
 use proto::code::response;
 use proto::header::GetRouteInfoRequest;
 use proto::network::REGISTERED_ADDRESSES;
@@ -22,9 +21,7 @@ impl Nameserver {
         // Java looks up a missing topic as `null`, and prints it so.
         let topic = header.topic.as_deref().unwrap_or("null");
         let is_of_broker = request.ext.contains_key(REGISTERED_ADDRESSES);
-        let is_hidden = is_of_broker || request.ext.get(WITH_ALIASES).is_some_and(|it| it == "false");
-        let aliases = if is_hidden { Aliases::Hidden } else { Aliases::Shown };
-        let Some(mut route) = self.table.route(topic, self.rules(), aliases) else {
+        let Some(mut route) = self.table.route(topic, self.rules()) else {
             let remark = format!(
                 "No topic route info in name server for the topic: {topic}\n\
                  See https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details."

@@ -154,14 +154,6 @@ fn order_topics_travel_back_to_the_broker() {
     check(&mut ns, registration(0, "10.0.0.1:10911", 1), expect!["0"]);
 }
 
-#[test]
-fn an_alias_is_shown_to_those_who_ask_for_it() {
-    let mut ns = with_master();
-    let names = [("clusterName", "c@alias"), ("brokerName", "broker-a@2"), ("batonAliasOf", "broker-a")];
-    let alias = names.iter().fold(registration(0, "10.0.0.2:10911", 1), |it, (key, value)| it.with_ext(key, value));
-    check(&mut ns, alias, expect!["0"]);
-    let plain = r#"0
-{"brokerAddrTable":{"broker-a":{"brokerAddrs":{"0":"10.0.0.1:10911"},"brokerName":"broker-a","cluster":"c","enableActingMaster":false}},"clusterAddrTable":{"c":["broker-a"]}}"#;
     assert_eq!(ask(&mut ns, &request(106, &[])), plain);
     assert_eq!(ask(&mut ns, &request(106, &[("batonAliases", "false")])), plain);
     let all = ask(&mut ns, &request(106, &[("batonAliases", "true")]));
@@ -483,7 +475,7 @@ fn a_full_route_table_takes_nothing_new_and_follows_a_failover() {
 }
 
 fn permission(nameserver: &Nameserver, topic: &str) -> i32 {
-    let route = nameserver.table.route(topic, Rules::default(), crate::route::Aliases::Shown);
+    let route = nameserver.table.route(topic, Rules::default());
     route.expect("a route").queue_datas[0].perm
 }
 

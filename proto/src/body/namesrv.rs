@@ -1,7 +1,6 @@
 //! Bodies of requests to nameservers, and of their answers.
 
 use super::{BrokerMemberGroup, TopicConfigSerializeWrapper};
-use crate::alias;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const PART_OF_REGISTRATION: &str = "batonPart";
 /// Field of REGISTER_BROKER (103): the broker has no topics but those in this request.
 pub const ALL_TOPICS: &str = "batonAllTopics";
+/// Field of GET_ROUTEINFO_BY_TOPIC (105), with the value `false`: the question creates no topic, also in `baton dev`.
+/// Baton's own client and tools send it. The name is the one that every release knows.
+pub const CREATES_TOPIC: &str = "batonAliases";
 
 /// Body of REGISTER_BROKER (103) from version V3_0_11 on. Older brokers send only the wrapper.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,17 +32,6 @@ pub struct TopicRouteData {
     pub queue_datas: Vec<QueueData>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic_queue_mapping_by_broker: Option<BTreeMap<String, TopicQueueMappingInfo>>,
-}
-
-impl TopicRouteData {
-    /// Removes the failover aliases ([`crate::alias`]) and their queues.
-    pub fn leave_out_aliases(&mut self) {
-        let is_alias = |it: &BrokerData| alias::is_alias(&it.cluster, &it.broker_name);
-        let names: BTreeSet<_> =
-            self.broker_datas.iter().filter(|it| is_alias(it)).map(|it| it.broker_name.clone()).collect();
-        self.broker_datas.retain(|it| !is_alias(it));
-        self.queue_datas.retain(|it| !names.contains(&it.broker_name));
-    }
 }
 
 /// A broker set as clients see it.
@@ -88,18 +79,6 @@ pub struct TopicQueueMappingInfo {
 pub struct ClusterInfo {
     pub broker_addr_table: BTreeMap<String, BrokerData>,
     pub cluster_addr_table: BTreeMap<String, BTreeSet<String>>,
-}
-
-impl ClusterInfo {
-    /// Removes the clusters and brokers that are failover aliases ([`crate::alias`]).
-    pub fn leave_out_aliases(&mut self) {
-        self.broker_addr_table.retain(|name, it| !alias::is_alias(&it.cluster, name));
-        let left = &self.broker_addr_table;
-        for sets in self.cluster_addr_table.values_mut() {
-            sets.retain(|it| left.contains_key(it));
-        }
-        self.cluster_addr_table.retain(|_, sets| !sets.is_empty());
-    }
 }
 
 /// Answer to GET_ALL_TOPIC_LIST_FROM_NAMESERVER (206) and the other requests for a list of topics: 224, 304, 305, 311

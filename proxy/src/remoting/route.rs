@@ -29,7 +29,6 @@ pub async fn change(proxy: Arc<Proxy>, change: Frame) -> Frame {
 
 async fn route(proxy: &Arc<Proxy>, client: Arrival, question: &Frame, body: &[u8]) -> Result<Vec<u8>, Frame> {
     let mut route: TopicRouteData = proto::json::from_slice(body).map_err(failure)?;
-    route.leave_out_aliases();
     let topic = question.ext.get("topic").unwrap_or_default();
     own_topics::learn(proxy, topic, &route).map_err(|why| Frame::error(response::TOPIC_NOT_EXIST, why))?;
     discovery::learn_from(proxy, route.broker_datas.iter()).await;
@@ -39,7 +38,6 @@ async fn route(proxy: &Arc<Proxy>, client: Arrival, question: &Frame, body: &[u8
 
 async fn cluster(proxy: &Arc<Proxy>, client: Arrival, body: &[u8]) -> Result<Vec<u8>, Frame> {
     let mut cluster: ClusterInfo = proto::json::from_slice(body).map_err(failure)?;
-    cluster.leave_out_aliases();
     discovery::learn_from(proxy, cluster.broker_addr_table.values()).await;
     redirect_cluster(&mut cluster, |set| entrance(proxy, client, set)).map_err(failure)?;
     Ok(proto::json::to_vec(&cluster))

@@ -23,7 +23,6 @@ impl Servers {
         let ours = [
             // An isolated master soon closes its slaves' connections. The slaves count all the same.
             "haHousekeepingInterval=1000",
-            "enableFailoverAlias=true",
             "autoCreateSubscriptionGroup=true",
             // The run's end waits for the messages that a fault has left invisible.
             "minInvisibleTimeMillsForRecv=2000",

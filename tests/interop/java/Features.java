@@ -254,7 +254,7 @@ public class Features {
         return producer.getDefaultMQProducerImpl().getMqClientFactory();
     }
 
-    /** Queue 0 of the broker set. Its aliases have longer names. */
+    /** Queue 0 of the broker set. */
     static MessageQueue queue() throws Exception {
         return until("a route", () -> Collections.min(producer.fetchPublishMessageQueues(topic)));
     }

@@ -53,7 +53,7 @@
   test: forward::recover::tests::the_same_message_for_another_queue_or_tag_is_another_send
   edits:
     - file: broker/src/forward/recover.rs
-      sound: '*it >= 0 && !is_alias'
+      sound: '*it >= 0'
       faulty: '*it < -1'
 
 - name: SendForAnotherSetIsStored
@@ -96,14 +96,6 @@
     - file: broker/forwarding/src/refused_query.rs
       sound: 'tokio::time::sleep(self.delay).await'
       faulty: '()'
-
-- name: CutOffSlaveKeepsItsAlias
-  what: producers keep sending through a slave that cannot reach its master
-  test: aliases::a_slave_that_is_cut_off_from_its_master_has_no_alias
-  edits:
-    - file: broker/src/peers/registration/alias.rs
-      sound: '!self.server.forward.reaches_master()'
-      faulty: 'false'
 
 - name: SlaveKeepsItsCopyOfTheOffset
   what: a client in C++ begins at offset 0 while its set has no master

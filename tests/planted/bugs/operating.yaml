@@ -737,14 +737,6 @@
       sound: "self.owned.become_master(epoch, next, wall_ms()).and(created)"
       faulty: "self.owned.become_master(epoch, next, wall_ms())"
 
-- name: AliasOfReadOnlySetTakesSends
-  what: producers go on sending through the aliases of a set that an operator has made read-only
-  test: route::tests::scripts::an_alias_is_writable_only_while_its_set_is
-  edits:
-    - file: namesrv/src/route/lookup.rs
-      sound: queues.perm & !withheld
-      faulty: queues.perm
-
 - name: UpdateTopicHidesQueues
   what: producers write to queues that nobody reads
   test: remoting::tests::slips::no_change_of_a_topic_hides_a_queue_that_has_or_gets_unread_messages

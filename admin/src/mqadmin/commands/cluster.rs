@@ -17,17 +17,13 @@ pub(super) const LIST: Command = Command {
         Opt::flag("m", "moreStats", "Print more stats"),
         Opt::value("i", "interval", "specify intervals numbers, it is in seconds"),
         Opt::value("c", "clusterName", "which cluster"),
-        super::ALIASES,
         super::JSON,
     ],
     action: Action::of(&[request::GET_BROKER_CLUSTER_INFO, request::GET_BROKER_RUNTIME_INFO], &list),
 };
 
 async fn list(context: &Context, given: &Given) -> anyhow::Result<()> {
-    let info = match given.has("aliases") {
-        true => context.admin.cluster_info_with_aliases().await?,
-        false => context.admin.cluster_info().await?,
-    };
+    let info = context.admin.cluster_info().await?;
     if let Some(cluster) = given.get("c") {
         sets_of(&info, cluster)?;
     }

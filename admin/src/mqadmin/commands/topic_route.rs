@@ -3,7 +3,6 @@
 use crate::mqadmin::java_text::pretty_json;
 use crate::mqadmin::table::{Layout, Page, cells};
 use client::MessageQueue;
-use proto::alias;
 use proto::body::{QueueData, TopicRouteData};
 use proto::topic::perm;
 use std::collections::BTreeMap;
@@ -32,7 +31,7 @@ pub fn json(route: &TopicRouteData) -> anyhow::Result<Page> {
     Ok(Page::of(pretty_json(&serde_json::to_value(route)?) + "\n", route))
 }
 
-/// Returns the table of `-l`. The totals leave out failover aliases, because their queues belong to other brokers.
+/// Returns the table of `-l`.
 pub fn table(route: &TopicRouteData) -> Page {
     let queues: BTreeMap<&str, _> = route.queue_datas.iter().map(|it| (it.broker_name.as_str(), it)).collect();
     let mut brokers: Vec<_> = route.broker_datas.iter().collect();
@@ -42,11 +41,9 @@ pub fn table(route: &TopicRouteData) -> Page {
     for broker in brokers {
         // A nameserver never sends a set without queues. Java would fail on it.
         let Some(queue) = queues.get(broker.broker_name.as_str()) else { continue };
-        if !alias::is_alias(&broker.cluster, &broker.broker_name) {
-            sets += 1;
-            read += queue.read_queue_nums;
-            write += queue.write_queue_nums;
-        }
+        sets += 1;
+        read += queue.read_queue_nums;
+        write += queue.write_queue_nums;
         let addresses: Vec<String> =
             broker.broker_addrs.iter().map(|(id, address)| format!("{id}={address}")).collect();
         let addresses = format!("{{{}}}", addresses.join(", "));
@@ -104,30 +101,5 @@ mod tests {
             Total:                                        1                                                                                   8          8                
         "]]
         .assert_eq(&table(&route()).text);
-    }
-
-    #[test]
-    fn aliases_are_in_no_total() {
-        let mut route = route();
-        route.broker_datas.push(BrokerData {
-            broker_addrs: BTreeMap::from([(0, "127.0.0.1:10921".into())]),
-            broker_name: "broker-a@2".into(),
-            cluster: "DefaultCluster@alias".into(),
-            ..BrokerData::default()
-        });
-        route.queue_datas.push(QueueData {
-            broker_name: "broker-a@2".into(),
-            perm: 2,
-            write_queue_nums: 1,
-            ..QueueData::default()
-        });
-        expect![[r#"
-            #ClusterName                                  #BrokerName                      #BrokerAddrs                                       #ReadQueue #WriteQueue #Perm
-            DefaultCluster                                broker-a                         {0=127.0.0.1:10911, 2=127.0.0.1:10921}             8          8           6    
-            DefaultCluster@alias                          broker-a@2                       {0=127.0.0.1:10921}                                0          1           2    
-            --------------------------------------------------------------------------------------------------------------------------------------------------------------
-            Total:                                        1                                                                                   8          8                
-        "#]]
-        .assert_eq(&table(&route).text);
     }
 }

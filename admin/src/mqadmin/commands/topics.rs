@@ -32,7 +32,6 @@ pub(super) const ROUTE: Command = Command {
     options: &[
         Opt::value("t", "topic", "topic name").required(),
         Opt::flag("l", "list", "Use list format to print data"),
-        super::ALIASES,
         super::JSON,
     ],
     action: Action::of(&[request::GET_ROUTEINFO_BY_TOPIC], &route),
@@ -75,10 +74,7 @@ const LAYOUT_OF_STATUS: Layout = Layout::new(
 );
 
 async fn route(context: &Context, given: &Given) -> anyhow::Result<()> {
-    let route = match given.has("aliases") {
-        true => context.admin.topic_route_with_aliases(given.required("t")).await?,
-        false => context.admin.topic_route(given.required("t")).await?,
-    };
+    let route = context.admin.topic_route(given.required("t")).await?;
     context.show(if given.has("l") { topic_route::table(&route) } else { topic_route::json(&route)? })
 }
 

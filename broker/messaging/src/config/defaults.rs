@@ -28,8 +28,6 @@ impl Default for Config {
             broker_heartbeat_interval: 500,
             broker_election_priority: i32::MAX,
             broker_zone: None,
-            enable_failover_alias: false,
-            failover_alias_drain_millis: 31_000,
             sync_broker_metadata_period: 1000,
             enable_dledger_commit_log: false,
             d_leger_group: String::new(),

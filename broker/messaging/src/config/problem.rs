@@ -104,8 +104,6 @@ pub enum ConfigProblem {
     MasterId { id: i64, role: &'static str },
     #[error("`brokerRole=SLAVE` needs `brokerName`: the name of the master that this broker copies")]
     SlaveWithoutName,
-    #[error("`enableFailoverAlias=true` needs `enableControllerMode=true`: only a slave of a set has an alias")]
-    AliasWithoutControllers,
     #[error("`haListenPort={0}` equals `listenPort`: leave it out to use listenPort + 1")]
     SamePort(u16),
     #[error(
@@ -369,10 +367,8 @@ impl Config {
     }
 
     fn check_controllers(&self) -> Result<(), ConfigProblem> {
-        let alone = !self.has_controllers();
         match () {
             () if self.enable_controller_mode && self.controllers().is_empty() => Err(ConfigProblem::NoControllers),
-            () if alone && self.enable_failover_alias => Err(ConfigProblem::AliasWithoutControllers),
             () if self.slave_read_spread && !self.slave_read_enable => Err(ConfigProblem::SpreadWithoutRead),
             () => Ok(()),
         }

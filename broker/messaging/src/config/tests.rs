@@ -120,7 +120,6 @@ fn each_mistake_names_the_key_and_the_cure() {
         (Config { enable_controller_mode: false, broker_role: BrokerRole::Slave, ..base() }, "brokerRole=SLAVE"),
         (Config { enable_controller_mode: false, broker_id: 1, ..base() }, "brokerRole=ASYNC_MASTER"),
         (Config { broker_role: BrokerRole::Slave, broker_id: 1, ..Config::default() }, "needs `brokerName`"),
-        (Config { enable_controller_mode: false, enable_failover_alias: true, ..base() }, "enableFailoverAlias=true"),
     ];
     for (config, names) in mistakes {
         let problem = config.validate().expect_err(names);

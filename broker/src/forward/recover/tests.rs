@@ -124,21 +124,11 @@ fn two_sends_alike_need_two_records() {
 
 #[test]
 fn the_record_of_an_earlier_twin_acknowledges_no_send() {
-    let (second, record) = (Origin { earlier_twins: 1, port: None }, ("k1", BORN, "orders", ""));
+    let (second, record) = (Origin { earlier_twins: 1 }, ("k1", BORN, "orders", ""));
     assert_eq!(results_from(second, &[record], &[request("k1")]), [SearchResult::Absent]);
     assert_eq!(answered(&results_from(second, &[record; 2], &[request("k1")])[0]).queue_offset, 71);
     assert_eq!(results_from(second, &[record; 2], &batch_of(&["k1", "k1"])), [SearchResult::Absent]);
     assert_eq!(answered(&results_from(second, &[record; 4], &batch_of(&["k1", "k1"]))[0]).queue_offset, 72);
-}
-
-#[test]
-fn the_record_of_a_twin_that_went_to_the_master_acknowledges_no_send_to_an_alias() {
-    let to_alias = [request("k1").with_ext("bname", alias::of("broker-a"))];
-    let is_found = |port| {
-        let origin = Origin { earlier_twins: 0, port: Some(port) };
-        results_from(origin, &[("k1", BORN, "orders", "")], &to_alias) != [SearchResult::Absent]
-    };
-    assert_eq!([host().port(), 1].map(is_found), [true, false]);
 }
 
 #[test]

@@ -139,8 +139,7 @@ fn with_absent(routed: Vec<BrokerSet>, remembered: &[BrokerSet]) -> Vec<BrokerSe
     sets.into_values().collect()
 }
 
-pub fn sets_of(mut route: TopicRouteData) -> Vec<BrokerSet> {
-    route.leave_out_aliases();
+pub fn sets_of(route: TopicRouteData) -> Vec<BrokerSet> {
     let set = |queues: QueueData| {
         let has_them = |set: &&BrokerData| set.broker_name == queues.broker_name && !set.broker_addrs.is_empty();
         let brokers = route.broker_datas.iter().find(has_them)?;

@@ -73,24 +73,6 @@ async fn a_send_that_goes_alone_keeps_its_place_and_fails_no_other() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_send_through_the_alias_counts_once_also_where_it_ends_a_pipeline() {
-    let broker = Fixture::start().await;
-    let sends = |topic| {
-        let header = SendMessageRequest { broker_name: Some("broker-a@1".into()), ..send_header(topic, 0, "") };
-        let through_alias = Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("body");
-        vec![send(TOPIC, 0, "body", ""), through_alias]
-    };
-    for topic in [TOPIC, "New"] {
-        let answers = in_one_write(&broker, sends(topic)).await;
-        assert!(answers.iter().all(|answer| answer.code == response::SUCCESS), "{answers:?}");
-    }
-    let page = consumers::metrics(&broker).await;
-    let sample = page.lines().find(|line| line.starts_with("baton_alias_sends_total"));
-    assert!(sample.is_some_and(|sample| sample.ends_with(" 2")), "{sample:?}");
-    broker.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_right_of_one_send_lets_no_other_in() {
     let broker = Fixture::start_with(access_control::with_users).await;
     assert_eq!(broker.send("Forbidden", 0, "by the inner user").await.code, response::SUCCESS);

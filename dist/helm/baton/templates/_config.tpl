@@ -14,10 +14,10 @@ brokerClusterName={{ $values.clusterName }}
 brokerName={{ .server.name }}
 enableControllerMode=true
 controllerAddr={{ include "baton.addresses" (dict "root" .root "role" "controller") }}
-{{- /* A release that has aliases keeps them, because a change of the routes moves keys between queues. */}}
+{{- /* Failover aliases would otherwise end unnoticed, which moves keys between queues. */}}
 {{- $present := dig "data" "server.conf" "" (lookup "v1" "ConfigMap" .root.Release.Namespace .name) }}
-{{- if regexMatch "(?m)^controllerAddr=.*\nenableFailoverAlias=true$" $present }}
-enableFailoverAlias=true
+{{- if eq (regexFindAll "(?m)^enableFailoverAlias=.*$" $present -1 | last | toString) "enableFailoverAlias=true" }}
+{{- fail "failover aliases were removed: first set enableFailoverAlias=false in broker.config, with the earlier chart" }}
 {{- end }}
 {{- with $values.archive }}{{ if .endpoint }}
 tieredStorageLevel=NOT_IN_DISK

@@ -19,7 +19,7 @@ const FEWEST_MAPS: u64 = 65_530;
 const MORE_FILES: &str = "raise the hard limit: LimitNOFILE in a unit, --ulimit nofile in Docker, else limits.conf";
 
 /// Clients would notice a failover if replicas differed in these.
-const EQUAL_IN_A_SET: [&str; 23] = [
+const EQUAL_IN_A_SET: [&str; 22] = [
     "aclEnable",
     "authenticationEnabled",
     "authorizationEnabled",
@@ -27,7 +27,6 @@ const EQUAL_IN_A_SET: [&str; 23] = [
     "autoCreateTopicEnable",
     "brokerPermission",
     "deduplicateSends",
-    "enableFailoverAlias",
     "enableLmq",
     "enableMultiDispatch",
     "enablePropertyFilter",
