@@ -28,22 +28,12 @@ pub struct ConsumerOptions {
     pub timeout: Duration,
     /// How long to wait before an address that has failed is tried again, if the route still names it.
     pub retry_same_address_after: Duration,
-    /// Counts in place of `retry_same_address_after` unless it has its default.
-    #[deprecated(note = "this is `retry_same_address_after`")]
-    pub patience: Duration,
     /// If a broker does not answer for this time, the consumer checks the route for a new master.
     pub silence: Duration,
     /// Access key and secret. `None`: requests are not signed.
     pub credentials: Option<(String, String)>,
     /// `None`: connections are not encrypted.
     pub tls: Option<ClientTls>,
-}
-
-impl ConsumerOptions {
-    #[expect(deprecated)]
-    fn pause_before_retry(&self) -> Duration {
-        if self.patience == RETRY_SAME_ADDRESS_AFTER { self.retry_same_address_after } else { self.patience }
-    }
 }
 
 impl Default for ConsumerOptions {
@@ -53,8 +43,6 @@ impl Default for ConsumerOptions {
             group: "baton_consumer".into(),
             timeout: Duration::from_secs(5),
             retry_same_address_after: RETRY_SAME_ADDRESS_AFTER,
-            #[expect(deprecated)]
-            patience: RETRY_SAME_ADDRESS_AFTER,
             silence: Duration::from_millis(200),
             credentials: None,
             tls: None,
@@ -296,7 +284,7 @@ impl PullConsumer {
             _ => {
                 let address = it.route.as_deref()?.master(&queue.broker_name)?;
                 let fresh = failed
-                    .is_none_or(|(old, at, _)| old != address || at.elapsed() >= self.options.pause_before_retry());
+                    .is_none_or(|(old, at, _)| old != address || at.elapsed() >= self.options.retry_same_address_after);
                 fresh.then(|| Ok(address.to_owned()))
             }
         });

@@ -45,9 +45,6 @@ pub struct ProducerOptions {
     pub silence: Duration,
     /// How long to wait before an address that has failed is tried again, if the route still names it.
     pub retry_same_address_after: Duration,
-    /// Counts in place of `retry_same_address_after` unless it has its default.
-    #[deprecated(note = "this is `retry_same_address_after`")]
-    pub patience: Duration,
     /// Bodies of at least so many bytes are compressed with zlib. The default is 4096, as in Java. 0 turns compression
     /// off.
     pub compress_over: usize,
@@ -60,13 +57,6 @@ pub struct ProducerOptions {
     pub tls: Option<ClientTls>,
 }
 
-impl ProducerOptions {
-    #[expect(deprecated)]
-    fn pause_before_retry(&self) -> Duration {
-        if self.patience == RETRY_SAME_ADDRESS_AFTER { self.retry_same_address_after } else { self.patience }
-    }
-}
-
 impl Default for ProducerOptions {
     fn default() -> Self {
         ProducerOptions {
@@ -75,8 +65,6 @@ impl Default for ProducerOptions {
             send_timeout: Duration::from_secs(3),
             silence: Duration::from_millis(200),
             retry_same_address_after: RETRY_SAME_ADDRESS_AFTER,
-            #[expect(deprecated)]
-            patience: RETRY_SAME_ADDRESS_AFTER,
             compress_over: 4096,
             max_message_size: 4 * 1024 * 1024,
             credentials: None,
@@ -327,7 +315,7 @@ impl Producer {
         failed: Option<&Failed>,
         deadline: Instant,
     ) -> Result<(MessageQueue, String), RouteError> {
-        let retry_same_address_after = self.shared.options.pause_before_retry();
+        let retry_same_address_after = self.shared.options.retry_same_address_after;
         let mut missing = None;
         let found = entry.wait(Urgency::Hunt, deadline, |it| {
             // A topic that does not exist will not appear by waiting. For a retry the topic has existed, so waiting may
@@ -348,7 +336,7 @@ impl Producer {
     /// another set. If that one has lost its master too, the attempts would alternate between old addresses.
     async fn wait_for_lookup(&self, entry: &Topic, deadline: Instant) {
         let known = entry.snapshot().lookups;
-        let until = deadline.min(Instant::now() + self.shared.options.pause_before_retry());
+        let until = deadline.min(Instant::now() + self.shared.options.retry_same_address_after);
         entry.wait(Urgency::Hunt, until, |it| (it.lookups > known).then_some(())).await;
     }
 

@@ -57,12 +57,6 @@ impl TopicRoute {
         self.set(broker_name)?.broker_addrs.get(&MASTER_ID).map(String::as_str)
     }
 
-    /// Returns the master's address, or while there is none that of any replica.
-    #[deprecated(note = "`master` names the master, and `data` has all replicas")]
-    pub fn readable(&self, broker_name: &str) -> Option<&str> {
-        self.set(broker_name)?.broker_addrs.values().next().map(String::as_str)
-    }
-
     /// Returns this route for a topic that its first message will create. It has at most `queues` queues in each broker
     /// set.
     pub fn inherited(&self, queues: i32) -> TopicRoute {

@@ -11,6 +11,12 @@ type Names = BTreeSet<String>;
 /// The beginnings of names that a later release has changed or removed. CHANGELOG.md has their upgrade steps.
 const REMOVED: &[&str] = &[
     "api Admin::elect_master(&self, &str, &ElectMasterRequest) async -> Result<Elected>",
+    "api Admin::broker_members(",
+    "api Admin::delete_topic_in_namesrv(",
+    "api Admin::update_controller_config(",
+    "api ConsumerOptions.patience:",
+    "api ProducerOptions.patience:",
+    "api TopicRoute::readable(",
     "api Admin::cluster_info_with_aliases(",
     "api Admin::topic_route_with_aliases(",
     "api Aliases::",

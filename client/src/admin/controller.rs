@@ -127,13 +127,6 @@ impl Admin {
         Ok(String::from_utf8_lossy(&answer.body).into_owned())
     }
 
-    /// UPDATE_CONTROLLER_CONFIG (1009): changes this one controller by `key=value` lines.
-    #[deprecated(note = "send request 1009 with `succeed`: the answer says when the change takes effect")]
-    pub async fn update_controller_config(&self, controller: &str, properties: &str) -> Result<()> {
-        let request = Command::request(request::UPDATE_CONTROLLER_CONFIG).with_body(properties.to_owned());
-        self.succeed(controller, request).await.map(|_| ())
-    }
-
     /// GET_CONTROLLER_CONFIG (1010): returns `key=value` lines.
     pub async fn controller_config(&self, controller: &str) -> Result<String> {
         let answer = self.succeed(controller, Command::request(request::GET_CONTROLLER_CONFIG)).await?;

@@ -2,13 +2,9 @@
 
 use super::{Admin, AdminError, Result};
 use proto::Command;
-use proto::body::{
-    BrokerMemberGroup, CREATES_TOPIC, ClusterInfo, GetBrokerMemberGroupResponseBody, TopicList, TopicRouteData,
-};
+use proto::body::{CREATES_TOPIC, ClusterInfo, TopicList, TopicRouteData};
 use proto::code::{request, response};
-use proto::header::{
-    DeleteTopicInNamesrvRequest, GetBrokerMemberGroupRequest, GetRouteInfoRequest, GetTopicsByClusterRequest,
-};
+use proto::header::{GetRouteInfoRequest, GetTopicsByClusterRequest};
 
 fn route_request(topic: &str) -> Command {
     let header = GetRouteInfoRequest {
@@ -40,29 +36,6 @@ impl Admin {
     pub async fn topics_by_cluster(&self, cluster: &str) -> Result<TopicList> {
         let header = GetTopicsByClusterRequest { cluster: cluster.to_owned() };
         self.namesrv_body(Command::request(request::GET_TOPICS_BY_CLUSTER).with_header(&header)).await
-    }
-
-    /// GET_BROKER_MEMBER_GROUP (901): returns the addresses of a broker set.
-    #[deprecated(note = "`cluster_info` has the addresses of all broker sets")]
-    pub async fn broker_members(&self, cluster: &str, broker_name: &str) -> Result<BrokerMemberGroup> {
-        let header =
-            GetBrokerMemberGroupRequest { cluster_name: Some(cluster.to_owned()), broker_name: broker_name.to_owned() };
-        let request = Command::request(request::GET_BROKER_MEMBER_GROUP).with_header(&header);
-        let body: GetBrokerMemberGroupResponseBody = self.namesrv_body(request).await?;
-        Ok(body.broker_member_group.unwrap_or_default())
-    }
-
-    /// DELETE_TOPIC_IN_NAMESRV (216), to each nameserver. Fails with the first one that does.
-    #[deprecated(note = "send request 216 with `succeed`, which lets the caller go on after a failure")]
-    pub async fn delete_topic_in_namesrv(&self, topic: &str, cluster: Option<&str>) -> Result<()> {
-        let header = DeleteTopicInNamesrvRequest { topic: topic.to_owned(), cluster_name: cluster.map(str::to_owned) };
-        if self.namesrv().is_empty() {
-            return Err(AdminError::NoNameserver);
-        }
-        for address in self.namesrv() {
-            self.succeed(address, Command::request(request::DELETE_TOPIC_IN_NAMESRV).with_header(&header)).await?;
-        }
-        Ok(())
     }
 
     /// Returns the address of a broker set's master, if the nameserver knows one.
