@@ -8,10 +8,10 @@ mod silence;
 
 use crate::measuring::resident_mib;
 use admin::mqbench::args::{Programs, ResultFormat, duration};
-use admin::mqbench::demo::{self, BROKER_SET};
+use admin::mqbench::demo;
 use admin::mqbench::load::{self, Load};
 use admin::mqbench::meter::Meter;
-use admin::mqbench::quick_start::{Form, Lifetime, Node, Ports, Process, QuickStart};
+use admin::mqbench::quick_start::{BROKER_SET, Form, Lifetime, Node, Ports, Process, QuickStart};
 use admin::mqbench::report::{latencies, millis, record};
 use admin::mqbench::topic;
 use anyhow::{Context, bail};

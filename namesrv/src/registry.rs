@@ -17,11 +17,11 @@ use node::log_limiter::LogLimiter;
 use node::remoting::{Connection, Handler, Reply};
 pub(crate) use owner::run;
 use parking_lot::RwLock;
+use proto::BrokerId;
 use proto::body::PROXY_REPORT;
 use proto::code::{request, response};
 use proto::header::CheckReplicaRequest;
 use proto::remoting::Frame;
-use proto::BrokerId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -85,13 +85,8 @@ pub(crate) fn channel(nameserver: Nameserver) -> (Registry, Inbox) {
     let published = Arc::new(ArcSwap::from_pointee(Published::new(nameserver)));
     let decoders = Arc::new(Semaphore::new(1));
     let published_here = published.clone();
-    let registry = Registry {
-        owner,
-        published: published_here,
-        metrics: Arc::default(),
-        decoders,
-        proxies: Arc::default(),
-    };
+    let registry =
+        Registry { owner, published: published_here, metrics: Arc::default(), decoders, proxies: Arc::default() };
     (registry, Inbox { inputs, published })
 }
 

@@ -103,7 +103,13 @@ pub async fn start(
     let environment = Environment::new(masters.subscribe(), Arc::default(), config.forward_hold_millis);
     let proxy = Arc::new(Proxy {
         nameservers: Nameservers::new(&config, &client, tls.client.clone()),
-        listeners: Listeners::new(&config, tls.server, grpc_service, stop.clone())?,
+        listeners: Listeners::new(
+            &config,
+            |proxy, set| Arc::new(remoting::Port { proxy, set }),
+            tls.server,
+            grpc_service,
+            stop.clone(),
+        )?,
         tls: tls.client,
         ports: Mutex::new(ports),
         access_addresses: AccessAddresses::parse(&config.remoting.remoting_access_addr).map_err(anyhow::Error::msg)?,

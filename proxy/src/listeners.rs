@@ -2,10 +2,10 @@
 
 use crate::config::Config;
 use crate::ports::vip_port;
-use crate::remoting::Port;
 use crate::{Proxy, observe};
 use node::grpc::Service;
 use node::listener::{BindError, Limits, Listener};
+use node::remoting::Handler;
 use node::tls::ServerTls;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,7 +16,11 @@ use tokio_util::task::TaskTracker;
 /// How long open requests may take at a stop.
 const GRACEFUL_CLOSE: Duration = Duration::from_secs(1);
 
+/// Makes what serves remoting on the port of this broker set, or on a port of none. What it serves opens further ports.
+pub type NewHandler = fn(Arc<Proxy>, Option<String>) -> Arc<dyn Handler>;
+
 pub struct Listeners {
+    new_handler: NewHandler,
     tls: Option<Arc<ServerTls>>,
     /// See [`crate::start`].
     grpc_service: Option<Arc<dyn Service>>,
@@ -31,13 +35,22 @@ pub struct Listeners {
 impl Listeners {
     pub fn new(
         config: &Config,
+        new_handler: NewHandler,
         tls: Option<Arc<ServerTls>>,
         grpc_service: Option<Arc<dyn Service>>,
         stop: CancellationToken,
     ) -> anyhow::Result<Listeners> {
         let trusted_proxies = config.trusted_networks().map_err(anyhow::Error::msg)?.into();
         let limits = Limits { trusted_proxies, descriptors: 2, ..Limits::default() };
-        Ok(Listeners { tls, grpc_service, limits, tasks: TaskTracker::new(), opening: Default::default(), stop })
+        Ok(Listeners {
+            new_handler,
+            tls,
+            grpc_service,
+            limits,
+            tasks: TaskTracker::new(),
+            opening: Default::default(),
+            stop,
+        })
     }
 
     pub async fn closed(&self) {
@@ -88,12 +101,12 @@ async fn open_with_vip(proxy: &Arc<Proxy>, port: u16, set: Option<&str>) -> Resu
 }
 
 async fn open(proxy: &Arc<Proxy>, port: u16, set: Option<&str>) -> Result<SocketAddr, BindError> {
-    let Listeners { tls, grpc_service, limits, tasks, stop, .. } = &proxy.listeners;
+    let Listeners { new_handler, tls, grpc_service, limits, tasks, stop, .. } = &proxy.listeners;
     let listener = Listener::bind(&proxy.config.listen_address(port)).await?;
     let address = listener.local;
     let service = grpc_service.clone().unwrap_or_else(|| proxy.clone());
     let listener = listener.with_tls(tls.clone()).with_service(service).preferring_http2();
-    let handler = Arc::new(Port { proxy: proxy.clone(), set: set.map(str::to_owned) });
+    let handler = new_handler(proxy.clone(), set.map(str::to_owned));
     let pages = observe::router(proxy.clone());
     let never = CancellationToken::new();
     tasks.spawn(listener.with_graceful_stop(stop.clone()).serve(handler, Some(pages), limits.clone(), never));

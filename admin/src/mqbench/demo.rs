@@ -15,7 +15,6 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
-pub const BROKER_SET: &str = "broker-a";
 const TOPIC: &str = "demo";
 /// The longest time until all three replicas are in sync. Usually it takes a second.
 const START_TIMEOUT: Duration = Duration::from_secs(60);

@@ -15,11 +15,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::demo::BROKER_SET;
 use anyhow::{Context, bail};
 use rustix::process::{Pid, Signal, test_kill_process};
 use serde::{Deserialize, Serialize};
 
+pub const BROKER_SET: &str = "broker-a";
 /// The number of replicas of each kind.
 pub const REPLICAS: usize = 3;
 /// A process that has not ended so long after SIGTERM is killed.

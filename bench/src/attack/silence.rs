@@ -1,7 +1,7 @@
 //! Measures for how long the leading controller hears nothing from a master.
 
-use admin::mqbench::demo::BROKER_SET;
 use admin::mqbench::http;
+use admin::mqbench::quick_start::BROKER_SET;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 

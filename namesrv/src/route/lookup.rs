@@ -83,7 +83,9 @@ impl RouteTable {
         if self.sets.values().any(|it| it.cluster != *cluster) {
             return None;
         }
-        let broker_datas: Vec<_> = self.sets.iter()
+        let broker_datas: Vec<_> = self
+            .sets
+            .iter()
             .filter(|(_, it)| it.addresses.contains_key(&MASTER_ID))
             .map(|(name, set)| broker_data(name, set))
             .collect();
@@ -102,8 +104,8 @@ impl RouteTable {
     pub(crate) fn cluster_info(&self) -> ClusterInfo {
         let mut info = ClusterInfo::default();
         for (name, set) in &self.sets {
-                info.cluster_addr_table.entry(set.cluster.clone()).or_default().insert(name.clone());
-                info.broker_addr_table.insert(name.clone(), broker_data(name, set));
+            info.cluster_addr_table.entry(set.cluster.clone()).or_default().insert(name.clone());
+            info.broker_addr_table.insert(name.clone(), broker_data(name, set));
         }
         info
     }
@@ -156,8 +158,7 @@ impl RouteTable {
     }
 
     pub(crate) fn topics_of_cluster(&self, cluster: &str) -> Vec<String> {
-        let in_cluster =
-            |set: &str| self.sets.get(set).is_some_and(|it| it.cluster == cluster);
+        let in_cluster = |set: &str| self.sets.get(set).is_some_and(|it| it.cluster == cluster);
         let topics = self.topics.iter().filter(|(_, queues)| queues.sets().any(in_cluster));
         topics.map(|(topic, _)| topic.to_string()).collect()
     }
@@ -178,9 +179,7 @@ impl RouteTable {
             UnitTopics::UnitSub => flag & UNIT_SUB != 0,
             UnitTopics::UnitSubButNotUnit => flag & UNIT_SUB != 0 && flag & UNIT == 0,
         };
-        let flag = |queues: &Queues| {
-            queues.iter().next().map_or(0, |it| it.topic_sys_flag)
-        };
+        let flag = |queues: &Queues| queues.iter().next().map_or(0, |it| it.topic_sys_flag);
         self.topics.iter().filter(|(_, queues)| wanted(flag(queues))).map(|(topic, _)| topic.to_string()).collect()
     }
 

@@ -154,12 +154,6 @@ fn order_topics_travel_back_to_the_broker() {
     check(&mut ns, registration(0, "10.0.0.1:10911", 1), expect!["0"]);
 }
 
-    assert_eq!(ask(&mut ns, &request(106, &[])), plain);
-    assert_eq!(ask(&mut ns, &request(106, &[("batonAliases", "false")])), plain);
-    let all = ask(&mut ns, &request(106, &[("batonAliases", "true")]));
-    assert!(all.contains(r#""c@alias":["broker-a@2"]"#), "{all}");
-}
-
 #[test]
 fn a_route_has_two_forms_chosen_by_the_askers_version() {
     let mut ns = with_master();

@@ -1,7 +1,7 @@
 //! The access control list of one user: entries that allow or deny actions on resources, and how they are weighed.
 
-use crate::directory::Refused;
 use crate::permissions::Check;
+use crate::refused::Refused;
 use crate::resource::{Precision, Resource};
 use proto::body::{AclInfo, PolicyEntryInfo, PolicyInfo};
 use proto::network::Network;

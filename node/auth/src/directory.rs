@@ -1,6 +1,7 @@
 //! All users and their access control lists, and the changes that operators make.
 
 use crate::acl::{Acl, PolicyType};
+use crate::refused::{LONGEST_WORD, Refused};
 use crate::resource::Resource;
 use crate::user::{User, UserStatus, UserType};
 use proto::body::{AclInfo, UserInfo};
@@ -55,50 +56,7 @@ pub enum Change {
     },
 }
 
-/// Why a change is refused, in RocketMQ's words where it has some.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
-    #[error("The username is blank")]
-    BlankName,
-    #[error("The user is existed")]
-    UserExists,
-    #[error("The user is not exist")]
-    NoUser,
-    #[error("password can not be blank")]
-    NoPassword,
-    #[error("The subject of {0} is not exist.")]
-    NoSubjectOf(String),
-    #[error("The subject is not exist.")]
-    NoSubject,
-    #[error("The resource is null.")]
-    NoResource,
-    #[error("The actions is empty.")]
-    NoActions,
-    #[error("The source ip is invalid.")]
-    SourceIp,
-    #[error("The decision is null or illegal.")]
-    NoDecision,
-    #[error("The super user can only be create by super user")]
-    CreatesSuper,
-    #[error("The super user can only be update by super user")]
-    UpdatesSuper,
-    #[error("{0} is the last super user that is enabled: create another one first")]
-    LastSuper(String),
-    #[error("a name or password of {0} bytes: want at most {LONGEST_WORD}")]
-    TooLong(usize),
-    #[error("`{key}` is `{value}`: want {want}")]
-    Word { key: &'static str, value: String, want: &'static str },
-}
-
-impl Refused {
-    pub(crate) fn word(key: &'static str, value: &str, want: &'static str) -> Refused {
-        Refused::Word { key, value: value.to_owned(), want }
-    }
-}
-
 const SUBJECT: &str = "User:";
-/// Most bytes of a name or a password. Slaves and nameservers copy all users at once.
-const LONGEST_WORD: usize = 1024;
 
 fn user_of(subject: &str) -> Result<&str, Refused> {
     let name = subject.strip_prefix(SUBJECT).filter(|it| !it.trim().is_empty());

@@ -8,14 +8,16 @@ mod acl;
 mod directory;
 mod permissions;
 mod plain_acl;
+mod refused;
 mod resource;
 mod rules;
 mod user;
 
 pub use acl::{Acl, Action, Decision, Entry, PolicyType};
-pub use directory::{Change, Directory, Refused};
+pub use directory::{Change, Directory};
 pub use permissions::{Call, Check, Received, only_reads, permissions_of};
 pub use plain_acl::{Edit, PlainAcl, PlainAclError, PlainAclFiles, PlainRefusal};
+pub use refused::Refused;
 pub use resource::{Resource, ResourceType};
 pub use rules::{Authorization, Caller, Refusal, Rules, Whitelist};
 pub use user::{User, UserStatus, UserType};

@@ -1,6 +1,6 @@
 //! What an access control list speaks about: `*`, `Topic:T`, `Topic:abc*`, `Topic:*`.
 
-use crate::directory::Refused;
+use crate::refused::Refused;
 use proto::topic::{validate_group, validate_topic};
 use std::fmt;
 

@@ -1,6 +1,6 @@
 //! A user of access control 2.0, with the password prepared for checking signatures.
 
-use crate::directory::Refused;
+use crate::refused::Refused;
 use proto::acl::SigningKey;
 use proto::body::UserInfo;
 use proto::remoting::Frame;

@@ -1,7 +1,7 @@
 //! Attacks on a broker's tables: they add entries without end, or ask for a long table.
 
 use super::{QUEUES, TOPIC, Target, connect, create_topic, frames};
-use admin::mqbench::demo::BROKER_SET;
+use admin::mqbench::quick_start::BROKER_SET;
 use bytes::BytesMut;
 use proto::body::{ConsumerData, HeartbeatData, LockBatchRequestBody, MessageQueue};
 use proto::code::{request, response};
