@@ -13,7 +13,6 @@ mod read_limit;
 mod sniff;
 pub mod socket_activation;
 mod starting;
-mod write_timeout;
 
 pub use bind::{BindError, bind_socket, is_of_this_host};
 pub use http::{ExtraRoutes, LocalAddress, PeerAddress};
@@ -409,8 +408,7 @@ impl Serving {
             let (address, output) = (opening.peer.unwrap_or(peer), share.output(&self.limits.output));
             let number = grpc::Peer::next_number();
             let peer = grpc::Peer { number, address, source: peer, local, closed, graceful_stop, output, share };
-            let io =
-                write_timeout::WriteTimeout::new(Rewound { input: opening.input, stream: socket }, http::UNREAD_FOR);
+            let io = http::with_write_timeout(socket, opening.input);
             return Box::pin(grpc::serve(io, service, peer, &self.limits)).await;
         }
         match (opening.protocol, &self.http, &self.server) {

@@ -1,5 +1,6 @@
 //! Reads files that people may have saved with any editor. All programs do so through this module, whatever the format.
 
+use encoding_rs::{Encoding, UTF_8};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
@@ -19,18 +20,14 @@ pub fn read(path: &Path) -> io::Result<String> {
 /// Like [`read`], but what is not UTF-8 stays as it is. This is for stored tables, whose parser has to notice damage.
 pub fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     let bytes = std::fs::read(path)?;
-    match bytes.as_slice() {
-        [0xFF, 0xFE, rest @ ..] => from_utf16(rest, u16::from_le_bytes),
-        [0xFE, 0xFF, rest @ ..] => from_utf16(rest, u16::from_be_bytes),
-        [0xEF, 0xBB, 0xBF, rest @ ..] => Ok(rest.to_vec()),
-        _ => Ok(bytes),
+    match Encoding::for_bom(&bytes) {
+        None => Ok(bytes),
+        Some((encoding, mark)) if encoding == UTF_8 => Ok(bytes[mark..].to_vec()),
+        Some((utf_16, mark)) => {
+            let text = utf_16.decode_without_bom_handling_and_without_replacement(&bytes[mark..]);
+            Ok(text.ok_or_else(no_text)?.into_owned().into_bytes())
+        }
     }
-}
-
-fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<Vec<u8>> {
-    let (units, []) = bytes.as_chunks() else { return Err(no_text()) };
-    let text = char::decode_utf16(units.iter().copied().map(unit)).collect::<Result<String, _>>();
-    text.map(String::into_bytes).map_err(|_| no_text())
 }
 
 fn no_text() -> io::Error {

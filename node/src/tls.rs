@@ -61,7 +61,12 @@ impl Tls {
     }
 }
 
-fn provider() -> Arc<rustls::crypto::CryptoProvider> {
+/// Reads the certificates of authorities from a PEM file. An error names `key` as the setting with this path.
+pub fn authorities(key: &'static str, path: &str) -> Result<rustls::RootCertStore, TlsError> {
+    files::ConfiguredFile { key, path }.roots()
+}
+
+pub fn provider() -> Arc<rustls::crypto::CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 

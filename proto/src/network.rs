@@ -3,6 +3,7 @@
 //! A broker may have another address for the clients of each network ([`AddressByNetwork`]). It registers them with the
 //! nameservers, and these answer each client with the address that it reaches.
 
+use ipnet::IpNet;
 use std::fmt::{self, Display};
 use std::net::IpAddr;
 
@@ -21,22 +22,18 @@ pub const NAMESERVERS_HOST: &str = "*";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
     text: String,
-    base: IpAddr,
-    /// How many leading bits have to be equal.
-    bits: u8,
+    range: IpNet,
 }
 
 impl Network {
     /// `None` if the text is neither an address nor a network. `*` is neither.
     pub fn parse(text: &str) -> Option<Network> {
         let text = text.trim();
-        let (base, bits) = match text.split_once('/') {
-            None => (text.parse().ok()?, None),
-            Some((base, bits)) => (base.parse().ok()?, Some(bits.parse().ok()?)),
+        let range = match text.split_once('/') {
+            None => IpNet::from(text.parse::<IpAddr>().ok()?),
+            Some((base, bits)) => IpNet::new(base.parse().ok()?, bits.parse().ok()?).ok()?,
         };
-        let most = if matches!(base, IpAddr::V4(_)) { 32 } else { 128 };
-        let bits = bits.unwrap_or(most);
-        (bits <= most).then(|| Network { text: text.to_owned(), base, bits })
+        Some(Network { text: text.to_owned(), range })
     }
 
     pub fn text(&self) -> &str {
@@ -45,12 +42,7 @@ impl Network {
 
     /// `address` is canonical: an IPv4 address from an IPv6 socket has its own form.
     pub fn contains(&self, address: IpAddr) -> bool {
-        let (differing, size) = match (self.base, address) {
-            (IpAddr::V4(base), IpAddr::V4(it)) => ((base.to_bits() ^ it.to_bits()).into(), 32),
-            (IpAddr::V6(base), IpAddr::V6(it)) => (base.to_bits() ^ it.to_bits(), 128),
-            _ => return false,
-        };
-        differing.checked_shr(size - u32::from(self.bits)).unwrap_or(0) == 0
+        self.range.contains(&address)
     }
 }
 
@@ -73,7 +65,7 @@ impl AddressByNetwork {
     /// last. `client` is canonical.
     pub fn address_for(&self, client: IpAddr) -> Option<&str> {
         let its = self.0.iter().filter(|(network, _)| network.contains(client));
-        its.max_by_key(|(network, _)| network.bits).map(|(_, address)| address.as_str())
+        its.max_by_key(|(network, _)| network.range.prefix_len()).map(|(_, address)| address.as_str())
     }
 
     pub fn addresses(&self) -> impl Iterator<Item = &str> {

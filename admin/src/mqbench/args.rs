@@ -260,15 +260,9 @@ pub struct DownArgs {
 
 /// Reads `10`, `500ms`, `1.5s` or `2m`.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    let (number, scale) = match text {
-        _ if text.ends_with("ms") => (&text[..text.len() - 2], 0.001),
-        _ if text.ends_with('s') => (&text[..text.len() - 1], 1.0),
-        _ if text.ends_with('m') => (&text[..text.len() - 1], 60.0),
-        _ => (text, 1.0),
-    };
-    let seconds = number.trim().parse::<f64>().map(|it| it * scale).unwrap_or(-1.0);
-    match seconds {
-        _ if (0.0..=86_400.0).contains(&seconds) => Ok(Duration::from_secs_f64(seconds)),
+    let with_unit = if text.ends_with(char::is_alphabetic) { text.to_owned() } else { format!("{text}s") };
+    match humantime::parse_duration(&with_unit) {
+        Ok(time) if time <= Duration::from_hours(24) => Ok(time),
         _ => Err("want a time such as 10, 500ms, 10s or 2m, at most a day".to_owned()),
     }
 }
@@ -294,7 +288,7 @@ mod tests {
     fn times() {
         let read = |it| duration(it).map(|it| it.as_millis());
         assert_eq!([read("10"), read("500ms"), read("1.5s"), read("2m")], [Ok(10_000), Ok(500), Ok(1500), Ok(120_000)]);
-        for wrong in ["", "x", "-1", "1h", "NaN", "inf", "100000"] {
+        for wrong in ["", "x", "-1", "25h", "NaN", "inf", "100000"] {
             assert!(duration(wrong).is_err(), "{wrong}");
         }
     }

@@ -1,8 +1,13 @@
-//! Reads status pages with HTTP/1.0.
+//! Reads status pages.
 
+use http_body_util::{BodyExt, Limited};
+use hyper::header::HOST;
+use hyper::{Request, StatusCode};
+use hyper_util::rt::TokioIo;
 use node::tls::ClientTls;
+use std::io;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio_util::task::AbortOnDropHandle;
 
 /// Slower answers are ignored.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -15,34 +20,45 @@ pub async fn get(address: &str, path: &str) -> Option<Vec<u8>> {
     tokio::time::timeout(TIMEOUT, fetch(address, path, None, LIMIT)).await.ok()?.ok()?
 }
 
-/// The same without a timeout. It reads `limit` bytes at most.
-pub async fn fetch(address: &str, path: &str, tls: Option<&ClientTls>, limit: u64) -> std::io::Result<Option<Vec<u8>>> {
+/// The same without a timeout. A body of more than `limit` bytes counts as none.
+pub async fn fetch(address: &str, path: &str, tls: Option<&ClientTls>, limit: u64) -> io::Result<Option<Vec<u8>>> {
     let stream = node::resolver::connect(address).await?;
-    let mut stream = match tls {
+    let stream = match tls {
         Some(tls) => tls.connect(stream, address).await?,
         None => stream.into(),
     };
-    stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: {address}\r\nConnection: close\r\n\r\n").as_bytes()).await?;
-    stream.flush().await?;
-    let mut answer = Vec::new();
-    stream.take(limit).read_to_end(&mut answer).await?;
-    Ok(body(&answer).map(<[u8]>::to_vec))
-}
-
-fn body(answer: &[u8]) -> Option<&[u8]> {
-    let end = answer.windows(4).position(|it| it == b"\r\n\r\n")?;
-    let status = answer.split(|it| *it == b' ').nth(1)?;
-    (status == b"200").then(|| &answer[end + 4..])
+    let request = Request::get(path).header(HOST, address).body(String::new()).map_err(io::Error::other)?;
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+    let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
+    let body = match sender.send_request(request).await {
+        Ok(answer) if answer.status() == StatusCode::OK => answer.into_body(),
+        _ => return Ok(None),
+    };
+    Ok(Limited::new(body, limit as usize).collect().await.ok().map(|body| body.to_bytes().into()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-    #[test]
-    fn only_success_has_a_body() {
-        assert_eq!(body(b"HTTP/1.0 200 OK\r\nx: y\r\n\r\n{}"), Some(&b"{}"[..]));
-        assert_eq!(body(b"HTTP/1.1 503 Service Unavailable\r\n\r\nstopping"), None);
-        assert_eq!(body(b"\x00\x00\x00\x05hello"), None);
+    async fn fetched(answer: &[u8]) -> Option<Vec<u8>> {
+        let server = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = server.local_addr().unwrap().to_string();
+        let serve = async {
+            let (mut stream, _) = server.accept().await.unwrap();
+            assert!(stream.read(&mut [0; 1024]).await.unwrap() > 0);
+            stream.write_all(answer).await.unwrap();
+        };
+        tokio::join!(fetch(&address, "/", None, 2), serve).0.unwrap()
+    }
+
+    #[tokio::test]
+    async fn only_success_has_a_body() {
+        assert_eq!(fetched(b"HTTP/1.0 200 OK\r\nx: y\r\n\r\n{}").await, Some(b"{}".to_vec()));
+        assert_eq!(fetched(b"HTTP/1.0 200 OK\r\n\r\ntoo long").await, None);
+        assert_eq!(fetched(b"HTTP/1.1 503 Service Unavailable\r\n\r\nno").await, None);
+        assert_eq!(fetched(b"\x00\x00\x00\x05hello").await, None);
     }
 }

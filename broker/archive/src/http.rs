@@ -5,43 +5,38 @@ use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use http_body_util::BodyExt;
 use hyper::Uri;
-use hyper::rt::{Read, ReadBufCursor, Write};
+use hyper_rustls::{ConfigBuilderExt, HttpsConnector, HttpsConnectorBuilder};
 use hyper_timeout::TimeoutConnector;
 use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use node::socket::Socket;
-use node::tls::{ClientTls, Settings};
 use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpService,
 };
 use std::error::Error;
 use std::io;
-use std::path::Path;
-use std::pin::Pin;
-use std::task::{Context, Poll};
 use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+use tower::util::ServiceFn;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a connection may carry no byte. A request has no limit, because a slow line may need minutes for a chunk.
 const LONGEST_SILENCE: Duration = Duration::from_secs(60);
-/// Where Debian, Red Hat, SUSE and macOS keep their authorities.
-const SYSTEM_AUTHORITIES: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
+const TRUST_KEY: &str = "objectStoreTrustCertPath";
+
+type Connect = fn(Uri) -> BoxFuture<'static, io::Result<TokioIo<TcpStream>>>;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Http(Client<TimeoutConnector<Connector>, HttpRequestBody>);
+pub(crate) struct Http(Client<TimeoutConnector<HttpsConnector<ServiceFn<Connect>>>, HttpRequestBody>);
 
 impl Http {
-    /// With `trust_path` all connections use TLS. An empty one stands for this system's authorities.
+    /// `trust_path` is `None` for plain HTTP. An empty one stands for this system's authorities.
     pub(crate) fn new(trust_path: Option<&str>) -> Result<Http, ArchiveError> {
-        let tls = trust_path.map(tls).transpose()?.flatten();
-        let mut connector = TimeoutConnector::new(Connector { tls });
+        let tls = tls(trust_path).map_err(ArchiveError::Unavailable)?;
+        let https = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1();
+        let tcp: Connect = |uri| Box::pin(connect(uri));
+        let mut connector = TimeoutConnector::new(https.wrap_connector(tower::service_fn(tcp)));
         connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
         connector.set_read_timeout(Some(LONGEST_SILENCE));
         connector.set_write_timeout(Some(LONGEST_SILENCE));
@@ -62,14 +57,25 @@ impl HttpService for Http {
     }
 }
 
-fn tls(trust_path: &str) -> Result<Option<ClientTls>, ArchiveError> {
-    let unusable = |why: String| ArchiveError::Unavailable(format!("`objectStoreTrustCertPath`: {why}"));
-    let of_system = || SYSTEM_AUTHORITIES.into_iter().find(|path| Path::new(path).is_file());
-    let path = Some(trust_path).filter(|path| !path.is_empty()).or_else(of_system);
-    let path =
-        path.ok_or_else(|| unusable("this system has no certificates of authorities: name a PEM file".into()))?;
-    let settings = Settings { enable: true, client_trust: path.to_owned(), ..Settings::default() };
-    ClientTls::new(&settings).map_err(|error| unusable(error.to_string().replace("tls.client.trustCertPath=", "")))
+fn tls(trust_path: Option<&str>) -> Result<ClientConfig, String> {
+    let builder = ClientConfig::builder_with_provider(node::tls::provider()).with_safe_default_protocol_versions();
+    let builder = builder.map_err(|error| error.to_string())?;
+    let trusting = match trust_path {
+        None => builder.with_root_certificates(RootCertStore::empty()),
+        Some("") => builder.with_native_roots().map_err(|error| format!("`{TRUST_KEY}`: name a PEM file: {error}"))?,
+        Some(path) => {
+            builder.with_root_certificates(node::tls::authorities(TRUST_KEY, path).map_err(|error| error.to_string())?)
+        }
+    };
+    Ok(trusting.with_no_client_auth())
+}
+
+/// With hyper's own resolver, one silent name server would use up [`CONNECT_TIMEOUT`] each time.
+async fn connect(uri: Uri) -> io::Result<TokioIo<TcpStream>> {
+    let port = uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 });
+    let stream = node::resolver::connect(&format!("{}:{port}", uri.host().unwrap_or_default())).await?;
+    stream.set_nodelay(true)?;
+    Ok(TokioIo::new(stream))
 }
 
 /// Only the innermost error names the cause.
@@ -81,63 +87,5 @@ fn failed(kind: HttpErrorKind, error: &(dyn Error + 'static)) -> HttpError {
 impl HttpConnector for Http {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(HttpClient::new(self.clone()))
-    }
-}
-
-#[derive(Clone, Debug)]
-struct Connector {
-    tls: Option<ClientTls>,
-}
-
-impl tower::Service<Uri> for Connector {
-    type Response = Stream;
-    type Error = io::Error;
-    type Future = BoxFuture<'static, io::Result<Stream>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, uri: Uri) -> Self::Future {
-        let tls = self.tls.clone();
-        let port = uri.port_u16().unwrap_or(if tls.is_some() { 443 } else { 80 });
-        let address = format!("{}:{port}", uri.host().unwrap_or_default());
-        Box::pin(async move {
-            let stream = node::resolver::connect(&address).await?;
-            stream.set_nodelay(true)?;
-            let socket = match tls {
-                Some(tls) => tls.connect(stream, &address).await?,
-                None => Socket::Plain(stream),
-            };
-            Ok(Stream(TokioIo::new(socket)))
-        })
-    }
-}
-
-struct Stream(TokioIo<Socket>);
-
-impl Connection for Stream {
-    fn connected(&self) -> Connected {
-        Connected::new()
-    }
-}
-
-impl Read for Stream {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: ReadBufCursor<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(cx, buf)
-    }
-}
-
-impl Write for Stream {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(cx, buf)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(cx)
     }
 }

@@ -3,7 +3,6 @@
 
 use super::http_limit::HttpLimit;
 use super::read_limit::LimitedReader;
-use super::write_timeout::WriteTimeout;
 use crate::socket::{Rewound, Socket};
 use axum::Router;
 use bytes::BytesMut;
@@ -13,6 +12,8 @@ use hyper_util::service::TowerToHyperService;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_io_timeout::TimeoutWriter;
 use tower::Layer;
 use tracing::debug;
 
@@ -21,7 +22,7 @@ use tracing::debug;
 const PING_EVERY: Duration = Duration::from_secs(10);
 
 /// A peer that has read nothing for this time loses its connection.
-pub(super) const UNREAD_FOR: Duration = Duration::from_secs(10);
+const UNREAD_FOR: Duration = Duration::from_secs(10);
 
 /// Streams that an HTTP/2 peer may have open at once; controllers need one.
 const STREAMS: u32 = 16;
@@ -64,6 +65,13 @@ impl Default for ExtraRoutes {
     }
 }
 
+/// `input` has already been read from the stream. A peer that does not read would keep its answers in memory.
+pub(super) fn with_write_timeout(stream: Socket, input: BytesMut) -> impl AsyncRead + AsyncWrite + Unpin {
+    let mut stream = TimeoutWriter::new(Rewound { input, stream });
+    stream.set_timeout(Some(UNREAD_FOR));
+    Box::pin(stream)
+}
+
 /// `header` limits how long a request's header may take, and how long a connection may wait for its next request.
 pub(super) async fn serve(
     stream: Socket,
@@ -74,7 +82,7 @@ pub(super) async fn serve(
     versions: Versions,
     limit: HttpLimit,
 ) {
-    let (reader, writer) = tokio::io::split(WriteTimeout::new(Rewound { input, stream }, UNREAD_FOR));
+    let (reader, writer) = tokio::io::split(with_write_timeout(stream, input));
     let reader = LimitedReader::new(reader, limit.lifted.clone(), limit.address.http_reads());
     let io = TokioIo::new(tokio::io::join(reader, writer));
     let service = TowerToHyperService::new(

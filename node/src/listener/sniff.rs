@@ -9,7 +9,8 @@
 //! 'A'…'Z'                                  HTTP/1: a method
 //! ```
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use ppp::{v1, v2};
+use std::net::SocketAddr;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Sniffed {
@@ -22,16 +23,15 @@ pub(super) enum Sniffed {
         used: usize,
         peer: Option<SocketAddr>,
     },
-    BadProxy(&'static str),
+    BadProxy(String),
 }
 
 const V1: &[u8] = b"PROXY ";
 const V1_MAX: usize = 107;
-const V2: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
-const V2_FIXED: usize = 16;
+const V2: &[u8] = v2::PROTOCOL_PREFIX;
 pub(super) const HTTP2: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const TLS_HANDSHAKE: u8 = 0x16;
-/// Largest accepted length of the addresses and extensions in a v2 header, in bytes.
+/// Most bytes of addresses and extensions in a v2 header that the server waits for.
 const V2_MAX: usize = 4096;
 
 pub(super) fn sniff(bytes: &[u8]) -> Sniffed {
@@ -55,50 +55,34 @@ pub(super) fn sniff(bytes: &[u8]) -> Sniffed {
 
 /// `PROXY TCP4 10.0.0.1 10.0.0.2 40000 10911\r\n`
 fn proxy_v1(bytes: &[u8]) -> Sniffed {
-    let Some(end) = bytes.iter().take(V1_MAX).position(|it| *it == b'\n') else {
-        let wait = bytes.len() < V1_MAX;
-        return if wait { Sniffed::NeedMore } else { Sniffed::BadProxy("PROXY v1 header of more than 107 bytes") };
+    // The parser takes half an address for a wrong one.
+    if bytes.len() < V1_MAX && !bytes.contains(&b'\n') {
+        return Sniffed::NeedMore;
+    }
+    let header = match v1::Header::try_from(bytes) {
+        Ok(header) => header,
+        Err(why) => return Sniffed::BadProxy(format!("PROXY v1 header: {why}")),
     };
-    let Ok(line) = std::str::from_utf8(&bytes[..end]) else { return Sniffed::BadProxy("PROXY v1 header is no text") };
-    let words: Vec<&str> = line.split_ascii_whitespace().collect();
-    let peer = match words[..] {
-        ["PROXY", "UNKNOWN", ..] => None,
-        ["PROXY", "TCP4" | "TCP6", from, _, port, _] => match (from.parse::<IpAddr>(), port.parse()) {
-            (Ok(address), Ok(port)) => Some(SocketAddr::new(address, port)),
-            _ => return Sniffed::BadProxy("PROXY v1 header with a bad address"),
-        },
-        _ => return Sniffed::BadProxy("PROXY v1 header of unknown form"),
+    let peer = match header.addresses {
+        v1::Addresses::Tcp4(ends) => Some((ends.source_address, ends.source_port).into()),
+        v1::Addresses::Tcp6(ends) => Some((ends.source_address, ends.source_port).into()),
+        v1::Addresses::Unknown => None,
     };
-    Sniffed::Proxy { used: end + 1, peer }
+    Sniffed::Proxy { used: header.header.len(), peer }
 }
 
 fn proxy_v2(bytes: &[u8]) -> Sniffed {
-    let Some(fixed) = bytes.first_chunk::<V2_FIXED>() else { return Sniffed::NeedMore };
-    let length = u16::from_be_bytes([fixed[14], fixed[15]]) as usize;
-    if length > V2_MAX {
-        return Sniffed::BadProxy("PROXY v2 header of more than 4096 bytes");
-    }
-    let used = V2_FIXED + length;
-    let Some(addresses) = bytes.get(V2_FIXED..used) else { return Sniffed::NeedMore };
-    match (fixed[12], fixed[13]) {
-        (0x20, _) => Sniffed::Proxy { used, peer: None },
-        (0x21, 0x11) => v2_peer(used, addresses, |it: [u8; 4]| Ipv4Addr::from(it).into()),
-        (0x21, 0x21) => v2_peer(used, addresses, |it: [u8; 16]| Ipv6Addr::from(it).into()),
-        (0x21, _) => Sniffed::Proxy { used, peer: None },
-        _ => Sniffed::BadProxy("PROXY v2 header of unknown version or command"),
-    }
-}
-
-/// `addresses` holds the source address, the destination address, the source port and the destination port.
-fn v2_peer<const N: usize>(used: usize, addresses: &[u8], address: fn([u8; N]) -> IpAddr) -> Sniffed {
-    let source = addresses.first_chunk::<N>();
-    let port = addresses.get(2 * N..).and_then(|it| it.first_chunk::<2>());
-    match (source, port) {
-        (Some(source), Some(port)) => {
-            Sniffed::Proxy { used, peer: Some(SocketAddr::new(address(*source), u16::from_be_bytes(*port))) }
-        }
-        _ => Sniffed::BadProxy("PROXY v2 header too short for its addresses"),
-    }
+    let header = match v2::Header::try_from(bytes) {
+        Ok(header) => header,
+        Err(v2::ParseError::Incomplete(_) | v2::ParseError::Partial(_, ..=V2_MAX)) => return Sniffed::NeedMore,
+        Err(why) => return Sniffed::BadProxy(format!("PROXY v2 header: {why}")),
+    };
+    let peer = match (header.command, header.addresses) {
+        (v2::Command::Proxy, v2::Addresses::IPv4(ends)) => Some((ends.source_address, ends.source_port).into()),
+        (v2::Command::Proxy, v2::Addresses::IPv6(ends)) => Some((ends.source_address, ends.source_port).into()),
+        _ => None,
+    };
+    Sniffed::Proxy { used: header.len(), peer }
 }
 
 #[cfg(test)]

@@ -173,19 +173,10 @@ fn duration(text: &str) -> Result<Duration, UsageError> {
 }
 
 pub(super) fn duration_in(option: &'static str, text: &str) -> Result<Duration, UsageError> {
-    let seconds = || {
-        let unit = match text.chars().last()? {
-            's' => 1,
-            'm' => 60,
-            'h' => 3_600,
-            _ => return None,
-        };
-        let number: u64 = text[..text.len() - 1].parse().ok()?;
-        number.checked_mul(unit).filter(|it| (1..=30 * 86_400).contains(it))
-    };
+    let allowed = Duration::from_secs(1)..=Duration::from_hours(30 * 24);
     let want = "a number with s, m or h, e.g. 10m; at most 30 days (720h)";
     let ill_typed = || UsageError::IllTyped { option, value: text.to_owned(), want };
-    seconds().map(Duration::from_secs).ok_or_else(ill_typed)
+    humantime::parse_duration(text).ok().filter(|time| allowed.contains(time)).ok_or_else(ill_typed)
 }
 
 const LACKS_FILES: &str = "the successor lacks the oldest log files: consumers skip their messages while it is master";
@@ -276,7 +267,7 @@ mod tests {
     #[test]
     fn durations_have_units() {
         assert_eq!(duration("10m").unwrap(), Duration::from_secs(600));
-        for wrong in ["", "10", "m", "0s", "721h", "1d", "-1s", "é"] {
+        for wrong in ["", "10", "m", "0s", "721h", "31d", "-1s", "é"] {
             let error = format!("{:#}", duration(wrong).unwrap_err());
             assert!(error.starts_with(&format!("option -f is `{wrong}`: want a number with s, m or h")), "{error}");
         }
