@@ -154,7 +154,7 @@ pub(crate) async fn serve(
     let mut stopping = pin!(peer.graceful_stop.cancelled().fuse());
     let (mut turn, mut calls) = (Turn::new(peer.share.clone()), FuturesUnordered::new());
     let served = std::future::poll_fn(|cx| {
-        ready!(turn.poll_begin(cx)).map_err(|it| it.to_string())?;
+        ready!(turn.poll_begin(cx));
         if stopping.poll_unpin(cx).is_ready() {
             connection.as_mut().graceful_shutdown();
         }

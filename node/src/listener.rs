@@ -352,7 +352,7 @@ const HTTP_CONNECTION: Duration = Duration::from_millis(2);
 #[cfg(target_os = "linux")]
 const UNSENT_IN_KERNEL: u32 = 128 * 1024;
 /// How long a TLS handshake waits to begin. Clients give up after 3 s.
-const HANDSHAKE_WAIT: Duration = Duration::from_secs(1);
+const HANDSHAKE_WAIT: Duration = Duration::from_secs(2);
 
 /// Peers can cause these log lines as often as they like.
 static BAD_CONNECTIONS: LogLimiter = LogLimiter::new();
@@ -373,7 +373,7 @@ impl Serving {
         let local = stream.local_addr().map_or(self.local, unmapped);
         let first = async {
             drop(share.quota().acquire_soon().await);
-            let opening = share.quota().metered(self.open(stream, share));
+            let opening = self.open(stream, share);
             tokio::time::timeout(self.limits.opening.min(self.limits.idle), opening).await
         };
         match self.until_silent(first).await? {
@@ -414,7 +414,7 @@ impl Serving {
         match (opening.protocol, &self.http, &self.server) {
             (Protocol::Http, Some(router), _) => {
                 let header = self.limits.opening.min(self.limits.idle);
-                if self.until_silent(share.http().prepay(HTTP_CONNECTION)).await.is_some() {
+                if self.until_silent(share.quota().prepay(HTTP_CONNECTION)).await.is_some() {
                     let (limit, ends) = (HttpLimit::new(share.clone()), (LocalAddress(local), PeerAddress(peer)));
                     let served =
                         http::serve(socket, opening.input, ends, router.clone(), header, self.versions, limit.clone());
@@ -462,7 +462,7 @@ impl Serving {
 
     /// Reads the protocol of the connection, after the TLS handshake if there is one. The caller sets the deadline.
     async fn open(&self, mut stream: TcpStream, share: &AddressShare) -> io::Result<(Socket, Preface)> {
-        let opening = read_preface(&mut stream).await?;
+        let opening = share.quota().metered(read_preface(&mut stream)).await?;
         let peer = unmapped(stream.peer_addr()?);
         // Clients only see a closed connection, so the log has to say why.
         let refused = |why: io::Error| {
@@ -476,7 +476,7 @@ impl Serving {
                     let mut stream = tls.accept(stream, self.grpc).await.map_err(refused)?;
                     read_preface(&mut stream).await.map(|inside| (stream, inside))
                 });
-                let done = share.handshakes().throttled(HANDSHAKE_WAIT, handshake).await;
+                let done = share.quota().throttled(HANDSHAKE_WAIT, handshake).await;
                 let too_many = || refused(io::Error::other("this address begins too many handshakes for its quota"));
                 let (stream, inside) = done.ok_or_else(too_many)??;
                 if matches!(inside.protocol, Protocol::Tls) || inside.peer.is_some() {

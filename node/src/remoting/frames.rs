@@ -57,8 +57,6 @@ pub(crate) enum CloseReason {
     Unread(std::time::Duration),
     #[error("frame of {0} bytes: want at most {1} here")]
     Large(usize, usize),
-    #[error("its address asks for far more than its quota of processor time")]
-    AboveQuota,
     #[error("closed here")]
     Closed,
 }

@@ -658,11 +658,11 @@
 
 - name: QuotaQueueNeverEmpties
   what: on a broker that lacks processors, modest clients wait for a quota that they have not used
-  test: remoting::server::turn::tests::a_slow_queue_delays_only_an_address_that_has_used_half_its_quota
+  test: remoting::server::turn::tests::a_slow_queue_delays_only_an_address_that_has_used_its_quota
   edits:
-    - file: node/src/remoting/server/turn.rs
-      sound: 'self.0.guaranteed.is_exceeded()'
-      faulty: 'true'
+    - file: node/src/remoting/server/quota.rs
+      sound: '*self.used_until.lock() > Instant::now()'
+      faulty: '(*self.used_until.lock() > Instant::now() || self.queue.try_lock().is_err())'
 
 - name: CutTimersAreNotSentAgain
   what: truncatedMessages skips delayed messages and timers

@@ -17,8 +17,8 @@ const PARTS: u32 = 10;
 const SAVED_FOR: Duration = Duration::from_millis(2);
 /// No work delays the next one for longer. Clients give up after 3 s.
 const LONGEST_DELAY: Duration = Duration::from_millis(500);
-/// No connection waits longer in the queue. A broker's heartbeats may come from the same address as a flood.
-const LONGEST_WAIT: Duration = Duration::from_millis(250);
+/// No cheap connection waits longer in the queue. A broker's heartbeats may come from the same address as a flood.
+pub(super) const LONGEST_WAIT: Duration = Duration::from_millis(250);
 /// A closed connection waits no longer for its address's work, because it still counts as open meanwhile.
 const LONGEST_WORK: Duration = Duration::from_secs(5);
 /// What it costs to hand work to a blocking thread, and its result back.
@@ -110,9 +110,10 @@ impl Quota {
         self.addresses.load(Ordering::Relaxed) > 1
     }
 
-    /// Whether further work has to wait, for the quota or for those in its queue.
-    pub(super) fn is_exceeded(&self) -> bool {
-        self.applies() && (*self.used_until.lock() > Instant::now() || self.queue.try_lock().is_err())
+    /// Those in the queue do not count. On a server that lacks processors each place there costs a wait for the
+    /// scheduler, so the queue would never empty, however little the address uses.
+    pub(super) fn is_used_up(&self) -> bool {
+        self.applies() && *self.used_until.lock() > Instant::now()
     }
 
     /// Counts work that has just ended.
@@ -135,11 +136,15 @@ impl Quota {
 
     /// Like [`Quota::acquire`], but gives up after [`LONGEST_WAIT`].
     pub(crate) async fn acquire_soon(&self) -> Option<QuotaPermit> {
-        tokio::time::timeout(LONGEST_WAIT, self.acquire()).await.ok()
+        self.acquire_within(LONGEST_WAIT).await
+    }
+
+    pub(super) async fn acquire_within(&self, limit: Duration) -> Option<QuotaPermit> {
+        tokio::time::timeout(limit, self.acquire()).await.ok()
     }
 
     /// Waits until the work so far is within the quota.
-    pub(crate) async fn renewed(&self) {
+    async fn renewed(&self) {
         self.saved(Duration::ZERO).await;
     }
 
@@ -157,7 +162,7 @@ impl Quota {
 
     /// Waits until the work that has begun has ended, and is within the quota.
     pub(crate) async fn drained(&self) {
-        drop(tokio::time::timeout(LONGEST_WORK, self.acquire()).await);
+        drop(self.acquire_within(LONGEST_WORK).await);
     }
 
     /// Counts the processor time of `work`, and does not delay it.
@@ -184,7 +189,7 @@ impl Quota {
             let _first = self.admission.lock().await;
             self.acquire().await
         };
-        let mut permit = match self.is_exceeded() {
+        let mut permit = match self.is_used_up() || self.applies() && self.queue.try_lock().is_err() {
             true => Some(tokio::time::timeout(limit, admitted).await.ok()?),
             false => None,
         };
@@ -234,7 +239,7 @@ mod tests {
     fn a_new_address_has_its_burst() {
         let quota = Quota::new(Arc::new(2.into()), 2).with_burst(Duration::from_secs(1));
         quota.charge(Duration::from_millis(199));
-        assert!(!quota.is_exceeded());
+        assert!(!quota.is_used_up());
     }
 
     #[tokio::test]

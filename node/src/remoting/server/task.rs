@@ -109,7 +109,7 @@ pub(crate) async fn serve(
         CloseReason::Frame(why) => {
             BAD_FRAMES.log(|suppressed| info!(%peer, %why, suppressed, "connection closed: not a remoting frame"));
         }
-        why @ (CloseReason::Slow | CloseReason::Large(..) | CloseReason::Unread(_) | CloseReason::AboveQuota) => {
+        why @ (CloseReason::Slow | CloseReason::Large(..) | CloseReason::Unread(_)) => {
             BAD_FRAMES.log(|suppressed| info!(%peer, %why, suppressed, "connection closed"));
         }
         why => debug!(%peer, %why, "connection closed"),
@@ -206,7 +206,7 @@ impl Task {
         }
         if self.connection.is_trusted() {
             self.requests.begin_at_once();
-        } else if self.requests.poll_begin(cx)?.is_pending() {
+        } else if self.requests.poll_begin(cx).is_pending() {
             self.collect_later(cx);
             // The socket takes a large answer in dozens of pieces. Each would otherwise wait for the quota.
             return if self.unread.is_some() { self.send(cx) } else { Ok(()) };

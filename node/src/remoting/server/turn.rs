@@ -2,15 +2,11 @@
 //!
 //! Any number of connections may send requests without a pause. Of those from one address only a few are ready to run
 //! at once; the others wait here, in order. So a connection from another address waits for a few turns, and not for
-//! hundreds. A connection that has lately moved no messages also waits for its address's [`Quota`].
-//!
-//! A connection gives up on that quota after a while, and then waits only for a hard limit. New, cheap and costly
-//! connections each have their own, so that a flood of one kind leaves room for the others.
+//! hundreds. A connection that has lately moved no messages also waits for its address's [`Quota`] of requests.
 
-use super::quota::{Quota, QuotaPermit, thread_time};
+use super::quota::{LONGEST_WAIT, Quota, QuotaPermit, thread_time};
 use crate::listener::{HttpConnections, ReadSchedule};
 use crate::remoting::OutputBudget;
-use crate::remoting::frames::CloseReason;
 use futures_util::future::BoxFuture;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -24,16 +20,12 @@ const LONGEST: Duration = Duration::from_micros(500);
 /// The length of a turn while many connections of the address wait. The runtime looks only after a few turns for tasks
 /// that other threads have woken, such as those of acknowledged messages.
 const SHORTEST: Duration = Duration::from_micros(50);
-/// The clients behind a proxy connect at the same moment after a restart.
-const RECONNECT_BURST: Duration = Duration::from_secs(1);
-/// For so long an address saves its guaranteed half. Linux throttles containers in periods of this length.
-const GUARANTEED_BURST: Duration = Duration::from_millis(100);
-/// A connection is cheap if its recent turns have taken less processor time than this.
-const CHEAP_TURN: Duration = Duration::from_micros(250);
-/// A connection is new for so many turns.
-const FIRST_TURNS: u8 = 4;
-/// A connection that waits longer for its hard limit is closed. So a flood leaves no endless backlog.
-const LONGEST_HARD_WAIT: Duration = Duration::from_secs(15);
+/// For so long an address saves its quota of requests. Linux throttles containers in periods of this length.
+const BURST: Duration = Duration::from_millis(100);
+/// After a turn that has taken so much processor time, a connection waits up to [`LONGEST_COSTLY_WAIT`] for the quota.
+/// Hundreds of them would take all processors if they gave up as soon as the others.
+const COSTLY_TURN: Duration = Duration::from_micros(250);
+const LONGEST_COSTLY_WAIT: Duration = Duration::from_secs(15);
 /// See [`Turn::credit`].
 const MOST_CREDIT: u32 = 256;
 
@@ -46,20 +38,10 @@ struct Shared {
     /// How many connections may be ready to run at once. More than the runtime has threads would gain nothing.
     ready: Arc<Semaphore>,
     waiting: AtomicU32,
+    /// For requests that move no messages, HTTP and TLS handshakes.
     quota: Quota,
-    /// Half of `quota`, which needs no place in its queue. On a server that lacks processors each place costs a wait
-    /// for the scheduler. The queue would then never empty, however little the address uses.
-    guaranteed: Quota,
-    /// The hard limits. Without them, enough connections that give up on `quota` would take all processors.
-    cheap_turns: Quota,
-    costly_turns: Quota,
-    first_turns: Quota,
     /// Work on other threads has a quota of its own. One long statistic would otherwise delay all small requests.
     long_work: Arc<Quota>,
-    /// So has HTTP. Requests for metrics would otherwise delay the heartbeats of a broker on the same host.
-    http: Quota,
-    /// And so have TLS handshakes, which fail if they wait for long.
-    handshakes: Quota,
     http_reads: ReadSchedule,
     http_connections: HttpConnections,
     memory: Arc<OutputBudget>,
@@ -72,18 +54,11 @@ impl AddressShare {
     pub(crate) fn new(addresses: &Arc<AtomicUsize>, threads: usize, memory: usize) -> AddressShare {
         let (ready, quota) = (Arc::new(Semaphore::new(threads)), || Quota::new(addresses.clone(), threads));
         let (long_work, memory) = (Arc::new(quota()), Arc::new(OutputBudget::new(memory)));
-        let twice = || Quota::new(addresses.clone(), 2 * threads);
         AddressShare(Arc::new(Shared {
             ready,
             waiting: 0.into(),
-            quota: quota(),
-            guaranteed: quota().with_burst(GUARANTEED_BURST),
-            cheap_turns: twice(),
-            costly_turns: quota(),
-            first_turns: twice().with_burst(RECONNECT_BURST),
+            quota: quota().with_burst(BURST),
             long_work,
-            http: quota(),
-            handshakes: quota().with_burst(RECONNECT_BURST),
             http_reads: ReadSchedule::default(),
             http_connections: HttpConnections::default(),
             memory,
@@ -114,14 +89,6 @@ impl AddressShare {
         &self.0.http_connections
     }
 
-    pub(crate) fn http(&self) -> &Quota {
-        &self.0.http
-    }
-
-    pub(crate) fn handshakes(&self) -> &Quota {
-        &self.0.handshakes
-    }
-
     pub(crate) fn http_reads(&self) -> ReadSchedule {
         self.0.http_reads.clone()
     }
@@ -133,49 +100,8 @@ impl AddressShare {
     /// Waits until the address would gain nothing from new quotas, as far as its work so far goes.
     pub(crate) async fn replenished(&self) {
         self.0.long_work.drained().await;
-        self.0.quota.renewed().await;
-        self.0.guaranteed.burst_renewed().await;
-        self.0.http.renewed().await;
-        self.0.handshakes.burst_renewed().await;
-        self.0.first_turns.burst_renewed().await;
+        self.0.quota.burst_renewed().await;
     }
-
-    fn is_above_quota(&self) -> bool {
-        self.0.quota.is_exceeded() && self.0.guaranteed.is_exceeded()
-    }
-
-    fn charge(&self, usage: Usage, cost: Duration) {
-        self.0.quota.charge(cost);
-        self.0.guaranteed.charge(2 * cost);
-        self.hard_limit(usage).charge(cost);
-    }
-
-    fn hard_limit(&self, usage: Usage) -> &Quota {
-        if usage.average >= CHEAP_TURN {
-            &self.0.costly_turns
-        } else if usage.turns < FIRST_TURNS {
-            &self.0.first_turns
-        } else {
-            &self.0.cheap_turns
-        }
-    }
-
-    /// Waits until a connection above the quota may have another turn.
-    async fn next_turn(self, usage: Usage) -> Result<QuotaPermit, CloseReason> {
-        if let Some(permit) = self.0.quota.acquire_soon().await {
-            return Ok(permit);
-        }
-        let waited = tokio::time::timeout(LONGEST_HARD_WAIT, self.hard_limit(usage).acquire()).await;
-        waited.map_err(|_| CloseReason::AboveQuota)
-    }
-}
-
-/// What the turns of a connection have cost the quota.
-#[derive(Clone, Copy, Default)]
-struct Usage {
-    turns: u8,
-    /// Processor time. The last turn weighs as much as all before it.
-    average: Duration,
 }
 
 /// How many requests and answers a turn has handled.
@@ -195,6 +121,16 @@ enum Stopwatch {
     Elapsed,
 }
 
+/// How far a connection's wait for the quota has come, before its next turn.
+enum QuotaWait {
+    NotBegun,
+    Queued(BoxFuture<'static, Option<QuotaPermit>>),
+    /// The others in the queue wait until the turn has ended. A connection that has given up has no permit.
+    Over {
+        _permit: Option<QuotaPermit>,
+    },
+}
+
 /// The turns of a connection.
 pub(crate) struct Turn {
     address: AddressShare,
@@ -208,7 +144,8 @@ pub(crate) struct Turn {
     length: Duration,
     /// `None` unless the quota applies.
     stopwatch: Option<Stopwatch>,
-    usage: Usage,
+    /// What the last turn has cost the quota.
+    last_cost: Duration,
     handled: Handled,
     /// Bytes that the socket has taken so far.
     taken: usize,
@@ -217,9 +154,7 @@ pub(crate) struct Turn {
     /// By how many requests earlier turns were more than half exempt. A consumer that keeps up sends its next pull in
     /// a turn of its own, for which the messages of its last pull have to pay.
     credit: u32,
-    /// Ends when the quota allows the next turn.
-    delay: Option<BoxFuture<'static, Result<QuotaPermit, CloseReason>>>,
-    quota_permit: Option<QuotaPermit>,
+    quota_wait: QuotaWait,
 }
 
 impl Turn {
@@ -234,55 +169,56 @@ impl Turn {
             began: Instant::now(),
             length: LONGEST,
             stopwatch: None,
-            usage: Usage::default(),
+            last_cost: Duration::ZERO,
             handled: Handled::default(),
             taken: 0,
             is_exempt: false,
             credit: 0,
-            delay: None,
-            quota_permit: None,
+            quota_wait: QuotaWait::NotBegun,
         }
     }
 
-    /// Begins a turn, after those of the same address that came before. After an error the connection has to end.
-    pub(crate) fn poll_begin(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), CloseReason>> {
+    /// Begins a turn, after those of the same address that came before.
+    pub(crate) fn poll_begin(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         self.permit = None;
         if !self.is_waiting && !self.is_exempt {
-            ready!(self.poll_quota(cx))?;
+            ready!(self.poll_quota(cx));
         }
         let (has_waited, permit) = (self.is_waiting, self.ready.poll_acquire(cx));
         self.set_waiting(permit.is_pending());
         self.permit = ready!(permit);
         // Hundreds of connections may have begun to wait while there still was quota.
-        if has_waited && !self.is_exempt && self.quota_permit.is_none() && self.address.is_above_quota() {
+        let has_passed_quota = matches!(self.quota_wait, QuotaWait::Over { .. });
+        if has_waited && !self.is_exempt && !has_passed_quota && self.address.quota().is_used_up() {
             return self.poll_begin(cx);
         }
         self.began = Instant::now();
         self.handled = Handled::default();
-        self.length = match !self.is_exempt && self.address.is_above_quota() {
+        self.length = match !self.is_exempt && self.address.quota().is_used_up() {
             true => SHORTEST,
             false => (LONGEST / self.address.0.waiting.load(Ordering::Relaxed).max(1)).max(SHORTEST),
         };
         let start = || if self.credit > 0 { Stopwatch::Elapsed } else { Stopwatch::Thread(thread_time()) };
         self.stopwatch = self.address.quota().applies().then(start);
-        Poll::Ready(Ok(()))
+        Poll::Ready(())
     }
 
     /// Begins a turn of a peer that has the secret. Strangers with the same address do not delay it.
     pub(super) fn begin_at_once(&mut self) {
-        self.delay = None;
+        self.quota_wait = QuotaWait::NotBegun;
         (self.permit, self.stopwatch, self.began, self.length) = (None, None, Instant::now(), LONGEST);
     }
 
-    fn poll_quota(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), CloseReason>> {
-        if self.delay.is_none() && self.address.is_above_quota() {
-            self.delay = Some(Box::pin(self.address.clone().next_turn(self.usage)));
+    fn poll_quota(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if matches!(self.quota_wait, QuotaWait::NotBegun) && self.address.quota().is_used_up() {
+            let address = self.address.clone();
+            let limit = if self.last_cost < COSTLY_TURN { LONGEST_WAIT } else { LONGEST_COSTLY_WAIT };
+            self.quota_wait = QuotaWait::Queued(Box::pin(async move { address.quota().acquire_within(limit).await }));
         }
-        if let Some(delay) = &mut self.delay {
-            self.quota_permit = Some(ready!(delay.as_mut().poll(cx))?);
-            self.delay = None;
+        if let QuotaWait::Queued(delay) = &mut self.quota_wait {
+            self.quota_wait = QuotaWait::Over { _permit: ready!(delay.as_mut().poll(cx)) };
         }
-        Poll::Ready(Ok(()))
+        Poll::Ready(())
     }
 
     /// Notes a request or an answer of this turn.
@@ -332,16 +268,15 @@ impl Turn {
             self.is_exempt = left.is_some();
             self.credit = left.unwrap_or(0).min(MOST_CREDIT);
         }
-        let mut cost = Duration::ZERO;
+        self.last_cost = Duration::ZERO;
         if let Some(stopwatch) = self.stopwatch.filter(|_| !self.is_exempt) {
-            cost = match stopwatch {
+            self.last_cost = match stopwatch {
                 Stopwatch::Thread(began) => thread_time().saturating_sub(began),
                 Stopwatch::Elapsed => self.began.elapsed(),
             };
-            self.address.charge(self.usage, cost);
+            self.address.quota().charge(self.last_cost);
         }
-        self.usage = Usage { turns: self.usage.turns.saturating_add(1), average: (self.usage.average + cost) / 2 };
-        self.quota_permit = None;
+        self.quota_wait = QuotaWait::NotBegun;
         if !std::mem::take(&mut self.repeats) {
             self.permit = None;
         }
@@ -368,11 +303,17 @@ mod tests {
     use super::*;
     use crate::remoting::server::serve;
     use crate::remoting::{Connection, Handler, Limits, Reply};
-    use futures_util::future::join_all;
     use futures_util::task::noop_waker;
     use proto::remoting::Frame;
     use tokio::io::AsyncReadExt;
     use tokio::net::{TcpListener, TcpStream};
+
+    /// The queue of the quota stands still while the result exists.
+    async fn use_up(address: &AddressShare) -> QuotaPermit {
+        let permit = address.quota().acquire().await;
+        address.quota().charge(Duration::from_secs(1));
+        permit
+    }
 
     #[tokio::test]
     async fn above_the_quota_only_connections_that_move_messages_go_on() {
@@ -386,18 +327,18 @@ mod tests {
             turn.end();
             turn
         });
-        let _never_end = (address.0.quota.acquire().await, address.0.guaranteed.acquire().await);
+        let _never_ends = use_up(&address).await;
         assert!(asker.poll_begin(cx).is_pending() && producer.poll_begin(cx).is_ready());
         // However long the queue is, the wait has a limit.
-        std::future::poll_fn(|cx| asker.poll_begin(cx)).await.unwrap();
+        std::future::poll_fn(|cx| asker.poll_begin(cx)).await;
     }
 
     #[tokio::test]
-    async fn a_slow_queue_delays_only_an_address_that_has_used_half_its_quota() {
+    async fn a_slow_queue_delays_only_an_address_that_has_used_its_quota() {
         let address = AddressShare::new(&Arc::new(2.into()), 2, 0);
         let _waits_for_a_processor = address.quota().acquire().await;
         let begins_after = |ms| {
-            address.charge(Usage::default(), Duration::from_millis(ms));
+            address.quota().charge(Duration::from_millis(ms));
             Turn::new(address.clone()).poll_begin(&mut Context::from_waker(&noop_waker())).is_ready()
         };
         assert_eq!([5, 100].map(begins_after), [true, false]);
@@ -409,21 +350,24 @@ mod tests {
         let address = AddressShare::new(&Arc::new(2.into()), 1, 0);
         let [mut first, mut second] = [0; 2].map(|_| Turn::new(address.clone()));
         assert!(first.poll_begin(cx).is_ready() && second.poll_begin(cx).is_pending());
-        let _never_end = (address.0.quota.acquire().await, address.0.guaranteed.acquire().await);
+        let _never_ends = use_up(&address).await;
         first.end();
         assert!(second.poll_begin(cx).is_pending());
     }
 
     #[tokio::test]
-    async fn new_and_cheap_connections_pass_a_costly_one_that_waits_for_its_hard_limit() {
+    async fn a_cheap_connection_gives_up_on_the_quota_before_a_costly_one() {
         let address = AddressShare::new(&Arc::new(2.into()), 2, 0);
-        let _never_end = (address.0.quota.acquire().await, address.0.costly_turns.acquire().await);
-        let next = |turns, average| address.clone().next_turn(Usage { turns, average });
-        let others = async { tokio::try_join!(next(0, Duration::ZERO), next(FIRST_TURNS, CHEAP_TURN / 2)) };
+        let _never_ends = use_up(&address).await;
+        let next_turn = async |last_cost| {
+            let mut turn = Turn::new(address.clone());
+            turn.last_cost = last_cost;
+            std::future::poll_fn(|cx| turn.poll_begin(cx)).await;
+        };
         tokio::select! {
             biased;
-            costly = next(1, CHEAP_TURN) => panic!("it has not waited: {costly:?}"),
-            others = others => assert!(others.is_ok()),
+            () = next_turn(COSTLY_TURN) => panic!("the costly connection has not waited"),
+            () = next_turn(COSTLY_TURN / 2) => {}
         }
     }
 
@@ -434,9 +378,7 @@ mod tests {
         let work = address.long_work().reserve().await;
         assert!(tokio::time::timeout(Duration::from_millis(20), address.replenished()).await.is_err());
         drop(work);
-        for quota in
-            [address.quota(), address.http(), address.handshakes(), &address.long_work(), &address.0.guaranteed]
-        {
+        for quota in [address.quota(), &address.long_work()] {
             let began = Instant::now();
             quota.charge(Duration::from_millis(10));
             address.replenished().await;
@@ -530,9 +472,7 @@ mod tests {
         ));
         client.read_u8().await.unwrap();
 
-        let Shared { quota, guaranteed, cheap_turns, costly_turns, first_turns, .. } = &*address.0;
-        let _never_end =
-            join_all([quota, guaranteed, cheap_turns, costly_turns, first_turns].map(Quota::acquire)).await;
+        let _never_ends = use_up(&address).await;
         client.read_exact(&mut vec![0; LARGE]).await.unwrap();
     }
 }
