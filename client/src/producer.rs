@@ -18,7 +18,7 @@ mod request;
 use crate::RETRY_SAME_ADDRESS_AFTER;
 use crate::message::Message;
 use crate::routes::{RouteError, Routes, Snapshot, Topic, Urgency};
-use crate::routing::{Aliases, Successor, pick};
+use crate::routing::{Successor, pick};
 use attempt::Attempt;
 use node::remoting::{Client, ClientOptions, Signing};
 use node::tls::ClientTls;
@@ -45,27 +45,16 @@ pub struct ProducerOptions {
     pub silence: Duration,
     /// How long to wait before an address that has failed is tried again, if the route still names it.
     pub retry_same_address_after: Duration,
-    /// Counts in place of `retry_same_address_after` unless it has its default.
-    #[deprecated(note = "this is `retry_same_address_after`")]
-    pub patience: Duration,
     /// Bodies of at least so many bytes are compressed with zlib. The default is 4096, as in Java. 0 turns compression
     /// off.
     pub compress_over: usize,
     /// Bodies with more bytes are refused before they are sent.
     pub max_message_size: usize,
-    pub aliases: Aliases,
     /// Access key and secret. `None`: requests are not signed.
     pub credentials: Option<(String, String)>,
     pub signing: Signing,
     /// `None`: connections are not encrypted.
     pub tls: Option<ClientTls>,
-}
-
-impl ProducerOptions {
-    #[expect(deprecated)]
-    fn pause_before_retry(&self) -> Duration {
-        if self.patience == RETRY_SAME_ADDRESS_AFTER { self.retry_same_address_after } else { self.patience }
-    }
 }
 
 impl Default for ProducerOptions {
@@ -76,11 +65,8 @@ impl Default for ProducerOptions {
             send_timeout: Duration::from_secs(3),
             silence: Duration::from_millis(200),
             retry_same_address_after: RETRY_SAME_ADDRESS_AFTER,
-            #[expect(deprecated)]
-            patience: RETRY_SAME_ADDRESS_AFTER,
             compress_over: 4096,
             max_message_size: 4 * 1024 * 1024,
-            aliases: Aliases::Ignored,
             credentials: None,
             signing: Signing::RocketMq,
             tls: None,
@@ -176,7 +162,7 @@ impl Producer {
             ..ClientOptions::default()
         });
         let default_topic = Some(AUTO_CREATE_TOPIC_KEY_TOPIC.into());
-        let routes = Routes::new(client.clone(), options.namesrv.clone(), default_topic, options.aliases);
+        let routes = Routes::new(client.clone(), options.namesrv.clone(), default_topic);
         Producer {
             shared: Arc::new(Shared {
                 options,
@@ -329,7 +315,7 @@ impl Producer {
         failed: Option<&Failed>,
         deadline: Instant,
     ) -> Result<(MessageQueue, String), RouteError> {
-        let retry_same_address_after = self.shared.options.pause_before_retry();
+        let retry_same_address_after = self.shared.options.retry_same_address_after;
         let mut missing = None;
         let found = entry.wait(Urgency::Hunt, deadline, |it| {
             // A topic that does not exist will not appear by waiting. For a retry the topic has existed, so waiting may
@@ -350,7 +336,7 @@ impl Producer {
     /// another set. If that one has lost its master too, the attempts would alternate between old addresses.
     async fn wait_for_lookup(&self, entry: &Topic, deadline: Instant) {
         let known = entry.snapshot().lookups;
-        let until = deadline.min(Instant::now() + self.shared.options.pause_before_retry());
+        let until = deadline.min(Instant::now() + self.shared.options.retry_same_address_after);
         entry.wait(Urgency::Hunt, until, |it| (it.lookups > known).then_some(())).await;
     }
 

@@ -9,17 +9,6 @@ use proto::body::{BrokerData, MessageQueue, QueueData, TopicRouteData};
 const PERM_WRITE: i32 = 2;
 const PERM_READ: i32 = 4;
 
-/// What a producer does with failover aliases ([`proto::alias`]). These are write-only brokers that stand for live
-/// slaves.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Aliases {
-    /// Ignores them. This client finds a new master faster without them, and saves the forwarding.
-    #[default]
-    Ignored,
-    /// Uses them like other brokers, as RocketMQ's clients do.
-    Used,
-}
-
 /// The route of one topic. It is sorted, so two routes differ only if something has changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TopicRoute {
@@ -27,10 +16,7 @@ pub struct TopicRoute {
 }
 
 impl TopicRoute {
-    pub fn new(mut data: TopicRouteData, aliases: Aliases) -> TopicRoute {
-        if aliases == Aliases::Ignored {
-            data.leave_out_aliases();
-        }
+    pub fn new(mut data: TopicRouteData) -> TopicRoute {
         data.broker_datas.sort_by(|a, b| a.broker_name.cmp(&b.broker_name));
         data.queue_datas.sort_by(|a, b| a.broker_name.cmp(&b.broker_name));
         TopicRoute { data }
@@ -69,12 +55,6 @@ impl TopicRoute {
     /// Returns the master's address, which takes messages of this broker set.
     pub fn master(&self, broker_name: &str) -> Option<&str> {
         self.set(broker_name)?.broker_addrs.get(&MASTER_ID).map(String::as_str)
-    }
-
-    /// Returns the master's address, or while there is none that of any replica.
-    #[deprecated(note = "`master` names the master, and `data` has all replicas")]
-    pub fn readable(&self, broker_name: &str) -> Option<&str> {
-        self.set(broker_name)?.broker_addrs.values().next().map(String::as_str)
     }
 
     /// Returns this route for a topic that its first message will create. It has at most `queues` queues in each broker

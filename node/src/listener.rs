@@ -13,7 +13,6 @@ mod read_limit;
 mod sniff;
 pub mod socket_activation;
 mod starting;
-mod write_timeout;
 
 pub use bind::{BindError, bind_socket, is_of_this_host};
 pub use http::{ExtraRoutes, LocalAddress, PeerAddress};
@@ -353,7 +352,7 @@ const HTTP_CONNECTION: Duration = Duration::from_millis(2);
 #[cfg(target_os = "linux")]
 const UNSENT_IN_KERNEL: u32 = 128 * 1024;
 /// How long a TLS handshake waits to begin. Clients give up after 3 s.
-const HANDSHAKE_WAIT: Duration = Duration::from_secs(1);
+const HANDSHAKE_WAIT: Duration = Duration::from_secs(2);
 
 /// Peers can cause these log lines as often as they like.
 static BAD_CONNECTIONS: LogLimiter = LogLimiter::new();
@@ -374,7 +373,7 @@ impl Serving {
         let local = stream.local_addr().map_or(self.local, unmapped);
         let first = async {
             drop(share.quota().acquire_soon().await);
-            let opening = share.quota().metered(self.open(stream, share));
+            let opening = self.open(stream, share);
             tokio::time::timeout(self.limits.opening.min(self.limits.idle), opening).await
         };
         match self.until_silent(first).await? {
@@ -409,14 +408,13 @@ impl Serving {
             let (address, output) = (opening.peer.unwrap_or(peer), share.output(&self.limits.output));
             let number = grpc::Peer::next_number();
             let peer = grpc::Peer { number, address, source: peer, local, closed, graceful_stop, output, share };
-            let io =
-                write_timeout::WriteTimeout::new(Rewound { input: opening.input, stream: socket }, http::UNREAD_FOR);
+            let io = http::with_write_timeout(socket, opening.input);
             return Box::pin(grpc::serve(io, service, peer, &self.limits)).await;
         }
         match (opening.protocol, &self.http, &self.server) {
             (Protocol::Http, Some(router), _) => {
                 let header = self.limits.opening.min(self.limits.idle);
-                if self.until_silent(share.http().prepay(HTTP_CONNECTION)).await.is_some() {
+                if self.until_silent(share.quota().prepay(HTTP_CONNECTION)).await.is_some() {
                     let (limit, ends) = (HttpLimit::new(share.clone()), (LocalAddress(local), PeerAddress(peer)));
                     let served =
                         http::serve(socket, opening.input, ends, router.clone(), header, self.versions, limit.clone());
@@ -464,7 +462,7 @@ impl Serving {
 
     /// Reads the protocol of the connection, after the TLS handshake if there is one. The caller sets the deadline.
     async fn open(&self, mut stream: TcpStream, share: &AddressShare) -> io::Result<(Socket, Preface)> {
-        let opening = read_preface(&mut stream).await?;
+        let opening = share.quota().metered(read_preface(&mut stream)).await?;
         let peer = unmapped(stream.peer_addr()?);
         // Clients only see a closed connection, so the log has to say why.
         let refused = |why: io::Error| {
@@ -478,7 +476,7 @@ impl Serving {
                     let mut stream = tls.accept(stream, self.grpc).await.map_err(refused)?;
                     read_preface(&mut stream).await.map(|inside| (stream, inside))
                 });
-                let done = share.handshakes().throttled(HANDSHAKE_WAIT, handshake).await;
+                let done = share.quota().throttled(HANDSHAKE_WAIT, handshake).await;
                 let too_many = || refused(io::Error::other("this address begins too many handshakes for its quota"));
                 let (stream, inside) = done.ok_or_else(too_many)??;
                 if matches!(inside.protocol, Protocol::Tls) || inside.peer.is_some() {

@@ -8,8 +8,29 @@ use std::collections::BTreeSet;
 
 type Names = BTreeSet<String>;
 
-/// The names that are gone. CHANGELOG.md has the upgrade step for each.
-const SUPERSEDED: [&str; 0] = [];
+/// The beginnings of names that have changed or are gone. CHANGELOG.md has their upgrade steps.
+const REMOVED: &[&str] = &[
+    "api Admin::elect_master(&self, &str, &ElectMasterRequest) async -> Result<Elected>",
+    "api Admin::broker_members(",
+    "api Admin::delete_topic_in_namesrv(",
+    "api Admin::update_controller_config(",
+    "api ConsumerOptions.patience:",
+    "api ProducerOptions.patience:",
+    "api TopicRoute::readable(",
+    "api Admin::cluster_info_with_aliases(",
+    "api Admin::topic_route_with_aliases(",
+    "api Aliases::",
+    "api ProducerOptions.aliases:",
+    "api TopicRoute::new(TopicRouteData, Aliases)",
+    "field mqnamesrv .aliases",
+    "flag mqadmin clusterList --aliases",
+    "flag mqadmin topicRoute --aliases",
+    "flag mqbench send --aliases",
+    "key mqbroker enableFailoverAlias",
+    "key mqbroker failoverAliasDrainMillis",
+    "metric mqbroker baton_alias_sends_total",
+    "metric mqnamesrv baton_namesrv_aliases",
+];
 /// The paths of docs/OBSERVABILITY.md.
 const ROUTES: [&str; 10] = [
     "/",
@@ -28,7 +49,8 @@ const ROUTES: [&str; 10] = [
 fn all_that_the_last_release_has_offered_is_still_there() {
     let last = fixtures(released_formats().last().expect("a release"));
     let lists = std::fs::read_to_string(last.join("names.txt")).expect("a list of names");
-    let mut missing: BTreeSet<_> = lists.lines().filter(|it| !SUPERSEDED.contains(it)).collect();
+    let mut missing: BTreeSet<_> =
+        lists.lines().filter(|it| !REMOVED.iter().any(|gone| it.starts_with(gone))).collect();
     assert!(missing.len() > 1_000, "{} names", missing.len());
     let (programs, scene) = (of_programs(&Programs::today()), Scene::start(&Programs::today()));
     // Some metrics appear a moment after what they count.

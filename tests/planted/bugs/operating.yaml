@@ -658,11 +658,11 @@
 
 - name: QuotaQueueNeverEmpties
   what: on a broker that lacks processors, modest clients wait for a quota that they have not used
-  test: remoting::server::turn::tests::a_slow_queue_delays_only_an_address_that_has_used_half_its_quota
+  test: remoting::server::turn::tests::a_slow_queue_delays_only_an_address_that_has_used_its_quota
   edits:
-    - file: node/src/remoting/server/turn.rs
-      sound: 'self.0.guaranteed.is_exceeded()'
-      faulty: 'true'
+    - file: node/src/remoting/server/quota.rs
+      sound: '*self.used_until.lock() > Instant::now()'
+      faulty: '(*self.used_until.lock() > Instant::now() || self.queue.try_lock().is_err())'
 
 - name: CutTimersAreNotSentAgain
   what: truncatedMessages skips delayed messages and timers
@@ -736,14 +736,6 @@
     - file: broker/catalog/src/files/writer.rs
       sound: "self.owned.become_master(epoch, next, wall_ms()).and(created)"
       faulty: "self.owned.become_master(epoch, next, wall_ms())"
-
-- name: AliasOfReadOnlySetTakesSends
-  what: producers go on sending through the aliases of a set that an operator has made read-only
-  test: route::tests::scripts::an_alias_is_writable_only_while_its_set_is
-  edits:
-    - file: namesrv/src/route/lookup.rs
-      sound: queues.perm & !withheld
-      faulty: queues.perm
 
 - name: UpdateTopicHidesQueues
   what: producers write to queues that nobody reads
