@@ -1,5 +1,6 @@
 //! What the broker keeps for each connection.
 
+use crate::forward::line::Line;
 use crate::remoting::quirks::late_group::MissingOffsets;
 use forwarding::refused_query::Doubt;
 use forwarding::twins::Twins;
@@ -7,13 +8,11 @@ use node::remoting::Connection;
 use parking_lot::Mutex;
 use proto::header::RelayHelloRequest;
 use std::sync::OnceLock;
-use std::sync::atomic::AtomicUsize;
 use tokio::sync::Notify;
 
 #[derive(Default)]
 pub struct ConnectionState {
-    /// How many sends, commits and locks of this connection are executed and wait for the slaves.
-    pub unacked: AtomicUsize,
+    pub(crate) line: Line,
     /// Notifies after each heartbeat of the client.
     pub heartbeat_received: Notify,
     pub(crate) missing_offsets: Mutex<MissingOffsets>,

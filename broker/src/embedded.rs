@@ -12,6 +12,7 @@ use crate::{backup, services};
 use anyhow::Context;
 use archive::Bucket;
 use catalog::Catalog;
+use futures_util::FutureExt;
 use ha::{DetachedReplica, HaConfig, Replication, RoleRequests};
 use messaging::config::Config;
 use node::access::Access;
@@ -73,16 +74,22 @@ impl Embedded {
         self.rpc.handle(connection, command)
     }
 
-    /// Answers a request as if it had come in one read with others.
-    pub fn handle_pipelined(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
-        if !self.rpc.joins_pipeline(&command) {
-            return self.handle(connection, command);
+    /// Answers requests as if they had come in one read.
+    pub fn handle_read(&self, connection: &Arc<Connection>, frames: Vec<Frame>) -> Vec<Reply> {
+        let mut replies = Vec::new();
+        for run in frames.chunk_by(|one, next| self.rpc.joins_pipeline(one) && self.rpc.joins_pipeline(next)) {
+            if let [only] = run {
+                replies.push(self.handle(connection, only.clone()));
+                continue;
+            }
+            let PipelineReply { shared, single } = self.rpc.handle_pipeline(connection, run.to_vec());
+            if let Some(answers) = shared.map(FutureExt::shared) {
+                let reply = |index: usize| Reply::Later(answers.clone().map(move |it| it[index].clone()).boxed());
+                replies.extend((0..run.len() - single.len()).map(reply));
+            }
+            replies.extend(single);
         }
-        let PipelineReply { shared, mut single } = self.rpc.handle_pipeline(connection, vec![command]);
-        match shared {
-            Some(answers) => Reply::Later(Box::pin(async { answers.await.remove(0) })),
-            None => single.remove(0),
-        }
+        replies
     }
 
     /// Returns what answers the gRPC calls of a new connection.

@@ -1,348 +1,424 @@
-//! A replica that is not the master passes a client's write on to the master, and the answer back (S10).
+//! Takes a request that only the master can serve to the master, whichever replica that is or becomes (S10). Begin with
+//! [`hold`].
 //!
 //! Java's clients read their routes only every 30 s. After a change of the master they go on writing to the old one,
-//! which is a slave by then.
+//! which is a slave by then. So each replica is a relay, like `mqproxy` and with the same [rules](forwarding::relay).
 //!
-//! Begin with [`route`]. [`forwarding::queue`] decides where each request goes, and [`driver`] carries that out.
-//! [`recover`] finds out whether the log has a send whose answer was lost. The master does that too, for a send that a
-//! proxy repeats.
+//! A request that cannot be executed at once waits in the [`line`] of its connection, until [`step`] lets it go on:
+//!
+//! - While this replica is the master, the request is executed here. If the mastership ends before the slaves have
+//!   confirmed it, the request is held again. A send is then marked as a repeat ([`deposed`]).
+//! - Otherwise the relay gets it, and repeats it at the next master if an answer is lost. If that master is this
+//!   replica, the request comes back.
+//! - A request that another relay has passed on goes back to that relay instead.
 
-mod connection;
-mod driver;
-mod idempotency;
-pub(crate) mod inbox;
+mod budget;
+pub(crate) mod held;
+pub(crate) mod line;
 pub(crate) mod metrics;
-mod recover;
-mod search;
+mod step;
+mod to_master;
 
-pub use driver::run;
-pub use idempotency::{Fallback, Forwarding, Idempotency};
+pub(crate) use to_master::{call_master, is_repeated_send};
 
 use crate::connection_state::ConnectionState;
+use crate::remoting::quirks::{refused_query, waiting_pop};
 use crate::server::Server;
-use crate::wire::{self, answered, refuse, with_send_fields};
-pub(crate) use connection::call_master;
-use forwarding::queue::{self, ForwardRefusal, MasterLocation, RequestId};
+use crate::wire::{self, Handled, answered, headers, later, refuse, with_send_fields};
+use forwarding::ForwardRefusal;
+use forwarding::remoting::Relayed;
+use forwarding::treatment::{RequestKind, Treatment};
 use ha::{Refusal, Role};
-use inbox::{DeposedAppend, Entry};
-use messaging::{Broker, OperationError};
+use line::{Place, Stage};
+use messaging::produce::Stored;
+use messaging::{Broker, Eventual, OperationError, Outcome};
 use node::clock::monotonic_ms;
 use node::remoting::{Connection, Reply};
 use node::unique_key;
 use proto::code::response;
-use proto::forward::{BY_OUTSIDER, EARLIER_TWINS, ForwardHeader, ForwardOutcome, repeat_age};
+use proto::forward::{BY_OUTSIDER, ForwardHeader, ForwardOutcome, Repeat};
 use proto::remoting::{Frame, MAX_FIELDS, MAX_FRAME, MAX_LONG_HEADER};
-use proto::{Epoch, Millis, Offset, properties};
-use recover::Origin;
+use proto::{Epoch, Millis, properties};
 use std::net::SocketAddr;
-use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use tokio::sync::oneshot;
+use std::time::Duration;
+use step::{Location, Step};
+use to_master::{Answer, Outgoing};
 
-/// Keeps later requests of the same connection waiting. Drop it once this request has been appended or refused.
-pub struct OrderGuard {
-    _ends: oneshot::Sender<()>,
+/// Pause before a request is executed again that the master has refused. Writes end a moment before the role changes.
+const RETRY_PAUSE: Duration = Duration::from_millis(5);
+
+/// How a replica serves a request that needs the master. `remoting/requests` has this for each such request, and
+/// [`Treatment`] says whether it may be repeated.
+#[derive(Clone, Copy, Debug)]
+pub struct Forwarding {
+    pub fallback: Fallback,
+    /// Whether the request changes how far a consumer group is, or must not overtake such a change.
+    pub is_about_progress: bool,
+    /// Whether a repeat at the next master has to come before later requests of its connection, which it would undo.
+    pub keeps_order: bool,
+    /// Whether the master may hold the request for seconds, until another client sends or answers.
+    pub waits_for_clients: bool,
+    /// Whether it is a consumer's that waits for messages.
+    pub is_waiting_read: bool,
 }
 
-/// Held by a request that was executed and waits for the slaves. Later requests of its connection are not forwarded
-/// meanwhile: if the mastership ends, this one may have to go first.
-struct UnackedGuard(Arc<Connection>);
-
-impl Drop for UnackedGuard {
-    fn drop(&mut self) {
-        ConnectionState::of(&self.0).unacked.fetch_sub(1, Ordering::AcqRel);
-    }
+/// Who answers while the master is away, and no other replica will take its place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fallback {
+    Nobody,
+    /// Consumers need the answer to read.
+    AnySlave,
+    /// It refuses messages that consumers send back, so that these send them to another master.
+    ActingSlave,
 }
 
-/// A request and the connection on which it came.
+impl Forwarding {
+    pub const PLAIN: Forwarding = Forwarding {
+        fallback: Fallback::Nobody,
+        is_about_progress: false,
+        keeps_order: false,
+        waits_for_clients: false,
+        is_waiting_read: false,
+    };
+}
+
+/// Executes a request on this replica.
+pub type Execute = fn(&Arc<Server>, ClientRequest) -> Reply;
+
+/// A request that only the master can serve.
 pub struct ClientRequest {
-    request_id: RequestId,
-    pub connection: Arc<Connection>,
-    pub command: Frame,
-    /// Set if another replica or a proxy has passed the request on; `None` if a client sent it.
+    pub frame: Frame,
+    /// Set if a relay has passed the request on; `None` if a client sent it.
     pub forward_header: Option<ForwardHeader>,
-    /// `None` if the request did not pass through the queue, so that no later request waits for it.
-    order_guard: Option<OrderGuard>,
-    unacked: Option<UnackedGuard>,
+    pub place: Place,
     /// When this process read it.
     pub read_at: Millis,
+    forwarding: Forwarding,
+    execute: Execute,
+    /// Set once this replica has held it: when it stops waiting for this replica's role.
+    deadline: Option<Millis>,
+    /// Whether this replica has appended the send, in a mastership that is over.
+    was_appended: bool,
+    /// Set when the send is first relayed. See [`forwarding::twins`].
+    earlier_twins: Option<u32>,
 }
 
 impl ClientRequest {
     pub fn new(
-        server: &Server,
         connection: &Arc<Connection>,
-        command: Frame,
-        order_guard: Option<OrderGuard>,
+        frame: Frame,
+        forwarding: Forwarding,
+        execute: Execute,
     ) -> Result<ClientRequest, Frame> {
-        let forward_header = forward_header(connection, &command)?;
+        let (forward_header, place) = (forward_header(connection, &frame)?, Place::new(connection));
         Ok(ClientRequest {
-            request_id: server.forward.request_id(),
-            connection: connection.clone(),
-            command,
+            frame,
             forward_header,
-            order_guard,
-            unacked: None,
+            place,
             read_at: monotonic_ms(),
+            forwarding,
+            execute,
+            deadline: None,
+            was_appended: false,
+            earlier_twins: None,
         })
     }
 
-    /// Whether later requests of its connection wait for this one.
-    pub fn has_order_guard(&self) -> bool {
-        self.order_guard.is_some()
-    }
-
-    /// This request has been executed, and waits for the slaves. Later requests of its connection go on here.
-    pub fn await_confirmation(&mut self) {
-        self.order_guard = None;
-        ConnectionState::of(&self.connection).unacked.fetch_add(1, Ordering::AcqRel);
-        self.unacked = Some(UnackedGuard(self.connection.clone()));
+    pub fn connection(&self) -> &Arc<Connection> {
+        &self.place.connection
     }
 
     /// The address of the client that sent the message, even if another replica has forwarded it.
     pub fn born_host(&self) -> SocketAddr {
-        self.forward_header.map_or(self.connection.peer, |it| it.born_host)
+        self.forward_header.map_or(self.connection().peer, |it| it.born_host)
+    }
+
+    /// The epoch that the request names, if a relay has passed it on.
+    pub fn hop(&self) -> Option<Epoch> {
+        self.forward_header.map(|header| header.epoch)
     }
 }
 
-/// What the replica or proxy says that has passed a request on.
-#[derive(Clone, Copy)]
-pub struct Hop {
-    epoch: Epoch,
-    is_repeat: bool,
-}
-
-impl Hop {
-    /// `None` if a client sent the request.
-    pub fn of(connection: &Connection, frame: &Frame) -> Result<Option<Hop>, Frame> {
-        let header = forward_header(connection, frame)?;
-        Ok(header.map(|header| Hop { epoch: header.epoch, is_repeat: repeat_age(&frame.ext).is_some() }))
+/// A proxy cannot add fields to what its client has signed, so it names the epoch once for its connection.
+pub fn forward_header(connection: &Connection, frame: &Frame) -> Result<Option<ForwardHeader>, Frame> {
+    if let Some(epoch) = ConnectionState::of(connection).relay.get().and_then(|hello| hello.epoch) {
+        return Ok(Some(ForwardHeader { by: BY_OUTSIDER, born_host: connection.peer, epoch }));
     }
+    ForwardHeader::read(&frame.ext).map_err(|error| refuse(response::SYSTEM_ERROR, error.to_string()))
 }
 
-/// How a request is served.
-pub enum Route {
-    Local,
-    /// The request goes through [`Forward`], which executes it here or sends it to the master.
-    Forwarded,
-}
-
-/// Decides how a request is served. If [`Forward`] has earlier requests of the connection, an append waits behind them.
-pub fn route(
-    server: &Server,
+/// Whether this replica executes a new request at once. An append waits behind the held requests of its connection.
+pub fn is_executed_now(
+    broker: &Broker,
     connection: &Connection,
-    hop: Option<Hop>,
-    forwarding: Forwarding,
-) -> Result<Route, Frame> {
-    let broker = &server.broker;
-    let Forwarding { idempotency, fallback, is_about_progress, .. } = forwarding;
+    code: i32,
+    hop: Option<Epoch>,
+    Forwarding { fallback, is_about_progress, .. }: Forwarding,
+) -> Result<bool, Frame> {
     let is_answered_here = fallback == Fallback::AnySlave && broker.is_slave_without_master();
     if is_answered_here || (fallback == Fallback::ActingSlave && broker.is_acting_master()) {
         // Without its offset a group would begin at the end of its queues.
         broker.check_tables().map_err(wire::refusal)?;
         // The offsets of consumers belong to the master's log.
         broker.check_log().map_err(wire::refusal)?;
-        return Ok(Route::Local);
+        return Ok(true);
     }
-    let here = match (location(broker), hop) {
-        (MasterLocation::Local { epoch }, Some(hop)) => hop.epoch == epoch || idempotency == Idempotency::Repeatable,
-        (MasterLocation::Local { .. }, None) => true,
+    let (is_repeatable, (location, epoch)) = (RequestKind::of(code) == RequestKind::Repeatable, location(broker));
+    Ok(match location {
+        Location::Here if is_repeatable => true,
+        Location::Here => hop.is_none_or(|named| named == epoch) && ConnectionState::of(connection).line.is_free(),
         // A draining master appends nothing, but its tables are still the newest. Its successor would miss a change.
-        (MasterLocation::Draining { .. }, None) => idempotency == Idempotency::Repeatable && !is_about_progress,
-        _ => false,
-    };
-    let may_append_now = || server.forward.is_free(connection.id) && hop.is_none_or(|hop| !hop.is_repeat);
-    match here && (idempotency == Idempotency::Repeatable || may_append_now()) {
-        true => Ok(Route::Local),
-        false => Ok(Route::Forwarded),
-    }
+        Location::Draining => hop.is_none() && is_repeatable && !is_about_progress,
+        Location::Closed | Location::Stopping | Location::Elsewhere => false,
+    })
 }
 
-/// A proxy cannot add fields to what its client has signed, so it names the epoch once for its connection.
-fn forward_header(connection: &Connection, command: &Frame) -> Result<Option<ForwardHeader>, Frame> {
-    if let Some(epoch) = ConnectionState::of(connection).relay.get().and_then(|hello| hello.epoch) {
-        return Ok(Some(ForwardHeader { by: BY_OUTSIDER, born_host: connection.peer, epoch }));
-    }
-    ForwardHeader::read(&command.ext).map_err(|error| refuse(response::SYSTEM_ERROR, error.to_string()))
-}
-
-/// Where writes go, as far as this replica's role tells. The driver adds whether a remote master can be reached.
-fn location(broker: &Broker) -> MasterLocation {
+fn location(broker: &Broker) -> (Location, Epoch) {
     let (epoch, is_master) = {
         let role = broker.role.borrow();
         (role.master_epoch, role.role == Role::Master)
     };
-    let stopping = broker.is_stopping();
-    match broker.replication.admit() {
-        _ if !is_master => MasterLocation::Unknown { epoch },
-        _ if stopping => MasterLocation::ShuttingDown { epoch },
-        Ok(_) | Err(Refusal::TooFewInSync(_)) => MasterLocation::Local { epoch },
-        Err(Refusal::NotMaster(_)) if broker.replication.is_held() => MasterLocation::Draining { epoch },
-        Err(Refusal::NotMaster(_)) => MasterLocation::Unknown { epoch },
-    }
-}
-
-/// Hands a request to the driver. The present or the next master answers it, or it is refused.
-pub fn forward(server: &Arc<Server>, request: ClientRequest, forwarding: Forwarding) -> Reply {
-    enqueue(server, request, forwarding, None)
-}
-
-/// Answers a send that this replica has not appended. It is forwarded if another replica may append it, unless one has
-/// forwarded it already.
-pub fn not_appended(server: &Arc<Server>, request: ClientRequest, error: OperationError) -> Reply {
-    let refused = |error| with_send_fields(&server.broker, wire::refusal(error));
-    // A planned change has begun since `route`. If it fails, the sends that wait for it would overtake this one.
-    let is_held = || !request.has_order_guard() && server.broker.replication.is_held();
-    match error {
-        OperationError::NotMaster(_) if request.forward_header.is_some() && !is_held() => {
-            Reply::Now(ForwardOutcome::NotAppended.write(refused(error)))
-        }
-        // The queue makes the connection's next sends wait. One that had to wait comes back with an order guard.
-        OperationError::NotMaster(_) | OperationError::MustWait => forward(server, request, Forwarding::SEND),
-        error => Reply::Now(refused(error)),
-    }
-}
-
-/// Answers a send that this replica appended in a mastership that is over. Its bytes are `begin..end` of `epoch`. If
-/// they survive, the result is `answer`. Otherwise the send goes to the new master.
-pub async fn deposed(
-    server: &Arc<Server>,
-    request: ClientRequest,
-    answer: Frame,
-    (epoch, Range { start: begin, end }): (Epoch, Range<Offset>),
-) -> Frame {
-    if request.forward_header.is_some() {
-        let remark =
-            "service not available now: this replica stopped being the master before the message was confirmed";
-        let answer = Frame { code: response::SERVICE_NOT_AVAILABLE, remark: Some(remark.to_owned()), ..answer };
-        return ForwardOutcome::Unknown { epoch, end }.write(answer);
-    }
-    answered(enqueue(server, request, Forwarding::SEND, Some(DeposedAppend { answer, epoch, begin, end }))).await
-}
-
-fn enqueue(
-    server: &Arc<Server>,
-    request: ClientRequest,
-    forwarding: Forwarding,
-    deposed_append: Option<DeposedAppend>,
-) -> Reply {
-    let ClientRequest { request_id, connection, mut command, forward_header, order_guard, unacked, read_at } = request;
-    drop(order_guard);
-    let is_send = forwarding.idempotency == Idempotency::Send;
-    let repeat_age = repeat_age(&command.ext).filter(|_| is_send && forward_header.is_some());
-    // A new key would hide the first copy of a repeat.
-    if is_send && repeat_age.is_none() {
-        with_key(server.broker.store_host, &mut command);
-    }
-    if forward_header.is_none() && deposed_append.is_none() && !fits_a_frame(&command) {
-        let (fields, bytes) = (command.ext.len(), command.body.len());
-        let why = format!("a request of {fields} fields and {bytes} bytes is too large to pass on to the master");
-        return Reply::Now(refuse(response::MESSAGE_ILLEGAL, why));
-    }
-    let origin = match forward_header {
-        _ if !is_send => Origin::default(),
-        Some(_) => Origin { earlier_twins: command.ext.get(EARLIER_TWINS).and_then(|it| it.parse().ok()).unwrap_or(0) },
-        None => {
-            let earlier_twins = ConnectionState::of(&connection).twins.lock().count(&command);
-            Origin { earlier_twins }
-        }
+    let location = match broker.replication.admit() {
+        _ if !is_master => Location::Elsewhere,
+        _ if broker.is_stopping() => Location::Stopping,
+        Ok(_) | Err(Refusal::TooFewInSync(_)) => Location::Here,
+        Err(Refusal::NotMaster(_)) if broker.replication.is_held() => Location::Draining,
+        Err(Refusal::NotMaster(_)) => Location::Closed,
     };
-    let permit = server.forward.permit(connection.id);
-    let has_predecessors =
-        deposed_append.is_none() && ConnectionState::of(&connection).unacked.load(Ordering::Acquire) > 0;
-    let (answer, answered) = oneshot::channel();
-    let requester = Some((connection, answer));
-    // The replica that has passed a request on watches its age itself.
-    let age = if forward_header.is_none() { age(server, &command, read_at) } else { 0 };
-    let entry = Entry {
-        permit,
-        request_id,
-        command,
-        forwarding,
-        forward_header,
-        requester,
-        deposed_append,
-        repeat_age,
-        origin,
-        has_predecessors,
-        age,
+    (location, epoch)
+}
+
+/// Lets a request wait in the line of its connection. The present or the next master answers it, or it is refused.
+pub fn hold(server: &Arc<Server>, mut request: ClientRequest) -> Reply {
+    let (broker, is_held_again) = (&server.broker, request.deadline.is_some());
+    request.deadline.get_or_insert(monotonic_ms() + broker.config.forward_hold_millis);
+    // The limits of its connection bound what this replica takes or has taken as a master, like any send.
+    let is_taken = match (location(broker), request.hop()) {
+        ((Location::Here | Location::Draining, epoch), Some(named)) => named == epoch,
+        (_, Some(_)) => false,
+        ((location, _), None) => location == Location::Here || request.was_appended,
     };
-    if let Err(why) = server.forward.enqueue(entry) {
-        server.metrics.forward.refused(why);
-        return Reply::Now(for_requester(refusal(&server.broker, why), forward_header));
-    }
-    drop(unacked);
-    let server = server.clone();
-    Reply::Later(Box::pin(async move {
-        // A driver that stops may have sent the request already.
-        let answer = answered.await.unwrap_or_else(|_| refusal(&server.broker, ForwardRefusal::Unknown));
-        if answer.code == response::SERVICE_NOT_AVAILABLE && is_outdated(&server, age) {
+    let from = request.connection().source.ip();
+    let share = match is_taken {
+        true => None,
+        false => match server.forward.share(from, &request.frame, request.forwarding.is_waiting_read) {
+            None => return Reply::Now(refusal(server, &request, ForwardRefusal::Full)),
+            share => share,
+        },
+    };
+    request.place.move_to(Stage::Waiting);
+    request.frame = waiting_pop::with_short_wait(&broker.long_polling, request.frame);
+    let (code, question) = (request.frame.code, refused_query::Question::of(&request.frame));
+    let (server, counted) = (server.clone(), server.forward.counted.clone());
+    let reply = Reply::Later(Box::pin(async move {
+        let answer = match wait_or_relay(&server, &mut request, is_held_again).await {
+            Ok(None) => {
+                drop((share, counted));
+                return answered((request.execute)(&server, request)).await;
+            }
+            Ok(Some(answer)) => answer,
+            Err(why) => refusal(&server, &request, why),
+        };
+        request.place.move_to(Stage::Outside);
+        if answer.code != response::SERVICE_NOT_AVAILABLE {
+            return answer;
+        }
+        if is_outdated(&server, &request.frame, request.read_at) {
             server.forward.pauses.backlog_read().await;
         }
-        for_requester(answer, forward_header)
-    }))
+        question.and_then(|it| it.answer_from_copy(&server.broker)).unwrap_or(answer)
+    }));
+    waiting_pop::until_stop(broker, code, reply)
 }
 
-/// How long the request may have waited here, if that can keep it from being passed on.
-fn age(server: &Server, command: &Frame, read_at: Millis) -> Millis {
-    let may_be_late = forwarding::remoting::treatment(command).is_some_and(|treatment| treatment.may_be_late);
-    if may_be_late { 0 } else { server.forward.pauses.age(monotonic_ms(), read_at) }
+/// Returns the answer of another replica, or `None` when it is the request's turn to be executed here.
+async fn wait_or_relay(
+    server: &Server,
+    request: &mut ClientRequest,
+    mut was_refused_here: bool,
+) -> Result<Option<Frame>, ForwardRefusal> {
+    let broker = &server.broker;
+    let mut role = broker.role.clone();
+    loop {
+        role.mark_unchanged();
+        let gate_changed = broker.replication.gate_changed();
+        let ((location, epoch), ahead) = (location(broker), request.place.ahead());
+        let left = Duration::from_millis(request.deadline.unwrap_or_default().saturating_sub(monotonic_ms()));
+        let pause = match step::next(location, epoch, request.hop(), ahead) {
+            Step::Refuse(why) => return Err(why),
+            Step::Relay => match relay(server, request).await? {
+                Some(answer) => return Ok(Some(answer)),
+                None => continue,
+            },
+            Step::Execute if request.hop().is_none() && is_outdated(server, &request.frame, request.read_at) => {
+                return Err(ForwardRefusal::Outdated);
+            }
+            Step::Execute if !was_refused_here => return Ok(None),
+            Step::Execute | Step::AwaitRole if left.is_zero() => return Err(ForwardRefusal::Late),
+            Step::Execute => RETRY_PAUSE,
+            Step::AwaitRole => left,
+            Step::Queue => Duration::MAX,
+        };
+        was_refused_here = false;
+        // Only the first in the line watches the role.
+        tokio::select! {
+            biased;
+            () = request.place.moved_up(ahead) => {}
+            Ok(()) = role.changed(), if !ahead.waiting => {}
+            () = gate_changed, if !ahead.waiting => {}
+            () = tokio::time::sleep(pause), if pause < Duration::MAX => {}
+        }
+    }
 }
 
-fn is_outdated(server: &Server, age: Millis) -> bool {
-    age > queue::oldest_sent(server.broker.config.forward_hold_millis)
+/// Passes a client's request on. `None` if it has come back, because this replica has become the master.
+async fn relay(server: &Server, request: &mut ClientRequest) -> Result<Option<Frame>, ForwardRefusal> {
+    let treatment = Treatment::of(&request.frame);
+    if treatment.kind == RequestKind::Send && request.earlier_twins.is_none() {
+        // A new key would hide the first copy of a repeat.
+        if !is_repeated_send(&request.frame) {
+            add_key(&mut request.frame, || unique_key::next(server.broker.store_host.ip()));
+        }
+        let twins = ConnectionState::of(request.connection()).twins.lock().count(&request.frame);
+        request.earlier_twins = Some(twins);
+    }
+    if !fits_a_frame(&request.frame) {
+        let (fields, bytes) = (request.frame.ext.len(), request.frame.body.len());
+        let why = format!("a request of {fields} fields and {bytes} bytes is too large to pass on to the master");
+        return Ok(Some(refuse(response::MESSAGE_ILLEGAL, why)));
+    }
+    let outgoing = Outgoing {
+        relayed: Relayed { frame: request.frame.clone(), earlier_twins: request.earlier_twins.unwrap_or(0) },
+        connection_id: request.connection().id,
+        born_host: request.born_host(),
+        waits_for_clients: request.forwarding.waits_for_clients,
+    };
+    let call = server.forward.relay.call_read_at(request.read_at, outgoing, treatment);
+    request.place.move_to(Stage::Relayed);
+    match call.await? {
+        // The link may have refused the send itself.
+        Answer::OfMaster(answer) if treatment.kind == RequestKind::Send && answer.code != response::SUCCESS => {
+            Ok(Some(with_send_fields(&server.broker, answer)))
+        }
+        Answer::OfMaster(answer) => Ok(Some(answer)),
+        Answer::ExecuteHere(marked) => {
+            request.frame.ext = marked.ext;
+            request.place.move_to(Stage::Waiting);
+            Ok(None)
+        }
+    }
+}
+
+/// Answers a send that this replica has appended in a mastership that is over. The next master knows from the mark
+/// whether its log has kept the send, and stores it otherwise.
+pub fn deposed(server: &Arc<Server>, mut request: ClientRequest, stored: Stored) -> Reply {
+    let position = stored.position;
+    if request.hop().is_some() {
+        let why = "service not available now: this replica stopped being the master before the message was confirmed";
+        let answer = refuse(response::SERVICE_NOT_AVAILABLE, why).with_header(&headers::of_accepted(stored.response));
+        let unknown = ForwardOutcome::Unknown { epoch: position.epoch, end: position.end };
+        return Reply::Now(unknown.write(with_send_fields(&server.broker, answer)));
+    }
+    add_key(&mut request.frame, || stored.response.unique_key.unwrap_or_default());
+    // A send that was a repeat already keeps its mark, with which the next master also finds this append.
+    if !is_repeated_send(&request.frame) {
+        let age = monotonic_ms().saturating_sub(request.read_at);
+        Repeat { age, earlier_twins: 0, first_append: Some(position) }.write(&mut request.frame.ext);
+    }
+    (request.was_appended, request.deadline) = (true, None);
+    hold(server, request)
+}
+
+/// Answers with the outcome of an operation. If the mastership ends first, the next master repeats the request.
+pub fn answer_or_repeat<T: Send + 'static>(
+    server: &Arc<Server>,
+    mut request: ClientRequest,
+    outcome: Outcome<T>,
+    encode: impl FnOnce(T) -> Frame + Send + 'static,
+) -> Handled {
+    let pending = match outcome {
+        Ok(Eventual::Ready(value)) => return Ok(Reply::Now(encode(value))),
+        Ok(Eventual::Pending(pending)) => pending,
+        Err(error) => return Ok(refuse_or_repeat(server, request, error)),
+    };
+    request.place.move_to(if request.forwarding.keeps_order { Stage::Unconfirmed } else { Stage::Outside });
+    let server = server.clone();
+    later(async move {
+        let repeated = match pending.await {
+            Ok(value) => return Ok(encode(value)),
+            // The box keeps the future of every other request small.
+            Err(error) => Box::pin(answered(refuse_or_repeat(&server, request, error))),
+        };
+        Ok(repeated.await)
+    })
+}
+
+/// Answers a request whose operation has failed here.
+fn refuse_or_repeat(server: &Arc<Server>, mut request: ClientRequest, error: OperationError) -> Reply {
+    if !matches!(error, OperationError::NotMaster(_)) {
+        return Reply::Now(wire::refusal(error));
+    }
+    // The relay that has passed the request on knows best where it goes next.
+    if request.hop().is_some() {
+        return Reply::Now(ForwardOutcome::NotAppended.write(wire::refusal(error)));
+    }
+    if request.forwarding.is_waiting_read {
+        // Its client has asked for the wait so far, and has not given it up.
+        (request.read_at, request.deadline) = (monotonic_ms(), None);
+    }
+    hold(server, request)
+}
+
+/// Whether the request's client may have given it up, for example during a pause of this process.
+fn is_outdated(server: &Server, frame: &Frame, read_at: Millis) -> bool {
+    let age = server.forward.pauses.age(monotonic_ms(), read_at);
+    Treatment::of(frame).time_left(age, server.broker.config.forward_hold_millis).is_none()
 }
 
 /// Refuses to pass a request on to another broker set if it may have waited through a pause of this process.
-pub async fn check_age(server: &Server, command: &Frame) -> Result<(), Frame> {
-    if !is_outdated(server, age(server, command, monotonic_ms())) {
+pub async fn check_age(server: &Server, frame: &Frame) -> Result<(), Frame> {
+    if !is_outdated(server, frame, monotonic_ms()) {
         return Ok(());
     }
     server.forward.pauses.backlog_read().await;
-    Err(refusal(&server.broker, ForwardRefusal::Outdated))
+    Err(forwarding::remoting::refusal(ForwardRefusal::Outdated))
 }
 
-/// Whether the master can certainly read the request with the fields that forwarding adds. At a longer frame it would
+fn refusal(server: &Server, request: &ClientRequest, why: ForwardRefusal) -> Frame {
+    // A relay that gets its request back knows of its earlier attempts itself.
+    let may_be_stored = why != ForwardRefusal::NotMaster && is_repeated_send(&request.frame);
+    let why = if may_be_stored { ForwardRefusal::Unknown } else { why };
+    server.metrics.forward.refused(why);
+    with_send_fields(&server.broker, forwarding::remoting::refusal(why))
+}
+
+/// Whether the master can certainly read the request with the fields that forwarding adds. At a longer one it would
 /// close the connection that all forwarded requests share.
-fn fits_a_frame(command: &Frame) -> bool {
+fn fits_a_frame(frame: &Frame) -> bool {
     /// JSON escapes a byte by six at most.
     const ESCAPED: usize = 6;
     /// Room for the header's fixed part, the added fields and a signature.
     const ADDED: usize = 4096;
     const ADDED_FIELDS: usize = 16;
-    let fields: usize = command.ext.iter().map(|(key, value)| key.len() + value.len() + 1).sum();
-    let header = ESCAPED * (fields + command.remark.as_ref().map_or(0, String::len)) + ADDED;
+    let fields: usize = frame.ext.iter().map(|(key, value)| key.len() + value.len() + 1).sum();
+    let header = ESCAPED * (fields + frame.remark.as_ref().map_or(0, String::len)) + ADDED;
     // The header may have grown since it was read: the number `1e308` has become 309 digits.
-    header <= MAX_LONG_HEADER
-        && command.body.len() + header <= MAX_FRAME
-        && command.ext.len() + ADDED_FIELDS <= MAX_FIELDS
+    header <= MAX_LONG_HEADER && frame.body.len() + header <= MAX_FRAME && frame.ext.len() + ADDED_FIELDS <= MAX_FIELDS
 }
 
-/// Removes what only another replica understands, unless one has forwarded the request.
-fn for_requester(mut answer: Frame, forward_header: Option<ForwardHeader>) -> Frame {
-    if forward_header.is_none() {
-        ForwardOutcome::erase(&mut answer);
-    }
-    answer
-}
-
-/// Gives a message without a key one, as the master would. Only the key identifies the message in the log.
-fn with_key(store_host: SocketAddr, command: &mut Frame) {
-    let Some(mut header) = recover::send_header(command).filter(|it| it.batch != Some(true)) else { return };
+/// Gives a single message without a key one. A master can look up only a message with its key.
+fn add_key(send: &mut Frame, key: impl FnOnce() -> String) {
+    let Some(mut header) = headers::send_header(send).ok().filter(|it| it.batch != Some(true)) else { return };
     let properties = header.properties.get_or_insert_default();
     if properties::get(properties, properties::UNIQ_KEY).is_some() {
         return;
     }
-    properties::push(properties, properties::UNIQ_KEY, &unique_key::next(store_host.ip()));
-    match command.code {
-        proto::code::request::SEND_MESSAGE => header.write_v1(&mut command.ext),
-        _ => header.write_v2(&mut command.ext),
+    properties::push(properties, properties::UNIQ_KEY, &key());
+    match send.code {
+        proto::code::request::SEND_MESSAGE => header.write_v1(&mut send.ext),
+        _ => header.write_v2(&mut send.ext),
     }
-}
-
-fn refusal(broker: &Broker, why: ForwardRefusal) -> Frame {
-    with_send_fields(broker, forwarding::remoting::refusal(why))
 }
 
 #[cfg(test)]

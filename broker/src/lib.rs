@@ -354,14 +354,7 @@ fn services(server: &Arc<Server>, client: &Client, stop: &CancellationToken) -> 
     let passing_on = server.clone();
     let from_master = Arc::new(move |_: &str, request: Frame| Some(pass_on(&passing_on, &request)));
     let mut tasks = vec![
-        forward::run(
-            server.clone(),
-            server.for_replicas(server.client_for_forwarding()),
-            router::dispatch,
-            stop.clone(),
-        )
-        .boxed(),
-        server.forward.pauses.clone().watch(stop.clone()).boxed(),
+        server.forward.clone().run(stop.clone()).boxed(),
         silent_slaves::run(server.clone(), stop.clone()).boxed(),
         topology::follow::run(server.clone(), stop.clone()).boxed(),
         access_control::follow_files(server.access_control.clone(), stop.clone()).boxed(),

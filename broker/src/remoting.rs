@@ -36,7 +36,7 @@ pub(crate) mod work;
 
 use crate::router;
 use crate::server::Server;
-use crate::wire::{Handled, produce};
+use crate::wire::Handled;
 use forwarding::refused_query::Asker;
 use futures_util::FutureExt;
 use node::access::Access;
@@ -61,7 +61,7 @@ impl Handler for Rpc {
         let (row, began) = (requests::of(command.code), Instant::now());
         let (ignores_errors, asker) = (ignored_error::is_sender_of(&command), Asker::of(&command));
         let admission = self.admit(connection, &command, row);
-        let reply = self.answer(connection, command, row, admission);
+        let reply = self.answer(connection, command, admission);
         let reply = match asker {
             Some(asker) => refused_query::watch(asker, connection.clone(), reply),
             None if ignores_errors => ignored_error::delay_refusal(reply),
@@ -78,12 +78,12 @@ impl Handler for Rpc {
         let (row, began) = (requests::of(request::SEND_MESSAGE_V2), Instant::now());
         let mut admissions: Vec<_> = commands.iter().map(|command| self.admit(connection, command, row)).collect();
         let admitted = admissions.iter().take_while(|admission| admission.is_ok()).count();
-        let shared = router::is_local(&self.server, connection, request::SEND_MESSAGE_V2)
-            .then(|| produce::send_pipelined(&self.server, connection, &mut commands, admitted))
-            .flatten();
+        let PipelineReply { shared, single: held } =
+            router::serve_sends(&self.server, connection, &mut commands, admitted);
         let admissions = admissions.drain(admissions.len() - commands.len()..);
-        let reply = |(command, admission)| self.counted(self.answer(connection, command, row, admission), row, began);
-        let single = commands.into_iter().zip(admissions).map(reply).collect();
+        let rest =
+            commands.into_iter().zip(admissions).map(|(frame, admission)| self.answer(connection, frame, admission));
+        let single = held.into_iter().chain(rest).map(|reply| self.counted(reply, row, began)).collect();
         let server = self.server.clone();
         let count_all = move |answers: &Vec<Frame>| {
             let took = began.elapsed();
@@ -160,24 +160,17 @@ impl Rpc {
         }
     }
 
-    fn answer(
-        &self,
-        connection: &Arc<Connection>,
-        command: Frame,
-        row: RequestRow,
-        admission: Result<Admission, Frame>,
-    ) -> Reply {
-        let route = |command| self.route(connection, command, row).unwrap_or_else(Reply::Now);
+    fn answer(&self, connection: &Arc<Connection>, command: Frame, admission: Result<Admission, Frame>) -> Reply {
+        let route = |command| self.route(connection, command).unwrap_or_else(Reply::Now);
         match admission {
             Ok(admission) => audit::logged(connection, command, admission, route),
             Err(answer) => audit::logged(connection, command, Admission::Refused, |_| Reply::Now(answer)),
         }
     }
 
-    fn route(&self, connection: &Arc<Connection>, command: Frame, row: RequestRow) -> Handled {
+    fn route(&self, connection: &Arc<Connection>, command: Frame) -> Handled {
         let server = &self.server;
-        if self.guards_stored_users(command.code)
-            && router::needed_forwarding(server, connection, &command, row)?.is_some()
+        if self.guards_stored_users(command.code) && router::needed_forwarding(server, connection, &command)?.is_some()
         {
             return users::forward_signed(server, command);
         }

@@ -3,7 +3,7 @@
 
 use crate::access_control::AccessControl;
 use crate::disk::scrubber::Scrubber;
-use crate::forward::inbox::Forward;
+use crate::forward::held::Forward;
 use crate::observe::metrics::ServerMetrics;
 use crate::observe::trends::Trends;
 use crate::peers::copies::OtherCopies;
@@ -125,11 +125,14 @@ impl ClientLinks for Links {
 
 impl Server {
     pub fn new(parts: Parts, access_control: AccessControl, client: Client) -> Arc<Server> {
-        let (access_control, forward) = (Arc::new(access_control), Arc::new(Forward::default()));
+        let mut metrics = ServerMetrics::new(&parts.config);
+        let to_master = parts.replication.for_replicas(client_for_forwarding(&access_control, &client));
+        let role = parts.replication.state();
+        let forward = Arc::new(Forward::new(&parts.config, parts.store_host, role, to_master, metrics.forward.clone()));
+        let access_control = Arc::new(access_control);
         let routes = Arc::new(Routes::new(client.clone()));
         let links = Arc::new(Links { open: Mutex::default(), access_control: access_control.clone() });
         let peers = OtherBrokers::new(client.clone(), routes.clone(), forward.clone());
-        let mut metrics = ServerMetrics::new(&parts.config);
         let broker = Broker::new(parts, Metrics::new(&mut metrics.registry), links.clone(), Box::new(peers));
         Arc::new(Server {
             copies: OtherCopies::new(&broker.config),
@@ -155,9 +158,8 @@ impl Server {
         })
     }
 
-    /// For the requests of clients. A replica that has checked a client's rights vouches for its request.
     pub fn client_for_forwarding(&self) -> Client {
-        if self.access_control.is_on() { self.client.with_own_connections() } else { self.client.unsigned() }
+        client_for_forwarding(&self.access_control, &self.client)
     }
 
     pub fn for_replicas(&self, client: Client) -> Client {
@@ -261,4 +263,9 @@ impl Server {
             connection.push(notification.clone());
         }
     }
+}
+
+/// For the requests of clients. A replica that has checked a client's rights vouches for its request.
+fn client_for_forwarding(access_control: &AccessControl, client: &Client) -> Client {
+    if access_control.is_on() { client.with_own_connections() } else { client.unsigned() }
 }

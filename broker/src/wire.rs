@@ -3,6 +3,7 @@
 pub(crate) mod consume;
 pub(crate) mod headers;
 pub(crate) mod produce;
+pub(crate) mod send;
 
 use futures_util::TryFutureExt;
 use messaging::{Broker, OperationError};
@@ -77,7 +78,6 @@ pub(crate) fn refusal(error: impl Into<OperationError>) -> Frame {
     const FAQ: &str = "See https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.";
     let (code, remark) = match error.into() {
         Error::NotMaster(why) | Error::Unavailable(why) => (response::SERVICE_NOT_AVAILABLE, why),
-        Error::MustWait => (response::SYSTEM_BUSY, "the send has to wait for its topic; send it again".into()),
         Error::Busy(why) => (response::SYSTEM_BUSY, why),
         Error::Failed(why) => (response::SYSTEM_ERROR, why),
         Error::Forbidden(why) => (response::NO_PERMISSION, why),

@@ -15,11 +15,13 @@ const NOT_APPENDED: &str = "batonNotAppended";
 const UNKNOWN: &str = "batonUnknown";
 /// Marks the refusal of a request that may have taken effect all the same.
 pub const MAY_HAVE_EFFECT: &str = "batonMayHaveEffect";
-/// Marks a request that a proxy sends again: the milliseconds since its first attempt. A master searches that much of
-/// its log for a send before it appends it, and lets a pull wait that much less.
+/// Marks a request that a relay sends again: the milliseconds since its first attempt. A master looks a send up before
+/// it appends it, and lets a pull wait that much less.
 pub const REPEAT_AGE: &str = "batonRepeatAge";
-/// Beside [`REPEAT_AGE`]: how many earlier sends of the client look the same in the log.
+/// See [`Repeat::earlier_twins`].
 pub const EARLIER_TWINS: &str = "batonEarlierTwins";
+/// See [`Repeat::first_append`].
+pub const FIRST_APPEND: &str = "batonFirstAppend";
 /// Marks a send whose message ids were made for one call of its producer. An equal message is then provably a repeat.
 pub const UNIQUE_IDS: &str = "batonUniqueIds";
 /// In place of a replica's id: a proxy, or a broker of another set.
@@ -29,9 +31,54 @@ pub const LONGEST_ROLE_WATCH: Duration = Duration::from_secs(5);
 
 /// Reads [`REPEAT_AGE`].
 pub fn repeat_age(ext: &PackedFields) -> Option<Millis> {
-    /// No proxy holds a request longer.
+    /// No relay holds a request longer.
     const LONGEST: Millis = 120_000;
     ext.get(REPEAT_AGE)?.parse().ok().map(|age| LONGEST.min(age))
+}
+
+/// What a relay says about a send that an earlier master may have appended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Repeat {
+    /// See [`REPEAT_AGE`].
+    pub age: Millis,
+    /// How many earlier sends of the client look the same in the log.
+    pub earlier_twins: u32,
+    /// Set if the relay itself has appended the send, as the master that it was.
+    pub first_append: Option<LogPosition>,
+}
+
+/// The bytes `begin..end` that the master of `epoch` has appended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogPosition {
+    pub epoch: Epoch,
+    pub begin: Offset,
+    pub end: Offset,
+}
+
+impl Repeat {
+    /// `None` unless the request is marked as a repeat.
+    pub fn read(ext: &PackedFields) -> Option<Repeat> {
+        let position = |text: &str| {
+            let (epoch, bytes) = text.split_once(':')?;
+            let (begin, end) = bytes.split_once(':')?;
+            Some(LogPosition { epoch: epoch.parse().ok()?, begin: begin.parse().ok()?, end: end.parse().ok()? })
+        };
+        Some(Repeat {
+            age: repeat_age(ext)?,
+            earlier_twins: ext.get(EARLIER_TWINS).and_then(|text| text.parse().ok()).unwrap_or(0),
+            first_append: ext.get(FIRST_APPEND).and_then(position),
+        })
+    }
+
+    pub fn write(&self, ext: &mut PackedFields) {
+        ext.insert(REPEAT_AGE, self.age.to_string());
+        if self.earlier_twins > 0 {
+            ext.insert(EARLIER_TWINS, self.earlier_twins.to_string());
+        }
+        if let Some(LogPosition { epoch, begin, end }) = self.first_append {
+            ext.insert(FIRST_APPEND, format!("{epoch}:{begin}:{end}"));
+        }
+    }
 }
 
 /// Marks a request as forwarded. The receiver executes or refuses it, and never passes it on again.
@@ -81,8 +128,7 @@ pub enum ForwardOutcome {
     /// The request was not executed and will not be, or may be executed twice. Another replica may take it.
     NotAppended,
     /// The master of `epoch` has appended the message, which ends at `end`. But its mastership was over before the
-    /// message was confirmed. The next master's log shows whether the message has survived. If it has, the other fields
-    /// of the answer are right.
+    /// message was confirmed. The next master's log shows whether the message has survived.
     Unknown { epoch: Epoch, end: Offset },
 }
 
@@ -121,6 +167,17 @@ mod tests {
         mark.write(&mut ext);
         assert_eq!(ext.get("batonBornHost"), Some("10.0.0.7:50123"));
         assert_eq!(ForwardHeader::read(&ext), Ok(Some(mark)));
+    }
+
+    #[test]
+    fn a_repeat_survives_the_wire() {
+        let first_append = Some(LogPosition { epoch: 4, begin: 1 << 40, end: 1 << 41 });
+        for repeat in [Repeat::default(), Repeat { age: 20, earlier_twins: 2, first_append }] {
+            let mut ext = PackedFields::new();
+            assert_eq!(Repeat::read(&ext), None);
+            repeat.write(&mut ext);
+            assert_eq!(Repeat::read(&ext), Some(repeat));
+        }
     }
 
     #[test]

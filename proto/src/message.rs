@@ -20,7 +20,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 pub mod checksum;
+mod identity;
 mod record;
+pub use identity::Identity;
 pub use record::{Record, RecordCheck, RecordError, TextRanges, check, end_of_body, records, size_by_lengths};
 
 pub const MAGIC_V1: i32 = -626843481;

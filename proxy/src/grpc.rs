@@ -8,9 +8,9 @@ mod telemetry;
 
 use crate::Proxy;
 use crate::stop::unless_stopped;
+use forwarding::ForwardRefusal;
 use forwarding::driver::Driver;
-use forwarding::queue::ForwardRefusal;
-use forwarding::relay::{Order, Treatment};
+use forwarding::treatment::Treatment;
 use futures_util::future::BoxFuture;
 use link::{Grpc, UnaryCall};
 use node::grpc::{Channel, Peer, Request, Response, Service};
@@ -28,7 +28,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(60);
 impl Service for Proxy {
     fn accept(self: Arc<Self>, peer: Peer) -> Option<Arc<dyn Channel>> {
         let environment = self.environment.clone();
-        Some(Arc::new(Client { driver: Driver::start(Grpc::new(self, peer), Order::Any, environment) }))
+        Some(Arc::new(Client { driver: Driver::start(Grpc::new(self, peer), environment) }))
     }
 }
 
@@ -75,8 +75,8 @@ impl Client {
         let treatment = match head.uri.path().strip_prefix(SERVICE) {
             Some("SendMessage") => Treatment::SEND,
             Some("ReceiveMessage") => {
-                let patience = timeout.unwrap_or(LONGEST_WAIT).min(LONGEST_WAIT).as_millis() as u64;
-                Treatment { patience, ..Treatment::REPEATABLE }
+                let poll_ms = timeout.unwrap_or(LONGEST_WAIT).min(LONGEST_WAIT).as_millis() as u64;
+                Treatment { poll_ms, ..Treatment::REPEATABLE }
             }
             Some("AckMessage" | "ChangeInvisibleDuration" | "EndTransaction") => Treatment::SETTLEMENT,
             _ => Treatment::REPEATABLE,

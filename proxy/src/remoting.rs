@@ -10,10 +10,10 @@ mod waiting_read;
 use crate::Proxy;
 use crate::routes::Arrival;
 use crate::stop::unless_stopped;
+use forwarding::ForwardRefusal;
 use forwarding::driver::Driver;
-use forwarding::queue::ForwardRefusal;
 use forwarding::refused_query::{Asker, Doubt};
-use forwarding::relay::{Order, Treatment};
+use forwarding::treatment::{Treatment, is_of_applications};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use link::Remoting;
@@ -65,10 +65,8 @@ enum Destination {
 /// `None` for a request that the proxy refuses. It never passes on what servers ask of each other.
 fn destination(command: &Frame, allows_administration: bool) -> Option<Destination> {
     use request::*;
-    if let Some(treatment) = forwarding::remoting::treatment(command) {
-        return Some(Destination::BrokerSet(treatment));
-    }
     match command.code {
+        code if is_of_applications(code) => Some(Destination::BrokerSet(Treatment::of(command))),
         GET_ROUTEINFO_BY_TOPIC => Some(Destination::AnyNameserver),
         _ if !allows_administration => None,
         GET_BROKER_CLUSTER_INFO | GET_ALL_TOPIC_LIST_FROM_NAMESERVER | GET_TOPICS_BY_CLUSTER => {
@@ -78,7 +76,7 @@ fn destination(command: &Frame, allows_administration: bool) -> Option<Destinati
         PUT_KV_CONFIG | DELETE_KV_CONFIG | DELETE_TOPIC_IN_NAMESRV => Some(Destination::AllNameservers),
         WIPE_WRITE_PERM_OF_BROKER | ADD_WRITE_PERM_OF_BROKER => Some(Destination::AllNameservers),
         NOTIFY_BROKER_ROLE_CHANGED | BATON_METADATA_SYNC..=BATON_RELAY_HELLO => None,
-        _ => Some(Destination::BrokerSet(Treatment::AT_MOST_ONCE)),
+        _ => Some(Destination::BrokerSet(Treatment::of(command))),
     }
 }
 
@@ -144,7 +142,7 @@ impl Port {
             let (answer, connection) = (self.relay(connection, command, treatment), connection.clone());
             return Reply::Later(async move { asker.watch(&ClientState::of(&connection).doubt, answer).await }.boxed());
         }
-        if let Some(read) = WaitingRead::of(&command).filter(|_| treatment.patience > 0) {
+        if let Some(read) = WaitingRead::of(&command).filter(|_| treatment.poll_ms > 0) {
             // Older clients get no GO_AWAY. After each answer they would ask again, and keep the proxy from ending.
             if self.proxy.listeners.stop.is_cancelled() {
                 return Reply::None;
@@ -193,7 +191,7 @@ impl Port {
         }
         let set = self.set.clone().or_else(|| self.set_on_main_port(command))?;
         let transport = Remoting::new(self.proxy.clone(), connection.clone(), set);
-        let started = Driver::start(transport, Order::OfArrival, self.proxy.environment.clone());
+        let started = Driver::start(transport, self.proxy.environment.clone());
         // A one-way send that has waited may come after the connection's end, when nothing would drop the driver.
         *driver = (!connection.is_closed()).then(|| started.clone());
         Some(started)

@@ -5,8 +5,9 @@
 
 use crate::masters::{Availabilities, Availability, Target};
 use crate::pause::Pauses;
-use crate::queue::{AttemptOutcome, ForwardRefusal, RequestId};
-use crate::relay::{Input, Order, Output, Relay, Treatment};
+use crate::refusal::ForwardRefusal;
+use crate::relay::{AttemptOutcome, Input, Order, Output, Relay, RequestId};
+use crate::treatment::Treatment;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use node::clock::monotonic_ms;
@@ -36,6 +37,7 @@ pub trait Transport: Send + Sync + 'static {
 
     /// The broker set to use. `linked` is that of the present or last link. `None` if there is none yet.
     fn set<'a>(&'a self, all: &'a Availabilities, linked: Option<&'a str>) -> Option<&'a str>;
+    fn order(request: &Self::Request) -> Order;
     /// An error says why there is no link.
     fn connect(&self, target: &Target) -> impl Future<Output = Result<Self::Link, String>> + Send;
     fn closed(link: &Self::Link) -> impl Future<Output = ()> + Send;
@@ -57,6 +59,17 @@ pub enum Attempt<A> {
     SentAway,
     /// The request may have been executed.
     Lost,
+}
+
+impl<A> Attempt<A> {
+    pub fn map<B>(self, convert: impl FnOnce(A) -> B) -> Attempt<B> {
+        match self {
+            Attempt::Answered(answer) => Attempt::Answered(convert(answer)),
+            Attempt::Refused => Attempt::Refused,
+            Attempt::SentAway => Attempt::SentAway,
+            Attempt::Lost => Attempt::Lost,
+        }
+    }
 }
 
 /// What all drivers of a process share.
@@ -114,10 +127,10 @@ struct OpenAttempt<A> {
 }
 
 impl<T: Transport> Driver<T> {
-    pub fn start(transport: T, order: Order, environment: Environment) -> Arc<Driver<T>> {
+    pub fn start(transport: T, environment: Environment) -> Arc<Driver<T>> {
         let availabilities = environment.availabilities.clone();
         let state = State {
-            relay: Relay::new(order, environment.hold_ms),
+            relay: Relay::new(environment.hold_ms),
             link: None,
             slots: BTreeMap::new(),
             last_request_id: 0,
@@ -135,15 +148,19 @@ impl<T: Transport> Driver<T> {
         &self.shared.transport
     }
 
-    /// Queues the request now, behind the earlier ones.
+    /// Queues a request that has just been read, behind the earlier ones.
     pub fn call(self: &Arc<Self>, request: T::Request, treatment: Treatment) -> Call<T> {
-        let now = monotonic_ms();
-        let age = self.shared.environment.pauses.age(now, now);
+        self.call_read_at(monotonic_ms(), request, treatment)
+    }
+
+    /// Like [`Driver::call`], for a request that has waited in this process.
+    pub fn call_read_at(self: &Arc<Self>, read_at: Millis, request: T::Request, treatment: Treatment) -> Call<T> {
+        let (age, order) = (self.shared.environment.pauses.age(monotonic_ms(), read_at), T::order(&request));
         let state = &mut *self.shared.state.lock();
         state.last_request_id += 1;
         let request_id = state.last_request_id;
         state.slots.insert(request_id, Slot { request, attempt: None, refusal: None, waker: None });
-        self.shared.step(state, Input::Arrived { request_id, treatment, age });
+        self.shared.step(state, Input::Arrived { request_id, treatment, order, age });
         Call { driver: self.clone(), request_id, has_ended: false }
     }
 }

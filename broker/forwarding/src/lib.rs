@@ -1,20 +1,20 @@
 //! Passes requests on to the master of a broker set, in their order and stored once, also while the master changes
-//! (S10). Begin with [`queue`], which has the rules. A slave applies them to its own set, in `broker/forward`.
+//! (S10). A process that does so is a *relay*: a slave, `mqproxy`, or a broker of another set.
 //!
-//! A process outside the set has no copy of its log and no role. That is `mqproxy`, or a broker of another set:
-//!
-//! - [`masters`] learns from a set's replicas who is master.
-//! - [`relay`] adapts the queue to such a process, and [`driver`] carries out what it decides.
-//! - [`remoting`] is the driver's way to a broker for that protocol.
+//! - [`relay`] has the rules, and [`driver`] carries out what it decides. Begin there.
+//! - [`treatment`] says which requests may be repeated, and [`twins`] counts the sends that look the same.
+//! - [`remoting`] is the driver's way to a broker for that protocol, and [`refused_query`] serves its older clients.
+//! - [`masters`] learns from a set's replicas who is master, for a process outside the set.
 //! - [`pause`] notices that this process has stood still.
-//!
-//! Slaves and proxies both need [`twins`] for sends that look the same, and [`refused_query`] for older clients.
 
 pub mod driver;
 pub mod masters;
 pub mod pause;
-pub mod queue;
+mod refusal;
 pub mod refused_query;
 pub mod relay;
 pub mod remoting;
+pub mod treatment;
 pub mod twins;
+
+pub use refusal::ForwardRefusal;

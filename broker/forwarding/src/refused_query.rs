@@ -6,7 +6,7 @@
 //! its next rebalance if it gets no answer in time, so its refusal is delayed. The others take a timeout for "no
 //! offset" too, and may then ask on another connection, so their refusal has to come before it.
 
-use crate::queue::ForwardRefusal;
+use crate::refusal::ForwardRefusal;
 use crate::remoting::refusal;
 use node::clock::monotonic_ms;
 use proto::Millis;

@@ -1,22 +1,19 @@
 //! Counts the sends of a connection that look the same in the log. Pure.
 //!
 //! Java's producer keeps a message's id when an application sends the same object again, so two sends of one
-//! millisecond may be *twins*. A search for the second one must not find the record of the first. The sends of a
-//! connection are stored in their order, so the search passes over as many records as the send has earlier twins. If
+//! millisecond may be *twins*. A master must not take the record of the first for a copy of the second. The sends of a
+//! connection are stored in their order, so the master passes over as many records as a repeat has earlier twins. If
 //! one of those was not stored, the send may be stored twice, but it is never dropped.
 
+use foldhash::quality::FixedState;
 use proto::code::request;
-use proto::message::body_crc;
-use proto::properties;
+use proto::message::Identity;
 use proto::remoting::Frame;
 use std::collections::HashMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::BuildHasher;
 
 /// A twin is recognized behind at least so many other sends. No client makes as many in a millisecond.
 const REMEMBERED: usize = 400;
-
-/// Properties that an application sets, and that a search compares beside the id.
-pub const DISTINGUISHING: [&str; 2] = [properties::TAGS, properties::KEYS];
 
 /// How often each fingerprint has come.
 #[derive(Default)]
@@ -38,18 +35,19 @@ impl Twins {
     }
 }
 
-/// Covers what a search compares, and nothing else. The body of a batch has the ids of its messages.
+/// Covers what a master compares: the identity and the time of birth.
 fn fingerprint(send: &Frame) -> u64 {
     let names = match send.code {
-        request::SEND_MESSAGE => ["topic", "queueId", "bornTimestamp", "properties"],
-        _ => ["b", "e", "g", "i"],
+        request::SEND_MESSAGE => ["topic", "flag", "reconsumeTimes", "bornTimestamp", "properties"],
+        _ => ["b", "h", "j", "g", "i"],
     };
-    let [topic, queue_id, born, text] = names.map(|name| send.ext.get(name).unwrap_or_default());
-    let property = |name| properties::get(text, name);
-    let id = property(properties::UNIQ_KEY).filter(|_| send.code != request::SEND_BATCH_MESSAGE);
-    let mut hasher = DefaultHasher::new();
-    (topic, queue_id, born, id, DISTINGUISHING.map(property), body_crc(&send.body)).hash(&mut hasher);
-    hasher.finish()
+    let [topic, flag, attempts, born, properties] = names.map(|name| send.ext.get(name).unwrap_or_default());
+    // A batch gets a new id each time. Its body has the ids of its messages.
+    let properties = if send.code == request::SEND_BATCH_MESSAGE { "" } else { properties };
+    let number = |text: &str| text.parse().unwrap_or(0);
+    let identity = Identity::new(topic, number(flag), number(attempts), properties, &send.body);
+    let hasher = FixedState::default();
+    hasher.hash_one((identity.fingerprint(&hasher), born))
 }
 
 #[cfg(test)]
@@ -61,9 +59,9 @@ mod tests {
     }
 
     #[test]
-    fn sends_are_twins_unless_a_search_tells_them_apart() {
+    fn sends_are_twins_unless_a_master_tells_them_apart() {
         let mut twins = Twins::default();
-        let sends = [("", "a"), ("", "b"), ("TAGS\u{1}x", "a"), ("color\u{1}red", "a"), ("", "a")];
+        let sends = [("", "a"), ("", "b"), ("TAGS\u{1}x", "a"), ("TRACE_ON\u{1}true", "a"), ("", "a")];
         assert_eq!(sends.map(|(properties, body)| twins.count(&send(properties, body))), [0, 0, 0, 1, 2]);
     }
 

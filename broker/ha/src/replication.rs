@@ -284,6 +284,11 @@ impl Replication {
         self.shared.published.is_held()
     }
 
+    /// Ends when [`Replication::admit`] may answer differently than it does after this call.
+    pub fn gate_changed(&self) -> tokio::sync::futures::Notified<'_> {
+        self.shared.published.gate_changed.notified()
+    }
+
     /// Returns a future that ends when no planned change holds appends any more (S10), at the latest after `limit`.
     /// `None` if appends are not held.
     pub fn held(&self, limit: Duration) -> Option<impl Future<Output = ()> + Send + 'static + use<>> {

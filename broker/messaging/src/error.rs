@@ -21,8 +21,6 @@ pub enum ChangeError {
 pub enum OperationError {
     /// Another replica is, or is about to be, the master.
     NotMaster(String),
-    /// A send has to wait before its append. Repeat it once later sends of its producer wait behind it.
-    MustWait,
     /// Not now: the client should ask again, or ask another broker set.
     Unavailable(String),
     /// A limit is reached for the moment.

@@ -1,4 +1,4 @@
-//! What a broker does with messages, apart from any protocol. Begin with [`Broker`], then [`produce::send()`].
+//! What a broker does with messages, apart from any protocol. Begin with [`Broker`], then [`produce::append()`].
 //!
 //! The operations in [`produce`] and [`consume`] take typed arguments, and refuse with an [`OperationError`]. A
 //! front end decodes requests, calls them, and encodes the results. It also reaches clients and other brokers for this

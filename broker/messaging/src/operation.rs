@@ -31,7 +31,7 @@ pub enum Eventual<T> {
 }
 
 impl<T> Eventual<T> {
-    pub(crate) fn later(answer: impl Future<Output = Result<T, OperationError>> + Send + 'static) -> Outcome<T> {
+    pub fn later(answer: impl Future<Output = Result<T, OperationError>> + Send + 'static) -> Outcome<T> {
         Ok(Eventual::Pending(Box::pin(answer)))
     }
 

@@ -10,6 +10,7 @@ pub use deduplication::deduplicates;
 pub use end_transaction::{CommitOrRollback, TransactionEnd, end_transaction};
 pub use recall::recall;
 pub use send::{
-    Accepted, Durability, PipelinedSends, SendOrigin, SendRequest, Sent, TopicTemplate, admit, check_size, send,
+    Accepted, Appended, Confirmation, Durability, Obstacle, PerSend, Prerequisite, SendOrigin, SendRequest, Stored,
+    TopicTemplate, append, check_size,
 };
 pub use send_back::{FailedMessage, send_back};

@@ -119,7 +119,7 @@ impl Cluster {
         target: Target<'_>,
         operation: &O,
     ) -> Result<O::Output, Status> {
-        if self.executes(connection, target, operation.code()) && !operation.needs_frame() {
+        if self.executes(connection, target, operation.code()) {
             match operation.execute(Here { server: self.server(), connection }).await {
                 Ok(output) => return Ok(output),
                 Err(Failure::Refused(status)) => return Err(status),

@@ -2,18 +2,18 @@
 //! becomes a remoting frame only if it leaves the process.
 
 use super::status::{self, internal, successful};
-use crate::forward::ClientRequest;
 use crate::server::Server;
 use crate::wire::{self, consume::caller, headers};
 use messaging::OperationError;
 use messaging::consume::{self, PollResult, Polled, PopRequest, PoppedMessage, TimeChange};
-use messaging::produce::{self, Accepted, SendOrigin, SendRequest, TransactionEnd, end_transaction, recall};
+use messaging::produce::{
+    self, Accepted, Appended, Durability, Obstacle, SendOrigin, SendRequest, TransactionEnd, end_transaction, recall,
+};
 use node::clock::monotonic_ms;
-use node::remoting::Connection;
-use proto::Millis;
+use node::remoting::{Connection, Reply};
 use proto::body::{GetConsumerListByGroupResponseBody, LiteSubscriptionRequest};
 use proto::code::{request, response};
-use proto::forward::{ForwardHeader, ForwardOutcome, REPEAT_AGE, UNIQUE_IDS};
+use proto::forward::{ForwardHeader, ForwardOutcome, UNIQUE_IDS};
 use proto::grpc::v2::Status;
 use proto::header::*;
 use proto::pop::ReceiptHandle;
@@ -30,10 +30,6 @@ pub trait Operation: Sync {
         Self::CODE
     }
     fn execute(&self, here: Here<'_>) -> impl Future<Output = Result<Self::Output, Failure>> + Send;
-    /// Whether the master has to get it as a frame even in this process.
-    fn needs_frame(&self) -> bool {
-        false
-    }
     fn encode(&self) -> Frame;
     fn decode(answer: Frame) -> Result<Self::Output, Status>;
 }
@@ -67,8 +63,6 @@ pub struct Append {
     pub send: SendRequest,
     /// Set if a proxy takes the send to this set's next master itself.
     pub forward_header: Option<ForwardHeader>,
-    /// See [`REPEAT_AGE`].
-    pub repeat_age: Option<Millis>,
 }
 
 impl Operation for Append {
@@ -77,24 +71,35 @@ impl Operation for Append {
     const CODE: i32 = request::SEND_MESSAGE_V2;
 
     async fn execute(&self, Here { server, connection }: Here<'_>) -> Result<Self::Output, Failure> {
-        let read_at = monotonic_ms();
-        produce::admit(&server.broker, self.send.body.len())?;
+        let (broker, read_at) = (&server.broker, monotonic_ms());
         let epoch = self.forward_header.map(|forwarded| forwarded.epoch);
-        // The calls of a connection have no order, so each may wait.
-        let origin = SendOrigin { born_host: connection.peer, from: connection.source.ip(), epoch, may_wait: true };
-        let sent = produce::send(&server.broker, self.send.clone(), origin)?.wait().await?;
-        let as_request = || {
-            let mut request = ClientRequest::new(server, connection, self.encode(), None)?;
-            request.read_at = read_at;
-            Ok(request)
+        let mut origin = SendOrigin { born_host: connection.peer, from: connection.source.ip(), has_waited: false };
+        let refused = |error| match error {
+            OperationError::NotMaster(_) => Failure::NotMaster,
+            error => {
+                Failure::Refused(status::of_answer(wire::send::refused(broker, self.send.repeat.is_some(), error)))
+            }
         };
-        let outcome = wire::produce::when_durable(server.clone(), sent, as_request, |_, outcome| outcome).await;
-        outcome.map(Some).or_else(Self::decode).map_err(Failure::Refused)
-    }
-
-    /// Only `forward` searches the log.
-    fn needs_frame(&self) -> bool {
-        self.repeat_age.is_some()
+        let (stored, confirmation) = loop {
+            let Appended { mut outcomes, confirmation, obstacle } =
+                produce::append(broker, epoch, std::iter::once(Ok((self.send.clone(), origin))));
+            match obstacle {
+                None => break (outcomes.remove(0).map_err(refused)?, confirmation.expect("a stored send has one")),
+                Some(Obstacle::NotMaster) => return Err(Failure::NotMaster),
+                // The calls of a connection have no order, so no other waits behind this one.
+                Some(Obstacle::Prerequisite(prerequisite)) => prerequisite.await.map_err(refused)?,
+            }
+            origin.has_waited = true;
+        };
+        let durability = confirmation.wait().await;
+        if matches!(durability, Ok(Durability::Confirmed)) {
+            return Ok(Some(stored.response));
+        }
+        let reply = wire::send::request(connection, self.encode()).map_or_else(Reply::Now, |mut request| {
+            request.read_at = read_at;
+            wire::send::settled(server, request, stored, durability)
+        });
+        Self::decode(wire::answered(reply).await).map_err(Failure::Refused)
     }
 
     fn encode(&self) -> Frame {
@@ -105,7 +110,8 @@ impl Operation for Append {
         if self.send.has_unique_ids {
             frame = frame.with_ext(UNIQUE_IDS, true);
         }
-        self.repeat_age.iter().fold(frame, |frame, age| frame.with_ext(REPEAT_AGE, age))
+        self.send.repeat.iter().for_each(|repeat| repeat.write(&mut frame.ext));
+        frame
     }
 
     fn decode(answer: Frame) -> Result<Self::Output, Status> {

@@ -5,8 +5,9 @@ use crate::peers::topology::BrokerSet;
 use forwarding::driver::{Attempt, Driver, Environment, Transport};
 use forwarding::masters::{Availabilities, Masters, Target};
 use forwarding::pause::Pauses;
-use forwarding::relay::{Order, Treatment};
-use forwarding::remoting;
+use forwarding::relay::Order;
+use forwarding::remoting::{self, ATTEMPT_TIMEOUT, Relayed};
+use forwarding::treatment::Treatment;
 use futures_util::future::BoxFuture;
 use node::remoting::{Client, ClientConnection};
 use parking_lot::Mutex;
@@ -38,8 +39,8 @@ impl OtherSets {
 
     /// The answer is a refusal if no master has answered.
     pub async fn ask(&self, set: &BrokerSet, request: Frame) -> Frame {
-        let treatment = remoting::treatment(&request).unwrap_or(Treatment::REPEATABLE);
-        self.driver(set).call(request, treatment).await.unwrap_or_else(remoting::refusal)
+        let treatment = Treatment::of(&request);
+        self.driver(set).call(request.into(), treatment).await.unwrap_or_else(remoting::refusal)
     }
 
     fn driver(&self, set: &BrokerSet) -> Arc<Driver<ToSet>> {
@@ -50,7 +51,7 @@ impl OtherSets {
         self.masters.note(&set.name, set.replicas.iter().cloned().collect(), set.master.clone());
         let start = || {
             let transport = ToSet { client: self.client.clone(), set: set.name.clone() };
-            Driver::start(transport, Order::Any, self.environment.clone())
+            Driver::start(transport, self.environment.clone())
         };
         let driver = all.remove(&set.name).map_or_else(start, |followed| followed.driver);
         all.insert(set.name.clone(), FollowedSet { driver: driver.clone(), replicas: set.replicas.clone() });
@@ -64,12 +65,16 @@ struct ToSet {
 }
 
 impl Transport for ToSet {
-    type Request = Frame;
+    type Request = Relayed;
     type Answer = Frame;
     type Link = Arc<ClientConnection>;
 
     fn set<'a>(&'a self, _: &'a Availabilities, _: Option<&'a str>) -> Option<&'a str> {
         Some(&self.set)
+    }
+
+    fn order(_: &Relayed) -> Order {
+        Order::Any
     }
 
     async fn connect(&self, target: &Target) -> Result<Arc<ClientConnection>, String> {
@@ -80,7 +85,7 @@ impl Transport for ToSet {
         link.closed().await;
     }
 
-    fn send(&self, link: &Self::Link, request: &Frame, age: Option<Millis>) -> BoxFuture<'static, Attempt<Frame>> {
-        remoting::send(link, request, age)
+    fn send(&self, link: &Self::Link, request: &Relayed, age: Option<Millis>) -> BoxFuture<'static, Attempt<Frame>> {
+        remoting::send(link, request.attempt(age), ATTEMPT_TIMEOUT)
     }
 }

@@ -14,7 +14,7 @@ use node::clock::wall_ms;
 use proto::Millis;
 use proto::batch::{self, BatchMessage};
 use proto::code::request;
-use proto::forward::{BY_OUTSIDER, ForwardHeader};
+use proto::forward::{BY_OUTSIDER, ForwardHeader, Repeat};
 use proto::grpc::TransactionId;
 use proto::grpc::incoming::{Bounds, Incoming};
 use proto::grpc::v2::{self, Code, MessageType, SendResultEntry, Status, TransactionResolution};
@@ -111,8 +111,10 @@ async fn append<'a>(
         Some(key) => Vec::from_iter(placement::of_group(sets, key)),
         None => places_without_group(session, topic, sets, &first.id, relayed),
     };
-    let send = SendRequest { has_unique_ids: arrival.abilities().makes_ids_per_call, ..as_one_send(topic, messages)? };
-    let mut operation = Append { send, forward_header: None, repeat_age: relayed.repeat_age };
+    let repeat = relayed.repeat_age.map(|age| Repeat { age, ..Repeat::default() });
+    let send =
+        SendRequest { has_unique_ids: arrival.abilities().makes_ids_per_call, repeat, ..as_one_send(topic, messages)? };
+    let mut operation = Append { send, forward_header: None };
     let mut first_refusal = None;
     for Place { set, queue_id } in places {
         let target = Target { set, topic };

@@ -1,7 +1,8 @@
 //! Reaches the master and other broker sets for [`messaging`]. In RocketMQ the `EscapeBridge` sends messages to them.
 
 use super::routes::Routes;
-use crate::forward::inbox::Forward;
+use crate::forward::held::Forward;
+use crate::wire::{BROKER_SET, FROM_PULL};
 use futures_util::future::{BoxFuture, join_all};
 use messaging::Peers;
 use messaging::config::Config;
@@ -60,7 +61,8 @@ impl Peers for OtherBrokers {
     fn commit(&self, config: &Config, Commit { group, topic, queue_id, offset: commit_offset }: Commit<'_>) {
         let progress =
             UpdateConsumerOffsetRequest { consumer_group: group.into(), topic: topic.into(), queue_id, commit_offset };
-        self.forward.commit(&config.broker_name, &progress);
+        let commit = Frame::request(request::UPDATE_CONSUMER_OFFSET).with_header(&progress);
+        self.forward.tell_master(commit.with_ext(FROM_PULL, true).with_ext(BROKER_SET, &config.broker_name));
     }
 
     fn may_know<'a>(&'a self, config: &'a Config, group: &'a str, topic: &'a str) -> BoxFuture<'a, bool> {

@@ -1,8 +1,7 @@
 //! Handles the queue locks of ordered consumers: LOCK_BATCH_MQ (41), UNLOCK_BATCH_MQ (42).
 
 use super::clients::check_client_id;
-use crate::forward::ClientRequest;
-use crate::router::answer_or_repeat;
+use crate::forward::{ClientRequest, answer_or_repeat};
 use crate::server::Server;
 use crate::wire::{Handled, body, json, success};
 use messaging::Eventual;
@@ -11,7 +10,7 @@ use std::sync::Arc;
 
 pub(super) fn lock(server: &Arc<Server>, request: ClientRequest) -> Handled {
     let broker = &server.broker;
-    let LockBatchRequestBody { consumer_group: group, client_id, mq_set: mut queues, .. } = body(&request.command)?;
+    let LockBatchRequestBody { consumer_group: group, client_id, mq_set: mut queues, .. } = body(&request.frame)?;
     // Each lock keeps a copy of the id.
     check_client_id(&client_id)?;
     // Lock only for groups and queues that exist. A client may name any others, and each lock takes memory.
@@ -27,7 +26,7 @@ pub(super) fn lock(server: &Arc<Server>, request: ClientRequest) -> Handled {
 }
 
 pub(super) fn unlock(server: &Arc<Server>, request: ClientRequest) -> Handled {
-    let LockBatchRequestBody { consumer_group: group, client_id, mq_set: queues, .. } = body(&request.command)?;
+    let LockBatchRequestBody { consumer_group: group, client_id, mq_set: queues, .. } = body(&request.frame)?;
     let unlocked = server.broker.as_master().and_then(|master| master.unlock(&group, &client_id, &queues));
     answer_or_repeat(server, request, unlocked, |()| success())
 }

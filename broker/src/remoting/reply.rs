@@ -3,14 +3,14 @@
 //! Java's producers connect to masters only, and read their routes every 30 s. So after a change of the master a
 //! requester may still be connected to the old one. The new master then asks its slaves to pass the reply on.
 
-use crate::forward::ClientRequest;
+use crate::forward::forward_header;
 use crate::server::Server;
-use crate::wire::{Handled, answered, header, later, produce, refusal, refuse, success, with_send_fields};
+use crate::wire::{Handled, answered, header, later, refusal, refuse, send, success, with_send_fields};
 use futures_util::future::{BoxFuture, select_ok};
 use messaging::produce::check_size;
 use messaging::topic_missing;
 use node::clock::wall_ms;
-use node::remoting::Connection;
+use node::remoting::{Connection, Reply};
 use proto::code::{request, response};
 use proto::header::{PushReplyMessageRequest, SendMessageRequest, SendMessageResponse};
 use proto::remoting::Frame;
@@ -49,7 +49,7 @@ pub(super) fn reply(server: &Arc<Server>, connection: &Arc<Connection>, command:
 /// Checks a reply. Returns its queue, and the request that gives it to the requester.
 fn push_request(server: &Server, connection: &Arc<Connection>, command: &Frame) -> Result<(i32, Frame), Frame> {
     let broker = &server.broker;
-    let born_host = ClientRequest::new(server, connection, command.clone(), None)?.born_host();
+    let born_host = forward_header(connection, command)?.map_or(connection.peer, |it| it.born_host);
     let reply: SendMessageRequest = match command.code {
         request::SEND_REPLY_MESSAGE => SendMessageRequest::read_v1(&command.ext)
             .map_err(|error| refuse(response::SYSTEM_ERROR, error.to_string()))?,
@@ -123,7 +123,8 @@ async fn store(server: &Arc<Server>, connection: &Arc<Connection>, command: Fram
         request::SEND_REPLY_MESSAGE => request::SEND_MESSAGE,
         _ => request::SEND_MESSAGE_V2,
     };
-    answered(produce::send(server, connection, Frame { code, ..command }, None)).await
+    let request = send::request(connection, Frame { code, ..command });
+    answered(request.map_or_else(Reply::Now, |request| send::alone(server, request))).await
 }
 
 /// Answers a master's PUSH_REPLY_MESSAGE_TO_CLIENT (326) on a slave. The slave does not wait for its client's answer.

@@ -1,12 +1,12 @@
 //! All facts about each request that the broker serves: its handler, who may send and answer it, and how it counts.
-//! Begin with [`of`].
+//! Begin with [`of`]. [`forwarding::treatment`] says which of them may be repeated, for slaves and proxies alike.
 
 use super::{
     accounts, assignment, backlog, care, cleaning, clients, configuration, connections, deletions, groups, ha,
     lite_topics, locks, progress, queries, queues, relays, runtime, slave_sync, statistics, topics, truncated,
     unserved, users,
 };
-use crate::forward::{ClientRequest, Fallback, Forwarding, Idempotency};
+use crate::forward::{ClientRequest, Fallback, Forwarding};
 use crate::peers::topology;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, consume, produce};
@@ -43,7 +43,7 @@ pub(crate) enum Handler {
     Later(fn(&Arc<Broker>, &Frame) -> Handled),
     /// Needs the connection, or more of the process than the broker.
     Connected(fn(&Arc<Server>, &Arc<Connection>, Frame) -> Handled),
-    /// Hands the request back to the router, so that the next master can repeat it.
+    /// Keeps the request, so that the next master can repeat it.
     Repeatable(fn(&Arc<Server>, ClientRequest) -> Handled),
     /// Keeps the order of its connection, also across a change of the master.
     Send,
@@ -67,12 +67,11 @@ pub(crate) enum Exemption {
     WithMessages,
 }
 
-const REPEATABLE: Forwarding = Forwarding::REPEATABLE;
-const ONCE: Forwarding = Forwarding { idempotency: Idempotency::Append, ..REPEATABLE };
-const WAITING: Forwarding = Forwarding { waits_for_clients: true, ..REPEATABLE };
-const READ: Forwarding = Forwarding { fallback: Fallback::AnySlave, ..REPEATABLE };
+const PLAIN: Forwarding = Forwarding::PLAIN;
+const WAITING: Forwarding = Forwarding { waits_for_clients: true, ..PLAIN };
+const READ: Forwarding = Forwarding { fallback: Fallback::AnySlave, ..PLAIN };
 const OFFSET: Forwarding = Forwarding { is_about_progress: true, keeps_order: true, ..READ };
-const GROUP_STATE: Forwarding = Forwarding { fallback: Fallback::ActingSlave, ..REPEATABLE };
+const GROUP_STATE: Forwarding = Forwarding { fallback: Fallback::ActingSlave, ..PLAIN };
 const LOCK: Forwarding = Forwarding { keeps_order: true, ..GROUP_STATE };
 const RECEIPT: Forwarding = Forwarding { is_about_progress: true, ..GROUP_STATE };
 const POP: Forwarding = Forwarding { waits_for_clients: true, is_waiting_read: true, ..RECEIPT };
@@ -85,7 +84,7 @@ pub(crate) fn of(code: i32) -> RequestRow {
     use Handler::{Blocking, Connected, Later, Now, Repeatable};
     use LongWork::{LogReads, Peeks, Queries, Statistics, Tables};
     use OnClose::{Finish, FinishOneWay};
-    let send = RequestRow { on_close: FinishOneWay, exemption: Always, ..master(Handler::Send, Forwarding::SEND) };
+    let send = RequestRow { on_close: FinishOneWay, exemption: Always, ..master(Handler::Send, PLAIN) };
     let held = |it| RequestRow { exemption: WithMessages, metric: None, ..it };
     let offset = |handler| RequestRow { has_offsets: true, ..master(handler, OFFSET) };
     let for_replicas = |handler| RequestRow { is_for_replicas: true, ..any(handler) };
@@ -93,21 +92,19 @@ pub(crate) fn of(code: i32) -> RequestRow {
         SEND_MESSAGE => send.named("send_message"),
         SEND_MESSAGE_V2 => send.named("send_message_v2"),
         SEND_BATCH_MESSAGE => send.named("send_batch_message"),
-        // A requester ignores a reply that comes twice.
         SEND_REPLY_MESSAGE | SEND_REPLY_MESSAGE_V2 => {
             RequestRow { exemption: Always, ..master(Connected(super::reply::reply), WAITING) }
         }
         // Its refusal may come seconds later. The C++ client hangs up after 3 s, and up to 1.2.4 forgets the message.
         CONSUMER_SEND_MSG_BACK => {
-            let once = master(Later(produce::send_back), Forwarding { fallback: Fallback::ActingSlave, ..ONCE });
-            RequestRow { has_offsets: true, on_close: Finish, exemption: OnSuccess, ..once }
+            let row = master(Later(produce::send_back), RECEIPT);
+            RequestRow { has_offsets: true, on_close: Finish, exemption: OnSuccess, ..row }
                 .named("consumer_send_msg_back")
         }
-        // Every master knows which transactions have ended, and ends none a second time. It may recall a timer twice.
         END_TRANSACTION => {
-            RequestRow { on_close: FinishOneWay, exemption: Always, ..master(Repeatable(produce::end), REPEATABLE) }
+            RequestRow { on_close: FinishOneWay, exemption: Always, ..master(Repeatable(produce::end), PLAIN) }
         }
-        RECALL_MESSAGE => master(Repeatable(produce::recall), REPEATABLE),
+        RECALL_MESSAGE => master(Repeatable(produce::recall), PLAIN),
         RESUME_CHECK_HALF_MESSAGE => any(Later(produce::resume)),
 
         PULL_MESSAGE | LITE_PULL_MESSAGE => held(RequestRow { has_offsets: true, ..any(Connected(consume::pull)) }),
@@ -122,10 +119,9 @@ pub(crate) fn of(code: i32) -> RequestRow {
         LOCK_BATCH_MQ => master(Repeatable(locks::lock), LOCK).named("lock_batch_mq"),
         UNLOCK_BATCH_MQ => RequestRow { on_close: FinishOneWay, ..master(Repeatable(locks::unlock), LOCK) },
 
-        // A pop whose answer is lost is repeated. Its first messages come again when their time is over.
         POP_MESSAGE => held(master(Repeatable(consume::pop), POP)),
         POP_LITE_MESSAGE => held(master(Repeatable(consume::pop), Forwarding { fallback: Fallback::Nobody, ..POP })),
-        LITE_SUBSCRIPTION_CTL => master(Now(consume::subscribe_lite), REPEATABLE),
+        LITE_SUBSCRIPTION_CTL => master(Now(consume::subscribe_lite), PLAIN),
         ACK_MESSAGE => RequestRow { exemption: Always, ..master(Repeatable(consume::ack), RECEIPT) },
         // Its JSON takes long to read.
         BATCH_ACK_MESSAGE => RequestRow { exemption: OnSuccess, ..master(Repeatable(consume::ack_batch), RECEIPT) },
@@ -172,8 +168,8 @@ pub(crate) fn of(code: i32) -> RequestRow {
 
         UPDATE_AND_CREATE_TOPIC => any(Later(topics::put)).named("update_and_create_topic"),
         UPDATE_AND_CREATE_TOPIC_LIST => any(Later(topics::put_list)),
-        // RocketMQ's tools send this to every replica. A late repetition would delete a topic that was created again.
-        DELETE_TOPIC_IN_BROKER => master(Connected(deletions::delete), ONCE),
+        // RocketMQ's tools send this to every replica.
+        DELETE_TOPIC_IN_BROKER => master(Connected(deletions::delete), PLAIN),
         BATON_UNDELETE_TOPIC => any(Connected(deletions::undelete)),
         GET_TOPIC_CONFIG => any(Now(topics::get)),
         BATON_TOPIC_SETS => any(Connected(topology::tell_peer)),
@@ -196,16 +192,16 @@ pub(crate) fn of(code: i32) -> RequestRow {
         BATON_DELETE_OFFSETS => any(Later(progress::delete_offsets)),
         QUERY_CORRECTION_OFFSET => any(Blocking(Statistics, progress::correction)),
 
-        GET_BROKER_LITE_INFO => master(Blocking(Statistics, |it, _| lite_topics::of_broker(it)), REPEATABLE),
-        GET_PARENT_TOPIC_INFO => master(Blocking(Statistics, lite_topics::of_parent), REPEATABLE),
-        GET_LITE_TOPIC_INFO => master(Blocking(Statistics, lite_topics::of_topic), REPEATABLE),
-        GET_LITE_CLIENT_INFO => master(Blocking(Statistics, lite_topics::of_client), REPEATABLE),
-        GET_LITE_GROUP_INFO => master(Blocking(Statistics, lite_topics::of_group), REPEATABLE),
-        TRIGGER_LITE_DISPATCH => master(Blocking(Statistics, lite_topics::dispatch), REPEATABLE),
+        GET_BROKER_LITE_INFO => master(Blocking(Statistics, |it, _| lite_topics::of_broker(it)), PLAIN),
+        GET_PARENT_TOPIC_INFO => master(Blocking(Statistics, lite_topics::of_parent), PLAIN),
+        GET_LITE_TOPIC_INFO => master(Blocking(Statistics, lite_topics::of_topic), PLAIN),
+        GET_LITE_CLIENT_INFO => master(Blocking(Statistics, lite_topics::of_client), PLAIN),
+        GET_LITE_GROUP_INFO => master(Blocking(Statistics, lite_topics::of_group), PLAIN),
+        TRIGGER_LITE_DISPATCH => master(Blocking(Statistics, lite_topics::dispatch), PLAIN),
 
         // RocketMQ's tools send these to every replica.
         AUTH_CREATE_USER | AUTH_UPDATE_USER | AUTH_DELETE_USER | AUTH_CREATE_ACL | AUTH_UPDATE_ACL
-        | AUTH_DELETE_ACL => master(Later(users::change), REPEATABLE),
+        | AUTH_DELETE_ACL => master(Later(users::change), PLAIN),
         AUTH_GET_USER => any(Now(users::get)),
         AUTH_LIST_USER => any(Now(users::list)),
         AUTH_GET_ACL => any(Now(users::get_acl)),

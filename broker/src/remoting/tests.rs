@@ -28,6 +28,7 @@ mod priorities;
 mod queries;
 mod redelivery;
 mod refusals;
+mod relayed_repeats;
 mod repeats;
 mod replies;
 mod resets;

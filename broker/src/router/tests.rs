@@ -3,6 +3,7 @@
 use super::*;
 use crate::Config;
 use crate::remoting::tests::{DEADLINE, Fixture, config};
+use crate::wire::answered;
 use forwarding::driver::Attempt;
 use ha::replica::published::Published;
 use ha::{DetachedReplica, Replication, Role};
@@ -44,10 +45,10 @@ impl OldMaster {
         let (replication, _) = Replication::detached(config.ha(1).expect("valid"), store.clone(), &client, detached);
         let address = store_host.to_string();
         let parts = messaging::Parts { config, address, store_host, store: store.clone(), replication, catalog };
-        let server = Server::new(parts, Default::default(), client.clone());
+        let server = Server::new(parts, Default::default(), client);
         assert!(server.broker.wait_dispatched(store.max_offset(), DEADLINE).await);
         server.broker.load_pops(&server.broker.as_master().expect("the master"));
-        tokio::spawn(forward::run(server.clone(), client, dispatch, stop.clone()));
+        tokio::spawn(server.forward.clone().run(stop.clone()));
         OldMaster { server, replica, _tasks: stop.drop_guard(), _store: store, _root: root }
     }
 
@@ -55,7 +56,7 @@ impl OldMaster {
     async fn hand_over(self, connection: &Arc<Connection>, requests: Vec<Frame>, successor: &Fixture) -> Vec<Frame> {
         let mut waiting = Vec::new();
         for request in requests {
-            let mut answer = Box::pin(answered(dispatch(&self.server, connection, request, None)));
+            let mut answer = Box::pin(answered(execute(&self.server, connection, request).expect("readable")));
             assert_eq!(futures_util::FutureExt::now_or_never(&mut answer), None);
             waiting.push(answer);
         }

@@ -5,9 +5,8 @@ use super::{
     unreadable,
 };
 use crate::connection_state::ConnectionState;
-use crate::forward::ClientRequest;
+use crate::forward::{ClientRequest, answer_or_repeat};
 use crate::remoting::quirks::late_group;
-use crate::router::answer_or_repeat;
 use crate::server::Server;
 use bytes::{Bytes, BytesMut};
 use futures_util::TryFutureExt;
@@ -125,8 +124,8 @@ fn remark(status: GetStatus) -> &'static str {
 
 /// POP_MESSAGE (200050), POP_LITE_MESSAGE (200070).
 pub(crate) fn pop(server: &Arc<Server>, request: ClientRequest) -> Handled {
-    let frame = &request.command;
-    let caller = caller(&request.connection);
+    let frame = &request.frame;
+    let caller = caller(request.connection());
     // The client writes this name into its receipt handles.
     check_set(&server.broker, frame.ext.get(BROKER_SET).unwrap_or("")).map_err(refusal)?;
     let pop = match frame.code {
@@ -193,24 +192,24 @@ pub(crate) fn subscribe_lite(broker: &Broker, command: &Frame) -> HandledNow {
 
 /// ACK_MESSAGE (200051).
 pub(crate) fn ack(server: &Arc<Server>, request: ClientRequest) -> Handled {
-    let message = headers::read_ack(&request.command)?;
+    let message = headers::read_ack(&request.frame)?;
     let acknowledged = server.broker.as_master().and_then(|master| master.ack(&server.broker, message));
     answer_or_repeat(server, request, acknowledged, |()| success())
 }
 
 /// BATCH_ACK_MESSAGE (200151).
 pub(crate) fn ack_batch(server: &Arc<Server>, request: ClientRequest) -> Handled {
-    let body = request.command.body.clone();
+    let body = request.frame.body.clone();
     let size = body.len();
     let read = move || if size == 0 { Ok(Default::default()) } else { from_request(&body).map_err(unreadable) };
-    let from = request.connection.source.ip();
+    let from = request.connection().source.ip();
     let acknowledged = server.broker.as_master().and_then(|master| master.ack_batch(&server.broker, from, size, read));
     answer_or_repeat(server, request, acknowledged, |()| success())
 }
 
 /// CHANGE_MESSAGE_INVISIBLETIME (200053).
 pub(crate) fn change_invisible_time(server: &Arc<Server>, request: ClientRequest) -> Handled {
-    let (message, time) = headers::read_change(&request.command)?;
+    let (message, time) = headers::read_change(&request.frame)?;
     let changed =
         server.broker.as_master().and_then(|master| master.change_invisible_time(&server.broker, message, time));
     answer_or_repeat(server, request, changed, |ReceiptHandle { pop_time, invisible_ms, revive_queue_id }| {
@@ -220,14 +219,14 @@ pub(crate) fn change_invisible_time(server: &Arc<Server>, request: ClientRequest
 
 /// BATON_RENEW_MESSAGE (31040).
 pub(crate) fn renew(server: &Arc<Server>, request: ClientRequest) -> Handled {
-    let (message, time) = headers::read_change(&request.command)?;
+    let (message, time) = headers::read_change(&request.frame)?;
     let renewed = server.broker.as_master().and_then(|master| master.renew(&server.broker, message, time));
     answer_or_repeat(server, request, renewed, |()| success())
 }
 
 /// BATON_DEAD_LETTER (31041).
 pub(crate) fn dead_letter(server: &Arc<Server>, request: ClientRequest) -> Handled {
-    let message = headers::read_ack(&request.command)?;
+    let message = headers::read_ack(&request.frame)?;
     let copied = server.broker.as_master().and_then(|master| master.dead_letter(&server.broker, message));
     answer_or_repeat(server, request, copied, |()| success())
 }
@@ -253,7 +252,7 @@ pub(crate) fn query_offset(server: &Arc<Server>, connection: &Arc<Connection>, c
 
 /// UPDATE_CONSUMER_OFFSET (15).
 pub(crate) fn update_offset(server: &Arc<Server>, request: ClientRequest) -> Handled {
-    let command = &request.command;
+    let command = &request.frame;
     let by = match command.ext.contains_key(FROM_PULL) {
         true => CommittedBy::Pull,
         false if command.is_one_way() => CommittedBy::OneWayRequest,

@@ -11,9 +11,22 @@ use proto::message::sys_flag::{TRANSACTION_COMMIT, TRANSACTION_ROLLBACK};
 use proto::pop::{INIT_MODE_MAX, INIT_MODE_MIN, OffsetInfo, ReceiptHandle};
 use proto::remoting::Frame;
 
-pub fn read_send(header: SendMessageRequest, frame: &Frame) -> SendRequest {
+/// From this version on a client may set its own limit of attempts.
+pub const V3_4_9: i32 = 121;
+
+/// The header of a send, with full or with shortened field names.
+pub fn send_header(frame: &Frame) -> Result<SendMessageRequest, HeaderError> {
+    if frame.code == proto::code::request::SEND_MESSAGE {
+        SendMessageRequest::read_v1(&frame.ext)
+    } else {
+        frame.header()
+    }
+}
+
+pub fn read_send(frame: &Frame) -> Result<SendRequest, messaging::OperationError> {
+    let header = send_header(frame).map_err(|error| messaging::OperationError::Failed(error.to_string()))?;
     let is_unit = header.unit_mode == Some(true);
-    SendRequest {
+    Ok(SendRequest {
         topic: header.topic,
         queue_id: header.queue_id,
         flag: header.flag,
@@ -23,12 +36,13 @@ pub fn read_send(header: SendMessageRequest, frame: &Frame) -> SendRequest {
         body: frame.body.clone(),
         is_batch: header.batch == Some(true),
         has_unique_ids: frame.ext.contains_key(proto::forward::UNIQUE_IDS),
+        repeat: proto::forward::Repeat::read(&frame.ext),
         attempts: header.reconsume_times.unwrap_or(0),
-        max_attempts: header.max_reconsume_times,
+        max_attempts: if frame.version >= V3_4_9 { header.max_reconsume_times } else { None },
         group: header.producer_group,
         broker_set: header.broker_name.unwrap_or_default(),
         template: Some(TopicTemplate { name: header.default_topic, queues: header.default_topic_queue_nums, is_unit }),
-    }
+    })
 }
 
 /// For a send without group, template and attempts. The header has to name the first two, so the topic stands in: as

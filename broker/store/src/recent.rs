@@ -6,15 +6,15 @@
 //! A master's appends and a slave's dispatch add the records that they have at hand anyway. Whatever they leave out is
 //! read from the log before the next look-up.
 
-mod identity;
 mod table;
 
 use crate::sync::{AtomicI64, MappedMutexGuard, Mutex, MutexGuard};
 use crate::{Appended, LogSlice, Store};
 use foldhash::quality::RandomState;
-use identity::Identity;
 use proto::Offset;
-use proto::message::{Message, Record, store_timestamp};
+use proto::message::{Identity, Message, Record, store_timestamp};
+use std::collections::BTreeSet;
+use std::hash::BuildHasher;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 use table::Table;
@@ -25,9 +25,11 @@ const WINDOW_MS: u64 = 120_000;
 const BYTES_PER_MESSAGE: Offset = 2048;
 /// Bytes that the disk has to provide at once. No record is longer.
 const PART: usize = 32 << 20;
+/// Equal messages that were born in one millisecond, and that the table tells apart. More would make it slow.
+const MOST_TWINS: usize = 256;
 
 /// Equal for a message and its repeats, within one process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Fingerprint(u64);
 
 pub(crate) struct Recent {
@@ -57,6 +59,11 @@ impl Recent {
         (Fingerprint(Identity::of_record(record).fingerprint(&self.hasher)), record.physical_offset)
     }
 
+    /// Under this the table keeps a record once it has two newer copies.
+    fn with_birth(&self, fingerprint: Fingerprint, born_timestamp: i64) -> Fingerprint {
+        Fingerprint(self.hasher.hash_one((fingerprint.0, born_timestamp)))
+    }
+
     /// Says that the log was cut at `to`, where a record began. The cut does not wait for the table.
     pub fn cut(&self, to: Offset) {
         self.cut_to.fetch_min(to, Ordering::AcqRel);
@@ -72,8 +79,24 @@ pub struct RecentMessages<'a> {
 impl RecentMessages<'_> {
     /// The records that equal `message`. Of more than two, it may know only the newest two.
     pub fn copies(&self, message: &Message, fingerprint: Fingerprint) -> impl Iterator<Item = LogSlice> {
-        let copy_at = |at| self.store.copy_at(at, &Identity::of_message(message));
-        self.table.find(fingerprint).filter_map(copy_at)
+        let is_recent = |record: &Record<'_>| record.store_timestamp.abs_diff(node::clock::wall_ms()) <= WINDOW_MS;
+        self.table.find(fingerprint).filter_map(move |at| self.store.copy_at(at, message, is_recent))
+    }
+
+    /// The records that equal `message` and were born at its time, in the order of the log. The clocks of brokers do
+    /// not count.
+    pub fn twins(&self, message: &Message, fingerprint: Fingerprint) -> Vec<LogSlice> {
+        let older = self.table.find(self.store.recent.with_birth(fingerprint, message.born_timestamp));
+        let offsets: BTreeSet<Offset> = self.table.find(fingerprint).chain(older).collect();
+        let is_twin = |record: &Record<'_>| record.born_timestamp == message.born_timestamp;
+        offsets.into_iter().filter_map(|at| self.store.copy_at(at, message, is_twin)).collect()
+    }
+
+    /// Whether the table has all records of the last `time_ms`.
+    pub fn reaches_back(&self, time_ms: u64) -> bool {
+        let forgotten_at = self.table.last_forgotten().and_then(|at| self.store.stored_at(at));
+        // Another master's clock has stamped the record, and may be far ahead.
+        forgotten_at.is_none_or(|time| time.abs_diff(node::clock::wall_ms()) > time_ms)
     }
 
     /// Adds the messages of an append, and unlocks the table.
@@ -125,34 +148,32 @@ impl Store {
             table.cut(cut_to);
             from = cut_to;
         }
-        if from < 0 { self.window_start(BYTES_PER_MESSAGE.saturating_mul(count as Offset)) } else { from }
+        if from < 0 {
+            from = self.window_start(BYTES_PER_MESSAGE.saturating_mul(count as Offset));
+            if from > self.log.min().max(0) {
+                table.begin_at(from);
+            }
+        }
+        from
     }
 
     /// A record that is older than the window, or about `longest` bytes before the end of the queues.
     fn window_start(&self, longest: Offset) -> Offset {
-        self.record_older_than(node::clock::wall_ms() - WINDOW_MS as i64, self.dispatched_offset(), longest)
-    }
-
-    /// A record that was stored at least `time_ms` before the last one below `end`, or else the log's first.
-    pub fn record_stored_before(&self, end: Offset, time_ms: u64) -> Offset {
-        let time_at = |at| store_timestamp(&self.message_at(at).ok()??);
-        let last = self.log.find(end - 1).map(|file| self.record_before(&file, end - 1, |at| time_at(at).is_some()));
-        let oldest = last.and_then(time_at).map_or(i64::MIN, |time| time - time_ms as i64);
-        self.record_older_than(oldest, end, Offset::MAX).max(self.log.min())
-    }
-
-    /// A record that was stored before `oldest`, or about `longest` bytes before `end`.
-    fn record_older_than(&self, oldest: i64, end: Offset, longest: Offset) -> Offset {
-        let time_at = |at| store_timestamp(&self.message_at(at).ok()??);
+        let (oldest, end) = (node::clock::wall_ms() - WINDOW_MS as i64, self.dispatched_offset());
         let mut distance = 1 << 20;
         while let Some(file) = self.log.find(end - distance) {
-            let at = self.record_before(&file, end - distance, |at| time_at(at).is_some());
-            if distance >= longest || time_at(at).is_some_and(|it| it < oldest) {
+            let at = self.record_before(&file, end - distance, |at| self.stored_at(at).is_some());
+            if distance >= longest || self.stored_at(at).is_some_and(|it| it < oldest) {
                 return at;
             }
             distance = longest.min(2 * distance);
         }
         0
+    }
+
+    /// When the record at `offset` was stored.
+    fn stored_at(&self, offset: Offset) -> Option<i64> {
+        store_timestamp(&self.message_at(offset).ok()??)
     }
 
     /// Adds the whole records from `at` on. Returns where the next one begins.
@@ -171,27 +192,30 @@ impl Store {
         at
     }
 
-    /// Two copies show that an application sends equal messages. More would only make the table slow.
+    /// A fingerprint leads to two copies at most, because more would make the table slow. Two show that an application
+    /// sends equal messages. Only a relay's repeat needs the older ones, and it knows their time of birth.
     fn remember(&self, table: &mut Table, (fingerprint, at): (Fingerprint, Offset)) {
-        let is_alike = |offset| {
-            let record = self.record_at(offset).ok().flatten();
-            record.is_some_and(|it| Record::decode(&it).is_ok_and(|it| self.recent.entry(&it).0 == fingerprint))
+        let copy = |(slot, offset)| {
+            let slice = self.record_at(offset).ok()??;
+            let record = Record::decode(&slice).ok()?;
+            (self.recent.entry(&record).0 == fingerprint).then_some((slot, offset, record.born_timestamp))
         };
-        let mut alike = table.find_newer(fingerprint).filter(|it| is_alike(it.1));
-        let older_of_two = alike.next().zip(alike.next()).map(|(a, b)| if a.1 < b.1 { a.0 } else { b.0 });
-        drop(alike);
-        match older_of_two {
-            Some(slot) => table.replace(slot, fingerprint, at),
-            None => table.insert(fingerprint, at),
+        let mut copies = table.find_newer(fingerprint).filter_map(copy);
+        let older_of_two = copies.next().zip(copies.next()).map(|(a, b)| if a.1 < b.1 { a } else { b });
+        drop(copies);
+        let Some((slot, displaced, born_timestamp)) = older_of_two else { return table.insert(fingerprint, at) };
+        table.replace(slot, fingerprint, at);
+        let with_birth = self.recent.with_birth(fingerprint, born_timestamp);
+        if table.find_newer(with_birth).count() < MOST_TWINS {
+            table.insert(with_birth, displaced);
         }
     }
 
-    /// The record at `offset`, if it is a copy that still counts.
-    fn copy_at(&self, offset: Offset, wanted: &Identity<'_>) -> Option<LogSlice> {
-        let slice = self.record_at(offset).ok()??;
+    /// The record at `offset`, if it is a copy of `message` that `counts`, and its topic was not deleted since.
+    fn copy_at(&self, offset: Offset, message: &Message, counts: impl Fn(&Record<'_>) -> bool) -> Option<LogSlice> {
+        let (slice, wanted) = (self.record_at(offset).ok()??, Identity::of_message(message));
         let record = Record::decode(&slice).ok()?;
-        let is_recent = record.store_timestamp.abs_diff(node::clock::wall_ms()) <= WINDOW_MS;
         let is_deleted = offset < self.topics.get().deleted_below(wanted.topic);
-        (is_recent && !is_deleted && Identity::of_record(&record) == *wanted).then_some(slice)
+        (counts(&record) && !is_deleted && Identity::of_record(&record) == wanted).then_some(slice)
     }
 }

@@ -8,6 +8,7 @@ use crate::observe::CountedClient;
 use bytes::Bytes;
 use forwarding::driver::{Attempt, Transport};
 use forwarding::masters::{Availabilities, Target};
+use forwarding::relay::Order;
 use futures_util::future::BoxFuture;
 use hyper::{HeaderMap, Method, Uri};
 use node::grpc::{CallFailure, Peer, Request, Response, Upstream};
@@ -96,6 +97,10 @@ impl Transport for Grpc {
 
     fn set<'a>(&'a self, all: &'a Availabilities, _: Option<&'a str>) -> Option<&'a str> {
         self.choice.lock().among(all)
+    }
+
+    fn order(_: &UnaryCall) -> Order {
+        Order::Any
     }
 
     async fn connect(&self, target: &Target) -> Result<Link, String> {

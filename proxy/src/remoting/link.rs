@@ -6,8 +6,9 @@ use crate::observe::CountedClient;
 use crate::routes::Arrival;
 use forwarding::driver::{Attempt, Transport};
 use forwarding::masters::{Access, Availabilities, Target};
-use forwarding::relay::Treatment;
-use forwarding::remoting::Link;
+use forwarding::relay::Order;
+use forwarding::remoting::{ATTEMPT_TIMEOUT, Link, Relayed};
+use forwarding::treatment::Treatment;
 use forwarding::twins::Twins;
 use futures_util::future::BoxFuture;
 use node::clock::monotonic_ms;
@@ -15,7 +16,6 @@ use node::remoting::client::PeerHandler;
 use node::remoting::{ClientConnection, Connection};
 use parking_lot::Mutex;
 use proto::Millis;
-use proto::forward::EARLIER_TWINS;
 use proto::remoting::Frame;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock, Weak};
@@ -29,12 +29,6 @@ const SETTLES_WITHIN: Duration = Duration::from_secs(1);
 /// How long a client may take to answer a broker.
 const CLIENTS_TIMEOUT: Duration = Duration::from_secs(10);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A client's request.
-pub struct Relayed {
-    frame: Frame,
-    earlier_twins: u32,
-}
 
 pub struct Remoting {
     pub proxy: Arc<Proxy>,
@@ -128,6 +122,11 @@ impl Transport for Remoting {
         }
     }
 
+    /// Each client has a driver of its own.
+    fn order(_: &Relayed) -> Order {
+        Order::OfConnection(0)
+    }
+
     async fn connect(&self, target: &Target) -> Result<Arc<ClientConnection>, String> {
         if self.store_host.get().is_none() {
             let resolved = self.resolve_own_address(&target.set).await;
@@ -144,7 +143,7 @@ impl Transport for Remoting {
         own_link.get_or_init(|| Arc::downgrade(&link));
         for request in self.registration.lock().requests(monotonic_ms()) {
             // The client has had its answer from an earlier broker.
-            drop(forwarding::remoting::send(&link, request, None));
+            drop(forwarding::remoting::send(&link, Frame { flag: 0, ..request.clone() }, ATTEMPT_TIMEOUT));
         }
         let mut settles_at = self.settles_at.lock();
         let has_moved = settles_at.is_some();
@@ -160,15 +159,12 @@ impl Transport for Remoting {
     fn send(
         &self,
         link: &Arc<ClientConnection>,
-        Relayed { frame, earlier_twins }: &Relayed,
+        request: &Relayed,
         repeat_age: Option<Millis>,
     ) -> BoxFuture<'static, Attempt<Frame>> {
         if repeat_age.is_some() {
             self.proxy.metrics.repeats.inc();
         }
-        if repeat_age.is_some() && *earlier_twins > 0 {
-            return forwarding::remoting::send(link, &frame.clone().with_ext(EARLIER_TWINS, earlier_twins), repeat_age);
-        }
-        forwarding::remoting::send(link, frame, repeat_age)
+        forwarding::remoting::send(link, request.attempt(repeat_age), ATTEMPT_TIMEOUT)
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{ClientState, Port, refuse};
 use crate::own_topics;
-use forwarding::relay::Treatment;
+use forwarding::treatment::Treatment;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use node::remoting::Connection;

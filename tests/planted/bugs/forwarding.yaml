@@ -1,19 +1,19 @@
 # Bugs in sends whose master was replaced.
 
-- name: VanishedEpochSurvives
-  what: a message of an epoch that has vanished counts as stored (S3)
-  test: forward::recover::tests::an_append_survives_only_if_the_history_names_its_epoch
+- name: CutSendSurvivesAsItsTwin
+  what: a deposed master's send counts as stored, because an equal one before it is (S3)
+  test: remoting::tests::relayed_repeats::a_deposed_masters_send_is_not_taken_for_the_twin_before_it
   edits:
-    - file: broker/src/forward/recover.rs
-      sound: spans.windows(2).any(|pair| pair[0].epoch == epoch && end <= pair[1].start)
-      faulty: spans.iter().find(|it| it.epoch > epoch).is_some_and(|next| end <= next.start)
+    - file: broker/messaging/src/produce/deduplication.rs
+      sound: 'first.begin..first.end.min(kept_to)'
+      faulty: '0..first.end.min(kept_to)'
 
 - name: OversizedRequestIsForwarded
   what: a slave passes on a request that the master cannot read
   test: forwarding::a_slave_refuses_what_would_not_fit_a_frame_when_it_is_passed_on
   edits:
     - file: broker/src/forward.rs
-      sound: '!fits_a_frame(&command)'
+      sound: '!fits_a_frame(&request.frame)'
       faulty: 'false'
 
 - name: GoAwayEndsEarlierSends
@@ -50,27 +50,27 @@
 
 - name: SendIsFoundInAnotherQueue
   what: a send is acknowledged with the record of the same message in another queue
-  test: forward::recover::tests::the_same_message_for_another_queue_or_tag_is_another_send
+  test: remoting::tests::relayed_repeats::another_time_body_or_queue_makes_another_send
   edits:
-    - file: broker/src/forward/recover.rs
-      sound: '*it >= 0'
-      faulty: '*it < -1'
+    - file: broker/messaging/src/produce/deduplication.rs
+      sound: 'message.queue_id != record.queue_id'
+      faulty: 'message.queue_id < -1'
 
 - name: SendForAnotherSetIsStored
   what: a send that names another broker set creates its topic, and is acknowledged
   test: remoting::tests::traffic::a_send_that_names_another_broker_set_is_stored_but_creates_no_topic
   edits:
-    - file: broker/messaging/src/produce/send.rs
+    - file: broker/messaging/src/produce/send/checked.rs
       sound: '&self.request.broker_set'
       faulty: '""'
 
 - name: AbsenceOutlivesItsMaster
   what: after two quick elections a send is stored twice
-  test: queue::tests::scripts::what_one_master_lacks_is_looked_for_again_under_the_next
+  test: relay::tests::scripts::a_repeat_that_one_master_refuses_stays_a_repeat
   edits:
-    - file: broker/forwarding/src/queue.rs
-      sound: 'it.searched_at < self.location.epoch()'
-      faulty: 'false'
+    - file: broker/forwarding/src/relay.rs
+      sound: 'lost.attempt == attempt'
+      faulty: 'lost.attempt <= attempt'
 
 - name: RefusedSendIsRepeatedOutOfOrder
   what: a slave repeats a send that found no place, behind later sends of its client
@@ -85,9 +85,9 @@
   what: a healthy master refuses the sends of a connection that is never idle
   test: remoting::tests::held_writes::a_busy_connection_leaves_the_queue_of_held_writes
   edits:
-    - file: broker/src/forward/driver.rs
-      sound: 'self.queue.is_appended_here(request_id)'
-      faulty: 'false'
+    - file: broker/src/wire/send.rs
+      sound: 'Stage::Unconfirmed'
+      faulty: 'Stage::Waiting'
 
 - name: RefusedOffsetRewindsTheGroup
   what: an old client begins at offset 0 after its offset was refused
@@ -101,9 +101,9 @@
   what: a client in C++ begins at offset 0 while its set has no master
   test: forwarding::without_a_master_an_old_client_gets_the_slaves_copy_of_its_offset
   edits:
-    - file: broker/src/remoting/quirks/refused_query.rs
-      sound: 'copy(&broker, &asked)'
-      faulty: 'None'
+    - file: broker/src/forward.rs
+      sound: 'it.answer_from_copy(&server.broker)'
+      faulty: 'it.answer_from_copy(&server.broker).and(None)'
 
 - name: DelayedRefusalSkipsTheBacklog
   what: an old pull consumer in Java is told the queue's end after its question for the offset has timed out
@@ -140,19 +140,19 @@
 
 - name: OutdatedRequestIsPassedOn
   what: a master that wakes up passes on sends that their clients have given up
-  test: queue::tests::scripts::what_its_client_may_have_given_up_is_not_sent
+  test: relay::tests::scripts::an_acknowledgement_is_sent_after_any_pause
   edits:
-    - file: broker/forwarding/src/queue.rs
-      sound: now > request.send_by
+    - file: broker/forwarding/src/relay.rs
+      sound: 'request.send_by.is_none_or(|latest| now > latest)'
       faulty: 'false'
 
 - name: IdleReceivesCrowdOutSends
   what: reads that wait at a slave take the places of sends
-  test: queue::tests::scripts::idle_consumers_leave_the_places_of_writes_free
+  test: remoting::tests::held_writes::idle_consumers_leave_the_places_of_writes_free
   edits:
-    - file: broker/forwarding/src/queue.rs
-      after: 'fn budget(&mut self, is_waiting_read: bool) -> &mut Budget {'
-      sound: is_waiting_read
+    - file: broker/src/forward/held.rs
+      after: 'let budget = if'
+      sound: 'is_waiting_read'
       faulty: 'false'
 
 - name: ProxyRepeatsWithoutMark
@@ -160,8 +160,8 @@
   test: proxy::sends_that_a_hanging_master_has_stored_or_never_read_are_stored_once_and_in_order
   edits:
     - file: broker/forwarding/src/relay.rs
-      sound: 'request.is_repeat && knows_repeats'
-      faulty: 'attempt > 9 && knows_repeats'
+      sound: 'knows_repeats.then(|| now - lost.sent_at)'
+      faulty: '(lost.attempt > 9).then(|| now - lost.sent_at)'
 
 - name: ProxyMovesNoRegistration
   what: the next master learns of a proxy's consumer only at its next heartbeat
@@ -175,9 +175,9 @@
   what: the sends of one read are acknowledged when the first is copied (S3)
   test: remoting::tests::pipelines::the_copy_of_the_first_message_acknowledges_no_later_one
   edits:
-    - file: broker/messaging/src/produce/send/pipeline.rs
-      sound: next.unwrap_or(appended.end)
-      faulty: appended.offsets.get(1).copied().unwrap_or(appended.end)
+    - file: broker/messaging/src/produce/send.rs
+      sound: 'confirmation.end.max(end)'
+      faulty: 'confirmation.end.min(end)'
 
 - name: ChangeKillsTheHandle
   what: after a repeated change of the invisible time an acknowledgement is answered and ignored
@@ -191,9 +191,9 @@
   what: a send in doubt is acknowledged with the record of an equal one, and never stored
   test: proxy::a_send_in_doubt_is_not_taken_for_an_equal_one_by_a_proxy_or_a_slave
   edits:
-    - file: broker/src/forward/recover.rs
-      sound: it.seen > it.what.of_twins
-      faulty: it.seen > it.what.of_twins.min(0)
+    - file: broker/messaging/src/produce/deduplication.rs
+      sound: 'mark.earlier_twins as usize'
+      faulty: '0'
 
 - name: SlaveDropsPoppedMessages
   what: a slave throws popped messages away when its consumer reads slowly
@@ -205,8 +205,9 @@
 
 - name: RepeatsWaitForAMaster
   what: a new master refuses a proxy's repeats beyond the places for writes that wait
-  test: queue::tests::scripts::what_is_passed_on_to_this_master_needs_no_place
+  test: remoting::tests::relayed_repeats::repeats_need_no_place_among_the_writes_that_wait
   edits:
-    - file: broker/forwarding/src/queue.rs
-      sound: '!self.location.is_master_of(epoch)'
-      faulty: '!self.location.is_master_of(-epoch)'
+    - file: broker/src/forward.rs
+      after: '((Location::Here | Location::Draining, epoch), Some(named)) =>'
+      sound: 'named == epoch'
+      faulty: 'named != epoch'

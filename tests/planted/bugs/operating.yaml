@@ -312,8 +312,8 @@
   what: a Java consumer's retry that only a deposed master has is never delivered
   test: fixed_roles::a_retry_that_no_slave_confirms_fails
   edits:
-    - file: broker/messaging/src/produce/send.rs
-      sound: 'self.request.topic.starts_with(topic::RETRY_PREFIX)'
+    - file: broker/src/wire/send.rs
+      sound: 'stored.is_retry'
       faulty: 'false'
 
 - name: StaleSlaveStopsWaitingForItsMaster

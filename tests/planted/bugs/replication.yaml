@@ -620,11 +620,9 @@
   what: a deposed master acknowledges messages with waitStoreMsgOK=false, and then cuts them
   test: master_hangs::a_resumed_master_acknowledges_only_what_its_successor_stores
   edits:
-    - file: broker/messaging/src/produce/send.rs
-      sound: Some(Announcement(broker.clone()))
-      faulty: >-
-        Some(Announcement(broker.clone()))
-        .filter(|_| properties::get(&self.request.properties, properties::WAIT) != Some("false"))
+    - file: broker/src/wire/send.rs
+      sound: 'confirmation.map(|it| it.wait())'
+      faulty: 'confirmation.filter(|_| !requests[0].frame.ext["i"].contains("WAIT\u{1}false")).map(|it| it.wait())'
 
 - name: PartOfMessageCountsAsConfirmed
   what: a slave of RocketMQ's master takes a part of a message for a confirmed one, and waits for ten minutes

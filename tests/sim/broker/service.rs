@@ -31,6 +31,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const READ_DELAY: Duration = Duration::from_millis(2);
 
 /// Who gets an answer.
 #[derive(Clone, Debug)]
@@ -72,6 +73,8 @@ enum Outgoing {
 /// A connection to this broker.
 struct Peer {
     connection: Arc<Connection>,
+    /// What has arrived, and the broker has not read yet.
+    unread: Arc<Mutex<Vec<(Requester, Frame)>>>,
     /// What the broker sends unasked.
     pushed: mpsc::Receiver<Frame>,
     /// Whether the peer has sent a heartbeat. The broker sends nothing unasked to others.
@@ -81,7 +84,7 @@ struct Peer {
 
 pub struct Service {
     pub(super) tasks: Tasks,
-    pub embedded: Embedded,
+    pub embedded: Arc<Embedded>,
     wanted: Arc<Mutex<Wanted>>,
     events: mpsc::Receiver<ReplicaEvent>,
     outgoing: BTreeMap<ConnId, Outgoing>,
@@ -107,7 +110,7 @@ impl Service {
         let (tasks, wanted) = (Tasks::new(now), Arc::<Mutex<Wanted>>::default());
         let connector = Connector(Arc::new(Network(wanted.clone())));
         let parts = EmbeddedParts { config, store: disk.store().clone(), recovery, replica, connector, bucket };
-        let embedded = tasks.enter(|| Embedded::start(parts)).expect("the tables can be read");
+        let embedded = tasks.enter(|| Embedded::start(parts)).expect("the tables can be read").into();
         Service {
             tasks,
             embedded,
@@ -122,23 +125,41 @@ impl Service {
         }
     }
 
-    fn answer(&self, peer: &Peer, requester: Requester, command: Frame) {
-        // Sends take two ways through a broker, so each way gets about half of them.
-        let handle = if command.body.len().is_multiple_of(2) { Embedded::handle } else { Embedded::handle_pipelined };
-        let reply = self.tasks.enter(|| handle(&self.embedded, &peer.connection, command));
-        match reply {
-            Reply::Now(answer) => self.wanted.lock().expect("one thread").answers.push((requester, answer)),
-            Reply::Later(answer) => {
-                let (wanted, closed) = (self.wanted.clone(), peer.closed.clone());
-                let answered = async move {
-                    if let Some(answer) = closed.run_until_cancelled(answer).await {
-                        wanted.lock().expect("one thread").answers.push((requester, answer));
-                    }
-                };
-                self.tasks.enter(|| drop(node::task::spawn(answered)));
-            }
-            Reply::None => {}
+    /// Hands a request to the broker. A relay's connection is sometimes read a moment later, so that the sends of
+    /// several clients form a pipeline.
+    fn answer(&self, peer: &Peer, requester: Requester, frame: Frame) {
+        let is_read_later = matches!(requester, Requester::Replica { .. })
+            && frame.code == request::SEND_MESSAGE_V2
+            && frame.body.len().is_multiple_of(2);
+        let mut unread = peer.unread.lock().expect("one thread");
+        unread.push((requester, frame));
+        if unread.len() > 1 {
+            return;
         }
+        drop(unread);
+        let (embedded, wanted) = (self.embedded.clone(), self.wanted.clone());
+        let (connection, unread, closed) = (peer.connection.clone(), peer.unread.clone(), peer.closed.clone());
+        let read = move || {
+            let (requesters, frames): (Vec<_>, _) = unread.lock().expect("one thread").drain(..).unzip();
+            for (requester, reply) in requesters.into_iter().zip(embedded.handle_read(&connection, frames)) {
+                let wanted = wanted.clone();
+                let note = move |answer| wanted.lock().expect("one thread").answers.push((requester, answer));
+                match reply {
+                    Reply::Now(answer) => note(answer),
+                    Reply::Later(answer) => {
+                        drop(node::task::spawn(closed.clone().run_until_cancelled_owned(answer.map(note))));
+                    }
+                    Reply::None => {}
+                }
+            }
+        };
+        self.tasks.enter(|| match is_read_later {
+            true => {
+                let later = tokio::time::sleep(READ_DELAY).map(|()| read());
+                drop(node::task::spawn(peer.closed.clone().run_until_cancelled_owned(later)));
+            }
+            false => read(),
+        });
     }
 
     pub(super) fn ask(&mut self, client: NodeId, asked: Asked, epoch: Option<Epoch>, command: Frame) {
@@ -153,7 +174,7 @@ impl Peer {
     fn new(number: usize) -> Peer {
         let peer = ([10, 0, 1, number as u8], 4000).into();
         let (connection, pushed) = Connection::detached(peer);
-        Peer { connection, pushed, is_registered: false, closed: CancellationToken::new() }
+        Peer { connection, unread: Arc::default(), pushed, is_registered: false, closed: CancellationToken::new() }
     }
 }
 

@@ -6,9 +6,9 @@ use crate::net::{ConnId, Incoming, Port};
 use crate::packet::{Packet, SetId};
 use forwarding::driver::Attempt;
 use forwarding::masters::{self, Availability, Report, SetView, Target};
-use forwarding::queue::{AttemptOutcome, RequestId};
-use forwarding::relay::{Input, Order, Output, Relay};
-use forwarding::remoting;
+use forwarding::relay::{AttemptOutcome, Input, Order, Output, Relay, RequestId};
+use forwarding::remoting::{self, Relayed};
+use forwarding::treatment::Treatment;
 use proto::Millis;
 use proto::forward::LONGEST_ROLE_WATCH;
 use proto::remoting::Frame;
@@ -39,7 +39,7 @@ pub struct Proxy {
     relay: Relay,
     link: Option<Link>,
     connects_at: Millis,
-    open: BTreeMap<RequestId, Frame>,
+    open: BTreeMap<RequestId, Relayed>,
     /// Answers are so long on their way, so that a master's failure catches some requests that it has carried out.
     answer_lag_ms: Millis,
     pub answers: Vec<Answer>,
@@ -76,7 +76,7 @@ impl Proxy {
             set,
             view,
             watches,
-            relay: Relay::new(Order::OfArrival, HOLD_MS),
+            relay: Relay::new(HOLD_MS),
             link: None,
             connects_at: 0,
             open: BTreeMap::new(),
@@ -176,9 +176,9 @@ impl Proxy {
     }
 
     pub fn pass_on(&mut self, ctx: &mut SimContext, request_id: RequestId, request: Frame) {
-        let treatment = remoting::treatment(&request).expect("a request of a client");
-        self.open.insert(request_id, request);
-        self.step(ctx, Input::Arrived { request_id, treatment, age: 0 });
+        let treatment = Treatment::of(&request);
+        self.open.insert(request_id, request.into());
+        self.step(ctx, Input::Arrived { request_id, treatment, order: Order::OfConnection(0), age: 0 });
     }
 
     fn on_answer(&mut self, ctx: &mut SimContext, answer: Frame) {
@@ -202,7 +202,7 @@ impl Proxy {
                 Output::Send { request_id, attempt, repeat_age } => {
                     let link = self.link.as_mut().expect("a relay sends only while it has a link");
                     let repeat_age = repeat_age.filter(|_| !ctx.is(Mutant::ProxyMarksNoRepeat));
-                    let request = remoting::attempt(&self.open[&request_id], repeat_age);
+                    let request = self.open[&request_id].attempt(repeat_age);
                     let request = Frame { opaque: link.attempts.len() as i32, ..request };
                     link.attempts.push((request_id, attempt));
                     ctx.send(link.conn, self.host, Packet::Remoting(Box::new(request)));

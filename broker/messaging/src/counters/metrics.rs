@@ -29,6 +29,7 @@ pub struct Metrics {
     pairs: AtomicUsize,
     delivered: Counter,
     pub(crate) repeats: Counter,
+    lookups: Counters,
     timer_lateness: Histogram,
     dead_letters: Counters,
     skips: Counters,
@@ -48,6 +49,10 @@ fn ages() -> Histogram {
     Histogram::new([5.0, 60.0, 600.0, 3_600.0, 43_200.0, 86_400.0])
 }
 
+fn lookup_label(is_found: bool) -> Vec<(&'static str, String)> {
+    vec![("outcome", if is_found { "found" } else { "absent" }.to_owned())]
+}
+
 impl Metrics {
     pub fn new(registry: &mut Registry) -> Metrics {
         let it = Metrics {
@@ -58,6 +63,7 @@ impl Metrics {
             pairs: AtomicUsize::new(0),
             delivered: Counter::default(),
             repeats: Counter::default(),
+            lookups: Counters::default(),
             timer_lateness: millis(),
             dead_letters: Counters::default(),
             skips: Counters::default(),
@@ -70,6 +76,10 @@ impl Metrics {
         registry.register("rocketmq_throughput_out", "Bytes handed to consumers", it.throughput_out.clone());
         let help = "Messages that a client has repeated, and that were not stored again";
         registry.register("baton_deduplicated_messages", help, it.repeats.clone());
+        let help = "Sends that a slave or a proxy has repeated, by whether this master's log had them";
+        registry.register("baton_forward_resolved", help, it.lookups.clone());
+        // Otherwise Prometheus would not see the first event as a rise.
+        [true, false].into_iter().for_each(|is_found| drop(it.lookups.get_or_create(&lookup_label(is_found))));
         let help = "Delayed messages that were delivered to their topics";
         registry.register("baton_delayed_messages_delivered", help, it.delivered.clone());
         let help = "From the time that a producer has chosen for a message until it is appended to its topic";
@@ -111,6 +121,10 @@ impl Metrics {
             }
             labels.pop();
         }
+    }
+
+    pub(crate) fn looked_up(&self, is_found: bool) {
+        self.lookups.get_or_create(&lookup_label(is_found)).inc();
     }
 
     pub fn delivered(&self, messages: usize) {

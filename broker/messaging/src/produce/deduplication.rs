@@ -1,20 +1,23 @@
 //! Stores a send once if it is a repeat, and never drops one that may be new. [`Evidence`] says what decides.
 //!
-//! A repeat gets the position of the first copy, and waits for its confirmation as the first send did (S3).
+//! Whoever repeats a send, only the master looks it up, among the recent messages of its log ([`first_copies`]). A
+//! repeat gets the position of the first copy, and waits for its confirmation as the first send did (S3).
 
-use super::SendRequest;
+use super::send::request::SendRequest;
 use crate::broker::Broker;
 use crate::config::Config;
+use crate::error::OperationError;
 use crate::mastership::Mastership;
 use crate::waiting::timers;
 use catalog::attributes;
 use node::clock::wall_ms;
-use proto::Offset;
 use proto::body::TopicConfig;
+use proto::forward::Repeat;
 use proto::message::{Message, Record};
 use proto::properties;
 use proto::timer::RecallHandle;
 use proto::topic::{TRANS_HALF_TOPIC, group_of};
+use proto::{Millis, Offset};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -27,25 +30,47 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// RocketMQ's clients wait so many milliseconds for the answer to a send.
 const CLIENT_TIMEOUT_MS: i64 = 3_000;
 const MOST_ANSWERED: usize = 65_536;
+/// Allows for coarse clocks, and for a repeat's way from its relay.
+const AGE_MARGIN_MS: Millis = 250;
 
 /// Why a message that equals a stored one may be taken for its repeat.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Evidence {
+    /// A relay has lost the answer to this very request, so the first copy has the same time of birth.
+    mark: Option<Repeat>,
+    ids: Ids,
+}
+
+/// What a message's id says about a repeat of its client, which has another time of birth.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Evidence {
-    /// Its id was made for one call of its producer.
-    UniqueIds,
+enum Ids {
+    /// The id was made for one call of its producer.
+    Unique,
     /// `deduplicateSends` says that ids are unique. Yet a remoting client keeps the id of an object that is sent again
     /// on purpose, so the log and the connection have to agree.
-    Setting,
+    SaidToBeUnique,
+    SayNothing,
 }
 
 impl Evidence {
-    /// `None` if each send is stored.
-    pub(super) fn of(config: &Config, topic: &TopicConfig, has_unique_ids: bool) -> Option<Evidence> {
-        let is_allowed = attributes::deduplicates(topic) != Some(false) && group_of(&topic.topic_name).is_none();
-        match has_unique_ids {
-            true => is_allowed.then_some(Evidence::UniqueIds),
-            false => deduplicates(config, topic).then_some(Evidence::Setting),
-        }
+    pub(super) fn of(config: &Config, topic: &TopicConfig, send: &SendRequest) -> Evidence {
+        let is_allowed = || attributes::deduplicates(topic) != Some(false) && group_of(&topic.topic_name).is_none();
+        let ids = match send.has_unique_ids {
+            true if is_allowed() => Ids::Unique,
+            false if deduplicates(config, topic) => Ids::SaidToBeUnique,
+            _ => Ids::SayNothing,
+        };
+        Evidence { mark: send.repeat, ids }
+    }
+
+    /// Whether the send has to be looked up.
+    pub(super) fn is_any(self) -> bool {
+        self.mark.is_some() || self.ids != Ids::SayNothing
+    }
+
+    /// Whether an equal message is a copy, even if it has come just before on the same connection.
+    pub(super) fn is_proof(self) -> bool {
+        self.mark.is_some() || self.ids == Ids::Unique
     }
 }
 
@@ -70,14 +95,74 @@ impl AnsweredRepeats {
     }
 }
 
-/// The first copies of as many messages as repeat one, from the first on. A failover may leave only the beginning of a
-/// batch.
+/// The first copies of as many messages of a send as repeat one, from the first on. A failover may leave only the
+/// beginning of a batch. With `has_queue` each attempt of a relay has gone to the same queue.
 pub(super) fn first_copies(
     broker: &Broker,
     recent: &RecentMessages<'_>,
     messages: &[Message],
     fingerprints: &[Fingerprint],
     evidence: Evidence,
+    has_queue: bool,
+) -> Result<Vec<LogSlice>, OperationError> {
+    if let Some(mark) = evidence.mark {
+        let copies = copies_by_mark(broker, recent, messages, fingerprints, mark, has_queue);
+        if copies.is_empty() && !recent.reaches_back(mark.age + AGE_MARGIN_MS) {
+            let why = "the send is older than the last deduplicationWindowMessages messages, and cannot be looked up";
+            return Err(OperationError::Unavailable(why.into()));
+        }
+        broker.metrics.looked_up(!copies.is_empty());
+        if !copies.is_empty() {
+            return Ok(copies);
+        }
+    }
+    let copies = copies_by_ids(broker, recent, messages, fingerprints, evidence.ids);
+    broker.metrics.repeats.inc_by(copies.len() as u64);
+    Ok(copies)
+}
+
+/// A client's sends are stored in their order, so a message's copy is the one behind those of its earlier twins.
+fn copies_by_mark(
+    broker: &Broker,
+    recent: &RecentMessages<'_>,
+    messages: &[Message],
+    fingerprints: &[Fingerprint],
+    mark: Repeat,
+    has_queue: bool,
+) -> Vec<LogSlice> {
+    // A deposed master has not counted twins, but it knows where it has appended. What lies there is the send's own as
+    // far as the next epoch has kept it, and other attempts lie behind.
+    let (own_part, others_from) = mark.first_append.map_or((0..0, 0), |first| {
+        let next_epoch = broker.replication.epochs().into_iter().find(|span| span.epoch > first.epoch);
+        let kept_to = next_epoch.map_or(Offset::MAX, |span| span.start);
+        (first.begin..first.end.min(kept_to), kept_to)
+    });
+    // A batch may have one message several times.
+    let mut in_send = BTreeMap::<Fingerprint, usize>::new();
+    fingerprints.iter().for_each(|it| *in_send.entry(*it).or_default() += 1);
+    let mut seen = BTreeMap::<Fingerprint, usize>::new();
+    let copy = |(message, fingerprint): (&Message, &Fingerprint)| {
+        let index = *seen.entry(*fingerprint).and_modify(|it| *it += 1).or_default();
+        let slices = recent.twins(message, *fingerprint);
+        let mut twins: Vec<_> = slices.iter().filter_map(|it| Some((Record::decode(it).ok()?, it))).collect();
+        // The delivery of a timer is no further twin.
+        let stored_in = twins.first()?.0.topic;
+        twins.retain(|(record, _)| record.topic == stored_in);
+        let own = twins.iter().filter(|(record, _)| own_part.contains(&record.physical_offset)).nth(index);
+        let mut others = twins.iter().filter(|(record, _)| record.physical_offset >= others_from);
+        let (record, slice) = own.or_else(|| others.nth(mark.earlier_twins as usize * in_send[fingerprint] + index))?;
+        let is_in_other_queue = has_queue && *message.topic == *record.topic && message.queue_id != record.queue_id;
+        (!is_in_other_queue).then(|| LogSlice::clone(slice))
+    };
+    messages.iter().zip(fingerprints).map_while(copy).collect()
+}
+
+fn copies_by_ids(
+    broker: &Broker,
+    recent: &RecentMessages<'_>,
+    messages: &[Message],
+    fingerprints: &[Fingerprint],
+    ids: Ids,
 ) -> Vec<LogSlice> {
     // After a rollback or a recall an application may begin anew with the same message.
     let counts = |first: Record<'_>| match first.topic {
@@ -92,10 +177,11 @@ pub(super) fn first_copies(
     };
     let first_copy = |(message, fingerprint): (&Message, &Fingerprint)| {
         let mut copies = recent.copies(message, *fingerprint).filter(|it| Record::decode(it).is_ok_and(counts));
-        copies.next().filter(|first| match evidence {
-            Evidence::UniqueIds => true,
+        copies.next().filter(|first| match ids {
+            Ids::SayNothing => false,
+            Ids::Unique => true,
             // Two copies show that this application sends equal messages on purpose.
-            Evidence::Setting => {
+            Ids::SaidToBeUnique => {
                 copies.next().is_none() && Record::decode(first).is_ok_and(|it| is_repeat(message, it))
             }
         })
@@ -112,7 +198,7 @@ fn recall_of(config: &Config, store_host: SocketAddr, timer: &Record<'_>) -> Opt
 /// The mastership that has to learn which transactions are open, before it can tell whether this send is a repeat.
 pub(super) fn awaited_mastership(broker: &Broker, topic: &TopicConfig, send: &SendRequest) -> Option<Arc<Mastership>> {
     let is_prepared = || properties::get(&send.properties, properties::TRANSACTION_PREPARED).is_some();
-    (Evidence::of(&broker.live(), topic, send.has_unique_ids).is_some() && is_prepared())
+    (Evidence::of(&broker.live(), topic, send).ids != Ids::SayNothing && is_prepared())
         .then(|| broker.mastership())?
         .filter(|it| !it.transactions.is_complete())
 }

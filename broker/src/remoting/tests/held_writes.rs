@@ -30,6 +30,20 @@ async fn a_forwarded_send_without_a_place_is_refused_for_good() {
     running.finished().await.expect("a clean end");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn idle_consumers_leave_the_places_of_writes_free() {
+    let (root, stop) = (tempfile::tempdir().expect("temp dir"), CancellationToken::new());
+    let running = without_master(root.path(), &stop).await;
+    let client = Client::new(ClientOptions::default());
+    let connection = client.connection(&running.address).await.expect("connected");
+    let pops = vec![Frame::request(request::POP_MESSAGE); 10];
+    let requests = pops.into_iter().chain(vec![send("T", 0, "x", ""); 4]);
+    let (refused, index, _) = select_all(requests.map(|it| Box::pin(connection.start(it, DEADLINE)))).await;
+    assert_eq!(index, 13, "one address has three places for writes: {refused:?}");
+    stop.cancel();
+    running.finished().await.expect("a clean end");
+}
+
 /// One address may take three quarters of the places. A client can write any address into a PROXY header.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invented_addresses_take_no_more_places_than_a_real_one() {

@@ -27,8 +27,11 @@ pub(super) struct Table {
     newer: usize,
     /// Slots of the newer generation that are not empty.
     used: usize,
-    /// The offset that was put last. No other is higher.
+    /// The highest offset that was put.
     last: Offset,
+    /// The same for the older generation. `None` while it is empty.
+    last_of_older: Option<Offset>,
+    last_forgotten: Option<Offset>,
 }
 
 #[derive(Clone, Copy)]
@@ -45,7 +48,17 @@ impl Table {
         // Otherwise nearly each access misses the TLB.
         #[cfg(target_os = "linux")]
         let _only_slower = slots.advise(memmap2::Advice::HugePage);
-        Table { slots, capacity, newer: 0, used: 0, last: 0 }
+        Table { slots, capacity, newer: 0, used: 0, last: 0, last_of_older: None, last_forgotten: None }
+    }
+
+    /// Says that the table will not get the records before this one.
+    pub fn begin_at(&mut self, offset: Offset) {
+        self.last_forgotten = Some(offset);
+    }
+
+    /// A record behind which the table lacks none. `None` if it lacks none at all.
+    pub fn last_forgotten(&self) -> Option<Offset> {
+        self.last_forgotten
     }
 
     /// Where records with this fingerprint may be, the older ones first.
@@ -57,10 +70,10 @@ impl Table {
         self.find_in(self.newer, fingerprint)
     }
 
-    /// Adds a record that is behind all others.
     pub fn insert(&mut self, fingerprint: Fingerprint, offset: Offset) {
         if self.used == self.capacity {
             (self.newer, self.used) = (1 - self.newer, 0);
+            self.last_forgotten = self.last_of_older.replace(self.last).or(self.last_forgotten);
             self.slots.chunks_mut(GROUP * SLOT_BYTES).skip(self.newer).step_by(2).for_each(|it| it.fill(0));
         }
         let slot = self.probe(self.newer, fingerprint).find(|it| self.get(*it) == EMPTY).expect("half are empty");
@@ -70,7 +83,7 @@ impl Table {
 
     /// Like [`Table::insert`], into a slot that was found for this fingerprint.
     pub fn replace(&mut self, slot: Slot, fingerprint: Fingerprint, offset: Offset) {
-        self.last = offset;
+        self.last = self.last.max(offset);
         self.set(slot, tag(fingerprint) << OFFSET_BITS | offset as u64 & OFFSET_MASK);
     }
 

@@ -1,6 +1,7 @@
 //! Converts a send into the messages that are appended.
 
-use super::{Send, given};
+use super::checked::Send;
+use super::given;
 use crate::broker::Broker;
 use crate::config::Config;
 use crate::error::OperationError;
@@ -23,25 +24,19 @@ use store::{DelayLevels, Store};
 /// Bytes of properties that the broker may add to a message while it waits.
 const ADDED_LATER: usize = 512;
 
+/// What is known of the messages of a send.
 pub(super) struct Encoded {
-    pub messages: Vec<Message>,
+    /// At least 1.
+    pub count: usize,
     pub queue_id: i32,
+    /// Whether each master chooses the same queue.
+    pub has_queue: bool,
+    /// Whether the only message waits for the end of its transaction.
+    pub is_half: bool,
     /// The UNIQ_KEY of the first message.
     pub unique_key: Option<String>,
     /// With this the producer can recall a timer.
     pub recall_handle: Option<String>,
-}
-
-impl Encoded {
-    pub(super) fn bytes(&self) -> usize {
-        self.messages.iter().map(|it| it.body.len()).sum()
-    }
-
-    /// The topic for which the metrics count the send. A half message counts for its own topic when it is committed.
-    pub(super) fn counted_for<'a>(&self, topic: &'a str) -> &'a str {
-        let is_half = self.messages.iter().any(|it| &*it.topic == TRANS_HALF_TOPIC);
-        if is_half { TRANS_HALF_TOPIC } else { topic }
-    }
 }
 
 /// What a message waits for before it comes to its own topic.
@@ -74,11 +69,13 @@ fn with_lite_topic<'a>(config: &TopicConfig, given: &'a str) -> Result<Cow<'a, s
 }
 
 impl Send {
+    /// Adds the send's messages to `messages`. After an error the caller removes them again.
     pub(super) fn encode(
         &self,
         broker: &Broker,
         topic: Arc<str>,
         config: &TopicConfig,
+        messages: &mut Vec<Message>,
     ) -> Result<Encoded, OperationError> {
         let queue_id = self.queue(config)?;
         let properties = &*self.request.properties;
@@ -86,7 +83,8 @@ impl Send {
         let single = batch.is_empty().then_some((self.request.flag, &self.request.body, properties));
         let of_batch = if batch.is_empty() { Vec::new() } else { given::of_batch(properties) };
         let (mut unique_key, mut new_queues) = (None, BTreeSet::new());
-        let mut messages = Vec::with_capacity(batch.len().max(1));
+        let begin = messages.len();
+        messages.reserve(batch.len());
         for (flag, body, properties) in batch.iter().map(|it| (it.flag, &it.body, &*it.properties)).chain(single) {
             let sent = given::in_batch(properties, &of_batch);
             let sent = with_lite_topic(config, &sent)?;
@@ -105,6 +103,9 @@ impl Send {
             self.refuse_unserved(broker, given, &pairs, sys_flag)?;
             let key: Cow<'_, str> = match pairs.get(properties::UNIQ_KEY) {
                 Some(key) => key.into(),
+                None if self.request.repeat.is_some() => {
+                    return Err(OperationError::Unavailable("no master can look up a message without an id".into()));
+                }
                 None => unique_key::next(broker.store_host.ip()).into(),
             };
             let stored = self.stored(broker, given, &pairs, &key)?;
@@ -137,13 +138,16 @@ impl Send {
             unique_key.get_or_insert_with(|| key.into_owned());
         }
         Self::admit_light_queues(broker, &new_queues.iter().map(String::as_str).collect())?;
-        let recall_handle = match &*messages {
+        let own = &messages[begin..];
+        let recall_handle = match own {
             [message] if !self.request.is_batch => {
                 timers::recall_handle(&message.topic, &message.properties, &broker.config.broker_name)
             }
             _ => None,
         };
-        Ok(Encoded { messages, queue_id, unique_key, recall_handle })
+        let has_queue = self.request.queue_id >= 0 && !self.dead_letter;
+        let is_half = *own[0].topic == *TRANS_HALF_TOPIC;
+        Ok(Encoded { count: own.len(), queue_id, has_queue, is_half, unique_key, recall_handle })
     }
 
     /// See [`given::as_new`]. A retry or a dead letter goes on with its way.

@@ -4,7 +4,7 @@
 //! Its retry topic is named after a group and a topic, not after a group alone. The send names that group as its
 //! producer's.
 
-use super::SendRequest;
+use super::request::SendRequest;
 use crate::broker::Broker;
 use crate::clients::Consumers;
 use crate::consume::pop::lite;

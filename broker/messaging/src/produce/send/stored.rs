@@ -1,16 +1,17 @@
-//! Puts the messages of a send into the log, or finds them there, and says where they are.
+//! Puts the messages of sends into the log, or finds them there, and says where they are. Begin with [`store`].
 
-use super::Send;
+use super::PerSend;
+use super::checked::Send;
 use super::message::Encoded;
 use crate::broker::Broker;
+use crate::error::OperationError;
 use crate::produce::deduplication::{Evidence, first_copies};
 use crate::waiting::timers;
-use proto::message::{Record, offset_message_id};
-use proto::topic::TRANS_HALF_TOPIC;
+use proto::forward::LogPosition;
+use proto::message::{Message, Record, offset_message_id};
+use proto::topic::{RETRY_PREFIX, TRANS_HALF_TOPIC};
 use proto::{Epoch, Offset, properties};
-use smallvec::SmallVec;
-use std::ops::Range;
-use store::{Appended, PutError};
+use store::{Appended, LogSlice, PutError};
 
 /// What a producer is told about its messages.
 pub struct Accepted {
@@ -22,82 +23,193 @@ pub struct Accepted {
     pub recall_handle: Option<String>,
 }
 
-pub(super) struct Stored {
+/// A send that is in the log, and may not be confirmed yet.
+pub struct Stored {
     pub response: Accepted,
-    /// See [`super::Sent::position`].
-    pub position: (Epoch, Range<Offset>),
+    pub position: LogPosition,
+    /// Whether a consumer has sent the message to its retry topic.
+    pub is_retry: bool,
 }
 
-impl Send {
-    /// Appends and counts the messages, with `only` just at that epoch.
-    pub(super) fn store(&self, broker: &Broker, encoded: Encoded, only: Option<Epoch>) -> Result<Stored, PutError> {
-        append(broker, &encoded, only).map(|it| self.count(broker, encoded, &it))
-    }
+/// A send whose messages are made.
+pub(super) struct Ready {
+    /// The topic that the send goes to, also if its message waits in another one.
+    topic: String,
+    is_retry: bool,
+    encoded: Encoded,
+    evidence: Evidence,
+}
 
-    fn count(&self, broker: &Broker, encoded: Encoded, appended: &Appended) -> Stored {
-        let (topic, messages, bytes) = (encoded.counted_for(&self.topic), encoded.messages.len(), encoded.bytes());
-        // A message that waits in a system topic counts for its own topic when it is delivered, as in RocketMQ.
-        broker.statistics.put(encoded.messages.first().map_or(topic, |it| &it.topic), messages, bytes);
-        broker.metrics.put(topic, &encoded.messages);
-        let response = Accepted {
-            offset_ids: joined(appended.offsets.iter().map(|it| offset_message_id(&broker.store_host, *it))),
-            queue_id: encoded.queue_id,
-            queue_offset: appended.queue_offset,
-            unique_key: encoded.unique_key,
-            recall_handle: encoded.recall_handle,
-        };
-        Stored { response, position: (appended.epoch, appended.offsets[0]..appended.end) }
+impl Ready {
+    pub(super) fn new(send: Send, encoded: Encoded, evidence: Evidence) -> Ready {
+        Ready { is_retry: send.request.topic.starts_with(RETRY_PREFIX), topic: send.topic, encoded, evidence }
     }
+}
 
-    /// Like [`Send::store`], but leaves out what the log has already.
-    pub(super) fn store_once(
-        &self,
-        broker: &Broker,
-        mut encoded: Encoded,
-        evidence: Evidence,
-    ) -> Result<Stored, PutError> {
+type Outcomes = PerSend<Result<Stored, OperationError>>;
+
+/// Why sends were not stored together.
+enum Failure {
+    Refused(OperationError),
+    /// One of them is illegal, or may be a repeat.
+    Differ,
+}
+
+/// Stores the sends, whose messages follow each other in `messages`. With `only` it stores them just at that epoch.
+pub(super) fn store(broker: &Broker, only: Option<Epoch>, sends: &mut [Ready], messages: &mut [Message]) -> Outcomes {
+    match store_together(broker, only, sends, messages) {
+        Ok(outcomes) => outcomes,
+        Err(Failure::Refused(refusal)) => sends.iter().map(|_| Err(refusal.clone())).collect(),
+        Err(Failure::Differ) => {
+            let (mut outcomes, mut rest) = (Outcomes::new(), messages);
+            for send in sends.chunks_mut(1) {
+                let own = rest.split_off_mut(..send[0].encoded.count).expect("each send has its messages");
+                outcomes.extend(store(broker, only, send, own));
+                if matches!(outcomes.last(), Some(Err(OperationError::NotMaster(_)))) {
+                    break;
+                }
+            }
+            outcomes
+        }
+    }
+}
+
+/// Makes one append. Only a single send can leave out messages that the log has already.
+fn store_together(
+    broker: &Broker,
+    mut only: Option<Epoch>,
+    sends: &mut [Ready],
+    messages: &mut [Message],
+) -> Result<Outcomes, Failure> {
+    let is_single = sends.len() == 1;
+    let failure = |error| match error {
+        PutError::Illegal(_) if !is_single => Failure::Differ,
+        error => Failure::Refused(refusal(broker, error)),
+    };
+    let (mut lookup, mut found) = (None, None);
+    if sends.iter().any(|send| send.evidence.is_any()) {
+        if !is_single && sends.iter().any(|send| send.evidence.is_proof()) {
+            return Err(Failure::Differ);
+        }
         // Ask this first: within one epoch the log of a master is not cut.
-        let epoch = broker.store.open_epoch(self.origin.epoch)?;
-        let fingerprints: SmallVec<[_; 1]> = encoded.messages.iter().map(|it| broker.store.fingerprint(it)).collect();
+        let epoch = *only.insert(broker.store.open_epoch(only).map_err(failure)?);
+        let fingerprints: PerSend<_> = messages.iter().map(|it| broker.store.fingerprint(it)).collect();
         let recent = broker.store.recent_messages(broker.config.deduplication_window_messages);
-        let copies = first_copies(broker, &recent, &encoded.messages, &fingerprints, evidence);
-        let copies: Vec<_> = copies.iter().map_while(|it| Record::decode(it).ok()).collect();
-        let Some(first) = copies.first() else {
-            let appended = append(broker, &encoded, Some(epoch))?;
-            recent.add(&fingerprints, &appended);
-            return Ok(self.count(broker, encoded, &appended));
-        };
-        broker.metrics.repeats.inc_by(copies.len() as u64);
+        if let [send] = sends {
+            let copies = first_copies(broker, &recent, messages, &fingerprints, send.evidence, send.encoded.has_queue);
+            found = send.found(broker, epoch, &copies.map_err(Failure::Refused)?);
+        // Equal messages among these sends are all new, because their connection still waits for the first answer.
+        } else if messages.iter().zip(&fingerprints).any(|(it, key)| recent.copies(it, *key).next().is_some()) {
+            return Err(Failure::Differ);
+        }
+        lookup = Some((recent, fingerprints));
+    }
+    let known = found.as_ref().map_or(0, |(_, count)| *count);
+    let new = &mut messages[known..];
+    if let Some((stored, _)) = found.take_if(|_| new.is_empty()) {
+        return Ok(Outcomes::from_buf([Ok(stored)]));
+    }
+    if let Some((beginning, _)) = &found {
+        // A batch keeps its order only within one queue.
+        new.iter_mut().for_each(|it| it.queue_id = beginning.response.queue_id);
+        sends[0].encoded.count = new.len();
+    }
+    let appended = broker.store.append_unannounced(new, only).map_err(failure)?;
+    if let Some((recent, fingerprints)) = lookup {
+        recent.add(&fingerprints[known..], &appended);
+    }
+    count(broker, sends, new, &appended);
+    let mut first = 0;
+    let stored = |send: &mut Ready| {
+        let stored = send.appended(broker, &appended, first);
+        first += send.encoded.count;
+        Ok(match found.take() {
+            Some((beginning, _)) => beginning.followed_by(stored),
+            None => stored,
+        })
+    };
+    Ok(sends.iter_mut().map(stored).collect())
+}
 
+impl Ready {
+    /// The send's messages are those of `appended` from the index `first` on.
+    fn appended(&mut self, broker: &Broker, appended: &Appended, first: usize) -> Stored {
+        let (offsets, later) = appended.offsets[first..].split_at(self.encoded.count);
+        let response = Accepted {
+            offset_ids: joined(offsets.iter().map(|it| offset_message_id(&broker.store_host, *it))),
+            queue_id: self.encoded.queue_id,
+            queue_offset: appended.queue_offsets[first],
+            unique_key: self.encoded.unique_key.take(),
+            recall_handle: self.encoded.recall_handle.take(),
+        };
+        let end = later.first().copied().unwrap_or(appended.end);
+        Stored {
+            response,
+            position: LogPosition { epoch: appended.epoch, begin: offsets[0], end },
+            is_retry: self.is_retry,
+        }
+    }
+
+    /// The answer for the first messages of the send, of which the log has these copies, and their number.
+    fn found(&mut self, broker: &Broker, epoch: Epoch, copies: &[LogSlice]) -> Option<(Stored, usize)> {
+        let copies: Vec<_> = copies.iter().map_while(|it| Record::decode(it).ok()).collect();
+        let first = copies.first()?;
         let real_queue = properties::get(first.properties, properties::REAL_QUEUE_ID).and_then(|it| it.parse().ok());
-        let mut response = Accepted {
+        let response = Accepted {
             offset_ids: joined(copies.iter().map(Record::offset_message_id)),
             queue_id: real_queue.filter(|_| first.topic != self.topic).unwrap_or(first.queue_id),
             queue_offset: first.queue_offset,
-            unique_key: encoded.unique_key.take(),
+            unique_key: self.encoded.unique_key.take(),
             recall_handle: timers::recall_handle(first.topic, first.properties, &broker.config.broker_name),
         };
-        let mut end = copies.iter().map(|it| it.physical_offset + it.size as Offset).max().unwrap_or_default();
-        encoded.messages.drain(..copies.len());
-        if !encoded.messages.is_empty() {
-            // A batch keeps its order only within one queue.
-            encoded.messages.iter_mut().for_each(|it| it.queue_id = response.queue_id);
-            let rest = self.store(broker, encoded, Some(epoch))?;
-            (response.offset_ids, end) = (joined([response.offset_ids, rest.response.offset_ids]), rest.position.1.end);
-        }
-        Ok(Stored { response, position: (epoch, first.physical_offset..end) })
+        let end = copies.iter().map(|it| it.physical_offset + it.size as Offset).max()?;
+        let position = LogPosition { epoch, begin: first.physical_offset, end };
+        Some((Stored { response, position, is_retry: self.is_retry }, copies.len()))
     }
 }
 
-fn append(broker: &Broker, encoded: &Encoded, only: Option<Epoch>) -> Result<Appended, PutError> {
-    let appended = broker.store.append_unannounced(&encoded.messages, only)?;
-    if let ([half], [position]) = (&*encoded.messages, &*appended.offsets)
-        && *half.topic == *TRANS_HALF_TOPIC
-        && let Some(mastership) = broker.mastership().filter(|it| it.epoch == appended.epoch)
-    {
-        mastership.transactions.appended(appended.queue_offset, *position);
+impl Stored {
+    fn followed_by(mut self, rest: Stored) -> Stored {
+        self.response.offset_ids = joined([self.response.offset_ids, rest.response.offset_ids]);
+        self.position.end = rest.position.end;
+        self
     }
-    Ok(appended)
+}
+
+/// Counts the appended messages, and notes the transactions that they begin.
+fn count(broker: &Broker, sends: &[Ready], messages: &[Message], appended: &Appended) {
+    let mut first = 0;
+    for of_topic in sends.chunk_by(|one, next| one.topic == next.topic && one.encoded.is_half == next.encoded.is_half) {
+        let begin = first;
+        for send in of_topic {
+            let own = &messages[first..first + send.encoded.count];
+            // A message that waits in a system topic counts for its own topic when it is delivered, as in RocketMQ.
+            broker.statistics.put(&own[0].topic, own.len(), own.iter().map(|it| it.body.len()).sum());
+            if send.encoded.is_half
+                && let Some(mastership) = broker.mastership().filter(|it| it.epoch == appended.epoch)
+            {
+                mastership.transactions.appended(appended.queue_offsets[first], appended.offsets[first]);
+            }
+            first += own.len();
+        }
+        // A half message counts for its own topic when it is committed.
+        let topic = if of_topic[0].encoded.is_half { TRANS_HALF_TOPIC } else { &of_topic[0].topic };
+        broker.metrics.put(topic, &messages[begin..first]);
+    }
+}
+
+pub(super) fn refusal(broker: &Broker, error: PutError) -> OperationError {
+    match error {
+        PutError::Closed(_) => OperationError::NotMaster(format!("service not available now: {error}")),
+        PutError::NotWritable(_) => OperationError::Unavailable(format!("service not available now: {error}")),
+        // Clients try another broker after this. Appends work again as soon as the disk has room.
+        PutError::DiskFull(_) => {
+            let lagging = broker.lagging_groups.load().first().map(|it| format!("; {it}: {}", it.cure()));
+            let why = format!("It may be caused by disk full: {error}{}", lagging.unwrap_or_default());
+            OperationError::Unavailable(format!("service not available now. {why}"))
+        }
+        PutError::Illegal(why) => OperationError::IllegalMessage(format!("the message is illegal: {why}")),
+    }
 }
 
 fn joined(ids: impl IntoIterator<Item = String>) -> String {

@@ -3,16 +3,16 @@
 //! Clients give equal ids to different messages, so the id alone is not enough. Queue, time and address of the producer
 //! do not count, because a client chooses them anew for each attempt.
 
-use proto::light_queue::OFFSETS;
-use proto::message::{Message, Record, body_crc};
-use proto::properties::{self, CLUSTER, MSG_REGION, NAME_END, REAL_QUEUE_ID, REAL_TOPIC, TIMER_OUT_MS, TRACE_ON};
-use proto::topic::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC};
+use super::{Message, Record, body_crc};
+use crate::light_queue::OFFSETS;
+use crate::properties::{self, CLUSTER, MSG_REGION, NAME_END, REAL_QUEUE_ID, REAL_TOPIC, TIMER_OUT_MS, TRACE_ON};
+use crate::topic::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC};
 use std::hash::BuildHasher;
 
 /// The properties that brokers add.
 const OF_BROKERS: [&str; 7] = [MSG_REGION, TRACE_ON, CLUSTER, REAL_TOPIC, REAL_QUEUE_ID, TIMER_OUT_MS, OFFSETS];
 
-pub(super) struct Identity<'a> {
+pub struct Identity<'a> {
     /// The topic that the producer has named, also if the message waits in another one.
     pub topic: &'a str,
     flag: i32,
@@ -24,10 +24,13 @@ pub(super) struct Identity<'a> {
 }
 
 impl<'a> Identity<'a> {
-    pub fn of_message(message: &'a Message) -> Identity<'a> {
-        let Message { ref topic, flag, reconsume_times, ref properties, ref body, .. } = *message;
+    pub fn new(topic: &'a str, flag: i32, reconsume_times: i32, properties: &'a str, body: &'a [u8]) -> Identity<'a> {
         let (topic, body_crc) = (named_topic(topic, properties), body_crc(body));
         Identity { topic, flag, reconsume_times, properties, body, body_crc }
+    }
+
+    pub fn of_message(message: &'a Message) -> Identity<'a> {
+        Identity::new(&message.topic, message.flag, message.reconsume_times, &message.properties, &message.body)
     }
 
     pub fn of_record(record: &Record<'a>) -> Identity<'a> {
