@@ -181,7 +181,7 @@ impl Master {
 
     /// Call this after reading from the store or the catalog. A replaced master may have read its successor's state.
     fn check_lasts(&self) -> anyhow::Result<()> {
-        ensure!(self.broker.lasts(&self.mastership), "this replica is not the master any more");
+        ensure!(self.mastership.lasts(), "this replica is not the master any more");
         Ok(())
     }
 

@@ -409,7 +409,7 @@ async fn run(
         tasks.spawn(backup::run(broker.clone(), Arc::new(move || location.open()), inner.clone()));
     }
     tasks.spawn(provenance::claim_when_proved(broker.clone(), inner.clone()));
-    tasks.spawn(acting::run(broker.clone(), inner.clone()));
+    tasks.spawn(acting::run(server.clone(), inner.clone()));
     tasks.spawn(address_check::run(server.clone(), client.clone(), inner.clone()));
     let leaving = CancellationToken::new();
     let registration = tokio::spawn(registration::run(server.clone(), client, namesrv_addr, leaving.clone()));

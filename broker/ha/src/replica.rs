@@ -530,7 +530,7 @@ impl Replica {
             }
             role::Output::Committed(set) => self.step_master(env, master::Input::Committed(set)),
             role::Output::Publish(state) => {
-                self.published.state.send_replace(state.clone());
+                self.published.publish_role(state.clone());
                 env.role_published(&state);
                 env.send_heartbeats();
             }

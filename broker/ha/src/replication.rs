@@ -223,6 +223,12 @@ impl Replication {
         self.shared.published.state.subscribe()
     }
 
+    /// Calls `observe` with the present role, and then on the replica's task with each one before anybody else sees it.
+    /// It must not wait.
+    pub fn observe_roles(&self, observe: impl Fn(&RoleState) + Send + 'static) {
+        self.shared.published.observe_roles(Box::new(observe));
+    }
+
     /// The cluster's format version, which never decreases. Baton's controllers tell it before they give a role. It is
     /// 0 until then, with fixed roles, and with RocketMQ's controllers.
     pub fn format_version(&self) -> watch::Receiver<FormatVersion> {

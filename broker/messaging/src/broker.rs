@@ -53,6 +53,7 @@ pub struct Broker {
     pub replication: Arc<Replication>,
     pub role: watch::Receiver<RoleState>,
     pub(crate) mastership: ArcSwapOption<Mastership>,
+    pub(crate) mastership_changed: tokio::sync::Notify,
     /// Where the log ended when this process began.
     pub(crate) opened_at: Offset,
     is_stopping: AtomicBool,
@@ -101,9 +102,10 @@ impl Broker {
         if config.enabled_append_prop_crc.unwrap_or(catalog.has_journal()) {
             store.append_checksums();
         }
-        Arc::new(Broker {
+        let broker = Arc::new(Broker {
             role: replication.state(),
             mastership: ArcSwapOption::empty(),
+            mastership_changed: Default::default(),
             opened_at: store.max_offset(),
             is_stopping: AtomicBool::new(false),
             registration: watch::Sender::new(()),
@@ -135,7 +137,9 @@ impl Broker {
             metrics,
             links,
             peers,
-        })
+        });
+        broker.follow_roles();
+        broker
     }
 
     /// The configuration as it is now. Only `namesrvAddr` and the keys of [`Config::is_read_anew`] ever change.
@@ -189,9 +193,13 @@ impl Broker {
         self.config.is_fixed_slave() && !self.peers.reaches_master()
     }
 
-    /// Whether this slave acts for its master, which no nameserver knows any more (`enableSlaveActingMaster`). Of
-    /// several slaves it is the one with the smallest id.
     pub fn is_acting_master(&self) -> bool {
+        self.should_act_for_master() && self.mastership.load().is_some()
+    }
+
+    /// Whether this slave is to act for its master, which no nameserver knows any more (`enableSlaveActingMaster`). Of
+    /// several slaves it is the one with the smallest id.
+    pub fn should_act_for_master(&self) -> bool {
         if !self.config.acting_master_enabled() || !self.is_slave_without_master() || self.replication.has_other_log() {
             return false;
         }

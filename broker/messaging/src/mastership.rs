@@ -1,4 +1,4 @@
-//! What a replica has only while it is the master, or acts for it. `Broker::mastership` begins and ends it.
+//! What a replica has only while it is the master, or acts for it. `promotion` begins and ends it.
 
 use crate::waiting::pop::pops::Pops;
 use crate::waiting::timers::schedule::Schedule;
@@ -38,6 +38,17 @@ impl Mastership {
     pub fn publish(&self) -> SyncVersion {
         self.record_pops();
         self.tables.publish()
+    }
+
+    pub fn lasts(&self) -> bool {
+        !self.ended.is_cancelled()
+    }
+
+    /// Refuses what waits for this mastership, and all later requests to it.
+    pub(crate) fn end(&self) {
+        self.transactions.close();
+        self.tables.end();
+        self.ended.cancel();
     }
 
     /// Gives `work` up when this mastership ends.

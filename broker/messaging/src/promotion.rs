@@ -1,4 +1,8 @@
-//! Begins a mastership, and lets it go on where the last one has stopped (S13).
+//! Begins and ends masterships, and lets each go on where the last one has stopped (S13).
+//!
+//! One task does that: the replica's own, before it publishes a role. So whoever sees a master finds its mastership,
+//! and whoever sees a slave finds none. The role of a slave with a fixed role never changes, and the task that lets it
+//! act for its master takes the replica's place.
 
 use crate::broker::Broker;
 use crate::error::OperationError;
@@ -16,23 +20,36 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 impl Broker {
-    /// The present mastership, also of a slave that acts for its master. The first call after a change of role ends the
-    /// old one and begins the new one, so no operation finds a master without it.
-    pub fn mastership(&self) -> Option<Arc<Mastership>> {
-        loop {
-            // Before the role, so that a late caller cannot replace a newer mastership.
-            let known = self.mastership.load_full();
-            let epoch = self.serving_epoch();
-            if known.as_ref().map(|it| it.epoch) == epoch {
-                return known;
-            }
-            if let Some(last) = &known {
-                last.transactions.close();
-                last.tables.end();
-                last.ended.cancel();
-            }
-            self.mastership.compare_and_swap(&known, epoch.map(|epoch| self.begin_mastership(epoch)));
+    pub(crate) fn follow_roles(self: &Arc<Self>) {
+        if self.config.is_fixed_slave() {
+            return;
         }
+        let broker = Arc::downgrade(self);
+        self.replication.observe_roles(move |state| {
+            let epoch = (state.role == Role::Master).then_some(state.master_epoch);
+            broker.upgrade().inspect(|broker| broker.set_mastership(epoch));
+        });
+    }
+
+    /// For a slave with a fixed role: begins or ends its mastership, as [`Broker::should_act_for_master`] has said.
+    pub fn act_for_master(&self, acts: bool) {
+        assert!(self.config.is_fixed_slave(), "only the replica's task changes the mastership of other roles");
+        let epoch = self.role.borrow().master_epoch;
+        self.set_mastership(acts.then_some(epoch));
+    }
+
+    fn set_mastership(&self, epoch: Option<Epoch>) {
+        if self.mastership().map(|present| present.epoch) == epoch {
+            return;
+        }
+        self.mastership.swap(None).inspect(|last| last.end());
+        self.mastership.store(epoch.map(|epoch| self.begin_mastership(epoch)));
+        self.mastership_changed.notify_waiters();
+    }
+
+    /// The present mastership, also of a slave that acts for its master.
+    pub fn mastership(&self) -> Option<Arc<Mastership>> {
+        self.mastership.load_full()
     }
 
     /// Like [`Broker::mastership`], with the refusal of a replica that has none.
@@ -64,37 +81,18 @@ impl Broker {
 
     /// Passes the progress of each mastership on to its slaves. Runs until the caller drops this future.
     pub async fn replicate_progress(&self) {
-        let mut role = self.role.clone();
-        // An acting slave's mastership begins and ends without a change of its role.
-        let mut may_have_changed = async || _ = tokio::time::timeout(self.idle_pause(), role.changed()).await;
         loop {
-            let Some(mastership) = self.mastership() else {
-                may_have_changed().await;
-                continue;
-            };
-            tokio::select! {
-                biased;
-                () = async { while self.lasts(&mastership) { may_have_changed().await } } => {}
-                () = mastership.tables.run(|| mastership.record_pops()) => {}
+            let changed = self.mastership_changed.notified();
+            if let Some(mastership) = self.mastership() {
+                mastership.while_it_lasts(mastership.tables.run(|| mastership.record_pops())).await;
             }
+            changed.await;
         }
-    }
-
-    fn serving_epoch(&self) -> Option<Epoch> {
-        let (is_master, epoch) = {
-            let role = self.role.borrow();
-            (role.role == Role::Master, role.master_epoch)
-        };
-        (is_master || self.is_acting_master()).then_some(epoch)
-    }
-
-    pub fn lasts(&self, mastership: &Arc<Mastership>) -> bool {
-        self.mastership().is_some_and(|it| Arc::ptr_eq(&it, mastership))
     }
 
     /// Like [`Broker::mastership`], but not of an acting slave.
     pub fn own_mastership(&self) -> Option<Arc<Mastership>> {
-        self.mastership().filter(|_| self.is_master())
+        if self.config.is_fixed_slave() { None } else { self.mastership() }
     }
 
     /// Takes the tables over. Pops are served once the queues have caught up; sends do not wait for that.
@@ -193,7 +191,7 @@ async fn catch_up(broker: Arc<Broker>, mastership: Arc<Mastership>, revision: u6
         () = broker.store.until_dispatched(mastership.log_end) => {}
         () = serve_backlog(&broker, &mastership) => {}
     }
-    if broker.lasts(&mastership) {
+    if mastership.lasts() {
         if broker.clamp_offsets(revision) || mastership.pops.load().is_none() {
             broker.load_pops(&mastership);
         }

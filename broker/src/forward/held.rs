@@ -80,9 +80,13 @@ impl Forward {
         *self.relay.transport().is_linked.borrow()
     }
 
+    /// Follows [`Forward::reaches_master`].
+    pub fn watch_reach(&self) -> watch::Receiver<bool> {
+        self.relay.transport().is_linked.subscribe()
+    }
+
     pub async fn until_master_is_unreachable(&self) {
-        let mut is_linked = self.relay.transport().is_linked.subscribe();
-        let _self_has_the_sender = is_linked.wait_for(|is_linked| !is_linked).await.is_ok();
+        let _self_has_the_sender = self.watch_reach().wait_for(|reaches| !reaches).await.is_ok();
     }
 
     /// `None` if too many requests wait.

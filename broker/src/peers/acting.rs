@@ -10,34 +10,41 @@
 //!
 //! The master takes the offsets and the progress of deliveries back when it returns (`peers/sync/returning_master`).
 
+use crate::server::Server;
 use messaging::Broker;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// How often this slave checks whether its master is away.
+/// How often this slave checks whether its log is still a copy of its master's. Nothing tells it of that.
 const PERIOD: Duration = Duration::from_millis(200);
 
-/// Checks until stopped whether this slave acts for its master, and logs each change. When it begins to act, it loads
-/// which messages consumers have popped.
-pub async fn run(broker: Arc<Broker>, stop: CancellationToken) {
-    if !broker.config.acting_master_enabled() {
+/// Lets this slave act for its master while that is away, until stopped.
+pub async fn run(server: Arc<Server>, stop: CancellationToken) {
+    let broker = &server.broker;
+    if !broker.config.acting_master_enabled() || !broker.config.is_fixed_slave() {
         return;
     }
-    let mut acted = false;
-    while stop.run_until_cancelled(tokio::time::sleep(PERIOD)).await.is_some() {
-        let acts = broker.is_acting_master();
-        // The master may have been back for a moment since the last look, and the pops were forgotten then.
-        if acts && !(acted && broker.serves_pops()) {
-            begin(&broker);
+    let (mut role, mut reaches_master) = (broker.role.clone(), server.forward.watch_reach());
+    loop {
+        let (acted, acts) = (broker.mastership().is_some(), broker.should_act_for_master());
+        broker.act_for_master(acts);
+        if acts && !acted {
+            begin(broker);
         } else if acted && !acts {
             tracing::info!("the master is back: this slave does not act for it any more");
         }
-        acted = acts;
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => return,
+            Ok(()) = role.changed() => {}
+            Ok(()) = reaches_master.changed() => {}
+            () = tokio::time::sleep(PERIOD) => {}
+        }
     }
 }
 
-/// Begins to act for the master. Loads which messages consumers have popped.
+/// Loads which messages consumers have popped.
 fn begin(broker: &Broker) {
     let advice = match broker.config.enable_remote_escape {
         true if broker.catalog.is_lost() => "messages that are due wait for it, because this slave has lost tables",

@@ -69,7 +69,7 @@ async fn answer(server: Arc<Server>, mastership: &Arc<Mastership>, request: Sync
             false => Some(broker.quotas.long_work[LongWork::Sync as usize].acquire(request.broker_id).await),
         };
         role.mark_unchanged();
-        if !broker.lasts(mastership) {
+        if !mastership.lasts() {
             return refusal(broker.not_master());
         }
         let log_end = broker.store.max_offset();

@@ -6,7 +6,7 @@ use crate::remoting::tests::{DEADLINE, Fixture, config};
 use crate::wire::answered;
 use forwarding::driver::Attempt;
 use ha::replica::published::Published;
-use ha::{DetachedReplica, Replication, Role};
+use ha::{DetachedReplica, Replication, Role, RoleState};
 use node::remoting::Client;
 use proto::body::{LockBatchRequestBody, MessageQueue};
 use proto::header::*;
@@ -38,7 +38,7 @@ impl OldMaster {
         store.set_confirm_offset(store.append(&[crate::tests::message(TOPIC, "")]).expect("appended").end);
 
         let replica = Arc::new(Published::default());
-        replica.state.send_modify(|state| (state.role, state.master_epoch) = (Role::Master, 1));
+        replica.publish_role(RoleState { role: Role::Master, master_epoch: 1, ..RoleState::default() });
         let events = tokio::sync::mpsc::channel(1).0;
         let detached = DetachedReplica { published: replica.clone(), events, boot_id: String::new(), promised: 1 };
         let client = Client::new(Default::default());
@@ -61,7 +61,7 @@ impl OldMaster {
             waiting.push(answer);
         }
         let slave = Role::Slave { master: successor.as_master() };
-        self.replica.state.send_modify(|state| (state.role, state.master_epoch) = (slave, 2));
+        self.replica.publish_role(RoleState { role: slave, master_epoch: 2, ..RoleState::default() });
         assert!(self.server.broker.mastership().is_none());
         // The last request is the first to hear of it.
         let answers = futures_util::future::join_all(waiting.into_iter().rev());

@@ -243,7 +243,7 @@ impl ReplicaEnvironment for SimulatedEnvironment<'_> {
         }
         ctx.reaches(Point::Proposal, broker.node);
         if purpose == ProposalPurpose::Change
-            && broker.process.as_ref().is_some_and(|it| !set.is_subset(&it.published.state.borrow().sync_state_set))
+            && broker.process.as_ref().is_some_and(|it| !set.is_subset(&it.published.role().sync_state_set))
         {
             ctx.reaches(Point::Joining, broker.node);
         }

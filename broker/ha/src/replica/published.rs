@@ -19,7 +19,9 @@ pub struct Published {
     gate: ArcSwap<WriteGate>,
     /// Notified after each change of the gate.
     pub gate_changed: tokio::sync::Notify,
-    pub state: watch::Sender<RoleState>,
+    /// Changed by [`Published::publish_role`].
+    pub(crate) state: watch::Sender<RoleState>,
+    role_observer: Mutex<Option<RoleObserver>>,
     /// The controllers' lease for the current or last mastership, in monotonic milliseconds (S5).
     pub lease: Mutex<Lease>,
     /// When the newest heartbeat was sent that has got a lease. 0 before the first.
@@ -33,6 +35,8 @@ pub struct Published {
     pub required_replicas: watch::Sender<Option<MaximalSet>>,
     pub heartbeats: Heartbeats,
 }
+
+type RoleObserver = Box<dyn Fn(&RoleState) + Send>;
 
 /// What heartbeats say besides the state of the log, and whether they are sent.
 #[derive(Default)]
@@ -71,6 +75,7 @@ impl Default for Published {
             gate: ArcSwap::from_pointee(WriteGate::Closed("no role yet".to_owned())),
             gate_changed: tokio::sync::Notify::new(),
             state: watch::Sender::default(),
+            role_observer: Mutex::default(),
             lease: Mutex::default(),
             lease_asked_at: watch::Sender::new(0),
             slave_probes: SlaveProbes::default(),
@@ -82,6 +87,23 @@ impl Default for Published {
 }
 
 impl Published {
+    pub fn role(&self) -> watch::Ref<'_, RoleState> {
+        self.state.borrow()
+    }
+
+    pub fn publish_role(&self, state: RoleState) {
+        let observer = self.role_observer.lock();
+        observer.iter().for_each(|observe| observe(&state));
+        self.state.send_replace(state);
+    }
+
+    pub(crate) fn observe_roles(&self, observe: RoleObserver) {
+        let mut observer = self.role_observer.lock();
+        let present = self.role().clone();
+        observe(&present);
+        *observer = Some(observe);
+    }
+
     /// What later registrations report of the present role, which is that of `epoch`. It changes with each proposal and
     /// each published role.
     pub fn role_at(&self, epoch: Epoch) -> LastRole {

@@ -56,7 +56,7 @@ pub(super) async fn begin(
     {
         // Another consumer of the group may have been quicker, and must not see only some of these offsets.
         let mut new_groups = broker.new_groups.lock();
-        if !broker.lasts(&mastership) {
+        if !mastership.lasts() {
             return Err(broker.not_master());
         }
         if !broker.catalog.has_offsets(group, topic) {

@@ -166,8 +166,8 @@ impl Pop {
     }
 
     /// The messages in flight. `None` until the mastership has loaded them, and once it is over.
-    fn pops(&self, broker: &Broker) -> Option<Arc<Pops>> {
-        self.master.pops.load_full().filter(|_| broker.lasts(&self.master))
+    fn pops(&self) -> Option<Arc<Pops>> {
+        if self.master.lasts() { self.master.pops.load_full() } else { None }
     }
 
     fn start(self, broker: &Arc<Broker>) -> Outcome<Polled> {
@@ -219,7 +219,7 @@ impl Pop {
                 return self.found(&broker.held_pops, popped).await;
             }
             // The queues were read at the deadline once more.
-            if Instant::now() >= self.deadline || broker.long_polling.is_closed() || !broker.lasts(&self.master) {
+            if Instant::now() >= self.deadline || broker.long_polling.is_closed() || !self.master.lasts() {
                 return Ok(self.nothing(PollResult::Nothing));
             }
             if popped.is_unfinished {

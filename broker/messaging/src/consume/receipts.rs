@@ -161,7 +161,7 @@ impl Mastership {
         if self.pops.load().is_none() {
             let _or_late = tokio::time::timeout(LOADING_TIMEOUT, self.ended.run_until_cancelled(loaded)).await;
         }
-        if self.ended.is_cancelled() {
+        if !self.lasts() {
             return Err(NotReplicated::Deposed.into());
         }
         let why = "this replica does not know yet what is in flight";

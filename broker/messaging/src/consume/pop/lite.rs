@@ -238,7 +238,7 @@ impl Pop {
         }
         for (at, queue) in queues.iter().enumerate() {
             // Another replica may have become the master in the last pause.
-            if self.pops(broker).is_none() {
+            if self.pops().is_none() {
                 return;
             }
             // A deletion removes the offsets before the messages, which would all come again.

@@ -115,7 +115,7 @@ impl Pop {
     /// Takes the messages that are in flight under this pop's attempt id. Its client has not got the answer with them.
     pub(super) fn read_again(&self, broker: &Broker) -> Popped {
         let mut popped = Popped { pop_time: wall_ms(), ..Popped::default() };
-        let (PopOrder::InOrder { attempt_id: Some(_) }, Some(pops)) = (&self.order, self.pops(broker)) else {
+        let (PopOrder::InOrder { attempt_id: Some(_) }, Some(pops)) = (&self.order, self.pops()) else {
             return popped;
         };
         let topics = match &self.lite {
@@ -165,13 +165,13 @@ impl Pop {
         if let Some(released) = broker.replication.held(LONGEST_HELD) {
             released.await;
         }
-        if let Some(pops) = self.pops(broker)
+        if let Some(pops) = self.pops()
             && !pops.tables.slaves_respond().await
         {
             return Popped { is_held_up: true, ..Popped::default() };
         }
         let mut popped = Popped { pop_time: wall_ms(), other_members: self.other_members(broker), ..Popped::default() };
-        if self.pops(broker).is_none() {
+        if self.pops().is_none() {
             return popped;
         }
         if let Some(client) = &self.lite {
@@ -231,7 +231,7 @@ impl Pop {
     async fn read_each(&self, broker: &Broker, topic: &Arc<str>, ids: impl Iterator<Item = i32>, popped: &mut Popped) {
         for (at, queue_id) in ids.enumerate() {
             // Another replica may have become the master in the last pause.
-            if self.pops(broker).is_none() {
+            if self.pops().is_none() {
                 return;
             }
             self.read_queue(broker, topic, queue_id, popped);
@@ -305,7 +305,7 @@ impl Pop {
         order: &PopOrder,
         popped: &mut Popped,
     ) -> Option<Claim<'a>> {
-        let pops = self.pops(broker)?;
+        let pops = self.pops()?;
         for _ in 0..2 {
             match broker.claim_pop(&pops, queue, order) {
                 Read::From(from) => return Some(Claim { pops, queue, from }),
