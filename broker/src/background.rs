@@ -3,6 +3,7 @@
 
 use crate::disk::store_format;
 use crate::server::Server;
+use crate::stop::stopped;
 use catalog::table_sizes::Watched;
 use ha::{Role, RoleState};
 use messaging::Broker;
@@ -42,15 +43,6 @@ impl UnreplicatedTime {
         let alone = state.role == Role::Master && state.sync_state_set.len() <= 1;
         self.0 = if alone { self.0.saturating_add(1) } else { 0 };
         self.0 == UNREPLICATED_WARNING
-    }
-}
-
-/// Waits for `pause`. True if cancelled meanwhile.
-pub async fn stopped(stop: &CancellationToken, pause: Duration) -> bool {
-    tokio::select! {
-        biased;
-        () = stop.cancelled() => true,
-        () = tokio::time::sleep(pause) => false,
     }
 }
 

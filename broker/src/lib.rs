@@ -37,6 +37,7 @@ mod peers;
 mod remoting;
 mod router;
 mod server;
+mod stop;
 mod wire;
 
 pub use backup::restore;

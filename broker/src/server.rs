@@ -5,7 +5,7 @@ use crate::access_control::AccessControl;
 use crate::disk::scrubber::Scrubber;
 use crate::forward::held::Forward;
 use crate::observe::metrics::ServerMetrics;
-use crate::observe::trends::Trends;
+use crate::observe::trends::record::Trends;
 use crate::peers::copies::OtherCopies;
 use crate::peers::long_answers::LongAnswers;
 use crate::peers::other_brokers::OtherBrokers;

@@ -2,20 +2,20 @@
 
 use crate::clients::ClientTable;
 use crate::config::Config;
-use crate::consume::lite_pull::{FirstPulls, UnwantedMessages};
+use crate::consume::lite_pull::tables::{FirstPulls, UnwantedMessages};
 use crate::consume::lite_topics::LiteSubscriptions;
 use crate::consume::long_polling::LongPolling;
-use crate::consume::new_groups::NewGroups;
-use crate::consume::skips::RecentSkips;
+use crate::consume::new_groups::recent::NewGroups;
+use crate::consume::skips::recent::RecentSkips;
 use crate::counters::metrics::Metrics;
 use crate::counters::statistics::Statistics;
 use crate::error::OperationError;
 use crate::links::{ClientLinks, Peers};
 use crate::mastership::Mastership;
-use crate::produce::deduplication::AnsweredRepeats;
+use crate::produce::deduplication::answered::AnsweredRepeats;
 use crate::quotas::Quotas;
-use crate::waiting::Waiting;
 use crate::waiting::pop::pops::HeldPops;
+use crate::waiting::state::Waiting;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use catalog::Catalog;
 use ha::{Replication, Role, RoleState};

@@ -3,7 +3,6 @@
 use crate::clients::ConnectionId;
 use crate::config::Config;
 use crate::consume::lite_topics::LiteClient;
-use crate::consume::offsets::Commit;
 use catalog::Settings;
 use futures_util::future::BoxFuture;
 use proto::Offset;
@@ -27,6 +26,15 @@ pub struct Question {
     pub unique_key: Option<String>,
     pub offset_id: String,
     pub body: Vec<u8>,
+}
+
+/// How far a group has consumed a queue.
+#[derive(Clone, Copy)]
+pub struct Commit<'a> {
+    pub group: &'a str,
+    pub topic: &'a str,
+    pub queue_id: i32,
+    pub offset: i64,
 }
 
 /// The master of this set, and the other broker sets. `config` names the nameservers that know them.

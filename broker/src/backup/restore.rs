@@ -5,10 +5,11 @@ pub(crate) use super::target::take_over;
 
 use super::target::{EmptyTarget, Mark};
 use super::{location, tables};
-use crate::background::{flushed, stopped};
+use crate::background::flushed;
 use crate::disk::store_format;
 use crate::peers::queue_tables::from_table;
 use crate::peers::sync::delete_topics;
+use crate::stop::stopped;
 use anyhow::{Context, bail, ensure};
 use archive::{ArchiveError, Follower, History, Piece, Point, PointName};
 use catalog::sync::SyncBody;

@@ -2,7 +2,7 @@
 //!
 //! The store's lock keeps another broker out only while the owner runs.
 
-use crate::background::stopped;
+use crate::stop::stopped;
 use catalog::Catalog;
 use catalog::json_file;
 use catalog::missing_tables::{self, MissingTables};

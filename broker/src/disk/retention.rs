@@ -13,7 +13,7 @@
 //! Only the disk of the log counts for `cleanFileForciblyEnable`.
 
 use super::dledger_store;
-use crate::background::stopped;
+use crate::stop::stopped;
 use ha::HaStatus;
 use messaging::config::Config;
 use messaging::consume::{BOUND_TO, UnreadMessages};

@@ -1,7 +1,7 @@
 //! Verifies the whole store in *passes*, at a bounded rate. `peers/repair` mends what a pass finds in the log.
 
-use crate::background::stopped;
 use crate::server::Server;
+use crate::stop::stopped;
 use node::clock::monotonic_ms;
 use parking_lot::Mutex;
 use proto::body::ScrubStatus;

@@ -2,8 +2,8 @@
 
 use super::cluster::Cluster;
 use super::sdk::{Abilities, Sdk};
-use super::session::Session;
-use super::sessions::{Caller, Sessions};
+use super::session::{Caller, Session};
+use super::sessions::Sessions;
 use crate::wire::no_namespaces;
 use auth::Check;
 use axum::http::HeaderMap;

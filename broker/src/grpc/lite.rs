@@ -1,35 +1,18 @@
 //! SyncLiteSubscription: which lite topics a client reads.
 
+pub(super) mod known;
+
 use super::call::{Arrival, group_name, topic_name};
 use super::cluster::Target;
 use super::session::Session;
 use super::settings::LITE_QUOTA;
+use known::{KnownSubscription, Master};
 use proto::body::{LiteAction, LiteOffset, LiteOffsetKind, LiteSubscription, LiteSubscriptionRequest};
 use proto::code::request;
 use proto::grpc::v2::offset_option::OffsetType;
 use proto::grpc::v2::{self, Code, LiteSubscriptionAction, Status};
-use proto::{Epoch, light_queue, printable};
+use proto::{light_queue, printable};
 use std::collections::BTreeMap;
-
-/// All lite topics that a client has named at this replica.
-pub struct KnownSubscription {
-    whole: LiteSubscription,
-    /// By broker set, the master that has been told of them.
-    told: BTreeMap<String, Master>,
-}
-
-/// What changes when a set gets another master, as far as this replica sees that.
-#[derive(Clone, PartialEq, Eq)]
-enum Master {
-    OfOwnSet(Epoch),
-    OfOtherSet(Option<String>),
-}
-
-impl KnownSubscription {
-    pub fn forget(&mut self, lite_topic: &str) {
-        self.whole.lite_topic_set.remove(lite_topic);
-    }
-}
 
 pub async fn subscribe(arrival: Arrival, request: v2::SyncLiteSubscriptionRequest) -> Result<(), Status> {
     let (topic, group) = (topic_name(&request.topic)?, group_name(&request.group)?);

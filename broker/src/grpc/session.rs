@@ -3,10 +3,9 @@
 
 use super::cluster::{Cluster, Target};
 use super::contact::{Contact, Line};
-use super::lite::KnownSubscription;
+use super::lite::known::KnownSubscription;
 use super::operation::{Operation, Settle, Settlement};
 use super::renewal::Renewals;
-use super::sessions::Caller;
 use messaging::consume::PoppedMessage;
 use node::clock::monotonic_ms;
 use node::grpc::Peer;
@@ -48,6 +47,14 @@ pub struct Session {
     contact: Mutex<Contact>,
     /// Its Telemetry streams, the newest last.
     streams: Mutex<Vec<Stream>>,
+}
+
+/// Who makes a call.
+pub struct Caller<'a> {
+    pub id: &'a str,
+    pub user: &'a str,
+    pub language: &'a dyn Fn() -> Language,
+    pub peer: &'a Peer,
 }
 
 /// The server's end of a Telemetry stream.

@@ -2,13 +2,12 @@
 
 use super::cluster::Cluster;
 use super::renewal::Renewals;
-use super::session::Session;
+use super::session::{Caller, Session};
 use super::{presence, questions, renewal};
 use node::clock::monotonic_ms;
-use node::grpc::Peer;
 use parking_lot::Mutex;
 use proto::grpc::v2::{Code, Status};
-use proto::remoting::{Frame, Language};
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -30,14 +29,6 @@ struct Table {
     by_id: BTreeMap<String, Vec<Arc<Session>>>,
     count: usize,
     count_by_address: BTreeMap<IpAddr, usize>,
-}
-
-/// Who makes a call.
-pub struct Caller<'a> {
-    pub id: &'a str,
-    pub user: &'a str,
-    pub language: &'a dyn Fn() -> Language,
-    pub peer: &'a Peer,
 }
 
 impl Sessions {

@@ -4,14 +4,12 @@
 
 mod hour;
 mod latencies;
+pub(crate) mod record;
 
 use super::lag;
 use crate::server::Server;
-use hour::Hour;
-use latencies::Latencies;
 use messaging::disk_space;
 use node::clock::wall_ms;
-use parking_lot::Mutex;
 use proto::body::{TREND_PERIOD_MS, TrendSample};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,19 +17,6 @@ use tokio_util::sync::CancellationToken;
 
 /// A look at all groups is followed by a pause that is so many times as long.
 const REST: u32 = 100;
-
-#[derive(Default)]
-pub struct Trends {
-    hour: Mutex<Hour>,
-    pub send_latencies: Latencies,
-}
-
-impl Trends {
-    /// The oldest first.
-    pub fn samples(&self, group: Option<&str>) -> Vec<TrendSample> {
-        self.hour.lock().samples(group)
-    }
-}
 
 /// The counters of a broker at one time.
 struct Reading {

@@ -1,48 +1,29 @@
 //! Completes the offsets of Java's lite pull consumer, which commits only behind a message that it has polled.
 
-use super::offsets::Commit;
-use super::pull::PullRequest;
+pub(crate) mod tables;
+
 use crate::broker::Broker;
 use crate::filter::subscription::{TagFilter, is_tag};
+use crate::links::Commit;
 use crate::waiting::pop::table::GroupQueue;
-use std::collections::BTreeMap;
-use std::ops::Range;
 
 /// Entries that one commit looks at. The client repeats it every 5 s.
 const MOST_ENTRIES: i64 = 65_536;
-const MOST_QUEUES: usize = 100_000;
-
-/// Where consumers have begun that were told of no offset: the offset of their first pull. Later pulls read ahead.
-#[derive(Debug, Default)]
-pub(crate) struct FirstPulls(BTreeMap<GroupQueue, Option<i64>>);
-
-impl FirstPulls {
-    pub(super) fn expect(&mut self, queue: &GroupQueue) {
-        if self.0.len() >= MOST_QUEUES {
-            self.0.clear();
-        }
-        self.0.entry(queue.clone()).or_default();
-    }
-}
 
 /// Gives a group its offset in a queue in which it has not got a message yet. Otherwise its next consumer would begin
 /// at the queue's end. A group without any offset in the topic may keep its progress elsewhere.
-pub(super) fn note_beginning(broker: &Broker, pull: &PullRequest) {
-    let PullRequest { group, topic, queue_id, offset, .. } = pull;
-    if broker.first_pulls.lock().0.is_empty() || !broker.is_master() {
+pub(super) fn note_beginning(broker: &Broker, pulled_from: Commit<'_>) {
+    let Commit { group, topic, queue_id, offset } = pulled_from;
+    if broker.first_pulls.lock().is_empty() || !broker.is_master() {
         return;
     }
-    let queue = GroupQueue { topic: topic.as_str().into(), group: group.as_str().into(), queue_id: *queue_id };
-    let first = broker.first_pulls.lock().0.get_mut(&queue).map(|first| *first.get_or_insert(*offset));
+    let queue = GroupQueue { topic: topic.into(), group: group.into(), queue_id };
+    let first = broker.first_pulls.lock().on_pull(&queue, offset);
     if let Some(first) = first.filter(|_| broker.catalog.has_offsets(group, topic)) {
-        let _has_room = broker.commit_first(group, topic, *queue_id, first.max(0));
-        broker.first_pulls.lock().0.remove(&queue);
+        let _has_room = broker.commit_first(group, topic, queue_id, first.max(0));
+        broker.first_pulls.lock().forget(&queue);
     }
 }
-
-/// The offsets behind each group's last commit that have no message for these tags.
-#[derive(Debug, Default)]
-pub(crate) struct UnwantedMessages(BTreeMap<GroupQueue, (TagFilter, Range<i64>)>);
 
 /// Moves a commit past the messages that the group's tags do not want. A rare tag would otherwise keep the whole log.
 pub(super) fn behind_unwanted(broker: &Broker, commit: Commit<'_>) -> i64 {
@@ -55,8 +36,8 @@ pub(super) fn behind_unwanted(broker: &Broker, commit: Commit<'_>) -> i64 {
     let passed = broker.catalog.offset(group, topic, queue_id).map_or(0, |stored| stored.min(min));
     let Some(tags) = common_tags(broker, group, topic) else { return offset.max(passed) };
     let queue = GroupQueue { topic: topic.into(), group: group.into(), queue_id };
-    let known = broker.unwanted.lock().0.remove(&queue).filter(|it| it.0 == tags && it.1.start == offset);
-    let mut next = known.map_or(offset, |it| it.1.end).max(passed);
+    let known = broker.unwanted.lock().end(&queue, &tags, offset);
+    let mut next = known.unwrap_or(offset).max(passed);
     let until = next.saturating_add(MOST_ENTRIES);
     while (min..until).contains(&next) {
         let entries = broker.store.entries(topic, queue_id, next, until - next).unwrap_or_default();
@@ -66,11 +47,7 @@ pub(super) fn behind_unwanted(broker: &Broker, commit: Commit<'_>) -> i64 {
             break;
         }
     }
-    let mut all = broker.unwanted.lock();
-    if all.0.len() >= MOST_QUEUES {
-        all.0.clear();
-    }
-    all.0.insert(queue, (tags, offset..next));
+    broker.unwanted.lock().note(queue, tags, offset..next);
     next
 }
 

@@ -6,6 +6,8 @@
 //! A group begins in all queues of a topic at once. So a queue without an offset was added later, and the group gets
 //! all its messages.
 
+pub(crate) mod recent;
+
 use super::page_cache::warm_beginning;
 use crate::broker::Broker;
 use crate::clients::wants_last_offset;
@@ -17,7 +19,6 @@ use node::clock::{monotonic_ms, wall_ms};
 use proto::body::{ConsumerData, SkipReason};
 use proto::topic::{group_of, validate_topic};
 use proto::{Millis, light_queue};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// How long before its first heartbeat a consumer may have missed a new topic or a new broker set of it. Clients look
@@ -164,25 +165,6 @@ pub(super) fn has_begun(broker: &Broker, group: &str) -> bool {
 async fn may_be_known_elsewhere(broker: &Broker, group: &str, topic: &str) -> bool {
     let config = broker.live().clone();
     broker.peers.may_know(&config, group, topic).await
-}
-
-/// How long a group counts as new for other broker sets, which its consumers ask at about the same time. If this were
-/// longer than the time for which a new group looks back, the group could skip there what was sent after it began here.
-const NEW_FOR: Millis = 120_000;
-
-/// Groups that have begun here, by `topic@group`, and when, on the monotonic clock.
-#[derive(Debug, Default)]
-pub(crate) struct NewGroups(BTreeMap<(String, String), Millis>);
-
-impl NewGroups {
-    pub(crate) fn begins(&mut self, now: Millis, topic: &str, group: &str) {
-        self.0.retain(|_, begun| *begun + NEW_FOR > now);
-        self.0.insert((topic.to_owned(), group.to_owned()), now);
-    }
-
-    pub(crate) fn is_new(&self, now: Millis, topic: &str, group: &str) -> bool {
-        self.0.get(&(topic.to_owned(), group.to_owned())).is_some_and(|begun| *begun + NEW_FOR > now)
-    }
 }
 
 impl Broker {

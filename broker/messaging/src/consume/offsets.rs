@@ -5,6 +5,7 @@ use super::new_groups::{self, YoungQueues};
 use super::page_cache::warm_beginning;
 use crate::broker::Broker;
 use crate::error::{OperationError, group_missing, topic_missing};
+use crate::links::Commit;
 use crate::operation::{Eventual, Outcome};
 use crate::quotas::LongWork;
 use crate::settings::on_demand::{group_settings, is_light_group};
@@ -23,15 +24,6 @@ pub enum CommittedBy {
     OneWayRequest,
     /// The consumer waits for the answer, so the answer waits for the slaves.
     Request,
-}
-
-/// How far a group has consumed a queue.
-#[derive(Clone, Copy)]
-pub struct Commit<'a> {
-    pub group: &'a str,
-    pub topic: &'a str,
-    pub queue_id: i32,
-    pub offset: i64,
 }
 
 /// With `may_begin` a group without an offset may be told where to start.

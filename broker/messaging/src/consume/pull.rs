@@ -7,7 +7,6 @@ mod check;
 
 use super::lite_pull;
 use super::long_polling::{self, NewestPull};
-use super::offsets::Commit;
 use super::other_members::OtherMembers;
 use super::own_retries::OwnRetries;
 use super::page_cache;
@@ -21,6 +20,7 @@ use crate::clients::Subscription;
 use crate::counters::statistics::QueueRead;
 use crate::error::OperationError;
 use crate::filter::subscription::TAG;
+use crate::links::Commit;
 use crate::operation::{Caller, Eventual, Outcome};
 use crate::settings::on_demand::{group_to_create, is_light_group};
 use crate::waiting::pop::table::GroupQueue;
@@ -228,7 +228,8 @@ impl Pull {
         let end = || broker.store.queue_bounds(&self.topic, request.queue_id).map_or(0, |(_, end)| end);
         if !broker.is_master() || request.offset <= end() {
             if request.commit.is_none() {
-                lite_pull::note_beginning(broker, request);
+                let PullRequest { ref group, ref topic, queue_id, offset, .. } = *request;
+                lite_pull::note_beginning(broker, Commit { group, topic, queue_id, offset });
             }
             return self.read(broker);
         }

@@ -2,6 +2,8 @@
 //!
 //! A message that no member's filter wants is not skipped, because the group has not subscribed to it.
 
+pub(crate) mod recent;
+
 use super::unread::expires_unread;
 use crate::broker::Broker;
 use crate::waiting::pop::table::GroupQueue;
@@ -9,13 +11,8 @@ use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
 use proto::body::{SkipReason, Skipped};
 use proto::topic::is_system_group;
-use std::collections::VecDeque;
 use std::ops::Range;
 use store::{Gap, GapCause};
-
-/// For so long and so many, `doctor` shows the skips that nobody has asked for.
-const SHOWN_MS: i64 = 24 * 3_600_000;
-const MOST_SHOWN: usize = 100;
 
 /// A topic may have thousands of queues. The two limits are apart, so that no ordinary line hides a warning.
 static ASKED_FOR: LogLimiter = LogLimiter::new();
@@ -70,24 +67,6 @@ impl Broker {
 
     /// The skips of the last day that nobody has asked for.
     pub fn recent_skips(&self) -> Vec<Skipped> {
-        let now = wall_ms();
-        self.skips.lock().0.iter().filter(|it| now - it.at_ms < SHOWN_MS).cloned().collect()
-    }
-}
-
-/// The oldest first, one for each group, topic and reason.
-#[derive(Debug, Default)]
-pub(crate) struct RecentSkips(VecDeque<Skipped>);
-
-impl RecentSkips {
-    fn add(&mut self, mut new: Skipped) {
-        let same =
-            self.0.iter().position(|it| (&it.group, &it.topic, it.reason) == (&new.group, &new.topic, new.reason));
-        let earlier = same.and_then(|at| self.0.remove(at)).filter(|it| new.at_ms - it.at_ms < SHOWN_MS);
-        new.messages += earlier.map_or(0, |it| it.messages);
-        if self.0.len() == MOST_SHOWN {
-            self.0.pop_front();
-        }
-        self.0.push_back(new);
+        self.skips.lock().shown_at(wall_ms())
     }
 }

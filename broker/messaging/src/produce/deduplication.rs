@@ -3,6 +3,8 @@
 //! Whoever repeats a send, only the master looks it up, among the recent messages of its log ([`first_copies`]). A
 //! repeat gets the position of the first copy, and waits for its confirmation as the first send did (S3).
 
+pub(crate) mod answered;
+
 use super::send::request::SendRequest;
 use crate::broker::Broker;
 use crate::config::Config;
@@ -29,7 +31,6 @@ use tokio_util::sync::CancellationToken;
 const INTERVAL: Duration = Duration::from_millis(500);
 /// RocketMQ's clients wait so many milliseconds for the answer to a send.
 const CLIENT_TIMEOUT_MS: i64 = 3_000;
-const MOST_ANSWERED: usize = 65_536;
 /// Allows for coarse clocks, and for a repeat's way from its relay.
 const AGE_MARGIN_MS: Millis = 250;
 
@@ -77,22 +78,6 @@ impl Evidence {
 /// Whether `deduplicateSends` holds for this topic. Operators send the same message to a group's topics on purpose.
 pub fn deduplicates(config: &Config, topic: &TopicConfig) -> bool {
     attributes::deduplicates(topic).unwrap_or(config.deduplicate_sends) && group_of(&topic.topic_name).is_none()
-}
-
-/// By a first copy's place in the log: the connection whose repeat has got its answer last.
-#[derive(Debug, Default)]
-pub(crate) struct AnsweredRepeats(BTreeMap<Offset, SocketAddr>);
-
-impl AnsweredRepeats {
-    /// Whether a send from `sender` repeats `first`. A client repeats only what it has no answer to. So a connection
-    /// that has got the answer, or still waits for it in time, sends a new message.
-    fn takes_for_repeat(&mut self, first: &Record<'_>, sender: SocketAddr, is_overdue: bool) -> bool {
-        let has_answer = first.born_host == sender || self.0.insert(first.physical_offset, sender) == Some(sender);
-        if self.0.len() > MOST_ANSWERED {
-            self.0.pop_first();
-        }
-        !has_answer || is_overdue
-    }
 }
 
 /// The first copies of as many messages of a send as repeat one, from the first on. A failover may leave only the

@@ -1,6 +1,6 @@
 //! Where a message goes that is due: into this log, or to another master while this slave acts for its own.
 
-use super::timers;
+use super::timers::message::without_time;
 use crate::append::{InternalAppend, InternalAppendError};
 use crate::broker::Broker;
 use proto::message::{Message, sys_flag};
@@ -31,7 +31,7 @@ pub(crate) fn send_to_other_master(
 /// The message as a producer would send it now. The other master must not delay it again, nor take it for the beginning
 /// of a transaction.
 fn as_sent(message: Message) -> Message {
-    let due = timers::without_time(message.properties);
+    let due = without_time(message.properties);
     let waits = [properties::DELAY, properties::TRANSACTION_PREPARED];
     let properties = waits.iter().fold(due, |all, name| properties::remove(&all, name).into_owned());
     Message { properties, sys_flag: message.sys_flag & !sys_flag::TRANSACTION_MASK, ..message }

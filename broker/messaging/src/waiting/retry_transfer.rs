@@ -7,9 +7,7 @@
 //! behind. They are copied, and the group passes the originals when the copies are confirmed (S3). Either kind of
 //! consumer can take any retry of its group, so a needless transfer does no harm.
 
-mod readers;
-
-pub(crate) use readers::RetryReaders;
+pub(super) mod readers;
 
 use super::pop::{is_of_other_group, retry_topics};
 use super::runner::{self, Kind};

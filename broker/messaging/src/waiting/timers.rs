@@ -11,7 +11,7 @@
 
 mod advance;
 mod delivery;
-mod message;
+pub(super) mod message;
 pub(crate) mod schedule;
 
 pub use advance::first_timer_position;

@@ -3,8 +3,8 @@
 
 use super::view::{BrokerSet, View};
 use super::{MOST_TOPICS, Topology, ask_about, check, own_queues};
-use crate::background::stopped;
 use crate::server::Server;
+use crate::stop::stopped;
 use catalog::Settings;
 use node::clock::monotonic_ms;
 use proto::Millis;
