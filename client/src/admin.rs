@@ -17,9 +17,9 @@ pub use controller::{Elected, Loss};
 
 use node::remoting::{CallError, Client, ClientOptions, Signing};
 use node::tls::ClientTls;
-use proto::Command;
 use proto::code::response;
-use proto::header::{Header, HeaderError};
+use proto::header::{HeaderError, PackedHeader};
+use proto::remoting::Frame;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 
@@ -153,20 +153,20 @@ impl Admin {
     }
 
     /// Sends a request to any address. Returns the answer even if it is an error.
-    pub async fn call(&self, address: &str, request: Command) -> Result<Command> {
+    pub async fn call(&self, address: &str, request: Frame) -> Result<Frame> {
         Admin::check_address(address)?;
         let code = request.code;
         let request = self.delegated(address, request)?;
         let client = if is_for_brokers(code) { &self.brokers } else { &self.client };
-        let answer = client.call(address, request.packed(), self.options.timeout).await?;
+        let answer = client.call(address, request, self.options.timeout).await?;
         if answer.code == response::REQUEST_CODE_NOT_SUPPORTED && is_for_nameservers(code) {
             return Err(AdminError::OtherThanNameserver { address: address.to_owned() });
         }
-        Ok(answer.into())
+        Ok(answer)
     }
 
     /// Does the same as [`Admin::call`], and returns [`AdminError::Refused`] if the answer is an error.
-    pub async fn succeed(&self, address: &str, request: Command) -> Result<Command> {
+    pub async fn succeed(&self, address: &str, request: Frame) -> Result<Frame> {
         let code = request.code;
         let answer = self.call(address, request).await?;
         if answer.code == response::SUCCESS {
@@ -177,7 +177,7 @@ impl Admin {
     }
 
     /// Asks the nameservers in turn until one answers. Returns the answer and the nameserver's address.
-    pub async fn ask_namesrv(&self, request: Command) -> Result<(Command, &str)> {
+    pub async fn ask_namesrv(&self, request: Frame) -> Result<(Frame, &str)> {
         let mut last = AdminError::NoNameserver;
         for address in &self.options.namesrv {
             match self.call(address, request.clone()).await {
@@ -188,7 +188,7 @@ impl Admin {
         Err(last)
     }
 
-    async fn namesrv_body<T: DeserializeOwned>(&self, request: Command) -> Result<T> {
+    async fn namesrv_body<T: DeserializeOwned>(&self, request: Frame) -> Result<T> {
         let code = request.code;
         let (answer, address) = self.ask_namesrv(request).await?;
         if answer.code != response::SUCCESS {
@@ -199,12 +199,12 @@ impl Admin {
     }
 
     /// Does the same as [`Admin::succeed`], and returns the body of the answer.
-    pub async fn body<T: DeserializeOwned>(&self, address: &str, request: Command) -> Result<T> {
+    pub async fn body<T: DeserializeOwned>(&self, address: &str, request: Frame) -> Result<T> {
         let code = request.code;
         parse(&self.succeed(address, request).await?, address, code)
     }
 
-    async fn header<H: Header>(&self, address: &str, request: Command) -> Result<H> {
+    async fn header<H: PackedHeader>(&self, address: &str, request: Frame) -> Result<H> {
         let code = request.code;
         let answer = self.succeed(address, request).await?;
         answer.header().map_err(|e| bad_header(e, address, code))
@@ -255,7 +255,7 @@ fn is_for_nameservers(code: i32) -> bool {
     )
 }
 
-fn parse<T: DeserializeOwned>(answer: &Command, address: &str, request: i32) -> Result<T> {
+fn parse<T: DeserializeOwned>(answer: &Frame, address: &str, request: i32) -> Result<T> {
     let remark = answer.remark.as_deref().filter(|_| answer.body.is_empty());
     proto::json::from_slice(&answer.body).map_err(|e| AdminError::Unreadable {
         address: address.to_owned(),

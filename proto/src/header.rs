@@ -22,27 +22,7 @@ pub use namesrv::*;
 pub use pop::*;
 pub use proxy::*;
 
-use crate::command::ExtFields;
 pub use crate::remoting::PackedFields;
-
-/// A custom header of a [`crate::Command`]. Every [`PackedHeader`] is one.
-pub trait Header: Sized {
-    /// Reads the header. Fails if a field is missing or has the wrong type.
-    fn read(ext: &ExtFields) -> Result<Self, HeaderError>;
-    fn write(&self, ext: &mut ExtFields);
-}
-
-impl<H: PackedHeader> Header for H {
-    fn read(ext: &ExtFields) -> Result<H, HeaderError> {
-        H::unpack(&ext.iter().collect())
-    }
-
-    fn write(&self, ext: &mut ExtFields) {
-        let mut packed = PackedFields::new();
-        self.pack(&mut packed);
-        ext.append(&mut packed.to_map());
-    }
-}
 
 /// A custom header of a [`crate::remoting::Frame`].
 pub trait PackedHeader: Sized {

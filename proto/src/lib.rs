@@ -10,7 +10,6 @@ pub mod audit;
 pub mod batch;
 pub mod body;
 pub mod code;
-pub mod command;
 pub mod compression;
 mod data_version;
 pub mod forward;
@@ -35,7 +34,6 @@ pub mod weak_settings;
 #[rustfmt::skip]
 pub mod raft_transport;
 
-pub use command::Command;
 pub use remoting::{Decoded, FrameError};
 
 /// The `version` that RocketMQ 5.5.0 sends. Clients choose their behaviour by it, so Baton sends it in every frame.

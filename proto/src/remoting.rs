@@ -40,7 +40,7 @@ const RESERVE: usize = 64 * 1024;
 pub(crate) const FLAG_RESPONSE: i32 = 1;
 pub(crate) const FLAG_ONE_WAY: i32 = 2;
 
-/// A request or response, as connections carry it. Tools use [`crate::Command`], whose fields are a map.
+/// A request or response, as connections carry it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Frame {
     /// Request code, or response code when [`Frame::is_response`].

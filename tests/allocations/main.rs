@@ -5,7 +5,7 @@ use broker::BrokerRole;
 use client::{Admin, AdminOptions, ConsumerOptions, Message, Producer, ProducerOptions, PullConsumer, SendStatus};
 use proto::code::request;
 use proto::header::{CreateTopicRequest, PopMessageRequest};
-use proto::{Command, remoting};
+use proto::remoting::Frame;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::path::Path;
@@ -81,7 +81,7 @@ async fn measure(namesrv: Vec<String>, master: &str) -> [[usize; 2]; 5] {
     let admin = Admin::new(AdminOptions { timeout: TIMEOUT, ..Default::default() });
     let (topic, consumer_group) = (TOPIC.to_owned(), "billing".to_owned());
     let create = CreateTopicRequest { topic, read_queue_nums: 1, write_queue_nums: 1, perm: 6, ..Default::default() };
-    let create = Command::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&create);
+    let create = Frame::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&create);
     let options = ProducerOptions { namesrv: namesrv.clone(), send_timeout: TIMEOUT, ..Default::default() };
     let (producer, messages) = (Producer::start(options), vec![Message::new(TOPIC, vec![b'.'; 1024]); 32]);
     let queue = client::MessageQueue { broker_name: "a".into(), topic: TOPIC.into(), queue_id: 0 };
@@ -95,7 +95,7 @@ async fn measure(namesrv: Vec<String>, master: &str) -> [[usize; 2]; 5] {
     let (topic, max_msg_nums, invisible_time) = (TOPIC.to_owned(), 32, 600_000);
     let pop = PopMessageRequest { consumer_group, topic, max_msg_nums, invisible_time, ..Default::default() };
     let client = node::remoting::Client::new(Default::default());
-    let pop = || remoting::Frame::request(request::POP_MESSAGE).with_header(&pop);
+    let pop = || Frame::request(request::POP_MESSAGE).with_header(&pop);
     let pop = async || client.call(master, pop(), TIMEOUT).await;
 
     let sends = allocations(SEND_ROUNDS, async || assert!(send().await)).await;

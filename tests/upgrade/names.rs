@@ -11,6 +11,10 @@ type Names = BTreeSet<String>;
 /// The beginnings of names that have changed or are gone. CHANGELOG.md has their upgrade steps.
 const REMOVED: &[&str] = &[
     "api Admin::elect_master(&self, &str, &ElectMasterRequest) async -> Result<Elected>",
+    "api Admin::ask_namesrv(&self, Command)",
+    "api Admin::body(&self, &str, Command)",
+    "api Admin::call(&self, &str, Command)",
+    "api Admin::succeed(&self, &str, Command)",
     "api Admin::broker_members(",
     "api Admin::delete_topic_in_namesrv(",
     "api Admin::update_controller_config(",

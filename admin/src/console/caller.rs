@@ -6,8 +6,8 @@ use crate::mqadmin::commands::any_address;
 use axum::http::StatusCode;
 use client::{Admin, AdminOptions, Signing};
 use node::tls::ClientTls;
-use proto::Command;
 use proto::code::request;
+use proto::remoting::Frame;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -64,7 +64,7 @@ impl Caller {
     pub async fn sign_in(&self) -> Answer {
         let mut failure = Failure::not_found("No running broker checks users.");
         for broker in self.topology.sets().into_values().filter(|it| it.checks_users()) {
-            let check = Command::request(request::CHECK_CLIENT_CONFIG).with_body("{}".to_owned());
+            let check = Frame::request(request::CHECK_CLIENT_CONFIG).with_body("{}".to_owned());
             failure = match self.admin.succeed(&broker.address, check).await.map_err(Failure::from) {
                 Ok(_) => return Ok(json!({})),
                 Err(it) if it.status == StatusCode::FORBIDDEN => {

@@ -5,7 +5,7 @@ use super::servers::{Server, Servers};
 use super::{Context, note, print};
 use anyhow::bail;
 use futures_util::future::LocalBoxFuture;
-use proto::Command as Request;
+use proto::remoting::Frame;
 use std::cell::RefCell;
 
 /// A command.
@@ -39,7 +39,7 @@ pub(crate) struct Change {
     pub on: Servers,
     pub code: i32,
     /// Returns the fields and the body of the request.
-    pub request: fn(&Given) -> anyhow::Result<Request>,
+    pub request: fn(&Given) -> anyhow::Result<Frame>,
     /// Returns the text about a server, by its address, that has made the change.
     pub done: fn(&Given, &str) -> String,
     /// Returns the last text. The list has the addresses of all servers that have made the change.
@@ -47,8 +47,8 @@ pub(crate) struct Change {
 }
 
 /// Fields and body of a request. [`Change::code`] is its code.
-pub(crate) fn request() -> Request {
-    Request::request(0)
+pub(crate) fn request() -> Frame {
+    Frame::request(0)
 }
 
 impl Action {
@@ -93,7 +93,7 @@ impl Absent {
 
 impl Change {
     pub async fn run(&self, context: &Context, given: &Given) -> anyhow::Result<()> {
-        let request = Request { code: self.code, ..(self.request)(given)? };
+        let request = Frame { code: self.code, ..(self.request)(given)? };
         // Baton's servers say here, for example, that a new value counts from the next start on.
         let remarks = RefCell::new(Vec::new());
         let change = async |server: &Server| {

@@ -8,10 +8,10 @@ use anyhow::{anyhow, bail};
 use client::AdminError;
 use futures_util::future::join_all;
 use node::remoting::CallError;
-use proto::Command as Request;
 use proto::MASTER_ID;
 use proto::body::{BrokerData, ClusterInfo};
 use proto::code::request;
+use proto::remoting::Frame;
 
 /// Which servers a command is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,7 +134,7 @@ impl Found {
     }
 
     /// Sends each server the same request.
-    pub async fn send(&self, context: &Context, request: Request) -> anyhow::Result<Outcome> {
+    pub async fn send(&self, context: &Context, request: Frame) -> anyhow::Result<Outcome> {
         let send = async |server: &Server| {
             context.admin.succeed(&server.address, request.clone()).await?;
             Ok(String::new())

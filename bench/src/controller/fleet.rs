@@ -11,10 +11,10 @@ use super::requests::LeaderClient;
 use super::set::Set;
 use anyhow::{Context, bail};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use proto::Command;
 use proto::code::request;
 use proto::header::ElectMasterResponse;
 use proto::release::Release;
+use proto::remoting::Frame;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicU64};
 use std::time::Duration;
@@ -184,7 +184,7 @@ impl Fleet {
     }
 
     /// Sends all requests, many at once. Returns the answers in the same order, or the first error.
-    async fn ask(&self, requests: Vec<Command>) -> anyhow::Result<Vec<Command>> {
+    async fn ask(&self, requests: Vec<Frame>) -> anyhow::Result<Vec<Frame>> {
         let asked = requests.into_iter().map(|it| self.asking.leader(it));
         stream::iter(asked).buffered(INFLIGHT).try_collect().await
     }
@@ -193,23 +193,21 @@ impl Fleet {
         self.asking.clone()
     }
 
-    fn request(&self, code: i32, set: usize) -> Command {
+    fn request(&self, code: i32, set: usize) -> Frame {
         self.sets[set].request(code)
     }
 
-    fn take_id(&self, set: usize, id: i64) -> Command {
+    fn take_id(&self, set: usize, id: i64) -> Frame {
         let address = &self.hosts[self.host_of(set, id)].address;
         self.request(request::CONTROLLER_APPLY_BROKER_ID, set)
             .with_ext("appliedBrokerId", id)
             .with_ext("registerCheckCode", format!("{address};1"))
     }
 
-    fn register(&self, set: usize, id: i64) -> Command {
+    fn register(&self, set: usize, id: i64) -> Frame {
         let host = &self.hosts[self.host_of(set, id)];
-        let formats = Command::from(Release::own().added_to(proto::remoting::Frame::request(0)));
-        let mut request = self.request(request::CONTROLLER_REGISTER_BROKER, set);
-        request.ext.extend(formats.ext);
-        request
+        Release::own()
+            .added_to(self.request(request::CONTROLLER_REGISTER_BROKER, set))
             .with_ext("brokerId", id)
             .with_ext("brokerAddress", &host.address)
             .with_ext("haAddress", &host.address)

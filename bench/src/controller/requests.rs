@@ -4,8 +4,8 @@ use super::group::GROUP_TIMEOUT;
 use anyhow::bail;
 use client::{Admin, AdminOptions};
 use parking_lot::Mutex;
-use proto::Command;
 use proto::code::response;
+use proto::remoting::Frame;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -38,7 +38,7 @@ impl LeaderClient {
 
     /// Returns the leader's answer, whatever it is. After a failure the request is repeated, perhaps at another leader.
     /// So repeating it must do no harm.
-    pub(super) async fn leader(&self, request: Command) -> anyhow::Result<Command> {
+    pub(super) async fn leader(&self, request: Frame) -> anyhow::Result<Frame> {
         let deadline = Instant::now() + GROUP_TIMEOUT;
         let admin = &self.0.admins[self.0.next.fetch_add(1, Ordering::Relaxed) % CONNECTIONS];
         loop {
@@ -71,6 +71,6 @@ impl LeaderClient {
 }
 
 /// Whether the leader could not tell if the request was committed.
-fn is_unknown(answer: &Command) -> bool {
+fn is_unknown(answer: &Frame) -> bool {
     answer.code == response::SYSTEM_ERROR
 }

@@ -4,8 +4,8 @@
 use super::args::ControllerArgs;
 use anyhow::{Context, ensure};
 use client::{Admin, AdminOptions};
-use proto::Command;
 use proto::code::{request, response};
+use proto::remoting::Frame;
 use serde::Serialize;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -101,7 +101,7 @@ pub(super) async fn run(controllers: &str, args: &ControllerArgs) -> anyhow::Res
 async fn all(
     load: &Arc<Load>,
     count: usize,
-    request: impl Fn(&Load, usize) -> Command + Copy + Send + 'static,
+    request: impl Fn(&Load, usize) -> Frame + Copy + Send + 'static,
 ) -> anyhow::Result<(Vec<u64>, usize)> {
     let next = Arc::new(AtomicUsize::new(0));
     let workers = (0..CONNECTIONS * INFLIGHT).map(|worker| {
@@ -131,18 +131,18 @@ async fn all(
 }
 
 impl Load {
-    fn request(&self, code: i32, set: usize) -> Command {
+    fn request(&self, code: i32, set: usize) -> Frame {
         let name = format!("{}-{set}", self.prefix);
-        Command::request(code).with_ext("clusterName", "mqbench").with_ext("brokerName", name)
+        Frame::request(code).with_ext("clusterName", "mqbench").with_ext("brokerName", name)
     }
 
-    fn take_id(&self, set: usize, replica: usize) -> Command {
+    fn take_id(&self, set: usize, replica: usize) -> Frame {
         self.request(request::CONTROLLER_APPLY_BROKER_ID, set)
             .with_ext("appliedBrokerId", replica + 1)
             .with_ext("registerCheckCode", format!("{};1", address(replica)))
     }
 
-    fn heartbeat(&self, at: usize) -> Command {
+    fn heartbeat(&self, at: usize) -> Frame {
         let (set, replica) = (at / self.replicas, at % self.replicas);
         self.request(request::BROKER_HEARTBEAT, set)
             .with_ext("brokerAddr", address(replica))
@@ -153,7 +153,7 @@ impl Load {
             .with_ext("heartbeatTimeoutMills", 10_000)
     }
 
-    fn clean(&self, set: usize) -> Command {
+    fn clean(&self, set: usize) -> Frame {
         // The replicas of a live set are removed only if their ids are given.
         let ids = (1..=self.replicas).map(|it| it.to_string()).collect::<Vec<_>>().join(";");
         self.request(request::CLEAN_BROKER_DATA, set)

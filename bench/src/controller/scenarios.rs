@@ -9,8 +9,8 @@ use crate::measuring::resident_mib;
 use crate::table::Figures;
 use admin::mqbench::report::{latencies, millis, record};
 use anyhow::{bail, ensure};
-use proto::Command;
 use proto::code::{request, response};
+use proto::remoting::Frame;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -142,7 +142,7 @@ impl Measuring<'_> {
 
     /// Applies for the first broker id of a new set, at each controller in turn until one commits it.
     async fn next_command(&self, broker_set: &str) -> anyhow::Result<()> {
-        let request = Command::request(request::CONTROLLER_APPLY_BROKER_ID)
+        let request = Frame::request(request::CONTROLLER_APPLY_BROKER_ID)
             .with_ext("clusterName", "mqbench")
             .with_ext("brokerName", broker_set)
             .with_ext("appliedBrokerId", 1)

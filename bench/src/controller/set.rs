@@ -3,10 +3,10 @@
 use super::fleet::REPLICAS;
 use super::requests::LeaderClient;
 use anyhow::Context;
-use proto::Command;
 use proto::body::{BrokerReplicasInfo, SyncStateSet};
 use proto::code::{request, response};
 use proto::header::AlterSyncStateSetResponse;
+use proto::remoting::Frame;
 use std::collections::BTreeSet;
 
 pub(super) const CLUSTER: &str = "mqbench";
@@ -20,8 +20,8 @@ pub(super) struct Set {
 }
 
 impl Set {
-    pub(super) fn request(&self, code: i32) -> Command {
-        Command::request(code).with_ext("clusterName", CLUSTER).with_ext("brokerName", &self.name)
+    pub(super) fn request(&self, code: i32) -> Frame {
+        Frame::request(code).with_ext("clusterName", CLUSTER).with_ext("brokerName", &self.name)
     }
 
     /// Asks the controllers to change the SyncStateSet. Returns true if they have committed it. Returns false if they
@@ -57,7 +57,7 @@ impl Set {
     /// Reads what the controllers have committed, and returns the members.
     pub(super) async fn look(&mut self, asking: &LeaderClient) -> anyhow::Result<BTreeSet<i64>> {
         let body = serde_json::to_vec(&[&self.name])?;
-        let request = Command::request(request::CONTROLLER_GET_SYNC_STATE_DATA).with_body(body);
+        let request = Frame::request(request::CONTROLLER_GET_SYNC_STATE_DATA).with_body(body);
         let answer = asking.leader(request).await?;
         let found: BrokerReplicasInfo = proto::json::from_slice(&answer.body)?;
         let found = found.replicas_info_table.get(&self.name).with_context(|| format!("{} is not known", self.name))?;

@@ -4,9 +4,9 @@ use crate::measuring::TIMEOUT;
 use admin::mqbench::{quick_start::Ports, topic};
 use anyhow::bail;
 use client::{Admin, AdminOptions};
-use proto::Command;
 use proto::code::{request, response};
 use proto::header::pull_sys_flag;
+use proto::remoting::Frame;
 use std::time::{Duration, Instant};
 
 /// This is another topic than that of the load, whose messages are checked.
@@ -36,7 +36,7 @@ impl JavaProducer {
         tokio::try_join!(self.served(send(), since), self.served(pull(), since))
     }
 
-    async fn served(&self, request: Command, since: Instant) -> anyhow::Result<Duration> {
+    async fn served(&self, request: Frame, since: Instant) -> anyhow::Result<Duration> {
         let mut last = String::new();
         while since.elapsed() < TIMEOUT {
             match self.admin.call(&self.address, request.clone()).await {
@@ -50,9 +50,9 @@ impl JavaProducer {
     }
 }
 
-fn pull() -> Command {
+fn pull() -> Frame {
     let numbers = ["queueId", "queueOffset", "commitOffset", "suspendTimeoutMillis", "subVersion"];
-    let pull = Command::request(request::PULL_MESSAGE)
+    let pull = Frame::request(request::PULL_MESSAGE)
         .with_ext("consumerGroup", "figures-visitor")
         .with_ext("topic", TOPIC)
         .with_ext("maxMsgNums", 1)
@@ -62,9 +62,9 @@ fn pull() -> Command {
     numbers.into_iter().fold(pull, |pull, name| pull.with_ext(name, 0))
 }
 
-fn send() -> Command {
+fn send() -> Frame {
     let born = node::clock::wall_ms();
     let fields = [("a", "mqbench"), ("b", TOPIC), ("c", "TBW102"), ("d", "4"), ("e", "0"), ("f", "0"), ("h", "0")];
-    let with = |request: Command, (key, value): (&str, &str)| request.with_ext(key, value);
-    fields.into_iter().fold(Command::request(request::SEND_MESSAGE_V2).with_ext("g", born), with).with_body("visitor")
+    let with = |request: Frame, (key, value): (&str, &str)| request.with_ext(key, value);
+    fields.into_iter().fold(Frame::request(request::SEND_MESSAGE_V2).with_ext("g", born), with).with_body("visitor")
 }

@@ -10,9 +10,9 @@ use admin::mqbench::observer::ClusterView;
 use admin::mqbench::quick_start::{Lifetime, Node, Process, QuickStart, REPLICAS, Supervision, signal};
 use admin::mqbench::report::millis;
 use anyhow::{Context, bail};
-use proto::Command;
 use proto::code::{request, response};
 use proto::header::ApplyBrokerIdRequest;
+use proto::remoting::Frame;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -127,7 +127,7 @@ impl Round<'_> {
             register_check_code: "127.0.0.1:1;1".to_owned(),
             promised_epoch: None,
         };
-        let request = Command::request(request::CONTROLLER_APPLY_BROKER_ID).with_header(&header);
+        let request = Frame::request(request::CONTROLLER_APPLY_BROKER_ID).with_header(&header);
         let addresses = self.cluster.ports.controller_addresses();
         until("a controller commits a write", async || {
             for address in &addresses {

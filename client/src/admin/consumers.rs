@@ -3,7 +3,6 @@
 use super::{Admin, AdminError, Result, bad_header};
 use crate::consumer::PullOutcome;
 use crate::message::MessageView;
-use proto::Command;
 use proto::body::{
     ConsumerConnection, ConsumerRunningInfo, DelayOffsetTable, MessageQueue, ResetOffsetBody, SubscriptionGroupConfig,
 };
@@ -13,6 +12,7 @@ use proto::header::{
     PullMessageRequest, PullMessageResponse, QueryConsumerOffsetRequest, ResetOffsetRequest,
     UpdateConsumerOffsetRequest, pull_sys_flag,
 };
+use proto::remoting::Frame;
 
 /// Who reads, and which messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,14 +41,14 @@ impl Admin {
     /// no client is connected.
     pub async fn consumer_connection(&self, broker: &str, group: &str) -> Result<Option<ConsumerConnection>> {
         let header = GetConsumerConnectionListRequest { consumer_group: group.to_owned() };
-        let request = Command::request(request::GET_CONSUMER_CONNECTION_LIST).with_header(&header);
+        let request = Frame::request(request::GET_CONSUMER_CONNECTION_LIST).with_header(&header);
         unless(response::CONSUMER_NOT_ONLINE, self.body(broker, request).await)
     }
 
     /// GET_SUBSCRIPTIONGROUP_CONFIG (352): returns a group's settings, or `None` if the broker does not know the group.
     pub async fn group_config(&self, broker: &str, group: &str) -> Result<Option<SubscriptionGroupConfig>> {
         let header = GetSubscriptionGroupConfigRequest { group: group.to_owned() };
-        let request = Command::request(request::GET_SUBSCRIPTIONGROUP_CONFIG).with_header(&header);
+        let request = Frame::request(request::GET_SUBSCRIPTIONGROUP_CONFIG).with_header(&header);
         unless(response::SUBSCRIPTION_GROUP_NOT_EXIST, self.body(broker, request).await)
     }
 
@@ -60,7 +60,7 @@ impl Admin {
             queue_id: queue.queue_id,
             set_zero_if_not_found: Some(false),
         };
-        let request = Command::request(request::QUERY_CONSUMER_OFFSET).with_header(&header);
+        let request = Frame::request(request::QUERY_CONSUMER_OFFSET).with_header(&header);
         let answer = unless(response::QUERY_NOT_FOUND, self.header::<OffsetResponse>(broker, request).await)?;
         Ok(answer.map(|it| it.offset))
     }
@@ -84,13 +84,13 @@ impl Admin {
             client_id: client_id.to_owned(),
             jstack_enable: Some(stacks == Stacks::Yes),
         };
-        self.body(broker, Command::request(request::GET_CONSUMER_RUNNING_INFO).with_header(&header)).await
+        self.body(broker, Frame::request(request::GET_CONSUMER_RUNNING_INFO).with_header(&header)).await
     }
 
     /// INVOKE_BROKER_TO_RESET_OFFSET (222): moves a group, and returns its new offsets. Brokers that leave the change
     /// to the consumers answer CONSUMER_NOT_ONLINE (206) if there are none.
     pub async fn reset_offset(&self, broker: &str, reset: &ResetOffsetRequest) -> Result<Vec<(MessageQueue, i64)>> {
-        let request = Command::request(request::INVOKE_BROKER_TO_RESET_OFFSET).with_header(reset);
+        let request = Frame::request(request::INVOKE_BROKER_TO_RESET_OFFSET).with_header(reset);
         let body: ResetOffsetBody = self.body(broker, request).await?;
         Ok(body.offset_table)
     }
@@ -103,12 +103,12 @@ impl Admin {
             queue_id: queue.queue_id,
             commit_offset: offset,
         };
-        self.succeed(broker, Command::request(request::UPDATE_CONSUMER_OFFSET).with_header(&header)).await.map(|_| ())
+        self.succeed(broker, Frame::request(request::UPDATE_CONSUMER_OFFSET).with_header(&header)).await.map(|_| ())
     }
 
     /// GET_ALL_DELAY_OFFSET (45): returns how far each delay level is delivered, by the level's number from 1.
     pub async fn delay_offsets(&self, broker: &str) -> Result<DelayOffsetTable> {
-        self.body(broker, Command::request(request::GET_ALL_DELAY_OFFSET)).await
+        self.body(broker, Frame::request(request::GET_ALL_DELAY_OFFSET)).await
     }
 
     /// PULL_MESSAGE (11): returns up to `most` messages of a queue from `offset` on. It changes no group's offset.
@@ -138,7 +138,7 @@ impl Admin {
             broker_name: Some(queue.broker_name.clone()),
             ..PullMessageRequest::default()
         };
-        let answer = self.call(broker, Command::request(code).with_header(&header)).await?;
+        let answer = self.call(broker, Frame::request(code).with_header(&header)).await?;
         let read = || answer.header::<PullMessageResponse>().map_err(|error| bad_header(error, broker, code));
         let address = || broker.to_owned();
         Ok(match answer.code {

@@ -3,13 +3,13 @@
 use super::{Admin, AdminError, Result, bad_header, parse};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use proto::Command;
 use proto::body::{BrokerReplicasInfo, ElectMasterResponseBody, HistoryLine};
 use proto::code::{request, response};
 use proto::header::{
     BatonControllersRequest, BatonExplainRequest, BatonHistoryRequest, CleanBrokerDataRequest, ElectMasterRequest,
     ElectMasterResponse, GetMetadataInfoResponse,
 };
+use proto::remoting::Frame;
 
 /// The result of an election.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub enum Loss {
 impl Admin {
     /// CONTROLLER_GET_METADATA_INFO (1005): returns what this controller knows of its group.
     pub async fn controller_metadata(&self, controller: &str) -> Result<GetMetadataInfoResponse> {
-        let told = self.header(controller, Command::request(request::CONTROLLER_GET_METADATA_INFO)).await;
+        let told = self.header(controller, Frame::request(request::CONTROLLER_GET_METADATA_INFO)).await;
         told.map_err(|error| match error.code() {
             Some(response::REQUEST_CODE_NOT_SUPPORTED) => AdminError::NoController { address: controller.to_owned() },
             _ => error,
@@ -85,13 +85,13 @@ impl Admin {
     /// CONTROLLER_GET_SYNC_STATE_DATA (1006), to the leader: returns the replicas of these broker sets.
     pub async fn sync_state_data(&self, leader: &str, broker_names: &[String]) -> Result<BrokerReplicasInfo> {
         let body = proto::json::to_vec(&broker_names);
-        self.body(leader, Command::request(request::CONTROLLER_GET_SYNC_STATE_DATA).with_body(body)).await
+        self.body(leader, Frame::request(request::CONTROLLER_GET_SYNC_STATE_DATA).with_body(body)).await
     }
 
     /// CONTROLLER_ELECT_MASTER (1002), to the leader: elects a master.
     pub async fn elect_master(&self, leader: &str, election: &ElectMasterRequest, loss: Loss) -> Result<Elected> {
         let code = request::CONTROLLER_ELECT_MASTER;
-        let mut asked = Command::request(code).with_header(election);
+        let mut asked = Frame::request(code).with_header(election);
         if loss == Loss::Accepted {
             asked = asked.with_ext("unclean", true);
         }
@@ -103,33 +103,33 @@ impl Admin {
 
     /// CLEAN_BROKER_DATA (1011), to the leader: removes replicas or a whole broker set.
     pub async fn clean_broker_data(&self, leader: &str, what: &CleanBrokerDataRequest) -> Result<()> {
-        self.succeed(leader, Command::request(request::CLEAN_BROKER_DATA).with_header(what)).await.map(|_| ())
+        self.succeed(leader, Frame::request(request::CLEAN_BROKER_DATA).with_header(what)).await.map(|_| ())
     }
 
     /// BATON_HISTORY (31010), to the leader: returns the newest `most` events of a set, the oldest first.
     pub async fn history(&self, leader: &str, broker_name: &str, most: Option<i64>) -> Result<Vec<HistoryLine>> {
         let header = BatonHistoryRequest { broker_name: broker_name.to_owned(), most };
-        self.body(leader, Command::request(request::BATON_HISTORY).with_header(&header)).await
+        self.body(leader, Frame::request(request::BATON_HISTORY).with_header(&header)).await
     }
 
     /// BATON_EXPLAIN (31011), to the leader: explains why a set has its present master, or had one at `at_mills`, in
     /// milliseconds since 1970.
     pub async fn explain(&self, leader: &str, broker_name: &str, at_mills: Option<i64>) -> Result<String> {
         let header = BatonExplainRequest { broker_name: broker_name.to_owned(), at_mills };
-        let answer = self.succeed(leader, Command::request(request::BATON_EXPLAIN).with_header(&header)).await?;
+        let answer = self.succeed(leader, Frame::request(request::BATON_EXPLAIN).with_header(&header)).await?;
         Ok(String::from_utf8_lossy(&answer.body).into_owned())
     }
 
     /// BATON_CONTROLLERS (31020): adds or removes a controller, or transfers the leadership. Returns a line for each
     /// controller.
     pub async fn change_controllers(&self, leader: &str, what: &BatonControllersRequest) -> Result<String> {
-        let answer = self.succeed(leader, Command::request(request::BATON_CONTROLLERS).with_header(what)).await?;
+        let answer = self.succeed(leader, Frame::request(request::BATON_CONTROLLERS).with_header(what)).await?;
         Ok(String::from_utf8_lossy(&answer.body).into_owned())
     }
 
     /// GET_CONTROLLER_CONFIG (1010): returns `key=value` lines.
     pub async fn controller_config(&self, controller: &str) -> Result<String> {
-        let answer = self.succeed(controller, Command::request(request::GET_CONTROLLER_CONFIG)).await?;
+        let answer = self.succeed(controller, Frame::request(request::GET_CONTROLLER_CONFIG)).await?;
         Ok(String::from_utf8_lossy(&answer.body).into_owned())
     }
 }

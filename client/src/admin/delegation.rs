@@ -2,9 +2,9 @@
 
 use super::{Admin, AdminError, Result, is_for_brokers};
 use crate::message::{CorruptMessage, MessageView};
-use proto::Command;
 use proto::code::request;
 use proto::network::{ON_BEHALF_OF, REGISTERED_ADDRESSES};
+use proto::remoting::Frame;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -25,7 +25,7 @@ impl Admin {
         Admin { delegation: Some(Delegation { peer, brokers }), ..self }
     }
 
-    pub(super) fn delegated(&self, address: &str, request: Command) -> Result<Command> {
+    pub(super) fn delegated(&self, address: &str, request: Frame) -> Result<Frame> {
         let Some(Delegation { peer, brokers }) = &self.delegation else { return Ok(request) };
         if is_for_brokers(request.code) && !brokers.contains(address) {
             return Err(AdminError::NoDelegation { address: address.to_owned() });

@@ -1,13 +1,13 @@
 //! Reads a broker's topics or groups page by page, because all of them may not fit into one frame.
 
 use super::{Admin, Result, bad_header, parse};
-use proto::Command;
 use proto::body::{DataVersion, SubscriptionGroupWrapper, TopicConfigSerializeWrapper};
 use proto::code::request;
 use proto::header::{
     GetAllSubscriptionGroupRequest, GetAllSubscriptionGroupResponse, GetAllTopicConfigRequest,
     GetAllTopicConfigResponse, HeaderError,
 };
+use proto::remoting::Frame;
 use serde::de::DeserializeOwned;
 
 /// Entries of a page, as in RocketMQ's tools.
@@ -20,9 +20,9 @@ pub(super) trait Table: DeserializeOwned {
     const CODE: i32;
 
     /// Asks for the page from entry `first` on. A broker whose table has another version answers with its first page.
-    fn page(first: i32, version: Option<String>) -> Command;
+    fn page(first: i32, version: Option<String>) -> Frame;
     /// The number of all entries. `None` from a broker that knows no pages, and has sent all.
-    fn total(answer: &Command) -> std::result::Result<Option<i32>, HeaderError>;
+    fn total(answer: &Frame) -> std::result::Result<Option<i32>, HeaderError>;
     fn version(&self) -> DataVersion;
     fn count(&self) -> usize;
     fn append(&mut self, page: Self);
@@ -36,7 +36,7 @@ impl Admin {
             }
         }
         // A single answer has one version, however often the table changes.
-        self.body(broker, Command::request(T::CODE)).await
+        self.body(broker, Frame::request(T::CODE)).await
     }
 
     /// `None` if the table has changed between two pages.
@@ -60,12 +60,12 @@ impl Admin {
 impl Table for TopicConfigSerializeWrapper {
     const CODE: i32 = request::GET_ALL_TOPIC_CONFIG;
 
-    fn page(first: i32, data_version: Option<String>) -> Command {
+    fn page(first: i32, data_version: Option<String>) -> Frame {
         let header = GetAllTopicConfigRequest { topic_seq: Some(first), data_version, max_topic_num: Some(PAGE) };
-        Command::request(Self::CODE).with_header(&header)
+        Frame::request(Self::CODE).with_header(&header)
     }
 
-    fn total(answer: &Command) -> std::result::Result<Option<i32>, HeaderError> {
+    fn total(answer: &Frame) -> std::result::Result<Option<i32>, HeaderError> {
         Ok(answer.header::<GetAllTopicConfigResponse>()?.total_topic_num)
     }
 
@@ -87,12 +87,12 @@ impl Table for TopicConfigSerializeWrapper {
 impl Table for SubscriptionGroupWrapper {
     const CODE: i32 = request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG;
 
-    fn page(first: i32, data_version: Option<String>) -> Command {
+    fn page(first: i32, data_version: Option<String>) -> Frame {
         let header = GetAllSubscriptionGroupRequest { group_seq: Some(first), data_version, max_group_num: Some(PAGE) };
-        Command::request(Self::CODE).with_header(&header)
+        Frame::request(Self::CODE).with_header(&header)
     }
 
-    fn total(answer: &Command) -> std::result::Result<Option<i32>, HeaderError> {
+    fn total(answer: &Frame) -> std::result::Result<Option<i32>, HeaderError> {
         Ok(answer.header::<GetAllSubscriptionGroupResponse>()?.total_group_num)
     }
 
@@ -136,8 +136,8 @@ mod tests {
                 subscription_group_table: page.collect(),
                 ..Default::default()
             };
-            let answer = Command::response(response::SUCCESS).with_body(proto::json::to_vec(&page));
-            Reply::Now(answer.with_header(&GetAllSubscriptionGroupResponse { total_group_num: Some(5) }).packed())
+            let answer = Frame::response(response::SUCCESS).with_body(proto::json::to_vec(&page));
+            Reply::Now(answer.with_header(&GetAllSubscriptionGroupResponse { total_group_num: Some(5) }))
         })
         .await;
         let all = Admin::new(AdminOptions::default()).all_group_config(&broker.address).await.unwrap();

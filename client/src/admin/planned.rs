@@ -1,14 +1,14 @@
 //! Requests to the controller leader for planned changes (31004–31007). Only Baton's controllers know them.
 
 use super::{Admin, Result};
-use proto::Command;
 use proto::code::request;
-use proto::header::{DrainRequest, Header, PauseRequest, RetireRequest, SwitchoverRequest, SwitchoverResponse};
+use proto::header::{DrainRequest, PackedHeader, PauseRequest, RetireRequest, SwitchoverRequest, SwitchoverResponse};
+use proto::remoting::Frame;
 
 impl Admin {
     /// BATON_SWITCHOVER (31004): moves mastership to another member of the SyncStateSet, or returns what would happen.
     pub async fn switchover(&self, leader: &str, what: &SwitchoverRequest) -> Result<SwitchoverResponse> {
-        self.header(leader, Command::request(request::BATON_SWITCHOVER).with_header(what)).await
+        self.header(leader, Frame::request(request::BATON_SWITCHOVER).with_header(what)).await
     }
 
     /// BATON_DRAIN (31005): keeps mastership away from replicas, or allows it again. Returns a line for each replica.
@@ -26,8 +26,8 @@ impl Admin {
         self.text(leader, request::BATON_RETIRE, what).await
     }
 
-    async fn text(&self, leader: &str, code: i32, what: &impl Header) -> Result<String> {
-        let answer = self.succeed(leader, Command::request(code).with_header(what)).await?;
+    async fn text(&self, leader: &str, code: i32, what: &impl PackedHeader) -> Result<String> {
+        let answer = self.succeed(leader, Frame::request(code).with_header(what)).await?;
         Ok(String::from_utf8_lossy(&answer.body).into_owned())
     }
 }

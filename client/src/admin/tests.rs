@@ -10,20 +10,20 @@ fn admin(namesrv: Vec<String>) -> Admin {
     Admin::new(AdminOptions { namesrv, ..AdminOptions::default() })
 }
 
-async fn server(script: impl Fn(Command) -> Command + Send + Sync + 'static) -> Server {
-    Server::start(move |_, request| Reply::Now(script(request.into()).packed())).await
+async fn server(script: impl Fn(Frame) -> Frame + Send + Sync + 'static) -> Server {
+    Server::start(move |_, request| Reply::Now(script(request))).await
 }
 
 #[tokio::test]
 async fn another_nameserver_answers_where_the_first_is_gone() {
-    let list = server(|_| Command::response(0).with_body(r#"{"topicList":["T"]}"#)).await;
+    let list = server(|_| Frame::response(0).with_body(r#"{"topicList":["T"]}"#)).await;
     let admin = admin(vec![refusing_address(), list.address.clone()]);
     assert_eq!(admin.topic_list().await.unwrap().topic_list, ["T"]);
 }
 
 #[tokio::test]
 async fn failures_say_who_refused_what() {
-    let broker = server(|_| Command::error(17, "no topic")).await;
+    let broker = server(|_| Frame::error(17, "no topic")).await;
     let error = admin(vec![]).topic_stats(&broker.address, "T").await.unwrap_err();
     assert_eq!(error.to_string(), format!("{}: request 202: code 17: no topic", broker.address));
     assert!(Admin::is_no_topic(&error));
@@ -31,7 +31,7 @@ async fn failures_say_who_refused_what() {
     let address = refusing_address();
     let error = admin(vec![address.clone()]).topic_list().await.unwrap_err();
     assert_eq!(error.to_string(), format!("{address}: connection refused"));
-    let broken = server(|_| Command::response(0).with_body("{")).await;
+    let broken = server(|_| Frame::response(0).with_body("{")).await;
     let error = admin(vec![]).ha_status(&broken.address).await.unwrap_err();
     assert!(matches!(error, AdminError::Unreadable { request: 907, .. }), "{error}");
 }
@@ -41,7 +41,7 @@ async fn controller(leader: &str, is_leader: bool) -> Server {
     let leader = leader.to_owned();
     server(move |it| {
         assert_eq!(it.code, request::CONTROLLER_GET_METADATA_INFO);
-        Command::response(0).with_ext("controllerLeaderAddress", &leader).with_ext("isLeader", is_leader)
+        Frame::response(0).with_ext("controllerLeaderAddress", &leader).with_ext("isLeader", is_leader)
     })
     .await
 }
@@ -57,7 +57,7 @@ async fn the_leader_is_found_through_any_controller() {
     let refuses = refusing_address();
     let error = admin(vec![]).controller_leader(&refuses).await.unwrap_err();
     assert_eq!(error.to_string(), format!("{refuses}: connection refused"));
-    let broker = server(|_| Command::error(3, " request type 1005 not supported")).await;
+    let broker = server(|_| Frame::error(3, " request type 1005 not supported")).await;
     let error = admin(vec![]).controller_leader(&broker.address).await.unwrap_err();
     assert!(matches!(error, AdminError::NoController { .. }), "{error}");
 }
@@ -86,7 +86,7 @@ async fn a_topic_is_created_with_javas_fields() {
     let broker = server(|it| {
         assert_eq!(it.code, request::UPDATE_AND_CREATE_TOPIC);
         let fields = ["topic", "readQueueNums", "writeQueueNums", "perm", "topicFilterType", "order", "attributes"];
-        Command::error(1, fields.map(|name| format!("{name}={}", &it.ext[name])).join(" "))
+        Frame::error(1, fields.map(|name| format!("{name}={}", &it.ext[name])).join(" "))
     })
     .await;
     let topic = TopicConfig {

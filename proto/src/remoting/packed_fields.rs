@@ -1,6 +1,5 @@
 //! The custom fields of a frame's header. Every request and answer has a dozen, so they share one buffer.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Index;
 
@@ -63,10 +62,6 @@ impl PackedFields {
 
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         self.entries.iter().map(|it| self.name(it))
-    }
-
-    pub(crate) fn to_map(&self) -> BTreeMap<String, String> {
-        self.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 
     /// Adds a field, or replaces its value.
@@ -159,6 +154,7 @@ impl fmt::Debug for PackedFields {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use std::collections::BTreeMap;
 
     proptest! {
         #[test]

@@ -155,7 +155,7 @@ impl Service {
         };
         self.tasks.enter(|| match is_read_later {
             true => {
-                let later = tokio::time::sleep(READ_DELAY).map(|()| read());
+                let later = tokio::time::sleep(READ_DELAY).map(move |()| read());
                 drop(node::task::spawn(peer.closed.clone().run_until_cancelled_owned(later)));
             }
             false => read(),

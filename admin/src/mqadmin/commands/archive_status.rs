@@ -9,9 +9,9 @@ use crate::mqadmin::{Context, note};
 use anyhow::{Context as _, ensure};
 use futures_util::future::join_all;
 use jiff::Timestamp;
-use proto::Command as Request;
 use proto::body::ArchiveStatus;
 use proto::code::request;
+use proto::remoting::Frame;
 use std::time::{Duration, Instant};
 
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
@@ -56,7 +56,7 @@ async fn archive_status(context: &Context, given: &Given) -> anyhow::Result<()> 
 }
 
 async fn ask(context: &Context, master: &str, code: i32) -> anyhow::Result<ArchiveStatus> {
-    let status: ArchiveStatus = context.admin.body(master, Request::request(code)).await?;
+    let status: ArchiveStatus = context.admin.body(master, Frame::request(code)).await?;
     ensure!(!status.location.is_empty(), "{master} has no archive: docs/BACKUP.md says how to set one up");
     Ok(status)
 }

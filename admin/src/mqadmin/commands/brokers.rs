@@ -9,10 +9,10 @@ use crate::mqadmin::servers::{Found, Outcome, Replicas, Server, Servers, sets_of
 use crate::mqadmin::table::{Layout, Page, cells};
 use anyhow::Context as _;
 use jiff::tz::TimeZone;
-use proto::Command as Request;
 use proto::body::{ConsumeStatsList, HaClientRuntimeInfo, HaRuntimeInfo};
 use proto::code::request;
 use proto::header::{GetConsumeStatsInBrokerRequest, ResetMasterFlushOffsetRequest};
+use proto::remoting::Frame;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -204,7 +204,7 @@ async fn consumers(context: &Context, given: &Given) -> anyhow::Result<()> {
     let timeout = Duration::from_millis(given.parse("t", "milliseconds")?.unwrap_or(50_000));
     let least = given.parse("l", "a number of messages")?.unwrap_or(0);
     let header = GetConsumeStatsInBrokerRequest { is_order: Some(given.is_true("o")) };
-    let request = Request::request(request::GET_BROKER_CONSUME_STATS).with_header(&header);
+    let request = Frame::request(request::GET_BROKER_CONSUME_STATS).with_header(&header);
     let all: ConsumeStatsList = context.admin.with_timeout(timeout).body(given.required("b"), request).await?;
     let rows = consumption(&all, least, &TimeZone::system());
     context.show(CONSUMPTION.page(rows).and(format!("\nDiff Total: {}\n", all.total_diff).into()))

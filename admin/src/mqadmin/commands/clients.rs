@@ -9,10 +9,10 @@ use crate::mqadmin::options::{Given, Opt};
 use crate::mqadmin::servers::{Server, Servers};
 use crate::mqadmin::table::{Layout, Page, cells};
 use anyhow::bail;
-use proto::Command as Request;
 use proto::body::{ProducerConnection, ProducerInfo, ProducerTableInfo};
 use proto::code::request;
 use proto::header::GetProducerConnectionListRequest;
+use proto::remoting::Frame;
 use serde_json::json;
 
 pub(super) const OF_GROUP: Command = Command {
@@ -32,7 +32,7 @@ pub(super) const OF_BROKER: Command = Command {
     options: &[Opt::value("b", "broker", "broker address").required(), super::JSON],
     action: Action::of(&[request::GET_ALL_PRODUCER_INFO], &async |context, given| {
         let page = async |server: &Server| {
-            let request = Request::request(request::GET_ALL_PRODUCER_INFO);
+            let request = Frame::request(request::GET_ALL_PRODUCER_INFO);
             let all: ProducerTableInfo = context.admin.body(&server.address, request).await?;
             let groups = all.data.iter().map(|(group, producers)| group_page(group, producers));
             Ok(groups.fold(Page::default(), Page::and))
@@ -48,7 +48,7 @@ const LAYOUT: Layout =
 async fn of_group(context: &Context, given: &Given) -> anyhow::Result<()> {
     let (group, topic) = (given.required("g"), given.required("t"));
     let header = GetProducerConnectionListRequest { producer_group: group.to_owned() };
-    let request = Request::request(request::GET_PRODUCER_CONNECTION_LIST).with_header(&header);
+    let request = Frame::request(request::GET_PRODUCER_CONNECTION_LIST).with_header(&header);
     let route = context.admin.topic_route(topic).await?;
     // Producers connect to the masters of their topics. A new one may not have found each of them yet.
     for address in route.broker_datas.iter().filter_map(any_address) {

@@ -83,8 +83,8 @@ async fn sync_state_set(context: &Context, given: &Given) -> anyhow::Result<()> 
         (None, None) => bail!(UsageError::MissingRequired(vec!["b or c".to_owned()])),
     };
     let (answer, asked) = if given.has("s") {
-        let request =
-            proto::Command::request(request::CONTROLLER_GET_SYNC_STATE_DATA).with_body(proto::json::to_vec(&names));
+        let request = proto::remoting::Frame::request(request::CONTROLLER_GET_SYNC_STATE_DATA)
+            .with_body(proto::json::to_vec(&names));
         (proto::json::from_slice(&stale::ask(context, given, request).await?.body)?, given.required("a").to_owned())
     } else {
         let leader = context.admin.controller_leader(given.required("a")).await?;

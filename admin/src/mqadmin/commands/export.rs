@@ -9,9 +9,9 @@ use crate::mqadmin::options::{Given, Opt};
 use crate::mqadmin::servers::{Found, Server, Servers};
 use anyhow::{Context as _, bail};
 use client::Admin;
-use proto::Command as Request;
 use proto::body::{SubscriptionGroupConfig, TopicConfig, TopicList};
 use proto::code::request;
+use proto::remoting::Frame;
 use proto::topic::{SCHEDULE_TOPIC, TRANS_HALF_TOPIC, group_of, is_system_group, is_system_topic};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -92,7 +92,7 @@ async fn masters(context: &Context, given: &Given) -> anyhow::Result<Vec<Server>
 async fn topics(admin: &Admin, address: &str) -> anyhow::Result<BTreeMap<String, TopicConfig>> {
     let mut topics = admin.all_topic_config(address).await?.topic_config_table;
     // The list has the topics that are named after the broker set and the cluster.
-    let own: TopicList = admin.body(address, Request::request(request::GET_SYSTEM_TOPIC_LIST_FROM_BROKER)).await?;
+    let own: TopicList = admin.body(address, Frame::request(request::GET_SYSTEM_TOPIC_LIST_FROM_BROKER)).await?;
     topics.retain(|name, _| !own.topic_list.contains(name) && !is_system_topic(name));
     Ok(topics)
 }

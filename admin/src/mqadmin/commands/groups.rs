@@ -11,11 +11,11 @@ use crate::mqadmin::servers::{Found, Outcome, Replicas, Server, Servers};
 use crate::mqadmin::table::Page;
 use crate::mqadmin::{Context, note, print};
 use anyhow::{bail, ensure};
-use proto::Command as Request;
 use proto::body::{MessageRequestMode, RequestMode, SubscriptionGroupConfig};
 use proto::code::request;
 use proto::header::{CloneGroupOffsetRequest, DeleteOffsetsRequest, DeleteSubscriptionGroupRequest};
 use proto::pop::{self, RetryVersion};
+use proto::remoting::Frame;
 use proto::topic::{dlq_topic, retry_topic, validate_group};
 use serde_json::json;
 use std::cell::{Cell, RefCell};
@@ -177,7 +177,7 @@ async fn update_list(context: &Context, given: &Given) -> anyhow::Result<()> {
     let change = async |Server { address, .. }: &Server| {
         let old = unread.settings(address, context.admin.all_group_config(address).await.map(Some))?;
         let body = list.request_body(&old.unwrap_or_default().subscription_group_table)?;
-        let request = Request::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST).with_body(body);
+        let request = Frame::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST).with_body(body);
         context.admin.succeed(address, request).await?;
         Ok(format!("submit batch of {what} config to {address} success, please check the result later.\n"))
     };
@@ -206,7 +206,7 @@ async fn delete(context: &Context, given: &Given) -> anyhow::Result<()> {
     let group = given.required("g");
     let header =
         DeleteSubscriptionGroupRequest { group_name: group.to_owned(), clean_offset: Some(given.is_true("r")) };
-    let request = Request::request(request::DELETE_SUBSCRIPTIONGROUP).with_header(&header);
+    let request = Frame::request(request::DELETE_SUBSCRIPTIONGROUP).with_header(&header);
     let cluster = given.get("c").filter(|_| !given.has("b"));
     let place = cluster.map(|it| format!(" in cluster [{it}]")).unwrap_or_default();
     let masters = Servers::Masters.find(context, given).await?;
@@ -302,7 +302,7 @@ async fn delete_offset(context: &Context, given: &Given) -> anyhow::Result<()> {
         "nothing was deleted: group {group} does not consume topic {topic}; names are case-sensitive"
     );
     let header = DeleteOffsetsRequest { group: group.to_owned(), topic: topic.to_owned() };
-    masters.send(context, Request::request(request::BATON_DELETE_OFFSETS).with_header(&header)).await?.result()?;
+    masters.send(context, Frame::request(request::BATON_DELETE_OFFSETS).with_header(&header)).await?.result()?;
     context.show(format!("group {group} has no offsets in topic {topic}, and keeps none of its messages\n"))
 }
 
@@ -316,7 +316,7 @@ async fn clone_offset(context: &Context, given: &Given) -> anyhow::Result<()> {
         topic: Some(topic.to_owned()),
         offline: Some(given.is_true("o")),
     };
-    let request = Request::request(request::CLONE_GROUP_OFFSET).with_header(&header);
+    let request = Frame::request(request::CLONE_GROUP_OFFSET).with_header(&header);
     let route = context.admin.topic_route(topic).await?;
     let masters = Found::of(&route.broker_datas, Replicas::Master);
     ensure!(

@@ -52,7 +52,7 @@ async fn history(context: &Context, given: &Given) -> anyhow::Result<()> {
     let most = given.parse("m", "how many events")?.or(most);
     let lines = if given.has("s") {
         let header = BatonHistoryRequest { broker_name: given.required("b").to_owned(), most };
-        let request = proto::Command::request(request::BATON_HISTORY).with_header(&header);
+        let request = proto::remoting::Frame::request(request::BATON_HISTORY).with_header(&header);
         proto::json::from_slice(&stale::ask(context, given, request).await?.body)?
     } else {
         let leader = context.admin.controller_leader(given.required("a")).await?;

@@ -10,13 +10,13 @@ use crate::mqadmin::table::{Layout, Page, cells};
 use anyhow::{Result, ensure};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use proto::Command as Request;
 use proto::code::request;
 use proto::header::{
     GetLiteClientInfoRequest, GetLiteGroupInfoRequest, GetLiteTopicInfoRequest, GetParentTopicInfoRequest,
     TriggerLiteDispatchRequest,
 };
 use proto::light_queue::wildcard;
+use proto::remoting::Frame;
 use serde_json::Value;
 use std::cell::RefCell;
 use std::cmp::Reverse;
@@ -129,7 +129,7 @@ async fn of_brokers(context: &Context, given: &Given) -> Result<()> {
         BROKERS.row(cells).text + if given.has("d") { &details } else { "" }
     };
     let masters = Servers::Masters.find(context, given).await?;
-    show(context, masters, Request::request(request::GET_BROKER_LITE_INFO), BROKERS.header().text, row).await
+    show(context, masters, Frame::request(request::GET_BROKER_LITE_INFO), BROKERS.header().text, row).await
 }
 
 async fn of_parent(context: &Context, given: &Given) -> Result<()> {
@@ -139,7 +139,7 @@ async fn of_parent(context: &Context, given: &Given) -> Result<()> {
         let groups = listed(&it["groups"], text);
         PARENTS.row(cells![server.broker_set, it["ttl"], it["liteTopicCount"], it["lmqNum"], groups]).text
     };
-    let request = Request::request(request::GET_PARENT_TOPIC_INFO).with_header(&header);
+    let request = Frame::request(request::GET_PARENT_TOPIC_INFO).with_header(&header);
     show(context, masters(context, given).await?, request, title, row).await
 }
 
@@ -155,7 +155,7 @@ async fn of_topic(context: &Context, given: &Given) -> Result<()> {
         TOPICS.row(cells).text + if given.has("s") { &details } else { "" }
     };
     let header = GetLiteTopicInfoRequest { parent_topic, lite_topic };
-    let request = Request::request(request::GET_LITE_TOPIC_INFO).with_header(&header);
+    let request = Frame::request(request::GET_LITE_TOPIC_INFO).with_header(&header);
     show(context, masters(context, given).await?, request, title, row).await
 }
 
@@ -169,7 +169,7 @@ async fn of_client(context: &Context, given: &Given) -> Result<()> {
         CLIENTS.row(cells![server.broker_set, count, seen, consumed]).text + if given.has("s") { &details } else { "" }
     };
     let header = GetLiteClientInfoRequest { parent_topic, group, client_id, max_count: None };
-    let request = Request::request(request::GET_LITE_CLIENT_INFO).with_header(&header);
+    let request = Frame::request(request::GET_LITE_CLIENT_INFO).with_header(&header);
     show(context, masters(context, given).await?, request, title, row).await
 }
 
@@ -187,7 +187,7 @@ async fn of_group(context: &Context, given: &Given) -> Result<()> {
         }))
     };
     let header = GetLiteGroupInfoRequest { group, lite_topic, top_k: given.parse("k", "a number")? };
-    let request = Request::request(request::GET_LITE_GROUP_INFO).with_header(&header);
+    let request = Frame::request(request::GET_LITE_GROUP_INFO).with_header(&header);
     show(context, masters(context, given).await?, request, title, row).await?;
     let answers = answers.take();
     context.show(total_lag(&answers))?;
@@ -214,7 +214,7 @@ fn largest_lags(answers: &[Value]) -> String {
 async fn dispatch(context: &Context, given: &Given) -> Result<()> {
     let (group, client_id) = (given.required("g").to_owned(), given.get("c").map(str::to_owned));
     let header = TriggerLiteDispatchRequest { group, client_id };
-    let request = Request::request(request::TRIGGER_LITE_DISPATCH).with_header(&header);
+    let request = Frame::request(request::TRIGGER_LITE_DISPATCH).with_header(&header);
     let trigger = async |server: &Server| {
         context.admin.succeed(&server.address, request.clone()).await?;
         Ok(format!("{:<30} dispatched  \n", server.broker_set))
@@ -239,7 +239,7 @@ async fn masters(context: &Context, given: &Given) -> Result<Found> {
 async fn show(
     context: &Context,
     masters: Found,
-    request: Request,
+    request: Frame,
     title: String,
     row: impl Fn(&Server, &Value) -> String,
 ) -> Result<()> {

@@ -6,10 +6,10 @@ use crate::mqadmin::options::{Given, Opt, UsageError, refused};
 use crate::mqadmin::servers::{Servers, sets_of};
 use crate::mqadmin::{Context, print};
 use anyhow::{Context as _, ensure};
-use proto::Command as Request;
 use proto::body::TopicConfig;
 use proto::code::{request, response};
 use proto::header::{DeleteKvConfigRequest, GetKvConfigRequest, GetKvConfigResponse, PutKvConfigRequest};
+use proto::remoting::Frame;
 use std::collections::BTreeMap;
 
 const NAMESPACE: &str = "ORDER_TOPIC_CONFIG";
@@ -49,7 +49,7 @@ async fn update(context: &Context, given: &Given) -> anyhow::Result<()> {
 
 async fn get(context: &Context, topic: &str) -> anyhow::Result<Option<String>> {
     let header = GetKvConfigRequest { namespace: Some(NAMESPACE.to_owned()), key: Some(topic.to_owned()) };
-    let request = Request::request(request::GET_KV_CONFIG).with_header(&header);
+    let request = Frame::request(request::GET_KV_CONFIG).with_header(&header);
     let (answer, address) = context.admin.ask_namesrv(request).await?;
     match answer.code {
         response::SUCCESS => Ok(answer.header::<GetKvConfigResponse>()?.value),
@@ -64,15 +64,15 @@ async fn put(context: &Context, given: &Given, topic: &str, config: &str) -> any
         key: Some(topic.to_owned()),
         value: Some(config.to_owned()),
     };
-    to_all(context, given, Request::request(request::PUT_KV_CONFIG).with_header(&header)).await
+    to_all(context, given, Frame::request(request::PUT_KV_CONFIG).with_header(&header)).await
 }
 
 pub(super) async fn delete(context: &Context, given: &Given, topic: &str) -> anyhow::Result<()> {
     let header = DeleteKvConfigRequest { namespace: Some(NAMESPACE.to_owned()), key: Some(topic.to_owned()) };
-    to_all(context, given, Request::request(request::DELETE_KV_CONFIG).with_header(&header)).await
+    to_all(context, given, Frame::request(request::DELETE_KV_CONFIG).with_header(&header)).await
 }
 
-async fn to_all(context: &Context, given: &Given, request: Request) -> anyhow::Result<()> {
+async fn to_all(context: &Context, given: &Given, request: Frame) -> anyhow::Result<()> {
     Servers::Nameservers.find(context, given).await?.send(context, request).await?.result()
 }
 

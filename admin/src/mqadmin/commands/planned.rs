@@ -116,13 +116,13 @@ async fn step_down(
     what: &SwitchoverRequest,
     freeze: Duration,
 ) -> anyhow::Result<SwitchoverResponse> {
-    let request = proto::Command::request(request::BATON_SWITCHOVER).with_header(what);
+    let request = proto::remoting::Frame::request(request::BATON_SWITCHOVER).with_header(what);
     Ok(context.admin.succeed(leader, request.with_ext("forMills", freeze.as_millis())).await?.header()?)
 }
 
 async fn freeze(context: &Context, given: &Given, time: Duration) -> anyhow::Result<()> {
     let id: proto::BrokerId = given.parse("i", super::REPLICA)?.unwrap_or_default();
-    let request = proto::Command::request(request::BATON_CONTROLLERS)
+    let request = proto::remoting::Frame::request(request::BATON_CONTROLLERS)
         .with_ext("action", "freeze")
         .with_ext("brokerName", given.required("b"))
         .with_ext("brokerId", id)

@@ -13,9 +13,9 @@ use crate::mqadmin::servers::{Found, Replicas};
 use crate::mqadmin::table::{Layout, cells};
 use crate::mqadmin::{Context, note, print};
 use anyhow::{Context as _, bail, ensure};
-use proto::Command as Request;
 use proto::body::{Backlog, BacklogKind, BacklogPart, BrokerData, ClusterInfo};
 use proto::code::request;
+use proto::remoting::Frame;
 use proto::topic::{group_of, is_system_topic, perm};
 use proto::{MASTER_ID, Offset};
 use std::collections::BTreeSet;
@@ -110,7 +110,7 @@ async fn topics_without_other_sets(
 async fn backlog(context: &Context, given: &Given) -> anyhow::Result<Backlog> {
     let cluster = context.admin.cluster_info().await?;
     let master = master_of(set_in(&cluster, given.required("b"))?)?;
-    let mut backlog: Backlog = context.admin.body(master, Request::request(request::BATON_BACKLOG)).await?;
+    let mut backlog: Backlog = context.admin.body(master, Frame::request(request::BATON_BACKLOG)).await?;
     backlog.parts.retain(|part| part.kind != BacklogKind::Unread || !given.has("u"));
     Ok(backlog)
 }
@@ -170,6 +170,6 @@ async fn set_retired(context: &Context, name: &str, is_retired: bool) -> anyhow:
     let permission = if is_retired { perm::READ } else { perm::READ | perm::WRITE };
     let keys = format!("retired={is_retired}\nbrokerPermission={permission}\n");
     let cluster = context.admin.cluster_info().await?;
-    let request = Request::request(request::UPDATE_BROKER_CONFIG).with_body(keys);
+    let request = Frame::request(request::UPDATE_BROKER_CONFIG).with_body(keys);
     Found::of([set_in(&cluster, name)?], Replicas::All).send(context, request).await?.result()
 }

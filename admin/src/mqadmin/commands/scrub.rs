@@ -7,10 +7,10 @@ use crate::mqadmin::table::{Layout, cells};
 use crate::mqadmin::{Context, note};
 use anyhow::ensure;
 use futures_util::future::join_all;
-use proto::Command as Request;
 use proto::body::ScrubStatus;
 use proto::code::request;
 use proto::header::ScrubRequest;
+use proto::remoting::Frame;
 use std::time::{Duration, Instant};
 
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
@@ -64,7 +64,7 @@ async fn scrub(context: &Context, given: &Given) -> anyhow::Result<()> {
 }
 
 async fn ask(context: &Context, broker: &str, begin: bool) -> anyhow::Result<ScrubStatus> {
-    let request = Request::request(request::BATON_SCRUB).with_header(&ScrubRequest { begin });
+    let request = Frame::request(request::BATON_SCRUB).with_header(&ScrubRequest { begin });
     Ok(context.admin.body(broker, request).await?)
 }
 

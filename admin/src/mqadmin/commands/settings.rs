@@ -9,9 +9,9 @@ use crate::mqadmin::{Context, note};
 use anyhow::ensure;
 use client::{Admin, AdminOptions};
 use futures_util::future::join_all;
-use proto::Command as Request;
 use proto::code::request;
 use proto::header::{DeleteKvConfigRequest, PutKvConfigRequest, WritePermOfBrokerRequest};
+use proto::remoting::Frame;
 use serde_json::{Map, Value, json};
 
 const CONTROLLERS: Opt =
@@ -40,7 +40,7 @@ pub(super) const GET_OF_NAMESERVERS: Command = Command {
     options: &[super::JSON],
     action: Action::of(&[request::GET_NAMESRV_CONFIG], &async |context, given| {
         let page = async |Server { address, .. }: &Server| {
-            let answer = context.admin.succeed(address, Request::request(request::GET_NAMESRV_CONFIG)).await?;
+            let answer = context.admin.succeed(address, Frame::request(request::GET_NAMESRV_CONFIG)).await?;
             Ok(page(address, address, &String::from_utf8_lossy(&answer.body)))
         };
         Servers::Nameservers.find(context, given).await?.show(context, page).await
@@ -242,11 +242,11 @@ async fn wipe_write_perm(context: &Context, given: &Given) -> anyhow::Result<()>
 
 pub(super) async fn write_perm(context: &Context, given: &Given, code: i32, verb: &str) -> anyhow::Result<()> {
     let set = given.required("b");
-    let request = Request::request(code).with_header(&WritePermOfBrokerRequest { broker_name: set.to_owned() });
+    let request = Frame::request(code).with_header(&WritePermOfBrokerRequest { broker_name: set.to_owned() });
     let change = async |Server { address, .. }: &Server| {
         let answer = context.admin.succeed(address, request.clone()).await?;
         // The answers to both requests have one field, the number of topics.
-        let topics = answer.ext.get(&format!("{verb}TopicCount")).map_or("0", String::as_str);
+        let topics = answer.ext.get(&format!("{verb}TopicCount")).unwrap_or("0");
         ensure!(topics != "0", "{address}: no topic of broker set {set} is known here; see `mqadmin clusterList`");
         if let Some(remark) = &answer.remark {
             note(&format!("{address}: {remark}"));
@@ -273,7 +273,7 @@ fn page(title: &str, address: &str, properties: &str) -> Page {
 }
 
 /// Returns the line with `-k` and `-v`. Text that would be more than one key is refused.
-fn property(given: &Given) -> anyhow::Result<Request> {
+fn property(given: &Given) -> anyhow::Result<Frame> {
     let (key, value) = (given.required("k"), given.required("v"));
     ensure!(!key.is_empty() && !key.contains('='), refused(format!("option -k: `{key}` is no key")));
     let is_line = ![key, value].iter().any(|it| it.contains(['\n', '\r']));

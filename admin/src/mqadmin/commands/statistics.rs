@@ -11,11 +11,12 @@ use crate::mqadmin::table::{Layout, Page, cells};
 use anyhow::{Context as _, bail};
 use client::{Admin, AdminError};
 use futures_util::{StreamExt, stream};
+use proto::MASTER_ID;
 use proto::body::{BrokerStatsData, ConsumeQueueData, QueryConsumeQueueResponseBody, TopicRouteData};
 use proto::code::request;
 use proto::header::{QueryConsumeQueueRequest, ViewBrokerStatsDataRequest};
+use proto::remoting::Frame;
 use proto::topic::{DLQ_PREFIX, RETRY_PREFIX};
-use proto::{Command as Request, MASTER_ID};
 use serde_json::{Value, json};
 use std::pin::pin;
 
@@ -132,7 +133,7 @@ async fn traffic_of(admin: &Admin, survey: &Survey, route: &TopicRouteData, name
 /// Returns zeros for a counter that the broker does not have, because nothing was counted.
 pub(super) async fn stats(admin: &Admin, address: &str, name: &str, key: &str) -> Result<BrokerStatsData, AdminError> {
     let header = ViewBrokerStatsDataRequest { stats_name: name.to_owned(), stats_key: key.to_owned() };
-    let request = Request::request(request::VIEW_BROKER_STATS_DATA).with_header(&header);
+    let request = Frame::request(request::VIEW_BROKER_STATS_DATA).with_header(&header);
     or_empty(admin.body(address, request).await)
 }
 
@@ -159,7 +160,7 @@ async fn queue_entries(context: &Context, given: &Given) -> anyhow::Result<()> {
         count: given.parse("c", "a number of entries")?.unwrap_or(10),
         consumer_group: given.get("g").map(str::to_owned),
     };
-    let request = Request::request(request::QUERY_CONSUME_QUEUE).with_header(&header);
+    let request = Frame::request(request::QUERY_CONSUME_QUEUE).with_header(&header);
     let entries: QueryConsumeQueueResponseBody = context.admin.body(&address, request).await?;
     // A broker begins with its first entry if the wanted one has expired.
     context.show(entries_page(header.index.max(entries.min_queue_index), &entries))

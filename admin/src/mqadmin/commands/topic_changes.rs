@@ -8,9 +8,9 @@ use crate::mqadmin::options::{Given, Opt, UsageError, refused};
 use crate::mqadmin::servers::{Found, Replicas, Server, Servers};
 use crate::mqadmin::{Context, note, print};
 use anyhow::ensure;
-use proto::Command as Request;
 use proto::body::TopicConfig;
 use proto::code::request;
+use proto::remoting::Frame;
 use proto::topic::validate_topic;
 use std::cell::RefCell;
 
@@ -107,7 +107,7 @@ async fn update_list(context: &Context, given: &Given) -> anyhow::Result<()> {
     let change = async |Server { address, .. }: &Server| {
         let old = unread.settings(address, context.admin.all_topic_config(address).await.map(Some))?;
         let body = list.request_body(&old.unwrap_or_default().topic_config_table)?;
-        context.admin.succeed(address, Request::request(request::UPDATE_AND_CREATE_TOPIC_LIST).with_body(body)).await?;
+        context.admin.succeed(address, Frame::request(request::UPDATE_AND_CREATE_TOPIC_LIST).with_body(body)).await?;
         Ok(format!("submit batch of topic config to {address} success, please check the result later.\n"))
     };
     let outcome = Servers::Masters.find(context, given).await?.each(change).await?;

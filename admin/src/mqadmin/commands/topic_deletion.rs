@@ -8,11 +8,11 @@ use crate::mqadmin::{Context, java_text, note, print};
 use anyhow::{Context as _, ensure};
 use client::Admin;
 use jiff::tz::TimeZone;
-use proto::Command as Request;
 use proto::code::{request, response};
 use proto::header::{
     DeleteTopicInNamesrvRequest, DeleteTopicRequest, DeleteTopicResponse, UndeleteTopicRequest, UndeleteTopicResponse,
 };
+use proto::remoting::Frame;
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
@@ -74,7 +74,7 @@ pub(super) async fn delete_everywhere(
     topic: &str,
 ) -> anyhow::Result<Vec<DeleteTopicResponse>> {
     let header = DeleteTopicRequest { topic: topic.to_owned() };
-    let request = Request::request(request::DELETE_TOPIC_IN_BROKER).with_header(&header);
+    let request = Frame::request(request::DELETE_TOPIC_IN_BROKER).with_header(&header);
     let why = || format!("topic {topic} is not deleted everywhere, and the nameservers still have its route");
     let answers = RefCell::new(Vec::new());
     let delete = async |Server { address, .. }: &Server| {
@@ -88,7 +88,7 @@ pub(super) async fn delete_everywhere(
 
     let cluster_name = given.get("c").map(str::to_owned);
     let header = DeleteTopicInNamesrvRequest { topic: topic.to_owned(), cluster_name };
-    let request = Request::request(request::DELETE_TOPIC_IN_NAMESRV).with_header(&header);
+    let request = Frame::request(request::DELETE_TOPIC_IN_NAMESRV).with_header(&header);
     let mut outcome = Servers::Nameservers.find(context, given).await?.send(context, request).await?;
     outcome.done.splice(..0, masters);
     let why = || format!("topic {topic} is deleted on the brokers, but a nameserver still has its route");
@@ -120,7 +120,7 @@ async fn undelete(context: &Context, given: &Given) -> anyhow::Result<()> {
     let (back, earlier) = (RefCell::new(Vec::new()), Cell::new(0));
     let undelete = async |Server { address, broker_set, .. }: &Server| {
         let answer =
-            match admin.succeed(address, Request::request(request::BATON_UNDELETE_TOPIC).with_header(&header)).await {
+            match admin.succeed(address, Frame::request(request::BATON_UNDELETE_TOPIC).with_header(&header)).await {
                 Err(client::AdminError::Refused { code: response::TOPIC_NOT_EXIST, .. }) => return Ok(String::new()),
                 answer => answer?.header::<UndeleteTopicResponse>()?,
             };

@@ -15,9 +15,9 @@ use anyhow::{anyhow, bail, ensure};
 use client::MessageView;
 use jiff::tz::TimeZone;
 use node::clock::wall_ms;
-use proto::Command as Request;
 use proto::code::request;
 use proto::header::SendMessageRequest;
+use proto::remoting::Frame;
 use proto::topic::{AUTO_CREATE_TOPIC_KEY_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC, is_system_topic};
 use proto::{Offset, properties};
 use std::collections::BTreeSet;
@@ -282,7 +282,7 @@ fn properties_to_send(message: &MessageView) -> String {
 }
 
 /// The request that sends the message again.
-fn copy(message: &MessageView) -> Request {
+fn copy(message: &MessageView) -> Frame {
     let (topic, queue_id) = destination(message);
     let header = SendMessageRequest {
         producer_group: "truncatedMessages".to_owned(),
@@ -299,5 +299,5 @@ fn copy(message: &MessageView) -> Request {
         batch: Some(false),
         ..SendMessageRequest::default()
     };
-    Request::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(message.body.clone())
+    Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(message.body.clone())
 }

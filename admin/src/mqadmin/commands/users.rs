@@ -9,10 +9,10 @@ use crate::mqadmin::{Context, note};
 use anyhow::{Context as _, bail};
 use client::Admin;
 use futures_util::future::join_all;
-use proto::Command as Request;
 use proto::body::{AclInfo, PolicyEntryInfo, PolicyInfo, UserInfo};
 use proto::code::{request, response};
 use proto::header::{AclRequest, DeleteAclRequest, ListAclsRequest, ListUsersRequest, UserRequest};
+use proto::remoting::Frame;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::cell::RefCell;
@@ -64,7 +64,7 @@ pub(super) const DELETE: Command = Command {
         if found.is_empty() && outcome.failed.is_empty() {
             bail!("nothing was deleted: there is no user {name}; names are case-sensitive");
         }
-        let delete = Request { code: request::AUTH_DELETE_USER, ..get_user(name) };
+        let delete = Frame { code: request::AUTH_DELETE_USER, ..get_user(name) };
         change(context, given, &[delete], "delete user").await
     }),
 };
@@ -212,7 +212,7 @@ async fn delete_acl(context: &Context, given: &Given) -> anyhow::Result<()> {
     }
     let deletion = |policy_type: Option<&str>| {
         let [subject, policy_type, resource] = [Some(subject), policy_type, resource].map(|it| it.map(str::to_owned));
-        Request::request(request::AUTH_DELETE_ACL).with_header(&DeleteAclRequest { subject, policy_type, resource })
+        Frame::request(request::AUTH_DELETE_ACL).with_header(&DeleteAclRequest { subject, policy_type, resource })
     };
     let requests = match resource {
         Some(_) => types.into_iter().map(Some).map(deletion).collect(),
@@ -282,7 +282,7 @@ pub(super) const COPY_ACLS: Command = Command {
 };
 
 /// RocketMQ's brokers keep users each for itself, so a change goes to every replica. Baton's make it once for the set.
-async fn change(context: &Context, given: &Given, requests: &[Request], what: &str) -> anyhow::Result<()> {
+async fn change(context: &Context, given: &Given, requests: &[Frame], what: &str) -> anyhow::Result<()> {
     let name = given.get("u").or_else(|| given.get("s")?.strip_prefix("User:"));
     let is_own = context.credentials.as_ref().is_some_and(|it| Some(it.0.as_str()) == name);
     let changed_sets = RefCell::new(BTreeSet::new());
@@ -301,14 +301,14 @@ async fn change(context: &Context, given: &Given, requests: &[Request], what: &s
     Servers::Replicas.find(context, given).await?.each(change).await?.result()
 }
 
-fn user(code: i32, given: &Given) -> Request {
+fn user(code: i32, given: &Given) -> Frame {
     let [username, password, user_type, user_status] = ["u", "p", "t", "s"].map(|it| given.get(it).map(str::to_owned));
     let header = UserRequest { username: username.clone() };
     with(code, &header, &UserInfo { username, password, user_type, user_status })
 }
 
 /// Reads lists with commas. Each resource gets an entry of its own.
-fn acl(code: i32, given: &Given) -> Request {
+fn acl(code: i32, given: &Given) -> Frame {
     let list = |option: &str| -> Vec<String> {
         given.get(option).into_iter().flat_map(|it| it.split(',')).map(|it| it.trim().to_owned()).collect()
     };
@@ -323,29 +323,29 @@ fn acl(code: i32, given: &Given) -> Request {
     with(code, &AclRequest { subject: subject.clone() }, &AclInfo { subject, policies: vec![policy] })
 }
 
-fn with(code: i32, header: &impl proto::header::Header, body: &impl Serialize) -> Request {
-    Request::request(code).with_header(header).with_body(proto::json::to_vec(body))
+fn with(code: i32, header: &impl proto::header::PackedHeader, body: &impl Serialize) -> Frame {
+    Frame::request(code).with_header(header).with_body(proto::json::to_vec(body))
 }
 
-fn get_user(name: &str) -> Request {
-    Request::request(request::AUTH_GET_USER).with_header(&UserRequest { username: Some(name.to_owned()) })
+fn get_user(name: &str) -> Frame {
+    Frame::request(request::AUTH_GET_USER).with_header(&UserRequest { username: Some(name.to_owned()) })
 }
 
-fn list_users(filter: Option<&str>) -> Request {
-    Request::request(request::AUTH_LIST_USER).with_header(&ListUsersRequest { filter: filter.map(str::to_owned) })
+fn list_users(filter: Option<&str>) -> Frame {
+    Frame::request(request::AUTH_LIST_USER).with_header(&ListUsersRequest { filter: filter.map(str::to_owned) })
 }
 
-fn get_acl(subject: &str) -> Request {
-    Request::request(request::AUTH_GET_ACL).with_header(&AclRequest { subject: Some(subject.to_owned()) })
+fn get_acl(subject: &str) -> Frame {
+    Frame::request(request::AUTH_GET_ACL).with_header(&AclRequest { subject: Some(subject.to_owned()) })
 }
 
-fn list_acls(subject: Option<&str>, resource: Option<&str>) -> Request {
+fn list_acls(subject: Option<&str>, resource: Option<&str>) -> Frame {
     let [subject_filter, resource_filter] = [subject, resource].map(|it| it.map(str::to_owned));
-    Request::request(request::AUTH_LIST_ACL).with_header(&ListAclsRequest { subject_filter, resource_filter })
+    Frame::request(request::AUTH_LIST_ACL).with_header(&ListAclsRequest { subject_filter, resource_filter })
 }
 
 /// Returns `None` for an answer without a body: the broker does not have what was asked for.
-async fn find<T: DeserializeOwned>(admin: &Admin, address: &str, request: &Request) -> anyhow::Result<Option<T>> {
+async fn find<T: DeserializeOwned>(admin: &Admin, address: &str, request: &Frame) -> anyhow::Result<Option<T>> {
     let answer = admin.succeed(address, request.clone()).await?;
     if answer.body.is_empty() {
         return Ok(None);
@@ -357,7 +357,7 @@ async fn find<T: DeserializeOwned>(admin: &Admin, address: &str, request: &Reque
 async fn ask_masters<T: DeserializeOwned>(
     context: &Context,
     given: &Given,
-    request: &Request,
+    request: &Frame,
 ) -> anyhow::Result<(Vec<(String, T)>, Outcome)> {
     let masters = Servers::Masters.find(context, given).await?;
     let answers = join_all(masters.servers.iter().map(|it| find(&context.admin, &it.address, request))).await;
@@ -373,7 +373,7 @@ async fn ask_masters<T: DeserializeOwned>(
 async fn show_first<T: DeserializeOwned + Listed>(
     context: &Context,
     given: &Given,
-    request: &Request,
+    request: &Frame,
     show: impl FnOnce(Option<(String, T)>) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let (found, outcome) = ask_masters(context, given, request).await?;
@@ -453,8 +453,8 @@ async fn wanted<T: DeserializeOwned>(
     admin: &Admin,
     source: &str,
     names: Option<&str>,
-    get: fn(&str) -> Request,
-    list: Request,
+    get: fn(&str) -> Frame,
+    list: Frame,
 ) -> anyhow::Result<Vec<T>> {
     let Some(names) = names else { return Ok(find(admin, source, &list).await?.unwrap_or_default()) };
     let mut all = Vec::new();

@@ -10,7 +10,6 @@ use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use node::clock::wall_ms;
 use node::remoting::Client;
-use proto::Command;
 use proto::body::SubscriptionGroupConfig;
 use proto::code::{request, response};
 use proto::grpc::v2::AckMessageEntry;
@@ -65,7 +64,7 @@ fn groups(run: &Run) -> impl Iterator<Item = String> {
 pub(super) async fn delete_groups(run: &Run, admin: &Admin) -> anyhow::Result<()> {
     for group in groups(run) {
         let header = DeleteSubscriptionGroupRequest { group_name: group.clone(), clean_offset: Some(true) };
-        let request = Command::request(request::DELETE_SUBSCRIPTIONGROUP).with_header(&header);
+        let request = Frame::request(request::DELETE_SUBSCRIPTIONGROUP).with_header(&header);
         for set in &run.sets {
             let advice = || format!("{} keeps groups such as {group}: run `mqadmin deleteSubGroup -r true`", set.name);
             admin.succeed(&set.master, request.clone()).await.with_context(advice)?;

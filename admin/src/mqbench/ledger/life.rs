@@ -9,7 +9,6 @@ use anyhow::Context;
 use client::{Admin, AdminOptions};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use proto::Command;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
 use proto::code::request;
 use proto::header::{DeleteSubscriptionGroupRequest, SendMessageRequest, SendMessageResponse};
@@ -158,7 +157,7 @@ impl<'a> Life<'a> {
     async fn delete(&self) -> anyhow::Result<usize> {
         for kind in Kind::all() {
             let header = DeleteSubscriptionGroupRequest { group_name: self.group(kind), clean_offset: Some(true) };
-            let deletion = &Command::request(request::DELETE_SUBSCRIPTIONGROUP).with_header(&header);
+            let deletion = &Frame::request(request::DELETE_SUBSCRIPTIONGROUP).with_header(&header);
             self.at_master(|master| async move { self.admin.succeed(&master, deletion.clone()).await.map(drop) })
                 .await?;
         }

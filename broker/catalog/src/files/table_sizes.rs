@@ -1,7 +1,7 @@
 //! Compares the sizes of topics, groups and offsets with a frame. RocketMQ's slaves and tools get each table in one
 //! frame. If a table is larger, they get nothing and close the connection.
 
-use proto::command::MAX_FRAME;
+use proto::remoting::MAX_FRAME;
 use std::path::{Path, PathBuf};
 
 const TABLES: [(&str, &str); 3] =

@@ -5,9 +5,9 @@ use crate::mqadmin::commands::values::Values;
 use client::{Admin, AdminError, AdminOptions};
 use futures_util::future::join_all;
 use node::clock::wall_ms;
-use proto::Command;
 use proto::body::{ClusterInfo, ProxyList, ProxyReport, ReplicasInfo, SubscriptionGroupConfig};
 use proto::code::request;
+use proto::remoting::Frame;
 use rustix::process::{Resource, getrlimit};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -115,7 +115,7 @@ pub(super) async fn gather(context: &Context) -> Answer<Facts> {
 /// RocketMQ's nameservers know none.
 async fn proxies(admin: &Admin, nameservers: &[Nameserver]) -> BTreeMap<String, ProxyReport> {
     let ask = async |nameserver: &Nameserver| {
-        let answer = admin.succeed(&nameserver.address, Command::request(request::BATON_PROXIES)).await.ok()?;
+        let answer = admin.succeed(&nameserver.address, Frame::request(request::BATON_PROXIES)).await.ok()?;
         proto::json::from_slice::<ProxyList>(&answer.body).ok()
     };
     let lists = join_all(nameservers.iter().filter(|nameserver| nameserver.cluster.is_ok()).map(ask)).await;
@@ -159,9 +159,9 @@ async fn controllers(admin: &Admin, named: &BTreeSet<String>, sets: &[String]) -
             let Some(leader) = leader.filter(|it| !it.is_empty()) else { return Ok(false) };
             if group.members == 0 {
                 group.sets = admin.sync_state_data(&leader, sets).await?.replicas_info_table;
-                let told = admin.succeed(&leader, Command::request(request::CONTROLLER_GET_METADATA_INFO)).await?;
-                observers = client::nameservers(told.ext.get("observers").map_or("", String::as_str));
-                let peers = node::properties::list(told.ext.get("peers").map_or("", String::as_str)).count();
+                let told = admin.succeed(&leader, Frame::request(request::CONTROLLER_GET_METADATA_INFO)).await?;
+                observers = client::nameservers(told.ext.get("observers").unwrap_or(""));
+                let peers = node::properties::list(told.ext.get("peers").unwrap_or("")).count();
                 group.members = peers.saturating_sub(observers.len());
                 // Only those with the controllers' secret may read this.
                 group.settings = Values::parse(&admin.controller_config(&leader).await.unwrap_or_default());
