@@ -315,7 +315,8 @@ pub struct Config {
     /// [stored once](GUARANTEES.md#stored-once) even if it cannot be proven. A topic's attribute of this name counts
     /// more.
     pub deduplicate_sends: bool,
-    /// Among how many of the last messages a repeat is found. Each takes 32 bytes of memory.
+    /// Among how many of the last messages a repeat is found, also one that a slave or a proxy makes in a failover. It
+    /// should exceed the messages of three seconds. Each takes 32 bytes of memory.
     pub deduplication_window_messages: usize,
 
     // # Transactions
