@@ -45,8 +45,9 @@ use std::time::Duration;
 use step::{Location, Step};
 use to_master::{Answer, Outgoing};
 
-/// Pause before a request is executed again that the master has refused. Writes end a moment before the role changes.
-const RETRY_PAUSE: Duration = Duration::from_millis(5);
+/// Pause before a request is executed again that this master has refused. Writes end a moment before the role changes.
+/// The pause doubles with each refusal.
+const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 /// How a replica serves a request that needs the master. `remoting/requests` has this for each such request, and
 /// [`Treatment`] says whether it may be repeated.
@@ -98,6 +99,8 @@ pub struct ClientRequest {
     execute: Execute,
     /// Set once this replica has held it: when it stops waiting for this replica's role.
     deadline: Option<Millis>,
+    /// How often an operation has refused it, because this replica was no longer the master.
+    refusals: u32,
     /// Whether this replica has appended the send, in a mastership that is over.
     was_appended: bool,
     /// Set when the send is first relayed. See [`forwarding::twins`].
@@ -120,6 +123,7 @@ impl ClientRequest {
             forwarding,
             execute,
             deadline: None,
+            refusals: 0,
             was_appended: false,
             earlier_twins: None,
         })
@@ -191,7 +195,7 @@ fn location(broker: &Broker) -> (Location, Epoch) {
 
 /// Lets a request wait in the line of its connection. The present or the next master answers it, or it is refused.
 pub fn hold(server: &Arc<Server>, mut request: ClientRequest) -> Reply {
-    let (broker, is_held_again) = (&server.broker, request.deadline.is_some());
+    let broker = &server.broker;
     request.deadline.get_or_insert(monotonic_ms() + broker.config.forward_hold_millis);
     // The limits of its connection bound what this replica takes or has taken as a master, like any send.
     let is_taken = match (location(broker), request.hop()) {
@@ -212,7 +216,7 @@ pub fn hold(server: &Arc<Server>, mut request: ClientRequest) -> Reply {
     let (code, question) = (request.frame.code, refused_query::Question::of(&request.frame));
     let (server, counted) = (server.clone(), server.forward.counted.clone());
     let reply = Reply::Later(Box::pin(async move {
-        let answer = match wait_or_relay(&server, &mut request, is_held_again).await {
+        let answer = match wait_or_relay(&server, &mut request).await {
             Ok(None) => {
                 drop((share, counted));
                 return answered((request.execute)(&server, request)).await;
@@ -233,13 +237,9 @@ pub fn hold(server: &Arc<Server>, mut request: ClientRequest) -> Reply {
 }
 
 /// Returns the answer of another replica, or `None` when it is the request's turn to be executed here.
-async fn wait_or_relay(
-    server: &Server,
-    request: &mut ClientRequest,
-    mut was_refused_here: bool,
-) -> Result<Option<Frame>, ForwardRefusal> {
+async fn wait_or_relay(server: &Server, request: &mut ClientRequest) -> Result<Option<Frame>, ForwardRefusal> {
     let broker = &server.broker;
-    let mut role = broker.role.clone();
+    let (mut role, mut needs_pause) = (broker.role.clone(), request.refusals > 0);
     loop {
         role.mark_unchanged();
         let gate_changed = broker.replication.gate_changed();
@@ -254,13 +254,13 @@ async fn wait_or_relay(
             Step::Execute if request.hop().is_none() && is_outdated(server, &request.frame, request.read_at) => {
                 return Err(ForwardRefusal::Outdated);
             }
-            Step::Execute if !was_refused_here => return Ok(None),
+            Step::Execute if !needs_pause => return Ok(None),
             Step::Execute | Step::AwaitRole if left.is_zero() => return Err(ForwardRefusal::Late),
-            Step::Execute => RETRY_PAUSE,
+            Step::Execute => left.min(FIRST_RETRY_PAUSE.saturating_mul(1 << request.refusals.min(16)) / 2),
             Step::AwaitRole => left,
             Step::Queue => Duration::MAX,
         };
-        was_refused_here = false;
+        needs_pause = false;
         // Only the first in the line watches the role.
         tokio::select! {
             biased;
@@ -363,10 +363,16 @@ fn refuse_or_repeat(server: &Arc<Server>, mut request: ClientRequest, error: Ope
     if request.hop().is_some() {
         return Reply::Now(ForwardOutcome::NotAppended.write(wire::refusal(error)));
     }
-    if request.forwarding.is_waiting_read {
+    if request.forwarding.is_waiting_read && request.refusals == 0 {
         // Its client has asked for the wait so far, and has not given it up.
         (request.read_at, request.deadline) = (monotonic_ms(), None);
     }
+    hold_refused(server, request)
+}
+
+/// Like [`hold`], for a request that an operation has refused with [`OperationError::NotMaster`].
+pub fn hold_refused(server: &Arc<Server>, mut request: ClientRequest) -> Reply {
+    request.refusals += 1;
     hold(server, request)
 }
 

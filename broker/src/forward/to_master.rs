@@ -98,8 +98,8 @@ impl ToMaster {
             let at = |address: &str| Target { set: self.set.clone(), address: address.to_owned(), access };
             let availability = match &state.role {
                 Role::Master => Availability::Master(at(OWN_ADDRESS)),
-                Role::Slave { master } => Availability::Master(at(&master.address)),
-                Role::Unassigned => Availability::Electing,
+                Role::Slave { master } if !master.address.is_empty() => Availability::Master(at(&master.address)),
+                Role::Slave { .. } | Role::Unassigned => Availability::Electing,
             };
             availabilities.send_replace([(self.set.clone(), availability)].into());
             // Only a master with a fixed role is a member under this id, while the nameservers know it. Its host may

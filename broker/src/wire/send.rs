@@ -47,7 +47,8 @@ pub(crate) fn pipeline(
         produce::append(&server.broker, requests[0].hop(), requests.iter().map(read));
     let hold = |request| match obstacle.take() {
         Some(Obstacle::Prerequisite(prerequisite)) => after(server, prerequisite, request),
-        Some(Obstacle::NotMaster) | None => forward::hold(server, request),
+        Some(Obstacle::NotMaster) => forward::hold_refused(server, request),
+        None => forward::hold(server, request),
     };
     let held = requests.drain(outcomes.len()..).map(hold).collect();
     // The first send stands for all in the line, until they are confirmed.
@@ -76,7 +77,7 @@ fn after(server: &Arc<Server>, prerequisite: Prerequisite, mut request: ClientRe
     Reply::Later(Box::pin(async move {
         let reply = match prerequisite.await {
             Ok(()) => reply_to_only(pipeline(&server, PerSend::from_buf([request]), true)),
-            Err(OperationError::NotMaster(_)) => forward::hold(&server, request),
+            Err(OperationError::NotMaster(_)) => forward::hold_refused(&server, request),
             Err(error) => return refused(&server.broker, forward::is_repeated_send(&request.frame), error),
         };
         answered(reply).await
