@@ -269,7 +269,7 @@ async fn a_nameserver_that_does_not_answer_does_not_hold_up_the_end() {
 async fn a_send_that_names_another_broker_set_is_stored_but_creates_no_topic() {
     let broker = Fixture::start().await;
     let (stored, refused) = (response::SUCCESS, response::SERVICE_NOT_AVAILABLE);
-    let sends = [("b", refused), ("b@2", refused), ("broker-a@2", stored), ("b", stored), ("b@2", stored)];
+    let sends = [("b", refused), ("broker-a@2", refused), ("broker-a", stored), ("b", stored), ("b@2", stored)];
     for (named, code) in sends {
         let header = SendMessageRequest { broker_name: Some(named.into()), ..send_header("T", 0, "") };
         let answer = broker.call(Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body("m")).await;
