@@ -26,11 +26,9 @@ mod status;
 mod timeline;
 pub mod topic;
 
-use anyhow::Context;
 use args::{Args, Command};
 use clap::Parser;
 use std::ffi::OsString;
-use std::os::unix::process::CommandExt;
 use std::process::ExitCode;
 
 /// Runs `mqbench` with these arguments, the program's name first. The exit status is 1 if it failed or messages were
@@ -52,8 +50,6 @@ pub async fn mqbench(args: Vec<OsString>) -> ExitCode {
         Command::Demo(args) => demo::run(args).await,
         Command::Up(args) => demo::up(args).await,
         Command::Down(args) => demo::down(&args),
-        Command::Figures(args) => run_baton_bench("figures", &args.arguments),
-        Command::Controller(args) => run_baton_bench("controller", &args.arguments),
     };
     match outcome {
         Ok(code) => code,
@@ -62,11 +58,4 @@ pub async fn mqbench(args: Vec<OsString>) -> ExitCode {
             ExitCode::FAILURE
         }
     }
-}
-
-/// Replaces this process with the `baton-bench` in its folder. Returns only if that fails.
-fn run_baton_bench(command: &str, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
-    let program = std::env::current_exe().context("cannot find its own program")?.with_file_name("baton-bench");
-    let why = std::process::Command::new(&program).arg(command).args(arguments).exec();
-    anyhow::bail!("`{command}` needs {}, which `make build` builds beside mqbench: {why}", program.display())
 }

@@ -2,7 +2,6 @@
 
 use crate::attack::AttackArgs;
 use crate::consumer_state::ConsumerStateArgs;
-use crate::controller::ControllerArgs;
 use crate::figures::FiguresArgs;
 use crate::footprint::FootprintArgs;
 use crate::protection::ProtectionArgs;
@@ -28,8 +27,6 @@ pub enum Command {
     Footprint(FootprintArgs),
     /// Measure how a normal producer is served while another client attacks the cluster
     Attack(AttackArgs),
-    /// Measure how much load three controllers handle, and how fast they fail over thousands of simulated broker sets
-    Controller(ControllerArgs),
 }
 
 #[cfg(test)]

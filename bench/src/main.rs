@@ -5,7 +5,6 @@ mod args;
 mod attack;
 mod clients;
 mod consumer_state;
-mod controller;
 mod figures;
 mod footprint;
 mod measuring;
@@ -28,6 +27,5 @@ async fn main() -> anyhow::Result<ExitCode> {
         Command::Protection(args) => protection::run(args).await,
         Command::Footprint(args) => footprint::run(args).await,
         Command::Attack(args) => attack::run(args).await,
-        Command::Controller(args) => controller::run(args).await,
     }
 }

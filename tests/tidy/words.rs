@@ -33,8 +33,8 @@ const REPLACED: [(&str, &str); 27] = [
     ("wish", "candidate"),
     ("witness", "indirect check"),
 ];
-/// Names on the wire, in configuration files and in the API of `client`. They stay as users know them.
-const KEPT: [&str; 2] = ["patience", "witness_wait_mills"];
+/// Names on the wire and in configuration files. They stay as users know them.
+const KEPT: [&str; 1] = ["witness_wait_mills"];
 /// Names of tests are sentences, so names with this many words and more are not checked.
 const SENTENCE: usize = 4;
 

@@ -26,6 +26,8 @@ const REMOVED: &[&str] = &[
     "api Aliases::",
     "api ProducerOptions.aliases:",
     "api TopicRoute::new(TopicRouteData, Aliases)",
+    "command mqbench controller",
+    "command mqbench figures",
     "field mqnamesrv .aliases",
     "flag mqadmin clusterList --aliases",
     "flag mqadmin topicRoute --aliases",

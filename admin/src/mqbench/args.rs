@@ -34,18 +34,6 @@ pub enum Command {
     Up(UpArgs),
     /// Stop the cluster that `up` started
     Down(DownArgs),
-    /// Measure failover, start and memory on clusters of its own, with `baton-bench figures`
-    Figures(PassedOn),
-    /// Measure what three controllers carry, with `baton-bench controller`
-    Controller(PassedOn),
-}
-
-/// The arguments of another program, which also answers `--help`.
-#[derive(Debug, Clone, ClapArgs)]
-#[command(disable_help_flag = true)]
-pub struct PassedOn {
-    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-    pub arguments: Vec<std::ffi::OsString>,
 }
 
 #[derive(Debug, Clone, ClapArgs)]

@@ -17,7 +17,6 @@ const MOST_ENTRIES: usize = 7_000;
 /// RocksDB's write-ahead log and the files that wait to be merged take most of this, however short the log is.
 const MOST_BYTES: u64 = 32 * 1024 * 1024;
 
-/// `baton-bench controller --only commands` measures a million commands.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fifty_thousand_commands_leave_a_small_directory_and_a_short_log() {
     let dir = tempfile::tempdir().expect("temp dir");
