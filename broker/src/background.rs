@@ -80,7 +80,7 @@ fn log_forgotten_topics(broker: &Broker) {
 
 async fn apply_role(server: &Server, state: &RoleState, stop: &CancellationToken) {
     let (broker, epoch) = (&server.broker, state.master_epoch);
-    tracing::info!(role = ?state.role, epoch, broker_id = state.broker_id, "serving in this role");
+    tracing::info!(role = ?state.role, epoch = epoch.get(), broker_id = state.broker_id.get(), "serving in this role");
     if state.role == Role::Master && broker.catalog.is_lost() {
         let why = "elected without topics, groups or offsets: they were damaged here, and no other replica could be \
                    master. Follow `A table is damaged or missing` in docs/RECOVERY.md";
@@ -250,6 +250,7 @@ mod tests {
     use super::*;
     use crate::tests::message;
     use messaging::config::Config;
+    use proto::{BrokerId, Epoch};
     use std::sync::atomic::{AtomicBool, Ordering};
     use store::{BackgroundTask, DiskAccess, DiskObserver};
 
@@ -277,7 +278,7 @@ mod tests {
             let disk = Arc::new(NoFlush::default());
             let (store, _) = Store::open_without_threads(config.store(), disk.clone()).expect("opened");
             store.seal_tail().expect("a new log");
-            store.open_writes(1);
+            store.open_writes(Epoch(1));
             store.append(&[message(topic, "")]).expect("appended");
             disk.0.store(true, Ordering::SeqCst);
             store.run_task(BackgroundTask::Flush);
@@ -289,10 +290,10 @@ mod tests {
     #[test]
     fn a_master_that_stays_alone_is_warned_of_once() {
         let state = |members: &[i64]| RoleState {
-            broker_id: 1,
+            broker_id: BrokerId(1),
             role: Role::Master,
-            master_epoch: 1,
-            sync_state_set: members.iter().copied().collect(),
+            master_epoch: Epoch(1),
+            sync_state_set: members.iter().copied().map(BrokerId).collect(),
             sync_state_set_epoch: 1,
         };
         let mut alone = UnreplicatedTime::default();

@@ -75,7 +75,7 @@ impl Namesrv {
     /// Sets the route of a topic. `sets` has the name and the master of each broker set, which has four queues.
     pub(crate) fn route(&self, topic: &str, sets: &[(&str, Option<&str>)]) {
         let data = sets.iter().map(|(name, master)| BrokerData {
-            broker_addrs: master.iter().map(|it| (0, (*it).to_owned())).collect(),
+            broker_addrs: master.iter().map(|it| (proto::MASTER_ID, (*it).to_owned())).collect(),
             broker_name: (*name).into(),
             cluster: "c".into(),
             ..BrokerData::default()

@@ -154,11 +154,11 @@ mod tests {
     use crate::replicas::SetSummary;
     use expect_test::expect;
     use node::metrics::{Gauges, page};
-    use proto::BrokerId;
+    use proto::{BrokerId, Epoch};
 
     fn change(cause: Cause, from: Option<BrokerId>) -> RoleChange {
         let (detected_ms, proposed_ms) = (1_000, 1_002);
-        let (to, epoch, sync_state_set) = (Some(2), 2, [2, 3].into());
+        let (to, epoch, sync_state_set) = (Some(BrokerId(2)), Epoch(2), [2, 3].map(BrokerId).into());
         let (eligibility, committed_ms, promoted_ms, candidates) = (None, None, None, Vec::new());
         RoleChange {
             detected_ms,
@@ -190,7 +190,7 @@ mod tests {
     fn a_failover_is_counted_by_phase_and_a_first_master_is_none() {
         let metrics = metrics();
         metrics.changed("broker-a", &change(Cause::First, None), 1_010);
-        metrics.changed("broker-a", &change(Cause::HeartbeatExpired { silent_ms: 2_000 }, Some(1)), 1_010);
+        metrics.changed("broker-a", &change(Cause::HeartbeatExpired { silent_ms: 2_000 }, Some(BrokerId(1))), 1_010);
         let text = samples(&metrics);
         for (phase, sum) in [("silent", "2.0"), ("detected_to_proposed", "0.002"), ("proposed_to_committed", "0.008")] {
             let line = format!("baton_failover_duration_seconds_sum{{phase=\"{phase}\"}} {sum}");

@@ -194,7 +194,7 @@ impl Monitor {
                     broker_set,
                     broker_id: None,
                     mode: ElectMode::Best,
-                    promised: 0,
+                    promised: Epoch::ZERO,
                     alive,
                     expect: Some(expect),
                     cause,
@@ -287,7 +287,7 @@ impl Monitor {
             broker_set: set.name.clone(),
             broker_id: Some(plan.to),
             mode: ElectMode::Designated,
-            promised: 0,
+            promised: Epoch::ZERO,
             alive: self.liveness.candidates(now, &set.name),
             learners: self.liveness.learners(&set.name),
             // The target is a member of the set or is not elected.
@@ -338,12 +338,12 @@ mod tests {
         Heartbeat {
             broker_set: "a".into(),
             id,
-            connection: id as u64,
+            connection: id.get() as u64,
             address: String::new(),
             timeout: 2_000,
             pace: None,
-            epoch: -1,
-            promised: Some(0),
+            epoch: Epoch(-1),
+            promised: Some(Epoch(0)),
             max_offset,
             confirm_offset: 0,
             priority: 0,
@@ -365,16 +365,17 @@ mod tests {
     #[test]
     fn a_broker_that_has_messages_is_the_first_master_of_its_set() {
         let mut monitor = Monitor::new(crate::liveness_settings(&crate::Config::default()));
-        let replicas = [1, 2].map(|id| (id, Replica::default())).into();
+        let replicas = [1, 2].map(|id| (BrokerId(id), Replica::default())).into();
         let set = BrokerSet { name: "a".into(), replicas, ..BrokerSet::default() };
         monitor.liveness.step(0, Input::Leading, &mut Vec::new());
         monitor.liveness.step(0, Input::View(Arc::new(set)), &mut Vec::new());
         for (id, max_offset) in [(1, 0), (2, 900)] {
-            monitor.liveness.step(1_500, Input::Heartbeat(heartbeat(id, max_offset)), &mut Vec::new());
+            monitor.liveness.step(1_500, Input::Heartbeat(heartbeat(BrokerId(id), max_offset)), &mut Vec::new());
         }
         let may_lead = |id| {
-            let (broker_set, id, mode) = ("a".to_owned(), Some(id), ElectMode::Best);
-            let request = ElectionRequest { broker_set, id, mode, promised: 0, unclean: UncleanElection::Forbidden };
+            let (broker_set, id, mode) = ("a".to_owned(), Some(BrokerId(id)), ElectMode::Best);
+            let request =
+                ElectionRequest { broker_set, id, mode, promised: Epoch(0), unclean: UncleanElection::Forbidden };
             monitor.election(1_500, request).is_ok()
         };
         assert_eq!([1, 2].map(may_lead), [false, true]);
@@ -383,15 +384,15 @@ mod tests {
     #[test]
     fn without_metadata_an_operator_does_not_pass_over_a_learners_newer_log() {
         let mut monitor = Monitor::new(crate::liveness_settings(&crate::Config::default()));
-        let replicas = [1, 2].map(|id| (id, Replica::default())).into();
+        let replicas = [1, 2].map(|id| (BrokerId(id), Replica::default())).into();
         let set =
             BrokerSet { name: "a".into(), replicas, comparison: Some(Default::default()), ..BrokerSet::default() };
         monitor.liveness.step(0, Input::View(Arc::new(set)), &mut Vec::new());
-        for heartbeat in [Heartbeat { is_learner: true, ..heartbeat(1, 900) }, heartbeat(2, 100)] {
+        for heartbeat in [Heartbeat { is_learner: true, ..heartbeat(BrokerId(1), 900) }, heartbeat(BrokerId(2), 100)] {
             monitor.liveness.step(0, Input::Heartbeat(heartbeat), &mut Vec::new());
         }
-        let (broker_set, id, mode) = ("a".to_owned(), Some(2), ElectMode::Designated);
-        let request = ElectionRequest { broker_set, id, mode, promised: 0, unclean: UncleanElection::Forbidden };
+        let (broker_set, id, mode) = ("a".to_owned(), Some(BrokerId(2)), ElectMode::Designated);
+        let request = ElectionRequest { broker_set, id, mode, promised: Epoch(0), unclean: UncleanElection::Forbidden };
         assert!(monitor.election(0, request).is_err_and(|it| it.contains("replica 1 of a has a newer log")));
     }
 
@@ -400,17 +401,25 @@ mod tests {
     fn no_election_of_an_outsider_is_proposed_while_the_master_has_a_lease() {
         let mut monitor = Monitor::new(crate::liveness_settings(&crate::Config::default()));
         let boot_id = Some("b".to_owned());
-        let replicas = [1, 2].map(|id| (id, Replica { boot_id: boot_id.clone(), ..Replica::default() })).into();
-        let (name, sync_state_set) = ("a".to_owned(), [1].into());
-        let set =
-            BrokerSet { name, replicas, master: Some(1), master_epoch: 1, sync_state_set, ..BrokerSet::default() };
+        let replicas =
+            [1, 2].map(|id| (BrokerId(id), Replica { boot_id: boot_id.clone(), ..Replica::default() })).into();
+        let (name, sync_state_set) = ("a".to_owned(), [BrokerId(1)].into());
+        let set = BrokerSet {
+            name,
+            replicas,
+            master: Some(BrokerId(1)),
+            master_epoch: Epoch(1),
+            sync_state_set,
+            ..BrokerSet::default()
+        };
         monitor.liveness.step(0, Input::View(Arc::new(set)), &mut Vec::new());
         for id in [1, 2] {
-            let heartbeat = Heartbeat { profile: Profile::Relaxed, boot_id: boot_id.clone(), ..heartbeat(id, 0) };
+            let heartbeat =
+                Heartbeat { profile: Profile::Relaxed, boot_id: boot_id.clone(), ..heartbeat(BrokerId(id), 0) };
             monitor.liveness.step(0, Input::Heartbeat(heartbeat), &mut Vec::new());
         }
-        let (broker_set, id, mode) = ("a".to_owned(), Some(2), ElectMode::Designated);
-        let request = ElectionRequest { broker_set, id, mode, promised: 0, unclean: UncleanElection::Forbidden };
+        let (broker_set, id, mode) = ("a".to_owned(), Some(BrokerId(2)), ElectMode::Designated);
+        let request = ElectionRequest { broker_set, id, mode, promised: Epoch(0), unclean: UncleanElection::Forbidden };
         let change = monitor.election(0, request).expect("a command");
         assert!(monitor.lease_of_replaced(0, &change).is_err_and(|it| it.contains("choose one of these")));
     }
@@ -421,22 +430,22 @@ mod tests {
         let mut monitor = Monitor::new(crate::liveness_settings(&crate::Config::default()));
         let set = BrokerSet {
             name: "a".into(),
-            master: Some(1),
-            master_epoch: 1,
-            sync_state_set: [1, 2].into(),
+            master: Some(BrokerId(1)),
+            master_epoch: Epoch(1),
+            sync_state_set: [1, 2].map(BrokerId).into(),
             ..BrokerSet::default()
         };
         monitor.liveness.step(0, Input::View(Arc::new(set)), &mut Vec::new());
         let request = AlterRequest {
             broker_set: "a".into(),
-            master: 1,
-            master_epoch: 1,
-            sync_state_set: [1, 2, 3].into(),
+            master: BrokerId(1),
+            master_epoch: Epoch(1),
+            sync_state_set: [1, 2, 3].map(BrokerId).into(),
             sync_state_set_epoch: 0,
         };
         let RaftCommand::AlterSyncStateSet(change) = monitor.alteration(1_000_000, request) else {
             panic!("no change")
         };
-        assert_eq!(change.alive, [1, 2].into(), "a newcomer has to be heard");
+        assert_eq!(change.alive, [1, 2].map(BrokerId).into(), "a newcomer has to be heard");
     }
 }

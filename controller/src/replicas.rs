@@ -44,14 +44,14 @@ pub use planned::{NoSuccessor, Successor};
 
 use event_log::EventKind;
 use lost_metadata::{Erased, LOST_EPOCHS};
-use proto::BrokerId;
 use proto::release::{FormatVersion, LOWEST_VERSION};
+use proto::{BrokerId, Epoch};
 use record_events::Request;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// How far the id of a new replica may be above the others. After the largest number there would be no further id.
-pub const LARGEST_GAP: BrokerId = 1 << 20;
+pub const LARGEST_GAP: i64 = 1 << 20;
 
 /// All broker sets by name. RocketMQ keys them by brokerName alone, whatever the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -163,8 +163,8 @@ impl Replicas {
     pub fn bump_epochs_after_restore(&mut self, index: u64, from: RestoredFrom) {
         // The new log has no entry that a lower version has written.
         self.version = self.version.max(LOWEST_VERSION);
-        for set in self.sets.values_mut().filter(|it| it.master_epoch > 0) {
-            set.master_epoch = set.master_epoch.saturating_add(LOST_EPOCHS);
+        for set in self.sets.values_mut().filter(|it| it.master_epoch > Epoch::ZERO) {
+            set.master_epoch = set.master_epoch.skip(LOST_EPOCHS);
             set.sync_state_set_epoch = set.sync_state_set_epoch.saturating_add(LOST_EPOCHS);
             (set.master, set.revision) = (None, index);
             // A pause would leave the set without the master that this step has deposed.
@@ -176,7 +176,7 @@ impl Replicas {
             }
             if from == RestoredFrom::Backup {
                 // If an empty replica wins, the old ones must not follow it.
-                set.erased_epoch = Some(set.master_epoch - 1);
+                set.erased_epoch = Some(set.master_epoch.previous());
                 // A removed replica may have joined again since, and have the newest log.
                 set.retired.clear();
             }
@@ -205,8 +205,8 @@ impl Replicas {
     }
 
     /// The id for which a new replica should apply. Reading it reserves nothing.
-    pub fn next_broker_id(&self, broker_set: &str) -> i64 {
-        let erased = || self.erased.get(broker_set).map_or(1, |it| it.next_id);
+    pub fn next_broker_id(&self, broker_set: &str) -> BrokerId {
+        let erased = || self.erased.get(broker_set).map_or(BrokerId::FIRST, |it| it.next_id);
         self.get(broker_set).map_or_else(erased, |it| it.next_id)
     }
 }

@@ -6,6 +6,7 @@ mod unknown_peers;
 use crate::{Config, Running, start};
 use node::listener::{Limits, Listener};
 use node::remoting::{Client, ClientOptions, Connection, Handler, Reply};
+use proto::BrokerId;
 use proto::remoting::Frame;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -30,7 +31,7 @@ pub(crate) async fn get(address: &str, path: &str, more: &str) -> String {
 /// gets.
 #[derive(Clone)]
 struct Broker {
-    id: i64,
+    id: BrokerId,
     address: String,
     client: Client,
     notified: Arc<Mutex<Vec<Frame>>>,
@@ -48,7 +49,7 @@ impl Handler for Inbox {
 }
 
 impl Broker {
-    async fn start(id: i64) -> Broker {
+    async fn start(id: BrokerId) -> Broker {
         let listener = Listener::bind("127.0.0.1:0").await.expect("binds");
         let (notified, stop) = (Arc::<Mutex<Vec<Frame>>>::default(), CancellationToken::new());
         let address = listener.local.to_string();
@@ -184,7 +185,7 @@ impl Drop for Group {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_master_is_replaced_though_the_leader_died_before() {
     let mut group = Group::start().await;
-    let brokers = [Broker::start(1).await, Broker::start(2).await];
+    let brokers = [Broker::start(BrokerId(1)).await, Broker::start(BrokerId(2)).await];
     for broker in &brokers {
         group.ask(broker.request(1013), &[0]).await;
         group.ask(broker.request(1003), &[0]).await;

@@ -248,7 +248,7 @@ fn taken(holder: &str, registration: &Registration) -> Frame {
     let id = registration.broker_id;
     static TAKEN: LogLimiter = LogLimiter::new();
     TAKEN.log(|suppressed| {
-        warn!(broker_set, id, holder, address, suppressed, "two brokers claim one name; the first keeps it");
+        warn!(broker_set, id = id.get(), holder, address, suppressed, "two brokers claim one name; the first keeps it");
     });
     let remark = format!(
         "{broker_set} with id {id} is {holder}, which answers; {address} of cluster {cluster} claims the same name: \

@@ -2,6 +2,7 @@
 
 use super::*;
 use node::remoting::{Connection, Handler, Reply, Signing};
+use proto::BrokerId;
 use proto::body::{ClusterInfo, RegisterBrokerBody, TopicConfig, TopicRouteData};
 use proto::header::RegisterBrokerRequest;
 use proto::remoting::Frame;
@@ -51,7 +52,7 @@ fn client() -> Client {
     Client::new(ClientOptions::default())
 }
 
-fn registration(id: i64, address: &str, state_version: i64, timeout: Option<i64>) -> Frame {
+fn registration(id: BrokerId, address: &str, state_version: i64, timeout: Option<i64>) -> Frame {
     let header = RegisterBrokerRequest {
         cluster_name: "c".into(),
         broker_name: "broker-a".into(),
@@ -76,15 +77,15 @@ async fn register(client: &Client, to: &str, registration: Frame) {
 async fn master(client: &Client, of: &str) -> Option<String> {
     let answer = client.call(of, Frame::request(105).with_ext("topic", "T"), LONG).await.unwrap();
     let route: Option<TopicRouteData> = (answer.code == 0).then(|| proto::json::from_slice(&answer.body).unwrap());
-    route?.broker_datas[0].broker_addrs.get(&0).cloned()
+    route?.broker_datas[0].broker_addrs.get(&BrokerId(0)).cloned()
 }
 
 #[tokio::test]
 async fn a_master_whose_connection_closes_leaves_the_route_at_once() {
     let ns = Fixture::start(Config::default()).await;
     let (one, two, asks) = (client(), client(), client());
-    register(&one, &ns.address, registration(0, "10.0.0.1:10911", 1, None)).await;
-    register(&two, &ns.address, registration(2, "10.0.0.2:10911", 1, None)).await;
+    register(&one, &ns.address, registration(BrokerId(0), "10.0.0.1:10911", 1, None)).await;
+    register(&two, &ns.address, registration(BrokerId(2), "10.0.0.2:10911", 1, None)).await;
     assert_eq!(master(&asks, &ns.address).await.as_deref(), Some("10.0.0.1:10911"));
 
     one.close(&ns.address);
@@ -93,7 +94,7 @@ async fn a_master_whose_connection_closes_leaves_the_route_at_once() {
         assert!(Instant::now() < deadline, "the dead master is still listed");
         sleep(Duration::from_millis(1)).await;
     }
-    register(&two, &ns.address, registration(0, "10.0.0.2:10911", 2, None)).await;
+    register(&two, &ns.address, registration(BrokerId(0), "10.0.0.2:10911", 2, None)).await;
     assert_eq!(master(&asks, &ns.address).await.as_deref(), Some("10.0.0.2:10911"));
     ns.stop().await;
 }
@@ -114,7 +115,8 @@ async fn clients_of_two_networks_get_two_addresses_of_one_broker() {
     let ns = Fixture::start(Config::default()).await;
     let broker = client();
     let by_network = "127.0.0.0/8=127.0.0.1:10911;192.168.0.0/16=192.168.1.5:30911";
-    let registration = registration(0, "10.0.0.1:10911", 1, None).with_ext("batonAddressByNetwork", by_network);
+    let registration =
+        registration(BrokerId(0), "10.0.0.1:10911", 1, None).with_ext("batonAddressByNetwork", by_network);
     register(&broker, &ns.address, registration).await;
     assert_eq!(master(&client(), &ns.address).await.as_deref(), Some("127.0.0.1:10911"));
     assert_eq!(master(&broker, &ns.address).await.as_deref(), Some("10.0.0.1:10911"), "a broker asks");
@@ -134,9 +136,10 @@ async fn clients_of_two_networks_get_two_addresses_of_one_broker() {
         }
     };
     let table: ClusterInfo = proto::json::from_slice(&answer.body).unwrap();
-    assert_eq!(table.broker_addr_table["broker-a"].broker_addrs[&0], "192.168.1.5:30911");
+    assert_eq!(table.broker_addr_table["broker-a"].broker_addrs[&BrokerId(0)], "192.168.1.5:30911");
 
-    let wrong = self::registration(0, "10.0.0.1:10911", 1, None).with_ext("batonAddressByNetwork", "office=a:1");
+    let wrong =
+        self::registration(BrokerId(0), "10.0.0.1:10911", 1, None).with_ext("batonAddressByNetwork", "office=a:1");
     assert_eq!(broker.call(&ns.address, wrong, LONG).await.unwrap().code, 1);
     ns.stop().await;
 }
@@ -145,8 +148,8 @@ async fn clients_of_two_networks_get_two_addresses_of_one_broker() {
 async fn of_two_brokers_with_one_name_the_living_one_stays() {
     let ns = Fixture::start(Config::default()).await;
     let (one, two, asks) = (client(), client(), client());
-    register(&one, &ns.address, registration(0, "10.0.0.1:10911", 0, None)).await;
-    let claim = || registration(0, "10.0.0.2:10911", 0, None);
+    register(&one, &ns.address, registration(BrokerId(0), "10.0.0.1:10911", 0, None)).await;
+    let claim = || registration(BrokerId(0), "10.0.0.2:10911", 0, None);
     let refused = two.call(&ns.address, claim(), LONG).await.unwrap();
     let why = refused.remark.unwrap_or_default();
     assert_eq!(refused.code, 1, "{why}");
@@ -161,14 +164,14 @@ async fn a_broker_that_does_not_answer_loses_its_name_to_one_that_asks_for_it() 
     let ns = Fixture::start(Config::default()).await;
     let mut hung = TcpStream::connect(&ns.address).await.unwrap();
     let mut frame = bytes::BytesMut::new();
-    registration(0, "10.0.0.1:10911", 0, None).encode(&mut frame);
+    registration(BrokerId(0), "10.0.0.1:10911", 0, None).encode(&mut frame);
     hung.write_all(&frame).await.unwrap();
     let (two, asks) = (client(), client());
     let deadline = Instant::now() + LONG;
     while master(&asks, &ns.address).await.is_none() {
         assert!(Instant::now() < deadline, "the first is not registered");
     }
-    register(&two, &ns.address, registration(0, "10.0.0.2:10911", 0, None)).await;
+    register(&two, &ns.address, registration(BrokerId(0), "10.0.0.2:10911", 0, None)).await;
     assert_eq!(master(&asks, &ns.address).await.as_deref(), Some("10.0.0.2:10911"));
     ns.stop().await;
 }
@@ -177,11 +180,11 @@ async fn a_broker_that_does_not_answer_loses_its_name_to_one_that_asks_for_it() 
 async fn a_large_or_compressed_registration_is_decoded_beside_the_others() {
     let ns = Fixture::start(Config::default()).await;
     let (broker, asks) = (client(), client());
-    let mut large = registration(0, "10.0.0.1:10911", 1, None);
+    let mut large = registration(BrokerId(0), "10.0.0.1:10911", 1, None);
     large.body = [&large.body[..], &b" ".repeat(100_000)].concat().into();
     register(&broker, &ns.address, large).await;
     assert_eq!(master(&asks, &ns.address).await.as_deref(), Some("10.0.0.1:10911"));
-    let damaged = registration(0, "10.0.0.1:10911", 1, None).with_ext("compressed", true);
+    let damaged = registration(BrokerId(0), "10.0.0.1:10911", 1, None).with_ext("compressed", true);
     let refused = broker.call(&ns.address, damaged, LONG).await.unwrap();
     assert!(refused.remark.as_deref().unwrap_or_default().contains("zlib"), "{refused:?}");
     ns.stop().await;
@@ -191,7 +194,7 @@ async fn a_large_or_compressed_registration_is_decoded_beside_the_others() {
 async fn a_silent_broker_expires_and_its_connection_is_closed() {
     let ns = Fixture::start(Config { scan_not_active_broker_interval: 10, ..Config::default() }).await;
     let (broker, asks) = (client(), client());
-    register(&broker, &ns.address, registration(0, "10.0.0.1:10911", 1, Some(50))).await;
+    register(&broker, &ns.address, registration(BrokerId(0), "10.0.0.1:10911", 1, Some(50))).await;
     let connection = broker.connection(&ns.address).await.unwrap();
     tokio::time::timeout(LONG, connection.closed()).await.unwrap();
     assert_eq!(master(&asks, &ns.address).await, None);
@@ -239,7 +242,7 @@ async fn two_nameservers_with_one_file_lose_no_key_value_settings() {
 async fn health_and_status_are_served_on_the_same_port() {
     let ns = Fixture::start(Config::default()).await;
     let broker = client();
-    register(&broker, &ns.address, registration(0, "10.0.0.1:10911", 1, None)).await;
+    register(&broker, &ns.address, registration(BrokerId(0), "10.0.0.1:10911", 1, None)).await;
     for path in ["/health/live", "/health/ready"] {
         assert!(ns.http(path).await.starts_with("HTTP/1.1 200"), "{path}");
     }
@@ -277,7 +280,7 @@ async fn a_nameserver_that_listens_on_all_addresses_accepts_a_signature_for_one_
     let running = super::start(config, stop.clone()).await.unwrap();
     let (broker, address) =
         (signer("key", "secret", Signing::Challenge), format!("127.0.0.1:{}", running.address.port()));
-    register(&broker, &address, registration(0, "10.0.0.1:10911", 1, None)).await;
+    register(&broker, &address, registration(BrokerId(0), "10.0.0.1:10911", 1, None)).await;
     stop.cancel();
     running.finished().await.unwrap();
 }
@@ -310,7 +313,7 @@ async fn only_users_of_the_brokers_look_up_their_topics() {
     let broker = Listener::bind("127.0.0.1:0").await.unwrap();
     let address = broker.local.to_string();
     let serving = tokio::spawn(broker.serve(Arc::new(BrokerWithUser), None, Limits::default(), ns.stop.clone()));
-    let register = || registration(0, &address, 0, None);
+    let register = || registration(BrokerId(0), &address, 0, None);
     let strange = client().call(&ns.address, register(), LONG).await.unwrap();
     assert_eq!(strange.code, 16);
     // RocketMQ's brokers sign as its clients do, and Baton's for their connection.
@@ -320,7 +323,7 @@ async fn only_users_of_the_brokers_look_up_their_topics() {
     let broker = signer("inner", "inner-secret", Signing::Challenge);
     self::register(&broker, &ns.address, register()).await;
     // Another broker set's master does not answer.
-    let silent = registration(0, "127.0.0.1:1", 0, None).with_ext("brokerName", "broker-b");
+    let silent = registration(BrokerId(0), "127.0.0.1:1", 0, None).with_ext("brokerName", "broker-b");
     self::register(&broker, &ns.address, silent).await;
 
     let user = signer("u", "secret", Signing::RocketMq);
@@ -349,7 +352,7 @@ async fn a_nameserver_that_starts_while_a_master_is_down_takes_the_users_of_its_
     config.access.controller_secret_key = "inner-secret".into();
     let ns = Fixture::start(config).await;
     let slave = Listener::bind("127.0.0.1:0").await.unwrap();
-    let request = registration(1, &slave.local.to_string(), 0, None);
+    let request = registration(BrokerId(1), &slave.local.to_string(), 0, None);
     let serving = tokio::spawn(slave.serve(Arc::new(BrokerOf("secret")), None, Limits::default(), ns.stop.clone()));
     let (slave, user) =
         (signer("inner", "inner-secret", Signing::Challenge), signer("admin", "secret", Signing::RocketMq));
@@ -392,7 +395,7 @@ async fn the_users_of_one_cluster_have_no_power_over_another() {
     let brokers = signer("inner", "inner-secret", Signing::Challenge);
     for name in ["open", "one", "two"] {
         let broker = Listener::bind("127.0.0.1:0").await.unwrap();
-        let request = registration(0, &broker.local.to_string(), 0, None);
+        let request = registration(BrokerId(0), &broker.local.to_string(), 0, None);
         tokio::spawn(broker.serve(Arc::new(BrokerOf(name)), None, Limits::default(), ns.stop.clone()));
         register(&brokers, &ns.address, request.with_ext("brokerName", name).with_ext("clusterName", name)).await;
     }
@@ -413,8 +416,8 @@ async fn the_users_of_one_cluster_have_no_power_over_another() {
         ("admin", "open", wipe("open"), 16),
         ("admin", "one", wipe("two"), 16),
         ("admin", "one", delete().with_ext("clusterName", "two"), 16),
-        ("admin", "one", registration(0, "127.0.0.1:1", 0, None), 16),
-        ("app", "one", registration(0, "127.0.0.1:1", 0, None), 16),
+        ("admin", "one", registration(BrokerId(0), "127.0.0.1:1", 0, None), 16),
+        ("app", "one", registration(BrokerId(0), "127.0.0.1:1", 0, None), 16),
         ("app", "one", wipe("one"), 16),
         ("admin", "one", wipe("one"), 0),
         ("inner", "inner-secret", wipe("two"), 0),

@@ -25,7 +25,7 @@ pub const FIRST_APPEND: &str = "batonFirstAppend";
 /// Marks a send whose message ids were made for one call of its producer. An equal message is then provably a repeat.
 pub const UNIQUE_IDS: &str = "batonUniqueIds";
 /// In place of a replica's id: a proxy, or a broker of another set.
-pub const BY_OUTSIDER: BrokerId = -1;
+pub const BY_OUTSIDER: BrokerId = BrokerId(-1);
 /// A replica answers BATON_WATCH_ROLE after this time, even if nothing has changed.
 pub const LONGEST_ROLE_WATCH: Duration = Duration::from_secs(5);
 
@@ -161,7 +161,8 @@ mod tests {
 
     #[test]
     fn a_mark_survives_the_wire() {
-        let mark = ForwardHeader { by: 3, born_host: SocketAddr::from(([10, 0, 0, 7], 50_123)), epoch: 12 };
+        let mark =
+            ForwardHeader { by: BrokerId(3), born_host: SocketAddr::from(([10, 0, 0, 7], 50_123)), epoch: Epoch(12) };
         let mut ext = PackedFields::new();
         assert_eq!(ForwardHeader::read(&ext), Ok(None));
         mark.write(&mut ext);
@@ -171,7 +172,7 @@ mod tests {
 
     #[test]
     fn a_repeat_survives_the_wire() {
-        let first_append = Some(LogPosition { epoch: 4, begin: 1 << 40, end: 1 << 41 });
+        let first_append = Some(LogPosition { epoch: Epoch(4), begin: 1 << 40, end: 1 << 41 });
         for repeat in [Repeat::default(), Repeat { age: 20, earlier_twins: 2, first_append }] {
             let mut ext = PackedFields::new();
             assert_eq!(Repeat::read(&ext), None);
@@ -184,7 +185,8 @@ mod tests {
     fn a_mark_that_lacks_something_is_refused_instead_of_being_taken_for_a_clients() {
         for (field, value) in [(BORN_HOST, None), (BORN_HOST, Some("nowhere")), (MASTER_EPOCH, Some("x"))] {
             let mut ext = PackedFields::new();
-            ForwardHeader { by: 3, born_host: SocketAddr::from(([10, 0, 0, 7], 1)), epoch: 12 }.write(&mut ext);
+            ForwardHeader { by: BrokerId(3), born_host: SocketAddr::from(([10, 0, 0, 7], 1)), epoch: Epoch(12) }
+                .write(&mut ext);
             match value {
                 Some(value) => ext.insert(field, value),
                 None => drop(ext.remove(field)),
@@ -195,7 +197,7 @@ mod tests {
 
     #[test]
     fn fates_survive_the_wire_and_are_kept_from_clients() {
-        for fate in [ForwardOutcome::NotAppended, ForwardOutcome::Unknown { epoch: 4, end: 1 << 40 }] {
+        for fate in [ForwardOutcome::NotAppended, ForwardOutcome::Unknown { epoch: Epoch(4), end: 1 << 40 }] {
             let mut answer = fate.write(Frame::response(14));
             assert_eq!(ForwardOutcome::read(&answer), Some(fate));
             ForwardOutcome::erase(&mut answer);

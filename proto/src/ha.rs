@@ -145,8 +145,8 @@ impl SlavePacket {
     }
 
     fn decode_handshake(buf: &[u8]) -> Result<Decoded<SlavePacket>, HaPacketError> {
-        let Some(slave) = i64_at(buf, 8) else { return Ok(Decoded::NeedMore(SLAVE_HANDSHAKE_SIZE)) };
-        if slave < 1 {
+        let Some(slave) = i64_at(buf, 8).map(BrokerId) else { return Ok(Decoded::NeedMore(SLAVE_HANDSHAKE_SIZE)) };
+        if slave < BrokerId::FIRST {
             return Err(HaPacketError::SlaveId(slave));
         }
         let (kind, set_digest) = match u16::from_be_bytes([buf[6], buf[7]]) {
@@ -232,19 +232,19 @@ impl MasterPacket {
         if buf.len() < used {
             return Ok(Decoded::NeedMore(used));
         }
-        let (Some(max_offset), Some(last_epoch)) = (i64_at(buf, 8), i32_at(buf, 16)) else {
+        let (Some(max_offset), Some(last_epoch)) = (i64_at(buf, 8), i32_at(buf, 16).map(Epoch)) else {
             return Ok(Decoded::NeedMore(used));
         };
         let entries = buf[MASTER_HANDSHAKE_HEADER_SIZE..used].chunks_exact(EPOCH_ENTRY_SIZE);
         let entries =
-            entries.filter_map(|it| Some(EpochEntry { epoch: i32_at(it, 0)?, start: i64_at(it, 4)? })).collect();
+            entries.filter_map(|it| Some(EpochEntry { epoch: Epoch(i32_at(it, 0)?), start: i64_at(it, 4)? })).collect();
         Ok(Decoded::Complete(MasterPacket::Handshake(MasterHandshake { max_offset, last_epoch, entries }), used))
     }
 
     fn decode_transfer(buf: &[u8], size: i32) -> Result<Decoded<MasterPacket>, HaPacketError> {
         let body_size = usize::try_from(size).ok().filter(|it| *it <= MAX_TRANSFER_BODY);
         let body_size = body_size.ok_or(HaPacketError::TransferSize(size))?;
-        let fields = (i64_at(buf, 8), i32_at(buf, 16), i64_at(buf, 20), i64_at(buf, 28));
+        let fields = (i64_at(buf, 8), i32_at(buf, 16).map(Epoch), i64_at(buf, 20), i64_at(buf, 28));
         let (Some(offset), Some(epoch), Some(epoch_start), Some(confirm_offset)) = fields else {
             return Ok(Decoded::NeedMore(TRANSFER_HEADER_SIZE));
         };

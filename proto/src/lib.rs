@@ -20,6 +20,7 @@ pub mod json;
 pub mod light_queue;
 pub mod message;
 pub mod network;
+mod numbers;
 pub mod pop;
 pub mod properties;
 pub mod queue_entry;
@@ -34,6 +35,7 @@ pub mod weak_settings;
 #[rustfmt::skip]
 pub mod raft_transport;
 
+pub use numbers::{BrokerId, Epoch, MASTER_ID};
 pub use remoting::{Decoded, FrameError};
 
 /// The `version` that RocketMQ 5.5.0 sends. Clients choose their behaviour by it, so Baton sends it in every frame.
@@ -44,19 +46,8 @@ pub const VERSION_NAME: &str = "V5_5_0";
 /// Milliseconds: an instant on a caller-defined clock, or a duration.
 pub type Millis = u64;
 
-/// The id of one replica of a broker set, from 1. The controllers assign it. Nameservers use 0 for the master.
-pub type BrokerId = i64;
-/// The number of a mastership of a broker set. It grows with each committed election. 0: the set has never had a
-/// master.
-pub type Epoch = i32;
-/// Every epoch is smaller. No set has had a billion elections, so such a number is damaged or invented, and no epoch
-/// could follow it.
-pub const EPOCH_LIMIT: Epoch = 1_000_000_000;
 /// Physical offset in a commit log, in bytes.
 pub type Offset = i64;
-
-/// Id under which the nameserver and clients see the master of a set.
-pub const MASTER_ID: BrokerId = 0;
 
 /// A text that a peer has chosen, for logs and answers: without control characters, and cut to 255 characters.
 pub fn printable(text: &str) -> String {

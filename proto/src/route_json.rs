@@ -107,12 +107,13 @@ fn write_text(out: &mut String, text: &str, form: Form) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::BrokerId;
     use crate::body::BrokerData;
 
     fn route() -> TopicRouteData {
         let addresses = [(0, "10.0.0.1:10911"), (2, "10.0.0.2:10911")];
         let data = BrokerData {
-            broker_addrs: addresses.map(|(id, it)| (id, it.to_owned())).into(),
+            broker_addrs: addresses.map(|(id, it)| (BrokerId(id), it.to_owned())).into(),
             broker_name: "bröker-a".into(),
             cluster: "c".into(),
             ..BrokerData::default()

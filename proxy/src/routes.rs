@@ -126,6 +126,7 @@ fn redirect(set: &mut BrokerData, entrance: Entrance) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::BrokerId;
     use proto::body::QueueData;
 
     #[test]
@@ -153,7 +154,7 @@ mod tests {
         let names = ["electing", "masterless", "foreign"];
         let set = |name: &str| BrokerData {
             broker_name: name.into(),
-            broker_addrs: [(2, "slave:1".into()), (3, "slave:2".into())].into(),
+            broker_addrs: [(BrokerId(2), "slave:1".into()), (BrokerId(3), "slave:2".into())].into(),
             ..Default::default()
         };
         let mut route = TopicRouteData {

@@ -61,7 +61,7 @@ async fn start(root: &Path, roles: &[BrokerRole], stop: &CancellationToken) -> (
     for (role, id) in roles.iter().zip(0..) {
         let config = broker::Config {
             broker_name: "a".into(),
-            broker_id: id,
+            broker_id: proto::BrokerId(id),
             broker_role: *role,
             bind_address: "127.0.0.1".into(),
             listen_port: 0,

@@ -12,6 +12,7 @@ use proto::ha::{
     EpochEntry, MasterHandshake, SlaveHandshake, SlaveKind, encode_ack, encode_challenge, encode_signature,
 };
 use proto::remoting::Frame;
+use proto::{BrokerId, Epoch};
 use socket2::{Domain, Socket, Type};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -181,7 +182,7 @@ fn impostor(from: [u8; 4], to: SocketAddr, id: i64, kind: SlaveKind) -> TcpStrea
     socket.connect(&to.into()).expect("connects");
     let mut stream = TcpStream::from(socket);
     stream
-        .write_all(&SlaveHandshake { sync_from_last_file: false, kind, slave: id, set_digest: 0 }.encode())
+        .write_all(&SlaveHandshake { sync_from_last_file: false, kind, slave: BrokerId(id), set_digest: 0 }.encode())
         .expect("handshake");
     stream
 }
@@ -235,8 +236,12 @@ fn a_program_at_the_address_of_a_dead_master_erases_no_messages() {
     cluster.brokers[master].kill();
     let listener = TcpListener::bind(cluster.brokers[master].replication_address()).expect("the port is free");
     for mut lie in [Vec::new(), [encode_challenge(&[0; 16]), encode_signature(&[0; 32])].concat()] {
-        MasterHandshake { max_offset: 0, last_epoch: epoch, entries: vec![EpochEntry { epoch, start: 0 }] }
-            .encode(&mut lie);
+        MasterHandshake {
+            max_offset: 0,
+            last_epoch: Epoch(epoch),
+            entries: vec![EpochEntry { epoch: Epoch(epoch), start: 0 }],
+        }
+        .encode(&mut lie);
         let (mut slave, _) = listener.accept().expect("the slave");
         slave.write_all(&lie).and_then(|()| slave.shutdown(std::net::Shutdown::Write)).ok();
         received(slave);

@@ -169,8 +169,8 @@ impl Broker {
         if !ctx.is(Mutant::KeepsEpochsBeyondTheEnd) && self.disk.epochs.trim_to(self.disk.end()) {
             self.disk.promise = Some(promise);
         }
-        if ctx.is(Mutant::ResumesMastership) && promise.epoch > 0 {
-            promise = Promise { epoch: promise.epoch - 1, master: None };
+        if ctx.is(Mutant::ResumesMastership) && promise.epoch > Epoch(0) {
+            promise = Promise { epoch: promise.epoch.previous(), master: None };
         }
         let published = Arc::new(Published::default());
         let boot_id = boot_id(self.index, if ctx.is(Mutant::ResumesMastership) { 0 } else { life });
@@ -424,7 +424,7 @@ impl Broker {
         let Some(it) = &mut self.process else { return };
         let replica = it.replica.as_ref().filter(|it| it.mastership().is_none());
         if replica.is_some_and(|it| epoch < it.promise().epoch) {
-            let promise = Promise { epoch: epoch - 1, master: None };
+            let promise = Promise { epoch: epoch.previous(), master: None };
             it.replica = Some(Box::new(Replica::new(config, it.published.clone(), promise)));
             let me = it.id();
             self.event(ctx, ReplicaEvent::Identified(me));

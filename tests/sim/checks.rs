@@ -207,7 +207,7 @@ impl GroundTruth {
             proposed: BTreeSet::new(),
             newest: None,
             lives: vec![0; brokers],
-            promised: vec![0; brokers],
+            promised: vec![Epoch(0); brokers],
             confirmed: Records::default(),
             queues: queues::Queues::default(),
             waiting: waiting::Waiting::default(),
@@ -279,7 +279,7 @@ impl GroundTruth {
         self.acts(broker, epoch, "leads");
         self.java_is_followed(epoch);
         if self.planned.contains(&epoch) {
-            self.claims.push(PendingCheck::TakesOver { broker, after: epoch - 1 });
+            self.claims.push(PendingCheck::TakesOver { broker, after: epoch.previous() });
         }
     }
 
@@ -374,7 +374,7 @@ impl GroundTruth {
 
     /// S7: the elected replica was a member, or is known to lack nothing.
     fn verify_elected(&mut self, master: BrokerId, epoch: Epoch) {
-        let Some(before) = self.newest.as_ref().filter(|it| it.epoch > 0 && !it.in_sync_unknown) else { return };
+        let Some(before) = self.newest.as_ref().filter(|it| it.epoch > Epoch(0) && !it.in_sync_unknown) else { return };
         if !before.set.contains(&master) && !before.eligible.contains(&master) {
             let why =
                 format!("replica {master} is elected at epoch {epoch}, of {:?} and {:?}", before.set, before.eligible);

@@ -11,7 +11,7 @@ use crate::packet::{Packet, SetId};
 use crate::rng::Rng;
 use crate::schedule::Act;
 use node::clock::{self, Virtual};
-use proto::Millis;
+use proto::{BrokerId, Millis};
 use std::sync::Arc;
 
 /// The beginning of each broker's IP address.
@@ -35,7 +35,7 @@ pub enum Timer {
     Handle(u64),
     Notify {
         set: SetId,
-        id: i64,
+        id: BrokerId,
         attempt: usize,
     },
     Client,

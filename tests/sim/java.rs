@@ -103,10 +103,10 @@ impl Process {
         host.ctx.timer(host.node, lag, Timer::Tick);
         Process {
             link: Link::new(host.ctx.profile.controllers),
-            me: 0,
+            me: BrokerId(0),
             stage: Stage::Identify,
             role: Role::None,
-            epoch: 0,
+            epoch: Epoch(0),
             next_step: 0,
             beat_at: 0,
             poll_at: 0,
@@ -364,7 +364,8 @@ impl Process {
     /// Accepts only greater epochs than the one that this process remembers.
     fn change_role(&mut self, host: &mut Host<'_>, view: BrokerSetView) {
         let new = |it: &ha::MasterAddress| (it.clone(), it.id == self.me);
-        let Some((master, mine)) = view.master.as_ref().filter(|_| view.epoch > self.epoch && self.me > 0).map(new)
+        let Some((master, mine)) =
+            view.master.as_ref().filter(|_| view.epoch > self.epoch && self.me > BrokerId(0)).map(new)
         else {
             return;
         };

@@ -142,7 +142,7 @@ impl Authors {
         if let Some(epoch) = writes {
             known.entry((from, checksum)).or_default().push(epoch);
         }
-        known.get(&(from, checksum)).map_or(0, |it| it[0])
+        known.get(&(from, checksum)).map_or(Epoch(0), |it| it[0])
     }
 
     /// Whether the master of this epoch has appended the record, as the first one or not.

@@ -9,6 +9,7 @@ use axum::http::StatusCode;
 use client::routing::TopicRoute;
 use client::{Admin, AdminOptions, Message, MessageQueue, Signing};
 use node::audit::{self, Admission};
+use proto::BrokerId;
 use proto::code::response::{NO_PERMISSION, SUCCESS, SYSTEM_ERROR};
 use proto::header::SwitchoverRequest;
 use proto::topic::AUTO_CREATE_TOPIC_KEY_TOPIC;
@@ -41,7 +42,7 @@ pub(super) enum Change {
 #[serde(rename_all = "camelCase")]
 pub(super) struct Switchover {
     set: String,
-    to: i64,
+    to: BrokerId,
     #[serde(default)]
     dry_run: bool,
     /// The controllers' shared secret, as the user has typed it.

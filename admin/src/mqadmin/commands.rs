@@ -253,14 +253,17 @@ fn address_in<'a>(route: &'a TopicRouteData, queue: &MessageQueue) -> anyhow::Re
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::BrokerId;
     use std::collections::BTreeMap;
 
     #[test]
     fn the_master_is_asked_first() {
-        let mut data =
-            BrokerData { broker_addrs: BTreeMap::from([(0, "m".into()), (2, "s".into())]), ..BrokerData::default() };
+        let mut data = BrokerData {
+            broker_addrs: BTreeMap::from([(BrokerId(0), "m".into()), (BrokerId(2), "s".into())]),
+            ..BrokerData::default()
+        };
         assert_eq!(any_address(&data), Some("m"));
-        data.broker_addrs.remove(&0);
+        data.broker_addrs.remove(&BrokerId(0));
         assert_eq!(any_address(&data), Some("s"));
     }
 }

@@ -210,11 +210,12 @@ pub(crate) struct Partly {
 mod tests {
     use super::*;
     use crate::mqadmin::options::{Opt, parse};
+    use proto::BrokerId;
     use std::collections::BTreeMap;
 
     fn info() -> ClusterInfo {
         let set = |name: &str, addresses: &[(i64, &str)]| {
-            let broker_addrs = addresses.iter().map(|(id, address)| (*id, (*address).to_owned())).collect();
+            let broker_addrs = addresses.iter().map(|(id, address)| (BrokerId(*id), (*address).to_owned())).collect();
             (name.to_owned(), BrokerData { broker_name: name.to_owned(), broker_addrs, ..BrokerData::default() })
         };
         ClusterInfo {

@@ -14,6 +14,7 @@ use super::timeline::{Phase, Timeline};
 use super::{status, topic};
 use anyhow::{Context, bail};
 use client::{Admin, AdminOptions, MessageQueue};
+use proto::Epoch;
 use rustix::process::Signal;
 use serde::Serialize;
 use std::process::ExitCode;
@@ -145,7 +146,7 @@ impl Trial {
         let view = self.observer.view();
         let second = self.meter.second();
         let at = self.meter.elapsed().as_secs_f64();
-        let epoch = view.info.as_ref().map_or(0, |it| it.master_epoch);
+        let epoch = view.info.as_ref().map_or(Epoch::ZERO, |it| it.master_epoch);
         let last = view.last().map(|it| format!("{} ({:.1} s ago)", it.change.text(), it.at.elapsed().as_secs_f64()));
         let error = second.last_error.map(|it| format!("  error: {it}")).unwrap_or_default();
         format!(

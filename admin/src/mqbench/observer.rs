@@ -7,6 +7,7 @@ use super::topic::master_of;
 use client::{Admin, AdminOptions};
 use parking_lot::Mutex;
 use proto::body::ReplicasInfo;
+use proto::{BrokerId, Epoch};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -28,9 +29,9 @@ pub struct Event {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// The controllers name this master.
-    Master { id: i64, address: String, epoch: i32 },
+    Master { id: BrokerId, address: String, epoch: Epoch },
     /// The controllers name no master.
-    NoMaster { epoch: i32 },
+    NoMaster { epoch: Epoch },
     /// The addresses of the SyncStateSet, sorted.
     Members(Vec<String>),
     /// The nameserver's route names this master, or none.
@@ -192,10 +193,11 @@ async fn watch_route(admin: Admin, topic: String, broker_set: String, view: Arc<
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::Epoch;
     use proto::body::ReplicaIdentity;
 
-    fn info(master: Option<i64>, epoch: i32, members: &[i64]) -> ReplicasInfo {
-        let address = |id: i64| format!("b:{id}");
+    fn info(master: Option<BrokerId>, epoch: Epoch, members: &[BrokerId]) -> ReplicasInfo {
+        let address = |id: BrokerId| format!("b:{id}");
         ReplicasInfo {
             in_sync_replicas: members
                 .iter()
@@ -215,8 +217,12 @@ mod tests {
     #[test]
     fn only_changes_are_events() {
         let mut view = ClusterView::default();
-        for it in [info(Some(1), 1, &[1, 2]), info(Some(1), 1, &[1, 2]), info(None, 2, &[1, 2]), info(Some(2), 3, &[2])]
-        {
+        for it in [
+            info(Some(BrokerId(1)), Epoch(1), &[BrokerId(1), BrokerId(2)]),
+            info(Some(BrokerId(1)), Epoch(1), &[BrokerId(1), BrokerId(2)]),
+            info(None, Epoch(2), &[BrokerId(1), BrokerId(2)]),
+            info(Some(BrokerId(2)), Epoch(3), &[BrokerId(2)]),
+        ] {
             view.on_replicas(it);
         }
         view.on_route(Some("b:2".into()));

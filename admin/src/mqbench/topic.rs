@@ -64,13 +64,14 @@ pub fn master_of(route: &TopicRouteData, broker_set: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::BrokerId;
     use proto::body::{BrokerData, QueueData};
 
     #[test]
     fn queues_and_master_of_a_set() {
         let route = TopicRouteData {
             broker_datas: vec![BrokerData {
-                broker_addrs: [(0, "m:1".into()), (2, "s:1".into())].into(),
+                broker_addrs: [(BrokerId(0), "m:1".into()), (BrokerId(2), "s:1".into())].into(),
                 broker_name: "a".into(),
                 ..Default::default()
             }],

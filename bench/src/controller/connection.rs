@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use proto::code::{request, response};
 use proto::header::BrokerHeartbeatRequest;
 use proto::remoting::Frame;
+use proto::{BrokerId, Epoch};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 use std::time::Duration;
@@ -53,7 +54,7 @@ pub(super) enum HeartbeatMode {
 /// A replica as its heartbeats describe it.
 pub(super) struct SimulatedReplica {
     pub(super) broker_set: String,
-    pub(super) id: i64,
+    pub(super) id: BrokerId,
     pub(super) address: String,
     pub(super) boot_id: String,
     /// `None`: the default, and the controller chooses the interval.
@@ -76,7 +77,7 @@ pub(super) struct ControllerConnection {
 struct PendingHeartbeat {
     frame: BytesMut,
     /// The epoch that `frame` contains.
-    epoch: i32,
+    epoch: Epoch,
     sent: Option<Instant>,
     interval: Duration,
 }
@@ -138,7 +139,7 @@ impl ControllerConnection {
 
     fn beat<'a>(&self, beats: &'a mut [PendingHeartbeat], at: usize) -> &'a [u8] {
         let (beat, replica) = (&mut beats[at], &self.replicas[at]);
-        let epoch = replica.epoch.load(Ordering::Relaxed);
+        let epoch = Epoch(replica.epoch.load(Ordering::Relaxed));
         if beat.frame.is_empty() || beat.epoch != epoch {
             beat.frame.clear();
             beat.epoch = epoch;
@@ -175,15 +176,15 @@ impl PendingHeartbeat {
 
 impl Default for PendingHeartbeat {
     fn default() -> Self {
-        PendingHeartbeat { frame: BytesMut::new(), epoch: 0, sent: None, interval: EVERY }
+        PendingHeartbeat { frame: BytesMut::new(), epoch: Epoch(0), sent: None, interval: EVERY }
     }
 }
 
 impl SimulatedReplica {
     /// Returns the same heartbeat as a broker of Baton sends.
-    fn heartbeat(&self, opaque: usize, epoch: i32, interval: Duration) -> Frame {
+    fn heartbeat(&self, opaque: usize, epoch: Epoch, interval: Duration) -> Frame {
         // A replica with messages from before the first epoch would have to win the first election.
-        let log_end = if epoch > 0 { 1 << 30 } else { 0 };
+        let log_end = if epoch > Epoch(0) { 1 << 30 } else { 0 };
         let header = BrokerHeartbeatRequest {
             cluster_name: super::set::CLUSTER.to_owned(),
             broker_addr: self.address.clone(),

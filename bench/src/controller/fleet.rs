@@ -11,6 +11,7 @@ use super::requests::LeaderClient;
 use super::set::Set;
 use anyhow::{Context, bail};
 use futures_util::{StreamExt, TryStreamExt, stream};
+use proto::BrokerId;
 use proto::code::request;
 use proto::header::ElectMasterResponse;
 use proto::release::Release;
@@ -80,7 +81,7 @@ impl Fleet {
     /// Registers all replicas, and makes the first one of each set master. Waits until every set has three members.
     pub(super) async fn found(group: &Group, spec: Spec) -> anyhow::Result<Fleet> {
         let (sender, told) = mpsc::unbounded_channel();
-        let set = |at: usize| Set { name: format!("mqbench-{at}"), master: 1, ..Set::default() };
+        let set = |at: usize| Set { name: format!("mqbench-{at}"), master: BrokerId(1), ..Set::default() };
         let mut fleet = Fleet {
             spec,
             sets: (0..spec.sets).map(set).collect(),
@@ -102,7 +103,7 @@ impl Fleet {
         }
         // The ids of a set have to be applied for one after the other. Different sets can do it at the same time.
         for id in 1..=REPLICAS as i64 {
-            fleet.ask((0..spec.sets).map(|set| fleet.take_id(set, id)).collect()).await?;
+            fleet.ask((0..spec.sets).map(|set| fleet.take_id(set, BrokerId(id))).collect()).await?;
         }
         let all = (0..fleet.hosts.len()).collect::<Vec<_>>();
         for wave in all.chunks(WAVE / spec.per_host) {
@@ -120,8 +121,8 @@ impl Fleet {
         (first..(first + self.spec.per_host).min(self.spec.sets), (host % REPLICAS) as i64 + 1)
     }
 
-    pub(super) fn host_of(&self, set: usize, id: i64) -> usize {
-        set / self.spec.per_host * REPLICAS + (id - 1) as usize
+    pub(super) fn host_of(&self, set: usize, id: BrokerId) -> usize {
+        set / self.spec.per_host * REPLICAS + (id.get() - 1) as usize
     }
 
     /// Starts a host's process: it listens, but has not registered yet.
@@ -132,7 +133,7 @@ impl Fleet {
 
         self.boots += 1;
         let sets = self.replicas_of(host).0;
-        let epochs = sets.clone().map(|set| Arc::new(AtomicI32::new(self.sets[set].epoch))).collect::<Vec<_>>();
+        let epochs = sets.clone().map(|set| Arc::new(AtomicI32::new(self.sets[set].epoch.get()))).collect::<Vec<_>>();
         let known = sets.map(|set| self.sets[set].name.clone()).zip(epochs.iter().cloned()).collect();
         tasks.spawn(listen(host, listener, known, self.sender.clone()));
         Ok(Host {
@@ -150,7 +151,7 @@ impl Fleet {
         let fleet = &*self;
         let registrations = hosts.iter().flat_map(|host| {
             let (sets, id) = fleet.replicas_of(*host);
-            sets.map(move |set| fleet.register(set, id))
+            sets.map(move |set| fleet.register(set, BrokerId(id)))
         });
         self.ask(registrations.collect()).await?;
         for host in hosts {
@@ -167,7 +168,7 @@ impl Fleet {
         let host = &self.hosts[host];
         let replica = |(slot, set): (usize, usize)| SimulatedReplica {
             broker_set: self.sets[set].name.clone(),
-            id,
+            id: BrokerId(id),
             address: host.address.clone(),
             boot_id: host.boot_id.clone(),
             timeout: self.spec.timeout,
@@ -197,14 +198,14 @@ impl Fleet {
         self.sets[set].request(code)
     }
 
-    fn take_id(&self, set: usize, id: i64) -> Frame {
+    fn take_id(&self, set: usize, id: BrokerId) -> Frame {
         let address = &self.hosts[self.host_of(set, id)].address;
         self.request(request::CONTROLLER_APPLY_BROKER_ID, set)
             .with_ext("appliedBrokerId", id)
             .with_ext("registerCheckCode", format!("{address};1"))
     }
 
-    fn register(&self, set: usize, id: i64) -> Frame {
+    fn register(&self, set: usize, id: BrokerId) -> Frame {
         let host = &self.hosts[self.host_of(set, id)];
         Release::own()
             .added_to(self.request(request::CONTROLLER_REGISTER_BROKER, set))

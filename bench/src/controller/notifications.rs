@@ -4,6 +4,7 @@ use bytes::BytesMut;
 use proto::code::request;
 use proto::header::NotifyBrokerRoleChangedRequest;
 use proto::remoting::Frame;
+use proto::{BrokerId, Epoch};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -17,8 +18,8 @@ use tokio::task::JoinSet;
 #[derive(Debug)]
 pub(super) struct RoleNotification {
     pub(super) host: usize,
-    pub(super) master: Option<i64>,
-    pub(super) epoch: i32,
+    pub(super) master: Option<BrokerId>,
+    pub(super) epoch: Epoch,
     pub(super) sync_state_set_epoch: i32,
     pub(super) at: Instant,
 }
@@ -73,6 +74,6 @@ fn read(host: usize, command: &Frame, known: &Known) -> Option<RoleNotification>
     let it: NotifyBrokerRoleChangedRequest =
         command.header().ok().filter(|_| command.code == request::NOTIFY_BROKER_ROLE_CHANGED)?;
     let (master, epoch, sync_state_set_epoch) = (it.master_broker_id, it.master_epoch?, it.sync_state_set_epoch?);
-    known.get(&it.broker_name?)?.fetch_max(epoch, Ordering::Relaxed);
+    known.get(&it.broker_name?)?.fetch_max(epoch.get(), Ordering::Relaxed);
     Some(RoleNotification { host, master, epoch, sync_state_set_epoch, at: Instant::now() })
 }

@@ -7,6 +7,7 @@ use proto::body::{BrokerReplicasInfo, SyncStateSet};
 use proto::code::{request, response};
 use proto::header::AlterSyncStateSetResponse;
 use proto::remoting::Frame;
+use proto::{BrokerId, Epoch};
 use std::collections::BTreeSet;
 
 pub(super) const CLUSTER: &str = "mqbench";
@@ -14,8 +15,8 @@ pub(super) const CLUSTER: &str = "mqbench";
 #[derive(Clone, Debug, Default)]
 pub(super) struct Set {
     pub(super) name: String,
-    pub(super) master: i64,
-    pub(super) epoch: i32,
+    pub(super) master: BrokerId,
+    pub(super) epoch: Epoch,
     pub(super) sync_state_set_epoch: i32,
 }
 
@@ -27,7 +28,7 @@ impl Set {
     /// Asks the controllers to change the SyncStateSet. Returns true if they have committed it. Returns false if they
     /// do not hear one of the members, or if they know another state than the master. In that case the master now knows
     /// that state.
-    pub(super) async fn alter(&mut self, asking: &LeaderClient, members: BTreeSet<i64>) -> anyhow::Result<bool> {
+    pub(super) async fn alter(&mut self, asking: &LeaderClient, members: BTreeSet<BrokerId>) -> anyhow::Result<bool> {
         let sync_state_set_epoch = self.sync_state_set_epoch;
         let body =
             serde_json::to_vec(&SyncStateSet { sync_state_set: members.clone(), sync_state_set_epoch, minimum: None })?;
@@ -51,11 +52,11 @@ impl Set {
     }
 
     pub(super) async fn become_whole(&mut self, asking: &LeaderClient) -> anyhow::Result<bool> {
-        self.alter(asking, (1..=REPLICAS as i64).collect()).await
+        self.alter(asking, (1..=REPLICAS as i64).map(BrokerId).collect()).await
     }
 
     /// Reads what the controllers have committed, and returns the members.
-    pub(super) async fn look(&mut self, asking: &LeaderClient) -> anyhow::Result<BTreeSet<i64>> {
+    pub(super) async fn look(&mut self, asking: &LeaderClient) -> anyhow::Result<BTreeSet<BrokerId>> {
         let body = serde_json::to_vec(&[&self.name])?;
         let request = Frame::request(request::CONTROLLER_GET_SYNC_STATE_DATA).with_body(body);
         let answer = asking.leader(request).await?;

@@ -6,6 +6,7 @@ use super::group::GROUP_TIMEOUT;
 use super::requests::LeaderClient;
 use super::set::Set;
 use anyhow::{Context, ensure};
+use proto::BrokerId;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -27,10 +28,11 @@ pub(super) async fn run(fleet: &mut Fleet, commands: usize) -> anyhow::Result<Ve
 }
 
 async fn toggle(mut set: Set, asking: LeaderClient, rounds: usize) -> anyhow::Result<(Set, Vec<Duration>)> {
-    let slave = if set.master == 1 { 2 } else { 1 };
+    let slave = if set.master == BrokerId(1) { BrokerId(2) } else { BrokerId(1) };
     let mut took = Vec::with_capacity(rounds);
     for round in 0..rounds {
-        let members = (1..=REPLICAS as i64).filter(|it| *it != slave || round % 2 == 1).collect::<BTreeSet<_>>();
+        let members =
+            (1..=REPLICAS as i64).map(BrokerId).filter(|it| *it != slave || round % 2 == 1).collect::<BTreeSet<_>>();
         let began = Instant::now();
         while !set.alter(&asking, members.clone()).await? {
             ensure!(began.elapsed() < GROUP_TIMEOUT, "{} was not altered in {} s", set.name, GROUP_TIMEOUT.as_secs());

@@ -10,6 +10,7 @@ use admin::mqbench::observer::ClusterView;
 use admin::mqbench::quick_start::{Lifetime, Node, Process, QuickStart, REPLICAS, Supervision, signal};
 use admin::mqbench::report::millis;
 use anyhow::{Context, bail};
+use proto::BrokerId;
 use proto::code::{request, response};
 use proto::header::ApplyBrokerIdRequest;
 use proto::remoting::Frame;
@@ -123,7 +124,7 @@ impl Round<'_> {
         let header = ApplyBrokerIdRequest {
             cluster_name: "figures".to_owned(),
             broker_name: format!("figures-{round}"),
-            applied_broker_id: 1,
+            applied_broker_id: BrokerId(1),
             register_check_code: "127.0.0.1:1;1".to_owned(),
             promised_epoch: None,
         };

@@ -66,21 +66,40 @@ mod tests {
             ..Replica::default()
         };
         let set = |in_sync: &[BrokerId], master: Option<BrokerId>| BrokerSet {
-            replicas: [(1, at("a", 7)), (2, at("b", 7)), (3, at("c", 7)), (4, at("a", 9))].into(),
+            replicas: [
+                (BrokerId(1), at("a", 7)),
+                (BrokerId(2), at("b", 7)),
+                (BrokerId(3), at("c", 7)),
+                (BrokerId(4), at("a", 9)),
+            ]
+            .into(),
             sync_state_set: in_sync.iter().copied().collect(),
             master,
             ..BrokerSet::default()
         };
         let none = BTreeSet::new();
-        assert_eq!(replaced(&set(&[2, 3, 4], Some(2))), [1].into());
-        assert_eq!(replaced(&set(&[2, 3], Some(2))), none, "the new replica does not have all messages yet");
-        assert_eq!(replaced(&set(&[1, 2, 3], Some(2))), none, "the controllers have not noticed the death yet");
-        assert_eq!(replaced(&set(&[2, 3, 4], None)), none, "the next election may need to know all replicas");
-        let former = BrokerSet { eligible: [1].into(), ..set(&[2, 4], Some(2)) };
+        assert_eq!(replaced(&set(&[BrokerId(2), BrokerId(3), BrokerId(4)], Some(BrokerId(2)))), [BrokerId(1)].into());
+        assert_eq!(
+            replaced(&set(&[BrokerId(2), BrokerId(3)], Some(BrokerId(2)))),
+            none,
+            "the new replica does not have all messages yet"
+        );
+        assert_eq!(
+            replaced(&set(&[BrokerId(1), BrokerId(2), BrokerId(3)], Some(BrokerId(2)))),
+            none,
+            "the controllers have not noticed the death yet"
+        );
+        assert_eq!(
+            replaced(&set(&[BrokerId(2), BrokerId(3), BrokerId(4)], None)),
+            none,
+            "the next election may need to know all replicas"
+        );
+        let former =
+            BrokerSet { eligible: [BrokerId(1)].into(), ..set(&[BrokerId(2), BrokerId(4)], Some(BrokerId(2))) };
         assert_eq!(replaced(&former), none, "it may have every acknowledged message");
         // The broker loses its disk once more, and has its first id again.
-        let mut again = set(&[1, 2, 3], Some(2));
-        again.replicas.insert(1, at("a", 11));
-        assert_eq!(replaced(&again), [4].into());
+        let mut again = set(&[BrokerId(1), BrokerId(2), BrokerId(3)], Some(BrokerId(2)));
+        again.replicas.insert(BrokerId(1), at("a", 11));
+        assert_eq!(replaced(&again), [BrokerId(4)].into());
     }
 }

@@ -152,7 +152,7 @@ impl History {
     }
 
     pub(crate) async fn chunks_beginning_from(&self, from: Offset) -> Result<Vec<ChunkName>, ArchiveError> {
-        let after = ChunkName { from, to: 0, epoch: 0 };
+        let after = ChunkName { from, to: 0, epoch: Epoch::ZERO };
         Ok(self
             .list(LOG, &after.to_string(), usize::MAX)
             .await?

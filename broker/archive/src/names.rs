@@ -60,7 +60,7 @@ impl fmt::Display for ChunkName {
 
 impl fmt::Display for PointName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let epoch = LAST_EPOCH - i64::from(self.epoch);
+        let epoch = LAST_EPOCH - i64::from(self.epoch.get());
         write!(f, "{epoch:010}-{:012}-{:013}-{:020}", LAST_NUMBER - self.number, self.time_ms, self.log_begin)
     }
 }
@@ -68,7 +68,7 @@ impl fmt::Display for PointName {
 impl ChunkName {
     pub(crate) fn parse(name: &str) -> Option<ChunkName> {
         let [from, to, epoch] = numbers(name)?;
-        Some(ChunkName { from, to, epoch: epoch.try_into().ok()? })
+        Some(ChunkName { from, to, epoch: Epoch(epoch.try_into().ok()?) })
             .filter(|chunk| chunk.to_string() == name && from < to)
     }
 }
@@ -76,7 +76,7 @@ impl ChunkName {
 impl PointName {
     pub(crate) fn parse(name: &str) -> Option<PointName> {
         let [epoch, number, time_ms, log_begin] = numbers(name)?;
-        let epoch = (LAST_EPOCH - epoch).try_into().ok()?;
+        let epoch = Epoch((LAST_EPOCH - epoch).try_into().ok()?);
         Some(PointName { epoch, number: LAST_NUMBER - number, time_ms, log_begin })
             .filter(|point| point.to_string() == name)
     }
@@ -103,10 +103,10 @@ mod tests {
     /// Later releases have to read these names.
     #[test]
     fn names_are_read_as_they_were_written() {
-        let chunk = ChunkName { from: 4096, to: 8000, epoch: 3 };
+        let chunk = ChunkName { from: 4096, to: 8000, epoch: Epoch(3) };
         assert_eq!(chunk.to_string(), "00000000000000004096-00000000000000008000-0000000003");
         assert_eq!(ChunkName::parse(&chunk.to_string()), Some(chunk));
-        let point = PointName { epoch: 3, number: 17, time_ms: 1_800_000_000_000, log_begin: 4096 };
+        let point = PointName { epoch: Epoch(3), number: 17, time_ms: 1_800_000_000_000, log_begin: 4096 };
         assert_eq!(point.to_string(), "9999999996-999999999982-1800000000000-00000000000000004096");
         assert_eq!(PointName::parse(&point.to_string()), Some(point));
         assert_eq!(point.of_settings(), "0000000003-000000000017-1800000000000");
@@ -116,6 +116,6 @@ mod tests {
     #[test]
     fn a_later_epoch_is_listed_first_whatever_its_clock_says() {
         let point = |epoch, number, time_ms| PointName { epoch, number, time_ms, log_begin: 0 }.to_string();
-        assert!([point(10, 1, 5), point(9, 100, 7), point(9, 99, 9)].is_sorted());
+        assert!([point(Epoch(10), 1, 5), point(Epoch(9), 100, 7), point(Epoch(9), 99, 9)].is_sorted());
     }
 }

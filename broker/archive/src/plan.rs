@@ -21,7 +21,7 @@ pub struct Piece {
 /// The epoch that wrote the log at `offset`, and where it ends.
 pub(crate) fn epoch_at(epochs: &EpochHistory, offset: Offset) -> (Epoch, Offset) {
     let (begun, later) = epochs.entries().split_at(epochs.entries().partition_point(|entry| entry.start <= offset));
-    (begun.last().map_or(0, |entry| entry.epoch), later.first().map_or(Offset::MAX, |entry| entry.start))
+    (begun.last().map_or(Epoch::ZERO, |entry| entry.epoch), later.first().map_or(Offset::MAX, |entry| entry.start))
 }
 
 /// Up to where a chunk belongs to the log with these epochs. An unclean election may have cut its epoch short, or
@@ -30,7 +30,7 @@ fn valid_end(chunk: &ChunkName, epochs: &EpochHistory) -> Offset {
     let entries = epochs.entries();
     let is_known = entries.iter().any(|entry| entry.epoch == chunk.epoch);
     match entries.iter().position(|entry| entry.epoch > chunk.epoch) {
-        _ if chunk.epoch == 0 => chunk.to,
+        _ if chunk.epoch == Epoch::ZERO => chunk.to,
         None if is_known => chunk.to,
         // A replica knows no epochs from before its log began.
         Some(next) if is_known || next == 0 => chunk.to.min(entries[next].start),
@@ -102,30 +102,38 @@ mod tests {
 
     #[test]
     fn chunks_may_overlap_and_a_gap_ends_the_log() {
-        let chunks = [(0, 10, 1), (10, 20, 1), (10, 30, 1), (20, 40, 1), (50, 60, 1)];
-        assert_eq!(plan(&chunks, &[(1, 0)], 5), [(0, 1, 10), (10, 1, 30), (20, 1, 40)]);
+        let chunks = [(0, 10, 1), (10, 20, 1), (10, 30, 1), (20, 40, 1), (50, 60, 1)]
+            .map(|(from, to, epoch)| (from, to, Epoch(epoch)));
+        assert_eq!(plan(&chunks, &[(Epoch(1), 0)], 5), [(0, Epoch(1), 10), (10, Epoch(1), 30), (20, Epoch(1), 40)]);
     }
 
     #[test]
     fn what_an_unclean_election_has_cut_is_not_restored() {
-        let chunks = [(0, 30, 1), (30, 50, 1), (20, 90, 2), (20, 25, 3), (25, 40, 3), (40, 70, 4)];
-        assert_eq!(plan(&chunks, &[(1, 0), (3, 20)], 0), [(0, 1, 20), (20, 3, 25), (25, 3, 40)]);
-        assert_eq!(plan(&chunks, &[(1, 0)], 0), [(0, 1, 30), (30, 1, 50)], "before that election");
-        assert_eq!(plan(&chunks, &[(3, 20)], 0)[0], (0, 1, 20), "on a replica that has come later");
+        let chunks = [(0, 30, 1), (30, 50, 1), (20, 90, 2), (20, 25, 3), (25, 40, 3), (40, 70, 4)]
+            .map(|(from, to, epoch)| (from, to, Epoch(epoch)));
+        assert_eq!(
+            plan(&chunks, &[(Epoch(1), 0), (Epoch(3), 20)], 0),
+            [(0, Epoch(1), 20), (20, Epoch(3), 25), (25, Epoch(3), 40)]
+        );
+        assert_eq!(plan(&chunks, &[(Epoch(1), 0)], 0), [(0, Epoch(1), 30), (30, Epoch(1), 50)], "before that election");
+        assert_eq!(plan(&chunks, &[(Epoch(3), 20)], 0)[0], (0, Epoch(1), 20), "on a replica that has come later");
     }
 
     #[test]
     fn a_log_goes_on_with_later_epochs_unless_they_have_cut_it() {
-        let (own, later) = (epochs(&[(1, 0), (2, 10)]), epochs(&[(2, 10), (3, 30)]));
-        assert_eq!(joined(&own, 30, &later), Some(epochs(&[(1, 0), (2, 10), (3, 30)])));
+        let (own, later) = (epochs(&[(Epoch(1), 0), (Epoch(2), 10)]), epochs(&[(Epoch(2), 10), (Epoch(3), 30)]));
+        assert_eq!(joined(&own, 30, &later), Some(epochs(&[(Epoch(1), 0), (Epoch(2), 10), (Epoch(3), 30)])));
         assert_eq!(joined(&own, 31, &later), None);
         assert_eq!(joined(&own, 99, &own).as_ref(), Some(&own));
     }
 
     #[test]
     fn a_chunk_has_the_epoch_that_wrote_it() {
-        let history = epochs(&[(2, 10), (3, 20), (4, 20)]);
-        assert_eq!([5, 10, 20].map(|at| epoch_at(&history, at)), [(0, 10), (2, 20), (4, Offset::MAX)]);
+        let history = epochs(&[(Epoch(2), 10), (Epoch(3), 20), (Epoch(4), 20)]);
+        assert_eq!(
+            [5, 10, 20].map(|at| epoch_at(&history, at)),
+            [(Epoch(0), 10), (Epoch(2), 20), (Epoch(4), Offset::MAX)]
+        );
     }
 
     #[test]
@@ -139,7 +147,7 @@ mod tests {
     #[test]
     fn the_point_before_the_cutoff_stays_and_a_wrong_clock_deletes_slowly() {
         let expired = |minutes: &[i64], cutoff: i64| {
-            let point = |minute: &i64| PointName { epoch: 1, number: 1, time_ms: minute * 60_000, log_begin: 0 };
+            let point = |minute: &i64| PointName { epoch: Epoch(1), number: 1, time_ms: minute * 60_000, log_begin: 0 };
             expired(&minutes.iter().map(point).collect::<Vec<_>>(), cutoff * 60_000)
         };
         assert_eq!([5, 10, 25, 999].map(|cutoff| expired(&[0, 10, 20, 30], cutoff)), [0, 1, 2, 3]);

@@ -83,22 +83,22 @@ async fn round(master: &mut Uploader, time_ms: i64, log: Range<Offset>) -> Resul
 #[tokio::test]
 async fn a_successor_goes_on_where_its_master_has_stopped_and_a_late_upload_does_no_harm() {
     let folder = Folder::new();
-    let mut old = folder.master("abcdefg", &[(1, 0)]).await.unwrap();
+    let mut old = folder.master("abcdefg", &[(Epoch(1), 0)]).await.unwrap();
     upload(&mut old, 1, 0..5).await;
-    let mut new = folder.master("abcdefgHIJ", &[(1, 0), (2, 7)]).await.unwrap();
+    let mut new = folder.master("abcdefgHIJ", &[(Epoch(1), 0), (Epoch(2), 7)]).await.unwrap();
     upload(&mut new, 2, 0..10).await;
     assert_eq!(folder.files("log").len(), 2 + 3, "nothing is uploaded twice");
     upload(&mut old, 3, 0..6).await;
     assert_eq!(folder.newest().await.unwrap(), "abcdefgHIJ");
     assert_eq!(folder.problems().await, [""; 0]);
-    assert!(folder.master("abcdefg", &[(1, 0)]).await.is_err());
+    assert!(folder.master("abcdefg", &[(Epoch(1), 0)]).await.is_err());
 }
 
 #[tokio::test]
 async fn after_an_unclean_election_both_logs_can_be_restored() {
     let folder = Folder::new();
-    upload(&mut folder.master("abcdefg", &[(1, 0)]).await.unwrap(), 1, 0..7).await;
-    upload(&mut folder.master("abXYZ", &[(1, 0), (2, 2)]).await.unwrap(), 2, 0..5).await;
+    upload(&mut folder.master("abcdefg", &[(Epoch(1), 0)]).await.unwrap(), 1, 0..7).await;
+    upload(&mut folder.master("abXYZ", &[(Epoch(1), 0), (Epoch(2), 2)]).await.unwrap(), 2, 0..5).await;
     assert_eq!(folder.newest().await.unwrap(), "abXYZ");
     assert_eq!(folder.restored(folder.history.points().await.unwrap()[0]).await.unwrap(), "abcdefg");
 }
@@ -106,21 +106,21 @@ async fn after_an_unclean_election_both_logs_can_be_restored() {
 #[tokio::test]
 async fn what_the_bucket_has_lost_is_uploaded_again_by_this_master_and_by_the_next() {
     let folder = Folder::new();
-    let mut master = folder.master("abcdefghij", &[(1, 0)]).await.unwrap();
+    let mut master = folder.master("abcdefghij", &[(Epoch(1), 0)]).await.unwrap();
     upload(&mut master, 1, 0..9).await;
     std::fs::remove_dir_all(folder.dir.path().join("c")).unwrap();
     master.doubt_bucket();
     upload(&mut master, 2, 0..10).await;
     assert_eq!(folder.newest().await.unwrap(), "abcdefghij");
     std::fs::remove_file(&folder.files("log")[0]).unwrap();
-    upload(&mut folder.master("abcdefghijK", &[(1, 0), (2, 10)]).await.unwrap(), 3, 0..11).await;
+    upload(&mut folder.master("abcdefghijK", &[(Epoch(1), 0), (Epoch(2), 10)]).await.unwrap(), 3, 0..11).await;
     assert_eq!(folder.newest().await.unwrap(), "abcdefghijK");
 }
 
 #[tokio::test]
 async fn what_is_left_after_expiry_can_be_restored() {
     let folder = Folder::new();
-    let mut master = folder.master("abcdefghijklmnop", &[(1, 0)]).await.unwrap();
+    let mut master = folder.master("abcdefghijklmnop", &[(Epoch(1), 0)]).await.unwrap();
     for (time_ms, log) in [(10, 0..3), (20, 0..9), (30, 4..12), (40, 8..16)] {
         upload(&mut master, time_ms, log).await;
     }
@@ -134,7 +134,7 @@ async fn what_is_left_after_expiry_can_be_restored() {
 async fn verification_and_restore_name_each_object_that_is_missing_or_damaged() {
     for kind in ["log", "settings", "points"] {
         let folder = Folder::new();
-        upload(&mut folder.master("abcdefg", &[(1, 0)]).await.unwrap(), 1, 0..7).await;
+        upload(&mut folder.master("abcdefg", &[(Epoch(1), 0)]).await.unwrap(), 1, 0..7).await;
         let file = &folder.files(kind)[0];
         std::fs::write(file, "BATON").unwrap();
         let error = folder.newest().await.unwrap_err().to_string();
@@ -152,7 +152,7 @@ async fn verification_and_restore_name_each_object_that_is_missing_or_damaged() 
 #[tokio::test]
 async fn a_mount_point_without_its_disk_takes_nothing_and_is_not_verified() {
     let folder = Folder::new();
-    let mut master = folder.master("abcdefg", &[(1, 0)]).await.unwrap();
+    let mut master = folder.master("abcdefg", &[(Epoch(1), 0)]).await.unwrap();
     upload(&mut master, 1, 0..3).await;
     let elsewhere = tempfile::tempdir().unwrap();
     std::fs::rename(&folder.dir, &elsewhere).unwrap();
@@ -160,7 +160,7 @@ async fn a_mount_point_without_its_disk_takes_nothing_and_is_not_verified() {
     let error = round(&mut master, 2, 0..7).await.unwrap_err();
     assert!(error.to_string().contains(MARKER), "{error}");
     assert_eq!(folder.history.put("log/late".into(), Vec::new()).await.as_ref(), Err(&error));
-    assert_eq!(folder.master("abcdefg", &[(1, 0), (2, 7)]).await.err().as_ref(), Some(&error));
+    assert_eq!(folder.master("abcdefg", &[(Epoch(1), 0), (Epoch(2), 7)]).await.err().as_ref(), Some(&error));
     assert_eq!(folder.problems().await, [error.to_string()]);
     // This fails unless the mount point is still empty.
     std::fs::rename(&elsewhere, &folder.dir).unwrap();
@@ -171,12 +171,12 @@ async fn a_mount_point_without_its_disk_takes_nothing_and_is_not_verified() {
 #[tokio::test]
 async fn a_folder_of_format_4_is_restored_and_continued() {
     let folder = Folder::new();
-    upload(&mut folder.master("abcde", &[(1, 0)]).await.unwrap(), 1, 0..5).await;
+    upload(&mut folder.master("abcde", &[(Epoch(1), 0)]).await.unwrap(), 1, 0..5).await;
     for file in [MARKER, "c/a/h/news"] {
         std::fs::remove_file(folder.dir.path().join(file)).unwrap();
     }
     assert_eq!(folder.newest().await.unwrap(), "abcde");
-    upload(&mut folder.master("abcdeFG", &[(1, 0), (2, 5)]).await.unwrap(), 2, 0..7).await;
+    upload(&mut folder.master("abcdeFG", &[(Epoch(1), 0), (Epoch(2), 5)]).await.unwrap(), 2, 0..7).await;
     assert_eq!(folder.newest().await.unwrap(), "abcdeFG");
     assert!(folder.dir.path().join(MARKER).exists());
 }
@@ -226,7 +226,7 @@ async fn a_follower_touches_no_more_names_as_the_archive_grows() {
         let bucket = Location::Folder(folder.dir.path().into()).open().unwrap();
         let counting = Arc::new(Counting { bucket, is_folder, names: AtomicUsize::new(0) });
         let mut follower = Follower::new(History::new(counting.clone(), "c", "a", "h"));
-        let mut master = folder.master(LOG, &[(1, 0)]).await.unwrap();
+        let mut master = folder.master(LOG, &[(Epoch(1), 0)]).await.unwrap();
         upload(&mut master, 1, 0..1).await;
         let mut known = folder.history.newest_point().await.unwrap().unwrap();
         assert_eq!(follower.point_after(known).await, Ok(None));
@@ -247,12 +247,12 @@ async fn a_follower_touches_no_more_names_as_the_archive_grows() {
 async fn a_follower_gets_past_news_that_are_not_renewed() {
     let folder = Folder::new();
     let mut follower = Follower::new(folder.history.clone());
-    upload(&mut folder.master("abc", &[(1, 0)]).await.unwrap(), 1, 0..3).await;
+    upload(&mut folder.master("abc", &[(Epoch(1), 0)]).await.unwrap(), 1, 0..3).await;
     let known = folder.history.newest_point().await.unwrap().unwrap();
     assert_eq!(follower.point_after(known).await, Ok(None));
     let path = folder.dir.path().join("c/a/h/news");
     let stale = std::fs::read(&path).unwrap();
-    upload(&mut folder.master("abcDE", &[(1, 0), (2, 3)]).await.unwrap(), 2, 0..5).await;
+    upload(&mut folder.master("abcDE", &[(Epoch(1), 0), (Epoch(2), 3)]).await.unwrap(), 2, 0..5).await;
     std::fs::write(path, stale).unwrap();
     for _ in 0..100 {
         if let Some(point) = follower.point_after(known).await.unwrap() {

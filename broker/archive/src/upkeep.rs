@@ -77,7 +77,7 @@ impl History {
             Ok(())
         };
         // Up to where the log of the last point's epoch is known to be whole.
-        let mut whole: (Epoch, Offset) = (0, 0);
+        let mut whole: (Epoch, Offset) = (Epoch::ZERO, 0);
         let mut read_points = stream::iter(points).map(|name| self.point(name)).buffered(PARALLEL_REQUESTS);
         while let Some(point) = read_points.next().await {
             note(point.and_then(|point| {

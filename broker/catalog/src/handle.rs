@@ -104,11 +104,11 @@ impl Catalog {
 
     /// Whether all required replicas are known to have the settings with which the mastership of `epoch` has begun.
     pub fn is_inheritance_replicated(&self, epoch: Epoch) -> bool {
-        epoch <= self.replicated_epoch.load(Ordering::Acquire)
+        epoch <= Epoch(self.replicated_epoch.load(Ordering::Acquire))
     }
 
     pub fn set_replicated(&self, version: SyncVersion) {
-        self.replicated_epoch.fetch_max(version.master_epoch, Ordering::AcqRel);
+        self.replicated_epoch.fetch_max(version.master_epoch.get(), Ordering::AcqRel);
         self.replicated.fetch_max(version.settings, Ordering::AcqRel);
     }
 

@@ -43,7 +43,7 @@ pub struct Stamp {
 
 impl Stamp {
     pub(crate) fn after(&self, version: &DataVersion) -> DataVersion {
-        DataVersion { counter: version.counter + 1, state_version: self.epoch.into(), timestamp: self.now_ms }
+        DataVersion { counter: version.counter + 1, state_version: self.epoch.get().into(), timestamp: self.now_ms }
     }
 }
 

@@ -269,7 +269,7 @@ impl Wanted {
 
 impl SyncVersion {
     /// The version of a slave that has nothing from any master.
-    pub const NOTHING: SyncVersion = SyncVersion { master_epoch: -1, settings: 0, offsets: 0 };
+    pub const NOTHING: SyncVersion = SyncVersion { master_epoch: Epoch::NONE, settings: 0, offsets: 0 };
 
     fn get(ext: &PackedFields, header: &'static str) -> Result<Self, HeaderError> {
         let master_epoch = Member::get(ext, header, "masterEpoch")?;

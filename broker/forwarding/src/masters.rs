@@ -10,11 +10,11 @@ pub use view::{Access, Availability, Report, SetView, Target};
 use node::clock::monotonic_ms;
 use node::remoting::Client;
 use parking_lot::Mutex;
-use proto::Millis;
 use proto::code::request;
 use proto::forward::LONGEST_ROLE_WATCH;
 use proto::header::WatchRoleRequest;
 use proto::remoting::Frame;
+use proto::{Epoch, Millis};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -94,7 +94,12 @@ impl Masters {
             match &availability {
                 Availability::Master(Target { address, .. }) => {
                     let epoch = availability.target().and_then(Target::epoch);
-                    tracing::info!(broker_set = name, address, epoch, "requests go to this master");
+                    tracing::info!(
+                        broker_set = name,
+                        address,
+                        epoch = epoch.map(Epoch::get),
+                        "requests go to this master"
+                    );
                 }
                 Availability::Electing => {}
                 Availability::WithoutMaster(Target { address, .. }) => {

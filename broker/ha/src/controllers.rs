@@ -273,7 +273,7 @@ impl Controllers {
                 (self.config.identity_file.display(), "remove its old id with `mqadmin removeBroker`");
             warn!(%identity_file, advice, "this replica has a past and no identity file: it joins with a new id");
         }
-        let is_new = promised == 0 && shared.epochs.current().last().is_none();
+        let is_new = promised == Epoch::ZERO && shared.epochs.current().last().is_none();
         // Messages from before this replica had controllers may be in no other log.
         let older_end = Some(shared.store.max_offset()).filter(|it| is_new && *it > 0);
         let (mut preferred, mut pause) = (self.config.preferred_id, Duration::from_millis(50));
@@ -293,7 +293,7 @@ impl Controllers {
                 },
                 Identity::Applying { id, check_code } => {
                     self.check_masters_log(shared, *id).await?;
-                    match self.apply(*id, check_code, is_new.then_some(0)).await {
+                    match self.apply(*id, check_code, is_new.then_some(Epoch::ZERO)).await {
                         Ok(()) => {
                             if older_end.is_some() && self.config.was_slave && self.config.preferred_id.is_some() {
                                 tokio::time::sleep(MASTER_GOES_FIRST).await;
@@ -301,7 +301,7 @@ impl Controllers {
                             Ok(file.granted(*id)?)
                         }
                         Err(RequestError::Code { code: response::CONTROLLER_BROKER_ID_INVALID, remark }) => {
-                            info!(id, %remark, "replica id is taken, asking for another");
+                            info!(id = id.get(), %remark, "replica id is taken, asking for another");
                             tokio::time::sleep(pause).await;
                             Ok(file.taken()?)
                         }
@@ -365,7 +365,7 @@ impl Controllers {
     async fn next_id(&self, promised: Epoch, older_end: Option<Offset>) -> Result<BrokerId, RequestError> {
         let header = GetNextBrokerIdRequest {
             max_offset: older_end,
-            promised_epoch: Some(promised).filter(|it| *it > 0 && self.config.preferred_id.is_none()),
+            promised_epoch: Some(promised).filter(|it| *it > Epoch::ZERO && self.config.preferred_id.is_none()),
             cluster_name: self.config.cluster_name.clone(),
             broker_name: self.config.broker_name.clone(),
         };
@@ -400,14 +400,14 @@ impl Controllers {
             self.step(Input::Outcome(Outcome::Unknown));
             if let Err(e) = self.apply(id, &self.check_code(), Some(promised)).await {
                 if self.step(Input::Outcome(Outcome::IdWithheld)) == Output::LogRefusal {
-                    warn!(id, %e, "the controllers do not know this replica, and it does not get its id again");
+                    warn!(id = id.get(), %e, "the controllers do not know this replica, and it does not get its id again");
                 }
                 // RocketMQ's controllers refuse all ids but the first one while they do not know the set.
                 let is_refused = matches!(e, RequestError::Code { code: response::CONTROLLER_BROKER_ID_INVALID, .. })
                     && matches!(self.view(None).await, Ok(Some(_)));
                 return if is_refused { ControllerAnswer::Refused } else { ControllerAnswer::Unregistered };
             }
-            info!(id, "the controllers did not know this replica; it has its id again");
+            info!(id = id.get(), "the controllers did not know this replica; it has its id again");
             answer = self.ask(self.register_request(heartbeat, withdrawn)).await;
         }
         let outcome = match &answer {
@@ -415,7 +415,7 @@ impl Controllers {
                 if self.step(Input::Outcome(Outcome::Refused)) == Output::LogRefusal {
                     let why = it.remark.as_deref().unwrap_or_default();
                     let identity_file = self.config.identity_file.display();
-                    error!(id, why, %identity_file, "the controllers refuse this replica; it takes no part in its set");
+                    error!(id = id.get(), why, %identity_file, "the controllers refuse this replica; it takes no part in its set");
                 }
                 return ControllerAnswer::Refused;
             }

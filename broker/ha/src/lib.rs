@@ -310,8 +310,12 @@ mod tests {
     /// One replica still had DLedger's files of the term before, and the other did not.
     #[test]
     fn a_first_epoch_that_was_carried_over_is_the_same_wherever_it_has_begun() {
-        let begun_at = |start| EpochSpan { epoch: 5, start, end: 900 };
-        assert!(begun_at(0).is_same(5, 400) && begun_at(400).is_same(5, 0) && begun_at(400).is_same(5, 400));
-        assert!(!begun_at(400).is_same(5, 300) && !begun_at(0).is_same(4, 0));
+        let begun_at = |start| EpochSpan { epoch: Epoch(5), start, end: 900 };
+        assert!(
+            begun_at(0).is_same(Epoch(5), 400)
+                && begun_at(400).is_same(Epoch(5), 0)
+                && begun_at(400).is_same(Epoch(5), 400)
+        );
+        assert!(!begun_at(400).is_same(Epoch(5), 300) && !begun_at(0).is_same(Epoch(4), 0));
     }
 }

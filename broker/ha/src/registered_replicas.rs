@@ -14,7 +14,7 @@ use proto::code::{request, response};
 use proto::ha::EpochEntry;
 use proto::header::{GetBrokerMemberGroupRequest, GetReplicaInfoRequest, GetReplicaInfoResponse, ReadLogRequest};
 use proto::remoting::Frame;
-use proto::{BrokerId, MASTER_ID, Offset};
+use proto::{BrokerId, Epoch, MASTER_ID, Offset};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -192,7 +192,7 @@ async fn last_bytes_differ(shared: &Shared, client: &Client, master: &str) -> Op
     let offset = (shared.store.max_offset() - COMPARED_BYTES as Offset).max(shared.store.min_offset());
     let own = shared.store.slice(offset, COMPARED_BYTES)?.to_vec();
     let broker_name = shared.config.broker_name.clone();
-    let header = ReadLogRequest { broker_name, offset, size: own.len() as i32, epoch: -1, epoch_start: 0 };
+    let header = ReadLogRequest { broker_name, offset, size: own.len() as i32, epoch: Epoch::NONE, epoch_start: 0 };
     let question = Frame::request(request::BATON_READ_LOG).with_header(&header);
     let answer = shared.config.for_replicas(client.clone()).call(master, question, SETTINGS).await.ok()?;
     Some(answer.code == response::SUCCESS && answer.body != own)

@@ -229,7 +229,7 @@ impl Replica {
             role: RoleMachine::new(config.role.clone(), promise),
             config,
             published,
-            me: 0,
+            me: BrokerId::UNASSIGNED,
             role_inputs: VecDeque::new(),
             mastership: None,
             mastership_id: 0,
@@ -397,7 +397,7 @@ impl Replica {
                 let fences = *mastership.core.in_sync().committed() == set;
                 let purpose = if fences { ProposalPurpose::Fence } else { ProposalPurpose::Change };
                 if mastership.logged_proposal.replace((set.clone(), set_epoch)) != mastership.logged_proposal {
-                    info!(epoch = mastership.epoch, ?set, set_epoch, ?purpose, "proposing a SyncStateSet");
+                    info!(epoch = mastership.epoch.get(), ?set, set_epoch, ?purpose, "proposing a SyncStateSet");
                 }
                 env.propose(mastership.epoch, set, set_epoch, purpose);
             }
@@ -407,7 +407,7 @@ impl Replica {
             master::Output::SetChanged => {
                 let it = mastership.core.in_sync();
                 let (epoch, set_epoch) = (mastership.epoch, it.set_epoch());
-                info!(epoch, set = ?it.committed(), set_epoch, "SyncStateSet changed");
+                info!(epoch = epoch.get(), set = ?it.committed(), set_epoch, "SyncStateSet changed");
                 self.role_inputs.push_back(role::Input::SetChanged(it.version().clone()));
                 self.open_gate();
             }
@@ -432,7 +432,7 @@ impl Replica {
             let _gone = done.send(Err(why));
             return;
         }
-        info!(target = request.target_broker_id, "holding appends for a planned change of master");
+        info!(target = request.target_broker_id.get(), "holding appends for a planned change of master");
         if let Some(planned) = self.mastership.as_mut().and_then(|it| it.planned.as_mut()) {
             planned.done = Some(done);
         }
@@ -467,7 +467,7 @@ impl Replica {
         match planned.drain.step(env.now(), target, mastership.core.confirm_offset()) {
             DrainProgress::Waits => {}
             DrainProgress::Drained(end) => {
-                info!(end, target = planned.drain.target, "the log is drained");
+                info!(end, target = planned.drain.target.get(), "the log is drained");
                 let asker = planned.done.take();
                 let answered = asker.is_some_and(|it| it.send(Ok(end)).is_ok());
                 if !answered {
@@ -525,7 +525,7 @@ impl Replica {
             }
             role::Output::OpenWrites { epoch, set } => self.lead(env, epoch, set),
             role::Output::Follow { epoch, master } => {
-                info!(epoch, master = master.id, address = %master.address, "this replica is a slave");
+                info!(epoch = epoch.get(), master = master.id.get(), address = %master.address, "this replica is a slave");
                 env.follow(epoch, master);
             }
             role::Output::Committed(set) => self.step_master(env, master::Input::Committed(set)),
@@ -575,7 +575,7 @@ impl Replica {
             Some(Mastership { core, epoch, planned: None, published_members: None, logged_proposal: None });
         env.accept_slaves(epoch);
         env.open_writes(epoch);
-        info!(epoch, start = self.epoch_start, set = ?set.members, set_epoch = set.set_epoch, "this replica is master");
+        info!(epoch = epoch.get(), start = self.epoch_start, set = ?set.members, set_epoch = set.set_epoch, "this replica is master");
         self.step_lease(env, master::Input::Lease { until: self.lease_until });
         self.open_gate();
     }
@@ -587,7 +587,7 @@ impl Replica {
         if self.promotion_failure.as_ref().map(|it| &it.failure) != Some(&failure) {
             let (Failure::Disk(why) | Failure::Log(why)) = &failure;
             let epoch = self.role.promise().epoch;
-            error!(%why, epoch, "this replica cannot take its role, and says so to the controllers");
+            error!(%why, epoch = epoch.get(), "this replica cannot take its role, and says so to the controllers");
         }
         self.promotion_failure = Some(RoleFailure { failure, check_at: now + CHECK_DISK_MS });
         self.published.heartbeats.exclude_from_elections();

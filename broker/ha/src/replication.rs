@@ -49,7 +49,7 @@ use tracing::{error, warn};
 /// How long a shutdown waits for writes under way to be acknowledged.
 const DRAIN: Duration = Duration::from_millis(500);
 /// Any epoch is newer than this one, also that of the fixed roles, which is 0.
-const BEFORE_FIXED_ROLES: Promise = Promise { epoch: -1, master: None };
+const BEFORE_FIXED_ROLES: Promise = Promise { epoch: Epoch::NONE, master: None };
 
 /// The broker's handle to its replica. Replication ends when the last handle is dropped.
 pub struct Replication {
@@ -436,7 +436,7 @@ impl Replication {
     /// The epoch history of the log, oldest epoch first. With a fixed role the whole log is of epoch 0.
     pub fn epochs(&self) -> Vec<EpochSpan> {
         if self.shared.config.fixed_role.is_some() {
-            return vec![EpochSpan { epoch: 0, start: 0, end: i64::MAX }];
+            return vec![EpochSpan { epoch: Epoch::ZERO, start: 0, end: i64::MAX }];
         }
         let history = self.shared.epochs.current();
         let entries = history.entries();
@@ -590,7 +590,7 @@ fn load_promise(
         is_log_newer: log_is_newer(&config.boot_ids_files, history.last().is_some()),
         has_epoch_file: durable_file::read_text(&config.epoch_file) != Ok(None),
         has_promise_file: config.promise_file.exists(),
-        has_epochs: history.last_epoch() > 0,
+        has_epochs: history.last_epoch() > Epoch::ZERO,
         has_epochs_beyond_log: history.trim_to(store.max_offset()),
         owner: durable_file::read_text(&owner_file).unwrap_or_default(),
     };

@@ -141,7 +141,7 @@ impl RoleRequests {
             }
             tokio::time::sleep(IDENTIFY_AGAIN).await;
         };
-        info!(id, "this replica's id");
+        info!(id = id.get(), "this replica's id");
         let _stopping = self.events.send(ReplicaEvent::Identified(id)).await;
     }
 

@@ -27,7 +27,7 @@ use std::time::{Duration, Instant};
 use tracing::warn;
 
 /// The epoch of all fixed roles.
-const FIXED_EPOCH: Epoch = 0;
+const FIXED_EPOCH: Epoch = Epoch::ZERO;
 /// Longest wait for a master's figures, without which a slave can copy nothing. RocketMQ's brokers go through their
 /// whole timer wheel for each answer, which takes seconds on a busy host. After 20 s they close the connection of a
 /// silent slave.
@@ -257,16 +257,27 @@ mod tests {
 
     #[test]
     fn a_slave_misses_its_master_only_where_it_is_known_itself() {
-        let mut known = KnownSet::new(1);
+        let mut known = KnownSet::new(BrokerId(1));
         let mut after = |ids: &[BrokerId]| {
-            known.update(1, ids.iter().map(|id| (*id, format!("address {id}"))).collect());
+            known.update(BrokerId(1), ids.iter().map(|id| (*id, format!("address {id}"))).collect());
             (known.replicas.iter().copied().collect::<Vec<_>>(), known.version, known.master.clone())
         };
         let at = |address: &str| address.to_owned();
-        assert_eq!(after(&[2]), (vec![0, 1], 0, at("")), "this slave is not registered yet");
-        assert_eq!(after(&[0, 1]), (vec![0, 1], 0, at("address 0")));
-        assert_eq!(after(&[1, 2]), (vec![1, 2], 1, at("address 0")), "the master is away");
-        assert_eq!(after(&[]), (vec![1, 2], 1, at("address 0")), "no nameserver answers");
-        assert_eq!(after(&[0, 1, 2]), (vec![0, 1, 2], 2, at("address 0")));
+        assert_eq!(
+            after(&[BrokerId(2)]),
+            (vec![BrokerId(0), BrokerId(1)], 0, at("")),
+            "this slave is not registered yet"
+        );
+        assert_eq!(after(&[BrokerId(0), BrokerId(1)]), (vec![BrokerId(0), BrokerId(1)], 0, at("address 0")));
+        assert_eq!(
+            after(&[BrokerId(1), BrokerId(2)]),
+            (vec![BrokerId(1), BrokerId(2)], 1, at("address 0")),
+            "the master is away"
+        );
+        assert_eq!(after(&[]), (vec![BrokerId(1), BrokerId(2)], 1, at("address 0")), "no nameserver answers");
+        assert_eq!(
+            after(&[BrokerId(0), BrokerId(1), BrokerId(2)]),
+            (vec![BrokerId(0), BrokerId(1), BrokerId(2)], 2, at("address 0"))
+        );
     }
 }

@@ -242,8 +242,10 @@ impl ReplicaEnvironment for Server {
 fn log_progress(slave: BrokerId, bytes: Offset, progress: CatchUpProgress, due: Option<ProgressReport>) {
     let CatchUpProgress { bytes_per_second, seconds_left } = progress;
     match due {
-        Some(ProgressReport::FarBehind) => info!(slave, bytes, bytes_per_second, seconds_left, "a slave is far behind"),
-        Some(ProgressReport::CaughtUp) => info!(slave, "the slave has caught up"),
+        Some(ProgressReport::FarBehind) => {
+            info!(slave = slave.get(), bytes, bytes_per_second, seconds_left, "a slave is far behind")
+        }
+        Some(ProgressReport::CaughtUp) => info!(slave = slave.get(), "the slave has caught up"),
         None => {}
     }
 }

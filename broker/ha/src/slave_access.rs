@@ -240,13 +240,13 @@ mod tests {
             addresses: hosts.iter().map(|it| [10, 0, 0, *it].into()).collect(),
             kind: Kind::Baton,
         };
-        let mut known = BTreeMap::from([(1, at(&[1])), (2, at(&[2])), (3, at(&[3]))]);
-        update(&mut known, [(1, at(&[9])), (2, at(&[]))].into());
-        assert_eq!(known, [(1, at(&[9])), (2, at(&[2])), (3, at(&[]))].into());
+        let mut known = BTreeMap::from([1, 2, 3].map(|id| (BrokerId(id.into()), at(&[id]))));
+        update(&mut known, [(BrokerId(1), at(&[9])), (BrokerId(2), at(&[]))].into());
+        assert_eq!(known, [(BrokerId(1), at(&[9])), (BrokerId(2), at(&[2])), (BrokerId(3), at(&[]))].into());
     }
 
     fn handshake(kind: SlaveKind) -> SlaveHandshake {
-        SlaveHandshake { sync_from_last_file: false, kind, slave: 2, set_digest: 0 }
+        SlaveHandshake { sync_from_last_file: false, kind, slave: BrokerId(2), set_digest: 0 }
     }
 
     #[test]

@@ -23,6 +23,7 @@ use ha::{FixedRole, HaConfig};
 use node::properties::list;
 use node::tls::{Mode, SecretTls};
 use proto::body::RequestMode;
+use proto::{BrokerId, MASTER_ID};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use store::{DelayLevels, FlushDiskType as StoreFlush, IndexSize, StoreConfig};
@@ -483,7 +484,7 @@ pub struct Config {
     // # Other modes of RocketMQ
     /// Without controllers, 0 is the master of `brokerName`, and each of its slaves has another number. Controller mode
     /// ignores the key: the controllers assign ids.
-    pub broker_id: i64,
+    pub broker_id: BrokerId,
     /// Without controllers, this is the broker's role. A SYNC_MASTER waits until its slaves have a message, too
     /// (DEPLOYMENT.md). Controller mode ignores the key.
     pub broker_role: BrokerRole,
@@ -684,7 +685,7 @@ impl Config {
             looks_up_controllers: self.fetch_controller_addr_by_dns_lookup,
             fixed_role: self.fixed_role(),
             // In RocketMQ's files for controller mode every replica is a `SLAVE`, with `brokerId=-1`.
-            was_slave: self.broker_role == BrokerRole::Slave && self.broker_id > 0 && self.has_controllers(),
+            was_slave: self.broker_role == BrokerRole::Slave && self.broker_id > MASTER_ID && self.has_controllers(),
             nameservers: self.nameservers(),
             promise_file: epoch_file.with_file_name("epochPromise"),
             epoch_file,

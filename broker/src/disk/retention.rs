@@ -392,11 +392,12 @@ fn acknowledged_by_members(status: &HaStatus) -> Offset {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::BrokerId;
 
     #[test]
     fn a_master_keeps_everything_for_a_member_that_is_not_connected_while_it_has_room() {
         let slave = |in_sync, ack_offset| ha::SlaveStatus {
-            id: 2,
+            id: BrokerId(2),
             address: String::new(),
             ack_offset,
             in_sync,

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     const LOCATIONS: [Location; 5] = [Here, Draining, Closed, Stopping, Elsewhere];
-    const EPOCH: Epoch = 4;
+    const EPOCH: Epoch = Epoch(4);
 
     fn steps(hop: Option<Epoch>, ahead: Ahead) -> [Step; 5] {
         LOCATIONS.map(|location| next(location, EPOCH, hop, ahead))
@@ -66,9 +66,9 @@ mod tests {
     #[test]
     fn what_a_relay_has_passed_on_is_executed_at_its_epoch_or_never() {
         let (first, back) = (Ahead::default(), Refuse(ForwardRefusal::NotMaster));
-        assert_eq!(steps(Some(3), first), [back; 5]);
+        assert_eq!(steps(Some(Epoch(3)), first), [back; 5]);
         assert_eq!(steps(Some(EPOCH), first), [Execute, AwaitRole, back, back, back]);
-        assert_eq!(steps(Some(5), first), [AwaitRole; 5]);
+        assert_eq!(steps(Some(Epoch(5)), first), [AwaitRole; 5]);
     }
 
     #[test]
@@ -77,7 +77,7 @@ mod tests {
         assert_eq!(steps(None, first), [Execute, AwaitRole, AwaitRole, stopping, Relay]);
         assert_eq!(steps(None, Ahead { relayed: true, ..first }), [Queue, AwaitRole, AwaitRole, stopping, Relay]);
         assert_eq!(steps(None, Ahead { unconfirmed: true, ..first }), [Execute, AwaitRole, AwaitRole, stopping, Queue]);
-        for hop in [None, Some(3), Some(EPOCH)] {
+        for hop in [None, Some(Epoch(3)), Some(EPOCH)] {
             assert_eq!(steps(hop, Ahead { waiting: true, ..first }), [Queue; 5]);
         }
     }

@@ -10,6 +10,7 @@ use messaging::{Broker, disk_space};
 use node::clock::wall_ms;
 use node::metrics::{Gauges, Labels, page};
 use node::shared_page::Headers;
+use proto::BrokerId;
 use proto::remoting::MAX_FRAME;
 use proto::topic::SCHEDULE_TOPIC;
 use std::sync::atomic::Ordering;
@@ -99,8 +100,8 @@ fn roles(gauges: &mut Gauges, broker: &Broker) {
     let each = each.map(|(name, has)| (vec![("role", name.to_owned())], is(has)));
     gauges.many("baton_role", "1 for the role that this replica has", each);
     gauges.one("baton_has_controllers", "1 if controllers elect the master", is(broker.config.has_controllers()));
-    gauges.one("baton_broker_id", "The id that the controllers gave", role.broker_id as f64);
-    gauges.one("baton_master_epoch", "Epoch of the master", f64::from(role.master_epoch));
+    gauges.one("baton_broker_id", "The id that the controllers gave", role.broker_id.get() as f64);
+    gauges.one("baton_master_epoch", "Epoch of the master", f64::from(role.master_epoch.get()));
     let is_slave = matches!(role.role, Role::Slave { .. });
     // A slave with a fixed role knows only which replicas are registered.
     let size = (broker.config.has_controllers() || !is_slave).then(|| (Vec::new(), role.sync_state_set.len() as f64));
@@ -113,7 +114,7 @@ fn roles(gauges: &mut Gauges, broker: &Broker) {
     gauges.one("baton_lease_remaining_seconds", "Of the lease that the controllers gave this master", lease);
     let status = broker.replication.status();
     let end = status.master_max_offset;
-    let slave = |id: i64| vec![("broker_id", id.to_string())];
+    let slave = |id: BrokerId| vec![("broker_id", id.to_string())];
     let lags = status.slaves.iter().map(|it| (slave(it.id), (end - it.ack_offset).max(0) as f64));
     gauges.many("baton_slave_lag_bytes", "Bytes that a connected slave has not confirmed", lags);
     let speeds = status.slaves.iter().map(|it| (slave(it.id), it.progress.bytes_per_second as f64));

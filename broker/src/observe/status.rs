@@ -11,13 +11,14 @@ use ha::{HaStatus, Role, SlaveStatus};
 use messaging::disk_space;
 use node::shared_page::SharedPage;
 use node::task;
+use proto::BrokerId;
 use serde::Serialize;
 use std::sync::Arc;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Slave {
-    broker_id: i64,
+    broker_id: BrokerId,
     in_sync: bool,
     lag_bytes: i64,
     copied_bytes_per_second: i64,

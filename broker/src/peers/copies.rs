@@ -78,12 +78,12 @@ mod tests {
     #[test]
     fn a_member_is_missed_for_ten_minutes_or_until_it_is_back() {
         let mut members = Members::default();
-        members.replace(0, &[1, 2, 3].into());
+        members.replace(0, &[1, 2, 3].map(BrokerId).into());
         assert!(!members.is_one_missed(0));
-        members.replace(1_000, &[1, 2].into());
-        members.replace(2_000, &[1, 2].into());
+        members.replace(1_000, &[1, 2].map(BrokerId).into());
+        members.replace(2_000, &[1, 2].map(BrokerId).into());
         assert_eq!([600_999, 601_000].map(|now| members.is_one_missed(now)), [true, false]);
-        members.replace(3_000, &[1, 2, 3].into());
+        members.replace(3_000, &[1, 2, 3].map(BrokerId).into());
         assert!(!members.is_one_missed(3_000));
     }
 }

@@ -219,11 +219,12 @@ fn writable(route: TopicRouteData, own: &str) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::tests::message;
+    use proto::BrokerId;
     use proto::body::QueueData;
 
     #[test]
     fn a_message_goes_to_a_master_that_takes_it() {
-        let set = |name: &str, id: i64| BrokerData {
+        let set = |name: &str, id: BrokerId| BrokerData {
             broker_name: name.into(),
             broker_addrs: [(id, format!("master of {name}"))].into(),
             ..BrokerData::default()
@@ -235,7 +236,12 @@ mod tests {
             ..QueueData::default()
         };
         let route = TopicRouteData {
-            broker_datas: vec![set("own", 0), set("fine", 0), set("full", 0), set("without-master", 1)],
+            broker_datas: vec![
+                set("own", BrokerId(0)),
+                set("fine", BrokerId(0)),
+                set("full", BrokerId(0)),
+                set("without-master", BrokerId(1)),
+            ],
             queue_datas: vec![queues("own", 6), queues("fine", 6), queues("full", 4), queues("without-master", 6)],
             ..TopicRouteData::default()
         };

@@ -16,7 +16,7 @@ use proto::code::{request, response};
 use proto::header::ReadLogRequest;
 use proto::message::Record;
 use proto::remoting::Frame;
-use proto::{Millis, Offset};
+use proto::{Epoch, Millis, Offset};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -204,7 +204,7 @@ async fn ask_uncompared(
     ensure!(damage.kind == DamageKind::Changed, "a page has no header");
     let read = async |offset, size: usize| {
         let (broker_name, size) = (broker.config.broker_name.clone(), i32::try_from(size)?);
-        let header = ReadLogRequest { broker_name, offset, size, epoch: -1, epoch_start: 0 };
+        let header = ReadLogRequest { broker_name, offset, size, epoch: Epoch::NONE, epoch_start: 0 };
         let answer = client.call(address, Frame::request(request::BATON_READ_LOG).with_header(&header), ANSWER).await?;
         ensure!(answer.code == response::SUCCESS, "it has no bytes there");
         Ok(answer.body)

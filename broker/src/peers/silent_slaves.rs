@@ -27,7 +27,7 @@ async fn call(server: Arc<Server>, probe: SlaveProbe) {
     // Any answer will do.
     let answer = connection.call(Frame::request(request::EXCHANGE_BROKER_HA_INFO), wait).await;
     if matches!(answer, Err(CallError::Timeout { .. })) && began.elapsed() < wait + STALL {
-        tracing::warn!(slave = probe.slave, "a slave neither acknowledges nor answers");
+        tracing::warn!(slave = probe.slave.get(), "a slave neither acknowledges nor answers");
         server.broker.replication.slave_probes().report_silence(probe);
     }
 }

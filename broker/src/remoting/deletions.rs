@@ -92,11 +92,12 @@ fn pop_retry_topics(settings: &Settings, topic: &str) -> Vec<String> {
 mod tests {
     use super::*;
     use catalog::{Change, Stamp, groups, topics};
+    use proto::Epoch;
 
     #[test]
     fn a_retry_topic_goes_with_its_topic_unless_others_use_it() {
         let mut settings = Settings::default();
-        let at = Stamp { epoch: 1, settings: 1, now_ms: 1 };
+        let at = Stamp { epoch: Epoch(1), settings: 1, now_ms: 1 };
         for topic in ["payment", "%RETRY%order_payment", "%RETRY%billing_payment"] {
             settings.apply(Change::PutTopic(topics::derived(topic.into(), 1)), at);
         }

@@ -5,6 +5,7 @@
 use crate::peers::repair;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
 use messaging::{Broker, waiting};
+use proto::Epoch;
 use proto::body::{
     EpochEntryCache, EpochEntryInfo, HaClientRuntimeInfo, HaConnectionRuntimeInfo, HaRuntimeInfo, SyncStateSet,
 };
@@ -142,13 +143,13 @@ pub(super) fn read_log(broker: &Broker, command: &Frame) -> HandledNow {
     let mut size = usize::try_from(request.size).unwrap_or(0).min(MAX_FRAME - HEADER);
     let until = if broker.config.has_controllers() { broker.store.max_offset() } else { broker.store.confirm_offset() };
     // The asking replica may not know how long its message is. This one may have that, and little behind it.
-    if request.epoch >= 0 && request.offset.saturating_add(size as i64) > until {
+    if request.epoch >= Epoch::ZERO && request.offset.saturating_add(size as i64) > until {
         let record = broker.store.record_at(request.offset).ok().flatten();
         size = record.map_or(size, |it| it.len().min(size));
     }
     let end = request.offset.saturating_add(size as i64);
     // Without epochs only a comparison with the master shows whose bytes these are. Who names no epoch compares them.
-    let is_compared = request.epoch < 0 || broker.replication.log_matched_master();
+    let is_compared = request.epoch < Epoch::ZERO || broker.replication.log_matched_master();
     let may_differ = broker.config.is_fixed_slave() && !is_compared;
     if may_differ || request.broker_name != broker.config.broker_name || end > until {
         let remark = format!("no confirmed bytes of {} up to {end}", request.broker_name);
@@ -159,7 +160,10 @@ pub(super) fn read_log(broker: &Broker, command: &Frame) -> HandledNow {
     let wrote_it = |it: &::ha::EpochSpan| it.is_same(request.epoch, request.epoch_start) && end <= it.end;
     let missing = |why: String| refuse(response::QUERY_NOT_FOUND, why);
     // Without controllers there are no epochs. A slave copies only from a master whose last bytes are the same.
-    if request.epoch >= 0 && broker.config.has_controllers() && !broker.replication.epochs().iter().any(wrote_it) {
+    if request.epoch >= Epoch::ZERO
+        && broker.config.has_controllers()
+        && !broker.replication.epochs().iter().any(wrote_it)
+    {
         return Err(missing(format!("these bytes are not of epoch {} here", request.epoch)));
     }
     match broker.store.read_log(request.offset, size) {

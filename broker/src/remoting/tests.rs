@@ -8,6 +8,7 @@ use proto::code::{request, response};
 use proto::header::*;
 use proto::message::{Record, records};
 use proto::remoting::{Frame, PackedFields};
+use proto::{BrokerId, Epoch};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -72,7 +73,7 @@ pub(crate) fn config(root: &std::path::Path) -> Config {
 impl Fixture {
     /// This broker as a slave would know it.
     pub(crate) fn as_master(&self) -> ha::MasterAddress {
-        ha::MasterAddress { id: 1, address: self.address.clone(), ha_address: None, boot_id: None }
+        ha::MasterAddress { id: BrokerId(1), address: self.address.clone(), ha_address: None, boot_id: None }
     }
 
     async fn start() -> Fixture {
@@ -208,7 +209,7 @@ impl Fixture {
 fn append_offline(root: &std::path::Path, messages: &[proto::message::Message]) {
     let (store, _) = store::Store::open(config(root).store()).expect("the broker's store");
     store.seal_tail().expect("a whole log");
-    store.open_writes(0);
+    store.open_writes(Epoch(0));
     store.append(messages).expect("appended");
     store.shutdown().expect("flushed");
 }

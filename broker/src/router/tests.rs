@@ -8,6 +8,7 @@ use forwarding::driver::Attempt;
 use ha::replica::published::Published;
 use ha::{DetachedReplica, Replication, Role, RoleState};
 use node::remoting::Client;
+use proto::Epoch;
 use proto::body::{LockBatchRequestBody, MessageQueue};
 use proto::header::*;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -34,13 +35,14 @@ impl OldMaster {
         catalog.begin_journal().await;
         let store_host: std::net::SocketAddr = ([127, 0, 0, 1], 1).into();
         store.seal_tail().expect("a new log");
-        store.open_writes(1);
+        store.open_writes(Epoch(1));
         store.set_confirm_offset(store.append(&[crate::tests::message(TOPIC, "")]).expect("appended").end);
 
         let replica = Arc::new(Published::default());
-        replica.publish_role(RoleState { role: Role::Master, master_epoch: 1, ..RoleState::default() });
+        replica.publish_role(RoleState { role: Role::Master, master_epoch: Epoch(1), ..RoleState::default() });
         let events = tokio::sync::mpsc::channel(1).0;
-        let detached = DetachedReplica { published: replica.clone(), events, boot_id: String::new(), promised: 1 };
+        let detached =
+            DetachedReplica { published: replica.clone(), events, boot_id: String::new(), promised: Epoch(1) };
         let client = Client::new(Default::default());
         let (replication, _) = Replication::detached(config.ha(1).expect("valid"), store.clone(), &client, detached);
         let address = store_host.to_string();
@@ -61,7 +63,7 @@ impl OldMaster {
             waiting.push(answer);
         }
         let slave = Role::Slave { master: successor.as_master() };
-        self.replica.publish_role(RoleState { role: slave, master_epoch: 2, ..RoleState::default() });
+        self.replica.publish_role(RoleState { role: slave, master_epoch: Epoch(2), ..RoleState::default() });
         assert!(self.server.broker.mastership().is_none());
         // The last request is the first to hear of it.
         let answers = futures_util::future::join_all(waiting.into_iter().rev());
@@ -138,7 +140,7 @@ async fn repeated_commits_keep_their_order() {
 async fn a_proxy_is_told_to_repeat_what_a_replaced_master_could_not_confirm() {
     let successor = successor().await;
     let connection = connection();
-    let hello = RelayHelloRequest { broker_name: "broker-a".into(), epoch: Some(1) };
+    let hello = RelayHelloRequest { broker_name: "broker-a".into(), epoch: Some(Epoch(1)) };
     crate::connection_state::ConnectionState::of(&connection).relay.set(hello).expect("the first hello");
     for answer in OldMaster::start().await.hand_over(&connection, requests_of_consumers(), &successor).await {
         assert!(matches!(forwarding::remoting::outcome(answer.clone()), Attempt::Refused), "{answer:?}");

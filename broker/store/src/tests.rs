@@ -21,6 +21,7 @@ mod truncating;
 
 use super::*;
 use bytes::Bytes;
+use proto::Epoch;
 use proto::message::{Message, Record};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -68,7 +69,7 @@ pub(crate) fn message(topic: &str, queue_id: i32, body: impl AsRef<[u8]>) -> Mes
 pub(crate) fn master(config: StoreConfig) -> StoreThreads {
     let store = Store::open(config).unwrap().0;
     store.seal_tail().unwrap();
-    store.open_writes(1);
+    store.open_writes(Epoch(1));
     store
 }
 
@@ -76,7 +77,7 @@ pub(crate) fn master(config: StoreConfig) -> StoreThreads {
 pub(crate) fn master_by_hand(config: StoreConfig, disk: Arc<dyn DiskObserver>) -> StoreThreads {
     let store = Store::open_without_threads(config, disk).unwrap().0;
     store.seal_tail().unwrap();
-    store.open_writes(1);
+    store.open_writes(Epoch(1));
     store
 }
 

@@ -1,10 +1,11 @@
 //! Tests which queues a route offers.
 
 use super::*;
+use proto::BrokerId;
 
 fn set(name: &str, addresses: &[(i64, &str)]) -> BrokerData {
     BrokerData {
-        broker_addrs: addresses.iter().map(|(id, it)| (*id, (*it).to_owned())).collect(),
+        broker_addrs: addresses.iter().map(|(id, it)| (BrokerId(*id), (*it).to_owned())).collect(),
         broker_name: name.into(),
         ..BrokerData::default()
     }

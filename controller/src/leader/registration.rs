@@ -28,11 +28,11 @@ pub struct Registration {
 impl<E: LeaderEnvironment> Leader<E> {
     /// The id that a new replica of this set should apply for. `promised` comes from one that has lost its id.
     pub async fn next_broker_id(&self, broker_set: String, promised: Option<Epoch>) -> Result<BrokerId, RaftError> {
-        let epoch = newest_epoch(promised, 0);
-        if epoch > 0 {
+        let epoch = newest_epoch(promised, Epoch::ZERO);
+        if epoch > Epoch::ZERO {
             self.env.tell(Input::LostId { broker_set: broker_set.clone(), epoch }).await;
         }
-        let first_free = self.first_free_id(&broker_set, epoch > 0).await?;
+        let first_free = self.first_free_id(&broker_set, epoch > Epoch::ZERO).await?;
         self.env.read(move |it| it.next_broker_id(&broker_set).max(first_free)).await
     }
 
@@ -61,7 +61,8 @@ impl<E: LeaderEnvironment> Leader<E> {
             return Ok(Outcome::Refused(Refusal::IsRetired { broker_set: change.broker_set, id: change.id }));
         }
         let asked = change.clone();
-        let check = move |it: &Replicas| match asked.id.saturating_sub(it.next_broker_id(&asked.broker_set)) {
+        let check = move |it: &Replicas| match asked.id.get().saturating_sub(it.next_broker_id(&asked.broker_set).get())
+        {
             LARGEST_GAP.. => Err(Refusal::IdTaken { broker_set: asked.broker_set, id: asked.id }),
             _ => it.check_room(&asked),
         };
@@ -89,7 +90,7 @@ impl<E: LeaderEnvironment> Leader<E> {
         let Outcome::Registered(set) = &outcome else { return Ok(Registration { outcome, names_master: false }) };
         if is_older_copy {
             let effect = "it may lack acknowledged messages, and does not count as in sync";
-            warn!(broker_set, id, effect, "a replica has started on an older copy of its store");
+            warn!(broker_set, id = id.get(), effect, "a replica has started on an older copy of its store");
         }
         let names_master = match set.master {
             Some(master) => {
@@ -149,7 +150,7 @@ fn command(request: RegisterBrokerToControllerRequest) -> Register {
         lacks_tables: request.lost_tables.unwrap_or(false),
         taken_by: None,
         has_newer_log: false,
-        promised: newest_epoch(request.promised_epoch, 0),
+        promised: newest_epoch(request.promised_epoch, Epoch::ZERO),
         withdrawn: request.withdrawn_epoch,
         at_ms: wall_ms(),
     }

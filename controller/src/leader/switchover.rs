@@ -76,7 +76,17 @@ impl<E: LeaderEnvironment> Leader<E> {
         self.resume_leases(set.name.clone(), error);
         let summary = ended.result?;
         let (broker_set, epoch) = (&set.name, summary.master_epoch);
-        info!(broker_set, from, to, epoch, end, ?reason, drained_in_ms, elected_in_ms, "switched over");
+        info!(
+            broker_set,
+            from = from.get(),
+            to = to.get(),
+            epoch = epoch.get(),
+            end,
+            ?reason,
+            drained_in_ms,
+            elected_in_ms,
+            "switched over"
+        );
         Ok(Switched { plan: change.plan, summary, end, drained_in_ms, elected_in_ms })
     }
 

@@ -88,7 +88,7 @@ mod tests {
     fn growing() -> Lags {
         let mut lags = Lags::default();
         for second in 0..10 {
-            lags.on_master(second * 1000, "a", 1, second as Offset * 100);
+            lags.on_master(second * 1000, "a", BrokerId(1), second as Offset * 100);
         }
         lags
     }
@@ -96,38 +96,38 @@ mod tests {
     #[test]
     fn a_replica_is_compared_with_its_master_at_the_moment_it_spoke() {
         let lags = growing();
-        assert_eq!(lags.of("a", 2, 4_500, 400), Some(Lag::default()));
-        assert_eq!(lags.of("a", 2, 4_500, 450), Some(Lag::default()), "ahead of the last heartbeat");
-        assert_eq!(lags.of("a", 2, 4_500, 150), Some(Lag { bytes: 250, ms: 2_500 }));
-        assert_eq!(lags.of("a", 1, 9_000, 0), Some(Lag::default()), "the master lags behind nobody");
-        assert_eq!(lags.of("b", 1, 9_000, 0), None);
+        assert_eq!(lags.of("a", BrokerId(2), 4_500, 400), Some(Lag::default()));
+        assert_eq!(lags.of("a", BrokerId(2), 4_500, 450), Some(Lag::default()), "ahead of the last heartbeat");
+        assert_eq!(lags.of("a", BrokerId(2), 4_500, 150), Some(Lag { bytes: 250, ms: 2_500 }));
+        assert_eq!(lags.of("a", BrokerId(1), 9_000, 0), Some(Lag::default()), "the master lags behind nobody");
+        assert_eq!(lags.of("b", BrokerId(1), 9_000, 0), None);
     }
 
     #[test]
     fn a_dead_replica_lags_ever_more() {
         let mut lags = growing();
-        assert_eq!(lags.of("a", 2, 9_000, 300), Some(Lag { bytes: 600, ms: 5_000 }));
-        lags.on_master(60_000, "a", 1, 5_000);
-        assert_eq!(lags.of("a", 2, 61_000, 300), Some(Lag { bytes: 4_700, ms: 57_000 }));
+        assert_eq!(lags.of("a", BrokerId(2), 9_000, 300), Some(Lag { bytes: 600, ms: 5_000 }));
+        lags.on_master(60_000, "a", BrokerId(1), 5_000);
+        assert_eq!(lags.of("a", BrokerId(2), 61_000, 300), Some(Lag { bytes: 4_700, ms: 57_000 }));
     }
 
     #[test]
     fn an_idle_master_makes_nobody_late() {
         let mut lags = growing();
-        (10..100).for_each(|second| lags.on_master(second * 1000, "a", 1, 900));
-        assert_eq!(lags.of("a", 2, 99_500, 900), Some(Lag::default()));
-        assert_eq!(lags.of("a", 2, 99_500, 800), Some(Lag { bytes: 100, ms: 90_500 }));
+        (10..100).for_each(|second| lags.on_master(second * 1000, "a", BrokerId(1), 900));
+        assert_eq!(lags.of("a", BrokerId(2), 99_500, 900), Some(Lag::default()));
+        assert_eq!(lags.of("a", BrokerId(2), 99_500, 800), Some(Lag { bytes: 100, ms: 90_500 }));
     }
 
     #[test]
     fn memory_is_bounded_and_keeps_what_is_long_ago() {
         let mut lags = Lags::default();
         for second in 0..10_000 {
-            lags.on_master(second * 1000, "a", 1, second as Offset);
+            lags.on_master(second * 1000, "a", BrokerId(1), second as Offset);
         }
         assert!(lags.sets["a"].samples.len() <= SAMPLES);
         for seconds in [1, 10, 100, 1_000, 9_000] {
-            let lag = lags.of("a", 2, 9_999_000, 9_998 - seconds as Offset).unwrap();
+            let lag = lags.of("a", BrokerId(2), 9_999_000, 9_998 - seconds as Offset).unwrap();
             assert_eq!(lag.bytes, seconds + 1);
             let truth = seconds * 1000;
             assert!((truth * 6 / 10..=truth).contains(&lag.ms), "{seconds} s: {lag:?}");
@@ -137,10 +137,10 @@ mod tests {
     #[test]
     fn a_successor_is_measured_from_its_own_first_heartbeat() {
         let mut lags = growing();
-        lags.on_master(10_000, "a", 2, 850);
-        assert_eq!(lags.of("a", 1, 10_100, 900), Some(Lag::default()));
-        assert_eq!(lags.of("a", 3, 10_100, 800), Some(Lag { bytes: 50, ms: 100 }));
+        lags.on_master(10_000, "a", BrokerId(2), 850);
+        assert_eq!(lags.of("a", BrokerId(1), 10_100, 900), Some(Lag::default()));
+        assert_eq!(lags.of("a", BrokerId(3), 10_100, 800), Some(Lag { bytes: 50, ms: 100 }));
         lags.forget("a");
-        assert_eq!(lags.of("a", 3, 10_100, 800), None);
+        assert_eq!(lags.of("a", BrokerId(3), 10_100, 800), None);
     }
 }

@@ -18,9 +18,9 @@ const UNREGISTERED_FOR: Millis = 10_000;
 /// later.
 const MOST_UNREGISTERED: usize = 65_536;
 /// Stands for the unregistered replicas of a set that have lost their ids. Real ids begin with 1.
-pub(super) const NO_ID: BrokerId = 0;
+pub(super) const NO_ID: BrokerId = BrokerId::UNASSIGNED;
 /// Stands for the replica with the longest log from before its set had controllers.
-const OLDER_LOG: BrokerId = -1;
+const OLDER_LOG: BrokerId = BrokerId(-1);
 const SWEEP_EVERY: Millis = 1_000;
 /// How long to wait after a replica of a set with lost metadata has registered, if the controllers know that it was the
 /// last.
@@ -77,7 +77,7 @@ impl Unregistered {
 
     pub(super) fn add_older_log(&mut self, now: Millis, broker_set: String, log_end: i64) {
         if log_end >= self.older_log_end(now, &broker_set) {
-            let replica = UnregisteredReplica { heard: now, newest_epoch: 0, log_end, version_limit: None };
+            let replica = UnregisteredReplica { heard: now, newest_epoch: Epoch::ZERO, log_end, version_limit: None };
             self.insert(now, (broker_set, OLDER_LOG), replica);
         }
     }
@@ -105,7 +105,7 @@ impl Unregistered {
     }
 
     pub(super) fn has_past(&self, now: Millis, broker_set: &str) -> bool {
-        self.of(now, broker_set).any(|(_, replica)| replica.newest_epoch > 0)
+        self.of(now, broker_set).any(|(_, replica)| replica.newest_epoch > Epoch::ZERO)
     }
 
     fn of(&self, now: Millis, broker_set: &str) -> impl Iterator<Item = (BrokerId, &UnregisteredReplica)> {
@@ -152,14 +152,17 @@ impl Liveness {
                 if has_past { quiet } else { late }
             }
             // Its replicas have had time to register. What others say must not use up its ids.
-            Some(set) if set.view.master_epoch > 0 => return Ok(1),
+            Some(set) if set.view.master_epoch > Epoch::ZERO => return Ok(BrokerId::FIRST),
             _ => self.all_heard_at(now),
         };
         if now < until {
             return Err(until - now);
         }
-        let with_past = self.unregistered.of(now, broker_set).filter(|it| it.1.newest_epoch > 0 && it.0 < LARGEST_GAP);
-        Ok(with_past.map(|it| it.0).max().unwrap_or(0).max(0).saturating_add(1))
+        let with_past = self
+            .unregistered
+            .of(now, broker_set)
+            .filter(|it| it.1.newest_epoch > Epoch::ZERO && it.0 < BrokerId(LARGEST_GAP));
+        Ok(with_past.map(|it| it.0).max().unwrap_or(NO_ID).max(NO_ID).next())
     }
 
     /// Whether a registering store has messages that the last process with its id lacks. `log_end` is its last epoch
@@ -176,7 +179,7 @@ impl Liveness {
     /// Why this replica may not be the first master of its set. What another one stored before it had controllers is in
     /// no other log.
     pub fn lacks_messages(&self, now: Millis, broker_set: &str, id: Option<BrokerId>) -> Option<String> {
-        let set = self.sets.get(broker_set).filter(|it| it.view.master_epoch == 0)?;
+        let set = self.sets.get(broker_set).filter(|it| it.view.master_epoch == Epoch::ZERO)?;
         let speaking = || set.statuses.iter().filter(|it| it.1.speaks(now));
         let end = speaking().find(|it| Some(*it.0) == id).map_or(0, |it| it.1.max_offset.max(0));
         // That replica sends no heartbeats before it has registered, and an empty one may be faster.
@@ -204,8 +207,9 @@ impl Liveness {
 
     /// Why a broker's request for an election is refused, if the controllers have lost its metadata, or may have.
     pub(super) fn doubts_about_history(&self, now: Millis, broker_set: &str) -> Option<String> {
-        let set = self.sets.get(broker_set).filter(|it| it.view.compares_logs() || it.view.master_epoch == 0)?;
-        let with_past = self.unregistered.of(now, broker_set).find(|it| it.1.newest_epoch > 0).map(|it| it.0);
+        let set =
+            self.sets.get(broker_set).filter(|it| it.view.compares_logs() || it.view.master_epoch == Epoch::ZERO)?;
+        let with_past = self.unregistered.of(now, broker_set).find(|it| it.1.newest_epoch > Epoch::ZERO).map(|it| it.0);
         if let Some(id) = with_past {
             let who = if id == NO_ID { "a replica".to_owned() } else { format!("replica {id}") };
             return Some(format!("{who} of {broker_set} has a past that is not known here, and has to register"));
@@ -225,7 +229,7 @@ impl MonitoredSet {
     /// The newest epoch that the replicas report, if the controllers do not know it. `None` if the controllers have
     /// elected a master of this set since they know it.
     pub(super) fn unknown_epoch(&self) -> Option<Epoch> {
-        let has_elected = self.view.master_epoch > 0 && !self.view.compares_logs();
+        let has_elected = self.view.master_epoch > Epoch::ZERO && !self.view.compares_logs();
         let newest = self.statuses.values().map(ReplicaStatus::newest_epoch).max().filter(|_| !has_elected)?;
         (newest > self.view.master_epoch).then_some(newest)
     }
@@ -239,7 +243,7 @@ impl MonitoredSet {
         if self.was_current || now < self.paused_until(settings) {
             return None;
         }
-        let promised = newest_epoch(self.statuses.get(&self.view.master?)?.promised, 0);
+        let promised = newest_epoch(self.statuses.get(&self.view.master?)?.promised, Epoch::ZERO);
         (promised > self.view.master_epoch).then_some(promised)
     }
 
@@ -260,7 +264,7 @@ impl MonitoredSet {
         // A removed replica cannot register, so there is no use in waiting for it.
         let is_left_out = |id: BrokerId| is_learner(id) || self.view.retired.contains(&id);
         let has_log = |id: BrokerId| is_left_out(id) || alive.iter().any(|it| it.id == id && fit(it));
-        let all = knows_ids && (1..self.view.next_id).all(has_log);
+        let all = knows_ids && BrokerId::all_below(self.view.next_id).all(has_log);
         let [quiet, late] = self.logs_due(leading_since);
         // After an unclean election a replica outside the old SyncStateSet may have the newest log.
         let is_whole = !self.has_unregistered && alive.iter().all(fit) && self.has_last_members(&alive);

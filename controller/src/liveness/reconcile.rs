@@ -370,7 +370,7 @@ impl MonitoredSet {
             None if self.view.compares_logs() && !self.has_all_logs(now, leading_since) => return None,
             None if self.view.compares_logs() && self.lacks_majority_of_logs(now, settings) => return None,
             None if self.view.compares_logs() => Cause::InSyncUnknown,
-            None if self.view.master_epoch == 0 => return None,
+            None if self.view.master_epoch == Epoch::ZERO => return None,
             None => Cause::NoMaster,
         };
         let mut alive = self.candidates(now, Some(leading_since));
@@ -381,7 +381,7 @@ impl MonitoredSet {
             broker_set: String::new(),
             broker_id: None,
             mode: ElectMode::Best,
-            promised: 0,
+            promised: Epoch::ZERO,
             alive,
             learners: self.learners(),
             unclean: self.unclean(now, settings.unclean),

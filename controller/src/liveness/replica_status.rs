@@ -156,7 +156,7 @@ impl ReplicaStatus {
             timeout,
             lease: timeout * LEASE_TENTHS / 10,
             address: address.to_owned(),
-            epoch: -1,
+            epoch: Epoch::NONE,
             max_offset: -1,
             confirm_offset: -1,
             priority: i32::MAX,

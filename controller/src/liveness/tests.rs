@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::replicas::{Replica, Zone};
+use proto::{BrokerId, Epoch};
 use std::{error::Error, path::Path};
 
 test_each_file::test_each_path! { in "./controller/src/liveness/scripts" as scripts => run_script }
@@ -271,11 +272,11 @@ fn view(
     };
     BrokerSet {
         name: "a".into(),
-        replicas: (1..=3).map(|id| (id, replica(id))).collect(),
+        replicas: (1..=3).map(BrokerId).map(|id| (id, replica(id))).collect(),
         master,
         master_epoch,
         sync_state_set: set.iter().copied().collect(),
-        sync_state_set_epoch: master_epoch * 10 + set.len() as i32,
+        sync_state_set_epoch: master_epoch.get() * 10 + set.len() as i32,
         min_in_sync: 1,
         ..Default::default()
     }
@@ -284,7 +285,7 @@ fn view(
 fn beat(id: BrokerId, strict: bool, every: Option<Millis>) -> Step {
     Step::Beat {
         id,
-        on: id as u64,
+        on: id.get() as u64,
         boot: Some(format!("b{id}")),
         strict: Some(strict),
         every,
@@ -304,7 +305,7 @@ fn beat(id: BrokerId, strict: bool, every: Option<Millis>) -> Step {
 }
 
 fn flipped(now: i64, flips: i64) -> BTreeMap<Epoch, i64> {
-    (1..=flips).map(|epoch| (epoch as Epoch, now - (flips - epoch) * 1_000)).collect()
+    (1..=flips).map(|epoch| (Epoch(epoch as i32), now - (flips - epoch) * 1_000)).collect()
 }
 
 fn told(output: &Output) -> String {
@@ -385,7 +386,7 @@ impl goldenscript::Runner for Table {
                 let (mut between, mut last) = (String::new(), String::new());
                 for _ in 0..ms / 50 {
                     between += &self.pass(50);
-                    for id in [3, 2, 1] {
+                    for id in [3, 2, 1].map(BrokerId) {
                         last = self.run(&beat(id, strict, every), _context)?;
                     }
                 }
@@ -432,13 +433,13 @@ impl goldenscript::Runner for Table {
                 return Ok(String::new());
             }
             Step::Elsewhere { name, on } => {
-                let other = view(&[1, 2], Some(*on), 1, Some("b"), None);
+                let other = view(&[BrokerId(1), BrokerId(2)], Some(*on), Epoch(1), Some("b"), None);
                 Input::View(Arc::new(BrokerSet { name: name.clone(), ..other }))
             }
             Step::Registered { set, id, role_epoch } => Input::Registered {
                 broker_set,
                 id: *id,
-                master_epoch: self.liveness.view("a").map_or(0, |it| it.master_epoch),
+                master_epoch: self.liveness.view("a").map_or(Epoch(0), |it| it.master_epoch),
                 last_role: role_epoch.map(|epoch| LastRole { epoch, sync_state_set: set.iter().copied().collect() }),
             },
             Step::Removed => Input::Removed { broker_set },
@@ -468,7 +469,7 @@ impl goldenscript::Runner for Table {
                 known,
                 taken_back,
             } => {
-                let (paused_until_ms, known) = (paused_until.unwrap_or(0), known.unwrap_or(3));
+                let (paused_until_ms, known) = (paused_until.unwrap_or(0), known.unwrap_or(BrokerId(3)));
                 let mut view = view(set, *master, *epoch, boots.as_deref(), ha.as_deref());
                 view.replicas.retain(|id, _| *id <= known);
                 for (id, replica) in &mut view.replicas {
@@ -477,10 +478,10 @@ impl goldenscript::Runner for Table {
                 Input::View(Arc::new(BrokerSet {
                     paused_until_ms,
                     drained: drained.iter().copied().collect(),
-                    frozen: frozen_until.iter().map(|it| (1, *it)).collect(),
+                    frozen: frozen_until.iter().map(|it| (BrokerId(1), *it)).collect(),
                     retired: retired.iter().copied().collect(),
                     comparison: in_sync_unknown.unwrap_or(false).then(Default::default),
-                    next_id: known + 1,
+                    next_id: known.next(),
                     automatic_elections: flipped(self.now as i64 + ahead.unwrap_or(0), flips.unwrap_or(0)),
                     ..view
                 }))
@@ -510,7 +511,7 @@ impl goldenscript::Runner for Table {
                 address: format!("h{id}"),
                 timeout: timeout.unwrap_or(2_000),
                 pace: every.map(|interval| Pace { interval, round_trip: 0 }),
-                epoch: epoch.unwrap_or(1),
+                epoch: epoch.unwrap_or(Epoch(1)),
                 promised: *promised,
                 max_offset: end.unwrap_or(100),
                 confirm_offset: 0,

@@ -101,7 +101,7 @@ fn broker_sets(gauges: &mut Gauges, sets: &[SetSnapshot]) {
     gauges.many("baton_replicas_frozen", "Replicas that an operator keeps mastership from for a time", frozen);
     let help = "Members of the SyncStateSet";
     gauges.many("baton_sync_state_set_size", help, each(|it| it.set.sync_state_set.len() as f64));
-    gauges.many("baton_master_epoch", "Epoch of the master", each(|it| f64::from(it.set.master_epoch)));
+    gauges.many("baton_master_epoch", "Epoch of the master", each(|it| f64::from(it.set.master_epoch.get())));
     let help = "For how long the master may acknowledge in the relaxed profile, as of its last heartbeat to this \
                 controller";
     let left = |it: &SetSnapshot| it.replicas.get(&it.set.master?)?.status.as_ref()?.lease_left(it.now);

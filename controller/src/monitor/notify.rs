@@ -23,11 +23,16 @@ pub(crate) fn notify(client: &Client, set: &BrokerSet, id: BrokerId) {
         for wait in [Duration::ZERO].into_iter().chain(RETRIES) {
             tokio::time::sleep(wait).await;
             match client.notify(&address, command.clone()).await {
-                Ok(()) => return debug!(broker_set, epoch, address, "notified"),
-                Err(why) => debug!(broker_set, epoch, %why, "not notified yet"),
+                Ok(()) => return debug!(broker_set, epoch = epoch.get(), address, "notified"),
+                Err(why) => debug!(broker_set, epoch = epoch.get(), %why, "not notified yet"),
             }
         }
-        info!(broker_set, epoch, address, "could not be notified; its heartbeats will show whether it knows");
+        info!(
+            broker_set,
+            epoch = epoch.get(),
+            address,
+            "could not be notified; its heartbeats will show whether it knows"
+        );
     });
 }
 

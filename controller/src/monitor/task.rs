@@ -276,7 +276,7 @@ impl Task {
 
     fn master_changed(&mut self, view: &BrokerSet, change: &RoleChange) {
         let (broker_set, epoch, set) = (&view.name, view.master_epoch, &view.sync_state_set);
-        info!(broker_set, master = ?change.to, epoch, cause = ?change.cause, ?set, "master changed");
+        info!(broker_set, master = ?change.to, epoch = epoch.get(), cause = ?change.cause, ?set, "master changed");
         if change.is_unclean() {
             warn!(broker_set, master = ?change.to, "unclean election: acknowledged messages may be lost");
         }
@@ -377,12 +377,12 @@ mod tests {
     fn heartbeat() -> Heartbeat {
         Heartbeat {
             broker_set: "a".into(),
-            id: 1,
+            id: BrokerId(1),
             connection: 1,
             address: "10.0.0.1:1".into(),
             timeout: 10_000,
             pace: None,
-            epoch: 1,
+            epoch: Epoch(1),
             promised: None,
             max_offset: 0,
             confirm_offset: 0,

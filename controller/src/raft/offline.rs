@@ -173,16 +173,17 @@ fn begin(
 mod tests {
     use super::*;
     use crate::replicas::Replica;
+    use proto::{BrokerId, Epoch};
 
     #[test]
     fn the_sync_state_sets_of_the_first_broker_sets_are_listed() {
-        let replica = |id| (id, Replica { address: format!("h{id}:10911"), ..Replica::default() });
+        let replica = |id| (BrokerId(id), Replica { address: format!("h{id}:10911"), ..Replica::default() });
         let set = BrokerSet {
             name: "a".into(),
             replicas: (1..=3).map(replica).collect(),
-            master: Some(1),
-            master_epoch: 7,
-            sync_state_set: [1, 3].into(),
+            master: Some(BrokerId(1)),
+            master_epoch: Epoch(7),
+            sync_state_set: [1, 3].map(BrokerId).into(),
             ..BrokerSet::default()
         };
         let list = |sets| list_sets(std::iter::repeat_n(&set, sets));

@@ -7,6 +7,7 @@ mod succession;
 use super::thread::Outbox;
 use super::*;
 use crate::replicas::ApplyBrokerId;
+use proto::BrokerId;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Instant;
@@ -102,7 +103,7 @@ impl Network {
     }
 
     /// Proposes to the leader until one applies the command, as a broker does.
-    async fn apply(&self, id: i64) -> Outcome {
+    async fn apply(&self, id: BrokerId) -> Outcome {
         let deadline = Instant::now() + Duration::from_secs(10);
         loop {
             match self.leader().await.1.propose(take_id(id)).await {
@@ -113,7 +114,7 @@ impl Network {
     }
 }
 
-fn take_id(id: i64) -> RaftCommand {
+fn take_id(id: BrokerId) -> RaftCommand {
     let check_code = format!("h{id};1");
     RaftCommand::ApplyBrokerId(ApplyBrokerId {
         cluster: "c".into(),
@@ -128,7 +129,7 @@ fn take_id(id: i64) -> RaftCommand {
 }
 
 async fn next_id(raft: &Raft) -> Result<i64, RaftError> {
-    raft.read(|it| it.next_broker_id("a")).await
+    raft.read(|it| it.next_broker_id("a").get()).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -137,10 +138,10 @@ async fn what_was_committed_survives_the_leader() {
     for id in 1..=3 {
         network.join(id, MemoryDisk::new(&[1, 2, 3]), 1_000);
     }
-    assert_eq!(network.apply(1).await, Outcome::BrokerIdApplied);
+    assert_eq!(network.apply(BrokerId(1)).await, Outcome::BrokerIdApplied);
     let (old, _) = network.leader().await;
     network.leave(old).await;
-    assert_eq!(network.apply(2).await, Outcome::BrokerIdApplied);
+    assert_eq!(network.apply(BrokerId(2)).await, Outcome::BrokerIdApplied);
     let (new, leader) = network.leader().await;
     assert_ne!(new, old);
     assert_eq!(next_id(&leader).await, Ok(3));
@@ -153,13 +154,13 @@ async fn a_leader_without_majority_answers_neither_writes_nor_reads() {
     for id in 1..=3 {
         network.join(id, MemoryDisk::new(&[1, 2, 3]), 1_000);
     }
-    network.apply(1).await;
+    network.apply(BrokerId(1)).await;
     let (id, leader) = network.leader().await;
     for other in (1..=3).filter(|it| *it != id) {
         network.leave(other).await;
     }
     // Without a lease the leader cannot know whether it still leads. It then steps down by itself.
-    assert_eq!(leader.propose(take_id(2)).await, Err(RaftError::NotLeader));
+    assert_eq!(leader.propose(take_id(BrokerId(2))).await, Err(RaftError::NotLeader));
     assert_eq!(next_id(&leader).await, Err(RaftError::NotLeader));
     assert!(!leader.lease_holds());
     network.leave(id).await;
@@ -172,13 +173,13 @@ async fn a_follower_that_missed_everything_gets_a_snapshot() {
         network.join(id, MemoryDisk::new(&[1, 2, 3]), 10);
     }
     for id in 1..=50 {
-        network.apply(id).await;
+        network.apply(BrokerId(id)).await;
     }
     network.join(3, MemoryDisk::new(&[1, 2, 3]), 10);
     // Now only 3 and one other run, so the result depends on what 3 knows.
     let (leader, _) = network.leader().await;
     network.leave(leader).await;
-    network.apply(51).await;
+    network.apply(BrokerId(51)).await;
     assert_eq!(next_id(&network.leader().await.1).await, Ok(52));
     network.leave_all().await;
 }
@@ -218,7 +219,7 @@ async fn only_the_leader_says_who_a_newcomer_is() {
     for id in 1..=3 {
         network.join(id, MemoryDisk::new(&[1, 2, 3]), 1_000);
     }
-    network.apply(1).await;
+    network.apply(BrokerId(1)).await;
     let (leading, _) = network.leader().await;
     let (one, other) = (leading % 3 + 1, (leading + 1) % 3 + 1);
     let (name, address) = (format!("n{}", one - 1), format!("n{}:1", one - 1));
@@ -265,7 +266,7 @@ async fn a_controller_whose_log_is_gone_ends_with_advice() {
         network.join(id, MemoryDisk::new(&[1, 2, 3]), 1_000);
     }
     for id in 1..=20 {
-        network.apply(id).await;
+        network.apply(BrokerId(id)).await;
     }
     let lost = network.leader().await.0 % 3 + 1;
     network.leave(lost).await;
@@ -285,6 +286,6 @@ async fn a_controller_whose_log_is_gone_ends_with_advice() {
         }
     };
     assert!(why.contains("its disk was lost or exchanged"), "{why}");
-    assert_eq!(raft.propose(take_id(21)).await, Err(RaftError::Stopped));
+    assert_eq!(raft.propose(take_id(BrokerId(21))).await, Err(RaftError::Stopped));
     network.leave_all().await;
 }

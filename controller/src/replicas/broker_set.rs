@@ -129,7 +129,7 @@ impl BrokerSet {
         BrokerSet {
             cluster: cluster.to_owned(),
             name: name.to_owned(),
-            next_id: 1,
+            next_id: BrokerId::FIRST,
             min_in_sync: 1,
             ..Default::default()
         }
@@ -141,7 +141,7 @@ impl BrokerSet {
         let known = |ids: &BTreeSet<BrokerId>| ids.iter().all(|id| self.replicas.contains_key(id));
         let invariants = [
             (self.master.is_none_or(|id| self.sync_state_set.contains(&id)), "the master is in the SyncStateSet"),
-            (self.master.is_none() || self.master_epoch > 0, "a master has an epoch"),
+            (self.master.is_none() || self.master_epoch > Epoch::ZERO, "a master has an epoch"),
             (known(&self.sync_state_set), "members of the SyncStateSet are registered"),
             (known(&self.eligible), "eligible replicas are registered"),
             (known(&self.complete_before), "replicas that were complete are registered"),
@@ -152,7 +152,10 @@ impl BrokerSet {
                 "replicas are eligible only while the SyncStateSet is below its minimum",
             ),
             (!self.retired.iter().any(|id| self.replicas.contains_key(id)), "a removed replica is not registered"),
-            (self.replicas.keys().all(|id| (1..self.next_id).contains(id)), "the next id is larger than all others"),
+            (
+                self.replicas.keys().all(|id| (BrokerId::FIRST..self.next_id).contains(id)),
+                "the next id is larger than all others",
+            ),
         ];
         invariants.iter().find(|(holds, _)| !holds).map_or(Ok(()), |(_, invariant)| Err(invariant))
     }

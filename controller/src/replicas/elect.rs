@@ -8,7 +8,7 @@ use super::command::Elect;
 use super::event_log::{EventKind, Operation, RoleChange};
 use super::log_comparison::LogComparison;
 use super::outcome::{ELECT_FAILED, ElectFailure, Outcome, Refusal, SetSummary};
-use proto::BrokerId;
+use proto::{BrokerId, Epoch};
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
@@ -38,7 +38,7 @@ impl BrokerSet {
         if self.master.is_some_and(|master| is_alive(master) && wanted.is_none_or(|it| it == master)) {
             return Election { choice: Choice::Keep, candidates: Vec::new() };
         }
-        if self.master_epoch == 0 && !self.compares_logs() {
+        if self.master_epoch == Epoch::ZERO && !self.compares_logs() {
             // The first replica that asks wins, even if it does not count as alive: its first heartbeat may still be
             // under way.
             let first = elect.broker_id.filter(|id| self.replicas.contains_key(id));
@@ -98,7 +98,7 @@ impl BrokerSet {
         let is_newest = elect.designated().is_none_or(|id| newest == Some(id));
         let last = comparison.unclean_last.filter(|id| self.replicas.contains_key(id));
         let have_all_come = self.replicas.keys().all(|id| is_here(*id) || elect.learners.contains(id));
-        let has_old_log = fit().any(|it| it.epoch > 0 || it.max_offset > 0);
+        let has_old_log = fit().any(|it| it.epoch > Epoch::ZERO || it.max_offset > 0);
         let may_do_without = !comparison.awaits_all && (has_old_log || self.erased_epoch.is_none());
         is_newest && last.is_none_or(is_here) && (have_all_come || may_do_without)
     }
@@ -215,7 +215,8 @@ impl Replicas {
         }
         let Election { choice, candidates } = set.choose(&command);
         // A pause delays neither the election of a chosen replica nor that of a set's first master.
-        let is_paused = command.designated().is_none() && set.is_paused(command.at_ms) && set.master_epoch > 0;
+        let is_paused =
+            command.designated().is_none() && set.is_paused(command.at_ms) && set.master_epoch > Epoch::ZERO;
         let refusal = match choice {
             Choice::Keep => return Ok(Outcome::MasterStillAlive(SetSummary::from(&*set))),
             _ if is_paused => Refusal::ElectionsPaused { broker_set: set.name.clone(), until_ms: set.paused_until_ms },
@@ -267,12 +268,13 @@ impl BrokerSet {
         // There is a new epoch even if the last master wins again after its restart. Its old acknowledgements must not
         // count twice (S1). The new epoch is above all that any candidate knows, even if the controllers have lost
         // them.
-        let reported = command.alive.iter().map(Candidate::newest_epoch).max().unwrap_or(0).max(command.promised);
-        self.master_epoch = self.master_epoch.max(reported).saturating_add(1);
+        let reported =
+            command.alive.iter().map(Candidate::newest_epoch).max().unwrap_or(Epoch::ZERO).max(command.promised);
+        self.master_epoch = self.master_epoch.max(reported).next();
         self.comparison = None;
-        self.knows_all_replicas |= eligibility == Eligibility::First && reported == 0;
+        self.knows_all_replicas |= eligibility == Eligibility::First && reported == Epoch::ZERO;
         let winner = command.alive.iter().find(|it| it.id == id);
-        self.erased_epoch.take_if(|erased| winner.is_some_and(|it| (1..=*erased).contains(&it.epoch)));
+        self.erased_epoch.take_if(|erased| winner.is_some_and(|it| (Epoch::FIRST..=*erased).contains(&it.epoch)));
         // A RocketMQ master reports no minimum, and may acknowledge alone whatever its predecessor wanted.
         self.min_in_sync = winner.and_then(|it| it.min_in_sync).unwrap_or(1);
         self.began_with_messages |= eligibility == Eligibility::First && winner.is_some_and(|it| it.max_offset > 0);
@@ -362,7 +364,7 @@ impl BrokerSet {
 
     /// Removes a lost master, and raises the epoch so that Java's slaves notice it.
     fn clear_master(&mut self, index: u64, command: Elect, candidates: Vec<CandidateReport>) {
-        self.master_epoch += 1;
+        self.master_epoch = self.master_epoch.next();
         self.end_mastership(index, command.at_ms, command.cause, candidates);
         self.revision = index;
     }

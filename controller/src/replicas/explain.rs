@@ -148,7 +148,7 @@ pub fn explain(set: &BrokerSet, at_ms: Option<i64>, now: &[ReplicaHealth], waiti
     let verb = if at_ms.is_some() || set.master.is_some() && !is_served { "had" } else { "has" };
     match role {
         Some((_, change)) => parts.push(decision(set, change, verb)),
-        None if set.master_epoch == 0 => parts
+        None if set.master_epoch == Epoch::ZERO => parts
             .push(format!("{} has never had a master: no registered replica has asked for an election yet.", set.name)),
         None if set.events.role_changes().any(|it| it.cause == Cause::First) => {
             parts.push(format!("{} had no master yet.", set.name));
@@ -256,8 +256,8 @@ fn losers(change: &RoleChange) -> String {
 
 fn log(report: &CandidateReport) -> String {
     match report.epoch.zip(report.max_offset) {
-        Some((..0, ..=0)) => " (it has reported no log)".to_owned(),
-        Some((..0, end)) => format!(" (log without an epoch, end {end})"),
+        Some((epoch, end)) if epoch < Epoch::ZERO && end <= 0 => " (it has reported no log)".to_owned(),
+        Some((epoch, end)) if epoch < Epoch::ZERO => format!(" (log without an epoch, end {end})"),
         Some((epoch, end)) => format!(" (log epoch {epoch}, end {end})"),
         None => String::new(),
     }
@@ -424,7 +424,7 @@ fn current_state(set: &BrokerSet, now: &[ReplicaHealth], waiting: &ElectionDelay
     if let Some((id, ms)) = waiting.preferred {
         text += &format!(" Broker {id} is preferred as master and takes over in {ms} ms if it stays in sync.");
     }
-    if set.master.is_none() && set.master_epoch > 0 {
+    if set.master.is_none() && set.master_epoch > Epoch::ZERO {
         text += &advice(set, now, waiting);
     }
     text
@@ -510,7 +510,7 @@ fn unclean_election(set: &BrokerSet, now: &[ReplicaHealth]) -> String {
     let Some(newest) = set.best(all(HealthState::is_electable), Order::Log) else { return String::new() };
     let is_here = |id| all(HealthState::is_electable).any(|it| it.id == id);
     let is_due = set.comparison.is_some_and(|it| !it.awaits_all && it.unclean_last.is_none_or(is_here))
-        && (newest.epoch > 0 || newest.max_offset > 0);
+        && (newest.epoch > Epoch::ZERO || newest.max_offset > 0);
     if is_due || all(|it| it == HealthState::Learner).any(|it| it.log_end() > newest.log_end()) {
         return String::new();
     }
@@ -533,20 +533,21 @@ mod tests {
     #[test]
     fn a_replica_that_has_reported_no_log_gets_no_numbers() {
         let result = CandidateResult::OlderEpoch;
-        let of = |epoch, end| log(&CandidateReport { id: 1, epoch: Some(epoch), max_offset: Some(end), result });
-        assert_eq!(of(-1, -1), " (it has reported no log)");
-        assert_eq!(of(-1, 500), " (log without an epoch, end 500)");
+        let of =
+            |epoch, end| log(&CandidateReport { id: BrokerId(1), epoch: Some(epoch), max_offset: Some(end), result });
+        assert_eq!(of(Epoch(-1), -1), " (it has reported no log)");
+        assert_eq!(of(Epoch(-1), 500), " (log without an epoch, end 500)");
     }
 
     #[test]
     fn the_first_master_of_a_forced_group_may_lack_acknowledged_messages() {
-        let mut set = BrokerSet { restored_epoch: Some(1_001), ..BrokerSet::default() };
+        let mut set = BrokerSet { restored_epoch: Some(Epoch(1_001)), ..BrokerSet::default() };
         let mut elect = |epoch, promoted_ms| {
             let change = RoleChange {
                 from: None,
-                to: Some(4),
+                to: Some(BrokerId(4)),
                 epoch,
-                sync_state_set: [4].into(),
+                sync_state_set: [BrokerId(4)].into(),
                 cause: Cause::NoMaster,
                 eligibility: Some(Eligibility::InSync),
                 detected_ms: 0,
@@ -560,17 +561,17 @@ mod tests {
             assert_ne!(told.contains("may be lost"), told.contains("had every acknowledged message"), "{told}");
             told.contains("may be lost")
         };
-        assert!(!elect(1, Some(0)), "before the new group");
-        assert!(elect(1_002, None) && elect(1_003, Some(0)), "until a master has served");
-        assert!(!elect(1_004, Some(0)));
+        assert!(!elect(Epoch(1), Some(0)), "before the new group");
+        assert!(elect(Epoch(1_002), None) && elect(Epoch(1_003), Some(0)), "until a master has served");
+        assert!(!elect(Epoch(1_004), Some(0)));
     }
 
     #[test]
     fn a_learner_that_is_the_last_member_is_told_to_become_a_voter() {
-        let set = BrokerSet { sync_state_set: [1].into(), ..BrokerSet::default() };
+        let set = BrokerSet { sync_state_set: [BrokerId(1)].into(), ..BrokerSet::default() };
         let told = advice(
             &set,
-            &[ReplicaHealth { id: 1, state: HealthState::Learner, candidate: None }],
+            &[ReplicaHealth { id: BrokerId(1), state: HealthState::Learner, candidate: None }],
             &ElectionDelay::default(),
         );
         assert!(told.contains("`asyncLearner=false`") && !told.contains("--unclean"), "{told}");
@@ -583,13 +584,15 @@ mod tests {
             let comparison = Some(LogComparison { unclean_last, ..LogComparison::default() });
             let set = BrokerSet { comparison, ..BrokerSet::default() };
             let alive = |(id, epoch, max_offset)| {
-                let impairments = crate::replicas::Impairments { is_unreachable: id == 3, ..Default::default() };
+                let (id, epoch) = (BrokerId(id), Epoch(epoch));
+                let impairments =
+                    crate::replicas::Impairments { is_unreachable: id == BrokerId(3), ..Default::default() };
                 let candidate = Candidate { id, epoch, max_offset, impairments, ..Candidate::default() };
                 ReplicaHealth { id, state: HealthState::Alive, candidate: Some(candidate) }
             };
             advice(&set, &[(1, 1, 900), (3, 2, 500), (4, 2, 500), (5, 2, 400)].map(alive), &ElectionDelay::default())
         };
-        let awaited = told(Some(2));
+        let awaited = told(Some(BrokerId(2)));
         assert!(awaited.contains("Broker 2 has to be among them") && awaited.contains("-b 4 --unclean"), "{awaited}");
         assert!(!told(None).contains("--unclean"), "the controllers need no help");
         assert!(!told(None).contains("has to be among them"), "{}", told(None));

@@ -36,16 +36,17 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
 mod tests {
     use super::*;
     use crate::replicas::BrokerSet;
+    use proto::Epoch;
 
     #[test]
     fn a_snapshot_has_the_comparison_as_fields_of_its_set() {
-        let last = LogComparison { unclean_last: Some(2), awaits_all: true, last_lacks_tables: true };
+        let last = LogComparison { unclean_last: Some(BrokerId(2)), awaits_all: true, last_lacks_tables: true };
         for (comparison, fields) in [
             (None, r#"false,"unclean_last":null"#),
             (Some(LogComparison::default()), r#"true,"unclean_last":null"#),
             (Some(last), r#"true,"unclean_last":2,"awaits_all":true,"last_lacks_tables":true"#),
         ] {
-            let set = BrokerSet { comparison, automatic_elections: [(1, 2)].into(), ..BrokerSet::default() };
+            let set = BrokerSet { comparison, automatic_elections: [(Epoch(1), 2)].into(), ..BrokerSet::default() };
             let json = serde_json::to_string(&set).expect("JSON");
             assert!(json.contains(&format!(r#"_epoch":0,"in_sync_unknown":{fields},"sync_state_set""#)), "{json}");
             for json in [json.replace("in_sync_unknown", "is_forgotten"), json] {

@@ -16,7 +16,7 @@ use super::cause::Cause;
 use super::command::ReportEpoch;
 use super::log_comparison::LogComparison;
 use super::outcome::{Outcome, Refusal};
-use proto::{BrokerId, EPOCH_LIMIT, Epoch};
+use proto::{BrokerId, Epoch};
 use serde::{Deserialize, Serialize};
 
 /// More elections than the controllers can have lost since any replica made its promise.
@@ -38,7 +38,11 @@ impl Candidate {
 
 /// The newest epoch that a replica knows from its promise and its log, 0 for one without a past.
 pub fn newest_epoch(promised: Option<Epoch>, log: Epoch) -> Epoch {
-    [promised.unwrap_or(0), log].into_iter().filter(|it| (0..EPOCH_LIMIT).contains(it)).max().unwrap_or(0)
+    [promised.unwrap_or(Epoch::ZERO), log]
+        .into_iter()
+        .filter(|it| (Epoch::ZERO..Epoch::LIMIT).contains(it))
+        .max()
+        .unwrap_or(Epoch::ZERO)
 }
 
 impl Replicas {
@@ -62,9 +66,9 @@ impl Replicas {
             let mut set = BrokerSet::new(cluster, name);
             if let Some(it) = erased {
                 set.next_id = it.next_id;
-                if it.master_epoch > 0 {
+                if it.master_epoch > Epoch::ZERO {
                     set.erased_epoch = Some(it.master_epoch);
-                    set.await_newest_log(index, it.master_epoch.saturating_add(1), at_ms);
+                    set.await_newest_log(index, it.master_epoch.next(), at_ms);
                 }
             }
             set
@@ -110,28 +114,28 @@ impl BrokerSet {
     /// Ends an epoch that the controllers do not know, and all that may have followed it.
     fn go_beyond(&mut self, index: u64, epoch: Epoch, at_ms: i64) {
         // Other replicas, which have not spoken yet, may know of later elections.
-        self.await_newest_log(index, epoch.saturating_add(LOST_EPOCHS), at_ms);
+        self.await_newest_log(index, epoch.skip(LOST_EPOCHS), at_ms);
         // If an empty replica wins nevertheless, no old one that was away follows it.
-        self.erased_epoch = Some(self.master_epoch - 1);
+        self.erased_epoch = Some(self.master_epoch.previous());
         self.revision = index;
     }
 
     /// Whether the set has had a master under these controllers.
     pub(super) fn has_history(&self) -> bool {
         // The restart of the last member makes the SyncStateSet unknown, but not the history.
-        self.master_epoch > 0 && self.comparison.is_none_or(|it| it.unclean_last.is_some())
+        self.master_epoch > Epoch::ZERO && self.comparison.is_none_or(|it| it.unclean_last.is_some())
     }
 
     /// Whether the set has had a master under these controllers, and that master's history lacks this epoch.
     fn is_of_other_history(&self, epoch: Epoch) -> bool {
         self.has_history()
-            && (epoch > self.master_epoch || self.erased_epoch.is_some_and(|it| (1..=it).contains(&epoch)))
+            && (epoch > self.master_epoch || self.erased_epoch.is_some_and(|it| (Epoch::FIRST..=it).contains(&epoch)))
     }
 
     /// Whether a store that these controllers do not know has its promise from another history. The numbers alone
     /// may not tell, because each history begins with epoch 1.
     pub(super) fn is_foreign(&self, promised: Epoch) -> bool {
-        (self.knows_all_replicas && promised > 0) || self.is_of_other_history(promised)
+        (self.knows_all_replicas && promised > Epoch::ZERO) || self.is_of_other_history(promised)
     }
 
     pub(super) fn other_history(&self, promised: Epoch) -> Refusal {

@@ -6,6 +6,7 @@ use super::cause::Cause;
 use super::command::{ApplyBrokerId, Register};
 use super::log_comparison::LogComparison;
 use super::outcome::{Outcome, Refusal, SetSummary};
+use proto::{BrokerId, Epoch};
 
 /// Most replicas of a set. Without a shared secret, any program can register them.
 const MOST_REPLICAS: usize = 32;
@@ -38,7 +39,7 @@ impl Replicas {
 
     pub(super) fn apply_broker_id(&mut self, index: u64, command: ApplyBrokerId) -> Result<Outcome, Refusal> {
         let (broker_set, id) = (command.broker_set.clone(), command.id);
-        if id < 1 {
+        if id < BrokerId::FIRST {
             return Err(Refusal::IdTaken { broker_set, id });
         }
         self.check_room(&command)?;
@@ -47,7 +48,7 @@ impl Replicas {
         if set.retired.contains(&id) {
             return Err(Refusal::IsRetired { broker_set, id });
         }
-        let promised = command.promised.unwrap_or(0);
+        let promised = command.promised.unwrap_or(Epoch::ZERO);
         match set.replicas.get(&id) {
             Some(known) if known.check_code == command.check_code => Ok(Outcome::BrokerIdApplied),
             // The registration has checked this, too. But an empty replica may have been elected since.
@@ -129,15 +130,15 @@ impl BrokerSet {
         }
         let is_other = replica.first_boot_id.as_ref().is_some_and(|it| Some(it) != command.first_boot_id.as_ref());
         // As a slave it would cut its log. In place of the last member it might lead, and the others would cut theirs.
-        let has_past = command.knows_processes() && command.promised > 0;
+        let has_past = command.knows_processes() && command.promised > Epoch::ZERO;
         is_other && command.has_lost && has_past && self.has_history()
     }
 
     fn add(&mut self, index: u64, command: ApplyBrokerId) {
         let address = command.check_code.split(';').next().unwrap_or_default().to_owned();
-        let (check_code, awaits_new_store) = (command.check_code, command.promised == Some(0));
+        let (check_code, awaits_new_store) = (command.check_code, command.promised == Some(Epoch::ZERO));
         self.replicas.insert(command.id, Replica { address, check_code, awaits_new_store, ..Default::default() });
-        self.next_id = self.next_id.max(command.id.saturating_add(1));
+        self.next_id = self.next_id.max(command.id.next());
         self.admit_all_if_unused();
         self.revision = index;
     }
@@ -160,7 +161,7 @@ impl BrokerSet {
         if !others {
             let may_lead = self.sync_state_set.contains(&command.id) || self.eligible.contains(&command.id);
             if may_lead && self.replicas.len() > 1 && !self.compares_logs() {
-                self.await_newest_log(index, self.master_epoch.saturating_add(1), command.at_ms);
+                self.await_newest_log(index, self.master_epoch.next(), command.at_ms);
                 self.comparison = Some(LogComparison { unclean_last: Some(command.id), ..LogComparison::default() });
             }
             if let Some(comparison) = self.comparison.as_mut().filter(|it| it.unclean_last == Some(command.id)) {

@@ -2,7 +2,7 @@
 
 use super::explain::{self, HealthState, ReplicaHealth};
 use super::*;
-use proto::BrokerId;
+use proto::{BrokerId, Epoch};
 use std::{collections::BTreeSet, error::Error, path::Path};
 
 test_each_file::test_each_path! { in "./controller/src/replicas/scripts" as scripts => run_script }
@@ -26,7 +26,7 @@ enum Step {
         id: BrokerId,
         check_code: String,
         #[arg(key)]
-        promised: Option<i32>,
+        promised: Option<Epoch>,
     },
     Register {
         id: BrokerId,
@@ -50,15 +50,15 @@ enum Step {
         #[arg(key)]
         newer: Option<bool>,
         #[arg(key)]
-        promised: Option<i32>,
+        promised: Option<Epoch>,
         #[arg(key)]
-        withdrawn: Option<i32>,
+        withdrawn: Option<Epoch>,
     },
     /// The heartbeats show this epoch.
     Report {
-        epoch: i32,
+        epoch: Epoch,
         #[arg(key)]
-        master: Option<i64>,
+        master: Option<BrokerId>,
     },
     Elect {
         #[arg(optional)]
@@ -109,7 +109,7 @@ enum Step {
         #[arg(key)]
         by: BrokerId,
         #[arg(key)]
-        epoch: i32,
+        epoch: Epoch,
         #[arg(key)]
         set_epoch: i32,
         #[arg(key)]
@@ -121,14 +121,14 @@ enum Step {
         #[arg(key)]
         by: BrokerId,
         #[arg(key)]
-        epoch: i32,
+        epoch: Epoch,
         #[arg(key)]
         set_epoch: i32,
     },
     RemoveDead {
         ids: Vec<BrokerId>,
         #[arg(key)]
-        epoch: i32,
+        epoch: Epoch,
         #[arg(key)]
         set_epoch: i32,
         #[arg(key)]
@@ -154,7 +154,7 @@ enum Step {
     History,
     /// The new master's heartbeat shows its epoch.
     Promoted {
-        epoch: i32,
+        epoch: Epoch,
     },
     /// Prints every event in words.
     Events,
@@ -244,7 +244,7 @@ impl Machine {
                 lacks_tables: lost_tables.unwrap_or(false),
                 taken_by: taken.clone(),
                 has_newer_log: newer.unwrap_or(false),
-                promised: promised.unwrap_or(0),
+                promised: promised.unwrap_or(Epoch(0)),
                 withdrawn: *withdrawn,
                 at_ms: self.at(),
             }),
@@ -255,7 +255,7 @@ impl Machine {
                 broker_set,
                 broker_id: *by,
                 mode: if designate.unwrap_or(false) { ElectMode::Designated } else { ElectMode::Best },
-                promised: 0,
+                promised: Epoch(0),
                 alive: alive.iter().map(|it| candidate(it, *min)).collect::<Result<_, _>>()?,
                 learners: Vec::new(),
                 unclean: match (unclean, ordered) {

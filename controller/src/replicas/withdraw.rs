@@ -6,6 +6,7 @@
 
 use super::broker_set::BrokerSet;
 use super::cause::{Cause, FAILED_DISK_AGE};
+use proto::Epoch;
 
 impl BrokerSet {
     /// Ends a mastership that never began. The epoch is used up (S1).
@@ -17,7 +18,7 @@ impl BrokerSet {
             self.eligible.clear();
         }
         self.automatic_elections.remove(&self.master_epoch);
-        self.withdrawn_epochs += 1;
+        self.withdrawn_epochs = self.withdrawn_epochs.next();
         self.end_mastership(index, at_ms, Cause::DiskStalled { probe_age_ms: FAILED_DISK_AGE }, Vec::new());
         self.admit_all_if_unused();
         self.revision = index;
@@ -25,7 +26,7 @@ impl BrokerSet {
 
     /// If the set began empty and no epoch has ever begun, nothing was ever acknowledged. So any replica may lead.
     pub(super) fn admit_all_if_unused(&mut self) {
-        if self.master_epoch > 0 && self.withdrawn_epochs == self.master_epoch && !self.began_with_messages {
+        if self.master_epoch > Epoch::ZERO && self.withdrawn_epochs == self.master_epoch && !self.began_with_messages {
             self.sync_state_set = self.replicas.keys().copied().collect();
             self.sync_state_set_epoch += 1;
         }

@@ -7,6 +7,7 @@ use crate::liveness::{Heartbeat, Pace, Profile, RaftLease, version_limit};
 use crate::replicas::{ApplyBrokerId, Impairments, Outcome, newest_epoch};
 use node::clock::wall_ms;
 use node::remoting::Reply;
+use proto::Epoch;
 use proto::code::{request, response};
 use proto::header::{
     ApplyBrokerIdRequest, ApplyBrokerIdResponse, BrokerHeartbeatRequest, GetNextBrokerIdRequest,
@@ -111,7 +112,7 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
             id: request.applied_broker_id,
             check_code: request.register_check_code,
             max_sets: Some(self.config.max_broker_sets),
-            promised: request.promised_epoch.map(|it| newest_epoch(Some(it), 0)),
+            promised: request.promised_epoch.map(|it| newest_epoch(Some(it), Epoch::ZERO)),
             wanted_version,
             at_ms: wall_ms(),
         };
@@ -216,7 +217,7 @@ pub fn decode_heartbeat(
         address: it.broker_addr,
         timeout: it.heartbeat_timeout_mills.unwrap_or(default_timeout).clamp(1, LONGEST_TIMEOUT) as u64,
         pace: it.interval_mills.filter(|it| *it > 0).map(|it| Pace { interval: millis(it), round_trip }),
-        epoch: it.epoch.unwrap_or(-1),
+        epoch: it.epoch.unwrap_or(Epoch::NONE),
         promised: it.promised_epoch,
         max_offset: it.max_offset.unwrap_or(-1),
         confirm_offset: it.confirm_offset.unwrap_or(-1),

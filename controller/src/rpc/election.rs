@@ -7,6 +7,7 @@ use crate::monitor::task::unclean;
 use crate::monitor::{AlterRequest, ElectionRequest};
 use crate::replicas::{ElectMode, Fence, Outcome, RaftCommand, SetSummary, UncleanElection, newest_epoch};
 use node::clock::wall_ms;
+use proto::Epoch;
 use proto::body::{BrokerMemberGroup, ElectMasterResponseBody, SyncStateSet};
 use proto::code::response;
 use proto::header::{AlterSyncStateSetRequest, AlterSyncStateSetResponse, ElectMasterRequest, ElectMasterResponse};
@@ -39,13 +40,13 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
             };
         let request: ElectMasterRequest = request.header()?;
         self.check_registered(&request.broker_name, request.boot_id).await?;
-        let id = request.broker_id.filter(|id| *id >= 0);
+        let id = request.broker_id.filter(|id| id.get() >= 0);
         let is_chosen = id.is_some() && request.designate_elect.unwrap_or(false);
         let asked = ElectionRequest {
             broker_set: request.broker_name,
             id,
             mode: if is_chosen { ElectMode::Designated } else { ElectMode::Best },
-            promised: newest_epoch(request.promised_epoch, 0),
+            promised: newest_epoch(request.promised_epoch, Epoch::ZERO),
             unclean,
         };
         match self.leader.elect(asked).await? {

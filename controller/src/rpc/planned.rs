@@ -59,7 +59,7 @@ impl Service {
         flag(request, "dryRun")?;
         let freeze = self.freeze_time(request)?;
         let request: SwitchoverRequest = request.header()?;
-        let wanted = request.broker_id.filter(|id| *id >= 0);
+        let wanted = request.broker_id.filter(|id| id.get() >= 0);
         let set = self.set(&request.broker_name).await?;
         if let (Some(asked), Some(master)) = (request.master_broker_id, set.master)
             && asked != master

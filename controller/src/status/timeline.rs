@@ -18,8 +18,8 @@ pub(super) fn events(sets: &[&BrokerSet]) -> Value {
         let mut json = json!({ "brokerName": broker_name, "atMs": at_ms, "text": text, "event": event.what });
         if let EventKind::Role(change) = &event.what {
             add_change(&mut json, change);
-            json["master"] = change.to.into();
-            json["masterEpoch"] = change.epoch.into();
+            json["master"] = json!(change.to);
+            json["masterEpoch"] = json!(change.epoch);
             json["committedMs"] = change.committed_ms.unwrap_or(change.proposed_ms).into();
         }
         json
@@ -61,7 +61,7 @@ pub(super) fn history(set: &BrokerSet) -> Value {
 }
 
 fn add_change(json: &mut Value, change: &RoleChange) {
-    json["from"] = change.from.into();
+    json["from"] = json!(change.from);
     json["syncStateSet"] = json!(change.sync_state_set);
     json["cause"] = json!(change.cause);
     json["unclean"] = change.is_unclean().into();

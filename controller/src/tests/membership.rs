@@ -5,6 +5,7 @@ use super::*;
 use crate::raft::{DataDirectory, MemberRefusal};
 use baton_rocksdb::RocksDb;
 use futures_util::future::join_all;
+use proto::BrokerId;
 
 impl Group {
     /// Starts controller `n<i>` with a file that names all controllers so far.
@@ -151,7 +152,7 @@ impl Group {
     }
 }
 
-pub(super) fn take_id(id: i64) -> Frame {
+pub(super) fn take_id(id: BrokerId) -> Frame {
     Frame::request(1013)
         .with_ext("clusterName", "c")
         .with_ext("brokerName", "a")
@@ -162,14 +163,14 @@ pub(super) fn take_id(id: i64) -> Frame {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_controllers_become_five_and_three_again() {
     let mut group = Group::start().await;
-    group.ask(take_id(1), &[0]).await;
+    group.ask(take_id(BrokerId(1)), &[0]).await;
     group.grow(&[0, 1, 2], 3).await;
     group.lead(3).await;
     let metrics = get(&group.addresses[3], "/metrics", "").await;
     assert!(metrics.lines().any(|it| it.starts_with("role{") && it.ends_with(" 3.0")), "{metrics}");
     // Only the leader knows the joining controller, whose file does not name the leader.
     group.grow(&[0, 1, 2], 4).await;
-    group.ask(take_id(2), &[0]).await;
+    group.ask(take_id(BrokerId(2)), &[0]).await;
     for i in 0..2 {
         group.remove(i).await;
         // The controller applies its removal, or the first one that it talks to refuses it. Both end it with the
@@ -178,7 +179,7 @@ async fn three_controllers_become_five_and_three_again() {
         assert!(why.contains("removed") || why.contains("not a member any more"), "{why}");
     }
     // The others know what the first three have written, and can write without the removed ones.
-    group.ask(take_id(3), &[0]).await;
+    group.ask(take_id(BrokerId(3)), &[0]).await;
     let next = group.ask(Frame::request(1012).with_ext("clusterName", "c").with_ext("brokerName", "a"), &[0]).await;
     assert_eq!(&next.ext["nextBrokerId"], "4");
     for i in 2..5 {
@@ -189,7 +190,7 @@ async fn three_controllers_become_five_and_three_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_controller_that_has_lost_its_disk_joins_by_itself_under_a_new_raft_id() {
     let mut group = Group::start().await;
-    group.ask(take_id(1), &[0]).await;
+    group.ask(take_id(BrokerId(1)), &[0]).await;
     let lost = (group.leader().await + 1) % 3;
     group.knows_disk_of(lost).await;
     // Its second disk is lost, too.
@@ -203,7 +204,7 @@ async fn a_controller_that_has_lost_its_disk_joins_by_itself_under_a_new_raft_id
     group.stop(lost).await;
     group.launch(lost, false).await.expect("starts again");
     group.lead(lost).await;
-    group.ask(take_id(2), &[0]).await;
+    group.ask(take_id(BrokerId(2)), &[0]).await;
     for i in 0..3 {
         group.stop(i).await;
     }
@@ -213,7 +214,7 @@ async fn a_controller_that_has_lost_its_disk_joins_by_itself_under_a_new_raft_id
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_lost_disks_of_three_wait_for_an_operator() {
     let mut group = Group::start().await;
-    group.ask(take_id(1), &[0]).await;
+    group.ask(take_id(BrokerId(1)), &[0]).await;
     group.lead(0).await;
     let lost = [1, 2];
     for i in lost {
@@ -262,13 +263,13 @@ async fn a_controller_of_an_earlier_group_ends_no_majority_and_joins_it_once_it_
         group.wipe(i);
         group.launch(i, false).await.expect("founds a new group");
     }
-    group.ask(take_id(1), &[0]).await;
+    group.ask(take_id(BrokerId(1)), &[0]).await;
     group.launch(2, false).await.expect("starts");
     group.knows_disk_of(2).await;
     // They are refused again after a restart, before they have a leader.
     group.stop(0).await;
     group.launch(0, false).await.expect("starts");
-    group.ask(take_id(2), &[0]).await;
+    group.ask(take_id(BrokerId(2)), &[0]).await;
 
     group.stop(2).await;
     group.wipe(2);
@@ -345,8 +346,8 @@ async fn a_new_controller_knows_where_a_replaced_one_has_moved() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_disk_of_three_begins_a_new_group() {
     let mut group = Group::start().await;
-    group.ask(take_id(1), &[0]).await;
-    group.ask(take_id(2), &[0]).await;
+    group.ask(take_id(BrokerId(1)), &[0]).await;
+    group.ask(take_id(BrokerId(2)), &[0]).await;
     // n0 knows everything once it leads.
     group.lead(0).await;
     for i in 0..3 {
@@ -369,7 +370,7 @@ async fn the_last_disk_of_three_begins_a_new_group() {
         group.becomes_voter(i).await;
     }
     group.lead(2).await;
-    group.ask(take_id(3), &[0]).await;
+    group.ask(take_id(BrokerId(3)), &[0]).await;
     for i in 0..3 {
         group.stop(i).await;
     }
@@ -393,7 +394,7 @@ async fn empty_controllers_found_no_second_group_beside_one_with_other_founders(
         group.wipe(i);
     }
     group.launch_by(&[0], 0, false).await.expect("starts");
-    group.ask(take_id(1), &[0]).await;
+    group.ask(take_id(BrokerId(1)), &[0]).await;
     for i in 1..3 {
         group.add(i).await;
         group.launch(i, false).await.expect("joins");
@@ -408,7 +409,7 @@ async fn empty_controllers_found_no_second_group_beside_one_with_other_founders(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_controller_that_has_begun_a_new_group_does_not_start_beside_another_majority() {
     let mut group = Group::start().await;
-    group.ask(take_id(1), &[0]).await;
+    group.ask(take_id(BrokerId(1)), &[0]).await;
     // First the other two are a majority. Then one of them has begun a group of its own, too.
     for (forced, refused) in [(0, 0), (1, 0)] {
         group.stop(forced).await;

@@ -3,6 +3,7 @@
 use super::membership::take_id;
 use super::*;
 use ::raft::eraftpb::{Message, MessageType};
+use proto::BrokerId;
 use proto::raft_transport::raft_transport_client::RaftTransportClient;
 use proto::raft_transport::{Envelope, Hello, JoinRequest};
 use protobuf::Message as _;
@@ -54,7 +55,7 @@ impl Group {
     }
 
     /// Commits a command, which needs a leader and a majority.
-    async fn works(&self, id: i64) {
+    async fn works(&self, id: BrokerId) {
         self.ask(take_id(id), &[0]).await;
     }
 }
@@ -62,7 +63,7 @@ impl Group {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_stranger_raises_the_term_or_ends_a_controller() {
     let mut group = Group::start().await;
-    group.works(1).await;
+    group.works(BrokerId(1)).await;
     // The program claims this address. No controller may connect to it for that reason.
     let called = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     called.set_nonblocking(true).expect("sets");
@@ -82,11 +83,11 @@ async fn no_stranger_raises_the_term_or_ends_a_controller() {
         let peers = group.client.call(&group.addresses[i], Frame::request(1005), TIMEOUT).await.expect("answers");
         assert!(!peers.ext["peers"].contains("n9"), "{peers:?}");
     }
-    group.works(2).await;
+    group.works(BrokerId(2)).await;
     // No controller has kept a term that the program sent.
     let leader = group.leader().await;
     group.stop(leader).await;
-    group.works(3).await;
+    group.works(BrokerId(3)).await;
     for i in 0..3 {
         group.stop(i).await;
     }
@@ -95,7 +96,7 @@ async fn no_stranger_raises_the_term_or_ends_a_controller() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stranger_is_not_told_who_founded_the_group() {
     let mut group = Group::start().await;
-    group.works(1).await;
+    group.works(BrokerId(1)).await;
     let client = RaftTransportClient::connect(format!("http://{}", group.addresses[0])).await;
     let mut client = client.expect("connects");
     let mut wrong = Stranger { from: 9, directory: 7, address: "127.0.0.1:1".into() }.hello(1);
@@ -113,11 +114,11 @@ async fn a_stranger_is_not_told_who_founded_the_group() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_leader_may_send_much() {
     let mut group = Group::start().await;
-    group.works(1).await;
+    group.works(BrokerId(1)).await;
     // The receiver has to know the member's identity. Two that commit without the third know each other's.
     let third = (group.leader().await + 1) % 3;
     group.stop(third).await;
-    group.works(2).await;
+    group.works(BrokerId(2)).await;
     let to = group.leader().await;
     let lost = (0..3).find(|it| ![to, third].contains(it)).expect("one of three is left");
     group.stop(lost).await;
@@ -138,7 +139,7 @@ async fn only_the_leader_may_send_much() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_question_is_not_read() {
     let group = Group::start().await;
-    group.works(1).await;
+    group.works(BrokerId(1)).await;
     let mut client = RaftTransportClient::connect(format!("http://{}", group.addresses[0])).await.expect("connects");
     let answer = client.join(JoinRequest { group: "group1".into(), name: "n".repeat(20_000) }).await;
     assert_eq!(answer.err().map(|it| it.code()), Some(tonic::Code::OutOfRange));

@@ -1,6 +1,7 @@
 //! Runs scripts in which brokers register, change roles and die.
 
 use super::*;
+use proto::BrokerId;
 use std::error::Error;
 use std::path::Path;
 
@@ -19,7 +20,7 @@ enum Step {
     /// `conn=`, or else the number in its address.
     Register {
         set: String,
-        id: i64,
+        id: BrokerId,
         address: String,
         #[arg(key, optional)]
         version: i64,

@@ -31,7 +31,7 @@ impl Nameserver {
         let (id, version) = (registration.broker_id, registration.version.state_version);
         match self.table.register(now, &registration, self.rules()) {
             Registered::Accepted { master } => {
-                tracing::debug!(broker_set, address, id, state_version = version, "broker registered");
+                tracing::debug!(broker_set, address, id = id.get(), state_version = version, "broker registered");
                 let (master_addr, ha_server_addr) = master.map(|it| (it.address, it.ha_address)).unzip();
                 let header = RegisterBrokerResponse { ha_server_addr, master_addr, superseded_by: None };
                 let answer = success().with_header(&header);
@@ -44,7 +44,7 @@ impl Nameserver {
                 warn!(
                     broker_set,
                     address,
-                    id,
+                    id = id.get(),
                     state_version = version,
                     holder,
                     "registration of an older master ignored"

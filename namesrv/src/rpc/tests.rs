@@ -3,6 +3,7 @@
 use super::*;
 use crate::route::{ConnectionId, Registration};
 use expect_test::{Expect, expect};
+use proto::BrokerId;
 use proto::body::{DataVersion, RegisterBrokerBody, TopicConfig, TopicConfigSerializeWrapper};
 use proto::header::RegisterBrokerRequest;
 
@@ -50,7 +51,7 @@ fn whole(answer: Answer) -> String {
     }
 }
 
-fn registration(id: i64, address: &str, state_version: i64) -> Frame {
+fn registration(id: BrokerId, address: &str, state_version: i64) -> Frame {
     let header = RegisterBrokerRequest {
         cluster_name: "c".into(),
         broker_name: "broker-a".into(),
@@ -76,7 +77,7 @@ fn registration(id: i64, address: &str, state_version: i64) -> Frame {
 
 fn with_master() -> Nameserver {
     let mut nameserver = Nameserver::default();
-    let answer = nameserver.answer(0, BROKER, &registration(0, "10.0.0.1:10911", 1));
+    let answer = nameserver.answer(0, BROKER, &registration(BrokerId(0), "10.0.0.1:10911", 1));
     assert_eq!(answer.command.code, 0);
     nameserver
 }
@@ -88,10 +89,10 @@ fn request(code: i32, fields: &[(&str, &str)]) -> Frame {
 #[test]
 fn a_slave_is_told_its_master_and_a_master_is_not() {
     let mut ns = with_master();
-    check(&mut ns, registration(0, "10.0.0.1:10911", 1), expect!["0"]);
+    check(&mut ns, registration(BrokerId(0), "10.0.0.1:10911", 1), expect!["0"]);
     check(
         &mut ns,
-        registration(2, "10.0.0.2:10911", 1),
+        registration(BrokerId(2), "10.0.0.2:10911", 1),
         expect![[r#"
             0
             {"haServerAddr": "10.0.0.1:10911-ha", "masterAddr": "10.0.0.1:10911"}"#]],
@@ -101,11 +102,11 @@ fn a_slave_is_told_its_master_and_a_master_is_not() {
 #[test]
 fn an_older_master_is_answered_success_and_ignored() {
     let mut ns = with_master();
-    let answer = ask(&mut ns, &registration(0, "10.0.0.2:10911", 0));
+    let answer = ask(&mut ns, &registration(BrokerId(0), "10.0.0.2:10911", 0));
     let told = "broker-a with id 0 is 10.0.0.1:10911, which has a newer epoch than 10.0.0.2:10911";
     assert!(answer.starts_with("0\n") && answer.contains(told), "{answer}");
     assert!(answer.contains(r#"{"batonSupersededBy": "10.0.0.1:10911"}"#), "{answer}");
-    assert_eq!(ns.table.members("c", "broker-a").broker_addrs[&0], "10.0.0.1:10911");
+    assert_eq!(ns.table.members("c", "broker-a").broker_addrs[&BrokerId(0)], "10.0.0.1:10911");
 }
 
 #[test]
@@ -120,20 +121,20 @@ fn bad_registrations_are_refused_with_code_1() {
     );
     check(
         &mut ns,
-        registration(0, "a:1", 0).with_ext("bodyCrc32", 7),
+        registration(BrokerId(0), "a:1", 0).with_ext("bodyCrc32", 7),
         expect![[r#"
         1
         crc32 not match"#]],
     );
     check(
         &mut ns,
-        registration(0, "a:1", 0).with_ext("brokerId", "first"),
+        registration(BrokerId(0), "a:1", 0).with_ext("brokerId", "first"),
         expect![[r#"
         1
         RegisterBrokerRequest: field `brokerId` is `first`: want an integer of 64 bits"#]],
     );
     assert!(
-        ask(&mut ns, &registration(0, "a:1", 0).with_body("{\"filterServerList\":"))
+        ask(&mut ns, &registration(BrokerId(0), "a:1", 0).with_body("{\"filterServerList\":"))
             .starts_with("1\nbody of the registration: ")
     );
     assert_eq!(ns.table.live_replicas(), 0);
@@ -145,13 +146,13 @@ fn order_topics_travel_back_to_the_broker() {
     Arc::make_mut(&mut ns.kv).put("ORDER_TOPIC_CONFIG", "T", Some("broker-a:8".into()));
     check(
         &mut ns,
-        registration(0, "10.0.0.1:10911", 1),
+        registration(BrokerId(0), "10.0.0.1:10911", 1),
         expect![[r#"
         0
         {"table":{"T":"broker-a:8"}}"#]],
     );
     ns.config.return_order_topic_config_to_broker = false;
-    check(&mut ns, registration(0, "10.0.0.1:10911", 1), expect!["0"]);
+    check(&mut ns, registration(BrokerId(0), "10.0.0.1:10911", 1), expect!["0"]);
 }
 
 #[test]
@@ -450,9 +451,9 @@ fn key_value_settings_have_a_limit_and_can_still_be_changed_at_it() {
 #[test]
 fn a_full_route_table_takes_nothing_new_and_follows_a_failover() {
     let mut ns = with_master();
-    assert_eq!(ns.answer(0, 3, &registration(2, "10.0.0.2:10911", 1)).command.code, 0);
+    assert_eq!(ns.answer(0, 3, &registration(BrokerId(2), "10.0.0.2:10911", 1)).command.code, 0);
     let invented = |i: usize| {
-        let it = registration(0, &format!("invented:{i}"), 1).with_ext("brokerName", i);
+        let it = registration(BrokerId(0), &format!("invented:{i}"), 1).with_ext("brokerName", i);
         it.with_ext("haServerAddr", "x".repeat(200_000))
     };
     assert!(ask(&mut ns, &invented(0).with_ext("clusterName", "x".repeat(2_000))).contains("1024 bytes each"));
@@ -462,8 +463,8 @@ fn a_full_route_table_takes_nothing_new_and_follows_a_failover() {
     let topic = request(request::REGISTER_TOPIC_IN_NAMESRV, &[("topic", "t")]).with_body(queues);
     assert_eq!(ask(&mut ns, &topic), refusal);
 
-    assert_eq!(ns.answer(0, 3, &registration(0, "10.0.0.2:10911", 2)).command.code, 0);
-    assert_eq!(ns.table.members("c", "broker-a").broker_addrs[&0], "10.0.0.2:10911");
+    assert_eq!(ns.answer(0, 3, &registration(BrokerId(0), "10.0.0.2:10911", 2)).command.code, 0);
+    assert_eq!(ns.table.members("c", "broker-a").broker_addrs[&BrokerId(0)], "10.0.0.2:10911");
     ns.table.closed(0, CLIENT);
     assert_eq!(ask(&mut ns, &invented(0)), "0", "the room is free again");
 }
@@ -479,12 +480,12 @@ fn a_wiped_write_permission_lasts_until_it_is_added() {
     let mut ns = with_master();
     let file = whole(ns.answer(0, CLIENT, &order(205)));
     ns.table.closed(0, BROKER);
-    ns.answer(0, BROKER, &registration(0, "10.0.0.2:10911", 9));
+    ns.answer(0, BROKER, &registration(BrokerId(0), "10.0.0.2:10911", 9));
     assert_eq!(permission(&ns, "T"), 4, "after a new master");
 
     let mut ns = Nameserver { kv: Arc::new(serde_json::from_str(&file).unwrap()), ..Nameserver::default() };
     ns.apply_kv();
-    ns.answer(0, BROKER, &registration(0, "10.0.0.2:10911", 9));
+    ns.answer(0, BROKER, &registration(BrokerId(0), "10.0.0.2:10911", 9));
     assert_eq!(permission(&ns, "T"), 4, "after a restart of the nameserver");
 
     let body = r#"{"queueDatas":[{"brokerName":"broker-a","perm":4,"readQueueNums":2,"writeQueueNums":2}]}"#;
@@ -509,8 +510,8 @@ fn a_topic_that_its_master_does_not_have_any_more_loses_its_route() {
     let mut ns = with_master();
     let body = r#"{"queueDatas":[{"brokerName":"broker-a","perm":6,"readQueueNums":1,"writeQueueNums":1}]}"#;
     ns.answer(0, BROKER, &request(217, &[("topic", "%RETRY%g_V")]).with_body(body));
-    ns.answer(0, BROKER, &registration(0, "10.0.0.1:10911", 8));
+    ns.answer(0, BROKER, &registration(BrokerId(0), "10.0.0.1:10911", 8));
     assert_eq!(ns.table.topics(), ["%RETRY%g_V", "T", "U"], "RocketMQ's brokers may register a part");
-    ns.answer(0, BROKER, &registration(0, "10.0.0.1:10911", 9).with_ext("batonAllTopics", true));
+    ns.answer(0, BROKER, &registration(BrokerId(0), "10.0.0.1:10911", 9).with_ext("batonAllTopics", true));
     assert_eq!(ns.table.topics(), ["T", "U"]);
 }

@@ -3,6 +3,7 @@
 use super::message_queue::{self, MessageQueue};
 use super::timer::TimerProgress;
 use crate::data_version::DataVersion;
+use crate::{BrokerId, Epoch};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,7 +58,7 @@ pub struct SubscriptionGroupConfig {
     /// Baton: when the group was created, in ms since 1970, until it has begun to read. RocketMQ ignores this field.
     #[serde(rename = "batonBeginsAt", skip_serializing_if = "Option::is_none")]
     pub begins_at: Option<i64>,
-    pub broker_id: i64,
+    pub broker_id: BrokerId,
     pub consume_broadcast_enable: bool,
     pub consume_enable: bool,
     pub consume_from_min_enable: bool,
@@ -74,7 +75,7 @@ pub struct SubscriptionGroupConfig {
     pub retry_queue_nums: i32,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subscription_data_set: Option<serde_json::Value>,
-    pub which_broker_when_consume_slowly: i64,
+    pub which_broker_when_consume_slowly: BrokerId,
 }
 
 impl Default for SubscriptionGroupConfig {
@@ -96,7 +97,7 @@ impl Default for SubscriptionGroupConfig {
             retry_max_times: 16,
             retry_queue_nums: 1,
             subscription_data_set: None,
-            which_broker_when_consume_slowly: 1,
+            which_broker_when_consume_slowly: BrokerId(1),
         }
     }
 }
@@ -432,7 +433,7 @@ pub struct HaConnectionRuntimeInfo {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct EpochEntryCache {
-    pub broker_id: i64,
+    pub broker_id: BrokerId,
     pub broker_name: String,
     pub cluster_name: String,
     pub epoch_list: Vec<EpochEntryInfo>,
@@ -444,7 +445,7 @@ pub struct EpochEntryCache {
 pub struct EpochEntryInfo {
     /// `i64::MAX` for the entry that is still written to.
     pub end_offset: i64,
-    pub epoch: i32,
+    pub epoch: Epoch,
     pub start_offset: i64,
 }
 

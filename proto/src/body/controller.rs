@@ -1,5 +1,6 @@
 //! Bodies of requests to the controllers, and of their answers.
 
+use crate::{BrokerId, Epoch};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ pub const MINIMUM_KEY: &str = "batonMinInSync";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SyncStateSet {
-    pub sync_state_set: BTreeSet<i64>,
+    pub sync_state_set: BTreeSet<BrokerId>,
     pub sync_state_set_epoch: i32,
     /// Baton: how many members this version needs to take writes, if the controllers decide that.
     #[serde(rename = "batonMinInSync", skip_serializing_if = "Option::is_none")]
@@ -22,7 +23,7 @@ pub struct SyncStateSet {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BrokerMemberGroup {
-    pub broker_addrs: BTreeMap<i64, String>,
+    pub broker_addrs: BTreeMap<BrokerId, String>,
     pub broker_name: String,
     pub cluster: String,
 }
@@ -34,7 +35,7 @@ pub struct BrokerMemberGroup {
 pub struct ElectMasterResponseBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub broker_member_group: Option<BrokerMemberGroup>,
-    pub sync_state_set: BTreeSet<i64>,
+    pub sync_state_set: BTreeSet<BrokerId>,
     /// See [`SyncStateSet::minimum`].
     #[serde(rename = "batonMinInSync", skip_serializing_if = "Option::is_none")]
     pub minimum: Option<usize>,
@@ -54,8 +55,8 @@ pub struct ReplicasInfo {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub master_address: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub master_broker_id: Option<i64>,
-    pub master_epoch: i32,
+    pub master_broker_id: Option<BrokerId>,
+    pub master_epoch: Epoch,
     pub not_in_sync_replicas: Vec<ReplicaIdentity>,
     pub sync_state_set_epoch: i32,
 }
@@ -65,7 +66,7 @@ pub struct ReplicasInfo {
 pub struct ReplicaIdentity {
     pub alive: bool,
     pub broker_address: String,
-    pub broker_id: i64,
+    pub broker_id: BrokerId,
     pub broker_name: String,
     /// Baton: `brokerIP2:haListenPort`. Absent for RocketMQ's brokers, and in the answers of RocketMQ's controllers.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,6 +1,7 @@
 //! Bodies of requests to nameservers, and of their answers.
 
 use super::{BrokerMemberGroup, TopicConfigSerializeWrapper};
+use crate::BrokerId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +40,7 @@ pub struct TopicRouteData {
 #[serde(rename_all = "camelCase", default)]
 pub struct BrokerData {
     /// Id to address; id 0 is the master.
-    pub broker_addrs: BTreeMap<i64, String>,
+    pub broker_addrs: BTreeMap<BrokerId, String>,
     pub broker_name: String,
     pub cluster: String,
     pub enable_acting_master: bool,

@@ -92,11 +92,12 @@ mod tests {
     use crate::ha::SlaveKind;
 
     fn handshake(challenge: u8) -> SignedHandshake<'static> {
-        let handshake = SlaveHandshake { sync_from_last_file: false, kind: SlaveKind::Baton, slave: 2, set_digest: 0 };
+        let handshake =
+            SlaveHandshake { sync_from_last_file: false, kind: SlaveKind::Baton, slave: BrokerId(2), set_digest: 0 };
         SignedHandshake {
             purpose: SignaturePurpose::Replication,
             broker_set: "broker-a",
-            master: 1,
+            master: BrokerId(1),
             handshake,
             challenge: [challenge; NONCE_SIZE],
         }
@@ -111,8 +112,8 @@ mod tests {
             handshake(8),
             SignedHandshake { purpose: SignaturePurpose::Master, ..asked },
             SignedHandshake { broker_set: "broker-b", ..asked },
-            SignedHandshake { master: 3, ..asked },
-            SignedHandshake { handshake: SlaveHandshake { slave: 3, ..asked.handshake }, ..asked },
+            SignedHandshake { master: BrokerId(3), ..asked },
+            SignedHandshake { handshake: SlaveHandshake { slave: BrokerId(3), ..asked.handshake }, ..asked },
             SignedHandshake { handshake: SlaveHandshake { kind: SlaveKind::Java, ..asked.handshake }, ..asked },
         ];
         assert!(others.iter().all(|it| !it.verify("12345678", &signed)));

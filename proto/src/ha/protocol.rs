@@ -11,7 +11,7 @@
 //! ```
 
 use super::{HaPacketError, MAX_TRANSFER_BODY, MasterPacket, SlavePacket, TransferHeader, i32_at, i64_at};
-use crate::{Decoded, Offset};
+use crate::{Decoded, Epoch, Offset};
 
 const ACK_SIZE: usize = 8;
 const HEADER_SIZE: usize = 12;
@@ -66,7 +66,8 @@ impl HaProtocol {
         };
         let body_size = usize::try_from(size).ok().filter(|it| *it <= MAX_TRANSFER_BODY);
         let body_size = body_size.ok_or(HaPacketError::TransferSize(size))?;
-        let header = TransferHeader { body_size, offset, epoch: 0, epoch_start: 0, confirm_offset: Offset::MAX };
+        let header =
+            TransferHeader { body_size, offset, epoch: Epoch::ZERO, epoch_start: 0, confirm_offset: Offset::MAX };
         Ok(Decoded::Complete(MasterPacket::Transfer(header), HEADER_SIZE))
     }
 }
@@ -82,7 +83,8 @@ mod tests {
         let ack = FIXED.encode_ack(0x1234);
         assert_eq!(ack, [0, 0, 0, 0, 0, 0, 0x12, 0x34]);
         assert_eq!(FIXED.decode_slave(&ack), Ok(Decoded::Complete(SlavePacket::Ack(0x1234), 8)));
-        let header = TransferHeader { body_size: 5, offset: 8000, epoch: 0, epoch_start: 0, confirm_offset: i64::MAX };
+        let header =
+            TransferHeader { body_size: 5, offset: 8000, epoch: Epoch(0), epoch_start: 0, confirm_offset: i64::MAX };
         let sent = FIXED.encode_transfer(&header);
         assert_eq!(sent, [0, 0, 0, 0, 0, 0, 0x1f, 0x40, 0, 0, 0, 5]);
         assert_eq!(FIXED.decode_master(&sent), Ok(Decoded::Complete(MasterPacket::Transfer(header), 12)));
@@ -102,7 +104,7 @@ mod tests {
         let ack = protocol.encode_ack(7);
         assert_eq!(ack, super::super::encode_ack(7));
         assert_eq!(protocol.decode_slave(&ack), SlavePacket::decode(&ack));
-        let header = TransferHeader { body_size: 1, offset: 2, epoch: 3, epoch_start: 0, confirm_offset: 2 };
+        let header = TransferHeader { body_size: 1, offset: 2, epoch: Epoch(3), epoch_start: 0, confirm_offset: 2 };
         assert_eq!(protocol.encode_transfer(&header), header.encode());
         assert_eq!(protocol.decode_master(&header.encode()), MasterPacket::decode(&header.encode()));
     }

@@ -1,6 +1,7 @@
 //! Golden bytes by the layout tables of the protocol, round trips, splits at every byte, arbitrary bytes.
 
 use super::*;
+use crate::{BrokerId, Epoch};
 use expect_test::{Expect, expect};
 use proptest::prelude::*;
 
@@ -10,7 +11,8 @@ fn check(bytes: &[u8], expect: Expect) {
 
 #[test]
 fn the_slaves_packets_are_16_and_12_bytes() {
-    let handshake = SlaveHandshake { sync_from_last_file: true, kind: SlaveKind::Java, slave: 3, set_digest: 0 };
+    let handshake =
+        SlaveHandshake { sync_from_last_file: true, kind: SlaveKind::Java, slave: BrokerId(3), set_digest: 0 };
     check(&handshake.encode(), expect!["00000001000100000000000000000003"]);
     let learner = SlaveHandshake { kind: SlaveKind::Learner, ..handshake };
     check(&learner.encode(), expect!["00000001000100010000000000000003"]);
@@ -21,17 +23,18 @@ fn the_slaves_packets_are_16_and_12_bytes() {
 
 #[test]
 fn the_masters_packets_are_20_and_36_bytes_before_their_body() {
-    let entries = vec![EpochEntry { epoch: 7, start: 0 }, EpochEntry { epoch: 8, start: 8000 }];
+    let entries = vec![EpochEntry { epoch: Epoch(7), start: 0 }, EpochEntry { epoch: Epoch(8), start: 8000 }];
     let mut out = Vec::new();
-    MasterHandshake { max_offset: 9000, last_epoch: 8, entries }.encode(&mut out);
+    MasterHandshake { max_offset: 9000, last_epoch: Epoch(8), entries }.encode(&mut out);
     check(&out, expect!["0000000100000018000000000000232800000008000000070000000000000000000000080000000000001f40"]);
-    let header = TransferHeader { body_size: 5, offset: 8000, epoch: 8, epoch_start: 8000, confirm_offset: 7999 };
+    let header =
+        TransferHeader { body_size: 5, offset: 8000, epoch: Epoch(8), epoch_start: 8000, confirm_offset: 7999 };
     check(&header.encode(), expect!["00000002000000050000000000001f40000000080000000000001f400000000000001f3f"]);
 }
 
 #[test]
 fn an_empty_java_master_sends_heartbeats_at_minus_one() {
-    let header = TransferHeader { body_size: 0, offset: -1, epoch: 1, epoch_start: 0, confirm_offset: -1 };
+    let header = TransferHeader { body_size: 0, offset: -1, epoch: Epoch(1), epoch_start: 0, confirm_offset: -1 };
     assert_eq!(MasterPacket::decode(&header.encode()), Ok(Decoded::Complete(MasterPacket::Transfer(header), 36)));
 }
 
@@ -61,7 +64,7 @@ fn slave_packet() -> impl Strategy<Value = (SlavePacket, Vec<u8>)> {
             let it = SlaveHandshake {
                 sync_from_last_file,
                 kind,
-                slave,
+                slave: BrokerId(slave),
                 set_digest: if kind == SlaveKind::Baton { set_digest("c", &slave.to_string()) } else { 0 },
             };
             (SlavePacket::Handshake(it), it.encode().to_vec())
@@ -71,18 +74,18 @@ fn slave_packet() -> impl Strategy<Value = (SlavePacket, Vec<u8>)> {
 }
 
 fn master_packet() -> impl Strategy<Value = (MasterPacket, Vec<u8>)> {
-    let entry = (any::<i32>(), any::<i64>()).prop_map(|(epoch, start)| EpochEntry { epoch, start });
+    let entry = (any::<i32>(), any::<i64>()).prop_map(|(epoch, start)| EpochEntry { epoch: Epoch(epoch), start });
     let entries = prop::collection::vec(entry, 0..9);
     prop_oneof![
         (any::<i64>(), any::<i32>(), entries).prop_map(|(max_offset, last_epoch, entries)| {
-            let it = MasterHandshake { max_offset, last_epoch, entries };
+            let it = MasterHandshake { max_offset, last_epoch: Epoch(last_epoch), entries };
             let mut bytes = Vec::new();
             it.encode(&mut bytes);
             (MasterPacket::Handshake(it), bytes)
         }),
         (0..MAX_TRANSFER_BODY, any::<i64>(), any::<i32>(), any::<i64>(), any::<i64>()).prop_map(
             |(body_size, offset, epoch, epoch_start, confirm_offset)| {
-                let it = TransferHeader { body_size, offset, epoch, epoch_start, confirm_offset };
+                let it = TransferHeader { body_size, offset, epoch: Epoch(epoch), epoch_start, confirm_offset };
                 (MasterPacket::Transfer(it), it.encode().to_vec())
             }
         ),

@@ -1,6 +1,7 @@
 //! Headers of requests that operators and other brokers send to brokers, with RocketMQ's field names.
 
 use super::header;
+use crate::Epoch;
 
 header! {
     /// UPDATE_AND_CREATE_TOPIC (17).
@@ -212,7 +213,7 @@ header! {
         size: i32 = "size",
         /// The epoch that wrote the last of them, and where it began. Replicas that know it have the same bytes. A
         /// master with a fixed role sends -1 if it compares the bytes with its own.
-        epoch: i32 = "epoch",
+        epoch: Epoch = "epoch",
         epoch_start: i64 = "epochStart",
     }
     /// BATON_TRUNCATED_MESSAGES (31021). Without `part` the answer is [`crate::body::TruncatedParts`]. Otherwise its

@@ -1,6 +1,7 @@
 //! Headers of requests between clients and brokers, in both directions, with RocketMQ's field names.
 
 use super::{HeaderError, Member, PackedHeader, header};
+use crate::BrokerId;
 use crate::remoting::PackedFields;
 
 /// Header of SEND_MESSAGE (10), whose fields have long names, and of SEND_MESSAGE_V2 (310) and SEND_BATCH_MESSAGE
@@ -166,7 +167,7 @@ header! {
         broker_name: Option<String> = "bname",
     }
     pub struct PullMessageResponse {
-        suggest_which_broker_id: i64 = "suggestWhichBrokerId",
+        suggest_which_broker_id: BrokerId = "suggestWhichBrokerId",
         next_begin_offset: i64 = "nextBeginOffset",
         min_offset: i64 = "minOffset",
         max_offset: i64 = "maxOffset",

@@ -4,6 +4,7 @@
 //! RocketMQ's peers neither send nor read the fields that are marked "Baton".
 
 use super::header;
+use crate::{BrokerId, Epoch};
 
 /// Stands for the `minInSyncReplicas` of a replica that obeys the minimum in each version of its SyncStateSet.
 pub const DERIVED_MINIMUM: i32 = 0;
@@ -12,8 +13,8 @@ header! {
     /// CONTROLLER_ALTER_SYNC_STATE_SET (1001). Body: [`crate::body::SyncStateSet`] with the sender's current epoch.
     pub struct AlterSyncStateSetRequest {
         broker_name: String = "brokerName",
-        master_broker_id: i64 = "masterBrokerId",
-        master_epoch: i32 = "masterEpoch",
+        master_broker_id: BrokerId = "masterBrokerId",
+        master_epoch: Epoch = "masterEpoch",
         invoke_time: Option<i64> = "invokeTime",
         /// Baton: the set gets a new version and stays the same otherwise. Then no earlier proposal against the old
         /// version can be committed any more.
@@ -26,19 +27,19 @@ header! {
     pub struct ElectMasterRequest {
         cluster_name: Option<String> = "clusterName",
         broker_name: String = "brokerName",
-        broker_id: Option<i64> = "brokerId",
+        broker_id: Option<BrokerId> = "brokerId",
         designate_elect: Option<bool> = "designateElect",
         invoke_time: Option<i64> = "invokeTime",
         /// Baton: the newest epoch that the sender has promised (S2). An election's epoch is above it, also where the
         /// controllers do not remember the set.
-        promised_epoch: Option<i32> = "promisedEpoch",
+        promised_epoch: Option<Epoch> = "promisedEpoch",
         /// Baton: the process that asks, and would obey the answer. It is refused unless it has registered.
         boot_id: Option<String> = "bootId",
     }
     pub struct ElectMasterResponse {
-        master_broker_id: Option<i64> = "masterBrokerId",
+        master_broker_id: Option<BrokerId> = "masterBrokerId",
         master_address: Option<String> = "masterAddress",
-        master_epoch: Option<i32> = "masterEpoch",
+        master_epoch: Option<Epoch> = "masterEpoch",
         sync_state_set_epoch: Option<i32> = "syncStateSetEpoch",
         /// Baton: where the master's HA listener is, so that a slave need not ask the nameserver.
         master_ha_address: Option<String> = "masterHaAddress",
@@ -49,7 +50,7 @@ header! {
     pub struct RegisterBrokerToControllerRequest {
         cluster_name: String = "clusterName",
         broker_name: String = "brokerName",
-        broker_id: i64 = "brokerId",
+        broker_id: BrokerId = "brokerId",
         broker_address: String = "brokerAddress",
         invoke_time: Option<i64> = "invokeTime",
         /// Baton: `brokerIP2:haListenPort`.
@@ -69,17 +70,17 @@ header! {
         lost_tables: Option<bool> = "lostTables",
         /// Baton: the newest epoch that the sender has promised (S2). An election's epoch is above it, also where the
         /// controllers do not remember the set.
-        promised_epoch: Option<i32> = "promisedEpoch",
+        promised_epoch: Option<Epoch> = "promisedEpoch",
         /// Baton: the epoch for which this process was elected. It could not begin that epoch, and never will (S7).
-        withdrawn_epoch: Option<i32> = "withdrawnEpoch",
+        withdrawn_epoch: Option<Epoch> = "withdrawnEpoch",
         /// Baton: the newest epoch at which this process was master or slave.
-        last_role_epoch: Option<i32> = "lastRoleEpoch",
+        last_role_epoch: Option<Epoch> = "lastRoleEpoch",
         /// Baton: if it was the master then, the replicas that could have succeeded it, and itself, as in `1;2;3`.
         last_sync_state_set: Option<String> = "lastSyncStateSet",
         /// Baton: for how many milliseconds the controllers have refused this process.
         refused_for_mills: Option<i64> = "refusedForMills",
         /// Baton: the last epoch in the sender's log, as in its heartbeats.
-        epoch: Option<i32> = "epoch",
+        epoch: Option<Epoch> = "epoch",
         /// Baton: where that log ends, in bytes. Of two stores with one id, the newer log takes part in a comparison.
         max_offset: Option<i64> = "maxOffset",
     }
@@ -87,9 +88,9 @@ header! {
     pub struct RegisterBrokerToControllerResponse {
         cluster_name: Option<String> = "clusterName",
         broker_name: Option<String> = "brokerName",
-        master_broker_id: Option<i64> = "masterBrokerId",
+        master_broker_id: Option<BrokerId> = "masterBrokerId",
         master_address: Option<String> = "masterAddress",
-        master_epoch: Option<i32> = "masterEpoch",
+        master_epoch: Option<Epoch> = "masterEpoch",
         sync_state_set_epoch: Option<i32> = "syncStateSetEpoch",
         master_ha_address: Option<String> = "masterHaAddress",
         master_boot_id: Option<String> = "masterBootId",
@@ -101,9 +102,9 @@ header! {
         boot_id: Option<String> = "bootId",
     }
     pub struct GetReplicaInfoResponse {
-        master_broker_id: Option<i64> = "masterBrokerId",
+        master_broker_id: Option<BrokerId> = "masterBrokerId",
         master_address: Option<String> = "masterAddress",
-        master_epoch: Option<i32> = "masterEpoch",
+        master_epoch: Option<Epoch> = "masterEpoch",
         master_ha_address: Option<String> = "masterHaAddress",
         master_boot_id: Option<String> = "masterBootId",
     }
@@ -128,25 +129,25 @@ header! {
         cluster_name: String = "clusterName",
         broker_name: String = "brokerName",
         /// Baton: the newest epoch that the sender has promised, if it has lost its identity file (S7).
-        promised_epoch: Option<i32> = "promisedEpoch",
+        promised_epoch: Option<Epoch> = "promisedEpoch",
         /// Baton: where the sender's log ends, if all of it is from before it had controllers (S7).
         max_offset: Option<i64> = "maxOffset",
     }
     pub struct GetNextBrokerIdResponse {
         cluster_name: Option<String> = "clusterName",
         broker_name: Option<String> = "brokerName",
-        next_broker_id: Option<i64> = "nextBrokerId",
+        next_broker_id: Option<BrokerId> = "nextBrokerId",
     }
     /// CONTROLLER_APPLY_BROKER_ID (1013).
     pub struct ApplyBrokerIdRequest {
         cluster_name: String = "clusterName",
         broker_name: String = "brokerName",
-        applied_broker_id: i64 = "appliedBrokerId",
+        applied_broker_id: BrokerId = "appliedBrokerId",
         /// `<brokerAddr>;<millis>`: the text before the first `;` becomes the stored address.
         register_check_code: String = "registerCheckCode",
         /// Baton: the newest epoch that the store has promised, if it applies for the id that it has had (S9). 0 for a
         /// new store.
-        promised_epoch: Option<i32> = "promisedEpoch",
+        promised_epoch: Option<Epoch> = "promisedEpoch",
     }
     pub struct ApplyBrokerIdResponse {
         cluster_name: Option<String> = "clusterName",
@@ -158,9 +159,9 @@ header! {
         cluster_name: String = "clusterName",
         broker_addr: String = "brokerAddr",
         broker_name: String = "brokerName",
-        broker_id: Option<i64> = "brokerId",
+        broker_id: Option<BrokerId> = "brokerId",
         /// Last epoch in the sender's epoch file, −1 if none.
-        epoch: Option<i32> = "epoch",
+        epoch: Option<Epoch> = "epoch",
         max_offset: Option<i64> = "maxOffset",
         confirm_offset: Option<i64> = "confirmOffset",
         heartbeat_timeout_mills: Option<i64> = "heartbeatTimeoutMills",
@@ -189,7 +190,7 @@ header! {
         async_learner: Option<bool> = "asyncLearner",
         /// Baton: the newest epoch that the sender has promised (S2). An election's epoch is above it, also where the
         /// controllers do not remember the set.
-        promised_epoch: Option<i32> = "promisedEpoch",
+        promised_epoch: Option<Epoch> = "promisedEpoch",
         /// Baton: whether this replica, as master, acknowledges only what its whole SyncStateSet has (S3). Then it
         /// needs no lease.
         all_ack_in_sync_state_set: Option<bool> = "allAckInSyncStateSet",
@@ -210,15 +211,15 @@ header! {
         /// At which interval this controller wants the heartbeats of a sender that has named its own.
         interval_mills: Option<i64> = "intervalMills",
         /// What the leader knows of the set, so that a lost notification costs one heartbeat at most.
-        master_epoch: Option<i32> = "masterEpoch",
+        master_epoch: Option<Epoch> = "masterEpoch",
         sync_state_set_epoch: Option<i32> = "syncStateSetEpoch",
     }
     /// NOTIFY_BROKER_ROLE_CHANGED (1008), one-way, controller to broker. Body: [`crate::body::SyncStateSet`].
     pub struct NotifyBrokerRoleChangedRequest {
         master_address: Option<String> = "masterAddress",
-        master_epoch: Option<i32> = "masterEpoch",
+        master_epoch: Option<Epoch> = "masterEpoch",
         sync_state_set_epoch: Option<i32> = "syncStateSetEpoch",
-        master_broker_id: Option<i64> = "masterBrokerId",
+        master_broker_id: Option<BrokerId> = "masterBrokerId",
         master_ha_address: Option<String> = "masterHaAddress",
         master_boot_id: Option<String> = "masterBootId",
         /// Baton: the broker set that this is about.
@@ -229,9 +230,9 @@ header! {
     /// BATON_HOLD_WRITES (31002), controller leader to master (S10).
     pub struct HoldWritesRequest {
         broker_name: String = "brokerName",
-        master_epoch: i32 = "masterEpoch",
+        master_epoch: Epoch = "masterEpoch",
         /// The replica that must get the whole log.
-        target_broker_id: i64 = "targetBrokerId",
+        target_broker_id: BrokerId = "targetBrokerId",
         /// How long that may take, in milliseconds. After that the hold ends and nothing has changed.
         drain_mills: i64 = "drainMills",
         /// How long the election may take after the answer, in milliseconds. After that the master goes on, unless it
@@ -245,25 +246,25 @@ header! {
     /// BATON_RELEASE_WRITES (31003).
     pub struct ReleaseWritesRequest {
         broker_name: String = "brokerName",
-        master_epoch: i32 = "masterEpoch",
+        master_epoch: Epoch = "masterEpoch",
     }
     /// BATON_SWITCHOVER (31004).
     pub struct SwitchoverRequest {
         broker_name: String = "brokerName",
         /// The replica that becomes master. If absent, the best of the SyncStateSet does.
-        broker_id: Option<i64> = "brokerId",
+        broker_id: Option<BrokerId> = "brokerId",
         /// If present, the switchover happens only if this replica is the master. A master that wants to stop sends its
         /// own id.
-        master_broker_id: Option<i64> = "masterBrokerId",
+        master_broker_id: Option<BrokerId> = "masterBrokerId",
         /// If true, the answer only says what would be done.
         dry_run: Option<bool> = "dryRun",
     }
     pub struct SwitchoverResponse {
-        old_master_broker_id: i64 = "oldMasterBrokerId",
-        master_broker_id: i64 = "masterBrokerId",
+        old_master_broker_id: BrokerId = "oldMasterBrokerId",
+        master_broker_id: BrokerId = "masterBrokerId",
         master_address: String = "masterAddress",
         /// The epoch of the new master, or with `dryRun` of the present one.
-        master_epoch: i32 = "masterEpoch",
+        master_epoch: Epoch = "masterEpoch",
         /// How many bytes the target lacked, by the heartbeats.
         lag: i64 = "lag",
         /// Live members of the SyncStateSet besides the present master.
@@ -282,14 +283,14 @@ header! {
         /// An address `host:port`, or a host with all its replicas.
         host: Option<String> = "host",
         broker_name: Option<String> = "brokerName",
-        broker_id: Option<i64> = "brokerId",
+        broker_id: Option<BrokerId> = "brokerId",
         /// False allows mastership again.
         drain: bool = "drain",
     }
     /// BATON_RETIRE (31007). The answer's body is a line of text.
     pub struct RetireRequest {
         broker_name: String = "brokerName",
-        broker_id: i64 = "brokerId",
+        broker_id: BrokerId = "brokerId",
         /// False allows the replica to join again.
         retire: bool = "retire",
     }
@@ -323,7 +324,7 @@ header! {
     /// BATON_LAST_HEARTBEAT (31012), to a controller or a slave: when has the receiver last heard this replica?
     pub struct BatonLastHeartbeatRequest {
         broker_name: String = "brokerName",
-        broker_id: i64 = "brokerId",
+        broker_id: BrokerId = "brokerId",
         /// A slave calls its master, and waits this long for a sign of life.
         wait_mills: Option<i64> = "waitMills",
     }

@@ -1,6 +1,7 @@
 //! Headers of requests to and from nameservers, with RocketMQ's field names.
 
 use super::header;
+use crate::BrokerId;
 
 header! {
     /// PUT_KV_CONFIG (100).
@@ -27,7 +28,7 @@ header! {
         cluster_name: String = "clusterName",
         broker_name: String = "brokerName",
         broker_addr: String = "brokerAddr",
-        broker_id: i64 = "brokerId",
+        broker_id: BrokerId = "brokerId",
         ha_server_addr: Option<String> = "haServerAddr",
         /// 120 s if absent.
         heartbeat_timeout_millis: Option<i64> = "heartbeatTimeoutMillis",
@@ -50,12 +51,12 @@ header! {
         cluster_name: String = "clusterName",
         broker_name: String = "brokerName",
         broker_addr: String = "brokerAddr",
-        broker_id: i64 = "brokerId",
+        broker_id: BrokerId = "brokerId",
     }
     /// BATON_CHECK_REPLICA (31052).
     pub struct CheckReplicaRequest {
         broker_name: String = "brokerName",
-        broker_id: i64 = "brokerId",
+        broker_id: BrokerId = "brokerId",
     }
     /// GET_ROUTEINFO_BY_TOPIC (105).
     pub struct GetRouteInfoRequest {
@@ -97,7 +98,7 @@ header! {
         cluster_name: String = "clusterName",
         broker_name: String = "brokerName",
         broker_addr: String = "brokerAddr",
-        broker_id: Option<i64> = "brokerId",
+        broker_id: Option<BrokerId> = "brokerId",
     }
     pub struct QueryDataVersionResponse {
         changed: bool = "changed",
@@ -109,7 +110,7 @@ header! {
     }
     /// NOTIFY_MIN_BROKER_ID_CHANGE (905), one-way, nameserver to broker.
     pub struct NotifyMinBrokerIdChangeRequest {
-        min_broker_id: Option<i64> = "minBrokerId",
+        min_broker_id: Option<BrokerId> = "minBrokerId",
         broker_name: Option<String> = "brokerName",
         min_broker_addr: Option<String> = "minBrokerAddr",
         offline_broker_addr: Option<String> = "offlineBrokerAddr",

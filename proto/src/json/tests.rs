@@ -1,6 +1,7 @@
 //! JSON as RocketMQ's library writes it, and what is refused.
 
 use super::*;
+use crate::BrokerId;
 use crate::body::*;
 use expect_test::{Expect, expect};
 use proptest::prelude::*;
@@ -108,7 +109,7 @@ fn maps_with_bare_integer_keys_are_read() {
     let group = group.broker_member_group.unwrap();
     assert_eq!(
         group.broker_addrs.into_iter().collect::<Vec<_>>(),
-        [(0, "1.1.1.1:10911".into()), (2, "1.1.1.2:10911".into())]
+        [(BrokerId(0), "1.1.1.1:10911".into()), (BrokerId(2), "1.1.1.2:10911".into())]
     );
     let offsets: ConsumerOffsetTable =
         from_slice(br#"{"offsetTable":{"T@G":{0:12,1:3}},"groupTopicMap":{"G":["T"]}}"#).unwrap();

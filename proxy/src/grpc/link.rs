@@ -121,7 +121,7 @@ impl Transport for Grpc {
         let mut request = request(&call.uri, &call.headers, body::whole(call.body.clone()));
         let headers = request.headers_mut();
         if let Some(epoch) = link.epoch {
-            headers.insert(MASTER_EPOCH, epoch.into());
+            headers.insert(MASTER_EPOCH, epoch.get().into());
         }
         if let Some(age) = repeat_age {
             headers.insert(REPEAT_AGE, age.into());

@@ -8,6 +8,7 @@ use super::{now_ms, timer};
 use baton_tests::cluster::Node;
 use baton_tests::wire::Connection;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_until};
+use proto::Epoch;
 use proto::message::Message;
 use proto::properties::{self, REAL_QUEUE_ID, REAL_TOPIC, TIMER_DELIVER_MS, TIMER_OUT_MS, UNIQ_KEY};
 use proto::topic::TIMER_TOPIC;
@@ -77,7 +78,7 @@ fn fill(broker: &Node, count: i64) {
     };
     let (store, _) = Store::open(config.store()).expect("a store");
     store.seal_tail().expect("sealed");
-    store.open_writes(0);
+    store.open_writes(Epoch(0));
     let (host, now) = ("127.0.0.1:1".parse().expect("an address"), now_ms());
     let waiting = |at: i64| {
         let due = if at == count - 1 { now } else { now + HOUR_MS + at * 7919 % HOUR_MS };

@@ -37,15 +37,15 @@
   test: replicas::tests::scripts::a_set_with_lost_metadata_is_led_by_the_newest_log_at_an_epoch_that_was_never_used
   edits:
     - file: controller/src/replicas/register.rs
-      sound: id < 1
-      faulty: id < 1 || (id > 1 && self.get(&command.broker_set).is_none())
+      sound: id < BrokerId::FIRST
+      faulty: id < BrokerId::FIRST || (id > BrokerId::FIRST && self.get(&command.broker_set).is_none())
 
 - name: NewReplicaTakesOldId
   what: new controllers give a new replica the id of one with a past
   test: liveness::tests::scripts::a_new_replica_does_not_lead_a_set_whose_others_are_about_to_register
   edits:
     - file: controller/src/liveness/lost_metadata.rs
-      sound: it.1.newest_epoch > 0 && it.0 < LARGEST_GAP
+      sound: it.1.newest_epoch > Epoch::ZERO && it.0 < BrokerId(LARGEST_GAP)
       faulty: 'false'
 
 - name: EmptyReplicaLeadsForgottenSet
@@ -54,7 +54,7 @@
   edits:
     - file: controller/src/liveness/lost_metadata.rs
       after: fn doubts_about_history(
-      sound: it.1.newest_epoch > 0
+      sound: it.1.newest_epoch > Epoch::ZERO
       faulty: 'false'
 
 - name: FirstElectionDoesNotWait
@@ -163,7 +163,7 @@
   test: replicas::tests::scripts::an_empty_master_of_an_erased_set_takes_no_replica_with_its_messages
   edits:
     - file: controller/src/replicas/lost_metadata.rs
-      sound: self.erased_epoch.is_some_and(|it| (1..=it).contains(&epoch))
+      sound: self.erased_epoch.is_some_and(|it| (Epoch::FIRST..=it).contains(&epoch))
       faulty: 'false'
 
 - name: EmptyFirstMasterCutsOldReplicas
@@ -171,7 +171,7 @@
   test: replicas::tests::scripts::a_first_master_that_began_empty_takes_no_replica_with_a_past
   edits:
     - file: controller/src/replicas/lost_metadata.rs
-      sound: 'self.knows_all_replicas && promised > 0'
+      sound: 'self.knows_all_replicas && promised > Epoch::ZERO'
       faulty: 'false'
 
 - name: BackupLeadsBeforeTheOthersCome
@@ -203,7 +203,7 @@
   test: replicas::tests::scripts::an_empty_master_of_a_restored_set_takes_no_replica_with_its_messages
   edits:
     - file: controller/src/replicas.rs
-      sound: 'Some(set.master_epoch - 1)'
+      sound: 'Some(set.master_epoch.previous())'
       faulty: 'None'
 
 - name: OperatorElectsAnOlderLogCleanly
@@ -343,7 +343,7 @@
   test: replicas::tests::scripts::an_old_store_does_not_take_the_id_of_a_new_one_that_has_yet_to_register
   edits:
     - file: controller/src/replicas/register.rs
-      sound: 'command.promised == Some(0)'
+      sound: 'command.promised == Some(Epoch::ZERO)'
       faulty: 'false'
 
 - name: OldStoresFollowAnEmptyWinner
@@ -351,8 +351,8 @@
   test: replicas::tests::scripts::no_old_store_follows_an_empty_replica_that_has_won_by_the_absence_of_all_others
   edits:
     - file: controller/src/replicas/lost_metadata.rs
-      sound: 'Some(self.master_epoch - 1)'
-      faulty: 'self.erased_epoch.map(|_| self.master_epoch - 1)'
+      sound: 'Some(self.master_epoch.previous())'
+      faulty: 'self.erased_epoch.map(|_| self.master_epoch.previous())'
 
 - name: OldWaitRefusesEveryReplica
   what: controllers that catch up still wait for an unclean member, and refuse all replicas

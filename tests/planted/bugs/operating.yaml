@@ -434,7 +434,7 @@
   edits:
     - file: broker/ha/src/controllers.rs
       sound: 'it.set.members.contains(&me)'
-      faulty: 'me > 0'
+      faulty: 'me >= BrokerId::FIRST'
 
 - name: ElectedBesideFixedMaster
   what: a slave with an id from earlier controllers is elected while its master runs with a fixed role

@@ -331,7 +331,7 @@
     - file: broker/ha/src/replica/role.rs
       after: ControllerAnswer::AddressTaken(epoch) if
       sound: epoch > self.promise.epoch
-      faulty: epoch < 0
+      faulty: epoch < Epoch::ZERO
 
 - name: SlowJavaMasterCutsAConfirmedEpoch
   what: a slave takes a slow RocketMQ master's last epoch for an empty one, and cuts it (S9)
@@ -454,7 +454,7 @@
     - file: controller/src/replicas/register.rs
       after: 'None if set.is_foreign('
       sound: 'promised'
-      faulty: '0'
+      faulty: Epoch::ZERO
 
 - name: SlowNameServerStopsReplication
   what: each connection waits for a new lookup, which takes longer than it may
@@ -485,7 +485,7 @@
   test: replica::slave::tests::scripts::a_java_master_sends_what_it_had_before_its_first_epoch_as_part_of_it
   edits:
     - file: broker/ha/src/replica/slave.rs
-      sound: 'entry.epoch == 0'
+      sound: 'entry.epoch == Epoch::ZERO'
       faulty: 'false'
 
 - name: RefusedCopyLeadsAtOnce

@@ -251,7 +251,7 @@ impl ReplicaEnvironment for SimulatedEnvironment<'_> {
         ctx.say(broker.node, format_args!("proposes set {set:?} over version {set_epoch}"));
         broker.request(|it| it.propose(epoch, set.clone(), set_epoch, purpose));
         if ctx.is(Mutant::ShrinksOnItsOwn) {
-            let me = broker.process.as_ref().map_or(0, |it| it.id());
+            let me = broker.process.as_ref().map_or(BrokerId::UNASSIGNED, |it| it.id());
             self.later(claimed((me, self.ctx.address(self.broker.node)), epoch, set, set_epoch + 1));
         } else if ctx.is(Mutant::AcksByCommittedSetOnly) {
             self.later(ReplicaEvent::Proposed { epoch, outcome: ProposalOutcome::Refused });

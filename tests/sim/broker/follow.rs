@@ -146,7 +146,7 @@ impl Broker {
         if !self.is_master_link(conn) {
             return false;
         }
-        if ctx.is(Mutant::CutsToItsConfirmOffset) && self.disk.truncate(self.disk.confirm, 0).is_ok() {
+        if ctx.is(Mutant::CutsToItsConfirmOffset) && self.disk.truncate(self.disk.confirm, Epoch(0)).is_ok() {
             self.disk.epochs.trim_to(self.disk.end());
         }
         if let Some(it) = self.following_mut() {
@@ -327,7 +327,7 @@ impl SlaveEnvironment for Connection<'_> {
         if ctx.burns() {
             return Ok(());
         }
-        let (end, epoch) = (broker.disk.end(), broker.following().map_or(0, |it| it.epoch));
+        let (end, epoch) = (broker.disk.end(), broker.following().map_or(Epoch::ZERO, |it| it.epoch));
         if at != end && !ctx.is(Mutant::SkipsCuts) && !ctx.is(Mutant::CutsEverything) {
             broker.fails(ctx, "S9", format_args!("takes bytes at {at}, its log ends at {end}"));
         }

@@ -65,7 +65,7 @@ impl Links {
     /// Returns how far each slave has been sent the log, or −1 before it has asked for bytes.
     pub fn status(&self) -> Vec<SlaveStatus> {
         let slave = |it: &Link| SlaveStatus {
-            id: it.slave.map_or(0, |it| it.slave),
+            id: it.slave.map_or(BrokerId(0), |it| it.slave),
             address: String::new(),
             ack_offset: 0,
             in_sync: false,

@@ -2,7 +2,7 @@
 
 use super::GroundTruth;
 use crate::broker::Broker;
-use proto::{BrokerId, Offset};
+use proto::{BrokerId, Epoch, Offset};
 
 impl GroundTruth {
     /// Whether this host may lose everything above `kept`. With asynchronous flush a replica leaves the set when its
@@ -39,7 +39,7 @@ impl GroundTruth {
     /// The replica of this broker no longer exists, and its promises bind no other one.
     pub fn disk_lost(&mut self, broker: usize, id: Option<BrokerId>) {
         self.gone.extend(id);
-        self.promised[broker] = 0;
+        self.promised[broker] = Epoch(0);
     }
 
     /// The disk of this replica is back.

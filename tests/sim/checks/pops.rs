@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 /// An answer waits for the round under way and for its own, each for 3 s at most.
 const LONGEST_WAIT_US: u64 = 6_000_000;
 /// Stands for the master of an answer that no master has to know.
-const NOBODY: Answerer = Answerer { epoch: 0, binds_successors: false };
+const NOBODY: Answerer = Answerer { epoch: Epoch(0), binds_successors: false };
 
 /// When a message, or a copy of it, was last handed to a consumer.
 #[derive(Clone, Copy, Debug)]

@@ -168,9 +168,9 @@ impl GroundTruth {
                 _ => return,
             },
             Cause::ConnectionClosedAndRefused if !self.proof_of_death => "proof of death is switched off",
-            _ if self.proof.justified.contains(&(change.epoch - 1, from)) => return,
+            _ if self.proof.justified.contains(&(change.epoch.previous(), from)) => return,
             _ => "it was heard within its timeout, and was not gone",
         };
-        self.fail("S6", format!("replica {from} lost epoch {} ({:?}), {why}", change.epoch - 1, change.cause));
+        self.fail("S6", format!("replica {from} lost epoch {} ({:?}), {why}", change.epoch.previous(), change.cause));
     }
 }

@@ -17,6 +17,7 @@ use controller::replicas::{ApplyBrokerId, CleanLiving, ElectMode, Outcome, Refus
 use controller::{BrokerRequests, decode_heartbeat, liveness_settings, replicas_info};
 use ha::replica::role::BrokerSetView;
 use node::clock::wall_ms;
+use proto::Epoch;
 use proto::body::{BrokerReplicasInfo, SyncStateSet};
 use proto::code::{request, response};
 use proto::header::{
@@ -79,7 +80,7 @@ impl Controller {
         let set = SetId::named(&heartbeat.broker_set)?;
         self.note_heartbeat(ctx, heartbeat.connection, set, &heartbeat);
         match ctx.mutant {
-            Some(Mutant::BeginsLostSetsAnew) => heartbeat.epoch = heartbeat.epoch.min(0),
+            Some(Mutant::BeginsLostSetsAnew) => heartbeat.epoch = heartbeat.epoch.min(Epoch(0)),
             Some(Mutant::RemembersEveryLeaver) => heartbeat.min_in_sync = Some(i32::MAX),
             Some(Mutant::ExpiresBeforeTheLease | Mutant::GivesUpTooSoon) => heartbeat.timeout /= 2,
             _ => {}
@@ -197,7 +198,7 @@ async fn serve(
 ) -> Result<Reply, RaftError> {
     let (broker_set, at_ms) = (set.name().to_owned(), wall_ms());
     let elect = async |id, mode| match leader
-        .elect(ElectionRequest { broker_set: set.name().to_owned(), id, mode, promised: 0, unclean })
+        .elect(ElectionRequest { broker_set: set.name().to_owned(), id, mode, promised: Epoch(0), unclean })
         .await
     {
         Ok(outcome) => Ok(reply_to(outcome)),
@@ -232,7 +233,7 @@ async fn serve(
             };
             Ok(match leader.register(request).await? {
                 Registration { outcome: Outcome::Registered(it), names_master: false } => {
-                    Reply::View(Box::new(BrokerSetView { epoch: 0, master: None, ..view_of(&it) }))
+                    Reply::View(Box::new(BrokerSetView { epoch: Epoch(0), master: None, ..view_of(&it) }))
                 }
                 Registration { outcome, .. } => reply_to(outcome),
             })

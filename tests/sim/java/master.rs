@@ -100,7 +100,16 @@ impl Leading {
 
     pub fn opened(&mut self, host: &Host<'_>, conn: ConnId) {
         let (now, kind) = (host.now(), SlaveKind::Java);
-        let it = Slave { id: 0, kind, next: None, ack: -1, last_max: -1, last_sent: 0, read_at: now, written_at: now };
+        let it = Slave {
+            id: BrokerId(0),
+            kind,
+            next: None,
+            ack: -1,
+            last_max: -1,
+            last_sent: 0,
+            read_at: now,
+            written_at: now,
+        };
         self.slaves.insert(conn, it);
     }
 

@@ -39,7 +39,7 @@ impl Following {
             state: State::Ready,
             conn: None,
             connect_at,
-            received_epoch: -1,
+            received_epoch: Epoch(-1),
             reported: 0,
             read_at: 0,
             written_at: 0,
@@ -113,7 +113,7 @@ impl Following {
             let Some(point) = point else { return self.drop_link(host) };
             if point < end {
                 host.say(format_args!("cuts its log from {end} to {point}"));
-                if host.disk.truncate(point, self.received_epoch.max(0)).is_err() {
+                if host.disk.truncate(point, self.received_epoch.max(Epoch(0))).is_err() {
                     return self.drop_link(host);
                 }
                 host.ctx.truth(set).java_cuts(host.index, point);

@@ -10,10 +10,10 @@ use crate::mutants::Mutant;
 use crate::net::ConnId;
 use crate::packet::{Packet, SetId};
 use crate::records::Topic;
-use proto::MASTER_ID;
 use proto::body::{BrokerData, QueueData, TopicRouteData};
 use proto::code::response;
 use proto::remoting::Frame;
+use proto::{BrokerId, MASTER_ID};
 use std::collections::BTreeSet;
 
 /// In so many of 1,000 ticks a live broker registers that is not registered.
@@ -88,7 +88,9 @@ impl Nameserver {
         let (mut route, topic) = (TopicRouteData::default(), question.ext.get("topic").unwrap_or_default());
         for set in ctx.sets() {
             let Some(master) = self.master(brokers, set) else { continue };
-            let id = |broker: &Broker| if broker.index == master.index { MASTER_ID } else { broker.index as i64 + 1 };
+            let id = |broker: &Broker| {
+                if broker.index == master.index { MASTER_ID } else { BrokerId(broker.index as i64 + 1) }
+            };
             let replicas = self.registered.iter().map(|index| &brokers[*index]).filter(|broker| broker.set == set);
             let broker_addrs = replicas.map(|broker| (id(broker), ctx.address(broker.node))).collect();
             let broker_name = set.name().to_owned();

@@ -10,7 +10,7 @@ use super::pages::{Health, Pages};
 use crate::checks::Violation;
 use crate::rng::Rng;
 use node::clock::{self, Virtual};
-use proto::Offset;
+use proto::{Epoch, Offset};
 use std::path::PathBuf;
 use std::sync::Arc;
 use store::{BackgroundTask, DelayLevels, FlushDiskType, IndexSize, Store, StoreConfig, StoreThreads};
@@ -32,7 +32,7 @@ pub struct StoreRun {
     /// Whether the disk works and processes end only between two steps.
     calm: bool,
     leads: bool,
-    epoch: i32,
+    epoch: Epoch,
     number: u64,
     wall_ms: i64,
     sync_flush: bool,
@@ -81,7 +81,7 @@ impl StoreRun {
             others: Vec::new(),
             calm,
             leads: false,
-            epoch: 1,
+            epoch: Epoch(1),
             number: 0,
             wall_ms: 1_700_000_000_000,
             sync_flush,
@@ -287,7 +287,7 @@ impl StoreRun {
                     return Err(("S9", format!("sealed at {end}, the last whole record ends at {whole}")));
                 }
                 self.model.seal(end);
-                self.epoch += 1;
+                self.epoch = self.epoch.next();
                 self.store().open_writes(self.epoch);
                 self.leads = true;
                 let epoch = self.epoch;

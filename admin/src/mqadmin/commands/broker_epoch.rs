@@ -25,15 +25,16 @@ mod tests {
     use super::*;
     use expect_test::expect;
     use proto::body::EpochEntryInfo;
+    use proto::{BrokerId, Epoch};
 
     #[test]
     fn the_last_epoch_ends_where_the_log_ends() {
         let entry = |epoch, start_offset, end_offset| EpochEntryInfo { end_offset, epoch, start_offset };
         let cache = EpochEntryCache {
-            broker_id: 0,
+            broker_id: BrokerId(0),
             broker_name: "broker-a".into(),
             cluster_name: "DefaultCluster".into(),
-            epoch_list: vec![entry(1, 0, 400), entry(2, 400, i64::MAX)],
+            epoch_list: vec![entry(Epoch(1), 0, 400), entry(Epoch(2), 400, i64::MAX)],
             max_offset: 900,
         };
         expect![[r"

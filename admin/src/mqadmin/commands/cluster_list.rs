@@ -1,5 +1,6 @@
 //! `clusterList`: every broker with its load.
 
+use proto::BrokerId;
 use proto::body::{BrokerData, ClusterInfo};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -15,7 +16,7 @@ pub struct Row {
     #[serde(rename = "brokerName")]
     pub broker_set: String,
     #[serde(rename = "brokerId")]
-    pub id: i64,
+    pub id: BrokerId,
     pub address: String,
     pub runtime: RuntimeInfo,
 }
@@ -180,7 +181,10 @@ mod tests {
 
     fn info() -> ClusterInfo {
         let data = BrokerData {
-            broker_addrs: BTreeMap::from([(0, "10.0.0.1:10911".into()), (2, "10.0.0.2:10911".into())]),
+            broker_addrs: BTreeMap::from([
+                (BrokerId(0), "10.0.0.1:10911".into()),
+                (BrokerId(2), "10.0.0.2:10911".into()),
+            ]),
             broker_name: "broker-a".into(),
             cluster: "DefaultCluster".into(),
             ..BrokerData::default()

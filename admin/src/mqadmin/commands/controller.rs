@@ -69,9 +69,10 @@ pub fn elected(
 mod tests {
     use super::*;
     use expect_test::expect;
+    use proto::{BrokerId, Epoch};
     use std::collections::BTreeMap;
 
-    fn identity(broker_id: i64, alive: bool) -> ReplicaIdentity {
+    fn identity(broker_id: BrokerId, alive: bool) -> ReplicaIdentity {
         ReplicaIdentity {
             alive,
             broker_address: format!("127.0.0.1:1091{broker_id}"),
@@ -84,11 +85,11 @@ mod tests {
     #[test]
     fn the_sync_state_set() {
         let info = ReplicasInfo {
-            in_sync_replicas: vec![identity(1, true), identity(2, true)],
+            in_sync_replicas: vec![identity(BrokerId(1), true), identity(BrokerId(2), true)],
             master_address: Some("127.0.0.1:10911".into()),
-            master_broker_id: Some(1),
-            master_epoch: 3,
-            not_in_sync_replicas: vec![identity(3, false)],
+            master_broker_id: Some(BrokerId(1)),
+            master_epoch: Epoch(3),
+            not_in_sync_replicas: vec![identity(BrokerId(3), false)],
             sync_state_set_epoch: 7,
         };
         expect![[r"
@@ -138,14 +139,17 @@ mod tests {
     #[test]
     fn an_election() {
         let answer = ElectMasterResponse {
-            master_broker_id: Some(2),
+            master_broker_id: Some(BrokerId(2)),
             master_address: Some("127.0.0.1:10921".into()),
-            master_epoch: Some(4),
+            master_epoch: Some(Epoch(4)),
             sync_state_set_epoch: Some(9),
             ..ElectMasterResponse::default()
         };
         let group = BrokerMemberGroup {
-            broker_addrs: BTreeMap::from([(1, "127.0.0.1:10911".into()), (2, "127.0.0.1:10921".into())]),
+            broker_addrs: BTreeMap::from([
+                (BrokerId(1), "127.0.0.1:10911".into()),
+                (BrokerId(2), "127.0.0.1:10921".into()),
+            ]),
             ..BrokerMemberGroup::default()
         };
         expect![[r"

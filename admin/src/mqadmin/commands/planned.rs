@@ -218,13 +218,14 @@ fn switched_text(broker_set: &str, response: &SwitchoverResponse) -> String {
 mod tests {
     use super::*;
     use expect_test::expect;
+    use proto::{BrokerId, Epoch};
 
     fn answer(in_sync_others: i32) -> SwitchoverResponse {
         SwitchoverResponse {
-            old_master_broker_id: 1,
-            master_broker_id: 2,
+            old_master_broker_id: BrokerId(1),
+            master_broker_id: BrokerId(2),
             master_address: "127.0.0.1:10921".into(),
-            master_epoch: 4,
+            master_epoch: Epoch(4),
             lag: 312,
             lacks_files: None,
             in_sync_others,

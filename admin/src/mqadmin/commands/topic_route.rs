@@ -65,12 +65,16 @@ pub fn table(route: &TopicRouteData) -> Page {
 mod tests {
     use super::*;
     use expect_test::expect;
+    use proto::BrokerId;
     use proto::body::BrokerData;
 
     fn route() -> TopicRouteData {
         TopicRouteData {
             broker_datas: vec![BrokerData {
-                broker_addrs: BTreeMap::from([(0, "127.0.0.1:10911".into()), (2, "127.0.0.1:10921".into())]),
+                broker_addrs: BTreeMap::from([
+                    (BrokerId(0), "127.0.0.1:10911".into()),
+                    (BrokerId(2), "127.0.0.1:10921".into()),
+                ]),
                 broker_name: "broker-a".into(),
                 cluster: "DefaultCluster".into(),
                 ..BrokerData::default()

@@ -247,7 +247,7 @@ impl Model for Baton {
     }
 
     fn leads(&self) -> Option<usize> {
-        self.master.as_ref().map(|_| self.promised() as usize)
+        self.master.as_ref().map(|_| self.promised().get() as usize)
     }
 
     fn data(&self) -> Vec<Value> {

@@ -159,7 +159,7 @@ impl CatalogWriter {
             owned: OwnedSettings::new(Settings { topics, groups, modes, directory }),
             stale_backups: Touched::default(),
         };
-        let (settings, touched) = writer.with_system_settings(0);
+        let (settings, touched) = writer.with_system_settings(Epoch::ZERO);
         writer.save(&settings, touched, None)?;
         writer.owned = OwnedSettings::new(settings.clone());
         writer.shared.settings.store(Arc::new(settings));
@@ -248,7 +248,7 @@ impl CatalogWriter {
         self.publish();
         let version = *self.shared.versions.borrow();
         if let Err(error) = self.save(&self.shared.settings.load_full(), touched, None) {
-            tracing::error!(%error, epoch, "topics and groups are not written; the next change writes them again");
+            tracing::error!(%error, epoch = epoch.get(), "topics and groups are not written; the next change writes them again");
         }
         version
     }

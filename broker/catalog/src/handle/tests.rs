@@ -6,6 +6,7 @@ mod updates;
 use super::*;
 use crate::files::lost;
 use crate::settings::{groups, topics};
+use proto::Epoch;
 use proto::body::UserInfo;
 use tempfile::TempDir;
 
@@ -67,7 +68,7 @@ async fn new_groups_that_wait_together_are_one_version() {
     let folder = tempfile::tempdir().expect("temp dir");
     let (catalog, writer) = Catalog::load(options(&folder)).expect("loaded");
     tokio::spawn(writer.run_as_task());
-    let before = catalog.become_master(1).await.expect("running").settings;
+    let before = catalog.become_master(Epoch(1)).await.expect("running").settings;
     let group = |name| vec![Change::CreateGroup(groups::auto_created(name))];
     let changes = [group("A"), group("B"), put("T"), group("C")].map(|it| catalog.change(it));
     let applied = futures_util::future::try_join_all(changes).await.expect("changed");
@@ -78,8 +79,8 @@ async fn new_groups_that_wait_together_are_one_version() {
 #[tokio::test]
 async fn what_was_acknowledged_is_there_on_the_successor_and_after_its_restart() {
     let (old, new) = (Replica::new(), Replica::new());
-    old.catalog.become_master(1).await.expect("running");
-    new.catalog.follow(1).await.expect("running");
+    old.catalog.become_master(Epoch(1)).await.expect("running");
+    new.catalog.follow(Epoch(1)).await.expect("running");
     let has = new.sync(&old, NOTHING).await.expect("everything");
     old.catalog.change(put("T")).await.expect("changed");
     old.catalog.change(vec![Change::PutGroup(groups::auto_created("G"))]).await.expect("changed");
@@ -89,7 +90,7 @@ async fn what_was_acknowledged_is_there_on_the_successor_and_after_its_restart()
     assert_eq!(new.sync(&old, has).await, None);
 
     let before = old.catalog.settings().topics.version;
-    new.catalog.become_master(2).await.expect("running");
+    new.catalog.become_master(Epoch(2)).await.expect("running");
     assert!(new.has("T"));
     assert_eq!(new.catalog.offset("G", "T", 0), Some(5));
     assert!(new.catalog.settings().topics.version.compare(&before).is_gt(), "nameservers take the new master's topics");
@@ -108,19 +109,19 @@ async fn what_was_acknowledged_is_there_on_the_successor_and_after_its_restart()
 #[tokio::test]
 async fn an_old_masters_tables_are_refused_after_a_change_of_epoch() {
     let (old, new) = (Replica::new(), Replica::new());
-    old.catalog.become_master(1).await.expect("running");
+    old.catalog.become_master(Epoch(1)).await.expect("running");
     old.catalog.change(put("Unacknowledged")).await.expect("applied there");
     let (version, body) = old.catalog.newer_than(NOTHING).expect("everything");
-    new.catalog.become_master(2).await.expect("running");
+    new.catalog.become_master(Epoch(2)).await.expect("running");
     assert_eq!(new.catalog.take(version, body).await, Err(CatalogError::NotMaster));
     assert!(!new.has("Unacknowledged"));
     // A late report about the old master does not change the owner.
-    new.catalog.follow(1).await.expect("running");
+    new.catalog.follow(Epoch(1)).await.expect("running");
     new.catalog.change(put("T")).await.expect("still the master");
     // The old master returns as a slave, and loses the topic that no other replica had. A late report about its own
     // mastership does not change that.
-    old.catalog.follow(2).await.expect("running");
-    old.catalog.become_master(1).await.expect("running");
+    old.catalog.follow(Epoch(2)).await.expect("running");
+    old.catalog.become_master(Epoch(1)).await.expect("running");
     assert_eq!(old.catalog.change(put("X")).await, Err(CatalogError::NotMaster));
     let replaced = {
         let (version, body) = new.catalog.newer_than(NOTHING).expect("everything");
@@ -134,8 +135,8 @@ async fn an_old_masters_tables_are_refused_after_a_change_of_epoch() {
 #[tokio::test]
 async fn a_successor_knows_how_far_the_delay_levels_are_delivered() {
     let (old, new) = (Replica::new(), Replica::new());
-    old.catalog.become_master(1).await.expect("running");
-    new.catalog.follow(1).await.expect("running");
+    old.catalog.become_master(Epoch(1)).await.expect("running");
+    new.catalog.follow(Epoch(1)).await.expect("running");
     old.catalog.edit(|progress| progress.delivered(3, 7));
     let has = new.sync(&old, NOTHING).await.expect("everything");
     old.catalog.edit(|progress| progress.commit("G", "T", 0, 5));
@@ -172,7 +173,7 @@ async fn a_successor_knows_how_far_the_delay_levels_are_delivered() {
 #[tokio::test]
 async fn a_new_topic_counts_as_replicated_once_the_slaves_have_it() {
     let master = Replica::new();
-    master.catalog.become_master(1).await.expect("running");
+    master.catalog.become_master(Epoch(1)).await.expect("running");
     let applied = master.catalog.change(put("T")).await.expect("changed");
     let created = |it: &Replica| it.catalog.settings().topics.get("T").map(|it| it.created);
     assert_eq!(created(&master), Some(applied.version.settings));
@@ -190,35 +191,35 @@ async fn a_topic_that_nobody_confirmed_is_not_replicated_when_its_maker_is_elect
         let created = replica.catalog.settings().topics.get(topic).map(|it| it.created);
         created.is_some_and(|it| replica.catalog.is_replicated(it))
     };
-    replica.catalog.become_master(1).await.expect("running");
+    replica.catalog.become_master(Epoch(1)).await.expect("running");
     let confirmed = replica.catalog.change(put("Confirmed")).await.expect("changed");
     replica.catalog.set_replicated(confirmed.version);
     replica.catalog.change(put("T")).await.expect("applied here, and maybe here alone");
-    replica.catalog.become_master(2).await.expect("running");
+    replica.catalog.become_master(Epoch(2)).await.expect("running");
     assert_eq!([is_replicated("Confirmed"), is_replicated("T")], [true, false], "nobody else is known to have T");
     let waits_for = replica.catalog.change(Vec::new()).await.expect("what a send asks for").version;
-    assert_eq!(waits_for.master_epoch, 2, "who has that has T");
+    assert_eq!(waits_for.master_epoch, Epoch(2), "who has that has T");
     replica.catalog.set_replicated(waits_for);
     assert!(is_replicated("T"));
 
     replica.catalog.change(put("U")).await.expect("applied here, and maybe here alone");
     assert!(!is_replicated("U"));
-    replica.catalog.follow(3).await.expect("running");
-    other.catalog.become_master(3).await.expect("running");
+    replica.catalog.follow(Epoch(3)).await.expect("running");
+    other.catalog.become_master(Epoch(3)).await.expect("running");
     other.catalog.change(put("U")).await.expect("changed");
     replica.sync(&other, NOTHING).await.expect("everything");
-    replica.catalog.become_master(4).await.expect("running");
+    replica.catalog.become_master(Epoch(4)).await.expect("running");
     assert!(is_replicated("U"), "it is another master's now");
 }
 
 #[tokio::test]
 async fn a_change_that_a_new_master_finds_made_is_not_taken_for_replicated() {
     let (old, new) = (Replica::new(), Replica::new());
-    old.catalog.become_master(1).await.expect("running");
-    new.catalog.follow(1).await.expect("running");
+    old.catalog.become_master(Epoch(1)).await.expect("running");
+    new.catalog.follow(Epoch(1)).await.expect("running");
     old.catalog.change(put("T")).await.expect("applied there, and here alone");
     new.sync(&old, NOTHING).await.expect("everything");
-    new.catalog.become_master(2).await.expect("running");
+    new.catalog.become_master(Epoch(2)).await.expect("running");
     let again = new.catalog.change(put("T")).await.expect("nothing to do");
     assert!(!again.touched.any() && !new.catalog.is_replicated(again.version.settings), "others may lack it");
     let created = new.catalog.settings().topics.get("T").map(|it| it.created);
@@ -228,8 +229,8 @@ async fn a_change_that_a_new_master_finds_made_is_not_taken_for_replicated() {
 #[tokio::test]
 async fn a_deleted_topic_is_not_made_anew_before_its_messages_are_gone_also_by_a_successor() {
     let (old, new) = (Replica::new(), Replica::new());
-    old.catalog.become_master(1).await.expect("running");
-    new.catalog.follow(1).await.expect("running");
+    old.catalog.become_master(Epoch(1)).await.expect("running");
+    new.catalog.follow(Epoch(1)).await.expect("running");
     old.catalog.change(put("T")).await.expect("changed");
     old.catalog.change(vec![Change::RemoveTopic("T".into())]).await.expect("changed");
     let too_early = Err(CatalogError::BeingDeleted("T".into()));
@@ -240,16 +241,16 @@ async fn a_deleted_topic_is_not_made_anew_before_its_messages_are_gone_also_by_a
     drop(catalog);
 
     let new = Replica::on(folder);
-    new.catalog.become_master(2).await.expect("running");
+    new.catalog.become_master(Epoch(2)).await.expect("running");
     assert_eq!(new.catalog.change(put("T")).await, too_early, "it knows that it has to finish the deletion");
-    new.catalog.change(vec![Change::EndDeletion("T".into(), 1, None)]).await.expect("changed");
+    new.catalog.change(vec![Change::EndDeletion("T".into(), Epoch(1), None)]).await.expect("changed");
     new.catalog.change(put("T")).await.expect("changed");
 }
 
 #[tokio::test]
 async fn damaged_tables_are_taken_from_the_master_and_never_given_away() {
     let master = Replica::new();
-    master.catalog.become_master(1).await.expect("running");
+    master.catalog.become_master(Epoch(1)).await.expect("running");
     master.catalog.change(put("T")).await.expect("changed");
 
     let folder = tempfile::tempdir().expect("temp dir");
@@ -266,7 +267,7 @@ async fn damaged_tables_are_taken_from_the_master_and_never_given_away() {
     assert!(slave.is_lost(), "after another restart too");
     assert_eq!(std::fs::read(tables.join("topics.json.damaged")).expect("kept"), b"<nil>");
 
-    slave.follow(1).await.expect("running");
+    slave.follow(Epoch(1)).await.expect("running");
     // An operator has removed the marker.
     std::fs::remove_file(tables.join(lost::MARKER)).expect("there");
     let (version, body) = master.catalog.newer_than(NOTHING).expect("everything");
@@ -292,11 +293,11 @@ async fn users_that_a_promotion_creates_are_on_disk() {
         Replica { catalog: Catalog::open(CatalogOptions { system, ..options(&folder) }).expect("opened"), folder };
     let is_saved =
         || std::fs::read_to_string(new.folder.path().join("config/users.json")).is_ok_and(|it| it.contains("root"));
-    old.catalog.become_master(1).await.expect("running");
-    new.catalog.follow(1).await.expect("running");
+    old.catalog.become_master(Epoch(1)).await.expect("running");
+    new.catalog.follow(Epoch(1)).await.expect("running");
     new.sync(&old, NOTHING).await.expect("everything");
     assert!(!is_saved(), "a slave has the users of its master");
-    new.catalog.become_master(2).await.expect("running");
+    new.catalog.become_master(Epoch(2)).await.expect("running");
     new.catalog.change(put("T")).await.expect("written after the promotion");
     assert!(is_saved());
 }

@@ -1,6 +1,7 @@
 //! Golden scripts of a master at epoch 4, which begins with version 1 of the settings and with update 1.
 
 use super::*;
+use proto::{BrokerId, Epoch};
 use std::error::Error;
 use std::path::Path;
 
@@ -11,7 +12,7 @@ fn run_script(path: &Path) {
         .unwrap_or_else(|error| panic!("{}: {error}", path.display()));
 }
 
-const EPOCH: Epoch = 4;
+const EPOCH: Epoch = Epoch(4);
 
 #[derive(goldenscript::Command)]
 enum Step {
@@ -71,7 +72,7 @@ impl goldenscript::Runner for Stage {
             Step::Publish(sequence) => Input::Published(version(0, sequence)),
             Step::Await(sequence) => Input::Await(sequence),
             Step::Poll { slave, applied, pending, settings, old_epoch, learner } => {
-                let master_epoch = EPOCH - Epoch::from(old_epoch);
+                let master_epoch = if old_epoch { EPOCH.previous() } else { EPOCH };
                 let has = SyncVersion { master_epoch, ..version(settings.max(1), applied + pending) };
                 Input::Polled(slave, SlavePosition { has, applied, is_learner: learner })
             }

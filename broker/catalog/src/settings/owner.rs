@@ -54,7 +54,7 @@ impl OwnedSettings {
     pub fn epoch(&self) -> Epoch {
         match self.owner {
             Owner::Local(epoch) | Owner::Master(epoch) => epoch,
-            Owner::Nobody => 0,
+            Owner::Nobody => Epoch::ZERO,
         }
     }
 

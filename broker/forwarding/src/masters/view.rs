@@ -190,35 +190,38 @@ mod tests {
     #[test]
     fn a_silent_master_counts_until_any_replica_knows_a_newer_epoch() {
         let view = &mut SetView::new("a", 2_500);
-        let old = Master { epoch: 4 };
-        assert_eq!(after(view, 0, &[old, Slave { epoch: 4 }, Pending]), "master 0 Master { epoch: 4 }");
-        assert_eq!(after(view, 300, &[old, Slave { epoch: 5 }, Slave { epoch: 4 }]), "Electing");
-        assert_eq!(after(view, 301, &[old, Slave { epoch: 5 }, Master { epoch: 5 }]), "master 2 Master { epoch: 5 }");
+        let old = Master { epoch: Epoch(4) };
+        assert_eq!(after(view, 0, &[old, Slave { epoch: Epoch(4) }, Pending]), "master 0 Master { epoch: 4 }");
+        assert_eq!(after(view, 300, &[old, Slave { epoch: Epoch(5) }, Slave { epoch: Epoch(4) }]), "Electing");
+        assert_eq!(
+            after(view, 301, &[old, Slave { epoch: Epoch(5) }, Master { epoch: Epoch(5) }]),
+            "master 2 Master { epoch: 5 }"
+        );
     }
 
     #[test]
     fn a_slave_is_used_when_no_master_has_come_in_time() {
         let view = &mut SetView::new("a", 2_500);
-        after(view, 0, &[Master { epoch: 0 }, Slave { epoch: 0 }]);
-        assert_eq!(after(view, 1_000, &[Unreachable, Slave { epoch: 0 }]), "Electing");
-        assert_eq!(after(view, 3_500, &[Unreachable, Slave { epoch: 0 }]), "replica 1 Replica");
+        after(view, 0, &[Master { epoch: Epoch(0) }, Slave { epoch: Epoch(0) }]);
+        assert_eq!(after(view, 1_000, &[Unreachable, Slave { epoch: Epoch(0) }]), "Electing");
+        assert_eq!(after(view, 3_500, &[Unreachable, Slave { epoch: Epoch(0) }]), "replica 1 Replica");
         assert_eq!(after(view, 3_501, &[Unreachable, Unreachable]), "Down");
-        assert_eq!(after(&mut SetView::new("a", 2_500), 0, &[Slave { epoch: 3 }]), "replica 0 Replica");
+        assert_eq!(after(&mut SetView::new("a", 2_500), 0, &[Slave { epoch: Epoch(3) }]), "replica 0 Replica");
     }
 
     #[test]
     fn the_nameservers_name_the_master_among_rocketmqs_brokers() {
         let view = &mut SetView::new("a", 2_500);
         view.registered_master = Some("1".to_owned());
-        assert_eq!(after(view, 0, &[Foreign, Foreign, Slave { epoch: 2 }]), "master 1 Foreign");
-        assert_eq!(after(view, 1, &[Foreign, Foreign, Master { epoch: 3 }]), "master 2 Master { epoch: 3 }");
+        assert_eq!(after(view, 0, &[Foreign, Foreign, Slave { epoch: Epoch(2) }]), "master 1 Foreign");
+        assert_eq!(after(view, 1, &[Foreign, Foreign, Master { epoch: Epoch(3) }]), "master 2 Master { epoch: 3 }");
     }
 
     #[test]
     fn a_broker_of_another_set_at_a_replicas_address_is_not_used() {
-        let role = WatchRoleResponse { broker_name: "b".to_owned(), epoch: Some(7), is_master: true };
+        let role = WatchRoleResponse { broker_name: "b".to_owned(), epoch: Some(Epoch(7)), is_master: true };
         let answer = Frame::response(response::SUCCESS).with_header(&role);
-        assert_eq!(["a", "b"].map(|set| Report::of_answer(set, &answer)), [Unreachable, Master { epoch: 7 }]);
+        assert_eq!(["a", "b"].map(|set| Report::of_answer(set, &answer)), [Unreachable, Master { epoch: Epoch(7) }]);
         assert_eq!(Report::of_answer("a", &Frame::response(response::REQUEST_CODE_NOT_SUPPORTED)), Foreign);
     }
 }

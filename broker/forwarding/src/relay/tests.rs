@@ -137,7 +137,7 @@ mod laws {
             order: Order::OfConnection(connection),
             age: 0,
         });
-        let access = prop_oneof![4 => (1..6).prop_map(|epoch| Access::Master { epoch }), 1 => Just(Access::Foreign)];
+        let access = prop_oneof![4 => (1..6).prop_map(|epoch| Access::Master { epoch: Epoch(epoch) }), 1 => Just(Access::Foreign)];
         let connected =
             access.prop_map(|access| Input::Connected(Target { set: "a".into(), address: "host:1".into(), access }));
         let outcome =

@@ -9,16 +9,17 @@ use proto::body::{ElectMasterResponseBody, SyncStateSet};
 use proto::code::response;
 use proto::header::*;
 use proto::remoting::Frame;
+use proto::{BrokerId, Epoch};
 use tracing::{info, warn};
 
 /// The view in one of the four headers that name the master with the same fields.
 macro_rules! view {
     ($header:ident, $set:expr) => {{
-        let id = $header.master_broker_id.filter(|it| *it >= 1);
+        let id = $header.master_broker_id.filter(|it| *it >= BrokerId::FIRST);
         let address = $header.master_address.filter(|it| !it.is_empty());
         let (ha_address, boot_id) = ($header.master_ha_address.filter(|it| !it.is_empty()), $header.master_boot_id);
         let master = id.zip(address).map(|(id, address)| MasterAddress { id, address, ha_address, boot_id });
-        let epoch = $header.master_epoch.unwrap_or(0);
+        let epoch = $header.master_epoch.unwrap_or(Epoch::ZERO);
         BrokerSetView { epoch, master, set: CommittedSet::from($set) }
     }};
 }

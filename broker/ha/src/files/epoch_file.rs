@@ -132,7 +132,8 @@ mod tests {
     use proptest::prelude::*;
 
     fn history(entries: &[(i32, i64)]) -> EpochHistory {
-        EpochHistory::from_entries(entries.iter().map(|&(epoch, start)| EpochEntry { epoch, start })).unwrap()
+        EpochHistory::from_entries(entries.iter().map(|&(epoch, start)| EpochEntry { epoch: Epoch(epoch), start }))
+            .unwrap()
     }
 
     #[test]
@@ -192,7 +193,7 @@ mod tests {
         #[test]
         fn what_is_saved_is_loaded(entries in prop::collection::btree_map(0..i32::MAX, 0..9i64, 0..6)) {
             let mut start = 0;
-            let it = EpochHistory::from_entries(entries.into_iter().map(|(epoch, gap)| { start += gap; EpochEntry { epoch, start } })).unwrap();
+            let it = EpochHistory::from_entries(entries.into_iter().map(|(epoch, gap)| { start += gap; EpochEntry { epoch: Epoch(epoch), start } })).unwrap();
             prop_assert_eq!(decode(&encode(&it)), Ok(it));
         }
 

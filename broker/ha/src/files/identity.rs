@@ -82,7 +82,7 @@ impl IdentityFile {
     /// configured ones, because the directory then belongs to another broker.
     fn parse(&self, path: &Path, text: &str, parts: usize) -> Result<(BrokerId, String), HaError> {
         let fields: Vec<&str> = text.trim_end_matches(['\r', '\n']).splitn(parts, '#').collect();
-        let id = fields.get(2).and_then(|it| it.parse().ok()).filter(|id| *id >= 1);
+        let id = fields.get(2).and_then(|it| it.parse().ok()).filter(|id| *id >= BrokerId::FIRST);
         let (Some(id), true) = (id, fields.len() == parts) else {
             return Err(HaError::Identity(format!(
                 "{}: `{}` is no identity (want cluster#brokerName#id with an id from 1); {RESTORE_OR_COPY}",
@@ -120,27 +120,30 @@ mod tests {
     fn each_step_is_found_again_after_a_crash() {
         let (folder, file) = files();
         assert_eq!(file.load().unwrap(), Identity::Unknown);
-        file.apply_for(2, "10.0.0.1:10911;17").unwrap();
+        file.apply_for(BrokerId(2), "10.0.0.1:10911;17").unwrap();
         assert_eq!(
             std::fs::read_to_string(folder.path().join("brokerIdentity-temp")).unwrap(),
             "c#broker-a#2#10.0.0.1:10911;17"
         );
-        assert_eq!(file.load().unwrap(), Identity::Applying { id: 2, check_code: "10.0.0.1:10911;17".to_owned() });
+        assert_eq!(
+            file.load().unwrap(),
+            Identity::Applying { id: BrokerId(2), check_code: "10.0.0.1:10911;17".to_owned() }
+        );
         file.taken().unwrap();
         assert_eq!(file.load().unwrap(), Identity::Unknown);
-        file.apply_for(3, "x;1").unwrap();
-        file.granted(3).unwrap();
+        file.apply_for(BrokerId(3), "x;1").unwrap();
+        file.granted(BrokerId(3)).unwrap();
         assert_eq!(std::fs::read_to_string(folder.path().join("brokerIdentity")).unwrap(), "c#broker-a#3");
         assert!(!folder.path().join("brokerIdentity-temp").exists());
-        assert_eq!(file.load().unwrap(), Identity::Known(3));
+        assert_eq!(file.load().unwrap(), Identity::Known(BrokerId(3)));
     }
 
     #[test]
     fn a_crash_between_the_identity_file_and_the_removal_of_the_temp_file_keeps_the_id() {
         let (folder, file) = files();
-        file.apply_for(3, "x;1").unwrap();
+        file.apply_for(BrokerId(3), "x;1").unwrap();
         std::fs::write(folder.path().join("brokerIdentity"), "c#broker-a#3").unwrap();
-        assert_eq!(file.load().unwrap(), Identity::Known(3));
+        assert_eq!(file.load().unwrap(), Identity::Known(BrokerId(3)));
     }
 
     #[test]

@@ -11,6 +11,7 @@
 use crate::HaError;
 use crate::files::durable_file::{self, Loaded, REPAIR_OR_COPY, failed};
 use crate::replica::role::Promise;
+use proto::BrokerId;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -77,7 +78,7 @@ pub(crate) fn newest(text: &str) -> Option<(u64, Promise)> {
 }
 
 fn encode(sequence: u64, promise: Promise) -> [u8; SLOT] {
-    let text = format!("{sequence} {} {} ", promise.epoch, promise.master.unwrap_or(0));
+    let text = format!("{sequence} {} {} ", promise.epoch, promise.master.unwrap_or(BrokerId::UNASSIGNED));
     let text = format!("{text}{}", crc32fast::hash(text.as_bytes()));
     let mut slot = [b' '; SLOT];
     slot[..text.len()].copy_from_slice(text.as_bytes());
@@ -94,13 +95,14 @@ fn decode(slot: &[u8]) -> Option<(u64, Promise)> {
     let mut fields = checked.split_whitespace();
     let sequence = fields.next()?.parse().ok()?;
     let epoch = fields.next()?.parse().ok()?;
-    let master = fields.next()?.parse().ok().map(|id: i64| (id != 0).then_some(id))?;
+    let master = fields.next()?.parse().ok().map(|id: BrokerId| (id != BrokerId::UNASSIGNED).then_some(id))?;
     Some((sequence, Promise { epoch, master }))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::Epoch;
     use std::time::UNIX_EPOCH;
 
     #[test]
@@ -112,12 +114,13 @@ mod tests {
         let kept = || load(&path).map(|it| it.map(|it| it.1));
         assert_eq!(kept().unwrap(), None, "created, never promised");
         for (epoch, master) in [(3, Some(1)), (4, None), (i32::MAX, Some(i64::MAX))] {
+            let (epoch, master) = (Epoch(epoch), master.map(BrokerId));
             file.save(Promise { epoch, master }).unwrap();
             assert_eq!(kept().unwrap(), Some(Promise { epoch, master }));
         }
         let newest_slot = SLOT as u64; // the third write went to slot 1
         OpenOptions::new().write(true).open(&path).unwrap().write_all_at(b"9", newest_slot).unwrap();
-        assert_eq!(kept().unwrap(), Some(Promise { epoch: 4, master: None }));
+        assert_eq!(kept().unwrap(), Some(Promise { epoch: Epoch(4), master: None }));
         std::fs::write(&path, "x".repeat(2 * SLOT)).unwrap();
         drop(file);
         assert!(PromiseFile::open(path).err().unwrap().to_string().contains("neither slot"));
@@ -128,25 +131,25 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("promise");
         let (mut file, _) = PromiseFile::open(path.clone()).unwrap();
-        let promise = |epoch| Promise { epoch, master: Some(1) };
-        file.save(promise(4)).unwrap();
+        let promise = |epoch| Promise { epoch, master: Some(BrokerId(1)) };
+        file.save(promise(Epoch(4))).unwrap();
         let works = std::mem::replace(&mut file.file, File::open(&path).unwrap());
-        assert!(file.save(promise(5)).unwrap_err().to_string().ends_with("do not delete the file"));
+        assert!(file.save(promise(Epoch(5))).unwrap_err().to_string().ends_with("do not delete the file"));
         file.file = works;
-        file.save(promise(6)).unwrap();
+        file.save(promise(Epoch(6))).unwrap();
         let text = std::fs::read_to_string(&path).unwrap();
         let kept: Vec<_> = text.as_bytes().chunks(SLOT).filter_map(decode).map(|it| it.1.epoch).collect();
-        assert_eq!(kept, [6, 4], "if the last write is torn, the one before counts");
+        assert_eq!(kept, [6, 4].map(Epoch), "if the last write is torn, the one before counts");
     }
 
     #[test]
     fn a_start_writes_the_newest_promise_again_and_keeps_the_one_before() {
         let folder = tempfile::tempdir().unwrap();
-        let (path, promise) = (folder.path().join("promise"), |epoch| Promise { epoch, master: Some(1) });
-        let slots = [encode(2, promise(5)), encode(1, promise(4))].concat();
+        let (path, promise) = (folder.path().join("promise"), |epoch| Promise { epoch, master: Some(BrokerId(1)) });
+        let slots = [encode(2, promise(Epoch(5))), encode(1, promise(Epoch(4)))].concat();
         std::fs::write(&path, &slots).unwrap();
         File::open(&path).unwrap().set_modified(UNIX_EPOCH).unwrap();
-        assert_eq!(PromiseFile::open(path.clone()).unwrap().1, Some(promise(5)));
+        assert_eq!(PromiseFile::open(path.clone()).unwrap().1, Some(promise(Epoch(5))));
         assert!(path.metadata().unwrap().modified().unwrap() > UNIX_EPOCH, "the file was not written");
         assert_eq!(std::fs::read(&path).unwrap(), slots);
     }
@@ -154,7 +157,7 @@ mod tests {
     #[test]
     fn a_changed_byte_spoils_only_its_own_slot() {
         let folder = tempfile::tempdir().unwrap();
-        let (path, promise) = (folder.path().join("promise"), Promise { epoch: 4, master: Some(1) });
+        let (path, promise) = (folder.path().join("promise"), Promise { epoch: Epoch(4), master: Some(BrokerId(1)) });
         std::fs::write(&path, [[0xFF; SLOT], encode(1, promise)].concat()).unwrap();
         assert_eq!(PromiseFile::open(path).unwrap().1, Some(promise));
     }

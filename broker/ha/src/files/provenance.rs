@@ -66,12 +66,13 @@ impl Provenance {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::BrokerId;
 
     #[test]
     fn epochs_are_used_only_with_their_own_log_and_set() {
         let intact = || Provenance {
             log_end: 9,
-            identity: Identity::Known(1),
+            identity: Identity::Known(BrokerId(1)),
             is_log_newer: false,
             has_epoch_file: true,
             has_promise_file: true,

@@ -232,7 +232,7 @@ impl SlaveLink {
     async fn serve(&self, Admitted { slave, stream, buf }: Admitted) -> anyhow::Result<std::convert::Infallible> {
         let tls = matches!(stream, Either::Right(_));
         let (reader, mut writer) = stream::take_over(stream)?;
-        info!(peer = %self.peer, slave = slave.slave, tls, "slave connected");
+        info!(peer = %self.peer, slave = slave.slave.get(), tls, "slave connected");
         let up = ReplicaEvent::LinkUp { epoch: self.set.epoch, link: self.id, slave: slave.slave, kind: slave.kind };
         let _stopping = self.events.send(up).await;
         if self.protocol() == HaProtocol::WithEpochs {

@@ -111,9 +111,9 @@ impl MasterLink {
             if failure.should_warn(Instant::now()) {
                 let address = self.master.ha_address.as_ref().unwrap_or(&self.master.address);
                 let master = self.master.id;
-                warn!(master, address, %why, advice, "nothing is copied from the master, trying again");
+                warn!(master = master.get(), address, %why, advice, "nothing is copied from the master, trying again");
             } else if pause == FIRST_RETRY_MS {
-                info!(master = self.master.id, %why, "replication connection ended, connecting again");
+                info!(master = self.master.id.get(), %why, "replication connection ended, connecting again");
             }
             pause = next;
             self.shared.copying_from.store(None);
@@ -311,7 +311,7 @@ impl MasterLink {
                 answer = &mut asked_log => match answer {
                     Ok(log) => slave.on_oldest(&mut connection, log.min)?,
                     Err(why) if unanswered.should_warn(Instant::now()) => {
-                        warn!(master = self.master.id, why = format!("{why:#}"), "{NO_OLDEST}");
+                        warn!(master = self.master.id.get(), why = format!("{why:#}"), "{NO_OLDEST}");
                     }
                     Err(_) => {}
                 },
@@ -452,31 +452,31 @@ impl SlaveEnvironment for Connection<'_> {
         }
         match trouble {
             Trouble::LeftBehind { end, oldest } => warn!(
-                master,
+                master = master.get(),
                 end,
                 oldest,
                 "this replica begins anew: the master has deleted the bytes that follow this log. This log is kept in \
                  truncated/, and the master's is copied"
             ),
             Trouble::OutOfRange { end, oldest } => {
-                error!(master, end, oldest, "{OUT_OF_RANGE}");
+                error!(master = master.get(), end, oldest, "{OUT_OF_RANGE}");
                 self.link.publish_trouble(OUT_OF_RANGE.to_owned());
             }
             Trouble::Diverged { at, .. } => error!(
-                master,
+                master = master.get(),
                 at,
                 "this log and the master's have the same epochs and different bytes: two masters have used one epoch, \
                  or a disk has changed bytes that no checksum covers. This log is kept in truncated/, and the \
                  master's is copied"
             ),
             Trouble::Ahead { end, masters_end } => {
-                error!(master, end, masters_end, "{AHEAD}");
+                error!(master = master.get(), end, masters_end, "{AHEAD}");
                 self.link.publish_trouble(AHEAD.to_owned());
             }
             Trouble::OtherLog { at } => {
                 let text = if self.link.roles.controllers().is_some() { OTHER_LOG_BEFORE_EPOCHS } else { OTHER_LOG };
                 let text = with_origins(text, &self.link.shared.config.origins);
-                error!(master, at, "{text}");
+                error!(master = master.get(), at, "{text}");
                 self.link.publish_trouble(text);
             }
         }
@@ -489,7 +489,7 @@ impl SlaveEnvironment for Connection<'_> {
             from = to,
             to = end,
             bytes = end - to,
-            epoch,
+            epoch = epoch.get(),
             kept = tail.map(|it| it.path.display().to_string()),
             "cut the log to where it agrees with the master's"
         );

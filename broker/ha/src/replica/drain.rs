@@ -88,12 +88,13 @@ impl Drain {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::Epoch;
 
     fn drain() -> Drain {
         let request = HoldWritesRequest {
             broker_name: "a".into(),
-            master_epoch: 3,
-            target_broker_id: 2,
+            master_epoch: Epoch(3),
+            target_broker_id: BrokerId(2),
             drain_mills: 1_000,
             hold_mills: 500,
         };

@@ -71,7 +71,7 @@ impl EpochHistory {
 
     /// The newest epoch in the log, for elections. −1 if there is none, as in RocketMQ.
     pub fn last_epoch(&self) -> Epoch {
-        self.0.last().map_or(-1, |it| it.epoch)
+        self.0.last().map_or(Epoch::NONE, |it| it.epoch)
     }
 
     /// Removes entries that start beyond the log's end, and returns whether there were any. A power failure can remove
@@ -153,7 +153,7 @@ impl EpochHistory {
     /// first entry count as epoch 0: the broker wrote them before it knew epochs.
     pub fn covering(&self, offset: Offset) -> (EpochEntry, Option<Offset>) {
         let next = self.0.partition_point(|it| it.start <= offset);
-        let entry = next.checked_sub(1).map_or(EpochEntry { epoch: 0, start: 0 }, |at| self.0[at]);
+        let entry = next.checked_sub(1).map_or(EpochEntry { epoch: Epoch::ZERO, start: 0 }, |at| self.0[at]);
         (entry, self.0.get(next).map(|it| it.start))
     }
 

@@ -472,7 +472,7 @@ impl Master {
             self.fence = if outcome == ProposalOutcome::Refused { Fence::Refused } else { Fence::Untried };
         }
         if outcome == ProposalOutcome::Refused && self.joining == Joining::Together {
-            self.joining = Joining::InTurn { last: 0 };
+            self.joining = Joining::InTurn { last: BrokerId::UNASSIGNED };
         }
         let before = self.in_sync.set_epoch();
         self.in_sync.on_outcome(outcome);

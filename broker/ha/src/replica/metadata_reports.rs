@@ -50,20 +50,24 @@ mod tests {
     #[test]
     fn a_late_word_of_an_older_mastership_does_not_replace_a_newer_one() {
         let mut notes = MetadataReports::default();
-        notes.add(5, 2, Behind(0));
-        notes.add(4, 2, Behind(0));
-        notes.add(4, 3, Complete);
-        assert_eq!(taken(&mut notes, 5), [(2, Behind(0))], "2 lacks something, and 3 has confirmed nothing to epoch 5");
-        assert_eq!(taken(&mut notes, 5), []);
+        notes.add(Epoch(5), BrokerId(2), Behind(0));
+        notes.add(Epoch(4), BrokerId(2), Behind(0));
+        notes.add(Epoch(4), BrokerId(3), Complete);
+        assert_eq!(
+            taken(&mut notes, Epoch(5)),
+            [(BrokerId(2), Behind(0))],
+            "2 lacks something, and 3 has confirmed nothing to epoch 5"
+        );
+        assert_eq!(taken(&mut notes, Epoch(5)), []);
     }
 
     #[test]
     fn the_last_word_for_a_mastership_counts() {
         let mut notes = MetadataReports::default();
-        notes.add(5, 2, Complete);
-        notes.add(5, 2, Behind(0));
-        notes.add(5, 3, Behind(0));
-        notes.add(5, 3, Complete);
-        assert_eq!(taken(&mut notes, 5), [(2, Behind(0)), (3, Complete)]);
+        notes.add(Epoch(5), BrokerId(2), Complete);
+        notes.add(Epoch(5), BrokerId(2), Behind(0));
+        notes.add(Epoch(5), BrokerId(3), Behind(0));
+        notes.add(Epoch(5), BrokerId(3), Complete);
+        assert_eq!(taken(&mut notes, Epoch(5)), [(BrokerId(2), Behind(0)), (BrokerId(3), Complete)]);
     }
 }

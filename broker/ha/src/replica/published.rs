@@ -148,7 +148,7 @@ impl Published {
 impl Heartbeats {
     /// The id of this replica, 0 until it is identified.
     pub fn id(&self) -> BrokerId {
-        self.id.load(Ordering::Relaxed)
+        BrokerId(self.id.load(Ordering::Relaxed))
     }
 
     /// Whether to send heartbeats now. Before its registration the replica sends none, nor while the controllers are to
@@ -159,7 +159,7 @@ impl Heartbeats {
 
     /// The newest epoch that this replica has promised.
     pub fn promised(&self) -> Epoch {
-        self.promised.load(Ordering::Relaxed)
+        Epoch(self.promised.load(Ordering::Relaxed))
     }
 
     /// Whether this replica could not begin the epoch for which it was elected, or could not save a promise. The
@@ -169,7 +169,7 @@ impl Heartbeats {
     }
 
     pub(crate) fn identify(&self, id: BrokerId) {
-        self.id.store(id, Ordering::Relaxed);
+        self.id.store(id.get(), Ordering::Relaxed);
     }
 
     pub(crate) fn begin(&self) {
@@ -181,7 +181,7 @@ impl Heartbeats {
     }
 
     pub(crate) fn set_promised(&self, epoch: Epoch) {
-        self.promised.store(epoch, Ordering::Relaxed);
+        self.promised.store(epoch.get(), Ordering::Relaxed);
     }
 
     /// From now on the heartbeats say that this replica cannot lead.

@@ -13,7 +13,7 @@
 
 use crate::replica::sync_state_set::CommittedSet;
 use crate::{MasterAddress, RoleState};
-use proto::{BrokerId, EPOCH_LIMIT, Epoch, Millis};
+use proto::{BrokerId, Epoch, Millis};
 
 /// First pause before a failed registration, election or poll is repeated. The pause doubles up to
 /// [`LONGEST_RETRY_MS`]. Both are short, because a set without a master waits for these requests.
@@ -425,7 +425,7 @@ impl RoleMachine {
     fn on_view(&mut self, view: BrokerSetView, out: &mut Vec<Output>) {
         let Some(me) = self.me else { return };
         let master = view.master.as_ref().map(|master| master.id);
-        if view.epoch < self.promise.epoch || view.epoch >= EPOCH_LIMIT {
+        if view.epoch < self.promise.epoch || view.epoch >= Epoch::LIMIT {
             return; // an old answer, or controllers that have lost their data: the promise excludes older epochs
         }
         if view.master.as_ref().is_some_and(|master| master.id == me && master.address != self.config.address) {
@@ -583,7 +583,7 @@ impl RoleMachine {
             Stage::Master => crate::Role::Master,
         };
         out.push(Output::Publish(RoleState {
-            broker_id: self.me.unwrap_or(0),
+            broker_id: self.me.unwrap_or(BrokerId::UNASSIGNED),
             role,
             master_epoch: self.promise.epoch,
             sync_state_set: self.set.members.clone(),

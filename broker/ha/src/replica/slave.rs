@@ -526,7 +526,7 @@ impl Slave {
         let known =
             header.epoch == entry.epoch || self.master.entries().iter().any(|known| known.epoch == header.epoch);
         // RocketMQ sends the bytes from before its first epoch as a part of that epoch.
-        let is_before_epochs = self.config.peer == Peer::Java && entry.epoch == 0;
+        let is_before_epochs = self.config.peer == Peer::Java && entry.epoch == Epoch::ZERO;
         let end = if is_before_epochs { end.and_then(|first| self.master.covering(first).1) } else { end };
         let within = end.is_none_or(|end| header.offset + header.body_size as Offset <= end);
         if !known || !within {

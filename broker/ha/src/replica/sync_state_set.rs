@@ -173,36 +173,39 @@ mod tests {
 
     #[test]
     fn a_proposal_counts_from_the_moment_it_is_made_until_it_is_refused() {
-        let mut it = SyncStateSetTracker::new(1, CommittedSet::new([1, 2], 5));
-        it.propose(set(&[1, 3]));
-        assert_eq!((maximal(&it), staying(&it)), (vec![1, 2, 3], vec![1]));
+        let mut it = SyncStateSetTracker::new(BrokerId(1), CommittedSet::new([1, 2].map(BrokerId), 5));
+        it.propose(set(&[BrokerId(1), BrokerId(3)]));
+        assert_eq!((maximal(&it), staying(&it)), (vec![BrokerId(1), BrokerId(2), BrokerId(3)], vec![BrokerId(1)]));
         it.on_outcome(ProposalOutcome::Refused);
-        assert_eq!((maximal(&it), staying(&it)), (vec![1, 2], vec![1, 2]));
+        assert_eq!((maximal(&it), staying(&it)), (vec![BrokerId(1), BrokerId(2)], vec![BrokerId(1), BrokerId(2)]));
         assert!(it.is_certain());
     }
 
     #[test]
     fn a_lost_answer_keeps_the_union_even_when_a_repetition_is_refused() {
-        let mut it = SyncStateSetTracker::new(1, CommittedSet::new([1], 5));
-        it.propose(set(&[1, 2]));
+        let mut it = SyncStateSetTracker::new(BrokerId(1), CommittedSet::new([BrokerId(1)], 5));
+        it.propose(set(&[BrokerId(1), BrokerId(2)]));
         it.on_outcome(ProposalOutcome::Unknown);
-        it.propose(set(&[1, 2]));
+        it.propose(set(&[BrokerId(1), BrokerId(2)]));
         it.on_outcome(ProposalOutcome::Refused); // "equal to the current set": the first one was committed
-        assert_eq!(maximal(&it), [1, 2]);
+        assert_eq!(maximal(&it), [1, 2].map(BrokerId));
         assert!(!it.is_certain());
-        assert!(!it.adopt(CommittedSet::new([1], 5)), "the version before the proposal says nothing about it");
-        assert_eq!(maximal(&it), [1, 2]);
-        assert!(it.adopt(CommittedSet::new([1, 2], 6)));
-        assert_eq!((maximal(&it), it.is_certain()), (vec![1, 2], true));
+        assert!(
+            !it.adopt(CommittedSet::new([BrokerId(1)], 5)),
+            "the version before the proposal says nothing about it"
+        );
+        assert_eq!(maximal(&it), [1, 2].map(BrokerId));
+        assert!(it.adopt(CommittedSet::new([1, 2].map(BrokerId), 6)));
+        assert_eq!((maximal(&it), it.is_certain()), (vec![BrokerId(1), BrokerId(2)], true));
     }
 
     #[test]
     fn a_set_that_the_controller_shrank_meanwhile_settles_the_doubt() {
-        let mut it = SyncStateSetTracker::new(1, CommittedSet::new([1, 2], 5));
-        it.propose(set(&[1, 2, 3]));
-        it.adopt(CommittedSet::new([1], 6));
-        assert_eq!(maximal(&it), [1], "the proposal was against version 5");
+        let mut it = SyncStateSetTracker::new(BrokerId(1), CommittedSet::new([1, 2].map(BrokerId), 5));
+        it.propose(set(&[BrokerId(1), BrokerId(2), BrokerId(3)]));
+        it.adopt(CommittedSet::new([BrokerId(1)], 6));
+        assert_eq!(maximal(&it), [BrokerId(1)], "the proposal was against version 5");
         it.on_outcome(ProposalOutcome::Unknown);
-        assert_eq!((maximal(&it), it.is_certain()), (vec![1], true));
+        assert_eq!((maximal(&it), it.is_certain()), (vec![BrokerId(1)], true));
     }
 }

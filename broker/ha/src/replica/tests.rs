@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::MasterAddress;
+use proto::{BrokerId, Epoch};
 
 /// A clock, and an empty log on a disk that takes everything.
 struct Idle {
@@ -60,15 +61,15 @@ async fn no_lease_from_before_the_machine_stood_still_counts() {
     let published = Arc::new(Published::default());
     let mut replica = Replica::new(config, published.clone(), Promise::default());
     let mut env = Idle { now: 1_000 };
-    let master = Some(MasterAddress { id: 1, address: "b1".into(), ha_address: None, boot_id: None });
-    let view = BrokerSetView { epoch: 1, master, set: CommittedSet::new([1], 1) };
+    let master = Some(MasterAddress { id: BrokerId(1), address: "b1".into(), ha_address: None, boot_id: None });
+    let view = BrokerSetView { epoch: Epoch(1), master, set: CommittedSet::new([BrokerId(1)], 1) };
     let elected = ReplicaEvent::Answered(ControllerRequest::Elect, ControllerAnswer::View(view));
     let lease = |sent: Millis| {
         let answer = BrokerHeartbeatResponse { lease_mills: Some(1_800), ..Default::default() };
         ReplicaEvent::Heartbeat { sent, answer }
     };
     let holds = |now: Millis| published.lease.lock().holds(now);
-    for event in [ReplicaEvent::Identified(1), elected, lease(1_000)] {
+    for event in [ReplicaEvent::Identified(BrokerId(1)), elected, lease(1_000)] {
         replica.on_event(&mut env, event).await;
     }
     assert!(holds(1_500));

@@ -98,7 +98,7 @@ impl Broker {
 
     pub async fn id(&self) -> BrokerId {
         let mut state = self.replication.state();
-        tokio::time::timeout(Duration::from_secs(20), state.wait_for(|it| it.broker_id > 0))
+        tokio::time::timeout(Duration::from_secs(20), state.wait_for(|it| it.broker_id > BrokerId(0)))
             .await
             .unwrap()
             .unwrap()
@@ -335,7 +335,7 @@ impl State {
 
     fn elect(&mut self, master: BrokerId, set: BTreeSet<BrokerId>) {
         self.master = Some(master);
-        self.epoch += 1;
+        self.epoch = self.epoch.next();
         self.version += 1;
         self.set = set;
     }
@@ -414,7 +414,7 @@ impl State {
                 Frame::response(0).with_header(&GetMetadataInfoResponse { is_leader: true, ..Default::default() })
             }
             request::CONTROLLER_GET_NEXT_BROKER_ID => {
-                let next_broker_id = Some(self.replicas.len() as BrokerId + 1);
+                let next_broker_id = Some(BrokerId(self.replicas.len() as i64 + 1));
                 Frame::response(0).with_header(&GetNextBrokerIdResponse { next_broker_id, ..Default::default() })
             }
             request::CONTROLLER_APPLY_BROKER_ID => {

@@ -6,10 +6,10 @@ use ha::{Ack, FixedRole, Role};
 use node::listener::{Limits, Listener};
 use node::remoting::{Connection, Handler, Reply};
 use parking_lot::Mutex;
-use proto::Offset;
 use proto::body::{BrokerMemberGroup, GetBrokerMemberGroupResponseBody, KvTable};
 use proto::code::request;
 use proto::remoting::Frame;
+use proto::{BrokerId, Offset};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -109,7 +109,7 @@ async fn a_slave_that_was_ahead_gets_nothing_until_it_is_emptied() {
 /// What a nameserver and a master's listen port answer to a slave.
 #[derive(Default)]
 struct Answers {
-    members: BTreeMap<i64, String>,
+    members: BTreeMap<BrokerId, String>,
     ha_address: String,
     log_end: Offset,
 }
@@ -152,7 +152,8 @@ async fn a_slave_finds_its_master_by_name_and_goes_on_after_its_restart() {
     let folder = tempfile::tempdir().unwrap();
     let (answers, stop) = (Arc::<Mutex<Answers>>::default(), CancellationToken::new());
     let address = serve(&answers, &stop).await;
-    let slave = Broker::fixed(FixedRole::Slave(1), Some(&address), &folder.path().join("slave")).await.unwrap();
+    let slave =
+        Broker::fixed(FixedRole::Slave(BrokerId(1)), Some(&address), &folder.path().join("slave")).await.unwrap();
     let mut role = slave.replication.state();
     told("it is a slave, and knows no master yet", &mut role, |it| it.role != Role::Unassigned).await;
     assert!(slave.is_slave() && slave.replication.admit().is_err());
@@ -165,7 +166,7 @@ async fn a_slave_finds_its_master_by_name_and_goes_on_after_its_restart() {
         }
         let end = master.store.max_offset();
         *answers.lock() = Answers {
-            members: [(0, address.clone())].into(),
+            members: [(proto::MASTER_ID, address.clone())].into(),
             ha_address: master.replication.ha_address().to_owned(),
             log_end: end,
         };

@@ -2,6 +2,7 @@
 //! failed step, and at what the next start does with them.
 
 use crate::cluster::*;
+use proto::BrokerId;
 use proto::code::request;
 use std::path::{Path, PathBuf};
 
@@ -18,9 +19,9 @@ fn root(controller: &FakeController) -> PathBuf {
 
 /// Checks that the broker has id 1, is registered and is the master.
 async fn runs(controller: &FakeController, broker: &Broker) {
-    assert_eq!(broker.id().await, 1);
+    assert_eq!(broker.id().await, BrokerId(1));
     wait("it is registered and leads", || broker.is_master()).await;
-    assert_eq!(controller.registered(1).as_deref(), Some("a:10911"));
+    assert_eq!(controller.registered(BrokerId(1)).as_deref(), Some("a:10911"));
     assert_eq!(read(&root(controller), IDENTITY).as_deref(), Some("c#broker-a#1"));
     assert_eq!(read(&root(controller), TEMPORARY), None);
 }
@@ -53,7 +54,7 @@ async fn d5_without_a_next_id_there_are_no_files() {
     controller.fail(Some(request::CONTROLLER_GET_NEXT_BROKER_ID));
     let broker = Broker::start(&controller, "a").await;
     wait("it has asked more than once", || controller.failed() > 1).await;
-    assert_eq!(broker.replication.state().borrow().broker_id, 0);
+    assert_eq!(broker.replication.state().borrow().broker_id, BrokerId(0));
     assert_eq!((read(&root(&controller), IDENTITY), read(&root(&controller), TEMPORARY)), (None, None));
     controller.fail(None);
     runs(&controller, &broker).await;
@@ -70,7 +71,7 @@ async fn d6_without_a_temporary_file_no_id_is_applied_for() {
     let started = Broker::try_start(&controller.address, &root(&controller)).await;
     let refused = started.err().expect("it does not start").to_string();
     assert!(refused.contains(TEMPORARY), "{refused}");
-    assert_eq!(controller.registered(1), None);
+    assert_eq!(controller.registered(BrokerId(1)), None);
     assert_eq!(read(&root(&controller), IDENTITY), None);
     std::fs::remove_dir(root(&controller).join(TEMPORARY)).unwrap();
     let broker = Broker::start(&controller, "a").await;
@@ -96,7 +97,7 @@ async fn d7_an_application_that_fails_leaves_no_identity() {
     std::fs::create_dir_all(&second).unwrap();
     std::fs::write(second.join(TEMPORARY), "c#broker-a#1#b:10911;1").unwrap();
     let broker = Broker::start(&controller, "b").await;
-    assert_eq!(broker.id().await, 2, "the taken id is given up, another asked for");
+    assert_eq!(broker.id().await, BrokerId(2), "the taken id is given up, another asked for");
     broker.stop().await;
 }
 
@@ -111,7 +112,7 @@ async fn d8_an_identity_that_cannot_be_written_is_completed_by_the_next_start() 
     // With a folder in place of the file the granted id cannot be written. The temporary file keeps the id.
     std::fs::create_dir(root(&controller).join(IDENTITY)).unwrap();
     controller.fail(None);
-    wait("the id is granted", || controller.knows(1)).await;
+    wait("the id is granted", || controller.knows(BrokerId(1))).await;
     broker.stop().await;
     assert_eq!(read(&root(&controller), TEMPORARY), applied_for);
     std::fs::remove_dir(root(&controller).join(IDENTITY)).unwrap();
@@ -129,7 +130,7 @@ async fn an_identity_that_cannot_be_written_is_completed_as_soon_as_it_can_be() 
     wait("it applies", || controller.failed() > 0).await;
     std::fs::create_dir(root(&controller).join(IDENTITY)).unwrap();
     controller.fail(None);
-    wait("the id is granted", || controller.knows(1)).await;
+    wait("the id is granted", || controller.knows(BrokerId(1))).await;
     // The failed write leaves no trace. It is over when another broker has done the same, and everything before it.
     let others = FakeController::start().await;
     let other = Broker::start(&others, "a").await;

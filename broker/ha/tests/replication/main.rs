@@ -14,7 +14,7 @@ use proto::body::SyncStateSet;
 use proto::code::request;
 use proto::ha::{MasterPacket, SlaveHandshake, SlaveKind, encode_ack};
 use proto::header::NotifyBrokerRoleChangedRequest;
-use proto::{Decoded, Offset};
+use proto::{BrokerId, Decoded, Epoch, Offset};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -100,19 +100,19 @@ async fn a_notification_for_another_process_is_dropped() {
     let id = a.id().await;
     let header = NotifyBrokerRoleChangedRequest {
         master_address: Some("127.0.0.1:1".into()),
-        master_epoch: Some(99),
+        master_epoch: Some(Epoch(99)),
         sync_state_set_epoch: Some(99),
-        master_broker_id: Some(id + 1),
+        master_broker_id: Some(id.next()),
         master_ha_address: None,
         master_boot_id: None,
         broker_name: None,
         boot_id: Some("earlier".into()),
     };
-    let set = SyncStateSet { sync_state_set: [id + 1].into(), sync_state_set_epoch: 99, minimum: None };
+    let set = SyncStateSet { sync_state_set: [id.next()].into(), sync_state_set_epoch: 99, minimum: None };
     a.replication.on_role_notification(header, set);
     controller.elect(id, [id]);
     controller.notify(&[&a]);
-    wait("a leads the next epoch", || a.is_master() && controller.promised(id) == Some(2)).await;
+    wait("a leads the next epoch", || a.is_master() && controller.promised(id) == Some(Epoch(2))).await;
     a.stop().await;
 }
 
@@ -133,7 +133,7 @@ async fn a_replica_that_cannot_begin_its_epoch_says_so_and_is_back_once_it_can_w
     controller.notify(&[&a, &b]);
     wait("a hears of b's election", || !a.is_master()).await;
     wait("b says that it cannot lead", || controller.hears_of_a_bad_disk(b_id)).await;
-    assert_eq!((b.is_master(), controller.promised(b_id)), (false, Some(2)));
+    assert_eq!((b.is_master(), controller.promised(b_id)), (false, Some(Epoch(2))));
 
     controller.elect(a_id, [a_id]);
     controller.notify(&[&a, &b]);
@@ -240,7 +240,7 @@ async fn a_slave_joins_the_set_only_when_it_has_the_metadata_of_this_mastership(
     let id = b.id().await;
     wait("b has the whole log", || a.replication.status().slaves.iter().any(|it| it.ack_offset == end)).await;
     // What b has confirmed to an earlier mastership does not count.
-    a.replication.report_metadata(0, id, ha::MetadataState::Complete);
+    a.replication.report_metadata(Epoch(0), id, ha::MetadataState::Complete);
     let (end, ack) = a.send("while the slave lacks the topics");
     assert_eq!(ack.await, Ack::Acknowledged);
     wait("b follows", || a.replication.status().slaves.iter().any(|it| it.ack_offset == end)).await;
@@ -286,7 +286,8 @@ async fn a_java_slave_is_served_by_the_bytes_of_the_protocol() {
     }
     let mut java = tokio::net::TcpStream::connect(a.replication.ha_address()).await.unwrap();
     let handshake =
-        SlaveHandshake { sync_from_last_file: false, kind: SlaveKind::Learner, slave: 9, set_digest: 0 }.encode();
+        SlaveHandshake { sync_from_last_file: false, kind: SlaveKind::Learner, slave: BrokerId(9), set_digest: 0 }
+            .encode();
     for byte in handshake.chunks(5) {
         java.write_all(byte).await.unwrap(); // split as TCP may
     }
@@ -301,13 +302,13 @@ async fn a_java_slave_is_served_by_the_bytes_of_the_protocol() {
             Decoded::NeedMore(_) => assert!(java.read_buf(&mut buf).await.unwrap() > 0),
         }
     };
-    assert_eq!((entries.len(), entries[0].epoch, entries[0].start), (1, 1, 0));
+    assert_eq!((entries.len(), entries[0].epoch, entries[0].start), (1, Epoch(1), 0));
     java.write_all(&encode_ack(0)).await.unwrap();
     let mut log: Vec<u8> = Vec::new();
     while (log.len() as Offset) < a.store.max_offset() {
         match MasterPacket::decode(&buf).unwrap() {
             Decoded::Complete(MasterPacket::Transfer(it), used) if buf.len() >= used + it.body_size => {
-                assert_eq!((it.epoch, it.epoch_start), (1, 0));
+                assert_eq!((it.epoch, it.epoch_start), (Epoch(1), 0));
                 if it.body_size > 0 {
                     assert_eq!(it.offset, log.len() as Offset);
                 }
@@ -340,7 +341,8 @@ async fn a_slave_whose_next_bytes_are_deleted_while_it_copies_is_told() {
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.set_recv_buffer_size(4096).unwrap();
     let mut slave = socket.connect(a.replication.ha_address().parse().unwrap()).await.unwrap();
-    let handshake = SlaveHandshake { sync_from_last_file: false, kind: SlaveKind::Learner, slave: 9, set_digest: 0 };
+    let handshake =
+        SlaveHandshake { sync_from_last_file: false, kind: SlaveKind::Learner, slave: BrokerId(9), set_digest: 0 };
     slave.write_all(&handshake.encode()).await.unwrap();
     slave.write_all(&encode_ack(0)).await.unwrap();
     let mut buf = vec![0; 4096];

@@ -6,7 +6,7 @@ use ha::links::slave_session::{SlaveEnvironment, SlaveSession, Trouble};
 use ha::replica::epochs::EpochHistory;
 use ha::replica::slave::{JAVA_BEHIND_TRIES, Peer, SlaveConfig};
 use proto::ha::{EpochEntry, MasterHandshake};
-use proto::{Millis, Offset};
+use proto::{BrokerId, Epoch, Millis, Offset};
 use store::Store;
 
 struct TestEnvironment<'a> {
@@ -44,7 +44,7 @@ impl SlaveEnvironment for TestEnvironment<'_> {
 async fn a_message_that_was_confirmed_in_part_keeps_no_slave_from_a_master_of_rocketmqs() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::open(store_config(folder.path())).unwrap().0;
-    store.open_writes(1);
+    store.open_writes(Epoch(1));
     let whole = store.append(&[message("confirmed")]).unwrap().end;
     store.append(&[message("confirmed in part")]).unwrap();
     store.close_writes("another replica is master");
@@ -52,14 +52,14 @@ async fn a_message_that_was_confirmed_in_part_keeps_no_slave_from_a_master_of_ro
     wait("the first message is in its queue", || store.dispatched_offset() == whole).await;
 
     // The master leads epoch 3. Its history leaves that out, because epoch 2 has no bytes.
-    let entries = vec![EpochEntry { epoch: 1, start: 0 }, EpochEntry { epoch: 2, start: whole }];
+    let entries = vec![EpochEntry { epoch: Epoch(1), start: 0 }, EpochEntry { epoch: Epoch(2), start: whole }];
     let mut env = TestEnvironment { store: &store, history: EpochHistory::from_entries([entries[0]]).unwrap() };
     let mut handshake = Vec::new();
-    MasterHandshake { max_offset: whole, last_epoch: 2, entries }.encode(&mut handshake);
+    MasterHandshake { max_offset: whole, last_epoch: Epoch(2), entries }.encode(&mut handshake);
     let mut session = SlaveSession::new(SlaveConfig {
-        me: 2,
+        me: BrokerId(2),
         set_digest: 0,
-        promised: 3,
+        promised: Epoch(3),
         peer: Peer::Java,
         sync_from_last_file: false,
         async_learner: false,

@@ -4,6 +4,7 @@ use crate::cluster::{message, store_config};
 use ha::links::transfer::{Next, Transfer};
 use ha::replica::epochs::EpochHistory;
 use proto::ha::{EpochEntry, SlaveHandshake, SlaveKind};
+use proto::{BrokerId, Epoch};
 use std::sync::Arc;
 use store::Store;
 
@@ -11,9 +12,10 @@ use store::Store;
 fn a_slave_hears_at_once_of_a_single_message_and_with_the_next_packet_of_many() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::open(store_config(folder.path())).unwrap().0;
-    store.open_writes(1);
-    let history = Arc::new(EpochHistory::from_entries([EpochEntry { epoch: 1, start: 0 }]).unwrap());
-    let slave = SlaveHandshake { sync_from_last_file: false, kind: SlaveKind::Baton, slave: 2, set_digest: 0 };
+    store.open_writes(Epoch(1));
+    let history = Arc::new(EpochHistory::from_entries([EpochEntry { epoch: Epoch(1), start: 0 }]).unwrap());
+    let slave =
+        SlaveHandshake { sync_from_last_file: false, kind: SlaveKind::Baton, slave: BrokerId(2), set_digest: 0 };
     let mut transfer = Transfer::new(&store, history, &slave, 0, 5_000, 0);
     let mut next = |now| match transfer.next(now, &store, usize::MAX).unwrap() {
         Next::Bytes(..) => "bytes".to_owned(),

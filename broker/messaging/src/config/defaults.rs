@@ -161,7 +161,7 @@ impl Default for Config {
             access: node::access::Settings::default(),
             tls: node::tls::Settings::default(),
             config_black_list: "configBlackList;brokerConfigPath".into(),
-            broker_id: 0,
+            broker_id: proto::MASTER_ID,
             broker_role: BrokerRole::AsyncMaster,
             enable_slave_acting_master: false,
             enable_remote_escape: false,

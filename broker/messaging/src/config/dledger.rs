@@ -38,7 +38,7 @@ impl DLedgerPeer {
         let number = id.strip_prefix(|it: char| it.is_ascii_alphabetic())?.parse::<u16>().ok()?;
         let (host, port) = address.rsplit_once(':')?;
         let is_address = !host.is_empty() && port.parse::<u16>().is_ok_and(|it| it > 0);
-        let broker_id = BrokerId::from(number) + 1;
+        let broker_id = BrokerId(number.into()).next();
         is_address.then(|| DLedgerPeer { id: id.to_owned(), broker_id, address: address.to_owned() })
     }
 
@@ -203,7 +203,7 @@ mod tests {
         assert_eq!(config.broker_name, "RaftNode00");
         assert_eq!(config.controllers(), ["127.0.0.1:40911", "127.0.0.1:40912", "127.0.0.1:40913"]);
         let ha = config.ha(10911).expect("valid");
-        assert_eq!((ha.preferred_id, ha.min_in_sync_replicas), (Some(2), 2));
+        assert_eq!((ha.preferred_id, ha.min_in_sync_replicas), (Some(BrokerId(2)), 2));
         assert_eq!(ha.acknowledgement, Acknowledgement::AllInSyncStateSet);
         assert!(config.durability_in_words().contains("at least 2 of 3"), "{}", config.durability_in_words());
     }
@@ -213,7 +213,7 @@ mod tests {
     fn keys_of_other_forms_change_nothing() {
         let config = Config {
             broker_name: "orders".into(),
-            broker_id: -1,
+            broker_id: BrokerId(-1),
             broker_role: BrokerRole::SyncMaster,
             in_sync_replicas: Some(1),
             ..group()

@@ -4,6 +4,7 @@ use super::{Config, address};
 use ha::{Acknowledgement, FixedRole};
 use node::properties::{Origins, list, path_problem};
 use node::tls::Mode;
+use proto::{BrokerId, MASTER_ID};
 use std::net::IpAddr;
 
 /// The largest body, in bytes, that fits into one frame together with the topic, the properties and the header.
@@ -96,12 +97,12 @@ pub enum ConfigProblem {
         "`brokerId={0}` with `brokerRole=SLAVE`: 0 is the master; give each slave of one `brokerName` a number of its \
          own, such as `brokerId=1`"
     )]
-    SlaveId(i64),
+    SlaveId(BrokerId),
     #[error(
         "`brokerId={id}` with `brokerRole={role}`: a master has `brokerId=0`; a slave has `brokerRole=SLAVE`; a \
          replica whose role the controllers choose has `enableControllerMode=true` and `controllerAddr`"
     )]
-    MasterId { id: i64, role: &'static str },
+    MasterId { id: BrokerId, role: &'static str },
     #[error("`brokerRole=SLAVE` needs `brokerName`: the name of the master that this broker copies")]
     SlaveWithoutName,
     #[error("`haListenPort={0}` equals `listenPort`: leave it out to use listenPort + 1")]
@@ -379,9 +380,11 @@ impl Config {
         let id = self.broker_id;
         match self.fixed_role() {
             None => Ok(()),
-            Some(FixedRole::Slave(..=0)) => Err(ConfigProblem::SlaveId(id)),
-            Some(FixedRole::AsyncMaster) if id != 0 => Err(ConfigProblem::MasterId { id, role: "ASYNC_MASTER" }),
-            Some(FixedRole::SyncMaster) if id != 0 => Err(ConfigProblem::MasterId { id, role: "SYNC_MASTER" }),
+            Some(FixedRole::Slave(_)) if id <= MASTER_ID => Err(ConfigProblem::SlaveId(id)),
+            Some(FixedRole::AsyncMaster) if id != MASTER_ID => {
+                Err(ConfigProblem::MasterId { id, role: "ASYNC_MASTER" })
+            }
+            Some(FixedRole::SyncMaster) if id != MASTER_ID => Err(ConfigProblem::MasterId { id, role: "SYNC_MASTER" }),
             Some(_) => Ok(()),
         }
     }

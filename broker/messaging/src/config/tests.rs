@@ -2,6 +2,7 @@
 
 use super::*;
 use ha::Acknowledgement;
+use proto::BrokerId;
 
 fn controller_mode() -> Config {
     Config {
@@ -118,8 +119,8 @@ fn each_mistake_names_the_key_and_the_cure() {
         (Config { max_transfer_count_on_message_in_memory: 0, ..base() }, "maxTransferCountOnMessageInMemory=0"),
         (Config { slave_timeout: 0, ..base() }, "slaveTimeout=0"),
         (Config { enable_controller_mode: false, broker_role: BrokerRole::Slave, ..base() }, "brokerRole=SLAVE"),
-        (Config { enable_controller_mode: false, broker_id: 1, ..base() }, "brokerRole=ASYNC_MASTER"),
-        (Config { broker_role: BrokerRole::Slave, broker_id: 1, ..Config::default() }, "needs `brokerName`"),
+        (Config { enable_controller_mode: false, broker_id: BrokerId(1), ..base() }, "brokerRole=ASYNC_MASTER"),
+        (Config { broker_role: BrokerRole::Slave, broker_id: BrokerId(1), ..Config::default() }, "needs `brokerName`"),
     ];
     for (config, names) in mistakes {
         let problem = config.validate().expect_err(names);

@@ -484,7 +484,7 @@ impl Pull {
         }
     }
 
-    fn suggested(&self, broker: &Broker, view: &ReadableReplicas, found: &GetResult) -> i64 {
+    fn suggested(&self, broker: &Broker, view: &ReadableReplicas, found: &GetResult) -> BrokerId {
         // A slave may be able to read what the master cannot.
         let is_masters_fault = found.status == GetStatus::OffsetFoundNull && broker.is_master();
         // Only the master moves a consumer back that is beyond the queue's end.

@@ -162,11 +162,11 @@ mod tests {
 
     #[test]
     fn a_slave_keeps_up_as_a_connected_member_with_nearly_all_in_its_queues() {
-        let slave = |me, link, behind| ReadAuthority::of_slave(me, &[1, 2].into(), link, behind);
-        assert_eq!(slave(2, LinkState::Up, MAX_LAG_BYTES), Slave);
-        assert_eq!(slave(2, LinkState::Up, MAX_LAG_BYTES + 1), LaggingSlave);
-        assert_eq!(slave(2, LinkState::Down, 0), LaggingSlave);
-        assert_eq!(slave(3, LinkState::Up, 0), LaggingSlave, "outside the set");
+        let slave = |me, link, behind| ReadAuthority::of_slave(me, &[1, 2].map(BrokerId).into(), link, behind);
+        assert_eq!(slave(BrokerId(2), LinkState::Up, MAX_LAG_BYTES), Slave);
+        assert_eq!(slave(BrokerId(2), LinkState::Up, MAX_LAG_BYTES + 1), LaggingSlave);
+        assert_eq!(slave(BrokerId(2), LinkState::Down, 0), LaggingSlave);
+        assert_eq!(slave(BrokerId(3), LinkState::Up, 0), LaggingSlave, "outside the set");
     }
 
     #[test]

@@ -107,10 +107,10 @@ mod tests {
     use std::collections::BTreeMap;
 
     fn view(caught_up: &[BrokerId]) -> ReadableReplicas {
-        ReadableReplicas { master: 1, caught_up: caught_up.iter().copied().collect() }
+        ReadableReplicas { master: BrokerId(1), caught_up: caught_up.iter().copied().collect() }
     }
 
-    fn group(broker_id: i64, slowly: i64) -> SubscriptionGroupConfig {
+    fn group(broker_id: BrokerId, slowly: BrokerId) -> SubscriptionGroupConfig {
         SubscriptionGroupConfig {
             group_name: "G".into(),
             broker_id,
@@ -131,42 +131,73 @@ mod tests {
 
     #[test]
     fn a_reader_stays_with_the_master_unless_something_else_is_wanted() {
-        let all = view(&[1, 2, 3]);
-        assert_eq!(suggest(&all, &group(0, 1), 0, false, false), 0);
-        assert_eq!(suggest(&all, &group(3, 1), 0, false, false), 3, "the group's own replica");
-        assert_eq!(suggest(&all, &group(1, 1), 0, false, false), 0, "which is the master here");
-        assert_eq!(suggest(&view(&[1, 2]), &group(3, 1), 0, false, false), 0, "which lags");
-        assert_eq!(suggest(&all, &group(3, 1), 0, false, true), 3, "and is not spread");
+        let all = view(&[BrokerId(1), BrokerId(2), BrokerId(3)]);
+        assert_eq!(suggest(&all, &group(BrokerId(0), BrokerId(1)), 0, false, false), BrokerId(0));
+        assert_eq!(
+            suggest(&all, &group(BrokerId(3), BrokerId(1)), 0, false, false),
+            BrokerId(3),
+            "the group's own replica"
+        );
+        assert_eq!(
+            suggest(&all, &group(BrokerId(1), BrokerId(1)), 0, false, false),
+            BrokerId(0),
+            "which is the master here"
+        );
+        assert_eq!(
+            suggest(&view(&[BrokerId(1), BrokerId(2)]), &group(BrokerId(3), BrokerId(1)), 0, false, false),
+            BrokerId(0),
+            "which lags"
+        );
+        assert_eq!(suggest(&all, &group(BrokerId(3), BrokerId(1)), 0, false, true), BrokerId(3), "and is not spread");
     }
 
     #[test]
     fn a_reader_of_cold_messages_goes_to_a_slave_that_keeps_up() {
-        let all = view(&[1, 2, 3]);
-        assert_eq!(suggest(&all, &group(0, 2), 0, true, false), 2);
-        assert!([2, 3].contains(&suggest(&all, &group(0, 1), 0, true, false)), "1 is the master: any other");
-        assert_eq!(suggest(&view(&[1, 3]), &group(0, 2), 0, true, false), 3, "2 lags");
-        assert_eq!(suggest(&view(&[1]), &group(0, 2), 0, true, false), 0, "nobody else");
-        assert_eq!(suggest(&all, &group(0, 0), 0, true, true), 0, "the group wants the master even then");
-        assert_eq!(suggest(&view(&[]), &group(0, 2), 0, true, true), 0, "this replica lags itself");
+        let all = view(&[BrokerId(1), BrokerId(2), BrokerId(3)]);
+        assert_eq!(suggest(&all, &group(BrokerId(0), BrokerId(2)), 0, true, false), BrokerId(2));
+        assert!(
+            [2, 3].map(BrokerId).contains(&suggest(&all, &group(BrokerId(0), BrokerId(1)), 0, true, false)),
+            "1 is the master: any other"
+        );
+        assert_eq!(
+            suggest(&view(&[BrokerId(1), BrokerId(3)]), &group(BrokerId(0), BrokerId(2)), 0, true, false),
+            BrokerId(3),
+            "2 lags"
+        );
+        assert_eq!(
+            suggest(&view(&[BrokerId(1)]), &group(BrokerId(0), BrokerId(2)), 0, true, false),
+            BrokerId(0),
+            "nobody else"
+        );
+        assert_eq!(
+            suggest(&all, &group(BrokerId(0), BrokerId(0)), 0, true, true),
+            BrokerId(0),
+            "the group wants the master even then"
+        );
+        assert_eq!(
+            suggest(&view(&[]), &group(BrokerId(0), BrokerId(2)), 0, true, true),
+            BrokerId(0),
+            "this replica lags itself"
+        );
     }
 
     #[test]
     fn spread_readers_are_even_and_move_only_when_they_must() {
         let of = |view: &ReadableReplicas| -> Vec<BrokerId> {
-            (0..300).map(|queue| suggest(view, &group(0, 1), queue, false, true)).collect()
+            (0..300).map(|queue| suggest(view, &group(BrokerId(0), BrokerId(1)), queue, false, true)).collect()
         };
-        let before = of(&view(&[1, 2, 3]));
+        let before = of(&view(&[BrokerId(1), BrokerId(2), BrokerId(3)]));
         let mut shares = BTreeMap::<BrokerId, usize>::new();
         before.iter().for_each(|it| *shares.entry(*it).or_default() += 1);
-        assert_eq!(shares.keys().copied().collect::<Vec<_>>(), [0, 2, 3]);
+        assert_eq!(shares.keys().copied().collect::<Vec<_>>(), [0, 2, 3].map(BrokerId));
         assert!(shares.values().all(|it| (70..130).contains(it)), "{shares:?}");
         // Replica 3 falls behind: the readers of the other replicas stay.
-        let after = of(&view(&[1, 2]));
+        let after = of(&view(&[BrokerId(1), BrokerId(2)]));
         for (before, after) in before.iter().zip(&after) {
-            assert!(before == after || *before == 3, "{before} became {after}");
+            assert!(before == after || *before == BrokerId(3), "{before} became {after}");
         }
         // Replica 2 is the master now, and clients call it 0. The queues stay where they were.
-        let successor = of(&ReadableReplicas { master: 2, ..view(&[2, 3]) });
-        assert!(before.iter().zip(&successor).all(|(before, after)| *before != 3 || *after == 3));
+        let successor = of(&ReadableReplicas { master: BrokerId(2), ..view(&[BrokerId(2), BrokerId(3)]) });
+        assert!(before.iter().zip(&successor).all(|(before, after)| *before != BrokerId(3) || *after == BrokerId(3)));
     }
 }

@@ -4,6 +4,7 @@ use super::*;
 use node::listener::{Limits, Listener};
 use node::remoting::{Connection, Handler, Reply};
 use parking_lot::Mutex;
+use proto::BrokerId;
 use proto::body::{BrokerData, QueueData, TopicRouteData};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -64,7 +65,7 @@ impl Site {
         let mut route = TopicRouteData::default();
         for (name, broker) in sets {
             let broker_name = (*name).to_owned();
-            let broker_addrs = [(0, broker.address.clone())].into();
+            let broker_addrs = [(BrokerId(0), broker.address.clone())].into();
             route.broker_datas.push(BrokerData {
                 broker_name: broker_name.clone(),
                 broker_addrs,

@@ -13,7 +13,7 @@ use proto::code::{request, response};
 use proto::header::ReadLogRequest;
 use proto::remoting::Frame;
 use proto::topic::{REVIVE_GROUP, SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC, TRANSACTION_GROUP};
-use proto::{MASTER_ID, Offset};
+use proto::{Epoch, MASTER_ID, Offset};
 use std::ops::Range;
 use std::time::Duration;
 use store::Store;
@@ -34,18 +34,18 @@ pub async fn take_over_progress(config: &HaConfig, store: &Store, catalog: &Cata
                 let begin = log.start;
                 if begin > store.min_offset() {
                     let effect = "where this master has older messages to deliver, those of the slave come twice";
-                    tracing::info!(slave, begin, effect, "the slave's log begins later than this one");
+                    tracing::info!(slave = slave.get(), begin, effect, "the slave's log begins later than this one");
                 }
                 let has_from = |topic: &str, queue_id, offset: i64| {
                     let (min, _) = store.queue_bounds(topic, queue_id).unwrap_or_default();
                     has_message(&log, log_position(store.entries(topic, queue_id, offset.max(min), 1)))
                 };
                 let offsets = catalog.edit(|own| take(own, progress, has_from));
-                tracing::info!(slave, offsets, "took over what the slave has kept for this master");
+                tracing::info!(slave = slave.get(), offsets, "took over what the slave has kept for this master");
             }
             Err(error) => {
                 let effect = "what it has delivered for this master may come twice";
-                tracing::warn!(slave, %error, effect, "cannot take over what a slave has kept for this master");
+                tracing::warn!(slave = slave.get(), %error, effect, "cannot take over what a slave has kept for this master");
             }
         }
     }
@@ -105,7 +105,7 @@ async fn is_copy(
     }
     while at < end {
         let (broker_name, size) = (config.broker_name.clone(), i32::try_from(end - at).unwrap_or(i32::MAX));
-        let question = ReadLogRequest { broker_name, offset: at, size, epoch: -1, epoch_start: 0 };
+        let question = ReadLogRequest { broker_name, offset: at, size, epoch: Epoch::NONE, epoch_start: 0 };
         let answer = ask(Frame::request(request::BATON_READ_LOG).with_header(&question)).await?;
         let holds = || store.holds(at, &answer.body).map_err(|it| it.to_string());
         match answer.code {

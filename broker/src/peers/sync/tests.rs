@@ -12,6 +12,7 @@ use messaging::Parts;
 use node::remoting::ClientOptions;
 use proto::body::{DataVersion, DelayOffsetTable, SubscriptionGroupWrapper, TopicConfigSerializeWrapper};
 use proto::ha::EpochEntry;
+use proto::{BrokerId, Epoch};
 use store::StoreThreads;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -45,7 +46,7 @@ async fn a_topic_is_deleted_when_the_log_has_reached_its_deletion() {
     let (a, b) = (tempfile::tempdir().expect("temp dir"), tempfile::tempdir().expect("temp dir"));
     let (master, slave) = (store(a.path()), store(b.path()));
     master.seal_tail().expect("sealed");
-    master.open_writes(1);
+    master.open_writes(Epoch(1));
     let first = send(&master, "T");
     let deleted = BTreeMap::from([("T".to_owned(), send(&master, "T"))]);
     copy(&master, &slave, first);
@@ -120,7 +121,7 @@ async fn slave(root: &std::path::Path, stop: &CancellationToken) -> (Arc<Broker>
     let broker = Server::new(parts, AccessControl::default(), client).broker.clone();
     let mut role = broker.role.clone();
     role.wait_for(|it| it.role == Role::Master).await.expect("it writes its own log here");
-    broker.catalog.follow(1).await.expect("running");
+    broker.catalog.follow(Epoch(1)).await.expect("running");
     (broker, store)
 }
 
@@ -136,7 +137,7 @@ async fn what_a_topic_gets_while_a_java_master_says_that_it_is_gone_stays() {
     }
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let master = MasterAddress {
-        id: 1,
+        id: BrokerId(1),
         address: listener.local_addr().expect("bound").to_string(),
         ha_address: None,
         boot_id: None,
@@ -147,7 +148,7 @@ async fn what_a_topic_gets_while_a_java_master_says_that_it_is_gone_stays() {
             send(&made_anew, "T");
         }
     }));
-    let (following, mut polled) = (FollowedMaster { own: 2, master, epoch: 1 }, Polled::default());
+    let (following, mut polled) = (FollowedMaster { own: BrokerId(2), master, epoch: Epoch(1) }, Polled::default());
     for _ in 0..2 {
         poll_java(&broker, &client, &following, &mut polled).await.expect("synced");
     }
@@ -176,9 +177,9 @@ async fn timers_do_not_keep_the_log_under_a_java_master_that_has_none() {
     assert_eq!(messaging::waiting::first_timer_position(&broker), 0);
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound").to_string();
-    let master = MasterAddress { id: 1, address, ha_address: None, boot_id: None };
+    let master = MasterAddress { id: BrokerId(1), address, ha_address: None, boot_id: None };
     let master_ends = tokio::spawn(java_master(listener, vec![vec![]], |_| {}));
-    let following = FollowedMaster { own: 2, master, epoch: 1 };
+    let following = FollowedMaster { own: BrokerId(2), master, epoch: Epoch(1) };
     poll_java(&broker, &client, &following, &mut Polled::default()).await.expect("synced");
     assert_eq!(messaging::waiting::first_timer_position(&broker), i64::MAX);
     master_ends.abort();
@@ -217,16 +218,16 @@ async fn a_slave_keeps_its_tables_until_its_log_from_the_time_of_fixed_roles_has
     let client = Client::new(ClientOptions::default());
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound").to_string();
-    let master = MasterAddress { id: 1, address, ha_address: None, boot_id: None };
+    let master = MasterAddress { id: BrokerId(1), address, ha_address: None, boot_id: None };
     let end = send(&broker.store, "T");
     let deleted_topics = [("T".to_owned(), end)].into();
     let (topics, updates) = (Some(Default::default()), Some(Vec::new()));
     let body = SyncBody { topics, updates, deleted_topics, log_end: Some(end), ..SyncBody::default() };
     let master_ends =
-        tokio::spawn(baton_master(listener, SyncVersion { master_epoch: 1, settings: 1, offsets: 0 }, body));
-    let following = FollowedMaster { own: 2, master, epoch: 1 };
+        tokio::spawn(baton_master(listener, SyncVersion { master_epoch: Epoch(1), settings: 1, offsets: 0 }, body));
+    let following = FollowedMaster { own: BrokerId(2), master, epoch: Epoch(1) };
     let deleted = async |first_epoch_at: Option<Offset>| {
-        let history = EpochHistory::from_entries(first_epoch_at.map(|start| EpochEntry { epoch: 1, start }));
+        let history = EpochHistory::from_entries(first_epoch_at.map(|start| EpochEntry { epoch: Epoch(1), start }));
         broker.replication.set_epochs(history.expect("one entry at most"));
         let polled = poll(&mut Session::new(&broker, &client, &following)).await;
         (polled.is_ok(), broker.store.deleted_topics().len())
@@ -246,10 +247,10 @@ async fn a_slave_refuses_a_master_that_sends_no_updates() {
     let client = Client::new(ClientOptions::default());
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound").to_string();
-    let master = MasterAddress { id: 1, address, ha_address: None, boot_id: None };
-    let version = SyncVersion { master_epoch: 1, settings: 1, offsets: 5 };
+    let master = MasterAddress { id: BrokerId(1), address, ha_address: None, boot_id: None };
+    let version = SyncVersion { master_epoch: Epoch(1), settings: 1, offsets: 5 };
     let master_ends = tokio::spawn(baton_master(listener, version, SyncBody::default()));
-    let following = FollowedMaster { own: 2, master, epoch: 1 };
+    let following = FollowedMaster { own: BrokerId(2), master, epoch: Epoch(1) };
     let why = poll(&mut Session::new(&broker, &client, &following)).await.expect_err("refused").to_string();
     assert!(why.ends_with(proto::release::TOO_OLD), "{why}");
     master_ends.abort();
@@ -266,7 +267,7 @@ async fn a_slave_takes_no_progress_that_is_ahead_of_its_log() {
     let client = Client::new(ClientOptions::default());
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let master = MasterAddress {
-        id: 1,
+        id: BrokerId(1),
         address: listener.local_addr().expect("bound").to_string(),
         ha_address: None,
         boot_id: None,
@@ -275,8 +276,8 @@ async fn a_slave_takes_no_progress_that_is_ahead_of_its_log() {
     let update = Arc::new(Update { needs: 1, edits: vec![catalog::Edit::Delays(delays)] });
     let body = SyncBody { updates: Some(vec![update]), log_end: Some(1), ..SyncBody::default() };
     let master_ends =
-        tokio::spawn(baton_master(listener, SyncVersion { master_epoch: 1, settings: 1, offsets: 5 }, body));
-    let following = FollowedMaster { own: 2, master, epoch: 1 };
+        tokio::spawn(baton_master(listener, SyncVersion { master_epoch: Epoch(1), settings: 1, offsets: 5 }, body));
+    let following = FollowedMaster { own: BrokerId(2), master, epoch: Epoch(1) };
     let mut session = Session::new(&broker, &client, &following);
     let mut delivered = async |log_epoch| {
         let history = EpochHistory::from_entries([EpochEntry { epoch: log_epoch, start: 0 }]);
@@ -284,10 +285,10 @@ async fn a_slave_takes_no_progress_that_is_ahead_of_its_log() {
         poll(&mut session).await.expect("synced");
         broker.catalog.delay_offset(3)
     };
-    assert_eq!(delivered(1).await, 0, "the log is too short");
+    assert_eq!(delivered(Epoch(1)).await, 0, "the log is too short");
     send(&broker.store, "T");
-    assert_eq!(delivered(0).await, 0, "its end is an older master's, and may be cut");
-    assert_eq!(delivered(1).await, 7);
+    assert_eq!(delivered(Epoch(0)).await, 0, "its end is an older master's, and may be cut");
+    assert_eq!(delivered(Epoch(1)).await, 7);
     master_ends.abort();
     broker.replication.shutdown().await;
     stop.cancel();

@@ -5,7 +5,7 @@
 
 use proto::body::{BrokerData, QueueData, TopicRouteData};
 use proto::topic::perm;
-use proto::{MASTER_ID, Millis};
+use proto::{BrokerId, MASTER_ID, Millis};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -98,7 +98,7 @@ fn layout(sets: &[BrokerSet]) -> impl Iterator<Item = (&str, QueueCounts)> {
 }
 
 impl BrokerSet {
-    pub fn new(queues: QueueData, addresses: &BTreeMap<i64, String>) -> BrokerSet {
+    pub fn new(queues: QueueData, addresses: &BTreeMap<BrokerId, String>) -> BrokerSet {
         let [read_queues, write_queues] = permitted(queues.perm, [queues.read_queue_nums, queues.write_queue_nums]);
         BrokerSet {
             name: queues.broker_name,

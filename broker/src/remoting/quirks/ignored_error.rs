@@ -39,6 +39,7 @@ mod tests {
     use crate::wire::refuse;
     use futures_util::FutureExt;
     use proto::remoting::Language;
+    use proto::{BrokerId, Epoch};
 
     #[tokio::test]
     async fn only_a_refusal_is_late() {
@@ -57,7 +58,8 @@ mod tests {
         assert!(is_sender_of(&from("GO")) && !is_sender_of(&from("JAVA")));
         assert!(is_sender_of(&from("GO").with_body("versions up to 2.1.0 add the message")));
         let mut forwarded = from("GO");
-        let by = ForwardHeader { by: 1, born_host: "10.0.0.1:1".parse().expect("an address"), epoch: 1 };
+        let by =
+            ForwardHeader { by: BrokerId(1), born_host: "10.0.0.1:1".parse().expect("an address"), epoch: Epoch(1) };
         by.write(&mut forwarded.ext);
         assert!(!is_sender_of(&forwarded));
     }

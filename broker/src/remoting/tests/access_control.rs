@@ -3,6 +3,7 @@
 use super::*;
 use crate::peers::sync::ask_master;
 use catalog::sync::{SyncBody, SyncRequest, SyncVersion};
+use proto::{BrokerId, Epoch};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
@@ -337,8 +338,9 @@ async fn a_user_without_rights_stores_nothing_by_a_reply() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_users_travel_to_a_slave_without_the_shared_secret() {
     let broker = Fixture::start_with(with_users).await;
-    let has = SyncVersion { master_epoch: -1, settings: 0, offsets: 0 };
-    let header = SyncRequest { broker_id: 2, has, wait: DEADLINE.as_millis() as u64, ..SyncRequest::default() };
+    let has = SyncVersion { master_epoch: Epoch(-1), settings: 0, offsets: 0 };
+    let header =
+        SyncRequest { broker_id: BrokerId(2), has, wait: DEADLINE.as_millis() as u64, ..SyncRequest::default() };
     let credentials = Some(("inner".to_owned(), "inner-secret".to_owned()));
     let slave = Client::new(ClientOptions { credentials, signing: Signing::Challenge, ..ClientOptions::default() });
     let (_, body) = ask_master(&slave, &broker.as_master(), "broker-a", header).await.expect("an answer");

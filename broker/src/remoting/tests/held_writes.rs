@@ -4,6 +4,7 @@ use super::*;
 use bytes::BytesMut;
 use futures_util::future::select_all;
 use proto::forward::{ForwardHeader, ForwardOutcome};
+use proto::{BrokerId, Epoch};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -21,7 +22,8 @@ async fn a_forwarded_send_without_a_place_is_refused_for_good() {
     let (root, stop) = (tempfile::tempdir().expect("temp dir"), CancellationToken::new());
     let running = without_master(root.path(), &stop).await;
     let (client, mut forwarded) = (Client::new(ClientOptions::default()), send("T", 0, "x", ""));
-    ForwardHeader { by: 2, born_host: ([10, 0, 0, 1], 4000).into(), epoch: 1 }.write(&mut forwarded.ext);
+    ForwardHeader { by: BrokerId(2), born_host: ([10, 0, 0, 1], 4000).into(), epoch: Epoch(1) }
+        .write(&mut forwarded.ext);
     let sends = (0..4).map(|_| Box::pin(client.call(&running.address, forwarded.clone(), DEADLINE)));
     let refused = select_all(sends).await.0.expect("an answer");
     assert!(refused.remark.as_ref().is_some_and(|it| it.contains("too many requests wait")), "{refused:?}");

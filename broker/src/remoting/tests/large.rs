@@ -3,6 +3,7 @@
 use super::*;
 use crate::peers::sync::ask_master;
 use catalog::sync::{SyncBody, SyncRequest, SyncVersion, Wanted};
+use proto::{BrokerId, Epoch};
 
 fn group(name: String) -> ConsumerData {
     ConsumerData { group_name: name, ..Default::default() }
@@ -49,8 +50,8 @@ async fn a_heartbeat_of_millions_of_nothings_is_refused() {
 async fn a_slave_puts_together_what_does_not_fit_one_frame() {
     let broker = Fixture::start().await;
     heartbeat(&broker, (0..400).map(|it| format!("group-{}", it * 7919 % 10_007))).await;
-    let has = SyncVersion { master_epoch: -1, settings: 0, offsets: 0 };
-    let request = SyncRequest { broker_id: 2, has, ..SyncRequest::default() };
+    let has = SyncVersion { master_epoch: Epoch(-1), settings: 0, offsets: 0 };
+    let request = SyncRequest { broker_id: BrokerId(2), has, ..SyncRequest::default() };
     let (header, body) = ask_master(&broker.client, &broker.as_master(), "broker-a", request).await.expect("an answer");
     assert!(header.begins.is_some());
     let body: SyncBody = proto::json::from_slice(&header.packing.unpack(body).expect("unpacked")).expect("readable");

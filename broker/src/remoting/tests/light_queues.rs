@@ -9,6 +9,7 @@ use crate::peers::sync::ask_master;
 use catalog::sync::{SyncBody, SyncRequest, SyncVersion};
 use catalog::topics::TopicFile;
 use node::clock::wall_ms;
+use proto::{BrokerId, Epoch};
 use proto::{light_queue, properties};
 
 const NAMED: &str = "INNER_MULTI_DISPATCH\u{1}%LMQ%a,%LMQ%b\u{2}";
@@ -85,11 +86,11 @@ async fn what_a_light_queue_leaves_behind_can_be_deleted_and_is_no_metric() {
     let read = UpdateConsumerOffsetRequest { consumer_group, topic: topic.clone(), queue_id: 0, commit_offset: 1 };
     assert_eq!(broker.ask(request::UPDATE_CONSUMER_OFFSET, &read).await.code, response::SUCCESS);
     let sync = async |has| {
-        let ask = SyncRequest { broker_id: 2, has, wait: 0, ..SyncRequest::default() };
+        let ask = SyncRequest { broker_id: BrokerId(2), has, wait: 0, ..SyncRequest::default() };
         let (header, body) = ask_master(&broker.client, &broker.as_master(), "broker-a", ask).await.expect("an answer");
         (header.version, proto::json::from_slice::<SyncBody>(&body).expect("readable"))
     };
-    let (before, _) = sync(SyncVersion { master_epoch: -1, settings: 0, offsets: 0 }).await;
+    let (before, _) = sync(SyncVersion { master_epoch: Epoch(-1), settings: 0, offsets: 0 }).await;
     let delete = DeleteTopicRequest { topic };
     assert_eq!(broker.ask(request::DELETE_TOPIC_IN_BROKER, &delete).await.code, response::SUCCESS);
     let offsets = broker.call(Frame::request(request::GET_ALL_CONSUMER_OFFSET)).await;
@@ -111,7 +112,7 @@ async fn a_deletion_that_is_finished_late_leaves_what_a_light_queue_has_got_sinc
     let root = broker.stop().await;
     let path = root.path().join("config/topics.json");
     let read = || proto::json::from_slice::<TopicFile>(&std::fs::read(&path).expect("written")).expect("readable");
-    let (being_deleted, deleted_below) = ([("%LMQ%a".into(), 0)].into(), [("%LMQ%a".into(), end - 1)].into());
+    let (being_deleted, deleted_below) = ([("%LMQ%a".into(), Epoch(0))].into(), [("%LMQ%a".into(), end - 1)].into());
     std::fs::write(&path, proto::json::to_vec(&TopicFile { being_deleted, deleted_below, ..read() })).expect("written");
 
     let broker = Fixture::start_on(root, serve).await;

@@ -4,6 +4,7 @@ use super::*;
 use node::listener::{Limits, Listener};
 use node::remoting::{Connection, Handler, Reply};
 use parking_lot::Mutex;
+use proto::BrokerId;
 use std::sync::Arc;
 
 /// Longer than the time before a consumer's first heartbeat from which it still wants messages.
@@ -213,7 +214,7 @@ async fn two_sets(consumers: &[Frame]) -> (Fixture, Fixture) {
     let (a, b) = tokio::join!(with_history(consumers, named("a")), with_history(consumers, named("b")));
     let set = |name: &str, it: &Fixture| BrokerData {
         broker_name: name.into(),
-        broker_addrs: [(0, it.address.clone())].into(),
+        broker_addrs: [(BrokerId(0), it.address.clone())].into(),
         ..Default::default()
     };
     let queues = QueueData { broker_name: "a".into(), read_queue_nums: 1, perm: 6, ..Default::default() };

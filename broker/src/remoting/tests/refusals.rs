@@ -5,6 +5,7 @@
 use super::*;
 use crate::BrokerRole;
 use expect_test::expect_file;
+use proto::BrokerId;
 use proto::timer::RecallHandle;
 
 /// Fields that have the wall clock, or that depend on the port.
@@ -97,7 +98,7 @@ async fn empty_requests(broker: &Fixture) -> String {
 }
 
 fn as_slave(config: &mut Config) {
-    (config.broker_role, config.broker_id, config.forward_hold_millis) = (BrokerRole::Slave, 1, 10);
+    (config.broker_role, config.broker_id, config.forward_hold_millis) = (BrokerRole::Slave, BrokerId(1), 10);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,6 +3,7 @@
 use super::pipelines::in_one_write;
 use super::*;
 use proto::forward::{LogPosition, MAY_HAVE_EFFECT, Repeat};
+use proto::{BrokerId, Epoch};
 
 const TOPIC: &str = "BenchmarkTest";
 const KEY: &str = "UNIQ_KEY\u{1}k\u{2}";
@@ -87,7 +88,7 @@ async fn a_deposed_masters_send_is_not_taken_for_the_twin_before_it() {
     let stored = accepted(&broker, vec![born_at(1, 0, "a"); 2]).await;
     let size = proto::message::parse_offset_message_id(&stored[1].msg_id).expect("an id").1;
     let appended_as = |number| {
-        let first_append = Some(LogPosition { epoch: 0, begin: number * size, end: (number + 1) * size });
+        let first_append = Some(LogPosition { epoch: Epoch(0), begin: number * size, end: (number + 1) * size });
         marked(born_at(1, 0, "a"), Repeat { first_append, ..Repeat::default() })
     };
     assert_eq!(offsets(&broker, [1, 0, 2].map(appended_as).into()).await, [1, 0, 2]);
@@ -115,7 +116,8 @@ async fn repeats_need_no_place_among_the_writes_that_wait() {
     let broker = Fixture::start_with(|config| config.forward_hold_count = 1).await;
     let relayed = |number: i64| {
         let mut send = repeat(send("New", 0, &number.to_string(), KEY));
-        proto::forward::ForwardHeader { by: 2, born_host: ([10, 0, 0, 1], 4000).into(), epoch: 0 }.write(&mut send.ext);
+        proto::forward::ForwardHeader { by: BrokerId(2), born_host: ([10, 0, 0, 1], 4000).into(), epoch: Epoch(0) }
+            .write(&mut send.ext);
         send
     };
     assert_eq!(offsets(&broker, (0..10).map(relayed).collect()).await, Vec::from_iter(0..10));

@@ -5,6 +5,7 @@ use crate::peers::sync::ask_master;
 use catalog::Edit;
 use catalog::sync::{SyncBody, SyncRequest, SyncVersion};
 use catalog::topics::TopicFile;
+use proto::{BrokerId, Epoch};
 
 pub(crate) fn topic(name: &str, queues: i32, attributes: &str) -> CreateTopicRequest {
     CreateTopicRequest {
@@ -321,14 +322,14 @@ async fn operators_see_figures_settings_and_roles() {
 async fn invented_slaves_are_limited() {
     let broker = Fixture::start().await;
     let poll = async |broker_id| {
-        let has = SyncVersion { master_epoch: -1, settings: 0, offsets: 0 };
+        let has = SyncVersion { master_epoch: Epoch(-1), settings: 0, offsets: 0 };
         let header = SyncRequest { broker_id, has, wait: 0, ..SyncRequest::default() };
         broker.ask(request::BATON_METADATA_SYNC, &header).await.code
     };
     for id in (2..).take(crate::server::MOST_SLAVES) {
-        assert_eq!(poll(id).await, response::SUCCESS);
+        assert_eq!(poll(BrokerId(id)).await, response::SUCCESS);
     }
-    assert_eq!([poll(1_000).await, poll(2).await], [response::SYSTEM_BUSY, response::SUCCESS]);
+    assert_eq!([poll(BrokerId(1_000)).await, poll(BrokerId(2)).await], [response::SYSTEM_BUSY, response::SUCCESS]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -341,7 +342,8 @@ async fn a_slave_that_reads_no_updates_is_refused() {
 
 /// The answer to a slave's poll, with the version that it brings.
 async fn poll_as_slave(broker: &Fixture, has: SyncVersion) -> (SyncVersion, SyncBody) {
-    let request = SyncRequest { broker_id: 2, has, wait: DEADLINE.as_millis() as u64, ..SyncRequest::default() };
+    let request =
+        SyncRequest { broker_id: BrokerId(2), has, wait: DEADLINE.as_millis() as u64, ..SyncRequest::default() };
     let (header, body) = ask_master(&broker.client, &broker.as_master(), "broker-a", request).await.expect("an answer");
     (header.version, proto::json::from_slice(&header.packing.unpack(body).expect("unpacked")).expect("readable"))
 }
@@ -501,7 +503,7 @@ async fn a_deletion_that_was_begun_is_finished_by_the_next_process() {
     let path = root.path().join("config/topics.json");
     let mut topics: TopicFile = proto::json::from_slice(&std::fs::read(&path).expect("written")).expect("readable");
     topics.topic_config_table.remove("T").expect("it is there");
-    topics.being_deleted.insert("T".into(), 0);
+    topics.being_deleted.insert("T".into(), Epoch(0));
     std::fs::write(&path, proto::json::to_vec(&topics)).expect("written");
 
     let broker = Fixture::start_on(root, |_| {}).await;
@@ -522,7 +524,7 @@ async fn a_deletion_that_is_finished_late_leaves_the_messages_of_later_epochs() 
     let path = root.path().join("config/topics.json");
     let mut topics: TopicFile = proto::json::from_slice(&std::fs::read(&path).expect("written")).expect("readable");
     topics.topic_config_table.remove("T").expect("it is there");
-    topics.being_deleted.insert("T".into(), -1);
+    topics.being_deleted.insert("T".into(), Epoch(-1));
     std::fs::write(&path, proto::json::to_vec(&topics)).expect("written");
 
     let broker = Fixture::start_on(root, |_| {}).await;

@@ -19,7 +19,7 @@ use crate::queues::offsets::{QueueOffsets, has_queue_offset};
 use proto::ha::EpochEntry;
 use proto::message::{BLANK_SIZE, MAGIC_V2, MIN_SIZE, Record, RecordCheck, check, encode_blank};
 use proto::properties::{MAX_BYTES, VALUE_END};
-use proto::{EPOCH_LIMIT, Epoch, Offset};
+use proto::{Epoch, Offset};
 use std::io::{self, Read, Write};
 use std::ops::Range;
 
@@ -136,7 +136,8 @@ impl Converter {
             && (HEADER + MIN_SIZE..=room - BLANK_SIZE).contains(&size)
             && self.next_index.is_none_or(|it| it == index);
         // 0 is the epoch of a log without epochs.
-        let epoch = Epoch::try_from(term.checked_add(1)?).ok().filter(|it| (1..EPOCH_LIMIT).contains(it))?;
+        let epoch =
+            term.checked_add(1)?.try_into().ok().map(Epoch).filter(|it| (Epoch::FIRST..Epoch::LIMIT).contains(it))?;
         (is_entry && epoch >= self.last_epoch()).then_some(Entry { size, index, epoch })
     }
 
@@ -145,9 +146,7 @@ impl Converter {
     pub fn has_later_entry(&self, rest: &[u8], end: Offset) -> bool {
         let headers = rest.windows(HEADER).filter_map(|it| it.first_chunk::<HEADER>());
         (end..).zip(headers).skip(1).any(|(at, header)| {
-            begins_entry(header, at)
-                && Some(long(header, 8)) > self.next_index
-                && long(header, 16) >= i64::from(self.last_epoch()) - 1
+            begins_entry(header, at) && Some(long(header, 8)) > self.next_index && long(header, 16) >= self.last_term()
         })
     }
 
@@ -157,12 +156,17 @@ impl Converter {
             && rest.first_chunk().is_some_and(|header| {
                 begins_entry(header, end)
                     && Some(long(header, 8)) == self.next_index
-                    && long(header, 16) < i64::from(self.last_epoch()) - 1
+                    && long(header, 16) < self.last_term()
             })
     }
 
+    /// DLedger's terms begin with 0, and epochs with 1.
+    fn last_term(&self) -> i64 {
+        self.last_epoch().previous().get().into()
+    }
+
     fn last_epoch(&self) -> Epoch {
-        self.epochs.last().map_or(0, |it| it.epoch)
+        self.epochs.last().map_or(Epoch::ZERO, |it| it.epoch)
     }
 
     /// Notes that the converted log has this entry.

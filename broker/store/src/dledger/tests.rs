@@ -4,6 +4,7 @@ use super::*;
 use crate::Store;
 use crate::log::scan::{Step, Verify, step};
 use crate::tests::{FILE_SIZE, bodies, config, master, message, replicated};
+use proto::Epoch;
 use proto::message::Message;
 use std::collections::BTreeMap;
 
@@ -59,7 +60,7 @@ fn messages_of_dledger_are_served_and_their_queues_go_on() {
 
     let carried = convert(config(root.path()), &from, OnDamage::EndLog, &|| false).unwrap();
     let [first, second] = carried.epochs[..] else { panic!("{:?}", carried.epochs) };
-    assert_eq!((first, second.epoch), (EpochEntry { epoch: 2, start: 0 }, 4));
+    assert_eq!((first, second.epoch), (EpochEntry { epoch: Epoch(2), start: 0 }, Epoch(4)));
     let kept = carried.put_in_place().unwrap();
     assert!(kept.join("data").is_dir() && !from.exists());
 

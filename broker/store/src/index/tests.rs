@@ -6,6 +6,7 @@ use super::*;
 use crate::disk::NoObserver;
 use crate::tests::{config, master, master_by_hand, message, wait};
 use crate::{BackgroundTask, DiskAccess, DiskObserver, Store, StoreConfig};
+use proto::Epoch;
 use proto::message::Record;
 use std::io;
 use std::ops::ControlFlow;
@@ -217,10 +218,10 @@ fn the_index_is_cut_with_the_log() {
         work(&store);
         let to = position(&store, kept);
         store.close_writes("deposed");
-        store.truncate(to, 1).unwrap();
+        store.truncate(to, Epoch(1)).unwrap();
         assert!(query(&store, "u39", 9).is_empty(), "the index itself may not know of the cut yet");
         store.seal_tail().unwrap();
-        store.open_writes(2);
+        store.open_writes(Epoch(2));
         // The new records have other sizes, so that old entries point into their middle.
         let mut other = message("T", 0, "x".repeat(77));
         other.properties = "UNIQ_KEY\u{1}other\u{2}".into();
@@ -315,7 +316,7 @@ fn a_round_ends_if_the_log_was_cut_within_its_first_record() {
     let store = master_by_hand(StoreConfig { index: Some(SMALL), ..config(dir.path()) }, Arc::new(NoObserver));
     let end = store.append(&[message("T", 0, "body")]).unwrap().end;
     store.close_writes("another replica is master");
-    store.truncate(end - 1, 1).unwrap();
+    store.truncate(end - 1, Epoch(1)).unwrap();
     store.positions.dispatched.store(end, std::sync::atomic::Ordering::Release);
     let index = store.index.as_ref().unwrap();
     assert_eq!(store.index_once(index), Ok(crate::queues::dispatch::Next::Pause));

@@ -45,12 +45,12 @@ impl Store {
 
     /// Keeps a damaged part of the log, durably. Call this just before a filler takes its place.
     pub(crate) fn keep_damaged(&self, part: Range<Offset>) -> Result<TruncatedTail, StoreError> {
-        self.keep(0, part, LogFiles::Stay)
+        self.keep(Epoch::ZERO, part, LogFiles::Stay)
     }
 
     fn keep(&self, epoch: Epoch, part: Range<Offset>, files: LogFiles) -> Result<TruncatedTail, StoreError> {
         let Range { start: from, end: to } = part;
-        let (parent, epoch) = (self.parent_of_tails(), epoch.max(0));
+        let (parent, epoch) = (self.parent_of_tails(), epoch.max(Epoch::ZERO));
         let dir = parent.join(TAILS);
         std::fs::create_dir_all(&dir).at(&dir, "create")?;
         let (unfinished, path) = (dir.join(UNFINISHED), dir.join(format!("{epoch}-{from}-{to}")));
@@ -181,7 +181,7 @@ impl Store {
     fn split_record(&self, epoch: Epoch, file: &MappedFile, part: Range<Offset>) -> Option<Vec<u8>> {
         let head = file.position(part.start)..file.position(part.end);
         let mut tails = self.truncated_tails();
-        tails.sort_by_key(|it| it.epoch.abs_diff(epoch));
+        tails.sort_by_key(|it| it.epoch.get().abs_diff(epoch.get()));
         tails.iter().filter(|it| it.from == part.end).find_map(|next| {
             file.populate(head.clone()).ok()?;
             let mut both = file.bytes(head.clone()).chain(File::open(next.path.join(file_name(next.from))).ok()?);

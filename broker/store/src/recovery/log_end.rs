@@ -8,9 +8,9 @@ use crate::log::scan::{Step, Verify, may_lack_queue_offset};
 use crate::queues::offsets::{QueueOffsets, has_queue_offset};
 use crate::recovery::host_boot;
 use crate::{Recovery, Store, StoreError};
-use proto::Offset;
 use proto::message::Record;
 use proto::message::checksum::Checksum;
+use proto::{Epoch, Offset};
 use tracing::warn;
 
 /// Bytes that one append writes at most with the default `maxMessageSize`, with room to spare.
@@ -171,7 +171,7 @@ impl Store {
                     host_boot::note_possible_loss(&self.config.root, &self.disk)?;
                 }
                 note += &format!("; intact records stood behind (at {next}), ");
-                note += &match self.keep_tail(0, end.at, data_end) {
+                note += &match self.keep_tail(Epoch::ZERO, end.at, data_end) {
                     Ok(kept) => format!("kept in {}", kept.path.display()),
                     // A broker with a full disk has to start.
                     Err(error) if is_last_append => format!("not kept: {error}"),

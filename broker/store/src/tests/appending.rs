@@ -1,6 +1,7 @@
 //! Appending and reading.
 
 use super::*;
+use proto::Epoch;
 use proto::message::{BLANK_SIZE, RecordCheck, check, sys_flag};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -10,7 +11,7 @@ fn what_is_appended_is_read_in_queue_order() {
     let store = master(config(dir.path()));
     for i in 0..20 {
         let appended = store.append(&[message("T", i % 2, format!("m{i}"))]).unwrap();
-        assert_eq!((appended.epoch, appended.queue_offset), (1, i64::from(i / 2)));
+        assert_eq!((appended.epoch, appended.queue_offset), (Epoch(1), i64::from(i / 2)));
     }
     wait_dispatched(&store);
     assert_eq!(bodies(&store, "T", 1), (0..10).map(|i| format!("m{}", 2 * i + 1)).collect::<Vec<_>>());
@@ -164,10 +165,10 @@ fn a_closed_store_refuses_and_says_why() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(config(dir.path())).unwrap().0;
     assert!(matches!(store.append(&[message("T", 0, "x")]), Err(PutError::Closed(why)) if why == "starting"));
-    store.open_writes(3);
-    assert_eq!(store.append(&[message("T", 0, "x")]).unwrap().epoch, 3);
+    store.open_writes(Epoch(3));
+    assert_eq!(store.append(&[message("T", 0, "x")]).unwrap().epoch, Epoch(3));
     assert!(store.append_replicated(store.max_offset(), b"x").is_err());
-    assert!(store.truncate(0, 1).is_err());
+    assert!(store.truncate(0, Epoch(1)).is_err());
     store.close_writes("deposed");
     assert!(matches!(store.append(&[message("T", 0, "x")]), Err(PutError::Closed(why)) if why == "deposed"));
 }
@@ -226,7 +227,7 @@ fn a_full_disk_fails_appends_but_not_reads_and_passes_by_itself() {
     let full = &disk.0;
     let (store, _) = Store::open_without_threads(config(dir.path()), disk.clone()).unwrap();
     store.start_threads().unwrap();
-    store.open_writes(1);
+    store.open_writes(Epoch(1));
     store.append(&[message("T", 0, "before")]).unwrap();
     full.store(true, Ordering::SeqCst);
     let mut appended = 1;

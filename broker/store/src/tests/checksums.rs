@@ -1,6 +1,7 @@
 //! Checksums over whole records: no change of a record or of its queue entry reaches a reader.
 
 use super::*;
+use proto::Epoch;
 use proto::message::checksum::Checksum;
 use proto::properties::MAX_BYTES;
 use std::os::unix::fs::FileExt;
@@ -293,8 +294,8 @@ fn each_record_gets_its_own_checksum_unless_its_properties_leave_no_room() {
 fn what_follows_a_cut_need_not_have_checksums() {
     let stopped = Stopped::new();
     let store = stopped.open();
-    store.truncate(stopped.offsets[CHANGED], 1).unwrap();
-    store.open_writes(2);
+    store.truncate(stopped.offsets[CHANGED], Epoch(1)).unwrap();
+    store.open_writes(Epoch(2));
     store.append(&[message("T", 0, "plain")]).unwrap();
     drop(store);
     let store = stopped.open();

@@ -1,6 +1,7 @@
 //! Damage of the log: readers find it, another replica's bytes repair it, and without replicas readers pass it.
 
 use super::*;
+use proto::Epoch;
 use std::os::unix::fs::FileExt;
 
 const COUNT: usize = 60;
@@ -320,7 +321,7 @@ fn a_repair_that_comes_after_a_cut_changes_nothing() {
     let store = Store::open(config(dir.path())).unwrap().0;
     store.get("T", 0, 30, 60, 1 << 20, &|_| true);
     let [damage] = &store.damages()[..] else { panic!("one place") };
-    store.truncate(at, 1).unwrap();
+    store.truncate(at, Epoch(1)).unwrap();
     store.append_replicated(at, &[b'x'; 1000]).unwrap();
     assert_eq!(store.repair(damage, &good[damage.position..]).unwrap(), RepairResult::Done);
     assert!(store.holds(at, &[b'x'; 1000]).unwrap());
@@ -651,7 +652,7 @@ fn a_log_that_was_set_aside_counts_as_lost_until_it_is_copied_again() {
     store.note_loss(end).unwrap();
     // The answer to an earlier registration may arrive before the cut.
     store.losses_reported().unwrap();
-    store.truncate(0, 1).unwrap();
+    store.truncate(0, Epoch(1)).unwrap();
     store.append_replicated(0, &log[..1000]).unwrap();
     assert!(store.lacks_lost_bytes());
     // The registration of a running process reports no loss.

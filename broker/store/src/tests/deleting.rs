@@ -1,6 +1,7 @@
 //! Deletion of topics while other tasks run, and expired files.
 
 use super::*;
+use proto::Epoch;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 fn append(store: &Store, topic: &str, body: &str) -> Appended {
@@ -173,11 +174,11 @@ fn a_master_that_was_replaced_deletes_no_topic() {
     let store = master_by_hand(config(dir.path()), Arc::new(NoObserver));
     append(&store, "T", "new");
     store.close_writes("another replica is master");
-    assert!(store.delete_topic_at(1, "T", None).is_err());
-    store.open_writes(2);
-    assert!(store.delete_topic_at(1, "T", Some(store.max_offset())).is_err());
+    assert!(store.delete_topic_at(Epoch(1), "T", None).is_err());
+    store.open_writes(Epoch(2));
+    assert!(store.delete_topic_at(Epoch(1), "T", Some(store.max_offset())).is_err());
     assert_eq!(store.deleted_topics(), []);
-    store.delete_topic_at(2, "T", None).unwrap();
+    store.delete_topic_at(Epoch(2), "T", None).unwrap();
     assert_eq!(store.deleted_topics().len(), 1);
 }
 

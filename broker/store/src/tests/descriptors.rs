@@ -1,6 +1,7 @@
 //! Stores whose process may open fewer files than they have queues, or none for a while.
 
 use super::*;
+use proto::Epoch;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::fs::File;
 use std::process::Command;
@@ -116,7 +117,7 @@ fn a_truncation_waits_for_a_free_descriptor() {
     [BackgroundTask::Dispatch, BackgroundTask::Checkpoint].iter().for_each(|it| store.run_task(*it));
     store.close_writes("deposed");
     disk.0.store(4, Ordering::SeqCst);
-    store.truncate(ends[9], 1).unwrap();
+    store.truncate(ends[9], Epoch(1)).unwrap();
     assert_eq!((disk.0.load(Ordering::SeqCst), store.health.failed.get()), (0, None));
     assert!((0..3).all(|queue_id| store.queue_bounds("T", queue_id).is_some_and(|it| it.1 >= 3)));
     assert_eq!(store.queues().iter().map(|it| store.queue_bounds(&it.0, it.1).unwrap().1).sum::<i64>(), 10);

@@ -2,6 +2,7 @@
 //! sync of that page may be trusted (S11).
 
 use super::*;
+use proto::Epoch;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -235,9 +236,9 @@ fn what_no_queue_had_room_for_and_was_cut_does_not_come_back() {
     store.run_task(BackgroundTask::Dispatch);
     disk.0.store(false, Ordering::SeqCst);
     store.close_writes("deposed");
-    store.truncate(cut.offsets[0], 1).unwrap();
+    store.truncate(cut.offsets[0], Epoch(1)).unwrap();
     store.seal_tail().unwrap();
-    store.open_writes(2);
+    store.open_writes(Epoch(2));
     store.append(&[message("T", 0, "new")]).unwrap();
     store.run_task(BackgroundTask::Dispatch);
     assert_eq!(bodies(&store, "T", 0), ["kept", "new"]);
@@ -543,7 +544,7 @@ fn a_log_whose_last_file_is_missing_can_be_cut() {
     store.close_writes("deposed");
     let last = store.log.files().last().unwrap().path.clone();
     std::fs::remove_file(last).unwrap();
-    store.truncate(ends[3], 1).unwrap();
+    store.truncate(ends[3], Epoch(1)).unwrap();
     store.append_replicated(ends[3], b"more").unwrap();
 }
 
@@ -556,7 +557,7 @@ fn a_truncation_that_fails_before_it_begins_leaves_no_intent() {
     let ends: Vec<_> = (0..5).map(|_| store.append(&[message("T", 0, "body")]).unwrap().end).collect();
     store.close_writes("deposed");
     disk.on.store(true, Ordering::SeqCst);
-    assert!(store.truncate(ends[2], 1).is_err());
+    assert!(store.truncate(ends[2], Epoch(1)).is_err());
     assert_eq!((store.health.failed.get(), store.max_offset()), (None, ends[4]));
     drop(store);
     assert_eq!(Store::open(config(dir.path())).unwrap().1.max_offset, ends[4]);
@@ -573,7 +574,7 @@ fn a_truncation_vouches_for_no_queue_whose_sync_failed() {
     store.run_task(BackgroundTask::Checkpoint);
     disk.on.store(false, Ordering::SeqCst);
     store.close_writes("deposed");
-    assert!(store.truncate(ends[3], 1).is_err());
+    assert!(store.truncate(ends[3], Epoch(1)).is_err());
     assert_eq!(store.checkpoint.saved().verified.map(|it| it.dispatched), Some(0), "the empty log");
 }
 

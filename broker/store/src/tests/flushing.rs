@@ -1,6 +1,7 @@
 //! Checkpoints while messages are appended, cut and deleted.
 
 use super::*;
+use proto::Epoch;
 
 /// A store with one dispatched message of U. Returns the log's end, too.
 fn store_with_u(dir: &Path) -> (StoreThreads, Offset) {
@@ -32,7 +33,7 @@ fn what_was_noted_for_a_checkpoint_does_not_outlive_a_cut_or_a_deletion() {
         |store, _| store.delete_topic("T").unwrap(),
         |store, end_of_u| {
             store.close_writes("another replica is master");
-            store.truncate(end_of_u, 1).unwrap();
+            store.truncate(end_of_u, Epoch(1)).unwrap();
         },
     ];
     for remove_t in removals {

@@ -1,6 +1,7 @@
 //! Folders that have changed: a disk that is not mounted, a mistyped path, another store's log.
 
 use super::*;
+use proto::Epoch;
 use std::fs;
 
 fn refused(config: StoreConfig) -> String {
@@ -75,7 +76,7 @@ fn the_log_of_another_store_is_refused_until_somebody_accepts_it() {
     wait_dispatched(&store);
     assert_eq!(bodies(&store, "T", 0), ["other 0", "other 1", "other 2"]);
     store.seal_tail().unwrap();
-    store.open_writes(2);
+    store.open_writes(Epoch(2));
     assert_eq!(store.append(&[message("T", 0, "new")]).unwrap().queue_offset, 10, "consumers have read up to there");
     store.shutdown().unwrap();
     drop(store);
@@ -93,7 +94,7 @@ fn a_log_that_is_accepted_as_lost_begins_anew_and_queues_go_on_with_their_number
     let (store, recovery) = Store::open(replicated(dir.path())).unwrap();
     assert!(recovery.lost_flushed);
     assert_eq!((store.max_offset(), store.queue_bounds("T", 0)), (0, Some((10, 10))));
-    store.open_writes(2);
+    store.open_writes(Epoch(2));
     assert_eq!(store.append(&[message("T", 0, "new")]).unwrap().queue_offset, 10);
 }
 

@@ -2,6 +2,7 @@
 
 use super::*;
 use proptest::prelude::*;
+use proto::Epoch;
 
 #[derive(Clone, Debug)]
 enum Op {
@@ -98,7 +99,7 @@ fn run(ops: Vec<Op>) {
             Op::Append { queue, count, size } => {
                 model.seal(store.seal_tail().unwrap());
                 confirmed = confirmed.min(model.end);
-                store.open_writes(1);
+                store.open_writes(Epoch(1));
                 let batch: Vec<_> = (0..count).map(|_| message("T", queue, model.body(size))).collect();
                 // Append some messages as a batch, others one by one.
                 let appended = if size % 2 == 0 && count * size <= 2048 {
@@ -125,7 +126,7 @@ fn run(ops: Vec<Op>) {
                     ahead.append_replicated(0, &log_bytes(&store)).unwrap();
                 }
                 ahead.seal_tail().unwrap();
-                ahead.open_writes(2);
+                ahead.open_writes(Epoch(2));
                 let batch: Vec<_> = (0..count).map(|i| message("T", (i % 3) as i32, model.body(100))).collect();
                 let from = model.end;
                 for message in &batch {
@@ -150,7 +151,7 @@ fn run(ops: Vec<Op>) {
             Op::Truncate { record, back } => {
                 let Some(end) = model.records.get(record % model.records.len().max(1)).map(|r| r.end) else { continue };
                 let to = (end - back).max(0);
-                let tail = store.truncate(to, 1).unwrap();
+                let tail = store.truncate(to, Epoch(1)).unwrap();
                 assert_eq!(tail.is_some(), to < model.end, "{trace}");
                 model.cut(to.min(model.end));
                 confirmed = confirmed.min(model.end);

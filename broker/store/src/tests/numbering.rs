@@ -1,6 +1,7 @@
 //! With which queue offset a queue continues when the log no longer tells.
 
 use super::*;
+use proto::Epoch;
 
 fn end(topic: &str, queue_id: i32, end: i64) -> QueueEnd {
     QueueEnd { topic: topic.to_owned(), queue_id, end }
@@ -12,7 +13,7 @@ fn by_hand(root: &Path) -> StoreThreads {
 
 fn lead(store: &Store) {
     store.seal_tail().unwrap();
-    store.open_writes(2);
+    store.open_writes(Epoch(2));
 }
 
 fn append(store: &Store, topic: &str) -> i64 {
@@ -225,13 +226,13 @@ fn numbers_that_were_left_out_may_be_used_after_a_cut() {
         copy(first, "first");
         let cut = copy(first + 3, "cut");
         assert_eq!(store.queue_bounds("T", 0), Some((first, first + 4)));
-        store.truncate(cut, 1).unwrap();
+        store.truncate(cut, Epoch(1)).unwrap();
         assert_eq!(store.queue_bounds("T", 0), Some((first, first + 1)), "a consumer skips no number that may come");
         copy(first + 1, "second");
         copy(first + 2, "third");
         assert_eq!(bodies(&store, "T", 0), ["first", "second", "third"]);
         // A master without any of the queue's messages begins below the first of them.
-        store.truncate(0, 1).unwrap();
+        store.truncate(0, Epoch(1)).unwrap();
         copy(first + 1, "anew");
         assert_eq!(bodies(&store, "T", 0), ["anew"]);
     }
@@ -243,7 +244,7 @@ fn a_queue_does_not_begin_behind_a_message_of_an_earlier_mastership() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(replicated(dir.path())).unwrap().0;
     store.seal_tail().unwrap();
-    store.open_writes(1);
+    store.open_writes(Epoch(1));
     store.append(&[message("T", 0, "not confirmed")]).unwrap();
     store.close_writes("deposed");
     store.raise_queue_ends(&[QueueEnd { topic: "T".into(), queue_id: 0, end: 1 }]).unwrap();

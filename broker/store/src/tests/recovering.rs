@@ -1,6 +1,7 @@
 //! Recovery of a store from intact and damaged files.
 
 use super::*;
+use proto::Epoch;
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;
 
@@ -181,7 +182,7 @@ fn recovery_keeps_every_intact_message_and_says_what_it_cut() {
             assert!(recovery.cut.iter().all(|cut| cut.contains(said)), "{case}: {:?}", recovery.cut);
             assert_eq!(seen(&store), halves(0..*kept), "{case}");
             // The store takes appends as before, and recovers once more after a crash.
-            store.open_writes(2);
+            store.open_writes(Epoch(2));
             fill(&store, *kept..55);
             assert_eq!(seen(&store), halves(0..55), "{case}, then appended");
             drop(store);
@@ -205,7 +206,7 @@ fn a_corrupt_middle_is_kept_aside() {
     overwrite(dir.path(), appended[20].end - 40, b"?");
     let (store, _) = Store::open(replicated(dir.path())).unwrap();
     let [tail] = &store.truncated_tails()[..] else { panic!("one tail") };
-    assert_eq!((tail.epoch, tail.from), (0, appended[20].offsets[0]));
+    assert_eq!((tail.epoch, tail.from), (Epoch(0), appended[20].offsets[0]));
     let kept = truncating::kept_bytes(tail);
     let intact = (appended[21].offsets[0] - tail.from) as usize;
     assert_eq!(kept[intact..before.len() - tail.from as usize], before[appended[21].offsets[0] as usize..]);
@@ -277,7 +278,7 @@ fn queue_offsets_count_messages_that_were_not_confirmed() {
     assert_eq!((recovery.max_offset, store.confirm_offset()), (appended[9].end, appended[3].end));
     assert_eq!(seen(&store), halves(0..4), "visibility ends at the confirm offset");
     store.seal_tail().unwrap();
-    store.open_writes(2);
+    store.open_writes(Epoch(2));
     let next = fill(&store, 10..12);
     assert_eq!(next.iter().map(|a| a.queue_offset).collect::<Vec<_>>(), [5, 5], "queue offsets do not");
     store.set_confirm_offset(next[1].end);
@@ -292,7 +293,7 @@ fn a_confirm_offset_inside_a_cut_record_does_not_confirm_what_comes_in_its_place
     store.set_confirm_offset(appended[3].end);
     wait("four are visible", || seen(&store) == halves(0..4));
     store.close_writes("deposed");
-    store.truncate(appended[3].end - 1, 1).unwrap();
+    store.truncate(appended[3].end - 1, Epoch(1)).unwrap();
     store.shutdown().unwrap();
     drop(store);
     let store = master(replicated(dir.path()));
@@ -327,7 +328,7 @@ fn a_slave_s_half_record_is_cut_before_it_becomes_master() {
             assert_eq!(slave.max_offset(), appended[7].offsets[0]);
         }
         assert_eq!(slave.seal_tail().unwrap(), appended[7].offsets[0]);
-        slave.open_writes(2);
+        slave.open_writes(Epoch(2));
         assert_eq!(fill(&slave, 7..9).last().unwrap().end, appended[8].end);
         slave.set_confirm_offset(appended[8].end);
         wait("nine are visible", || seen(&slave) == halves(0..9));
@@ -347,7 +348,7 @@ fn a_record_of_an_impossible_place_leaves_its_queue_as_it_is() {
         }
         store.append_replicated(0, &log).unwrap();
         store.seal_tail().unwrap();
-        store.open_writes(2);
+        store.open_writes(Epoch(2));
         assert_eq!(store.append(&[message("T", 0, "d")]).unwrap().queue_offset, 3, "behind {impossible}");
         store.set_confirm_offset(i64::MAX);
         wait_dispatched(&store);
@@ -378,7 +379,7 @@ fn a_log_may_start_anywhere() {
         store.start_at(at).unwrap();
         assert_eq!((store.max_offset(), store.min_offset()), (at, -1));
         store.seal_tail().unwrap();
-        store.open_writes(1);
+        store.open_writes(Epoch(1));
         fill(&store, 0..40);
         assert_eq!(store.min_offset(), at);
         for _ in 0..2 {

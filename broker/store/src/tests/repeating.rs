@@ -2,6 +2,7 @@
 
 use super::*;
 use node::clock::{Virtual, simulate};
+use proto::Epoch;
 
 fn first_copy(store: &Store, count: usize, body: &str) -> Option<i64> {
     let repeat = message("T", 1, body);
@@ -48,9 +49,9 @@ fn the_table_follows_a_cut() {
     append(&store, "cut off");
     assert_eq!(first_copy(&store, 10, "cut off"), Some(1));
     store.close_writes("deposed");
-    store.truncate(end, 2).unwrap();
+    store.truncate(end, Epoch(2)).unwrap();
     store.seal_tail().unwrap();
-    store.open_writes(3);
+    store.open_writes(Epoch(3));
     append(&store, "new");
     assert_eq!(["kept", "cut off", "new"].map(|it| first_copy(&store, 10, it)), [Some(0), None, Some(1)]);
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::log::scan::SECTOR;
+use proto::Epoch;
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;
 
@@ -168,7 +169,7 @@ fn a_record_with_a_number_that_was_left_out_before_is_not_taken_for_torn() {
     store.append_replicated(0, &cut).unwrap();
     store.set_confirm_offset(i64::MAX);
     store.run_task(BackgroundTask::Dispatch);
-    store.truncate(fourth as i64, 1).unwrap();
+    store.truncate(fourth as i64, Epoch(1)).unwrap();
     store.append_replicated(fourth as i64, &log[fourth..]).unwrap();
     drop(store);
     let (store, recovery) = Store::open(replicated(dir.path())).unwrap();

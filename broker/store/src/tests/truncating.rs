@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::log::truncate::StopAfter;
+use proto::Epoch;
 use std::ops::Range;
 
 fn body(i: i64, generation: char) -> String {
@@ -34,7 +35,7 @@ fn a_crash_at_any_step_never_brings_the_tail_back() {
             let before = log_bytes(&store);
             let to = old[keep].offsets[0];
             store.close_writes("deposed");
-            let done = store.truncate_until(to, 7, stop);
+            let done = store.truncate_until(to, Epoch(7), stop);
             assert_eq!(done.is_ok(), stop == StopAfter::Never, "{case}");
             if stop != StopAfter::Never && stop != StopAfter::AfterCopy {
                 assert!(
@@ -48,14 +49,14 @@ fn a_crash_at_any_step_never_brings_the_tail_back() {
             assert_eq!(recovery.max_offset, if undone { old[39].end } else { to }, "{case}");
             assert!(recovery.cut.is_empty(), "{case}: {:?}", recovery.cut);
             let [tail] = &store.truncated_tails()[..] else { panic!("{case}: one tail") };
-            assert_eq!((tail.epoch, tail.from, tail.to), (7, to, old[39].end), "{case}");
+            assert_eq!((tail.epoch, tail.from, tail.to), (Epoch(7), to, old[39].end), "{case}");
             assert_eq!(kept_bytes(tail), before[to as usize..], "{case}");
             if undone {
-                store.truncate(to, 7).unwrap();
+                store.truncate(to, Epoch(7)).unwrap();
             }
             // The new records have exactly the size of the old ones. So after a crash recovery would find old records
             // right behind the new ones.
-            store.open_writes(8);
+            store.open_writes(Epoch(8));
             let new = fill(&store, keep as i64..keep as i64 + 5, 'b');
             assert_eq!((new[0].offsets[0], new[0].queue_offset), (to, keep as i64), "{case}");
             drop(store);
@@ -103,7 +104,7 @@ fn whole_files_of_a_cut_tail_are_kept_without_a_copy_where_the_disk_can_link_the
         let to = old[3].offsets[0];
         let inodes: Vec<u64> = of_log.keys().map(|it| inode(dir.path().join("commitlog").join(it))).collect();
         store.close_writes("deposed");
-        let kept = store.truncate(to, 1).unwrap().unwrap();
+        let kept = store.truncate(to, Epoch(1)).unwrap().unwrap();
         assert_eq!(kept_bytes(&kept), before[to as usize..]);
         let names = files(&kept.path).into_keys().collect::<Vec<_>>();
         assert_eq!(names[0], log::mapped_file::file_name(to), "the file that is cut in its middle");
@@ -136,13 +137,13 @@ fn a_cut_inside_a_record_is_exact_and_the_rest_may_come_again() {
     store.close_writes("deposed");
     for to in [old[30].offsets[0] + 50, old[12].end - 1, old[12].offsets[0] + 4, FILE_SIZE as i64 - 3, FILE_SIZE as i64]
     {
-        let tail = store.truncate(to, 1).unwrap().unwrap();
+        let tail = store.truncate(to, Epoch(1)).unwrap().unwrap();
         assert_eq!((tail.from, tail.to, store.max_offset()), (to, bytes.len() as i64, to));
         let whole = old.iter().filter(|a| a.end <= to).count();
         wait_dispatched(&store);
         assert_eq!(bodies(&store, "T", 0).len(), whole);
         assert!(store.flushed_offset() <= to && store.confirm_offset() <= to);
-        assert_eq!(store.truncate(to, 1).unwrap(), None, "nothing left to cut");
+        assert_eq!(store.truncate(to, Epoch(1)).unwrap(), None, "nothing left to cut");
         store.append_replicated(to, &bytes[to as usize..]).unwrap();
         wait_dispatched(&store);
         assert_eq!(bodies(&store, "T", 0), (0..40).map(|i| body(i, 'a')).collect::<Vec<_>>());
@@ -155,10 +156,10 @@ fn a_cut_below_the_log_empties_it() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(config(dir.path())).unwrap().0;
     store.start_at(2 * FILE_SIZE as i64).unwrap();
-    store.open_writes(1);
+    store.open_writes(Epoch(1));
     fill(&store, 0..30, 'a');
     store.close_writes("deposed");
-    store.truncate(100, 1).unwrap();
+    store.truncate(100, Epoch(1)).unwrap();
     assert_eq!((store.max_offset(), store.min_offset()), (100, -1));
     assert_eq!(bodies(&store, "T", 0), Vec::<String>::new());
     store.start_at(3 * FILE_SIZE as i64).unwrap();
@@ -174,14 +175,14 @@ fn an_emptied_log_goes_on_where_it_was_cut_whatever_was_its_start_before() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(replicated(dir.path())).unwrap().0;
         store.start_at(file_size + 100).unwrap();
-        store.open_writes(1);
+        store.open_writes(Epoch(1));
         fill(&store, 0..3, 'a');
         store.close_writes("deposed");
-        store.truncate(to, 1).unwrap();
+        store.truncate(to, Epoch(1)).unwrap();
         drop(store);
         let (store, recovery) = Store::open(replicated(dir.path())).unwrap();
         assert_eq!((recovery.max_offset, store.min_offset()), (to, -1));
-        store.open_writes(2);
+        store.open_writes(Epoch(2));
         fill(&store, 0..3, 'b');
         assert_eq!(store.min_offset(), to);
     }
@@ -201,7 +202,7 @@ fn a_log_that_recovery_empties_is_not_taken_for_a_new_one() {
     let begin = store.min_offset();
     let first = old.iter().find(|it| it.offsets[0] == begin).unwrap();
     assert!(begin > 0 && first.queue_offset > 0);
-    store.truncate(first.end - 3, 1).unwrap();
+    store.truncate(first.end - 3, Epoch(1)).unwrap();
     drop(store);
     for start in 0..3 {
         let (store, recovery) = Store::open(replicated(dir.path())).unwrap();
@@ -217,7 +218,7 @@ async fn whoever_waits_for_a_cut_byte_is_told() {
     let store = master(config(dir.path()));
     let end = fill(&store, 0..3, 'a')[2].end;
     store.close_writes("deposed");
-    store.truncate(10, 1).unwrap();
+    store.truncate(10, Epoch(1)).unwrap();
     assert!(store.wait_flushed(end).await.is_err());
 }
 
@@ -241,7 +242,7 @@ fn an_intent_is_dropped_only_if_rocketmq_has_stored_messages_since() {
         wait_dispatched(&store);
         store.save_checkpoint().unwrap();
         store.close_writes("deposed");
-        store.truncate_until(old[3].end, 1, StopAfter::AfterIntent).unwrap_err();
+        store.truncate_until(old[3].end, Epoch(1), StopAfter::AfterIntent).unwrap_err();
         let timestamp = store.checkpoint.saved().logics_timestamp + i64::from(has_stored);
         drop(store);
         // RocketMQ writes its own positions, and no checksum.
@@ -306,7 +307,7 @@ fn the_checkpoint_of_a_cut_vouches_for_nothing_that_is_not_on_disk() {
     store.close_writes("deposed");
     assert!(disk.0.lock().iter().any(|it| it.0.starts_with(dir.path().join("commitlog"))), "nothing more was flushed");
     let to = old[50].end;
-    store.truncate(to, 1).unwrap();
+    store.truncate(to, Epoch(1)).unwrap();
     assert_eq!(store.checkpoint.saved().verified.map(|it| it.dispatched), Some(to));
     let of_store = |path: &Path| path.exists() && !path.ends_with("checkpoint");
     let unsynced: Vec<_> = disk.0.lock().iter().filter(|it| of_store(&it.0)).cloned().collect();
@@ -324,7 +325,7 @@ fn a_cut_of_what_no_consumer_has_seen_does_not_sync_the_queues() {
     store.set_confirm_offset(old[40].end);
     store.run_task(BackgroundTask::Dispatch);
     store.close_writes("deposed");
-    store.truncate(old[50].end, 1).unwrap();
+    store.truncate(old[50].end, Epoch(1)).unwrap();
     assert!(disk.0.lock().iter().any(|it| it.0.starts_with(dir.path().join("consumequeue"))));
     drop(store);
     let (store, recovery) = Store::open_without_threads(replicated(dir.path()), Arc::new(NoObserver)).unwrap();
@@ -374,9 +375,9 @@ fn tails_that_were_cut_expire_like_messages() {
     let store = master(replicated(dir.path()));
     let old = fill(&store, 0..5, 'a');
     store.close_writes("deposed");
-    store.truncate(old[2].end, 1).unwrap();
+    store.truncate(old[2].end, Epoch(1)).unwrap();
     // A replica that knows of no epoch yet has −1. Earlier versions of Baton wrote that into the name.
-    let kept = store.truncate(old[1].end, -1).unwrap().unwrap();
+    let kept = store.truncate(old[1].end, Epoch(-1)).unwrap().unwrap();
     assert!(store.truncated_tails().contains(&kept));
     std::fs::create_dir(dir.path().join("truncated/-1-0-500")).unwrap();
     let now = node::clock::wall_ms();
@@ -398,9 +399,17 @@ fn the_oldest_tails_go_when_there_are_too_many_bytes_of_them() {
     }
     let epochs = || store.truncated_tails().iter().map(|it| it.epoch).collect::<Vec<_>>();
     assert_eq!(store.limit_truncated(5000, NewestTail::Stays).unwrap(), 0);
-    assert_eq!((store.limit_truncated(1100, NewestTail::Stays).unwrap(), epochs()), (1, vec![2, 3]));
-    assert_eq!((store.limit_truncated(600, NewestTail::Stays).unwrap(), epochs()), (0, vec![2, 3]), "the newest stays");
-    assert_eq!((store.limit_truncated(600, NewestTail::Goes).unwrap(), epochs()), (1, vec![2]), "a small one fits");
+    assert_eq!((store.limit_truncated(1100, NewestTail::Stays).unwrap(), epochs()), (1, vec![Epoch(2), Epoch(3)]));
+    assert_eq!(
+        (store.limit_truncated(600, NewestTail::Stays).unwrap(), epochs()),
+        (0, vec![Epoch(2), Epoch(3)]),
+        "the newest stays"
+    );
+    assert_eq!(
+        (store.limit_truncated(600, NewestTail::Goes).unwrap(), epochs()),
+        (1, vec![Epoch(2)]),
+        "a small one fits"
+    );
 }
 
 #[test]
@@ -410,7 +419,7 @@ fn the_messages_of_a_tail_can_be_read() {
     let all = fill(&store, 0..60, 'a');
     store.close_writes("deposed");
     // The cut is inside the record before.
-    let tail = store.truncate(all[5].end - 10, 1).unwrap().unwrap();
+    let tail = store.truncate(all[5].end - 10, Epoch(1)).unwrap().unwrap();
     let (mut at, mut found) = (tail.from, Vec::new());
     while at < tail.to {
         let (records, next) = store.truncated_records(&tail, at, 1000).unwrap();
@@ -429,8 +438,8 @@ fn a_message_that_two_cuts_have_split_is_read_with_the_earlier_part() {
         let store = master(replicated(dir.path()));
         let all = fill(&store, 0..5, 'a');
         store.close_writes("deposed");
-        store.truncate(all[2].offsets[0] + inside, 1).unwrap();
-        let tail = store.truncate(0, 1).unwrap().unwrap();
+        store.truncate(all[2].offsets[0] + inside, Epoch(1)).unwrap();
+        let tail = store.truncate(0, Epoch(1)).unwrap().unwrap();
         let (_whole_ones, next) = store.truncated_records(&tail, 0, usize::MAX).unwrap();
         let (split, end) = store.truncated_records(&tail, next, usize::MAX).unwrap();
         let found: Vec<_> = proto::message::records(&split).map(|it| it.unwrap().physical_offset).collect();
@@ -445,7 +454,7 @@ fn a_log_outside_the_root_folder_keeps_its_tails_beside_it() {
     let store = master(StoreConfig { commit_log: other.path().join("commitlog"), ..config(root.path()) });
     fill(&store, 0..20, 'a');
     store.close_writes("test");
-    let kept = store.truncate(0, 1).unwrap().unwrap();
+    let kept = store.truncate(0, Epoch(1)).unwrap().unwrap();
     assert!(kept.path.starts_with(other.path().join("commitlog/baton/truncated")), "{kept:?}");
     assert_eq!(store.truncated_tails(), [kept]);
 }
@@ -461,7 +470,7 @@ fn a_log_that_begins_anew_keeps_the_queue_ends_that_its_master_has_told() {
     let told = store.queue_ends();
     assert!(!told.is_empty());
     store.raise_queue_ends(&told).unwrap();
-    store.truncate(0, 1).unwrap();
+    store.truncate(0, Epoch(1)).unwrap();
     store.start_at(100 * FILE_SIZE as Offset).unwrap();
     let ends = store.queue_ends();
     assert!(told.iter().all(|it| ends.contains(it)), "{ends:?}");

@@ -111,9 +111,14 @@ impl MonitorEnvironment for ProcessEnvironment {
         let (monitor, leader) = (self.monitor.clone(), self.leader.clone());
         tokio::spawn(async move {
             let broker_set = set.name.clone();
-            info!(broker_set, from = set.master, to, "mastership returns to the preferred replica");
+            info!(
+                broker_set,
+                from = set.master.map(BrokerId::get),
+                to = to.get(),
+                "mastership returns to the preferred replica"
+            );
             if let Err(why) = leader.switch_over(&set, Some(to), Reason::Preferred).await {
-                warn!(broker_set, to, %why, "the preferred replica is not master yet; it is tried again later");
+                warn!(broker_set, to = to.get(), %why, "the preferred replica is not master yet; it is tried again later");
             }
             monitor.send_input(Input::FailbackEnded { broker_set }).await;
         });
@@ -124,20 +129,20 @@ fn log_proposal(change: &RaftCommand) {
     match change {
         RaftCommand::Elect(it) => {
             let (old_master, epoch) = it.expect.unwrap_or_default();
-            info!(broker_set = it.broker_set, ?old_master, epoch, cause = ?it.cause, "electing a master");
+            info!(broker_set = it.broker_set, ?old_master, epoch = epoch.get(), cause = ?it.cause, "electing a master");
         }
         RaftCommand::RemoveDead(it) => {
             info!(broker_set = it.broker_set, ids = ?it.ids, "taking dead replicas out of the SyncStateSet");
         }
         RaftCommand::ReportEpoch(it) if it.master.is_some() => warn!(
             broker_set = it.broker_set,
-            epoch = it.epoch,
+            epoch = it.epoch.get(),
             "the master has an epoch from other controllers: was controllerStorePath another one? The newest log will \
              lead"
         ),
         RaftCommand::ReportEpoch(it) => warn!(
             broker_set = it.broker_set,
-            epoch = it.epoch,
+            epoch = it.epoch.get(),
             "no memory of a broker set whose replicas have a past: the newest log among them will lead"
         ),
         // The monitor proposes this command only if a master changes too often.

@@ -4,6 +4,7 @@ use super::*;
 use ::raft::eraftpb::Entry;
 use baton_rocksdb::RocksDb;
 use database::{Engine, Redb};
+use proto::BrokerId;
 
 const ENGINES: [&dyn Engine; 2] = [&RocksDb, &Redb];
 
@@ -21,7 +22,7 @@ async fn a_single_controller_restarts_with_everything() {
             let network = Network::default();
             let raft = network.join_founders(1, open(engine, dir.path(), &identity), 20, &["n0"]);
             for id in first..=last {
-                assert_eq!(network.apply(id).await, Outcome::BrokerIdApplied);
+                assert_eq!(network.apply(BrokerId(id)).await, Outcome::BrokerIdApplied);
             }
             assert_eq!(next_id(&raft).await, Ok(last + 1));
             network.leave(1).await;

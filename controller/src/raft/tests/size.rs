@@ -4,6 +4,7 @@ use super::directories::open;
 use super::*;
 use crate::replicas::{AlterSyncStateSet, Cause, Elect, ElectMode, UncleanElection};
 use baton_rocksdb::RocksDb;
+use proto::{BrokerId, Epoch};
 use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::{RngCore, SeedableRng};
 use std::collections::BTreeSet;
@@ -35,7 +36,7 @@ async fn fifty_thousand_commands_leave_a_small_directory_and_a_short_log() {
     // The last snapshot is taken on its own thread and may have begun late. The next command then begins another.
     let late = async {
         while *snapshots.borrow() <= COMMANDS as u64 - SNAPSHOT_ENTRIES {
-            apply_id(&raft, "one more", 1).await;
+            apply_id(&raft, "one more", BrokerId(1)).await;
         }
     };
     tokio::time::timeout(Duration::from_secs(60), late).await.expect("a late snapshot");
@@ -77,7 +78,7 @@ impl Disk for Telling {
     }
 }
 
-async fn apply_id(raft: &Raft, broker_set: &str, id: i64) {
+async fn apply_id(raft: &Raft, broker_set: &str, id: BrokerId) {
     let (cluster, check_code) = ("c".to_owned(), format!("h{id};1"));
     let it = ApplyBrokerId {
         cluster,
@@ -101,13 +102,13 @@ async fn toggle(raft: Raft, seed: u64) -> i32 {
     let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
     let broker_set = name(seed);
     for id in 1..=3 {
-        apply_id(&raft, &broker_set, id).await;
+        apply_id(&raft, &broker_set, BrokerId(id)).await;
     }
     let elect = Elect {
         broker_set: broker_set.clone(),
-        broker_id: Some(1),
+        broker_id: Some(BrokerId(1)),
         mode: ElectMode::Best,
-        promised: 0,
+        promised: Epoch(0),
         alive: Vec::new(),
         learners: Vec::new(),
         unclean: UncleanElection::Forbidden,
@@ -117,19 +118,19 @@ async fn toggle(raft: Raft, seed: u64) -> i32 {
         at_ms: 0,
     };
     raft.propose(RaftCommand::Elect(elect)).await.expect("committed");
-    let (mut members, mut epoch) = (BTreeSet::from([1]), 1);
+    let (mut members, mut epoch) = (BTreeSet::from([BrokerId(1)]), 1);
     for at_ms in 0..(COMMANDS / SETS) as i64 {
-        let slave = 2 + (random.next_u64() % 2) as i64;
+        let slave = BrokerId(2 + (random.next_u64() % 2) as i64);
         if !members.remove(&slave) {
             members.insert(slave);
         }
         let alter = AlterSyncStateSet {
             broker_set: broker_set.clone(),
-            master: 1,
-            master_epoch: 1,
+            master: BrokerId(1),
+            master_epoch: Epoch(1),
             sync_state_set: members.clone(),
             sync_state_set_epoch: epoch,
-            alive: BTreeSet::from([1, 2, 3]),
+            alive: BTreeSet::from([BrokerId(1), BrokerId(2), BrokerId(3)]),
             min_in_sync: Some(1),
             at_ms,
         };

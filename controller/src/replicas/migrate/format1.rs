@@ -11,7 +11,7 @@ use crate::replicas::elect::{Choice, Order};
 use crate::replicas::event_log::{EventKind, Operation, RoleChange};
 use crate::replicas::outcome::{ELECT_FAILED, Outcome, Refusal, SetSummary};
 use crate::replicas::{RaftCommand, Replicas};
-use proto::BrokerId;
+use proto::{BrokerId, Epoch};
 use std::collections::BTreeSet;
 
 pub(super) fn change(state: &mut Replicas, index: u64, command: RaftCommand) -> Result<Outcome, Refusal> {
@@ -26,16 +26,16 @@ pub(super) fn change(state: &mut Replicas, index: u64, command: RaftCommand) -> 
 
 fn apply_broker_id(state: &mut Replicas, index: u64, command: ApplyBrokerId) -> Result<Outcome, Refusal> {
     let ApplyBrokerId { cluster, broker_set, id, check_code, .. } = command;
-    if !state.sets.contains_key(&broker_set) && id != 1 {
+    if !state.sets.contains_key(&broker_set) && id != BrokerId::FIRST {
         return Err(Refusal::IdTaken { broker_set, id });
     }
     let set = state.sets.entry(broker_set.clone()).or_insert_with(|| BrokerSet::new(&cluster, &broker_set));
     match set.replicas.get(&id) {
         Some(known) if known.check_code == check_code => {}
-        None if id >= 1 => {
+        None if id >= BrokerId::FIRST => {
             let address = check_code.split(';').next().unwrap_or_default().to_owned();
             set.replicas.insert(id, Replica { address, check_code, ..Replica::default() });
-            (set.next_id, set.revision) = (set.next_id.max(id.saturating_add(1)), index);
+            (set.next_id, set.revision) = (set.next_id.max(id.next()), index);
         }
         _ => return Err(Refusal::IdTaken { broker_set, id }),
     }
@@ -71,7 +71,7 @@ fn elect(state: &mut Replicas, index: u64, command: &Elect) -> Result<Outcome, R
     if command.expect.is_some_and(|it| it != (set.master, set.master_epoch)) {
         return Ok(Outcome::Unchanged);
     }
-    let is_paused = command.mode == ElectMode::Best && set.is_paused(command.at_ms) && set.master_epoch > 0;
+    let is_paused = command.mode == ElectMode::Best && set.is_paused(command.at_ms) && set.master_epoch > Epoch::ZERO;
     let why = match choose(set, command) {
         Choice::Keep => return Ok(Outcome::MasterStillAlive(SetSummary::from(&*set))),
         Choice::New(id, _) if set.master == Some(id) => return Ok(Outcome::MasterStillAlive(SetSummary::from(&*set))),
@@ -81,7 +81,7 @@ fn elect(state: &mut Replicas, index: u64, command: &Elect) -> Result<Outcome, R
             return Ok(Outcome::Changed);
         }
         Choice::Nobody if command.broker_id.is_none() && set.master.is_some() => {
-            (set.master_epoch, set.revision) = (set.master_epoch + 1, index);
+            (set.master_epoch, set.revision) = (set.master_epoch.next(), index);
             set.end_mastership(index, command.at_ms, command.cause.clone(), Vec::new());
             return Err(Refusal::NobodyElectable);
         }
@@ -94,7 +94,7 @@ fn elect(state: &mut Replicas, index: u64, command: &Elect) -> Result<Outcome, R
 }
 
 fn choose(set: &BrokerSet, command: &Elect) -> Choice {
-    if set.master_epoch == 0 {
+    if set.master_epoch == Epoch::ZERO {
         let first = command.broker_id.filter(|id| set.replicas.contains_key(id));
         return first.map_or(Choice::Nobody, |id| Choice::New(id, Eligibility::First));
     }
@@ -132,7 +132,7 @@ fn promote(set: &mut BrokerSet, index: u64, id: BrokerId, eligibility: Eligibili
         winner.filter(|_| !is_first).map(|it| -> (&Candidate, Order) { (it, eligibility.order(command.at_ms)) });
     let candidates = ranked.map(|it| set.reports(command, &group(set, eligibility), Some(it))).unwrap_or_default();
     let from = set.master.replace(id);
-    (set.master_epoch, set.revision) = (set.master_epoch + 1, index);
+    (set.master_epoch, set.revision) = (set.master_epoch.next(), index);
     set.min_in_sync = winner.and_then(|it| it.min_in_sync).unwrap_or(if is_first { 1 } else { set.min_in_sync });
     set.replace_sync_state_set(set.sync_state_set_under(id, eligibility, command));
     let change = RoleChange {

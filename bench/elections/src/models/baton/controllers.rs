@@ -40,7 +40,7 @@ impl Controllers {
     pub fn tick(&mut self, cx: &mut Context<Message>) {
         self.alive.retain(|_, it| cx.now <= it.0 + TIMEOUT);
         if self.set().master.is_none_or(|it| !self.alive.contains_key(&it)) {
-            self.elect(cx, None, 0);
+            self.elect(cx, None, Epoch(0));
         }
     }
 

@@ -49,11 +49,11 @@ impl fmt::Debug for View {
 }
 
 pub fn broker_id(node: Id) -> BrokerId {
-    node as BrokerId + 1
+    BrokerId(node as i64 + 1)
 }
 
 pub fn node(id: BrokerId) -> Id {
-    id as Id - 1
+    id.get() as Id - 1
 }
 
 pub fn millis(ticks: Tick) -> Millis {

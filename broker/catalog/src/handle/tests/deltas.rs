@@ -1,6 +1,7 @@
 //! Deltas, on the way to a slave and in the journal.
 
 use super::*;
+use proto::Epoch;
 use std::fs;
 
 const FILE: &str = "topics.json";
@@ -10,7 +11,7 @@ impl Replica {
     /// A master whose tables are large, and whole on disk.
     async fn large() -> Replica {
         let master = Replica::new();
-        master.catalog.become_master(1).await.expect("running");
+        master.catalog.become_master(Epoch(1)).await.expect("running");
         master.add((0..500).map(|it| format!("old{it}"))).await;
         master.catalog.renew_backups().await;
         master
@@ -24,7 +25,7 @@ impl Replica {
 
     pub(super) async fn slave(&self) -> (Replica, SyncVersion) {
         let slave = Replica::new();
-        slave.catalog.follow(1).await.expect("running");
+        slave.catalog.follow(Epoch(1)).await.expect("running");
         let has = slave.sync(self, NOTHING).await.expect("everything");
         (slave, has)
     }
@@ -64,7 +65,7 @@ async fn puts_survive_a_crash_and_a_failover_although_no_table_is_sent_or_writte
     let tables = master.tables();
     let (master, slave) = (master.restarted(), slave.restarted());
     assert!(master.tables() == tables && slave.tables() == tables);
-    slave.catalog.become_master(2).await.expect("running");
+    slave.catalog.become_master(Epoch(2)).await.expect("running");
     slave.add(["C"]).await;
     let successor = slave.restarted();
     assert_eq!(["A", "B", "C"].map(|it| successor.has(it)), [true; 3]);
@@ -73,13 +74,13 @@ async fn puts_survive_a_crash_and_a_failover_although_no_table_is_sent_or_writte
 #[tokio::test]
 async fn a_slave_gets_whole_tables_unless_it_asks_for_a_delta_and_lacks_only_recent_puts() {
     let master = Replica::new();
-    let first = master.catalog.become_master(1).await.expect("running");
+    let first = master.catalog.become_master(Epoch(1)).await.expect("running");
     let is_whole = |it: Option<(_, SyncBody)>| it.is_some_and(|(_, it)| it.topics.is_some() && it.delta.is_none());
     master.add(["A"]).await;
     assert_eq!(master.read(JOURNAL), None, "a small table is written whole");
     assert!(!is_whole(master.catalog.delta_since(first)));
     assert!(is_whole(master.catalog.newer_than(first)), "a slave that has lost its tables");
-    assert!(is_whole(master.catalog.delta_since(SyncVersion { master_epoch: 0, ..first })));
+    assert!(is_whole(master.catalog.delta_since(SyncVersion { master_epoch: Epoch(0), ..first })));
     let removed = master.catalog.change(vec![Change::RemoveGroup("A".into())]).await.expect("changed").version;
     master.add(["B"]).await;
     assert_eq!([first, removed].map(|it| is_whole(master.catalog.delta_since(it))), [true, false]);
@@ -131,7 +132,7 @@ async fn a_torn_last_line_is_dropped_and_other_damage_is_reported() {
         master = master.restarted();
         assert!(master.has("A") && !master.has("B") && !master.catalog.is_from_backup(), "{torn}");
     }
-    master.catalog.become_master(2).await.expect("running");
+    master.catalog.become_master(Epoch(2)).await.expect("running");
     master.add(["C"]).await;
     assert!(master.restarted().has("C"), "nothing is appended to the torn line");
 }
@@ -145,8 +146,8 @@ async fn a_journal_is_replayed_only_onto_the_table_that_it_continues() {
     let (new, _) = old.slave().await;
     old.add(["Unacknowledged"]).await;
     let journal = old.read(JOURNAL).expect("a journal");
-    new.catalog.become_master(2).await.expect("running");
-    old.catalog.follow(2).await.expect("running");
+    new.catalog.become_master(Epoch(2)).await.expect("running");
+    old.catalog.follow(Epoch(2)).await.expect("running");
     old.sync(&new, NOTHING).await.expect("everything");
     assert_eq!(old.read(JOURNAL), None);
     // A crash before its removal leaves the journal beside the master's table.

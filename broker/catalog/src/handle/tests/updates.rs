@@ -3,6 +3,7 @@
 use super::*;
 use crate::{InFlightRun, LockedQueue, OffsetFile, PopChange, PopProgress};
 use expect_test::expect;
+use proto::Epoch;
 
 const FILE: &str = "consumerOffset.json";
 const JOURNAL: &str = "consumerOffset.json.journal";
@@ -11,8 +12,8 @@ const RETIRED: &str = "consumerOffset.json.journal.old";
 impl Replica {
     async fn master() -> Replica {
         let master = Replica::new();
-        master.catalog.lead(1, true, || 0);
-        master.catalog.become_master(1).await.expect("running");
+        master.catalog.lead(Epoch(1), true, || 0);
+        master.catalog.become_master(Epoch(1)).await.expect("running");
         master
     }
 
@@ -162,7 +163,7 @@ async fn a_successor_takes_no_update_of_the_master_that_it_has_replaced() {
     let (successor, has) = old.slave().await;
     old.commit(1).await;
     let (version, body) = old.catalog.newer_than(has).expect("one update");
-    successor.catalog.lead(2, true, || 0);
+    successor.catalog.lead(Epoch(2), true, || 0);
     assert_eq!(successor.catalog.take(version, body).await, Err(CatalogError::NotMaster));
     assert_eq!(successor.committed(), None);
 }

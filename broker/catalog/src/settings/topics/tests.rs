@@ -1,9 +1,10 @@
 //! The topic table against Java's file, and the rules of creation.
 
 use super::*;
+use proto::Epoch;
 
 fn at(settings: u64) -> Stamp {
-    Stamp { epoch: 3, settings, now_ms: 1_700_000_000_000 }
+    Stamp { epoch: Epoch(3), settings, now_ms: 1_700_000_000_000 }
 }
 
 fn template() -> TopicConfig {
@@ -40,10 +41,10 @@ fn an_unchanged_topic_does_not_move_the_version() {
     assert_eq!(smaller.get("T").map(|it| it.created), Some(3), "they wait for no other change");
     assert!(table.remove("T", at(4)) && !table.remove("T", at(5)));
     assert_eq!(table.version.counter, 3);
-    assert!(!table.end_deletion("T", 2, None, at(6)), "the deletion of an earlier epoch leaves this mark");
+    assert!(!table.end_deletion("T", Epoch(2), None, at(6)), "the deletion of an earlier epoch leaves this mark");
     assert!(table.limit_deletion("T".into(), 900, at(6)));
-    assert!(!table.end_deletion("T", 3, Some(800), at(6)), "so does that of a light queue's earlier messages");
-    assert!(table.end_deletion("T", 3, Some(900), at(6)) && !table.end_deletion("T", 3, None, at(7)));
+    assert!(!table.end_deletion("T", Epoch(3), Some(800), at(6)), "so does that of a light queue's earlier messages");
+    assert!(table.end_deletion("T", Epoch(3), Some(900), at(6)) && !table.end_deletion("T", Epoch(3), None, at(7)));
     assert_eq!(table.version.counter, 5);
 }
 

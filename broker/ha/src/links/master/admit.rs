@@ -99,7 +99,11 @@ impl SlaveLink {
         let connected: BTreeSet<BrokerId> = self.set.links.lock().values().map(|it| it.slave).collect();
         let slave = match ids[..] {
             [only] => only,
-            _ => ids.into_iter().chain(1..).find(|it| !connected.contains(it)).unwrap_or(1),
+            _ => ids
+                .into_iter()
+                .chain(BrokerId::all_below(BrokerId::MAX))
+                .find(|it| !connected.contains(it))
+                .unwrap_or(BrokerId::FIRST),
         };
         self.count_unsigned(slave)?;
         Ok(without_handshake(slave))

@@ -4,6 +4,7 @@ use super::*;
 use crate::MasterAddress;
 use crate::replica::sync_state_set::CommittedSet;
 use proto::body::ReplicaIdentity;
+use proto::{BrokerId, Epoch};
 use std::error::Error;
 use std::path::Path;
 
@@ -66,7 +67,7 @@ impl goldenscript::Runner for Stage {
             (Step::Registered(_), _) => Input::Registered(view.as_ref()),
             (Step::View(_), _) => Input::View(view.as_ref()),
             (Step::Outcome(name), _) => Input::Outcome(outcome(name)),
-            (Step::TookRole, _) => Input::TookRole(LastRole { epoch: 1, sync_state_set: None }),
+            (Step::TookRole, _) => Input::TookRole(LastRole { epoch: Epoch(1), sync_state_set: None }),
             (Step::Master(it), Some(Output::AskMaster(check))) => Input::Master(check, address(it)),
             (Step::Found(it), Some(Output::Search(check, _))) => Input::Found(check, address(it)),
             (Step::Set { epoch, member, behind }, Some(Output::AskSet(promised, master))) => {
@@ -90,8 +91,9 @@ fn address(text: &str) -> Option<String> {
 }
 
 fn view(master: &str) -> BrokerSetView {
-    let master = address(master).map(|address| MasterAddress { id: 1, address, ha_address: None, boot_id: None });
-    BrokerSetView { epoch: 1, set: CommittedSet::new(master.iter().map(|it| it.id), 1), master }
+    let master =
+        address(master).map(|address| MasterAddress { id: BrokerId(1), address, ha_address: None, boot_id: None });
+    BrokerSetView { epoch: Epoch(1), set: CommittedSet::new(master.iter().map(|it| it.id), 1), master }
 }
 
 fn outcome(name: &str) -> Outcome {

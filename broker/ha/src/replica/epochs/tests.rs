@@ -3,6 +3,7 @@
 
 use super::*;
 use proptest::prelude::*;
+use proto::Epoch;
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::Path;
@@ -77,28 +78,29 @@ fn text(history: &EpochHistory) -> String {
 
 #[test]
 fn a_history_never_goes_back() {
-    let mut history = EpochHistory(vec![EpochEntry { epoch: 4, start: 100 }]);
-    let err = history.push(EpochEntry { epoch: 4, start: 200 }).unwrap_err();
+    let mut history = EpochHistory(vec![EpochEntry { epoch: Epoch(4), start: 100 }]);
+    let err = history.push(EpochEntry { epoch: Epoch(4), start: 200 }).unwrap_err();
     expect_test::expect!["epoch 4 at 200 does not follow epoch 4 at 100: the history only grows"]
         .assert_eq(&err.to_string());
-    assert!(history.push(EpochEntry { epoch: 5, start: 99 }).is_err());
-    assert!(history.push(EpochEntry { epoch: 5, start: 100 }).is_ok(), "an empty epoch is kept");
+    assert!(history.push(EpochEntry { epoch: Epoch(5), start: 99 }).is_err());
+    assert!(history.push(EpochEntry { epoch: Epoch(5), start: 100 }).is_ok(), "an empty epoch is kept");
 }
 
 #[test]
 fn each_byte_has_the_epoch_that_wrote_it() {
     let entry = |epoch, start| EpochEntry { epoch, start };
-    let history = EpochHistory::from_entries([entry(2, 100), entry(3, 200), entry(4, 200)]).unwrap();
-    assert_eq!(history.covering(0), (entry(0, 0), Some(100)), "written before there were epochs");
-    assert_eq!(history.covering(199), (entry(2, 100), Some(200)));
-    assert_eq!(history.covering(200), (entry(4, 200), None), "the empty epoch has no byte");
+    let history =
+        EpochHistory::from_entries([entry(Epoch(2), 100), entry(Epoch(3), 200), entry(Epoch(4), 200)]).unwrap();
+    assert_eq!(history.covering(0), (entry(Epoch(0), 0), Some(100)), "written before there were epochs");
+    assert_eq!(history.covering(199), (entry(Epoch(2), 100), Some(200)));
+    assert_eq!(history.covering(200), (entry(Epoch(4), 200), None), "the empty epoch has no byte");
 }
 
 /// After the master's restart its slaves keep everything that they have copied.
 #[test]
 fn a_java_master_that_began_its_epoch_anew_is_still_the_same_one() {
     let history = |start| {
-        let entries = [(1, 0), (4, start)].map(|(epoch, start)| EpochEntry { epoch, start });
+        let entries = [(1, 0), (4, start)].map(|(epoch, start)| EpochEntry { epoch: Epoch(epoch), start });
         EpochHistory::from_entries(entries).unwrap()
     };
     let (mine, master) = (history(100), history(900));
@@ -113,11 +115,11 @@ fn a_java_master_that_began_its_epoch_anew_is_still_the_same_one() {
 
 #[test]
 fn a_history_that_no_handshake_takes_loses_its_oldest_entries() {
-    let entries = (1..=5).map(|epoch| EpochEntry { epoch, start: 10 * i64::from(epoch) });
+    let entries = (1..=5).map(|epoch| EpochEntry { epoch: Epoch(epoch), start: 10 * i64::from(epoch) });
     let newest = EpochHistory::from_entries(entries).unwrap().newest(2);
     assert_eq!(text(&newest), "4@40 5@50");
     assert_eq!(newest.newest(2), newest);
-    assert_eq!(newest.covering(30).0, EpochEntry { epoch: 0, start: 0 });
+    assert_eq!(newest.covering(30).0, EpochEntry { epoch: Epoch(0), start: 0 });
 }
 
 /// A replica whose log consists of serial numbers, so that two logs can be compared exactly.
@@ -200,7 +202,7 @@ proptest! {
                 Act::Elect(i) => {
                     epoch += 1;
                     let start = replicas[i].end();
-                    replicas[i].history.push(EpochEntry { epoch, start }).unwrap();
+                    replicas[i].history.push(EpochEntry { epoch: Epoch(epoch), start }).unwrap();
                     master = Some(i);
                 }
                 Act::Append(count) => if let Some(m) = master {
@@ -236,7 +238,7 @@ fn history() -> impl Strategy<Value = EpochHistory> {
     prop::collection::btree_map(0..6i32, 0..1000i64, 0..6).prop_map(|it| {
         let mut h = EpochHistory::default();
         for (epoch, start) in it {
-            let _refused = h.push(EpochEntry { epoch, start });
+            let _refused = h.push(EpochEntry { epoch: Epoch(epoch), start });
         }
         h
     })

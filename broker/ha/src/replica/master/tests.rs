@@ -2,6 +2,7 @@
 
 use super::*;
 use proptest::prelude::*;
+use proto::{BrokerId, Epoch};
 use std::error::Error;
 use std::path::Path;
 
@@ -15,7 +16,7 @@ fn run_script(path: &Path) {
 enum Step {
     /// Replica 1 becomes master of epoch 5 at this log end. `copies` 0 means the strict profile.
     Lead {
-        set: Vec<i64>,
+        set: Vec<BrokerId>,
         #[arg(key)]
         end: i64,
         #[arg(key, optional)]
@@ -30,7 +31,7 @@ enum Step {
     Append(i64),
     Up {
         link: u64,
-        slave: i64,
+        slave: BrokerId,
         /// java, learner or baton.
         #[arg(key, optional)]
         kind: Option<String>,
@@ -41,12 +42,12 @@ enum Step {
         offset: i64,
     },
     Committed {
-        set: Vec<i64>,
+        set: Vec<BrokerId>,
         #[arg(key)]
         version: i32,
     },
     Accepted {
-        set: Vec<i64>,
+        set: Vec<BrokerId>,
         #[arg(key)]
         version: i32,
     },
@@ -56,16 +57,16 @@ enum Step {
     /// A planned change that may be committed until this time.
     DistrustLease(u64),
     Metadata {
-        slave: i64,
+        slave: BrokerId,
         /// The version that the slave has. Without `behind` the slave has everything.
         #[arg(key, optional)]
         behind: Option<u64>,
     },
     /// The slave keeps answers to consumers waiting.
-    Stalled(i64),
+    Stalled(BrokerId),
     /// The slave has not answered the call that began at this time.
     Unanswered {
-        slave: i64,
+        slave: BrokerId,
         #[arg(key)]
         began: u64,
     },
@@ -146,7 +147,7 @@ impl goldenscript::Runner for Stage {
             }
             Step::Stalled(slave) => self.input(Input::Metadata { slave: *slave, state: MetadataState::Stalled })?,
             Step::Unanswered { slave, began } => {
-                self.input(Input::Unanswered(SlaveProbe { epoch: 5, slave: *slave, began: *began, wait: 0 }))?
+                self.input(Input::Unanswered(SlaveProbe { epoch: Epoch(5), slave: *slave, began: *began, wait: 0 }))?
             }
             Step::Wait(ms) => {
                 let until = self.now + ms;
@@ -168,10 +169,10 @@ impl goldenscript::Runner for Stage {
     }
 }
 
-fn leader(acknowledgement: Acknowledgement, min: usize, set: &[i64], end: Offset, confirm: Offset) -> Master {
+fn leader(acknowledgement: Acknowledgement, min: usize, set: &[BrokerId], end: Offset, confirm: Offset) -> Master {
     let config = MasterConfig {
-        me: 1,
-        epoch: 5,
+        me: BrokerId(1),
+        epoch: Epoch(5),
         epoch_start: end,
         acknowledgement,
         min_in_sync_replicas: min,
@@ -184,18 +185,21 @@ fn leader(acknowledgement: Acknowledgement, min: usize, set: &[i64], end: Offset
 #[test]
 fn a_master_confirms_alone_only_if_a_message_needs_no_copy() {
     use Acknowledgement::{AllInSyncStateSet, InSyncReplicas};
-    let alone = |acknowledgement, set: &[i64]| leader(acknowledgement, 1, set, 0, 0).confirms_alone();
-    assert!(alone(AllInSyncStateSet, &[1]) && alone(InSyncReplicas(1), &[1, 2]));
-    assert!(!alone(AllInSyncStateSet, &[1, 2]) && !alone(InSyncReplicas(2), &[1, 2]));
+    let alone = |acknowledgement, set: &[BrokerId]| leader(acknowledgement, 1, set, 0, 0).confirms_alone();
+    assert!(alone(AllInSyncStateSet, &[BrokerId(1)]) && alone(InSyncReplicas(1), &[BrokerId(1), BrokerId(2)]));
+    assert!(
+        !alone(AllInSyncStateSet, &[BrokerId(1), BrokerId(2)])
+            && !alone(InSyncReplicas(2), &[BrokerId(1), BrokerId(2)])
+    );
 }
 
 #[derive(Clone, Debug)]
 enum Act {
     Append(i64),
-    Up(i64),
-    Down(i64),
+    Up(BrokerId),
+    Down(BrokerId),
     /// The slave acknowledges this many more bytes, as far as the log has them.
-    Ack(i64, i64),
+    Ack(BrokerId, i64),
     Accept,
     Refuse,
     Lose,
@@ -205,7 +209,7 @@ enum Act {
 }
 
 fn act() -> impl Strategy<Value = Act> {
-    let slave = || 2..5i64;
+    let slave = || (2..5i64).prop_map(BrokerId);
     prop_oneof![
         4 => (1..50i64).prop_map(Act::Append),
         2 => slave().prop_map(Act::Up),
@@ -248,7 +252,7 @@ impl World {
             match it {
                 Output::Confirm(offset) => self.on_confirm(offset)?,
                 Output::Propose { set, set_epoch } => {
-                    prop_assert!(set.contains(&1) && self.proposed.is_none());
+                    prop_assert!(set.contains(&BrokerId(1)) && self.proposed.is_none());
                     // The controllers refuse a proposal against an old version, so only one against the current version
                     // can be in doubt.
                     self.proposed = Some(set).filter(|_| set_epoch == self.version);
@@ -268,7 +272,7 @@ impl World {
         prop_assert!(offset > self.confirmed && offset <= self.end);
         self.confirmed = offset;
         for id in self.committed.iter().chain(self.proposed.iter().flatten()).chain(self.lost.iter().flatten()) {
-            let has = if *id == 1 { self.end } else { self.links.get(id).map_or(0, |it| it.1) };
+            let has = if *id == BrokerId(1) { self.end } else { self.links.get(id).map_or(0, |it| it.1) };
             prop_assert!(has >= offset, "{offset} confirmed, replica {id} has {has}");
         }
         Ok(())
@@ -336,9 +340,9 @@ proptest! {
 
     #[test]
     fn nothing_is_confirmed_before_everyone_who_may_be_a_member_has_it(acts in prop::collection::vec(act(), 1..120)) {
-        let set: BTreeSet<BrokerId> = [1, 2].into();
+        let set: BTreeSet<BrokerId> = [1, 2].map(BrokerId).into();
         let mut world = World {
-            master: leader(Acknowledgement::AllInSyncStateSet, 1, &[1, 2], 0, 0),
+            master: leader(Acknowledgement::AllInSyncStateSet, 1, &[BrokerId(1), BrokerId(2)], 0, 0),
             now: 0, end: 0, link: 0, links: BTreeMap::new(), committed: set, version: 10, proposed: None, lost: Vec::new(), confirmed: 0,
         };
         for it in acts {

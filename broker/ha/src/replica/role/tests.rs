@@ -1,6 +1,7 @@
 //! Golden scripts of a replica's role: its inputs and its outputs, in order.
 
 use super::*;
+use proto::{BrokerId, Epoch};
 use std::error::Error;
 use std::path::Path;
 
@@ -62,15 +63,15 @@ impl std::str::FromStr for Seen {
         let number = |it: &str| it.parse::<i64>().map_err(|e| format!("{it}: {e}"));
         let master = number(master)?;
         Ok(Seen(BrokerSetView {
-            epoch: number(epoch)? as Epoch,
+            epoch: Epoch(number(epoch)? as i32),
             master: (master != 0).then(|| MasterAddress {
-                id: master,
+                id: BrokerId(master),
                 address: format!("b{master}"),
                 ha_address: Some(format!("h{master}")),
                 boot_id: None,
             }),
             set: CommittedSet::new(
-                set.iter().map(|it| number(it)).collect::<Result<Vec<_>, _>>()?,
+                set.iter().map(|it| number(it).map(BrokerId)).collect::<Result<Vec<_>, _>>()?,
                 number(version)? as i32,
             ),
         }))
@@ -85,7 +86,7 @@ struct Stage {
 
 impl Stage {
     fn withdraws(&self) -> ControllerRequest {
-        ControllerRequest::Withdraw(self.role.as_ref().map_or(0, |it| it.promise().epoch))
+        ControllerRequest::Withdraw(self.role.as_ref().map_or(Epoch(0), |it| it.promise().epoch))
     }
 }
 
@@ -96,7 +97,7 @@ impl goldenscript::Runner for Stage {
         let answered = |ask, it: &Seen| Input::Answered(ask, ControllerAnswer::View(it.0.clone()));
         let input = match step {
             Step::Boot { epoch, master, learner } => {
-                let promise = Promise { epoch: *epoch, master: (*master != 0).then_some(*master) };
+                let promise = Promise { epoch: *epoch, master: (*master != BrokerId(0)).then_some(*master) };
                 let config = RoleConfig {
                     address: String::new(),
                     poll_ms: 1000,

@@ -1,6 +1,7 @@
 //! Golden scripts of one connection, seen from the slave.
 
 use super::*;
+use proto::{BrokerId, Epoch};
 use std::error::Error;
 use std::path::Path;
 
@@ -97,7 +98,7 @@ impl goldenscript::Runner for Stage {
             Step::Log { min, max } => Input::MasterLog(MasterLog { min: *min, max: *max }),
             Step::Handshake { entries, max } => {
                 let entries = parse(entries)?;
-                let last_epoch = entries.last().map_or(-1, |it| it.epoch);
+                let last_epoch = entries.last().map_or(Epoch::NONE, |it| it.epoch);
                 Input::Packet(MasterPacket::Handshake(MasterHandshake { max_offset: *max, last_epoch, entries }))
             }
             Step::Transfer { offset, size, epoch, confirm } => Input::Packet(MasterPacket::Transfer(TransferHeader {
@@ -129,7 +130,7 @@ impl goldenscript::Runner for Stage {
 
 fn config(promised: Epoch, peer: Peer, compared_bytes: usize) -> SlaveConfig {
     SlaveConfig {
-        me: 2,
+        me: BrokerId(2),
         set_digest: 0,
         promised,
         peer,
@@ -152,9 +153,9 @@ fn parse(entries: &[String]) -> Result<Vec<EpochEntry>, Box<dyn Error>> {
 /// The master may only be slow to begin epoch 5. Otherwise its epoch 4 is empty, and an unclean election has lost ours.
 #[test]
 fn a_java_master_has_long_to_begin_its_epoch_before_confirmed_messages_are_cut() {
-    let entries = vec![EpochEntry { epoch: 3, start: 0 }, EpochEntry { epoch: 4, start: 4000 }];
+    let entries = vec![EpochEntry { epoch: Epoch(3), start: 0 }, EpochEntry { epoch: Epoch(4), start: 4000 }];
     let tries_until_cut = |confirm| {
-        let mut slave = Slave::new(config(5, Peer::Java, 0));
+        let mut slave = Slave::new(config(Epoch(5), Peer::Java, 0));
         let history = EpochHistory::from_entries(entries.clone()).expect("a history");
         (1..).find(|_| {
             let mut out = Vec::new();
@@ -163,9 +164,9 @@ fn a_java_master_has_long_to_begin_its_epoch_before_confirmed_messages_are_cut()
                 Input::Connected(LogFacts { history: history.clone(), min: 0, max: 4300, confirm }),
                 &mut out,
             );
-            let handshake = MasterHandshake { max_offset: 4300, last_epoch: 4, entries: entries.clone() };
+            let handshake = MasterHandshake { max_offset: 4300, last_epoch: Epoch(4), entries: entries.clone() };
             slave.step(0, Input::Packet(MasterPacket::Handshake(handshake)), &mut out);
-            out.contains(&Output::Truncate { to: 4000, epoch: 4 })
+            out.contains(&Output::Truncate { to: 4000, epoch: Epoch(4) })
         })
     };
     assert_eq!([4000, 4001].map(tries_until_cut), [Some(20), Some(1_200)]);

@@ -217,11 +217,12 @@ fn copy(broker: &Broker, due: &DueMessage, retry: RetryQueue) -> Result<Option<I
 mod tests {
     use super::*;
     use catalog::{Stamp, groups};
+    use proto::Epoch;
 
     #[test]
     fn messages_of_a_group_that_is_gone_are_kept_until_their_topic_is_gone_too() {
         let mut settings = Settings::default();
-        let at = Stamp { epoch: 1, settings: 1, now_ms: 1 };
+        let at = Stamp { epoch: Epoch(1), settings: 1, now_ms: 1 };
         let popped = GroupQueue { topic: "T".into(), group: "G".into(), queue_id: 0 };
         settings.apply(Change::PutTopic(topics::derived("T".into(), 4)), at);
         assert!(matches!(queues(&settings, &popped), Err(error @ CopyError::NoGroup) if error.pause() == GROUP_RETRY));
