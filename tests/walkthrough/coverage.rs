@@ -12,6 +12,10 @@ const CANNOT_BE_TYPED: [(&str, &str); 4] = [
     ("python3 -m venv", "it fetches the SDK, with which examples.rs runs the same program"),
 ];
 
+/// The steps of MIGRATION that replace RocketMQ's running servers. tests/interop has pairs of both kinds.
+const NEED_ROCKETMQ: [&str; 4] =
+    ["1. Check the files", "2. Replace the nameservers", "3. Replace the slave", "5. Check the result"];
+
 /// Returns the blocks that are not among `typed`, each with its heading.
 fn left(page: &str, typed: &[String]) -> Vec<(String, String)> {
     // `make` builds the programs that this test runs.
@@ -34,6 +38,7 @@ pub fn assert_typed_here_or_elsewhere(page: &str, typed: &[String]) {
     let files = folder.map(|it| it.expect("a file").path()).filter(|it| it.is_file() && !it.ends_with("main.rs"));
     let others: String = files.map(|it| std::fs::read_to_string(it).expect("a test")).collect();
     let mut left = left(page, typed);
+    left.retain(|(heading, _)| !NEED_ROCKETMQ.contains(&heading.as_str()));
     left.retain(|(heading, _)| !others.contains(&format!("\"{heading}\"")));
     assert!(left.is_empty(), "no test types these blocks, and coverage.rs names no reason: {left:?}");
 }
