@@ -1,4 +1,4 @@
-//! The four problems of elections as short schedules (docs/SIMULATION.md). Each is played twice: with all rules, and
+//! The four problems of elections as short schedules (README.md). Each is played twice: with all rules, and
 //! without the rule that solves the problem. Below them are schedules for failures that seeds have found in Baton.
 
 use crate::mutants::Mutant;

@@ -1,7 +1,7 @@
 //! The election lab: models of well-known election systems, and Baton's own state machines, under the same faults.
 //!
 //! Begin with [`model`], and then any of [`models`]. [`world`] runs them through [`faults`], and [`history`] finds the
-//! violations. docs/ELECTIONS.md explains the table.
+//! violations. README.md explains the table.
 
 mod faults;
 mod history;
@@ -18,7 +18,7 @@ use std::process::ExitCode;
 
 /// For each problem.
 const SEEDS: u64 = 20;
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/ELECTIONS.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/README.md");
 
 fn main() -> ExitCode {
     models::raft::silence_assertions();
@@ -42,7 +42,7 @@ fn run() -> Result<(), Box<dyn std::error::Error>> {
         rows += &row;
     }
     if seeds == SEEDS && !std::fs::read_to_string(PAGE).map_err(|why| format!("{PAGE}: {why}"))?.contains(&rows) {
-        return Err("docs/ELECTIONS.md has another table: put this one in its place".into());
+        return Err("README.md has another table: put this one in its place".into());
     }
     Ok(())
 }

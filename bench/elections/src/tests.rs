@@ -74,6 +74,6 @@ fn a_seed_repeats_its_run() {
 #[test]
 fn the_page_shows_what_the_lab_prints() {
     for text in [table::row(system("baton"), SEEDS), trace::shortest(system("bully"), 1).expect("a violation")] {
-        assert!(std::fs::read_to_string(PAGE).expect(PAGE).contains(&text), "docs/ELECTIONS.md lacks:\n{text}");
+        assert!(std::fs::read_to_string(PAGE).expect(PAGE).contains(&text), "README.md lacks:\n{text}");
     }
 }
