@@ -122,7 +122,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} does not answer: its process is down or hangs, or the network is cut."
-          action: Start it again; its log says why it ended. docs/RECOVERY.md has the steps for a machine that is lost.
+          action: Start it again; its log says why it ended. docs/LOST-DISK.md has the steps for a machine that is lost.
 
       - alert: BatonProxyWithoutMaster
         expr: baton_proxy_reaches_master == 0

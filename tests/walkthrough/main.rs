@@ -210,16 +210,15 @@ fn a_running_broker_is_changed(pages: &mut Pages, machines: &mut [Terminal]) {
 }
 
 fn a_lost_machine_is_replaced(pages: &mut Pages, machines: &mut [Terminal]) {
-    const HEADING: &str = "Replace a dead broker or machine";
     let lost = machine_of(&machines[0].types(IN_SYNC), 3);
     let machine = &mut machines[lost];
     machine.types("kill -9 $(cat namesrv.pid) $(cat broker.pid)\nrm -r controller broker *.conf *.log *.pid");
 
-    // "Start the new machine with the same address, the same files and empty folders."
+    // The new machine has the old address, the same files and empty folders.
     let recipe = pages.block(TUTORIAL, "A cluster of your own", 0).replace(SECOND_LINES[0], SECOND_LINES[lost]);
     machine.types(&recipe);
     machine.until(IN_SYNC, |said| is_in_sync(said, 5));
-    let said = machine.types(&pages.block(RECOVERY, HEADING, 0));
+    let said = machine.types(&pages.block(production::LOST_DISK, "4. Remove the old id", 0));
     assert!(said.contains("replica 3 of broker-a is removed"), "{said}");
     machine.until("mqadmin listControllers -a \"$CONTROLLERS\"", |said| said.contains("\tvoter\traft id 4"));
     machine.until("mqadmin consumeMessage -t orders", |said| said.contains("BODY: first message"));

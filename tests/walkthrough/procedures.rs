@@ -7,12 +7,11 @@ use baton_tests::cluster::{free_broker_port, free_port};
 use baton_tests::recovery;
 
 const DISKS: &str = include_str!("../../docs/DISKS.md");
-const PROCEDURES: [(&str, &str); 9] = [
+const PROCEDURES: [(&str, &str); 8] = [
     (OPERATING, "Add a replica"),
     (OPERATING, "Retire a replica"),
     (OPERATING, "Change a running broker"),
     (OPERATING, "Add or remove a nameserver"),
-    (RECOVERY, "Replace a dead broker or machine"),
     (RECOVERY, "Restore a broker from a backup"),
     (RECOVERY, "Send cut messages again"),
     (DISKS, "Keep messages for longer"),

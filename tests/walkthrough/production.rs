@@ -4,7 +4,7 @@ use crate::terminal::Terminal;
 use crate::{IN_SYNC, Pages, SECOND_LINES, coverage, is_in_sync, machine_of};
 
 pub const PRODUCTION: &str = include_str!("../../docs/PRODUCTION.md");
-const LOST_DISK: &str = include_str!("../../docs/LOST-DISK.md");
+pub const LOST_DISK: &str = include_str!("../../docs/LOST-DISK.md");
 
 /// For a command that is meant to fail, which the terminal would otherwise repeat.
 fn once(command: &str) -> String {

@@ -306,7 +306,7 @@ pub fn clean(broker: &Broker, cleaning: Cleaning) -> Result<usize, StoreError> {
     } else if removed == 0 && broker.replication.has_full_disk() && waits_from < second_file(&broker.store) {
         static WARNINGS: LogLimiter = LogLimiter::new();
         let advice = "a lower fileReservedTime frees nothing until it is delivered: see `The disk is full now` in \
-                      docs/DEPLOYMENT.md";
+                      docs/DISKS.md";
         WARNINGS.log(|_| {
             tracing::warn!(advice, "a delayed message, open transaction or dead letter keeps the oldest log file")
         });
