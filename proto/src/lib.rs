@@ -36,7 +36,7 @@ pub mod weak_settings;
 pub mod raft_transport;
 
 pub use numbers::{BrokerId, Epoch, MASTER_ID};
-pub use remoting::{Decoded, FrameError};
+pub use remoting::{Decoded, FrameError, MAX_FRAME};
 
 /// The `version` that RocketMQ 5.5.0 sends. Clients choose their behaviour by it, so Baton sends it in every frame.
 pub const VERSION: i32 = 513;

@@ -231,7 +231,7 @@ impl Broker {
 
     /// Bytes of messages after which an answer to a consumer ends. It has to fit a frame.
     pub(crate) fn largest_read(&self) -> usize {
-        self.live().max_transfer_bytes_on_message_in_memory.min(proto::remoting::MAX_FRAME / 2)
+        self.live().max_transfer_bytes_on_message_in_memory.min(proto::MAX_FRAME / 2)
     }
 
     /// Fails if a consumer that reads here would skip messages of the master.

@@ -1,4 +1,4 @@
-//! This replica as a relay: the [`Transport`] to its set's master, which its own role names. All clients share one link.
+//! This replica as a relay: the [`Transport`] to the master that its own role names. All clients share one link.
 
 use super::metrics::ForwardMetrics;
 use forwarding::ForwardRefusal;

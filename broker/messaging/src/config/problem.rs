@@ -8,7 +8,7 @@ use proto::{BrokerId, MASTER_ID};
 use std::net::IpAddr;
 
 /// The largest body, in bytes, that fits into one frame together with the topic, the properties and the header.
-const LARGEST_MESSAGE: usize = proto::remoting::MAX_FRAME - 64 * 1024;
+const LARGEST_MESSAGE: usize = proto::MAX_FRAME - 64 * 1024;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigProblem {
@@ -401,7 +401,7 @@ impl Config {
     fn wrong_numbers(&self) -> Vec<ConfigProblem> {
         let heartbeat = self.broker_heartbeat_interval as i64;
         // One of the largest requests has to fit.
-        let request = proto::remoting::MAX_FRAME as i64;
+        let request = proto::MAX_FRAME as i64;
         let least = [
             ("minInSyncReplicas", self.min_in_sync_replicas.unwrap_or(1) as i64, 1, "at least 1"),
             ("inSyncReplicas", self.in_sync_replicas.unwrap_or(1) as i64, 1, "at least 1"),
