@@ -590,7 +590,7 @@
   edits:
     - file: admin/src/mqadmin/commands/history.rs
       sound: alive_at(address)
-      faulty: alive_at(address).or(Some(0))
+      faulty: alive_at(address).or(Some(proto::MASTER_ID))
 
 - name: SecretTravelsToSlaves
   what: the shared secret can be read on the network
